@@ -16,6 +16,7 @@ mod sys_bypass;
 mod sys_clocks;
 mod sys_descriptors;
 mod sys_disks;
+mod sys_machine;
 mod sys_mapped;
 mod sys_network;
 mod sys_processor;

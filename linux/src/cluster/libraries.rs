@@ -1,10 +1,13 @@
 //! Finds the shared libraries of a cluster's executables before any run, with the machine's own dynamic loader.
 
 use crate::cluster::{Cluster, ProgramSpec};
+use crate::job::causes::denied;
+use crate::job::sys_job::prepare_for_children;
 use crate::kernel::settings::SYSTEM_PATHS;
 use crate::platform::executable::format::ExecutableFormat;
 use crate::platform::function::sys_start::ProgramMain;
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
@@ -17,26 +20,31 @@ const MOST_INTERPRETERS: usize = 4;
 /// The libraries of an executable, or what the loader reports instead.
 type LibraryList = Result<Vec<PathBuf>, String>;
 
-fn list(executable: &Path, directories: String) -> LibraryList {
+fn list(executable: &Path, directories: String) -> io::Result<LibraryList> {
     static LISTS: Mutex<BTreeMap<(PathBuf, String), LibraryList>> = Mutex::new(BTreeMap::new());
     let mut lists = LISTS.lock().unwrap_or_else(PoisonError::into_inner);
     let ask = |(executable, directories): &(PathBuf, String)| {
+        prepare_for_children();
         let mut loader = Command::new(LOADER);
         loader.env_clear().env("LD_LIBRARY_PATH", directories).arg("--list").arg(executable);
-        let output = loader.output().map_err(|why| format!("{LOADER}: {why}"))?;
+        let output = loader.output()?;
         let [listed, errors] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
         if !output.status.success() {
             let error = errors.lines().next().unwrap_or_default();
-            return Err(error.rsplit("shared libraries: ").next().unwrap_or(error).to_owned());
+            return Ok(Err(error.rsplit("shared libraries: ").next().unwrap_or(error).to_owned()));
         }
         let paths = listed.lines().filter_map(|line| line.rsplit_once(" (0x")?.0.rsplit("=> ").next());
-        Ok(paths
+        io::Result::Ok(Ok(paths
             .map(str::trim)
             .filter(|path| path.starts_with('/'))
             .filter_map(|path| std::fs::canonicalize(path).ok())
-            .collect())
+            .collect()))
     };
-    lists.entry((executable.to_owned(), directories)).or_insert_with_key(ask).clone()
+    let key = (executable.to_owned(), directories);
+    if !lists.contains_key(&key) {
+        lists.insert(key.clone(), ask(&key)?);
+    }
+    Ok(lists[&key].clone())
 }
 
 impl Cluster {
@@ -101,7 +109,10 @@ impl Cluster {
         let directories = search.into_iter().flat_map(|(_, value)| value.split(':'));
         let directories = directories
             .map(|directory| self.executables.on_machine(directory.as_ref()).display().to_string());
-        list(executable, Vec::from_iter(directories).join(":")).or_else(|why| {
+        let listed = list(executable, Vec::from_iter(directories).join(":")).map_err(|why| {
+            format!("cannot be examined: {}", denied("start the dynamic loader", &why, std::process::id()))
+        })?;
+        listed.or_else(|why| {
             // The real loader cannot find a library on a simulated disk.
             let library = why.split(':').next().unwrap_or_default();
             match spec.files.iter().any(|(path, _)| Path::new(path).ends_with(library)) {

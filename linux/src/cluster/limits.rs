@@ -2,6 +2,16 @@
 
 use crate::Cluster;
 
+/// Returns what follows the sentence of a violation that a setting can allow. It is no part of the trace.
+pub(crate) fn advice(invariant: &str) -> &'static str {
+    match invariant {
+        "spin" => "; `spin_limit` raises the limit",
+        "memory limit" => "; `max_memory` raises the limit",
+        "output limit" => "; `max_output` raises the limit",
+        _ => "",
+    }
+}
+
 impl Cluster {
     /// Fails a run in which any program has more open descriptors than this while its threads wait. The report names the
     /// lines that opened them.
@@ -22,6 +32,23 @@ impl Cluster {
     /// its private, writable, anonymous mappings, without stacks.
     pub fn max_memory(mut self, bytes: usize) -> Self {
         self.growth.memory = Some(bytes);
+        self.changed()
+    }
+
+    /// Abandons a run in which the processes of one node together occupy more of the real machine's memory than this. Pages
+    /// that were never touched do not count. The default is 2 GiB, or four times [`max_memory`](Self::max_memory) if that
+    /// is more.
+    ///
+    /// The real kernel decides which pages are resident, so such a run has no verdict: its seed is refused.
+    pub fn max_resident_memory(mut self, bytes: usize) -> Self {
+        self.growth.resident_memory = Some(bytes);
+        self.changed()
+    }
+
+    /// Fails a run in which one node prints more bytes than this, over all of its restarts; 64 MiB by default. A line counts
+    /// as at least 64 bytes.
+    pub fn max_output(mut self, bytes: usize) -> Self {
+        self.growth.output = Some(bytes);
         self.changed()
     }
 }

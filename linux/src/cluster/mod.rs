@@ -13,7 +13,7 @@ pub(crate) mod explain;
 pub mod file;
 pub(crate) mod history;
 pub(crate) mod libraries;
-mod limits;
+pub(crate) mod limits;
 mod network;
 pub(crate) mod nodes_of;
 pub(crate) mod plan;
@@ -110,6 +110,7 @@ pub struct Cluster {
     disks: disks::DiskSettings,
     /// The `sometimes` assertions that runs have declared. Jobs recognise their cluster by this allocation.
     pub(crate) declared: Arc<Mutex<BTreeSet<&'static str>>>,
+    pub(crate) spins: crate::job::spins::KnownSpins,
 }
 
 impl Default for Cluster {
@@ -159,12 +160,13 @@ impl Cluster {
             crashes: Default::default(),
             disks: Default::default(),
             declared: Arc::default(),
+            spins: Default::default(),
         }
     }
 
     /// Ends every method that changes a setting. A job has a copy of the cluster, so later runs need new jobs.
     pub(crate) fn changed(self) -> Self {
-        Cluster { declared: Arc::default(), ..self }
+        Cluster { declared: Arc::default(), spins: Default::default(), ..self }
     }
 
     /// Sets the name of the scenario, for the command line and for bundles.

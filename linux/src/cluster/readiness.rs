@@ -4,7 +4,7 @@ use crate::cluster::boot::BOOT_SEED;
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::{NodeSetup, ProgramRole, ReadySign, RunReadiness};
 use seedfast_boundary::{NodeId, ObservationKind, PeerSet};
-use seedfast_sim::trace::{Actor, EventKind, Memory, TraceReader};
+use seedfast_sim::trace::{Actor, EventKind, Memory, NoTrace, TraceReader};
 use seedfast_sim::{PlanExecutor, RunRequest, Scenario};
 use std::time::Duration;
 
@@ -53,7 +53,12 @@ impl Cluster {
     /// # Errors
     /// If the cluster cannot run, or a server is not ready after two simulated minutes. The text ends with the last
     /// lines of that server.
-    pub fn warm_up_until_ready(mut self) -> Result<Self, String> {
+    pub fn warm_up_until_ready(self) -> Result<Self, String> {
+        self.warm_up_with_trace(&mut Memory::default())
+    }
+
+    /// Like [`Self::warm_up_until_ready`]. The trace is that of the boot, if it has failed.
+    pub(crate) fn warm_up_with_trace(mut self, trace: &mut Memory) -> Result<Self, String> {
         self.check_order()?;
         if self.programs.iter().all(|program| program.ready.is_none()) {
             return Ok(self);
@@ -62,18 +67,20 @@ impl Cluster {
         let boots_once = std::mem::take(&mut self.times.boots_once);
         self.times.ends_when_ready = true;
         self = self.faults([]).warm_up(least.max(LONGEST_BOOT));
-        let needed = self.measure_boot()?;
+        let needed = self.measure_boot(trace)?;
         (self.times.ends_when_ready, self.families, self.preempts) = (false, families, preempts);
         self.times.boots_once = boots_once;
         // The margin is for the seeds whose messages and disks are a little slower.
         Ok(self.warm_up(least.max(Duration::from_millis(needed.as_millis() as u64 * 5 / 4 + 1))))
     }
 
-    fn measure_boot(&self) -> Result<Duration, String> {
-        let (mut plan, mut trace) = (self.calm_start_of(&self.plan(BOOT_SEED)), Memory::default());
+    fn measure_boot(&self, trace: &mut Memory) -> Result<Duration, String> {
+        let mut plan = self.calm_start_of(&self.plan(BOOT_SEED));
         plan.schedule.end = self.times.warm_up.as_nanos() as u64;
-        let outcome = self.execute(RunRequest::whole(BOOT_SEED, &plan), &mut trace)?.outcome;
+        let outcome = self.execute(RunRequest::whole(BOOT_SEED, &plan), &mut NoTrace)?.outcome;
         let Some(broken) = outcome.broken else { return Ok(Duration::from_nanos(outcome.sim_nanos)) };
+        // The trace of a boot can be long, so it is recorded only now.
+        self.execute(RunRequest::whole(BOOT_SEED, &plan), trace)?;
         let what = broken.violation.what;
         let node = self.node_names().iter().position(|name| what.split(':').next() == Some(name));
         let events = TraceReader::new(&trace.0).into_iter().flatten().map_while(Result::ok);

@@ -6,6 +6,7 @@ use crate::cluster::{Cluster, RunObserver};
 use crate::kernel::antithesis;
 use crate::kernel::{self, ANTITHESIS, ClusterState, Kernel, NodeSetup, ProgramRole, VIOLATION};
 use crate::platform::sys_space::leave_nodes;
+use crate::platform::sys_status::{in_kernel, job_status};
 use seedfast_boundary::{Geometry, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Process};
 use seedfast_harness::judges::{LogJudge, LogLine};
 use seedfast_sim::{Damage, Formatted, Nanos, Progress, Scene, Schedule, Seen, Violation};
@@ -16,11 +17,19 @@ use std::rc::Rc;
 const _: () = assert!(VIOLATION.0 == seedfast_campaign::VIOLATION.0);
 
 /// One incarnation of a node.
-struct KernelIncarnation(Rc<RefCell<Kernel>>);
+struct KernelIncarnation {
+    node: NodeId,
+    kernel: Rc<RefCell<Kernel>>,
+}
 
 impl Process for KernelIncarnation {
     fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
-        self.0.borrow_mut().turn(now, input, out);
+        if job_status().is_overdue() {
+            return out.observe(VIOLATION, |to| {
+                to.extend_from_slice(b"stuck\nthe watchdog ended the run before this turn")
+            });
+        }
+        in_kernel(self.node.0, || self.kernel.borrow_mut().turn(now, input, out));
     }
 
     fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
@@ -95,7 +104,7 @@ impl ProgramScene {
     fn judge_locks(&self) -> Result<(), Violation> {
         let mut deadlock = None;
         for (node, kernel) in self.kernels.iter().enumerate() {
-            match kernel.borrow_mut().deadlock() {
+            match in_kernel(node as u8, || kernel.borrow_mut().deadlock()) {
                 Ok(found) => deadlock = deadlock.or(found),
                 Err(locks) => self.state.findings.suspect_locks.borrow_mut().push((node, locks)),
             }
@@ -125,15 +134,15 @@ impl ProgramScene {
 
 impl Scene for ProgramScene {
     fn process(&mut self, node: NodeId) -> Box<dyn Process> {
-        Box::new(KernelIncarnation(self.kernel(node).clone()))
+        Box::new(KernelIncarnation { node, kernel: self.kernel(node).clone() })
     }
 
     fn devices(&mut self, node: NodeId) -> Formatted {
-        self.kernel(node).borrow_mut().format()
+        in_kernel(node.0, || self.kernel(node).borrow_mut().format())
     }
 
     fn replacement_devices(&mut self, node: NodeId, _lost: &[Geometry]) -> Formatted {
-        self.kernel(node).borrow_mut().lose_disk()
+        in_kernel(node.0, || self.kernel(node).borrow_mut().lose_disk())
     }
 
     fn may_damage(&self, damage: &Damage<'_>) -> bool {
@@ -141,11 +150,11 @@ impl Scene for ProgramScene {
     }
 
     fn redraw(&mut self, node: NodeId, entropy: &[u8; 32]) {
-        self.kernel(node).borrow_mut().redraw(entropy);
+        in_kernel(node.0, || self.kernel(node).borrow_mut().redraw(entropy));
     }
 
     fn power_lost(&mut self, node: NodeId) {
-        self.kernel(node).borrow_mut().lose_power();
+        in_kernel(node.0, || self.kernel(node).borrow_mut().lose_power());
     }
 
     fn healed(&mut self, at: Instant) {

@@ -4,172 +4,27 @@
 //! fork of the worker, and therefore has the cluster with all of its closures. It runs one plan after another. If the
 //! cluster [boots once](crate::cluster::boot), a job runs one boot and returns to its end after each plan.
 
+pub(crate) mod causes;
+mod messages;
+mod requesting;
 mod serving;
+pub(crate) mod spins;
 pub(crate) mod sys_job;
+mod watch;
 
 use crate::cluster::Cluster;
 use crate::cluster::switches;
-use crate::job::sys_job::JobProcess;
 use crate::kernel::file_system::stricter_than_ext4;
-use crate::platform::function::imports;
-use crate::platform::function::sys_coverage::{self, CoverageCounts};
+use messages::{DiagnosisRequest, JobRequest, JobResponse};
 use seedfast_boundary::Instant;
-use seedfast_campaign::CoreFiles;
-use seedfast_campaign::execute::refusing_on_panic;
+use seedfast_campaign::{CoreFiles, executor};
 use seedfast_sim::draw::Branch;
-use seedfast_sim::explanation::{Explanation, ExplanationRequest, StopPoint};
+use seedfast_sim::explanation::{Explanation, ExplanationRequest};
 use seedfast_sim::trace::{NoTrace, TraceSink};
-use seedfast_sim::{
-    Broken, Outcome, Plan, PlanExecutor, RunOutput, RunRequest, Scenario, Schedule, Timed, Violation, World,
-};
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
-use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, BufReader, Read, Write};
-use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
-
-/// The number of runs after which a job is replaced. Memory that libc allocates for a node is never freed.
-const RUNS_PER_JOB: u32 = 2_000;
-
-#[derive(Default, Serialize, Deserialize)]
-struct JobRequest {
-    seed: u64,
-    plan: Plan,
-    branch: Option<Branch>,
-    until: Option<u64>,
-    wants_history: bool,
-    wants_trace: bool,
-    /// Whether the crash model of ext4 replaces that of the cluster.
-    is_on_ext4: bool,
-    wants_switches: bool,
-    diagnosis: Option<DiagnosisRequest>,
-}
-
-/// What makes a run a diagnostic replay.
-#[derive(Serialize, Deserialize)]
-struct DiagnosisRequest {
-    environment: Vec<(String, String)>,
-    stop: Option<StopPoint>,
-    core_files: Option<CoreFiles>,
-}
-
-/// The results of a run. The bytes of its trace follow.
-#[derive(Serialize, Deserialize)]
-struct JobResponse {
-    /// The invariant, what happened, the time and the event.
-    broken: Option<(String, String, u64, u64)>,
-    trace_hash: u128,
-    /// The bytes of the trace, its events, the delivered messages and the simulated nanoseconds.
-    counts: [u64; 4],
-    effects: BTreeMap<String, u64>,
-    probes: BTreeMap<String, u64>,
-    declared: BTreeSet<String>,
-    executed: BTreeSet<PathBuf>,
-    history: String,
-    switches: Vec<Timed>,
-    explanation: Option<Explanation>,
-    losses_beyond_ext4: Vec<String>,
-    is_cut: bool,
-    is_judged_at_end: bool,
-    is_tainted: bool,
-    /// Whether the verdict needs a second run from the beginning, which a job that has booted cannot make.
-    needs_hindsight: bool,
-    coverage: CoverageCounts,
-}
-
-struct ClusterJob {
-    cluster: Weak<Mutex<BTreeSet<&'static str>>>,
-    process: JobProcess,
-    runs: u32,
-    /// The boot that it continues with each plan.
-    boot: Option<Plan>,
-}
-
-thread_local! {
-    static JOBS: RefCell<Vec<ClusterJob>> = const { RefCell::new(Vec::new()) };
-}
-
-/// Sends a value and the bytes that belong to it.
-fn send(mut to: &UnixStream, value: &impl Serialize, bytes: &[u8]) -> io::Result<()> {
-    let value = serde_json::to_vec(value)?;
-    to.write_all(&[&value.len().to_ne_bytes()[..], &bytes.len().to_ne_bytes(), &value].concat())?;
-    to.write_all(bytes)
-}
-
-fn receive<T: DeserializeOwned>(from: &UnixStream) -> io::Result<(T, Vec<u8>)> {
-    // The two sides take turns, so that the buffer cannot read beyond this message.
-    let (mut from, mut lengths) = (BufReader::new(from), [[0; 8]; 2]);
-    from.read_exact(lengths.as_flattened_mut())?;
-    let [mut value, mut bytes] = lengths.map(|length| vec![0; usize::from_ne_bytes(length)]);
-    from.read_exact(&mut value)?;
-    from.read_exact(&mut bytes)?;
-    Ok((serde_json::from_slice(&value)?, bytes))
-}
+use seedfast_sim::{Broken, Outcome, Plan, PlanExecutor, RunOutput, RunRequest, Violation};
+use std::sync::PoisonError;
 
 impl Cluster {
-    /// Removes this thread's job for the cluster from the list, or starts one.
-    fn take_job(&self, plan: &Plan, seed: u64, boot: Option<Plan>) -> Result<ClusterJob, String> {
-        let cluster = Arc::downgrade(&self.declared);
-        let running = JOBS.with_borrow_mut(|jobs| {
-            jobs.retain(|job| job.cluster.strong_count() > 0);
-            let is_alike =
-                |job: &ClusterJob| job.cluster.ptr_eq(&cluster) && job.boot.is_some() == boot.is_some();
-            jobs.iter().position(is_alike).map(|index| jobs.swap_remove(index))
-        });
-        if let Some(job) = running.filter(|job| job.boot == boot) {
-            return Ok(job);
-        }
-        imports::warn_once();
-        self.check_executables()?;
-        // The first world of a process installs a panic hook. A fork while another thread does that would inherit the
-        // lock, so an empty run makes sure that it is over.
-        let mut scene = refusing_on_panic(|| self.scene(plan, seed))?;
-        World::new().run(0, &Schedule::default(), &mut *scene, &mut NoTrace);
-        drop(scene);
-        let serve = |stream, is_ready: Result<(), String>| {
-            let is_ready =
-                is_ready.and_then(|()| boot.as_ref().map_or(Ok(()), |boot| self.serve_booted(&stream, boot)));
-            self.serve(&stream, &is_ready);
-        };
-        let process = JobProcess::start(self.times.spin_limit, serve).map_err(|why| {
-            format!("no process can be started for its programs ({why}); ask for fewer jobs")
-        })?;
-        Ok(ClusterJob { cluster, process, runs: 0, boot })
-    }
-
-    /// Returns the results of a run and the bytes of its trace.
-    fn run_in_job(&self, request: &JobRequest) -> Result<(JobResponse, Vec<u8>), String> {
-        let may_skip_boot =
-            request.diagnosis.is_none() && request.until.is_none_or(|until| until >= self.boot_end());
-        if let Some(boot) = self.boot_of(&request.plan).filter(|_| may_skip_boot) {
-            let results = self.exchange(request, Some(boot))?;
-            if !results.0.needs_hindsight {
-                return Ok(results);
-            }
-        }
-        self.exchange(request, None)
-    }
-
-    fn exchange(&self, request: &JobRequest, boot: Option<Plan>) -> Result<(JobResponse, Vec<u8>), String> {
-        let mut job = self.take_job(&request.plan, request.seed, boot)?;
-        let exchanged = send(&job.process.stream, request, &[]).and_then(|()| receive(&job.process.stream));
-        let (response, bytes): (Result<JobResponse, String>, _) = exchanged.map_err(|_| {
-            let how = job.process.stop();
-            format!("the process of its programs ended ({how}); check whether the machine ran out of memory")
-        })?;
-        job.runs += 1;
-        response.iter().for_each(|response| sys_coverage::add(&response.coverage));
-        let is_worn = job.runs >= RUNS_PER_JOB || response.as_ref().is_ok_and(|response| response.is_tainted);
-        // A return to the checkpoint undoes both.
-        if !is_worn || job.boot.is_some() {
-            JOBS.with_borrow_mut(|jobs| jobs.push(job));
-        }
-        Ok((response?, bytes))
-    }
-
     fn run_branch(
         &self,
         request: RunRequest<'_>,
@@ -183,22 +38,22 @@ impl Cluster {
             until: request.until.map(Instant::as_nanos),
             wants_history: request.history,
             wants_trace: !trace.discards(),
+            wants_reads: executor::wants_reads(),
             wants_switches: false,
             diagnosis: None,
             is_on_ext4: false,
         };
-        let (mut response, bytes) = self.run_in_job(&request)?;
+        let mut response = self.run_in_job(&request, trace)?;
+        response.reads.take().into_iter().for_each(executor::report_reads);
         if let Some((_, what, ..)) = &mut response.broken
             && !response.losses_beyond_ext4.is_empty()
             && request.branch.is_none()
         {
             let on_ext4 = JobRequest { is_on_ext4: true, wants_trace: false, until: None, ..request };
-            if self.run_in_job(&on_ext4)?.0.broken.is_none() {
+            if self.run_in_job(&on_ext4, &mut NoTrace)?.broken.is_none() {
                 *what += &stricter_than_ext4(&response.losses_beyond_ext4);
             }
         }
-        // The run is over, so it does not matter whether the sink wants more.
-        let _ = trace.write(&bytes);
         let declared = response.declared.iter().map(|name| seedfast_campaign::names::kept(name));
         self.declared.lock().unwrap_or_else(PoisonError::into_inner).extend(declared);
         self.executables.used.lock().unwrap_or_else(PoisonError::into_inner).append(&mut response.executed);
@@ -229,7 +84,7 @@ impl Cluster {
 impl PlanExecutor for Cluster {
     fn list_drawn_faults(&self, seed: u64, plan: &Plan) -> Result<Option<Plan>, String> {
         let request = JobRequest { seed, plan: plan.clone(), wants_switches: true, ..JobRequest::default() };
-        let listed = self.run_in_job(&request)?.0.switches;
+        let listed = self.run_in_job(&request, &mut NoTrace)?.switches;
         Ok((!listed.is_empty()).then(|| switches::with_listed(plan, listed)))
     }
 
@@ -242,20 +97,19 @@ impl PlanExecutor for Cluster {
         request: ExplanationRequest<'_>,
         trace: &mut dyn TraceSink,
     ) -> Result<Option<Explanation>, String> {
-        let (response, bytes) = self.run_in_job(&JobRequest {
+        let request = JobRequest {
             seed: request.run.seed,
             plan: request.run.plan.clone(),
             until: request.run.until.map(Instant::as_nanos),
-            wants_trace: true,
+            wants_trace: !trace.discards(),
             diagnosis: Some(DiagnosisRequest {
                 environment: request.environment.to_vec(),
                 stop: request.stop,
                 core_files: CoreFiles::requested(),
             }),
             ..JobRequest::default()
-        })?;
-        let _ = trace.write(&bytes);
-        Ok(response.explanation)
+        };
+        Ok(self.run_in_job(&request, trace)?.explanation)
     }
 
     fn inputs(&self) -> Vec<(String, Vec<u8>)> {

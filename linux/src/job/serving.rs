@@ -1,8 +1,9 @@
 //! The job's side: runs the plans that its worker sends.
 
-use super::{DiagnosisRequest, JobRequest, JobResponse, receive, send};
+use super::messages::{DiagnosisRequest, JobMessage, JobRequest, JobResponse, receive, send};
 use crate::cluster::Cluster;
 use crate::cluster::explain;
+use crate::cluster::limits;
 use crate::cluster::scene::ProgramScene;
 use crate::cluster::switches;
 use crate::kernel::diagnosis::CorePaths;
@@ -13,14 +14,19 @@ use crate::platform::executable::sys_checkpoint::JobCheckpoint;
 use crate::platform::executable::sys_process::{finish_run, go_home, with_forked_home};
 use crate::platform::function::sys_coverage;
 use crate::platform::function::sys_wakers;
+use crate::platform::machine_files::{self, PathAspect};
 use crate::platform::sys_space::leave_nodes;
+use crate::platform::sys_status::{OrExhausted, abandon_after_panic, job_status};
 use seedfast_boundary::Instant;
 use seedfast_campaign::execute::refusing_on_panic;
-use seedfast_sim::trace::{Memory, TraceSink};
+use seedfast_campaign::executor::MachineReads;
+use seedfast_sim::trace::TraceSink;
 use seedfast_sim::{Broken, Plan, RunOutput, RunRequest, Scene, World};
 use std::cell::RefCell;
+use std::io::BufReader;
 use std::ops::ControlFlow;
 use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
 use std::rc::Rc;
 
 /// What a run has to know from its beginning, but only an earlier run of the same plan can find.
@@ -34,15 +40,53 @@ struct Hindsight {
 type NodeKernels = Vec<Rc<RefCell<Kernel>>>;
 type PreparedRun = (Box<dyn Scene>, Rc<ClusterState>, NodeKernels);
 
-/// Keeps the trace, if it is wanted.
-struct JobSink<'a>(Option<&'a mut Memory>);
+/// Sends the trace to the worker, if it is wanted.
+struct JobSink<'a> {
+    stream: &'a UnixStream,
+    is_wanted: bool,
+    /// The latest piece, and its offset. It is held back because it may have a verdict that a second run replaces.
+    held: Vec<u8>,
+    offset: u64,
+    /// The whole trace, which only a diagnostic replay needs.
+    kept: Option<Vec<u8>>,
+}
+
+impl<'a> JobSink<'a> {
+    fn new(stream: &'a UnixStream, request: &JobRequest) -> Self {
+        let kept = request.diagnosis.is_some().then(Vec::new);
+        JobSink { stream, is_wanted: request.wants_trace, held: Vec::new(), offset: 0, kept }
+    }
+
+    /// Sends a message with the piece that is held.
+    fn send(&mut self, message: &JobMessage) {
+        // If the worker has gone, the next request shows that.
+        let _ = send(self.stream, message, &self.held);
+        self.offset += self.held.len() as u64;
+        self.held.clear();
+    }
+}
 
 impl TraceSink for JobSink<'_> {
     fn write(&mut self, bytes: &[u8]) -> ControlFlow<()> {
         // However a run ends, the world writes its verdict here before it uses statics again.
         leave_nodes();
-        self.0.as_mut().map_or(ControlFlow::Continue(()), |memory| memory.write(bytes))
+        if let Some(kept) = &mut self.kept {
+            kept.extend_from_slice(bytes);
+        }
+        if !self.held.is_empty() {
+            self.send(&JobMessage::Progress(self.offset));
+        }
+        if self.is_wanted {
+            self.held.extend_from_slice(bytes);
+        }
+        ControlFlow::Continue(())
     }
+}
+
+/// Returns `None` when the worker has closed the stream.
+fn next_request(stream: &UnixStream) -> Option<JobRequest> {
+    // The worker awaits each response, so that the buffer cannot read beyond this message.
+    receive(BufReader::new(stream)).ok().map(|(request, _)| request)
 }
 
 impl Cluster {
@@ -51,31 +95,36 @@ impl Cluster {
         // The parent keeps the counts that the fork inherited.
         sys_coverage::take();
         let mut world = World::new();
-        while let Ok((request, _)) = receive::<JobRequest>(stream) {
-            let mut trace = Memory::default();
-            let response = is_ready.clone().and_then(|()| self.run_here(&mut world, &request, &mut trace));
+        while let Some(request) = next_request(stream) {
+            let mut sink = JobSink::new(stream, &request);
+            let response = is_ready.clone().and_then(|()| self.run_here(&mut world, &request, &mut sink));
             finish_run();
-            if send(stream, &response, &trace.0).is_err() {
-                return;
-            }
+            sink.send(&JobMessage::Ended(response.map(Box::new)));
         }
     }
 
     /// Boots, and then serves each request from a checkpoint. It returns only when the worker has closed the stream.
-    pub(super) fn serve_booted(&self, stream: &UnixStream, boot: &Plan) -> Result<(), String> {
-        let failure = |why| format!("the booted world cannot be copied ({why}); ask for fewer jobs");
+    pub(super) fn serve_booted(&self, stream: &UnixStream, is_ready: Result<(), String>, boot: &Plan) {
         sys_coverage::take();
-        let (mut world, mut trace) = (World::new(), Memory::default());
-        let mut scene = refusing_on_panic(|| self.program_scene(boot))?;
-        self.run_boot(&mut world, boot, u64::MAX, &mut scene, &mut JobSink(Some(&mut trace)));
-        let checkpoint = JobCheckpoint::take().map_err(failure)?;
-        let Ok((request, _)) = receive::<JobRequest>(stream) else { return Ok(()) };
-        let run = || self.run_once(&mut world, Some(scene), &request, &mut Hindsight::default(), &mut trace);
-        let response =
-            if self.has_functions() { with_forked_home(run).map_err(failure).flatten() } else { run() };
+        let mut world = World::new();
+        let mut sink = JobSink::new(stream, &JobRequest { wants_trace: true, ..JobRequest::default() });
+        let mut scene = match is_ready.and_then(|()| refusing_on_panic(|| self.program_scene(boot))) {
+            Ok(scene) => scene,
+            Err(why) => {
+                sink.send(&JobMessage::Booted);
+                return self.serve(stream, &Err(why));
+            }
+        };
+        self.run_boot(&mut world, boot, u64::MAX, &mut scene, &mut sink);
+        leave_nodes();
+        sink.send(&JobMessage::Booted);
+        let checkpoint = JobCheckpoint::take().or_exhausted("copy the booted cluster");
+        let Some(request) = next_request(stream) else { return };
+        sink.is_wanted = request.wants_trace;
+        let run = || self.run_once(&mut world, Some(scene), &request, &mut Hindsight::default(), &mut sink);
+        let response = if self.has_functions() { with_forked_home(run) } else { run() };
         finish_run();
-        // If the worker has gone, the next request shows that.
-        let _ = send(stream, &response, if request.wants_trace { &trace.0 } else { &[] });
+        sink.send(&JobMessage::Ended(response.map(Box::new)));
         checkpoint.roll_back()
     }
 
@@ -83,18 +132,32 @@ impl Cluster {
         &self,
         world: &mut World,
         request: &JobRequest,
-        trace: &mut Memory,
+        sink: &mut JobSink<'_>,
     ) -> Result<JobResponse, String> {
         if request.diagnosis.is_some() {
             sys_wakers::install();
         }
         let mut hindsight = Hindsight::default();
-        let response = self.run_once(world, None, request, &mut hindsight, trace)?;
+        let response = self.run_once(world, None, request, &mut hindsight, sink)?;
         if hindsight == Hindsight::default() {
             return Ok(response);
         }
-        trace.0.clear();
-        self.run_once(world, None, request, &mut hindsight, trace)
+        *sink = JobSink::new(sink.stream, request);
+        self.run_once(world, None, request, &mut hindsight, sink)
+    }
+
+    /// Sorts what a run has read of the machine, by the paths on a node.
+    fn reads_on_node(&self, recorded: impl Iterator<Item = (PathAspect, PathBuf)>) -> MachineReads {
+        let mut reads = MachineReads::default();
+        for (aspect, path) in recorded {
+            let paths = match aspect {
+                PathAspect::Contents => &mut reads.contents,
+                PathAspect::Listing => &mut reads.listings,
+                PathAspect::Entry => &mut reads.entries,
+            };
+            paths.insert(self.executables.on_node(&path).display().to_string());
+        }
+        reads
     }
 
     /// Applies what a request changes about a run beside its plan.
@@ -159,17 +222,22 @@ impl Cluster {
         booted: Option<ProgramScene>,
         request: &JobRequest,
         hindsight: &mut Hindsight,
-        trace: &mut Memory,
+        sink: &mut JobSink<'_>,
     ) -> Result<JobResponse, String> {
-        let mut sink = JobSink(request.wants_trace.then_some(&mut *trace));
-        let (mut scene, state, kernels) = self.prepare(world, booted, request, hindsight, &mut sink)?;
+        let (mut scene, state, kernels) = self.prepare(world, booted, request, hindsight, sink)?;
         let plan = switches::for_world(&request.plan);
         let until = request.until.map(Instant::from_nanos);
         let run =
             RunRequest { until, history: request.wants_history, ..RunRequest::whole(request.seed, &plan) };
         let run_rest = if self.times.boots_once { World::run_booted } else { World::run_branch };
-        let output = run_rest(world, run, request.branch, &mut *scene, &mut sink);
+        let output = run_rest(world, run, request.branch, &mut *scene, sink);
+        if job_status().has_kernel_panicked() {
+            abandon_after_panic(
+                output.outcome.broken.as_ref().map_or("a panic", |broken| &broken.violation.what),
+            );
+        }
         go_home();
+        let reads = machine_files::take_reads();
         hindsight.suspect_locks = state.findings.suspect_locks.take();
         if request.diagnosis.is_some() && explain::is_pile_up(&output) {
             // The run ended before the judge of deadlocks, and a cycle of locks may be what the threads wait behind.
@@ -180,8 +248,13 @@ impl Cluster {
             hindsight.suspect_locks = suspects.collect();
         }
         let explanation = request.diagnosis.as_ref().map(|DiagnosisRequest { stop, .. }| {
-            let (explanation, step) =
-                explain::assemble(&kernels, &output, &trace.0, plan.schedule.end, stop.unwrap_or_default());
+            let (explanation, step) = explain::assemble(
+                &kernels,
+                &output,
+                sink.kept.as_deref().unwrap_or_default(),
+                plan.schedule.end,
+                stop.unwrap_or_default(),
+            );
             hindsight.stop = stop.and(step);
             leave_nodes();
             explanation
@@ -196,7 +269,8 @@ impl Cluster {
         let place = state.findings.place.take().map(|(_, place)| format!(", {place}")).unwrap_or_default();
         Ok(JobResponse {
             broken: outcome.broken.map(|Broken { violation, at, event }| {
-                (violation.invariant, violation.what + &place, at, event)
+                let advice = limits::advice(&violation.invariant);
+                (violation.invariant, violation.what + &place + advice, at, event)
             }),
             trace_hash: outcome.trace_hash,
             counts: [outcome.trace_bytes, outcome.events, outcome.delivered, outcome.sim_nanos],
@@ -205,6 +279,8 @@ impl Cluster {
             losses_beyond_ext4: state.findings.losses_beyond_ext4.take(),
             declared: state.findings.declared.take(),
             executed: state.findings.executed.take(),
+            reads: request.wants_reads.then(|| self.reads_on_node(reads)),
+            calls_left: kernels.iter().map(|kernel| kernel.borrow_mut().calls_left()).sum(),
             history,
             explanation,
             switches: state.switches.recorded.take().unwrap_or_default(),

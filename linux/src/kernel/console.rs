@@ -1,7 +1,7 @@
 //! What programs print, and what the kernel reports about them. Every line is an observation.
 
 use super::Kernel;
-use seedfast_boundary::ObservationKind;
+use seedfast_boundary::{ObservationKind, Outbox};
 use std::fmt;
 use std::io::Write;
 
@@ -18,6 +18,10 @@ pub(crate) const ANTITHESIS_PATH: &str = "/dev/antithesis";
 pub(super) const OBSERVATIONS_PATH: &str = "/dev/observations";
 /// The length from which an incomplete line is logged, so that memory is bounded.
 const LONGEST_LINE: usize = 1 << 20;
+/// The default of `max_output`.
+const DEFAULT_OUTPUT: usize = 64 << 20;
+/// The least that a line counts towards that limit, because the trace and the judges keep more than its text.
+const SHORTEST_LINE: usize = 64;
 
 /// A file whose contents become observations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,40 +43,85 @@ pub(super) fn without_colours(mut line: &[u8], to: &mut Vec<u8>) {
     to.extend_from_slice(line);
 }
 
-impl Kernel {
-    /// Prints the bytes in `scratch`.
-    pub(super) fn print(&mut self, console: ConsoleKind) {
-        let kind = match (console, self.caller.scratch.split_first()) {
+/// The output of a node.
+#[derive(Default)]
+pub(super) struct NodeConsole {
+    /// The incomplete last line of each kind.
+    lines: [Vec<u8>; 3],
+    /// The bytes of all of the node's programs so far.
+    printed: usize,
+}
+
+impl NodeConsole {
+    /// Turns bytes into observations, until more than `limit` were printed.
+    fn write(
+        &mut self,
+        console: ConsoleKind,
+        bytes: &[u8],
+        limit: usize,
+        out: &mut Outbox,
+        mut on_line: impl FnMut(&[u8]),
+    ) {
+        let kind = match (console, bytes.split_first()) {
             (_, None) => return,
             (ConsoleKind::Observations, Some((kind, bytes))) => {
-                return self.out.observe(ObservationKind(*kind), |to| to.extend_from_slice(bytes));
+                self.printed += bytes.len().max(SHORTEST_LINE);
+                return out.observe(ObservationKind(*kind), |to| to.extend_from_slice(bytes));
             }
             (ConsoleKind::Antithesis, _) => ANTITHESIS,
             _ => ObservationKind::LOG,
         };
-        let (line, mut is_ready) = (&mut self.program.lines[console as usize], false);
-        for piece in self.caller.scratch.split_inclusive(|byte| *byte == b'\n') {
+        let line = &mut self.lines[console as usize];
+        for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
+            self.printed += piece.len();
+            if self.printed > limit {
+                return;
+            }
             line.extend_from_slice(piece);
             if piece.ends_with(b"\n") || line.len() >= LONGEST_LINE {
-                self.out.observe(kind, |to| without_colours(line.trim_ascii_end(), to));
+                self.printed += SHORTEST_LINE.saturating_sub(line.len());
+                out.observe(kind, |to| without_colours(line.trim_ascii_end(), to));
                 if kind == ANTITHESIS
                     && let Some(probe) = crate::kernel::antithesis::probe(line)
                 {
-                    self.out.observe(ObservationKind::PROBE, |to| to.extend_from_slice(probe.as_bytes()));
+                    out.observe(ObservationKind::PROBE, |to| to.extend_from_slice(probe.as_bytes()));
                 }
-                is_ready |= self.cluster.supervision.readiness.is_sign(self.setup.node, line);
+                on_line(line);
                 line.clear();
             }
         }
+    }
+
+    pub(super) fn discard_incomplete_lines(&mut self) {
+        self.lines.iter_mut().for_each(Vec::clear);
+    }
+}
+
+impl Kernel {
+    /// Prints the bytes in `scratch`.
+    pub(super) fn print(&mut self, kind: ConsoleKind) {
+        let rules = &self.cluster.supervision;
+        let limit = rules.growth.output.unwrap_or(DEFAULT_OUTPUT);
+        let mut is_ready = false;
+        let on_line = |line: &[u8]| is_ready |= rules.readiness.is_sign(self.setup.node, line);
+        self.console.write(kind, &self.caller.scratch, limit, &mut self.out, on_line);
         if is_ready {
             self.become_ready();
+        }
+        if self.console.printed > limit {
+            self.violate(
+                "output limit",
+                &format!("has printed more than {limit} bytes, with each line as at least {SHORTEST_LINE}"),
+            );
+            // The verdict takes effect when the turn ends.
+            self.caller.clock().budget = 0;
         }
     }
 
     /// Logs the incomplete last lines of a program that ends.
     pub(super) fn flush_console(&mut self) {
         for console in [ConsoleKind::Output, ConsoleKind::Errors] {
-            if !self.program.lines[console as usize].is_empty() {
+            if !self.console.lines[console as usize].is_empty() {
                 self.caller.scratch.clear();
                 self.caller.scratch.push(b'\n');
                 self.print(console);

@@ -113,8 +113,6 @@ struct RunningProgram {
     terminals: terminals::TerminalTable,
     /// The number of waits for futexes that have begun.
     futex_waits: u64,
-    /// The incomplete last line of each kind of console.
-    lines: [Vec<u8>; 3],
 }
 
 /// The state of the current turn.
@@ -137,6 +135,7 @@ pub(crate) struct Kernel {
     caller: Caller,
     objects: descriptors::ObjectTable,
     program: RunningProgram,
+    console: console::NodeConsole,
     supervisor: supervisor::Supervisor,
     crash_points: crash_points::CrashPoints,
     network: network::NetworkStack,
@@ -160,6 +159,7 @@ impl Kernel {
             setup,
             cluster,
             program: RunningProgram::default(),
+            console: console::NodeConsole::default(),
             supervisor: supervisor::Supervisor::default(),
             crash_points: crash_points::CrashPoints::default(),
             turn: KernelTurn::default(),

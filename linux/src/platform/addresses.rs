@@ -88,3 +88,11 @@ pub(super) fn share_of_mapped(node: usize, nodes: usize) -> Range<usize> {
     let start = MAPPED.start + node * length;
     start..start + length
 }
+
+/// Returns the node whose function has its memory at an address, in a cluster of this size.
+pub(crate) fn node_at(address: usize, nodes: usize) -> Option<usize> {
+    if SIMULATED.contains(&address) {
+        return Some((address - SIMULATED.start) / NODE);
+    }
+    MAPPED.contains(&address).then(|| (address - MAPPED.start) / share_of_mapped(0, nodes).len())
+}

@@ -10,6 +10,7 @@ mod events;
 pub(crate) mod executable;
 pub(crate) mod function;
 pub(crate) mod internet;
+pub(crate) mod machine_files;
 pub(crate) mod processor;
 pub(crate) mod pseudo;
 pub(crate) mod ring_abi;
@@ -20,8 +21,9 @@ pub(crate) mod sys_mappings;
 mod sys_memory;
 mod sys_node;
 pub(crate) mod sys_plain;
+pub(crate) mod sys_status;
 
-pub(crate) use addresses::{LOW, MAPPED, PAGE, RELOCATED_BASE, USER_END};
+pub(crate) use addresses::{LOW, MAPPED, PAGE, RELOCATED_BASE, USER_END, node_at};
 pub(crate) use clock::{ClockPage, is_in_page, is_wall};
 pub(crate) use events::{INTERRUPTED, RESTART, SignalFrame, SystemCall};
 pub(crate) use executable::format::ElfProgram;
@@ -52,12 +54,8 @@ pub(crate) struct BadAddress;
 pub(crate) enum PlatformError {
     /// It fails on Linux too, with this error number.
     Errno(i32),
-    /// It exceeds a limit of the platform or of the machine, which the text names.
+    /// It exceeds a limit of the platform, which the text names.
     Unsupported(&'static str),
 }
 
 pub(crate) type PlatformResult<T> = Result<T, PlatformError>;
-
-const NO_REAL_PROCESS: PlatformError = PlatformError::Unsupported(
-    "a process beyond this machine's limits (see `ulimit -u -v -f`; the test has to be position-independent)",
-);

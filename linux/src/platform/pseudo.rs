@@ -35,6 +35,6 @@ pub(crate) const REAL_CLOCK: i64 = 1_008;
 pub(crate) const EXECUTE: i64 = 1_020;
 pub(crate) const EXCEPTION: i64 = 1_021;
 pub(crate) const ENDLESS_LOOP: i64 = 1_022;
-/// Only a diagnostic replay has these. They never reach the scheduler.
+/// Only a diagnostic replay, or a run under `max_memory`, has these. They never reach the scheduler.
 pub(crate) const WAKER: i64 = 1_098;
 pub(crate) const HEAP_GREW: i64 = 1_099;

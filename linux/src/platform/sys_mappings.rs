@@ -5,6 +5,8 @@ pub(crate) use crate::platform::addresses::{LOW, MAPPED};
 use crate::platform::executable::sys_process::{RealProcess, go_home};
 use crate::platform::executable::sys_shared::MEMORY_FILE_NAME;
 use crate::platform::function::sys_thread::raw_call;
+use crate::platform::machine_files;
+use crate::platform::sys_status::{OrExhausted, exhausted};
 use crate::platform::{PlatformError, PlatformResult};
 use libc::*;
 use std::cell::{Cell, OnceCell};
@@ -23,6 +25,10 @@ const RESERVATION: i32 = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE;
 unsafe fn on_range(number: i64, range: &Range<usize>, [c, d, e, f]: [usize; 4]) -> PlatformResult<()> {
     // SAFETY: this is the caller's promise.
     let result = unsafe { raw_call(number, [range.start, range.len(), c, d, e, f]) };
+    // The model has allowed the request, so these errors come from a limit of the machine.
+    if number == SYS_mmap || (number != SYS_msync && result == -i64::from(ENOMEM)) {
+        result.or_exhausted("map memory");
+    }
     if result < 0 { Err(PlatformError::Errno(-result as i32)) } else { Ok(()) }
 }
 
@@ -176,33 +182,16 @@ pub(crate) struct SharedPages {
     length: Cell<u64>,
 }
 
-/// Raises the soft limit of descriptors, because a run may map more files than it usually allows.
-pub(crate) fn raise_descriptor_limit() {
-    let mut limit = rlimit { rlim_cur: 0, rlim_max: 0 };
-    // SAFETY: the limit is complete.
-    unsafe {
-        if getrlimit(RLIMIT_NOFILE, &mut limit) == 0 {
-            setrlimit(RLIMIT_NOFILE, &rlimit { rlim_cur: limit.rlim_max, ..limit });
-        }
-    }
-}
-
 impl SharedPages {
-    pub(crate) fn new() -> Option<Self> {
+    pub(crate) fn new() -> Self {
         // SAFETY: the name is terminated, and the descriptor has no other owner.
-        unsafe {
-            let create = || memfd_create(MEMORY_FILE_NAME.as_ptr(), MFD_CLOEXEC);
-            let mut fd = create();
-            if fd < 0 {
-                raise_descriptor_limit();
-                fd = create();
+        let file = unsafe {
+            match memfd_create(MEMORY_FILE_NAME.as_ptr(), MFD_CLOEXEC) {
+                -1 => exhausted("create a file in memory", std::io::Error::last_os_error()),
+                fd => File::from_raw_fd(fd),
             }
-            (fd >= 0).then(|| SharedPages {
-                file: File::from_raw_fd(fd).into(),
-                machine_path: None,
-                length: Cell::new(0),
-            })
-        }
+        };
+        SharedPages { file: file.into(), machine_path: None, length: Cell::new(0) }
     }
 
     pub(crate) fn of_machine(path: PathBuf, length: u64) -> Self {
@@ -216,7 +205,7 @@ impl SharedPages {
     /// Returns the real file, unless the machine does not allow reading it.
     pub(crate) fn open(&self) -> Option<&File> {
         if self.file.get().is_none() {
-            self.file.set(File::open(self.machine_path()?).ok()?).ok()?;
+            self.file.set(machine_files::open(self.machine_path()?)?).ok()?;
         }
         self.file.get()
     }
@@ -256,7 +245,7 @@ impl SharedPages {
 
     pub(crate) fn set_length(&self, length: u64) {
         if self.length.replace(length) != length {
-            self.file().set_len(length).expect("a file in memory can have any length");
+            self.file().set_len(length).or_exhausted("extend a file in memory");
         }
     }
 
@@ -267,7 +256,7 @@ impl SharedPages {
     }
 
     pub(crate) fn write(&self, at: u64, bytes: &[u8]) {
-        self.file().write_all_at(bytes, at).expect("the machine has memory for a mapped file");
+        self.file().write_all_at(bytes, at).or_exhausted("write a file in memory");
     }
 
     /// Replaces a range with zeros.

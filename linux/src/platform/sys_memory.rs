@@ -9,7 +9,8 @@ use super::addresses::{PAGE, RINGS, USER_END};
 use super::executable::sys_process::{ProcessUse, RealProcess, go_home};
 use super::space::{AddressSpace, CodeRunner};
 use super::sys_mappings::{MappingArea, map};
-use super::{BadAddress, NO_REAL_PROCESS, PlatformResult};
+use super::{BadAddress, PlatformResult};
+use crate::platform::sys_status::OrExhausted;
 use std::arch::naked_asm;
 use std::ops::Range;
 use std::slice;
@@ -81,7 +82,7 @@ impl RealMemory {
         }
         self.enter();
         Ok(RealMemory {
-            process: Some(RealProcess::fork(purpose).or(Err(NO_REAL_PROCESS))?),
+            process: Some(RealProcess::fork(purpose)),
             area: self.area.as_ref().map(MappingArea::fork),
             rings: self.rings.clone(),
         })
@@ -159,7 +160,8 @@ impl AddressSpace {
         // SAFETY: the range belongs to this node, and a program runs, so there is a loader.
         unsafe {
             (*self.node.loader).homes[self.node.number].has_rings = true;
-            map(start..end, protection, libc::MAP_FIXED).ok().map(|()| start)
+            map(start..end, protection, libc::MAP_FIXED).or_exhausted("map memory");
+            Some(start)
         }
     }
 

@@ -11,11 +11,11 @@ use super::function::sys_statics::Statics;
 use super::function::sys_thread::{self, JobControl, NodeShared, Registers};
 use super::function::sys_traps;
 use super::sys_mappings::map;
+use crate::platform::sys_status::job_status;
 use std::cell::{Cell, UnsafeCell};
 use std::ops::Range;
 use std::ptr;
 use std::rc::Rc;
-use std::time::Duration;
 
 /// What a job process keeps from one run to the next. It is never freed.
 pub(super) struct Loader {
@@ -35,7 +35,7 @@ thread_local! {
 ///
 /// # Safety
 /// The caller must be the only thread of the process, and call this once.
-pub(crate) unsafe fn install(spin_limit: Duration) -> Result<(), String> {
+pub(crate) unsafe fn install() -> Result<(), String> {
     // SAFETY: the mapping replaces nothing, the loader is never freed, and the rest is the caller's promise.
     unsafe {
         map(SIMULATED, libc::PROT_NONE, libc::MAP_FIXED_NOREPLACE).map_err(|why| {
@@ -49,7 +49,7 @@ pub(crate) unsafe fn install(spin_limit: Duration) -> Result<(), String> {
                 layout: statics.layout,
                 simulator,
                 selector: 0,
-                tick_limit: (spin_limit.div_duration_f64(sys_traps::TICK).ceil() as u32).saturating_add(1),
+                status: job_status(),
                 patches: CodePatches::new()?,
                 reads_cycles: false,
                 is_shared: false,

@@ -9,6 +9,8 @@ mod explore;
 mod fakes;
 mod former;
 mod kinds;
+#[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+mod machine;
 mod merge;
 mod play;
 mod recording;

@@ -11,15 +11,17 @@ use crate::FileSystem;
 use crate::kernel::ProgramRole;
 use seedfast_campaign::names::kept;
 use seedfast_campaign::scenario_files::{ScenarioSource, decode};
+use seedfast_campaign::text::shell_path;
 use seedfast_campaign::user_error::UserError;
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_sim::Scenario;
+use seedfast_sim::trace::Memory;
 use std::time::Duration;
 use toml::de::DeTable;
 use values::{Mistake, ParseResult, TomlEntry};
 
 /// The keys of the whole file, in the order in which they apply.
-const KEYS: [&str; 23] = [
+const KEYS: [&str; 25] = [
     "faults",
     "without",
     "faults_for",
@@ -38,6 +40,8 @@ const KEYS: [&str; 23] = [
     "max_descriptors",
     "max_threads",
     "max_memory",
+    "max_resident_memory",
+    "max_output",
     "numbers",
     "server",
     "client",
@@ -74,7 +78,16 @@ pub fn parse(source: &mut ScenarioSource) -> Result<&'static dyn Scenario, UserE
         let line = 1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
         UserError::new(format!("{name}, line {line}: {what}"))
     })?;
-    let cluster = cluster.warm_up_until_ready().map_err(|why| UserError::new(format!("{name}: {why}")))?;
+    let mut trace = Memory::default();
+    let cluster = cluster.warm_up_with_trace(&mut trace).map_err(|mut why| {
+        if !trace.0.is_empty() {
+            why += &format!(
+                "\n  `replay {} 0 --verbose --kind log` shows the lines of all nodes",
+                shell_path(name.as_ref())
+            );
+        }
+        UserError::new(format!("{name}: {why}")).with_trace(trace.0)
+    })?;
     // A worker that the watchdog gave up may use it until the process ends.
     Ok(Box::leak(Box::new(cluster)))
 }
@@ -145,6 +158,8 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
         "max_descriptors" => cluster.max_descriptors(limit()?),
         "max_threads" => cluster.max_threads(limit()?),
         "max_memory" => cluster.max_memory(entry.size()?),
+        "max_resident_memory" => cluster.max_resident_memory(entry.size()?),
+        "max_output" => cluster.max_output(entry.size()?),
         "numbers" => entry.entries("{ ORDERS = [1, 50] }")?.into_iter().try_fold(cluster, number)?,
         "server" => programs::add_all(cluster, entry, ProgramRole::Server, source)?,
         "client" => programs::add_all(cluster, entry, ProgramRole::Client, source)?,

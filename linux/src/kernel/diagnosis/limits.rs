@@ -2,7 +2,7 @@
 
 use super::stacks::StackId;
 use crate::kernel::processes::FIRST_PROCESS;
-use crate::kernel::{Kernel, SystemCall, pseudo};
+use crate::kernel::{CALLS_PER_TURN, Kernel, SystemCall, pseudo};
 use libc::{SYS_brk, SYS_clone, SYS_mmap, SYS_mprotect, SYS_mremap};
 use std::collections::BTreeMap;
 
@@ -10,6 +10,14 @@ use std::collections::BTreeMap;
 const HEAP_SAMPLES: usize = 256;
 /// Maximum number of places that are named for a leak.
 const ORIGINS: usize = 3;
+/// The default of `max_resident_memory`.
+const DEFAULT_RESIDENT: usize = 2 << 30;
+/// The bytes by which a process may exceed `max_memory` without being hurried to the end of its turn.
+const TRANSIENT: usize = 256 << 20;
+/// Beyond that, the turn ends after this number of allocations. A few large, temporary buffers are no leak.
+const EXCESSIVE_ALLOCATIONS: i32 = 8;
+/// The calls by which an executable allocates.
+const ALLOCATIONS: [i64; 4] = [SYS_brk, SYS_mmap, SYS_mprotect, SYS_mremap];
 
 /// What no process may exceed.
 #[derive(Clone, Copy, Default)]
@@ -17,6 +25,15 @@ pub(crate) struct GrowthLimits {
     pub(crate) descriptors: Option<usize>,
     pub(crate) threads: Option<usize>,
     pub(crate) memory: Option<usize>,
+    /// These two apply to a whole node, and have defaults.
+    pub(crate) resident_memory: Option<usize>,
+    pub(crate) output: Option<usize>,
+}
+
+impl GrowthLimits {
+    pub(crate) fn resident_limit(&self) -> usize {
+        self.resident_memory.unwrap_or(DEFAULT_RESIDENT.max(self.memory.unwrap_or(0).saturating_mul(4)))
+    }
 }
 
 /// Returns stacks, each with the amount of a resource that it created.
@@ -25,7 +42,7 @@ type OriginSearch = fn(&mut Kernel) -> Vec<(StackId, usize)>;
 impl Kernel {
     #[inline]
     pub(super) fn judge_limits(&mut self) {
-        let GrowthLimits { descriptors, threads, memory } = self.cluster.supervision.growth;
+        let GrowthLimits { descriptors, threads, memory, .. } = self.cluster.supervision.growth;
         if descriptors.or(threads).or(memory).is_some() {
             self.find_in_processes(|kernel| kernel.judge_process().then_some(()));
         }
@@ -33,7 +50,7 @@ impl Kernel {
 
     /// Returns whether the current process fails the run.
     fn judge_process(&mut self) -> bool {
-        let GrowthLimits { descriptors, threads, memory } = self.cluster.supervision.growth;
+        let GrowthLimits { descriptors, threads, memory, .. } = self.cluster.supervision.growth;
         if let Some(limit) = descriptors.filter(|limit| self.caller.open_descriptors().count() > *limit) {
             self.exceed("descriptor limit", limit, "open descriptors", Self::descriptor_origins);
         } else if let Some(limit) =
@@ -55,6 +72,24 @@ impl Kernel {
             return false;
         }
         true
+    }
+
+    /// Shortens the turn of a process that keeps allocating far beyond its limit, so that it is judged although it never
+    /// waits. Returns whether the turn has to end for that reason.
+    pub(super) fn charge_allocation(&mut self, call: &SystemCall) -> bool {
+        let Some(limit) = self.cluster.supervision.growth.memory else { return false };
+        let allocates =
+            call.number == pseudo::HEAP_GREW || (self.runs_image() && ALLOCATIONS.contains(&call.number));
+        if !allocates || self.allocated_bytes() <= Some(limit.saturating_add(TRANSIENT)) {
+            return false;
+        }
+        self.caller.clock().budget -= CALLS_PER_TURN / EXCESSIVE_ALLOCATIONS;
+        self.calls_left() < 0
+    }
+
+    /// Returns the number of calls that the latest turn has left.
+    pub(crate) fn calls_left(&mut self) -> i64 {
+        self.caller.clock().budget.into()
     }
 
     fn allocated_bytes(&mut self) -> Option<usize> {
@@ -127,7 +162,7 @@ impl Kernel {
         let peak = self.diagnosis().program.peaks.entry(process).or_insert(bytes);
         let growth = bytes.saturating_sub(*peak);
         *peak += growth;
-        if growth > 0 && [SYS_brk, SYS_mmap, SYS_mprotect, SYS_mremap].contains(&call.number) {
+        if growth > 0 && ALLOCATIONS.contains(&call.number) {
             self.record_growth(thread, growth);
         }
     }
@@ -141,8 +176,10 @@ impl Kernel {
     }
 
     pub(super) fn record_growth(&mut self, thread: usize, bytes: usize) -> i64 {
-        let stack = self.stack_id(thread);
-        *self.heap_growth().entry(stack).or_default() += bytes;
+        if self.diagnosis.is_some() {
+            let stack = self.stack_id(thread);
+            *self.heap_growth().entry(stack).or_default() += bytes;
+        }
         0
     }
 }

@@ -182,16 +182,16 @@ impl Kernel {
         self.reset_locks();
         if let Some(diagnosis) = &mut self.diagnosis {
             (diagnosis.program, diagnosis.failure) = (ProgramActivity::default(), None);
-            self.sample_heap();
         }
+        self.sample_heap();
     }
 
     /// Runs a thread, whose last call returned `result`, until its next call.
     #[inline(always)]
     pub(super) fn resume_watched(&mut self, thread: usize, result: i64) -> SystemCall {
         let mut call = self.resume_thread(thread, result);
-        if self.diagnosis.is_some() {
-            call = self.record_call(thread, call);
+        if self.diagnosis.is_some() || self.cluster.supervision.growth.memory.is_some() {
+            call = self.watch_call(thread, call);
         }
         if (call.number == libc::SYS_futex || self.locks.is_active()) && !self.runs_image() {
             self.sample_locks(thread, &call);
@@ -199,10 +199,14 @@ impl Kernel {
         call
     }
 
-    /// Serves the calls that exist only in a diagnostic replay, and returns the first other one.
+    /// Serves the calls that exist only in a diagnostic replay or under `max_memory`, and returns the first other one.
     #[cold]
-    fn record_call(&mut self, thread: usize, mut call: SystemCall) -> SystemCall {
+    fn watch_call(&mut self, thread: usize, mut call: SystemCall) -> SystemCall {
         loop {
+            if self.charge_allocation(&call) && call.number == pseudo::HEAP_GREW {
+                // The scheduler holds the thread at any call now.
+                call = SystemCall::new(libc::SYS_gettid, &[]);
+            }
             let result = match call.number {
                 pseudo::WAKER => self.record_waker(thread, call.arguments),
                 pseudo::HEAP_GREW => self.record_growth(thread, call.arguments[0]),
@@ -210,6 +214,13 @@ impl Kernel {
             };
             call = self.resume_thread(thread, result);
         }
+        if self.diagnosis.is_some() {
+            self.record_call(thread, call);
+        }
+        call
+    }
+
+    fn record_call(&mut self, thread: usize, call: SystemCall) {
         self.record_lines(None);
         let closing = self.about_to_close(&call);
         let (turn, activity) = (self.caller.turn, self.activity(thread));
@@ -229,7 +240,6 @@ impl Kernel {
         if matches!(call.number, pseudo::PANIC | pseudo::FAULT | pseudo::SPIN | pseudo::REAL_CLOCK) {
             self.record_failure(thread);
         }
-        call
     }
 
     fn stop_for_debugger(&mut self, thread: usize) {
@@ -305,6 +315,8 @@ impl Kernel {
     /// Records the lines that were logged since the last search.
     fn record_lines(&mut self, thread: Option<usize>) {
         let end = self.out.outputs().len();
+        // One write can have thousands of lines.
+        let mut origin = None;
         for index in std::mem::replace(&mut self.diagnosis().scanned, end)..end {
             let Output::Observe { kind: kind @ (ObservationKind::LOG | VIOLATION), bytes } =
                 &self.out.outputs()[index]
@@ -319,15 +331,31 @@ impl Kernel {
                 Some(notice) if !notice.starts_with("http") => (ActionKind::Lifecycle, notice.into()),
                 _ => (ActionKind::Log, line.into()),
             };
-            self.record(thread, action, index + 1);
+            let origin = origin.get_or_insert_with(|| self.origin_of(thread)).clone();
+            self.record_from(origin, action, index + 1);
         }
     }
 
-    fn record(&mut self, thread: Option<usize>, mut action: ProgramAction, outputs: usize) {
+    /// Returns the label and the stack of the thread that acts, if it is not the kernel.
+    fn origin_of(&mut self, thread: Option<usize>) -> (String, Option<StackId>) {
+        thread.map(|thread| (self.thread_label(thread), Some(self.stack_id(thread)))).unwrap_or_default()
+    }
+
+    fn record(&mut self, thread: Option<usize>, action: ProgramAction, outputs: usize) {
+        let origin = self.origin_of(thread);
+        self.record_from(origin, action, outputs);
+    }
+
+    fn record_from(
+        &mut self,
+        (thread, stack): (String, Option<StackId>),
+        mut action: ProgramAction,
+        outputs: usize,
+    ) {
         action.node = Some(self.setup.node);
-        action.thread = thread.map(|thread| self.thread_label(thread)).unwrap_or_default();
-        let (turn, stack, diagnosis) =
-            (self.caller.turn, thread.map(|thread| self.stack_id(thread)), self.diagnosis());
+        action.thread = thread;
+        let turn = self.caller.turn;
+        let diagnosis = self.diagnosis();
         if diagnosis.actions.len() == MOST_ACTIONS {
             diagnosis.actions.pop_front();
         }

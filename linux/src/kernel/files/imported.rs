@@ -10,11 +10,13 @@ use super::system::FileGenerator;
 use super::{FileCall, InodeId, NodeFiles};
 use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
+use crate::kernel::descriptors::ObjectId;
 use crate::kernel::settings::SYSTEM_PATHS;
 use crate::platform::executable::format::ExecutableFormat;
+use crate::platform::machine_files::{self, PathAspect};
 use crate::platform::sys_mappings::SharedPages;
 use libc::*;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::MetadataExt;
@@ -35,6 +37,8 @@ pub(super) struct MachineView {
     shows_system: bool,
     /// The names that were looked up on the machine. One that the node has removed must not return.
     examined: BTreeSet<EntryKey>,
+    /// The machine's paths of the inodes that no path has led to yet. A listing adds many, on which the run does not depend.
+    unused: BTreeMap<InodeId, PathBuf>,
     /// The files in `/etc` that are visible because a link in `/usr` leads to them.
     linked: Vec<PathBuf>,
 }
@@ -53,6 +57,12 @@ fn is_package_configuration(path: &Path) -> bool {
 }
 
 impl NodeFiles {
+    /// Whether an open object is the cache of the dynamic loader.
+    pub(in crate::kernel) fn is_loader_cache(&self, object: ObjectId) -> bool {
+        let kind = self.inode_of_object(object).map(|inode| &self.inode(inode).kind);
+        matches!(kind, Some(InodeKind::Real(file)) if file.machine_path().is_some_and(|path| path.ends_with("ld.so.cache")))
+    }
+
     /// Makes [`SYSTEM_PATHS`] visible.
     pub(in crate::kernel) fn show_system_paths(&mut self) {
         self.machine.shows_system = true;
@@ -93,7 +103,8 @@ impl FileCall<'_> {
         if let Some((_, text)) = RESOLVER_FILES.iter().find(|(own, _)| path == Path::new(own)) {
             return Some(of_root(InodeKind::Generated(FileGenerator::Text(text)), 0o644));
         }
-        let metadata = path.symlink_metadata().ok()?;
+        let metadata =
+            path.symlink_metadata().inspect_err(|_| machine_files::record(PathAspect::Entry, &path)).ok()?;
         match metadata.mode() & S_IFMT {
             S_IFDIR => Some(of_root(InodeKind::Directory, 0o755)),
             S_IFLNK => {
@@ -125,6 +136,7 @@ impl FileCall<'_> {
         {
             return None;
         }
+        let on_machine = self.is_visible(&path).then(|| self.on_machine(path.clone()));
         let is_of_package = path.starts_with("/usr");
         let inode = match is_visible {
             true => self.machine_inode(self.on_machine(path))?,
@@ -137,7 +149,17 @@ impl FileCall<'_> {
             }
         }
         let inode = self.files.add_inode(inode);
+        self.files.machine.unused.extend(on_machine.map(|path| (inode, path)));
         self.files.names.install((directory, name.to_vec()), inode);
+        Some(inode)
+    }
+
+    /// Returns the inode for a component of a path, and records that the run depends on it if it is the machine's.
+    pub(super) fn follow_name(&mut self, directory: InodeId, name: &[u8]) -> Option<InodeId> {
+        let inode = self.child(directory, name)?;
+        if let Some(path) = self.files.machine.unused.remove(&inode) {
+            machine_files::record(PathAspect::Entry, &path);
+        }
         Some(inode)
     }
 
@@ -146,14 +168,7 @@ impl FileCall<'_> {
         let Some(path) = self.path_for_import(directory) else { return };
         // The order decides the inode numbers, so it must not be that of the real directory.
         let names: BTreeSet<OsString> = match self.is_visible(&path) {
-            true => self
-                .on_machine(path)
-                .read_dir()
-                .into_iter()
-                .flatten()
-                .flatten()
-                .map(|entry| entry.file_name())
-                .collect(),
+            true => machine_files::list(&self.on_machine(path)),
             false => {
                 let below = self
                     .visible_paths()

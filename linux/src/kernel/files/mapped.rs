@@ -9,7 +9,7 @@ use super::inodes::{InodeKind, Mount};
 use super::store::{PAGE, WHOLE_FILE, pages_of};
 use super::{FileCall, InodeId, NodeFiles};
 use crate::kernel::CallResult;
-use crate::kernel::CallStop::{Errno, Refused};
+use crate::kernel::CallStop::Errno;
 use crate::kernel::descriptors::ObjectId;
 use crate::kernel::memory::MappingSource;
 use crate::platform::sys_mappings::SharedPages;
@@ -93,7 +93,7 @@ impl FileCall<'_> {
             return Ok(file.pages.clone());
         }
         self.load(inode, WHOLE_FILE)?;
-        let pages = Rc::new(SharedPages::new().ok_or(Refused("more mapped files than `ulimit -Hn` allows"))?);
+        let pages = Rc::new(SharedPages::new());
         self.files.mapped.insert(inode, MappedFile { pages: pages.clone(), mappings: 1, has_stores: false });
         self.files.refresh_mapped(inode, WHOLE_FILE);
         Ok(pages)

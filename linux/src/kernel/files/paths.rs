@@ -138,7 +138,7 @@ impl FileCall<'_> {
             b".." if walk.rules.has(RESOLVE_BENEATH) => return Err(Errno(EXDEV)),
             b".." => Some(directory),
             _ if name.len() > LONGEST_NAME => return Err(Errno(ENAMETOOLONG)),
-            _ => self.child(directory, name),
+            _ => self.follow_name(directory, name),
         };
         let is_elsewhere = |inode| self.files.inode(inode).mount != self.files.inode(walk.start).mount;
         if walk.rules.has(RESOLVE_NO_XDEV) && found.is_some_and(is_elsewhere) {

@@ -75,10 +75,10 @@ fn pages(at: usize, length: usize, error: i32) -> CallResult<Range<usize>> {
 }
 
 /// Creates memory that processes can share without a file.
-fn shared_zeros(length: usize) -> CallResult<Rc<SharedPages>> {
-    let pages = SharedPages::new().ok_or(Refused("more shared mappings than `ulimit -Hn` allows"))?;
+fn shared_zeros(length: usize) -> Rc<SharedPages> {
+    let pages = SharedPages::new();
     pages.set_length(length as u64);
-    Ok(Rc::new(pages))
+    Rc::new(pages)
 }
 
 impl Caller {
@@ -137,9 +137,7 @@ impl Caller {
     /// Maps a region in place of what was there, and returns its address.
     fn map_region(&mut self, region: MappedRegion) -> CallResult {
         let file = region.pages().map(|pages| (pages, region.offset));
-        self.area()?
-            .map(&region.range, region.protection, region.is_shared, file)
-            .map_err(|_| Refused("more mappings than this machine allows"))?;
+        self.area()?.map(&region.range, region.protection, region.is_shared, file)?;
         if let Some(code) = self.code_of(&region) {
             self.process.space.executable().patch_code(
                 &region.range,
@@ -265,6 +263,9 @@ impl FileCall<'_> {
             (MAP_SHARED, _) | (MAP_SHARED_VALIDATE, Some(_)) => true,
             _ => return Err(Errno(EINVAL)),
         };
+        // Its length depends on the machine, so it lies where it moves no other mapping.
+        let is_loader_cache = at == 0 && object.is_some_and(|id| self.files.is_loader_cache(id));
+        let at = if is_loader_cache { self.caller.area()?.range().start } else { at };
         let (range, writes) = (self.caller.place(at, length, flags)?, protection.has(PROT_WRITE));
         let is_locked = flags.has(MAP_LOCKED) || self.caller.process.mappings.locks_new;
         self.caller.check_growth(range.len(), &range, writes && !is_shared, is_locked)?;
@@ -289,7 +290,7 @@ impl FileCall<'_> {
         }
         let (protection, offset) = (protection.bits(), if source.is_some() { offset as u64 } else { 0 });
         let is_populated = flags.has(MAP_POPULATE) && !flags.has(MAP_NONBLOCK);
-        let shared_zeros = (is_shared && source.is_none()).then(|| shared_zeros(range.len())).transpose()?;
+        let shared_zeros = (is_shared && source.is_none()).then(|| shared_zeros(range.len()));
         let region = MappedRegion {
             is_shared,
             is_locked,

@@ -70,7 +70,7 @@ impl SegmentTable {
             None if length == 0 => Err(Errno(EINVAL)),
             None if length > MOST_COMMITTED || flags.has(SHM_HUGETLB) => Err(Errno(ENOMEM)),
             None => {
-                let pages = shared_zeros(length)?;
+                let pages = shared_zeros(length);
                 let mode = flags.bits() as u16 & 0o777;
                 let segments = &mut self.0;
                 segments.push(MemorySegment {

@@ -213,6 +213,7 @@ impl Kernel {
     /// Discards all processes, without closing what they have open.
     pub(crate) fn discard_processes(&mut self) {
         self.program = RunningProgram::default();
+        self.console.discard_incomplete_lines();
         self.objects = ObjectTable::default();
         self.files.discard_program();
         self.caller.process = NodeProcess::first(self.caller.process.space.on_same_node());

@@ -9,6 +9,7 @@ mod shortcuts;
 pub(crate) mod sys_checkpoint;
 pub(crate) mod sys_context;
 pub(crate) mod sys_process;
+pub(crate) mod sys_reaper;
 pub(crate) mod sys_scan;
 pub(crate) mod sys_shared;
 pub(crate) mod sys_vdso;
@@ -21,8 +22,7 @@ use crate::platform::space::{CodeRunner, MemoryMap};
 use crate::platform::sys_memory::{self, RealMemory};
 use crate::platform::sys_node::NodeLink;
 use crate::platform::{
-    BadAddress, CodeSite, LOW, MAPPED, MappingArea, NO_REAL_PROCESS, PlatformError, PlatformResult,
-    SystemCall, pseudo,
+    BadAddress, CodeSite, LOW, MAPPED, MappingArea, PlatformError, PlatformResult, SystemCall, pseudo,
 };
 use cycles::SearchEnd;
 use libc::*;
@@ -66,7 +66,7 @@ impl CodeRunner for ExecutableSpace {
 
     fn mapping_area(&mut self) -> PlatformResult<&mut MappingArea> {
         self.memory.enter();
-        self.memory.area.as_mut().ok_or(NO_REAL_PROCESS)
+        Ok(self.memory.area.as_mut().expect("a process that makes a call has its memory"))
     }
 
     fn has_unlisted(&self, range: &Range<usize>) -> bool {
@@ -98,7 +98,7 @@ impl CodeRunner for ExecutableSpace {
             let mut trap = self.run_context(thread, false);
             if trap.signal == SIGVTALRM {
                 ticks += 1;
-                if ticks >= self.node.control().tick_limit {
+                if ticks >= self.node.control().status.tick_limit() {
                     return event(pseudo::SPIN, &[]);
                 }
                 if ticks == 1 || !ticks.is_power_of_two() {
@@ -172,7 +172,7 @@ impl ExecutableSpace {
 
     /// Empties the real process of the former program, or starts one.
     pub(super) fn occupy(&mut self, former: Option<RealProcess>) -> PlatformResult<()> {
-        let process = former.map_or_else(RealProcess::empty, Ok).or(Err(NO_REAL_PROCESS))?;
+        let process = former.unwrap_or_else(RealProcess::empty);
         self.memory.area = Some(MappingArea::of_executable(&process)?);
         self.memory.process = Some(process);
         Ok(())

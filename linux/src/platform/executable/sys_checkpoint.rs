@@ -9,6 +9,7 @@ use super::sys_shared::MEMORY_FILE_NAME;
 use crate::platform::addresses::CHECKPOINT;
 use crate::platform::function::sys_thread::raw_call;
 use crate::platform::sys_space::{leave_nodes, map};
+use crate::platform::sys_status::OrExhausted;
 use libc::*;
 use std::io;
 use std::ops::Range;
@@ -41,8 +42,8 @@ unsafe fn transfer(number: c_long, fd: usize, range: &Range<usize>, memory: usiz
         // SAFETY: the caller passes memory of the range's length.
         let count =
             unsafe { raw_call(number, [fd, memory + done, range.len() - done, range.start + done, 0, 0]) };
-        assert!(count > 0, "the machine has memory for a checkpoint");
-        done += count as usize;
+        assert!(count != 0, "the range lies within the file");
+        done += count.or_exhausted("copy the booted cluster");
     }
 }
 
@@ -90,7 +91,7 @@ impl JobCheckpoint {
     /// Saves the job. Returns once now, and once more after each [`Self::roll_back`]. A job can take only one.
     pub(crate) fn take() -> io::Result<&'static Self> {
         leave_nodes();
-        sys_process::freeze()?;
+        sys_process::freeze();
         let checkpoint = Box::leak(Box::new(JobCheckpoint { descriptors: Vec::new(), files: Vec::new() }));
         let own_name = format!("/memfd:{} ", MEMORY_FILE_NAME.to_string_lossy());
         for (fd, target) in open_descriptors()? {

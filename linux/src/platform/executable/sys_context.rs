@@ -11,6 +11,7 @@ use crate::platform::function::sys_thread::tls_base;
 use crate::platform::function::sys_traps::SignalHandler;
 use crate::platform::sys_mappings::{LOW, MAPPED};
 use crate::platform::sys_space::PAGE;
+use crate::platform::sys_status::OrExhausted;
 use libc::*;
 use std::arch::{asm, naked_asm};
 use std::mem::offset_of;
@@ -246,7 +247,7 @@ impl IndexMut<c_int> for ThreadContext {
 /// Returns a digest of the pages that a process has touched in its writable ranges.
 pub(super) fn digest_memory(process: &RealProcess, writable: &[Range<usize>]) -> u64 {
     process.enter();
-    let (pages, mut digest) = (PageMap::open().expect("it was opened when the job shared its memory"), 0);
+    let (pages, mut digest) = (PageMap::open().or_exhausted("open its page map"), 0);
     for range in writable {
         pages.for_each_touched(range.clone(), &mut |page| {
             // SAFETY: a page that is present in a writable mapping can be read.

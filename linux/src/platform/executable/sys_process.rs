@@ -7,11 +7,13 @@
 //! All are children of the job's first process, and the real kernel kills them when that ends.
 #![expect(unsafe_code, reason = "processes are forked, and stacks are switched")]
 
+use super::sys_reaper::{self, DISMISSAL};
 use super::sys_shared;
 use crate::platform::addresses::{ARENA, LOCAL};
 use crate::platform::function::sys_thread::raw_call;
 use crate::platform::sys_mappings::{LOW, MAPPED};
 use crate::platform::sys_space::{PAGE, SIMULATED, job_control, leave_nodes, map};
+use crate::platform::sys_status::{OrExhausted, exhausted, job_status};
 use libc::*;
 use std::arch::naked_asm;
 use std::cell::{Cell, RefCell};
@@ -22,8 +24,8 @@ const REAPER_STACK: Range<usize> = LOCAL.start + PAGE..LOCAL.start + (64 << 10);
 pub(super) const LOCAL_STACK: Range<usize> = REAPER_STACK.end..LOCAL.end;
 const RELAY: *mut BatonRelay = ARENA.start as _;
 const BATONS: usize = 1_000;
-/// The signal with which the simulator ends a process. Any other end is an accident.
-const DISMISSAL: c_int = SIGUSR2;
+/// The name of a process is this and the number of its node, by which the worker attributes its memory.
+pub(crate) const NODE_PREFIX: &str = "seedfast-n";
 
 #[repr(C)]
 struct BatonRelay {
@@ -163,7 +165,7 @@ extern "C" fn begin_process(ticket: *mut c_void) -> c_int {
 }
 
 /// Forks the process in which the simulator runs, and continues in the copy.
-fn fork_here(purpose: ProcessUse) -> io::Result<ProcessTicket> {
+fn fork_here(purpose: ProcessUse) -> ProcessTicket {
     pin(0);
     let ticket = NEWEST.get() + 1;
     NEWEST.set(ticket);
@@ -172,7 +174,7 @@ fn fork_here(purpose: ProcessUse) -> io::Result<ProcessTicket> {
     // SAFETY: the child begins on its copy of the local stack, which is unused while the simulator runs.
     let id = unsafe { clone(begin_process, LOCAL_STACK.end as _, flags, ticket as usize as _) };
     if id < 0 {
-        return Err(io::Error::last_os_error());
+        exhausted("start a process", io::Error::last_os_error());
     }
     DISMISSED.with_borrow_mut(|ids| ids.retain(|former| *former != id));
     migrate(ticket);
@@ -185,20 +187,7 @@ fn fork_here(purpose: ProcessUse) -> io::Result<ProcessTicket> {
         crate::platform::function::sys_traps::arm(selector)
             .expect("the job's first process could set the same traps");
     }
-    Ok(ProcessTicket { ticket, id })
-}
-
-/// Awaits the job's processes, and ends the job like the first that ends by accident, which may hold the baton.
-extern "C" fn reap(_: *mut c_void) -> c_int {
-    let mut status = DISMISSAL;
-    // SAFETY: this thread uses nothing but its stack.
-    unsafe {
-        while status == DISMISSAL {
-            raw_call(SYS_wait4, [usize::MAX, &raw mut status as usize, 0, 0, 0, 0]);
-        }
-        let code = if WIFSIGNALED(status) { 128 + WTERMSIG(status) } else { WEXITSTATUS(status) };
-        raw_call(SYS_exit_group, [code as usize, 0, 0, 0, 0, 0]) as c_int
-    }
+    ProcessTicket { ticket, id }
 }
 
 /// Blocks all signals but these, and returns the former mask.
@@ -214,38 +203,32 @@ unsafe fn block_signals_except(signals: &[c_int]) -> sigset_t {
 }
 
 /// Returns the zygote. The first call prepares the job for having several processes.
-fn zygote() -> io::Result<ProcessTicket> {
+fn zygote() -> ProcessTicket {
     if let Some(zygote) = ZYGOTE.get() {
-        return Ok(zygote);
+        return zygote;
     }
     leave_nodes();
-    crate::platform::sys_mappings::raise_descriptor_limit();
     // SAFETY: the first mapping fails if this was tried before. The zygote never runs a function, so it can drop their
-    // memory. The reaper has a stack of its own, and takes no signal.
+    // memory. The reaper has a stack of its own.
     unsafe {
-        map(LOCAL, PROT_READ | PROT_WRITE, MAP_FIXED_NOREPLACE)?;
-        sys_shared::share()?;
-        map(LOW, PROT_NONE, MAP_FIXED_NOREPLACE)?;
+        map(LOCAL, PROT_READ | PROT_WRITE, MAP_FIXED_NOREPLACE).or_exhausted("map a stack");
+        sys_shared::share().or_exhausted("share its memory through a sparse file of 128 TiB");
+        map(LOW, PROT_NONE, MAP_FIXED_NOREPLACE)
+            .or_exhausted("reserve the lowest addresses, for which it has to be position-independent");
         (*RELAY).first_process = getpid();
         signal(DISMISSAL, SIG_DFL);
-        signal(SIGCHLD, SIG_DFL);
         // Under this policy a process that is woken lets the one that wakes it go to sleep first, which saves a switch.
         sched_setscheduler(0, SCHED_BATCH, &sched_param { sched_priority: 0 });
-        let zygote = fork_here(ProcessUse::Executable)?;
-        map(SIMULATED.start..MAPPED.end, PROT_NONE, MAP_FIXED).expect("mappings can be removed");
+        let zygote = fork_here(ProcessUse::Executable);
+        map(SIMULATED.start..MAPPED.end, PROT_NONE, MAP_FIXED).or_exhausted("reserve addresses");
         block_signals_except(&[&super::sys_context::TRAPS[..], &[DISMISSAL]].concat());
         super::sys_context::install();
         go_home();
-        let mut usual = block_signals_except(&[]);
-        let flags = CLONE_VM | CLONE_THREAD | CLONE_SIGHAND | CLONE_FILES | CLONE_FS;
-        let reaper = clone(reap, REAPER_STACK.end as _, flags, ptr::null_mut());
-        sigdelset(&mut usual, DISMISSAL);
+        let usual = block_signals_except(&[]);
+        sys_reaper::start(REAPER_STACK.end);
         sigprocmask(SIG_SETMASK, &usual, ptr::null_mut());
-        if reaper < 0 {
-            return Err(io::Error::last_os_error());
-        }
         ZYGOTE.set(Some(zygote));
-        Ok(zygote)
+        zygote
     }
 }
 
@@ -263,20 +246,19 @@ pub(crate) fn finish_run() {
 }
 
 /// Keeps all present processes as they are. From now on, each is replaced with a fork when it is first entered.
-pub(super) fn freeze() -> io::Result<()> {
-    zygote()?;
+pub(super) fn freeze() {
+    zygote();
     finish_run();
     FROZEN.set(NEWEST.get());
-    Ok(())
 }
 
 /// Calls `run` with a fork of the home process as home, so that the memory of the functions stays as it is.
-pub(crate) fn with_forked_home<T>(run: impl FnOnce() -> T) -> io::Result<T> {
-    let home = RealProcess::fork(ProcessUse::Functions)?;
+pub(crate) fn with_forked_home<T>(run: impl FnOnce() -> T) -> T {
+    let home = RealProcess { own: fork_here(ProcessUse::Functions).into(), purpose: ProcessUse::Functions };
     HOME.set(home.own.get().ticket);
     let result = run();
     HOME.set(FIRST);
-    Ok(result)
+    result
 }
 
 /// A process with the memory of a program. It is killed when this is dropped.
@@ -287,17 +269,21 @@ pub(crate) struct RealProcess {
 
 impl RealProcess {
     /// Starts a process for an executable, with nothing mapped for it.
-    pub(crate) fn empty() -> io::Result<Self> {
-        let zygote = zygote()?;
+    pub(crate) fn empty() -> Self {
+        let zygote = zygote();
         pin(zygote.id);
         migrate(zygote.ticket);
         Self::fork(ProcessUse::Executable)
     }
 
     /// Starts a copy of the process in which the simulator runs.
-    pub(crate) fn fork(purpose: ProcessUse) -> io::Result<Self> {
-        zygote()?;
-        Ok(RealProcess { own: fork_here(purpose)?.into(), purpose })
+    pub(crate) fn fork(purpose: ProcessUse) -> Self {
+        zygote();
+        let own = fork_here(purpose).into();
+        let name = format!("{NODE_PREFIX}{}\0", job_status().node());
+        // SAFETY: the name is terminated.
+        unsafe { prctl(PR_SET_NAME, name.as_ptr()) };
+        RealProcess { own, purpose }
     }
 
     /// Continues in this process.
@@ -307,7 +293,7 @@ impl RealProcess {
         if ticket <= FROZEN.get() {
             pin(id);
             migrate(ticket);
-            self.own.set(fork_here(self.purpose).expect("the machine allows a process for the branch"));
+            self.own.set(fork_here(self.purpose));
         } else if ticket != HERE.get() {
             migrate(ticket);
         }

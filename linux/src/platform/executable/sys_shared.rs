@@ -12,6 +12,7 @@ use crate::platform::function::sys_names::{real, with_errno};
 use crate::platform::function::sys_thread::{Fiber, raw_call};
 use crate::platform::sys_mappings::MAPPED;
 use crate::platform::sys_space::{PAGE, SIMULATED, job_control};
+use crate::platform::sys_status::OrExhausted;
 use libc::{MADV_DONTNEED, MADV_REMOVE, MAP_ANONYMOUS, MAP_FIXED, MAP_FIXED_NOREPLACE, MAP_SHARED};
 use std::cell::Cell;
 use std::fs::File;
@@ -140,11 +141,7 @@ unsafe extern "C" fn move_ranges(pages: usize) -> ! {
                 let bytes = &*(page as *const [u8; PAGE]);
                 if *bytes != [0; PAGE] {
                     let arguments = [file.as_raw_fd() as usize, page, PAGE, page, 0, 0];
-                    assert_eq!(
-                        raw_call(libc::SYS_pwrite64, arguments),
-                        PAGE as i64,
-                        "the machine has memory"
-                    );
+                    raw_call(libc::SYS_pwrite64, arguments).or_exhausted("copy its memory");
                 }
             };
             if *is_anonymous {
@@ -154,7 +151,7 @@ unsafe extern "C" fn move_ranges(pages: usize) -> ! {
             } else {
                 range.clone().step_by(PAGE).for_each(copy);
             }
-            map_shared(file, range, MAP_FIXED).expect("a mapping can be replaced");
+            map_shared(file, range, MAP_FIXED).or_exhausted("share its memory");
         }
         continue_kernel()
     }

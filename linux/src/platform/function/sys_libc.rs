@@ -97,10 +97,27 @@ pub(crate) unsafe fn prepare() -> Result<(), String> {
         if bypass_vdso() == 0 && vdso() != 0 && &*glibc_version() >= "2.31" {
             return Err(unsupported_glibc("its calls of the vDSO cannot be redirected"));
         }
+        if !reports_unset_stack() {
+            return Err(unsupported_glibc("the attributes of its threads are unknown"));
+        }
         // glibc maps memory at a thread's first call, which later would exist in one process of the job only.
         libc::getrandom(ptr::null_mut(), 0, libc::GRND_NONBLOCK);
     }
     Ok(())
+}
+
+/// Whether attributes that have only a length report a stack that ends at 0, as `pthread_create` expects here.
+fn reports_unset_stack() -> bool {
+    let mut stack = ptr::null_mut();
+    let mut length = 0;
+    // SAFETY: the attributes are initialised first, and own no memory.
+    unsafe {
+        let mut attributes = std::mem::zeroed();
+        libc::pthread_attr_init(&mut attributes);
+        libc::pthread_attr_setstacksize(&mut attributes, 1 << 20);
+        libc::pthread_attr_getstack(&attributes, &mut stack, &mut length);
+    }
+    stack.addr().wrapping_add(length) == 0
 }
 
 /// Replaces the loader's pointers to the functions of the vDSO that show the real machine, and returns their number.

@@ -216,7 +216,7 @@ impl CodePatches {
                     // A backtrace looks up the byte before each address.
                     resume_at(registers, site.address + 1);
                     // The watchdog leaves a thread that keeps being resumed to this place, where it is not in a switch.
-                    if (*fiber).watch.since_call >= (*(*fiber).control).tick_limit {
+                    if (*fiber).watch.since_call >= (*(*fiber).control).status.tick_limit() {
                         call(
                             fiber,
                             SystemCall { may_be_preempted: false, ..SystemCall::new(pseudo::SPIN, &[]) },

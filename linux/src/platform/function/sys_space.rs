@@ -19,6 +19,7 @@ use crate::platform::space::{CodeRunner, MemoryMap};
 use crate::platform::sys_mappings::{MappingArea, is_mapped, map};
 use crate::platform::sys_memory::RealMemory;
 use crate::platform::sys_node::NodeLink;
+use crate::platform::sys_status::OrExhausted;
 use crate::platform::{BadAddress, PlatformResult, SystemCall, pseudo};
 use seedfast_boundary::random::Random;
 use std::cell::Cell;
@@ -90,11 +91,11 @@ impl FunctionSpace {
             let home = &mut loader.homes[self.node.number];
             if !std::mem::replace(&mut home.has_heap, true) {
                 let writable = libc::PROT_READ | libc::PROT_WRITE;
-                map(self.node.part(HEAP), writable, libc::MAP_FIXED).expect("the heap can be mapped");
+                map(self.node.part(HEAP), writable, libc::MAP_FIXED).or_exhausted("map a heap");
             }
             if std::mem::take(&mut home.has_rings) {
                 map(self.node.part(RINGS), libc::PROT_NONE, libc::MAP_FIXED)
-                    .expect("mappings can be removed");
+                    .or_exhausted("reserve addresses");
             }
             if reads_cycles {
                 loader.control.patches.add_trampolines();
@@ -137,8 +138,7 @@ impl FunctionSpace {
             let control = &raw mut (*self.node.loader).control;
             let home = &mut (*self.node.loader).homes[self.node.number];
             if home.slots.len() == thread {
-                home.slots
-                    .push(ThreadSlot::adopt(self.node.part(thread_slot(thread))).ok_or(Errno(libc::EAGAIN))?);
+                home.slots.push(ThreadSlot::adopt(self.node.part(thread_slot(thread))));
             }
             let slot = &mut home.slots[thread];
             slot.reset(id);
@@ -231,7 +231,7 @@ impl CodeRunner for FunctionSpace {
         let reserve =
             || unsafe { MappingArea::reserve(self.node.share_of_mapped(), self.node.part(HEAP), is_at_home) };
         let area = self.memory.area.take().map_or_else(reserve, Ok);
-        Ok(self.memory.area.insert(area.or(Err(Unsupported("a mapping under a limit of `ulimit -v`")))?))
+        Ok(self.memory.area.insert(area?))
     }
 
     fn has_unlisted(&self, range: &Range<usize>) -> bool {

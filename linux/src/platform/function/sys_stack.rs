@@ -1,20 +1,20 @@
 //! The stack and the control block of a simulated thread. A job keeps them for one thread after another.
 #![expect(unsafe_code, reason = "stacks are mapped, and glibc's control blocks are written")]
 
+use crate::platform::function::sys_libc::unsupported_glibc;
 use crate::platform::function::sys_names::{LibcFunction, real};
 use crate::platform::function::sys_thread::{Registers, raw_call, tls_base};
 use crate::platform::sys_space::{PAGE, map};
+use crate::platform::sys_status::{OrExhausted, abandon, exhausted};
 use std::ffi::c_void;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::{ptr, slice};
+use std::{io, ptr, slice};
 
 /// What each stack has beyond its requested length, for the frames of the simulator's traps and backtraces.
 const RESERVE: usize = 32 << 10;
 /// The least inaccessible memory below a stack.
 const GUARD: usize = 1 << 20;
-/// The length of the first part of glibc's `struct pthread`, which the ABI fixes. The thread's id is behind it.
-const ABI_HEADER: usize = 0x2c0;
 const WRITABLE: i32 = libc::PROT_READ | libc::PROT_WRITE;
 
 /// The stack that a program requests for a thread.
@@ -69,39 +69,71 @@ extern "C" fn report_and_exit(adoption: *mut c_void) -> *mut c_void {
     ptr::null_mut()
 }
 
+/// Returns the address of a thread's id, if the control block can be restored from there to its end.
+///
+/// # Safety
+/// `block` must be the control block of the thread, which must not be running.
+unsafe fn find_id_field(thread: libc::pthread_t, block: Range<usize>, id: i32) -> Option<usize> {
+    // SAFETY: each word lies in the block, and gets its value back. A description has three words.
+    unsafe {
+        let clock = || {
+            let mut clock = 0;
+            libc::pthread_getcpuclockid(thread, &mut clock);
+            clock
+        };
+        // The clock of a thread is derived from its id, which distinguishes that from a word with the same value.
+        let is_id = |word: *mut i32| {
+            word.write_volatile(id + 1);
+            let changed = clock();
+            word.write_volatile(id);
+            changed != clock()
+        };
+        let field = block
+            .clone()
+            .step_by(size_of::<i32>())
+            .find(|at| *(*at as *const i32) == id && is_id(*at as _))?;
+        // The links of the list of threads change, so they must precede the id. glibc describes them for debuggers.
+        let links = libc::dlsym(libc::RTLD_DEFAULT, c"_thread_db_pthread_list".as_ptr()).cast::<[u32; 3]>();
+        let are_links_before =
+            links.as_ref().is_none_or(|[_, _, offset]| block.start + (*offset as usize) < field);
+        (are_links_before && thread as usize == block.start).then_some(field)
+    }
+}
+
 impl ThreadSlot {
-    /// Has glibc set up a thread in `memory`. Returns `None` if the machine allows no further one.
+    /// Has glibc set up a thread in `memory`.
     ///
     /// The real thread ends at once, by the system call. To glibc it stays a running thread, so its control block and
     /// thread-local storage remain valid.
     ///
     /// # Safety
     /// The addresses must never be used for anything else.
-    pub(crate) unsafe fn adopt(memory: Range<usize>) -> Option<Self> {
+    pub(crate) unsafe fn adopt(memory: Range<usize>) -> Self {
         let memory = memory.start + GUARD..memory.end;
         let mut adoption = Adoption { is_running: AtomicU32::new(1), ..Adoption::default() };
         let adoption = &raw mut adoption;
         // SAFETY: the attributes are initialised before they are used, the thread is awaited, and glibc puts the control
         // block at the end of the memory.
         unsafe {
-            map(memory.clone(), WRITABLE, libc::MAP_FIXED | libc::MAP_STACK).ok()?;
+            map(memory.clone(), WRITABLE, libc::MAP_FIXED | libc::MAP_STACK).or_exhausted("map a stack");
             let (mut attributes, mut thread) = (std::mem::zeroed(), 0);
             (*adoption).getrandom = Some(real!(getrandom));
             libc::pthread_attr_init(&mut attributes);
             libc::pthread_attr_setstack(&mut attributes, memory.start as *mut c_void, memory.len());
-            if libc::pthread_create(&mut thread, &attributes, report_and_exit, adoption.cast()) != 0 {
-                return None;
+            let error = libc::pthread_create(&mut thread, &attributes, report_and_exit, adoption.cast());
+            if error != 0 {
+                exhausted("start a thread", io::Error::from_raw_os_error(error));
             }
             let flag = &(*adoption).is_running;
             while flag.load(Ordering::Acquire) != 0 {
                 raw_call(libc::SYS_futex, [flag.as_ptr() as usize, libc::FUTEX_WAIT as usize, 1, 0, 0, 0]);
             }
             let Adoption { registers, id, robust_list: [robust_list, _], .. } = *adoption;
-            // Two links of glibc's list of threads precede the id. They change, and must not be restored.
-            let mut words = (registers.tls + ABI_HEADER + 16..memory.end).step_by(size_of::<i32>());
-            let id_field = words.find(|at| *(*at as *const i32) == id)?;
+            let id_field = find_id_field(thread, registers.tls..memory.end, id).unwrap_or_else(|| {
+                abandon(&unsupported_glibc("the control block of its threads is unknown"))
+            });
             let pristine = slice::from_raw_parts(id_field as *const u8, memory.end - id_field).into();
-            Some(ThreadSlot { floor: memory.start, memory, registers, pristine, robust_list })
+            ThreadSlot { floor: memory.start, memory, registers, pristine, robust_list }
         }
     }
 
@@ -141,7 +173,7 @@ impl ThreadSlot {
                         protection,
                         libc::MAP_FIXED | libc::MAP_STACK,
                     )
-                    .ok()?
+                    .or_exhausted("map a stack")
                 };
                 self.floor = floor;
             }
@@ -151,8 +183,9 @@ impl ThreadSlot {
             spare.start = floor.checked_add(needed).filter(|top| *top <= spare.end)?;
             // SAFETY: both ranges were spare.
             unsafe {
-                map(floor - GUARD..floor, libc::PROT_NONE, libc::MAP_FIXED).ok()?;
-                map(floor..spare.start, WRITABLE, libc::MAP_FIXED | libc::MAP_STACK).ok()?;
+                map(floor - GUARD..floor, libc::PROT_NONE, libc::MAP_FIXED).or_exhausted("map a stack");
+                map(floor..spare.start, WRITABLE, libc::MAP_FIXED | libc::MAP_STACK)
+                    .or_exhausted("map a stack");
             }
             spare.start
         };

@@ -103,8 +103,7 @@ fn report_panic(info: &PanicHookInfo<'_>) {
     let fiber = current();
     if fiber.is_null() {
         // The simulator panicked while a node's statics were loaded, so it cannot unwind reliably.
-        eprintln!("seedfast-host has a bug: {info}");
-        std::process::abort();
+        crate::platform::sys_status::abandon_after_panic(&info.to_string());
     }
     let mut text = info.payload_as_str().unwrap_or("a panic without a message").to_owned();
     if let Some(place) = info.location() {

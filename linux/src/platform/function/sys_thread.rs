@@ -11,6 +11,7 @@ use crate::platform::function::sys_pthread::KeyTable;
 use crate::platform::function::sys_spin::CycleSearch;
 use crate::platform::function::sys_start::{self, ThreadEntry};
 use crate::platform::function::sys_statics::ExecutableLayout;
+use crate::platform::sys_status::JobStatus;
 use crate::platform::{SystemCall, pseudo};
 use std::arch::asm;
 use std::cell::Cell;
@@ -36,8 +37,7 @@ pub(crate) struct JobControl {
     pub(crate) simulator: Registers,
     /// 1 while system calls are trapped. The real kernel reads it.
     pub(crate) selector: u8,
-    /// The number of ticks of the watchdog for which a thread may compute without a call.
-    pub(crate) tick_limit: u32,
+    pub(crate) status: &'static JobStatus,
     pub(crate) patches: CodePatches,
     /// Whether a program has read the cycle counter, so that trampolines would speed up the next.
     pub(crate) reads_cycles: bool,

@@ -30,7 +30,7 @@ const VDSO: usize = 4 * 4096;
 /// What to do on a machine that lacks something. Emulators of single programs report the kernel version of their host, so
 /// a newer one does not help there.
 pub(crate) const NEEDS_A_KERNEL: &str = "use Linux 5.11 or newer that runs on x86-64 itself, or in a virtual machine that \
-     emulates it (qemu-system-x86_64); an amd64 container under QEMU's user mode or Rosetta has no such kernel";
+     emulates it (qemu-system-x86_64); an amd64 container under gVisor, QEMU's user mode or Rosetta has no such kernel";
 
 pub(crate) type SignalHandler = unsafe extern "C" fn(c_int, *mut libc::siginfo_t, *mut c_void);
 
@@ -70,6 +70,11 @@ pub(crate) unsafe fn arm(selector: *mut u8) -> Result<(), String> {
         // it cannot be replaced. The third word of the kernel's `sigaction` is its address.
         let mut action = [0usize; 4];
         raw_call(libc::SYS_rt_sigaction, [libc::SIGSYS as usize, 0, action.as_mut_ptr() as usize, 8, 0, 0]);
+        if !(*(action[2] as *const [u8; 15])).windows(2).any(|code| code == [0x0f, 0x05]) {
+            return Err(super::sys_libc::unsupported_glibc(
+                "its handlers of signals return in an unknown way",
+            ));
+        }
         let dispatch = [PR_SET_SYSCALL_USER_DISPATCH, 1, action[2], 16, selector as usize, 0];
         if raw_call(libc::SYS_prctl, dispatch) != 0 || !trap_cycle_counter(true) {
             return Err(format!(
@@ -143,7 +148,7 @@ unsafe extern "C" fn on_tick(_: c_int, _: *mut libc::siginfo_t, context: *mut c_
             return;
         }
         let first_search = if patches.is_debugged { DEBUGGED_TICKS } else { 2 };
-        if (*watch).since_call >= (*control).tick_limit && ticks > 1 {
+        if (*watch).since_call >= (*control).status.tick_limit() && ticks > 1 {
             // A backtrace takes each address for a return address, and looks up the byte before it.
             machine.gregs[REG_RIP as usize] += 1;
             stop(fiber, pseudo::SPIN, 0);

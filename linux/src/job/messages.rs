@@ -1,0 +1,90 @@
+//! What a worker and its job send each other. A trace is sent in pieces while it grows, so that a job keeps little of it.
+
+use crate::platform::function::sys_coverage::CoverageCounts;
+use seedfast_campaign::CoreFiles;
+use seedfast_campaign::executor::MachineReads;
+use seedfast_sim::draw::Branch;
+use seedfast_sim::explanation::{Explanation, StopPoint};
+use seedfast_sim::{Plan, Timed};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Read, Write};
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
+
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct JobRequest {
+    pub(super) seed: u64,
+    pub(super) plan: Plan,
+    pub(super) branch: Option<Branch>,
+    pub(super) until: Option<u64>,
+    pub(super) wants_history: bool,
+    pub(super) wants_trace: bool,
+    pub(super) wants_reads: bool,
+    /// Whether the crash model of ext4 replaces that of the cluster.
+    pub(super) is_on_ext4: bool,
+    pub(super) wants_switches: bool,
+    pub(super) diagnosis: Option<DiagnosisRequest>,
+}
+
+/// What makes a run a diagnostic replay.
+#[derive(Serialize, Deserialize)]
+pub(super) struct DiagnosisRequest {
+    pub(super) environment: Vec<(String, String)>,
+    pub(super) stop: Option<StopPoint>,
+    pub(super) core_files: Option<CoreFiles>,
+}
+
+/// The results of a run.
+#[derive(Serialize, Deserialize)]
+pub(super) struct JobResponse {
+    /// The invariant, what happened, the time and the event.
+    pub(super) broken: Option<(String, String, u64, u64)>,
+    pub(super) trace_hash: u128,
+    /// The bytes of the trace, its events, the delivered messages and the simulated nanoseconds.
+    pub(super) counts: [u64; 4],
+    pub(super) effects: BTreeMap<String, u64>,
+    pub(super) probes: BTreeMap<String, u64>,
+    pub(super) declared: BTreeSet<String>,
+    pub(super) executed: BTreeSet<PathBuf>,
+    pub(super) reads: Option<MachineReads>,
+    /// The calls that the last turns of all nodes had left, which distinguishes two places within a turn.
+    pub(super) calls_left: i64,
+    pub(super) history: String,
+    pub(super) switches: Vec<Timed>,
+    pub(super) explanation: Option<Explanation>,
+    pub(super) losses_beyond_ext4: Vec<String>,
+    pub(super) is_cut: bool,
+    pub(super) is_judged_at_end: bool,
+    pub(super) is_tainted: bool,
+    /// Whether the verdict needs a second run from the beginning, which a job that has booted cannot make.
+    pub(super) needs_hindsight: bool,
+    pub(super) coverage: CoverageCounts,
+}
+
+/// A message of a job. A piece of the trace follows it, which ends with an event.
+#[derive(Serialize, Deserialize)]
+pub(super) enum JobMessage {
+    /// The piece begins at this offset. A second run of the plan sends the same pieces again, except for the last.
+    Progress(u64),
+    /// The boot has ended, and the job awaits its first request.
+    Booted,
+    Ended(Result<Box<JobResponse>, String>),
+}
+
+/// Sends a value and the bytes that belong to it.
+pub(super) fn send(mut to: &UnixStream, value: &impl Serialize, bytes: &[u8]) -> io::Result<()> {
+    let value = serde_json::to_vec(value)?;
+    to.write_all(&[&value.len().to_ne_bytes()[..], &bytes.len().to_ne_bytes(), &value].concat())?;
+    to.write_all(bytes)
+}
+
+pub(super) fn receive<T: DeserializeOwned>(mut from: impl Read) -> io::Result<(T, Vec<u8>)> {
+    let mut lengths = [[0; 8]; 2];
+    from.read_exact(lengths.as_flattened_mut())?;
+    let [mut value, mut bytes] = lengths.map(|length| vec![0; usize::from_ne_bytes(length)]);
+    from.read_exact(&mut value)?;
+    from.read_exact(&mut bytes)?;
+    Ok((serde_json::from_slice(&value)?, bytes))
+}

@@ -1,0 +1,53 @@
+//! Reads the files of the real machine for the kernels of a job, and records each path for the bundle of a failure.
+
+use super::sys_status::exhausted;
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// What a run has read of a path.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum PathAspect {
+    Contents,
+    Listing,
+    /// Whether it exists, and its attributes.
+    Entry,
+}
+
+thread_local! {
+    /// A checkpoint includes this, so the reads of a boot count for each seed. Strings compare faster than paths.
+    static READS: RefCell<BTreeSet<(PathAspect, OsString)>> = const { RefCell::new(BTreeSet::new()) };
+}
+
+/// Records that the run depends on an aspect of a path.
+pub(crate) fn record(aspect: PathAspect, path: &Path) {
+    READS.with_borrow_mut(|reads| reads.insert((aspect, path.into())));
+}
+
+/// Returns what was recorded since the last call.
+pub(crate) fn take_reads() -> impl Iterator<Item = (PathAspect, PathBuf)> {
+    READS.take().into_iter().map(|(aspect, path)| (aspect, path.into()))
+}
+
+/// Returns `None` for an error that concerns the file. A program must not see one that concerns the machine.
+fn if_readable<T>(result: io::Result<T>) -> Option<T> {
+    match result {
+        Err(error) if matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE | libc::ENOMEM)) => {
+            exhausted("open a file", error)
+        }
+        result => result.ok(),
+    }
+}
+
+pub(crate) fn open(path: &Path) -> Option<File> {
+    record(PathAspect::Contents, path);
+    if_readable(File::open(path))
+}
+
+pub(crate) fn list(path: &Path) -> BTreeSet<OsString> {
+    record(PathAspect::Listing, path);
+    if_readable(path.read_dir()).into_iter().flatten().flatten().map(|entry| entry.file_name()).collect()
+}
