@@ -36,8 +36,13 @@ pub struct StopPoint {
 /// The function on which a debugger has its breakpoint.
 #[inline(never)]
 pub fn debugger_stop() {
-    // A body of its own keeps the function from being removed, or merged with another.
-    std::hint::black_box("seedfast stops here");
+    // A body of its own keeps the function from being removed, or merged with another. If that were inlined, gdb would
+    // stop in the standard library, at a line whose source the user may not have.
+    #[inline(never)]
+    fn mark() {
+        std::hint::black_box("seedfast stops here");
+    }
+    mark();
 }
 
 /// The result of a diagnostic replay.
