@@ -44,6 +44,7 @@ use crate::{replay, show};
 use cargo::command;
 use seedfast_harness::inert;
 use seedfast_sim::Scenario;
+use std::io::Write;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -62,6 +63,7 @@ pub struct Check {
     watchdog: Duration,
     shrink_for: Duration,
     name: Option<String>,
+    expected_panic: Option<&'static str>,
 }
 
 /// Creates a test of `scenario`. By default it runs 100 seeds from 0 on, on all processors, and a tenth of them twice.
@@ -76,6 +78,7 @@ pub fn check(scenario: impl Scenario + 'static) -> Check {
         watchdog: Duration::from_secs(60),
         shrink_for: Duration::from_secs(10),
         name: None,
+        expected_panic: None,
     }
 }
 
@@ -153,7 +156,29 @@ impl Check {
         self
     }
 
-    /// Runs the test.
+    /// Passes on the text of `#[should_panic]`, so that such a test does not fail for being skipped.
+    #[doc(hidden)]
+    pub fn expected_panic(mut self, text: &'static str) -> Self {
+        self.expected_panic = Some(text);
+        self
+    }
+
+    /// Returns whether the scenario cannot run on this platform, and reports that.
+    fn skips(&self) -> bool {
+        let Some(reason) = self.scenario.executor().and_then(|executor| executor.unsupported_platform())
+        else {
+            return false;
+        };
+        let name = self.name().unwrap_or_else(|| self.scenario.name().to_owned());
+        // The test runner discards the `eprintln!` of a test that passes, but not this.
+        let _ = std::io::stderr().write_all(format!("\nSKIPPED  {name}: no seed ran; {reason}\n").as_bytes());
+        if let Some(text) = self.expected_panic {
+            panic!("the test was skipped; a run would have to panic with: {text}");
+        }
+        true
+    }
+
+    /// Runs the test. If the scenario needs another platform, it only prints `SKIPPED` and the reason.
     ///
     /// # Panics
     /// If an invariant broke or two runs of a seed differed, with a report (the invariant, the last events before it
@@ -161,6 +186,9 @@ impl Check {
     /// or if the environment is invalid, with one sentence.
     #[track_caller]
     pub fn run(self) {
+        if self.skips() {
+            return;
+        }
         if let Some(line) = requested_command() {
             return self.run_command(&line);
         }

@@ -4,8 +4,8 @@
 //! standard library and C code run as they are, on a model of Linux. A seed determines the faults, the order of threads
 //! and all randomness, so a failure is replayed byte for byte.
 //!
-//! The crate needs Linux 5.11 or newer on x86-64, with glibc. It defines functions of libc, so it belongs among the
-//! development dependencies:
+//! Simulations need Linux 5.11 or newer on x86-64, with glibc. On other platforms they compile, and print `SKIPPED`.
+//! The crate defines functions of libc, so it belongs among the development dependencies:
 //!
 //! ```toml
 //! [dev-dependencies]

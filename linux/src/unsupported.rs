@@ -91,6 +91,10 @@ impl Scenario for Cluster {
 }
 
 impl PlanExecutor for Cluster {
+    fn unsupported_platform(&self) -> Option<&'static str> {
+        Some(REASON)
+    }
+
     fn execute(&self, _request: RunRequest<'_>, _trace: &mut dyn TraceSink) -> Result<RunOutput, String> {
         Err(REASON.to_owned())
     }

@@ -63,6 +63,9 @@ fn rewrite(arguments: TokenStream, item: TokenStream) -> Result<TokenStream, Mac
     inner.extend(quoted(&format!(
         "seedfast::check(scenario()).named(::core::concat!(::core::module_path!(), \"::{plain}\"))"
     )));
+    if let Some(text) = attributes.iter().find_map(expected_panic) {
+        inner.extend(quoted(&format!(".expected_panic({text})")));
+    }
     inner.extend(calls);
     inner.extend(quoted(".run();"));
 
@@ -73,6 +76,21 @@ fn rewrite(arguments: TokenStream, item: TokenStream) -> Result<TokenStream, Mac
     test.extend(quoted("()"));
     test.extend([TokenTree::Group(proc_macro::Group::new(Delimiter::Brace, inner))]);
     Ok(test)
+}
+
+/// Returns the literal of `[should_panic(expected = "..")]` or `[should_panic = ".."]`, and an empty one for
+/// `[should_panic]`.
+fn expected_panic(attribute: &TokenTree) -> Option<String> {
+    let TokenTree::Group(attribute) = attribute else { return None };
+    let mut tokens = attribute.stream().into_iter();
+    tokens.next().filter(|name| name.to_string() == "should_panic")?;
+    let text = match tokens.last() {
+        Some(TokenTree::Group(arguments)) if arguments.delimiter() == Delimiter::Parenthesis => {
+            arguments.stream().into_iter().nth(2)
+        }
+        text => text,
+    };
+    Some(text.map_or("\"\"".to_owned(), |text| text.to_string()))
 }
 
 /// `name = value, ...` as `.name(value)...`.

@@ -83,6 +83,9 @@ impl ExplorationCheck {
     #[track_caller]
     pub fn run(self) {
         let ExplorationCheck { check, flags, expected } = self;
+        if check.skips() {
+            return;
+        }
         if requested_command().is_some() || std::env::var_os("SEEDFAST_SEED").is_some() {
             return check.run();
         }

@@ -55,6 +55,8 @@ impl ExpectedVerdict {
     pub(crate) const BROKEN: Self = ExpectedVerdict { word: "BROKEN", exit_code: 1 };
     /// A test under `cargo test` found a violation.
     const FAILED_TEST: Self = ExpectedVerdict { word: "BROKEN", exit_code: 101 };
+    /// A test under `cargo test` cannot run on its platform.
+    const SKIPPED: Self = ExpectedVerdict { word: "SKIPPED", exit_code: 0 };
 
     /// Runs the command, requires this verdict, and returns all that the command printed.
     pub(crate) fn of(self, command: &mut Command) -> TaskResult<String> {

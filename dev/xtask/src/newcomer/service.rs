@@ -13,6 +13,21 @@ const CHECKOUT: &str = "seedfast";
 const UNWANTED: [&str; 5] = ["seedfast-core", "seedfast-kv", "seedfast-scenarios", "clap", "mimalloc"];
 /// The label of the command that repeats a failure.
 const REPLAY: &str = "replay it";
+/// The kinds of tests that the README does not show.
+const OTHER_TESTS: &str = r#"
+use seedfast_host::prelude::*;
+
+#[seedfast::test]
+#[should_panic(expected = "a planted bug")]
+fn finds_a_bug() -> impl Scenario {
+    Cluster::new().executables("db", 1, "absent").ready_on_port(1).warm_up_until_ready().unwrap()
+}
+
+#[test]
+fn explores() {
+    seedfast::check(Cluster::new().clients("user", 1, || record::write("x", 1).ok())).explore(1).run();
+}
+"#;
 
 /// What a README says about the crate.
 pub(crate) struct ServiceRecipe {
@@ -78,7 +93,7 @@ impl ServiceRecipe {
             return failed(format!("`{}` does not repeat\n{first}\nbut prints\n{again}", printed.replay));
         }
         println!("the failure of `{}` is repeated", printed.judge);
-        Ok(())
+        service.check_other_platforms()
     }
 }
 
@@ -93,6 +108,16 @@ pub(crate) struct ServiceCrate {
 }
 
 impl ServiceCrate {
+    /// Checks that the crate compiles without the model, and that each of its tests reports that it is skipped.
+    fn check_other_platforms(&self) -> TaskResult {
+        shell::write(&self.directory.join("tests/others.rs"), OTHER_TESTS)?;
+        let printed = ExpectedVerdict::SKIPPED.of(&mut self.command("SEEDFAST_WITHOUT_MODEL=1 cargo test"))?;
+        match printed.matches(ExpectedVerdict::SKIPPED.word).count() {
+            3 => Ok(()),
+            _ => failed(format!("all three tests should report that they are skipped:\n{printed}")),
+        }
+    }
+
     /// Creates the command of a line that is typed in the crate's directory.
     pub(crate) fn command(&self, line: &str) -> Command {
         let mut command = typed(line, &self.directory);
