@@ -82,7 +82,8 @@ unsafe fn the_machine() {
     sysinfo(&mut info);
     say("positive", (usage.ru_maxrss > 0, info.uptime > 0, info.totalram > 0, times(&mut zeroed()) != -1));
     for flags in [GRND_NONBLOCK, GRND_RANDOM | GRND_INSECURE, 0x80] {
-        show("getrandom", getrandom(bytes.as_mut_ptr().cast(), bytes.len(), flags));
+        // From 2.41 on, glibc asks the vDSO if Linux has one for this, which accepts contradictory flags.
+        show("getrandom", syscall(SYS_getrandom, bytes.as_mut_ptr(), bytes.len(), flags));
     }
 }
 
