@@ -14,10 +14,13 @@ use std::path::{Path, PathBuf};
 /// The releases of Debian, with their suites.
 const SUITES: [(&str, &str); 3] = [("12", "bookworm"), ("13", "trixie"), ("unstable", "unstable")];
 /// The tests of `seedfast-host` that run functions and executables, with their filters. Those that are left out are
-/// long campaigns over the model, in which glibc has no part.
-const HOST_TESTS: [(&str, &[&str]); 2] = [
-    ("linux", &[]),
-    ("programs", &["boots::", "executables::", "reports::", "sys_bypass::", "sys_clocks::", "threads::"]),
+/// long campaigns over the model, or need cargo's environment.
+const HOST_TESTS: [(&str, &str); 2] = [
+    ("linux", ""),
+    (
+        "programs",
+        "boots:: executables:: reports:: sys_bypass:: sys_clocks:: threads:: --skip threads_outside",
+    ),
 ];
 /// The page whose first cluster file is run.
 const MANUAL: &str = "docs/simulating/executables.md";
@@ -96,9 +99,9 @@ fn run_binaries(mut root: DebianRoot, binaries: &Path) -> TaskResult {
         ));
     }
     follow_manual(&root, &seedfast)?;
-    HOST_TESTS
-        .iter()
-        .try_for_each(|(name, filters)| shell::run(root.command(binaries.join(name)).args(*filters)))
+    HOST_TESTS.iter().try_for_each(|(name, filters)| {
+        shell::run(root.command(binaries.join(name)).args(filters.split_whitespace()))
+    })
 }
 
 /// Runs the README's two commands in a new clone, with the machine's Rust and the root's C compiler.
