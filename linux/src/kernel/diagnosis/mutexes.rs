@@ -44,13 +44,16 @@ impl Kernel {
     fn image_wait_edge(&mut self, waiter: usize) -> Option<WaitEdge> {
         let record = self.caller.process.threads.get(waiter);
         let (ThreadState::Waiting(call, _), Some(wait)) = (record.state, record.futex) else { return None };
-        let [word, _, value, ..] = call.arguments;
+        let [word, ..] = call.arguments;
         if !is_endless_wait(&call) || wait.key.address != word {
             return None;
         }
-        let threads = &mut self.caller.process.threads;
-        let (holder, lock) = match threads.by_id(value as i32) {
-            Ok(joined) if threads.get(joined).image.id_word == word => (joined, None),
+        // A join waits for the word that the kernel clears when the thread ends. Its value is glibc's own: the thread's
+        // id, or in 2.43 a state. All threads of musl have the same word.
+        let records = self.caller.process.threads.records();
+        let owners = records.filter(|(_, record)| record.is_running() && record.image.id_word == word);
+        let (holder, lock) = match Vec::from_iter(owners.map(|(thread, _)| thread))[..] {
+            [joined] => (joined, None),
             _ => (self.mutex_holder(waiter, &call)?, Some(LockAddress::of_mutex(word))),
         };
         Some(WaitEdge { waiter, holder, lock, held_at: None })
