@@ -32,6 +32,9 @@ impl ProcessSetup {
     }
 }
 
+/// The entry of a workload by which each storage operation has its own draws. Stored plans without it keep their runs.
+const OWN_DRAWS: &str = "own-disk-draws";
+
 type ProcessFactory = Arc<dyn Fn(&ProcessSetup) -> Box<dyn Process> + Send + Sync>;
 type ScheduleEdit = Arc<dyn Fn(&mut Schedule) + Send + Sync>;
 
@@ -123,7 +126,7 @@ impl Scenario for ProcessCluster {
         let workload = self.settings.iter().map(|(name, range)| {
             ((*name).to_owned(), draws.of(&format!("setting {name}")).between(*range.start(), *range.end()))
         });
-        Plan { workload: workload.collect(), schedule }
+        Plan { workload: workload.chain([(OWN_DRAWS.to_owned(), 1)]).collect(), schedule }
     }
 
     fn exploration_scope(&self, seed: u64) -> ExplorationScope {
@@ -133,7 +136,8 @@ impl Scenario for ProcessCluster {
     }
 
     fn calm(&self) -> BTreeMap<String, u64> {
-        self.settings.iter().map(|(name, range)| ((*name).to_owned(), *range.start())).collect()
+        let settings = self.settings.iter().map(|(name, range)| ((*name).to_owned(), *range.start()));
+        settings.chain([(OWN_DRAWS.to_owned(), 1)]).collect()
     }
 
     fn scene(&self, plan: &Plan, _seed: u64) -> Result<Box<dyn Scene>, String> {
@@ -166,6 +170,10 @@ impl Scene for ProcessClusterScene {
 
     fn devices(&mut self, _node: NodeId) -> Formatted {
         vec![(Geometry::disk(CAPACITY), Vec::new())]
+    }
+
+    fn reuses_operation_numbers(&self) -> bool {
+        self.setup.workload.get(OWN_DRAWS) == Some(&1)
     }
 
     fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {

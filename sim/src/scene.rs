@@ -276,6 +276,16 @@ pub trait Scene {
     /// Reports that a node lost its power, whether or not a process was running on it.
     fn power_lost(&mut self, _node: NodeId) {}
 
+    /// Reports that the fault `DiskFull` has begun on a device, or has ended if `_is` is false.
+    fn disk_full(&mut self, _node: NodeId, _device: DeviceId, _is: bool) {}
+
+    /// Whether processes use the number of a storage operation again, as [`Wal`](seedfast_boundary::wal::Wal) does. The
+    /// draws of an operation then also depend on how many its incarnation has submitted before. By default, equal numbers
+    /// have equal durations and failures, on which stored plans rely.
+    fn reuses_operation_numbers(&self) -> bool {
+        false
+    }
+
     /// Reports that the run [branches](crate::draw::Branch). A scene that draws random numbers on behalf of a node
     /// takes the later ones from `_entropy`, so that `seedfast why` can find the draw that decided a failure.
     fn redraw(&mut self, _node: NodeId, _entropy: &[u8; 32]) {}

@@ -31,6 +31,7 @@ use crate::trace::tag;
 use devices::NodeStorage;
 use reads::LongReads;
 use seedfast_boundary::nvm::Lowering;
+use seedfast_boundary::random::mix;
 use seedfast_boundary::storage::Chain;
 use seedfast_boundary::{Completion, Durability, Failure, OperationId, Range, Step};
 use submission::{Submission, SubmissionPhase};
@@ -69,6 +70,8 @@ pub(crate) struct StorageModel {
     disk: Disk,
     /// Bit `n` is set once damage has struck node `n`.
     damaged: u64,
+    /// Whether operations get ordinals.
+    counts_operations: bool,
     submissions: Vec<Submission>,
     free_submissions: Vec<u32>,
     long_reads: LongReads,
@@ -153,18 +156,21 @@ impl StorageModel {
             return None;
         }
         let s = self.free_submissions.pop().map_or(self.submissions.len(), |s| s as usize);
+        let ordinal = node.next_ordinal;
+        node.next_ordinal += u64::from(self.counts_operations);
         let submission = Submission {
             generation: self.submissions.get(s).map_or(0, |former| former.generation + 1),
             live: true,
             node: n as u8,
             device: device as u8,
             op,
+            ordinal,
             chain,
             durable: false,
             step: 0,
             outstanding: 0,
             mark,
-            timing: operation_draws(cx.keys.key(Purpose::Disk, (n << 8 | device) as u64), op),
+            timing: operation_draws(cx.keys.key(Purpose::Disk, (n << 8 | device) as u64) ^ mix(ordinal), op),
             phase: SubmissionPhase::Writing,
             orphan: false,
             broken: false,
@@ -204,7 +210,7 @@ impl StorageModel {
     fn storage_draws(&self, s: usize, purpose: Purpose, part: u64, cx: &WorldContext) -> KeyedDraws {
         let submission = &self.submissions[s];
         let entity = u64::from(submission.node) << 8 | u64::from(submission.device);
-        operation_draws(cx.keys.key(purpose, entity), submission.op).part(part)
+        operation_draws(cx.keys.key(purpose, entity) ^ mix(submission.ordinal), submission.op).part(part)
     }
 
     fn device_time(&mut self, s: usize, step: u16, sync: bool, cx: &mut WorldContext) -> u64 {

@@ -136,6 +136,22 @@ fn a_disk_is_full_exactly_when_statvfs_reports_that() {
 }
 
 #[test]
+fn statvfs_reports_a_fault_that_fills_the_disk_until_its_end_or_the_heal() {
+    let main = || {
+        for millis in [0, 1_000, 1_000, 1_000, 8_000] {
+            sleep(millis);
+            let has_space = status(c".").f_bavail > 0;
+            assert_eq!(has_space, !is_full(fs::write("f", "x")));
+            fs::write("/dev/shm/f", "x").unwrap();
+            println!("{has_space}");
+        }
+    };
+    let full = |millis| Fault::DiskFull { target: NODE_0, device: 0, lasts: millis * MILLI };
+    let ran = run_with(&calm().programs("a", 1, main), 1, &[(500, full(1_000)), (2_500, full(99_000))]);
+    assert_eq!(ran.printed(), ["true", "false", "true", "false", "true"]);
+}
+
+#[test]
 fn a_disk_has_to_hold_its_initial_files() {
     let cluster = calm().disk_size(MIB).programs("a", 1, || ()).file("f", vec![1; 2 << 20]);
     let refusal = cluster.scene(&cluster.plan(1), 1).err().unwrap();

@@ -6,7 +6,7 @@
 use crate::cluster::scene::ProgramScene;
 use crate::kernel::{NOTICE, ProgramEvent};
 use crate::platform::sys_space::leave_nodes;
-use seedfast_boundary::{Geometry, Incarnation, Instant, NodeId, ObservationKind, Process};
+use seedfast_boundary::{DeviceId, Geometry, Incarnation, Instant, NodeId, ObservationKind, Process};
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, Damage, DamageKind, Formatted, Progress, Scenario, Scene, Seen,
     Violation,
@@ -104,6 +104,11 @@ impl Scene for ProgramsAsNodes {
     fn redraw(&mut self, node: NodeId, entropy: &[u8; 32]) {
         self.programs.redraw(node, entropy);
         self.outer().redraw(node, entropy);
+    }
+
+    fn disk_full(&mut self, node: NodeId, device: DeviceId, is: bool) {
+        self.programs.disk_full(node, device, is);
+        self.outer().disk_full(node, device, is);
     }
 
     fn power_lost(&mut self, node: NodeId) {

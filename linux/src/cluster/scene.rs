@@ -7,7 +7,9 @@ use crate::kernel::antithesis;
 use crate::kernel::{self, ANTITHESIS, ClusterState, Kernel, NodeSetup, ProgramRole, VIOLATION};
 use crate::platform::sys_space::leave_nodes;
 use crate::platform::sys_status::{in_kernel, job_status};
-use seedfast_boundary::{Geometry, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Process};
+use seedfast_boundary::{
+    DeviceId, Geometry, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Process,
+};
 use seedfast_harness::judges::{LogJudge, LogLine};
 use seedfast_sim::{Damage, Formatted, Nanos, Progress, Scene, Schedule, Seen, Violation};
 use std::cell::RefCell;
@@ -151,6 +153,12 @@ impl Scene for ProgramScene {
 
     fn redraw(&mut self, node: NodeId, entropy: &[u8; 32]) {
         in_kernel(node.0, || self.kernel(node).borrow_mut().redraw(entropy));
+    }
+
+    fn disk_full(&mut self, node: NodeId, device: DeviceId, is: bool) {
+        if device == DeviceId(0) {
+            self.kernel(node).borrow_mut().set_disk_full(is);
+        }
     }
 
     fn power_lost(&mut self, node: NodeId) {

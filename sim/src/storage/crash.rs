@@ -127,6 +127,7 @@ impl StorageModel {
             }
         }
         self.nodes[n].in_flight.clear();
+        self.nodes[n].next_ordinal = 0;
         self.nodes[n].tear = None;
     }
 
@@ -149,6 +150,7 @@ impl StorageModel {
             self.release(s, cx);
         }
         self.nodes[n].in_flight.clear();
+        self.nodes[n].next_ordinal = 0;
         let (tear, survival) = (self.nodes[n].tear.take(), self.nodes[n].survival.take());
         for d in 0..self.nodes[n].device_count {
             let key = cx.keys.key(Purpose::Image, (n << 8 | d) as u64);

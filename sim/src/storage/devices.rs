@@ -7,7 +7,7 @@ use crate::disk::DeviceModel;
 use crate::faults::{DeviceCondition, FaultTable};
 use crate::scene::{Devices, Formatted, Scene};
 use crate::schedule::Schedule;
-use seedfast_boundary::{NodeId, OperationId};
+use seedfast_boundary::{DeviceId, NodeId, OperationId};
 
 /// The storage of one node.
 #[derive(Default)]
@@ -18,6 +18,8 @@ pub(super) struct NodeStorage {
     pub(super) condition: DeviceCondition,
     /// Operations of the running incarnation that are in flight, in no particular order.
     pub(super) in_flight: Vec<OperationId>,
+    /// The [`ordinal`](super::Submission::ordinal) of the running incarnation's next operation.
+    pub(super) next_ordinal: u64,
     /// The write that the crash happening now tears.
     pub(super) tear: Option<Tear>,
     /// The probability that a unit survives the power loss happening now, if that is not drawn.
@@ -52,10 +54,12 @@ impl StorageModel {
     /// Gives each node of a schedule the devices that the scene formats for it.
     pub(crate) fn configure(&mut self, schedule: &Schedule, scene: &mut dyn Scene) {
         (self.node_count, self.disk) = (usize::from(schedule.nodes), schedule.disk);
+        self.counts_operations = scene.reuses_operation_numbers();
         self.nodes.resize_with(self.nodes.len().max(self.node_count), NodeStorage::default);
         for (n, node) in self.nodes[..self.node_count].iter_mut().enumerate() {
             node.condition = DeviceCondition { disk: self.disk, ..DeviceCondition::default() };
             node.in_flight.clear();
+            node.next_ordinal = 0;
             (node.tear, node.survival) = (None, None);
             node.install_devices(&scene.devices(NodeId(n as u8)));
         }
@@ -95,8 +99,19 @@ impl StorageModel {
 
     /// Makes the devices of `n` behave as the active faults require. Unless they hang, the steps that were due while
     /// they did are resumed.
-    pub(crate) fn apply_faults(&mut self, n: usize, faults: &FaultTable, cx: &mut WorldContext) {
-        self.nodes[n].condition = faults.device_condition(n, self.disk);
+    pub(crate) fn apply_faults(
+        &mut self,
+        n: usize,
+        faults: &FaultTable,
+        scene: &mut dyn Scene,
+        cx: &mut WorldContext,
+    ) {
+        let condition = faults.device_condition(n, self.disk);
+        let changed = condition.full ^ self.nodes[n].condition.full;
+        for d in (0..u64::BITS - changed.leading_zeros()).filter(|d| changed >> d & 1 == 1) {
+            scene.disk_full(NodeId(n as u8), DeviceId(d as u8), condition.full >> d & 1 == 1);
+        }
+        self.nodes[n].condition = condition;
         if !self.hangs(n) {
             for (_, event) in self.hanging.extract_if(.., |(node, _)| *node == n) {
                 cx.timeline.push(cx.now(), event);

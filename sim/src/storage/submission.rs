@@ -28,6 +28,8 @@ pub(super) struct Submission {
     pub(super) node: u8,
     pub(super) device: u8,
     pub(super) op: OperationId,
+    /// Its place among the operations of its incarnation if the scene reuses their numbers, and 0 otherwise.
+    pub(super) ordinal: u64,
     pub(super) chain: Chain,
     pub(super) durable: bool,
     pub(super) step: u16,

@@ -53,7 +53,7 @@ impl World {
             | Fault::Starve { .. }
             | Fault::Freeze { .. }
             | Fault::DiskDegrade { .. }
-            | Fault::DiskFull { .. } => self.begin(number, n, fault),
+            | Fault::DiskFull { .. } => self.begin(number, n, fault, scene),
             Fault::FailSync { .. }
             | Fault::FailWrite { .. }
             | Fault::LoseWrite { .. }
@@ -90,7 +90,7 @@ impl World {
     }
 
     /// Begins a fault that lasts.
-    fn begin(&mut self, number: u32, target: usize, fault: Fault) {
+    fn begin(&mut self, number: u32, target: usize, fault: Fault, scene: &mut dyn Scene) {
         match fault {
             Fault::Pause { sampled: true, .. } => self.nodes[target].sample_before_pause(self.cx.now()),
             Fault::Freeze { .. } => self.nodes[target].mark_frozen(),
@@ -98,14 +98,14 @@ impl World {
         }
         let touched = Touched::by(&fault);
         self.faults.begin(number, target, fault, &mut self.cx);
-        self.recompute(touched, target);
+        self.recompute(touched, target, scene);
     }
 
     /// Ends a fault that lasted, unless it was replaced or healed before.
     #[cold]
     pub(super) fn fault_ends(&mut self, number: u32, scene: &mut dyn Scene) {
         let Some((target, fault)) = self.faults.end(number, &mut self.cx) else { return };
-        self.recompute(Touched::by(&fault), target);
+        self.recompute(Touched::by(&fault), target, scene);
         if let Fault::Impair { how, .. } = fault {
             self.impairment_ends(target, how, scene);
         }
@@ -114,7 +114,7 @@ impl World {
 
     /// Begins the impairment of a node, while the other nodes continue without it.
     fn impair(&mut self, number: u32, n: usize, how: Impairment, fault: Fault, scene: &mut dyn Scene) {
-        self.begin(number, n, fault);
+        self.begin(number, n, fault, scene);
         scene.impaired(self.cx.instant(), NodeId(n as u8), true);
         if how == Impairment::Down {
             self.crash(n, Loss::Process, None, 0, scene);
@@ -136,9 +136,9 @@ impl World {
         self.network.heal();
         self.rdma.heal();
         self.storage.heal();
-        self.recompute(Touched::Links, 0);
+        self.recompute(Touched::Links, 0, scene);
         for n in 0..self.nodes.count() {
-            self.recompute(Touched::Node, n);
+            self.recompute(Touched::Node, n, scene);
             self.nodes[n].heal(&mut self.cx);
         }
         scene.healed(self.cx.instant());
@@ -184,13 +184,13 @@ impl World {
     }
 
     /// Brings the links, node `n` or both into the condition that follows from the active faults.
-    fn recompute(&mut self, touched: Touched, n: usize) {
+    fn recompute(&mut self, touched: Touched, n: usize, scene: &mut dyn Scene) {
         if touched != Touched::Node {
             self.network.apply_faults(&self.faults, &mut self.cx);
         }
         if touched != Touched::Links {
             self.nodes[n].set_condition(&self.faults.node_condition(n), &mut self.cx);
-            self.storage.apply_faults(n, &self.faults, &mut self.cx);
+            self.storage.apply_faults(n, &self.faults, scene, &mut self.cx);
         }
     }
 }

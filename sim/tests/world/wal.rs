@@ -69,6 +69,10 @@ impl Scene for WalScene {
         vec![(self.geometry, Vec::new())]
     }
 
+    fn reuses_operation_numbers(&self) -> bool {
+        true
+    }
+
     fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
         let count = u64::from_le_bytes(seen.bytes.try_into().expect("a number"));
         assert!(count >= self.durable, "{count} records after {} were durable", self.durable);
@@ -109,6 +113,16 @@ fn durable_records_survive_crashes_and_torn_writes() {
         // Forty records are longer than one read of recovery.
         assert!(torn > 30 && recoveries > 200 && most > 40, "{torn} {recoveries} {most}");
     }
+}
+
+#[test]
+fn each_sync_of_a_log_fails_by_itself() {
+    let mut schedule = calm(1);
+    schedule.disk.sync_failure = 200_000;
+    let records = |seed| run_wal(seed, &schedule, Geometry::disk(1 << 20)).1.durable;
+    // The log stops at its first failure. With one draw for all syncs, that is the first sync or none.
+    let counts = std::collections::BTreeSet::from_iter((0..40).map(records));
+    assert!([0, 2, 4, 6].iter().all(|count| counts.contains(count)), "{counts:?}");
 }
 
 #[test]

@@ -108,6 +108,11 @@ impl Kernel {
         self.files.format(&self.setup)
     }
 
+    /// Notes that the fault has begun or ended during which the disk has no free block.
+    pub(crate) fn set_disk_full(&mut self, is_full: bool) {
+        self.files.store.is_full = is_full;
+    }
+
     /// Ends a turn: enforces the limits of the files, runs the flusher, and starts the next task of the disk.
     #[inline]
     pub(in crate::kernel) fn drive_disk(&mut self) {

@@ -112,8 +112,11 @@ pub(super) struct NodeFiles {
 impl NodeFiles {
     /// Replaces the file system with a new one that holds the initial files, and returns the contents of its disk.
     fn format(&mut self, setup: &NodeSetup) -> Formatted {
+        // The fault outlasts the replacement of a disk.
+        let is_full = self.store.is_full;
         *self = NodeFiles { last_inode: system::EXECUTABLE, ..NodeFiles::default() };
         self.store = FileStore::new(setup.disk);
+        self.store.is_full = is_full;
         setup.files.iter().for_each(|(path, contents)| self.install(path, contents));
         self.store.formatted()
     }

@@ -224,11 +224,14 @@ impl FileCall<'_> {
             },
         };
         let store = &self.files.store;
-        let [all, free] = match magic {
+        let [all, mut free] = match magic {
             TMPFS_MAGIC => [store.capacity(Volume::SharedMemory), store.free(Volume::SharedMemory)],
             _ if magic == disk_magic => [store.capacity(Volume::Disk), store.free(Volume::Disk)],
             _ => [VolumeSpace::default(); 2],
         };
+        if magic == disk_magic && store.is_full {
+            free.pages = 0;
+        }
         self.caller.put_struct(to, |status: &mut statfs64| {
             status.f_type = magic;
             status.f_bsize = PAGE as i64;

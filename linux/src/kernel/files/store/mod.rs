@@ -46,6 +46,8 @@ pub(in crate::kernel) struct FileStore {
     removed: BTreeSet<InodeId>,
     setup: DiskSetup,
     flusher: Flusher,
+    /// Whether a fault has taken all free blocks. Calls learn that from their write of the journal.
+    pub(super) is_full: bool,
     space: SpaceUsage,
     disk: DiskQueue,
     /// What the last power loss took, until the next boot logs it.
