@@ -255,7 +255,8 @@ unsafe fn semaphores() {
 
 /// Doubles a batch of work until it takes long enough. The case is here because it holds only for executables.
 unsafe fn calibration_against_the_clock() {
-    for goal in [1, 10, 500].map(Duration::from_micros) {
+    // The later goals come after the thread has used up its allowance of pauses.
+    for goal in [1, 10, 500].into_iter().chain([5; 80]).map(Duration::from_micros) {
         let began = Instant::now();
         let has_ended = (0..24).any(|doublings| {
             (0..1 << doublings).for_each(|round| _ = std::hint::black_box(round));

@@ -19,7 +19,7 @@ impl Kernel {
         let pace = &mut threads.get(thread).image.pace;
         space.clock().free_readings = pace.free_readings(space.monotonic());
         let call = space.resume(thread, result, &mut self.random, mappings);
-        pace.note_stop(space.clock().free_readings, space.monotonic());
+        pace.note_stop(call.number, space.clock().free_readings, space.monotonic());
         call
     }
 }
