@@ -24,7 +24,7 @@ pub(crate) const MARKER: &str = "[history] ";
 
 fn print(number: u64, text: impl Display) {
     let is_simulated = cfg_select! {
-        has_model => crate::platform::function::sys_names::is_simulated(),
+        has_model => crate::platform::is_simulated(),
         _ => false,
     };
     if is_simulated {

@@ -8,7 +8,7 @@ use crate::cluster::damage::has_damage;
 use crate::cluster::disks::BEFORE_DAMAGE;
 use crate::cluster::plan::nanos;
 use crate::cluster::scene::ProgramScene;
-use crate::platform::function::sys_start::ProgramMain;
+use crate::platform::ProgramMain;
 use seedfast_boundary::Instant;
 use seedfast_harness::sampler::environment::calm_disk;
 use seedfast_harness::sampler::generic::FaultFamily;

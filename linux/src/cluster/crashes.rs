@@ -4,7 +4,7 @@ use crate::cluster::Cluster;
 use crate::kernel::ProgramRole;
 use crate::kernel::file_system::{CrashRules, FileSystem};
 use crate::kernel::settings::crashes::AimedCrash;
-use crate::platform::function::sys_start::ProgramMain;
+use crate::platform::ProgramMain;
 use seedfast_harness::sampler::generic::FaultMix;
 use seedfast_harness::sampler::{Draw, Draws};
 use seedfast_sim::{Fault, Loss, Schedule, Target, Timed};

@@ -3,8 +3,7 @@
 use crate::cluster::damage::has_damage;
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::settings::DiskSetup;
-use crate::platform::FileContents;
-use crate::platform::PAGE;
+use crate::platform::{FileContents, PAGE};
 use seedfast_sim::Plan;
 use std::collections::BTreeMap;
 use std::sync::Arc;

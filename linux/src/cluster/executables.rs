@@ -3,8 +3,7 @@
 use crate::cluster::{Cluster, ProgramSpec, strings};
 use crate::kernel::settings::VisiblePath;
 use crate::kernel::{ProgramRole, WORKING_DIRECTORY};
-use crate::platform::executable::format::ExecutableFormat;
-use crate::platform::function::sys_start::ProgramMain;
+use crate::platform::{ExecutableFormat, ProgramMain};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::os::unix::fs::{FileExt, PermissionsExt};

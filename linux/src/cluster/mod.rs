@@ -23,8 +23,7 @@ pub(crate) mod switches;
 
 use crate::cluster::nodes_of::OuterScenario;
 use crate::kernel::{ProgramRole, ReadySign};
-use crate::platform::FileContents;
-use crate::platform::function::sys_start::ProgramMain;
+use crate::platform::{FileContents, ProgramMain};
 use seedfast_harness::judges::{Judged, Judges};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_sim::{Scenario, Seen, Violation};

@@ -5,7 +5,7 @@
 
 use crate::cluster::scene::ProgramScene;
 use crate::kernel::{NOTICE, ProgramEvent};
-use crate::platform::sys_space::leave_nodes;
+use crate::platform::leave_nodes;
 use seedfast_boundary::{Geometry, Incarnation, Instant, NodeId, ObservationKind, Process};
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, Damage, DamageKind, Formatted, Progress, Scenario, Scene, Seen,

@@ -10,8 +10,7 @@ use crate::kernel::settings::switches::{PREEMPT, SwitchPlan};
 use crate::kernel::{
     ANTITHESIS_PATH, ClusterState, FileSettings, NodeSetup, ProgramRole, SupervisionRules, WORKING_DIRECTORY,
 };
-use crate::platform::FileContents;
-use crate::platform::function::sys_start::{Launch, ProgramMain};
+use crate::platform::{FileContents, Launch, ProgramMain};
 use seedfast_harness::sampler::generic::{FaultFamily, FaultMix};
 use seedfast_harness::sampler::{Draws, MILLI};
 use seedfast_sim::scope::ExplorationScope;

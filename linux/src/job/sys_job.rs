@@ -1,9 +1,9 @@
 //! The process of a job, a fork of the thread that needs it.
 #![expect(unsafe_code, reason = "the process is forked")]
 
+use crate::platform;
 use crate::platform::executable::sys_reaper::SHUTDOWN;
 use crate::platform::function::sys_thread::raw_call;
-use crate::platform::sys_space;
 use crate::platform::sys_status::{StatusPage, abandon_after_panic};
 use std::collections::BTreeSet;
 use std::os::fd::AsRawFd;
@@ -59,7 +59,7 @@ impl JobProcess {
             0 => unsafe {
                 reset_inheritance(theirs.as_raw_fd() as usize);
                 status.adopt();
-                if let Err(panic) = catch_unwind(AssertUnwindSafe(|| serve(&theirs, sys_space::install()))) {
+                if let Err(panic) = catch_unwind(AssertUnwindSafe(|| serve(&theirs, platform::install()))) {
                     let message = panic.downcast_ref::<String>().map(String::as_str);
                     abandon_after_panic(message.or(panic.downcast_ref().copied()).unwrap_or("a panic"));
                 }

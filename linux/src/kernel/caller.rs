@@ -3,9 +3,7 @@
 use super::descriptors::ObjectId;
 use super::processes::NodeProcess;
 use super::{Awaited, CallResult, CallState, CallStop};
-use crate::platform::ClockPage;
-use crate::platform::sys_plain::{self, PlainData, Unpadded};
-use crate::platform::sys_space::AddressSpace;
+use crate::platform::{AddressSpace, ClockPage, PlainData, Unpadded, sys_plain};
 
 /// The process whose call is being attempted. A handler gets this, and the subsystems that it needs.
 pub(super) struct Caller {

@@ -4,7 +4,7 @@ use super::CallStop::{self, Ended};
 use super::settings::crashes::{AimedCrash, LAST_POINT};
 use super::{CallResult, Kernel, ProgramRole, SystemCall, pseudo};
 
-use crate::platform::function::sys_start::PANICKED;
+use crate::platform::PANICKED;
 use seedfast_sim::{Formatted, Loss, Violation};
 
 const MILLI: u64 = 1_000_000;
@@ -204,7 +204,7 @@ impl Kernel {
 
     pub(super) fn exit(&mut self, status: i32) -> CallResult {
         let (was_asked, was_preparing) = (self.supervisor.kill_at.is_some(), self.supervisor.is_preparing);
-        let was_function = !self.runs_image();
+        let was_function = !self.caller.process.space.has_own_runtime();
         let has_detached = status == 0 && !was_asked && !was_preparing && self.leaves_daemon();
         if was_preparing && status == 0 {
             self.files.mark_prepared();

@@ -26,24 +26,32 @@ pub(crate) mod sys_status;
 pub(crate) use addresses::{LOW, MAPPED, PAGE, RELOCATED_BASE, USER_END, node_at};
 pub(crate) use clock::{ClockPage, is_in_page, is_wall};
 pub(crate) use events::{INTERRUPTED, RESTART, SignalFrame, SystemCall};
-pub(crate) use executable::format::ElfProgram;
-pub(crate) use executable::sys_context::ThreadContext;
-pub(crate) use function::symbols::portable;
-pub(crate) use function::sys_start::{Launch, ThreadEntry};
-pub(crate) use processor::sites::CodeSite;
+pub(crate) use executable::format;
+pub(crate) use executable::format::{ElfProgram, ExecutableFormat, has_magic};
+pub(crate) use executable::sys_context::{GENERAL_REGISTERS, ThreadContext, VECTOR_STATE};
+pub(crate) use executable::sys_process::go_home;
+pub(crate) use function::symbols::{KnownFunction, portable};
+pub(crate) use function::sys_inspect::{UnwoundFrame, resolve};
+pub(crate) use function::sys_names::is_simulated;
+pub(crate) use function::sys_stack::StackRequest;
+pub(crate) use function::sys_start::{Launch, PANICKED, ProgramMain, ThreadEntry};
+pub(crate) use function::{symbols, sys_wakers};
+pub(crate) use internet::dns::{DnsKey, DnsMessage, DnsRecord, DomainName};
+pub(crate) use internet::{NetworkInterface, dns, encode_address, encode_ipv4, node_address};
+pub(crate) use machine_files::PathAspect;
+pub(crate) use processor::sites::{CodeOrigin, CodeSite, SiteKind};
+pub(crate) use ring_abi::{CompletionEntry, SubmissionEntry};
+pub(crate) use socket_abi::{
+    InetDiagCondition, InetDiagId, InetDiagInstruction, InetDiagRequest, InetDiagResponse, InterfaceList,
+    InterfaceRequest, OldInetDiagRequest, UnixDiagRequest, UnixDiagResponse,
+};
 pub(crate) use space::{AddressSpace, MemoryMap};
 pub(crate) use sys_contents::FileContents;
 pub(crate) use sys_mappings::{MappingArea, SharedPages};
 pub(crate) use sys_memory::address_of_copy;
-
-/// The former paths of these items.
-pub(crate) mod sys_space {
-    pub(crate) use super::AddressSpace;
-    pub(crate) use super::addresses::{PAGE, SIMULATED, lies_in};
-    pub(crate) use super::function::sys_inspect;
-    pub(crate) use super::sys_mappings::map;
-    pub(crate) use super::sys_node::{install, job_control, leave_nodes};
-}
+pub(crate) use sys_node::{install, leave_nodes};
+pub(crate) use sys_plain::{PlainData, SignalInfo, Unpadded, bytes_of, decode};
+pub(crate) use sys_status::{in_kernel, job_status};
 
 /// A program has named memory that it cannot access in that way.
 #[derive(Clone, Copy, Debug)]

@@ -1,13 +1,12 @@
 //! The real mappings behind those of programs. The model chooses every address, and the real kernel provides the pages.
 #![expect(unsafe_code, reason = "memory is mapped by address")]
 
-pub(crate) use crate::platform::addresses::{LOW, MAPPED};
+use crate::platform::addresses::{LOW, MAPPED};
 use crate::platform::executable::sys_process::{RealProcess, go_home};
 use crate::platform::executable::sys_shared::MEMORY_FILE_NAME;
 use crate::platform::function::sys_thread::raw_call;
-use crate::platform::machine_files;
 use crate::platform::sys_status::{OrExhausted, exhausted};
-use crate::platform::{PlatformError, PlatformResult};
+use crate::platform::{PlatformError, PlatformResult, machine_files};
 use libc::*;
 use std::cell::{Cell, OnceCell};
 use std::fs::File;

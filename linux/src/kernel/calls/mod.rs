@@ -134,7 +134,9 @@ impl Kernel {
             self.release_held();
         }
         match result {
-            Err(CallStop::Refused(_) | CallStop::Unmodelled(..)) if self.runs_image() => {
+            Err(CallStop::Refused(_) | CallStop::Unmodelled(..))
+                if self.caller.process.space.has_own_runtime() =>
+            {
                 super::optional::error_when_restricted(call, &self.caller, &self.objects)
                     .map_or(result, |error| Err(CallStop::Errno(error)))
             }

@@ -45,6 +45,7 @@ const COMMON: &str = "\
 /// Returns the name of a call, for messages.
 pub(crate) fn call_name(number: i64) -> String {
     let name = match (number as usize).checked_sub(FIRST_COMMON) {
+        _ if number == crate::platform::pseudo::SPAWN => Some("pthread_create"),
         None => FIRST.split(' ').nth(number as usize),
         Some(index) => COMMON.split(' ').nth(index),
     };

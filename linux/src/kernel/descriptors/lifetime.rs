@@ -43,7 +43,7 @@ impl Kernel {
     #[inline]
     pub(in crate::kernel) fn release_held(&mut self) {
         if let Some((_, id)) = self.caller.call.held.take() {
-            if self.runs_image()
+            if self.caller.process.space.has_own_runtime()
                 && let Some(index) = self.caller.process.descriptors.held.iter().position(|held| *held == id)
             {
                 self.caller.process.descriptors.held.swap_remove(index);

@@ -1,8 +1,7 @@
 //! Names the place at which a thread of an executable stands, by its file, its address there and its function.
 
 use crate::kernel::Kernel;
-use crate::platform::executable::format;
-use crate::platform::sys_mappings::SharedPages;
+use crate::platform::{SharedPages, format};
 use libc::{PROT_EXEC, REG_RIP, REG_RSP};
 use seedfast_sim::explanation::SourceFrame;
 use std::rc::Rc;
@@ -57,8 +56,7 @@ impl Kernel {
 
     /// Whether a thread is loading libraries. Those calls would fill the report of every script.
     pub(super) fn is_in_loader(&mut self, thread: usize) -> bool {
-        let instruction =
-            self.runs_image().then(|| self.caller.process.space.executable().context(thread)[REG_RIP]);
+        let instruction = self.caller.process.space.registers(thread).map(|registers| registers[REG_RIP]);
         instruction.is_some_and(|address| self.caller.process.mappings.loader.contains(&address))
     }
 
@@ -80,10 +78,8 @@ impl Kernel {
 
     /// Returns the place in the program's code at which a thread is suspended.
     pub(in crate::kernel) fn place_of(&mut self, thread: usize) -> Option<String> {
-        if !self.runs_image() {
-            return crate::kernel::diagnosis::place::in_program(
-                &self.caller.process.space.function().backtrace(thread),
-            );
+        if let Some(function) = self.caller.process.space.as_function() {
+            return crate::kernel::diagnosis::place::in_program(&function.backtrace(thread));
         }
         let places: Vec<String> = self.code_places(thread).iter().map(CodePlace::describe).collect();
         (!places.is_empty()).then(|| format!("in {}", places.join(", called from ")))

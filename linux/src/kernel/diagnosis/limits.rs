@@ -78,8 +78,8 @@ impl Kernel {
     /// waits. Returns whether the turn has to end for that reason.
     pub(super) fn charge_allocation(&mut self, call: &SystemCall) -> bool {
         let Some(limit) = self.cluster.supervision.growth.memory else { return false };
-        let allocates =
-            call.number == pseudo::HEAP_GREW || (self.runs_image() && ALLOCATIONS.contains(&call.number));
+        let allocates = call.number == pseudo::HEAP_GREW
+            || (self.caller.process.space.is_mapped_by_kernel() && ALLOCATIONS.contains(&call.number));
         if !allocates || self.allocated_bytes() <= Some(limit.saturating_add(TRANSIENT)) {
             return false;
         }
@@ -93,7 +93,7 @@ impl Kernel {
     }
 
     fn allocated_bytes(&mut self) -> Option<usize> {
-        if self.runs_image() {
+        if self.caller.process.space.is_mapped_by_kernel() {
             return Some(self.caller.process.mappings.allocated_bytes());
         }
         self.caller.process.space.global_heap().map(|heap| heap.allocated)
@@ -145,7 +145,8 @@ impl Kernel {
             let stack = self.stack_id(thread);
             self.diagnosis().program.opened_at.insert(id, stack);
         }
-        if self.runs_image() && self.cluster.supervision.growth.memory.is_some() {
+        if self.caller.process.space.is_mapped_by_kernel() && self.cluster.supervision.growth.memory.is_some()
+        {
             self.record_mapped(thread, call);
         }
         if [pseudo::SPAWN, SYS_clone].contains(&call.number)

@@ -8,7 +8,7 @@
 use super::stacks::StackId;
 use crate::kernel::threads::ThreadState;
 use crate::kernel::{Kernel, SystemCall, pseudo};
-use crate::platform::function::symbols::{self, KnownFunction};
+use crate::platform::{KnownFunction, symbols};
 use libc::{FUTEX_CMD_MASK, FUTEX_WAIT, FUTEX_WAIT_BITSET, FUTEX_WAKE, SYS_futex};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -181,7 +181,7 @@ impl Kernel {
 
     /// Returns the lock for which a thread waits without a timeout.
     pub(super) fn awaited_lock(&mut self, thread: usize) -> Option<LockAddress> {
-        if self.runs_image() {
+        if self.caller.process.space.has_own_runtime() {
             return None;
         }
         let record = self.caller.process.threads.get(thread);
@@ -208,7 +208,7 @@ impl Kernel {
 
     /// Returns the edges of the wait-for graph, and each awaited lock with whether a holder is known.
     fn wait_for_graph(&mut self) -> (Vec<WaitEdge>, BTreeMap<LockAddress, bool>) {
-        if self.runs_image() {
+        if self.caller.process.space.has_own_runtime() {
             return (self.image_wait_edges(), BTreeMap::new());
         }
         let (mut edges, mut locks) = (Vec::new(), BTreeMap::new());

@@ -193,7 +193,9 @@ impl Kernel {
         if self.diagnosis.is_some() || self.cluster.supervision.growth.memory.is_some() {
             call = self.watch_call(thread, call);
         }
-        if (call.number == libc::SYS_futex || self.locks.is_active()) && !self.runs_image() {
+        if (call.number == libc::SYS_futex || self.locks.is_active())
+            && !self.caller.process.space.has_own_runtime()
+        {
             self.sample_locks(thread, &call);
         }
         call
@@ -243,8 +245,8 @@ impl Kernel {
     }
 
     fn stop_for_debugger(&mut self, thread: usize) {
-        if !self.runs_image() {
-            self.caller.process.space.function().stop_for_debugger(thread);
+        if let Some(function) = self.caller.process.space.as_function() {
+            function.stop_for_debugger(thread);
         } else if let Some(files) = self.diagnosis().core_files.take()
             && let Err(why) = self.caller.dump_core(thread, &files)
         {

@@ -3,7 +3,7 @@
 use super::locks::{CONTENDED, LockAddress, WaitEdge, is_endless_wait};
 use crate::kernel::threads::ThreadState;
 use crate::kernel::{Kernel, SystemCall};
-use crate::platform::executable::sys_process::go_home;
+use crate::platform::go_home;
 use libc::{FUTEX_PRIVATE_FLAG, FUTEX_WAIT};
 
 /// The length of a `pthread_mutex_t` in words of 32 bits.

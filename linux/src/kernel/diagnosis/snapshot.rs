@@ -6,7 +6,7 @@
 use super::stacks::StackId;
 use crate::kernel::threads::ThreadState;
 use crate::kernel::{Kernel, pseudo};
-use crate::platform::function::sys_wakers;
+use crate::platform::sys_wakers;
 use seedfast_sim::explanation::{ProgramSnapshot, SourceFrame, ThreadSnapshot};
 
 pub(super) const ASYNC_LOCK: &str = "an async lock";

@@ -3,7 +3,7 @@
 use super::images::CodePlace;
 use crate::kernel::Kernel;
 use crate::kernel::diagnosis::place;
-use crate::platform::sys_space::sys_inspect::{UnwoundFrame, resolve};
+use crate::platform::{UnwoundFrame, resolve};
 use seedfast_sim::explanation::SourceFrame;
 use std::backtrace::Backtrace;
 use std::cell::OnceCell;
@@ -65,7 +65,7 @@ impl StackTable {
 impl Kernel {
     /// Returns the stack of a thread that is suspended in a call.
     pub(super) fn stack_id(&mut self, thread: usize) -> StackId {
-        if self.runs_image() {
+        if self.caller.process.space.has_own_runtime() {
             let (places, table) = (self.code_places(thread), &mut self.diagnosis().stacks);
             let key = places.iter().map(|place| (place.path.clone(), place.offset)).collect();
             return *table.image_ids.entry(key).or_insert_with(|| {

@@ -32,7 +32,7 @@ pub(super) enum InodeKind {
     /// A regular file whose contents the kernel writes when they are read.
     Generated(FileGenerator),
     /// A file of the real machine, which can only be read.
-    Real(std::rc::Rc<crate::platform::sys_mappings::SharedPages>),
+    Real(std::rc::Rc<crate::platform::SharedPages>),
     Link(LinkTarget),
     Device(CharacterDevice),
     Fifo,
@@ -192,7 +192,7 @@ impl NodeFiles {
         let inode = self.inode(id);
         match &inode.kind {
             _ if inode.mount == Mount::Proc => 0,
-            InodeKind::Directory => crate::platform::sys_space::PAGE as u64,
+            InodeKind::Directory => crate::platform::PAGE as u64,
             InodeKind::Link(LinkTarget::Path(path)) => path.len() as u64,
             _ => self.length(id),
         }

@@ -12,7 +12,7 @@ use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::descriptors::ObjectId;
 use crate::kernel::memory::MappingSource;
-use crate::platform::sys_mappings::SharedPages;
+use crate::platform::SharedPages;
 use libc::*;
 use std::ops::Range;
 use std::rc::Rc;

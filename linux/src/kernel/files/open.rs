@@ -56,7 +56,7 @@ impl OpenFlags {
 impl FileCall<'_> {
     fn open_with_rules(&mut self, path: PathArgument, how: usize, size: usize) -> CallResult {
         let extension = size.checked_sub(size_of::<open_how>()).ok_or(Errno(EINVAL))?;
-        if size > crate::platform::sys_space::PAGE
+        if size > crate::platform::PAGE
             || self.caller.bytes(how + size - extension, extension)?.iter().any(|byte| *byte != 0)
         {
             return Err(Errno(E2BIG));

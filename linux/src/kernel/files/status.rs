@@ -6,7 +6,7 @@ use super::{FileCall, InodeId, file_calls};
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, Fd, Unsigned, flags};
 use crate::kernel::{CallResult, USER_ID};
-use crate::platform::sys_space::PAGE;
+use crate::platform::PAGE;
 use libc::*;
 
 flags! {

@@ -5,7 +5,7 @@
 use super::MappedRegion;
 use crate::kernel::Caller;
 use crate::kernel::diagnosis::CorePaths;
-use crate::platform::sys_space::PAGE;
+use crate::platform::PAGE;
 use libc::*;
 use std::fs::File;
 use std::io;

@@ -6,8 +6,7 @@ use crate::kernel::arguments::{Address, Length, choices, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::files::FileCall;
 use crate::kernel::{CallPhase, CallResult, Caller};
-use crate::platform::sys_mappings::MAPPED;
-use crate::platform::sys_space::PAGE;
+use crate::platform::{MAPPED, PAGE};
 use libc::*;
 use std::ops::Range;
 

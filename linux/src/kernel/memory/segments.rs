@@ -5,8 +5,7 @@ use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, Length, Signed, choices, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::{CallResult, Caller, USER_ID};
-use crate::platform::sys_mappings::SharedPages;
-use crate::platform::sys_space::PAGE;
+use crate::platform::{PAGE, SharedPages};
 use libc::*;
 use std::rc::{Rc, Weak};
 

@@ -9,10 +9,10 @@ use crate::kernel::network::{ListedSocket, TcpState};
 use crate::kernel::sockets::{OptionValue, SocketCall};
 use crate::kernel::unix::{ListedUnixSocket, list_unix_sockets};
 use crate::kernel::{CallResult, USER_ID};
-use crate::platform::socket_abi::{
+use crate::platform::{
     InetDiagId, InetDiagRequest, InetDiagResponse, OldInetDiagRequest, UnixDiagRequest, UnixDiagResponse,
+    bytes_of,
 };
-use crate::platform::sys_plain::bytes_of;
 use libc::{
     AF_INET, AF_INET6, AF_UNIX, EINVAL, ENOENT, EOPNOTSUPP, ESTALE, IP_TOS, IPPROTO_TCP, IPPROTO_UDP,
     IPV6_TCLASS, IPV6_V6ONLY, SOL_IP, SOL_IPV6, tcp_info,

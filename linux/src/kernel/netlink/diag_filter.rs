@@ -5,7 +5,7 @@ use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::network::ListedSocket;
 use crate::kernel::sockets::OptionValue;
-use crate::platform::socket_abi::{InetDiagCondition, InetDiagInstruction};
+use crate::platform::{InetDiagCondition, InetDiagInstruction};
 use libc::{AF_INET, AF_INET6, AF_UNSPEC, EINVAL, EPERM};
 use std::net::{IpAddr, SocketAddr};
 

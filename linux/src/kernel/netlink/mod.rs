@@ -17,7 +17,7 @@ use super::sockets::{
     EncodedAddress, MessageFlags, OptionValue, OutgoingMessage, ReceivedMessage, SocketCall, SocketFlags,
     SocketOptions, TYPE_MASK,
 };
-use crate::platform::sys_plain::{self, Unpadded, bytes_of};
+use crate::platform::{Unpadded, bytes_of, sys_plain};
 use libc::*;
 use linux_raw_sys::netlink::rtattr;
 use std::collections::VecDeque;

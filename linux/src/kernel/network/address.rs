@@ -9,7 +9,7 @@ use super::{InternetSocket, NetworkStack};
 use crate::kernel::CallStop::Errno;
 use crate::kernel::sockets::{EncodedAddress, OptionValue, SocketCall};
 use crate::kernel::{CallResult, ClusterState};
-use crate::platform::internet::{NetworkInterface, encode_address, node_address};
+use crate::platform::{NetworkInterface, encode_address, node_address};
 use libc::*;
 use seedfast_boundary::{NodeId, PeerSet};
 use std::collections::BTreeMap;

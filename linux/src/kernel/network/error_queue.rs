@@ -4,7 +4,7 @@ use super::{InternetSocket, SocketSlot};
 use crate::kernel::CallResult;
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::sockets::{MessageFlags, ReceivedMessage, SocketCall};
-use crate::platform::sys_plain::bytes_of;
+use crate::platform::bytes_of;
 use libc::*;
 use std::net::IpAddr;
 

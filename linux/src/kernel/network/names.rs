@@ -8,7 +8,7 @@ use super::datagrams::Datagram;
 use super::{InternetSocket, NetworkStack, SocketSlot, node_address};
 use crate::kernel::sockets::{SocketCall, SocketOptions};
 use crate::kernel::{CallResult, ClusterState};
-use crate::platform::internet::dns::{self, DnsKey, DnsMessage, DnsRecord, DomainName};
+use crate::platform::{DnsKey, DnsMessage, DnsRecord, DomainName, dns};
 use libc::{AF_INET, IPPROTO_TCP, SOCK_STREAM};
 use seedfast_boundary::Instant;
 use seedfast_boundary::random::Random;

@@ -9,7 +9,7 @@ use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::arguments::choices;
 use crate::kernel::descriptors::ObjectId;
 use crate::kernel::sockets::{OptionValue, SocketCall, SocketOptions, decode_option};
-use crate::platform::sys_plain::bytes_of;
+use crate::platform::bytes_of;
 use libc::*;
 use std::ops::RangeInclusive;
 

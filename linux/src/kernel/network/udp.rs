@@ -8,8 +8,7 @@ use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::arguments::{CallArgument, choices};
 use crate::kernel::poll::{FAILED, HUNG_UP, READ_ENDED, READABLE, WRITABLE, when};
 use crate::kernel::sockets::{MessageFlags, OptionValue, OutgoingMessage, ReceivedMessage, SocketCall};
-use crate::platform::internet::{encode_address, encode_ipv4};
-use crate::platform::sys_plain::bytes_of;
+use crate::platform::{bytes_of, encode_address, encode_ipv4};
 use libc::*;
 use std::net::IpAddr;
 

@@ -119,7 +119,7 @@ impl Kernel {
     /// Ends the current process, and with the first one the whole program.
     pub(in crate::kernel) fn end_process(&mut self, end: ProcessEnd) -> CallStop {
         if let ProcessEnd::Killed(signal @ (SIGSEGV | SIGBUS | SIGILL | SIGFPE | SIGABRT)) = end
-            && self.runs_image()
+            && self.caller.process.space.has_own_runtime()
             && !self.cluster.supervision.allows_panics
             // That is how databases stop when they cannot write their log.
             && !(signal == SIGABRT && self.files.has_met_disk_error())

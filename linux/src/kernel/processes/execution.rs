@@ -7,9 +7,7 @@ use crate::kernel::files::InodeId;
 use crate::kernel::memory::loader::{OpenProgram, ProgramStart};
 use crate::kernel::threads::ThreadState;
 use crate::kernel::{CallResult, CallState, Kernel, SystemCall, pseudo};
-use crate::platform::USER_END;
-use crate::platform::executable::format::{ElfProgram, ExecutableFormat};
-use crate::platform::function::sys_start::{Launch, ProgramMain};
+use crate::platform::{ElfProgram, ExecutableFormat, Launch, ProgramMain, USER_END};
 use libc::*;
 use std::rc::Rc;
 

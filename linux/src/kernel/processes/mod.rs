@@ -23,7 +23,7 @@ use super::signals::SignalTable;
 use super::threads::ThreadTable;
 use super::time::timers::SignalTimers;
 use super::{Kernel, PROCESS_ID, RunningProgram, earlier};
-use crate::platform::sys_space::AddressSpace;
+use crate::platform::AddressSpace;
 
 pub(super) const TABLES: &[&[CallEntry]] =
     &[spawning::CALLS, execution::CALLS, ending::CALLS, family::CALLS, semaphores::CALLS];
@@ -125,12 +125,6 @@ impl Kernel {
         !self.program.processes.parked.is_empty()
     }
 
-    /// Whether the current process runs an executable rather than a function.
-    #[inline(always)]
-    pub(super) fn runs_image(&self) -> bool {
-        self.caller.process.space.has_own_runtime()
-    }
-
     /// Makes a process the current one, and returns whether it exists. One that has ended is dropped here.
     #[inline(always)]
     pub(super) fn switch_to(&mut self, id: i32) -> bool {
@@ -170,7 +164,9 @@ impl Kernel {
         if !self.has_other_processes() {
             return search(self);
         }
-        let search = |kernel: &mut Self| if kernel.is_forked_function() { None } else { search(kernel) };
+        let search = |kernel: &mut Self| {
+            if kernel.caller.process.space.borrows_thread() { None } else { search(kernel) }
+        };
         self.live_processes().into_iter().find_map(|ids| self.in_process(ids.own, search)?)
     }
 

@@ -8,7 +8,7 @@ use crate::kernel::arguments::{Address, Dependent, Signed, Unsigned, choices, fl
 use crate::kernel::calls::calls;
 use crate::kernel::threads::ThreadState;
 use crate::kernel::{Awaited, CallPhase, CallResult, Kernel, USER_ID};
-use crate::platform::sys_plain::{self, PlainData};
+use crate::platform::{PlainData, sys_plain};
 use libc::*;
 use std::collections::BTreeMap;
 

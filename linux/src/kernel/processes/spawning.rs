@@ -75,12 +75,6 @@ pub(super) struct ParentLoan {
 }
 
 impl Kernel {
-    /// Whether the current process is the child of a function, and has not executed a program yet.
-    #[inline]
-    pub(in crate::kernel) fn is_forked_function(&self) -> bool {
-        self.caller.process.space.borrows_thread()
-    }
-
     fn clone_thread(&mut self, parent: usize, request: CloneRequest) -> CallResult {
         let child = self.create_image_thread(Some(parent))?;
         *self.caller.process.space.executable().context(child) =

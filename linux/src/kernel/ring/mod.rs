@@ -19,7 +19,7 @@ use super::descriptors::{ObjectId, ObjectKind, ObjectTable};
 use super::poll::READABLE;
 use super::{CallResult, Kernel};
 use crate::kernel::Awaited;
-use crate::platform::ring_abi::{CompletionEntry, SubmissionEntry};
+use crate::platform::{CompletionEntry, SubmissionEntry};
 use abi::*;
 use chains::OperationChain;
 use libc::*;

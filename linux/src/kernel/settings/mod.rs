@@ -5,8 +5,7 @@ pub(crate) mod switches;
 
 use super::file_system::{CrashRules, FileSystem};
 use super::{Kernel, PortDirectory};
-use crate::platform::FileContents;
-use crate::platform::function::sys_start::Launch;
+use crate::platform::{FileContents, Launch};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -10,8 +10,7 @@ use crate::kernel::arguments::{Dependent, Signed};
 use crate::kernel::calls::calls;
 use crate::kernel::processes::ProcessEnd;
 use crate::kernel::{CallResult, Kernel, SystemCall, pseudo};
-use crate::platform::executable::sys_context::{GENERAL_REGISTERS, VECTOR_STATE};
-use crate::platform::{INTERRUPTED, RESTART};
+use crate::platform::{GENERAL_REGISTERS, INTERRUPTED, RESTART, VECTOR_STATE};
 use libc::*;
 use std::mem::offset_of;
 
@@ -32,7 +31,7 @@ const SEGV_MAPERR: i32 = 1;
 const SEGV_ACCERR: i32 = 2;
 
 calls! { |kernel, thread|
-    SYS_rt_sigreturn() => match kernel.runs_image() {
+    SYS_rt_sigreturn() => match kernel.caller.process.space.has_own_runtime() {
         true => kernel.pop_frame(thread).map_err(|_| kernel.end_process(ProcessEnd::Killed(SIGSEGV))),
         false => Err(Refused("a system call")),
     };
@@ -82,14 +81,11 @@ impl Kernel {
             _ => context[REG_RSP].saturating_sub(RED_ZONE),
         };
         let frame = top.saturating_sub(FRAME) & !63;
-        let registers = context.registers.map(usize::to_ne_bytes);
-        let fields = [
-            (REGISTERS, registers.as_flattened()),
-            (VECTORS_POINTER, &(frame + VECTORS).to_ne_bytes()),
-            (MASK, &mask.to_ne_bytes()),
-            (VECTORS, &context.vectors()),
-        ];
-        self.caller.put_fields(frame, FRAME, &fields)?;
+        self.caller.writable(frame, FRAME)?.fill(0);
+        self.caller.put_value(frame + REGISTERS, context.registers)?;
+        self.caller.put_value(frame + VECTORS_POINTER, frame + VECTORS)?;
+        self.caller.put_value(frame + MASK, mask)?;
+        self.caller.put(frame + VECTORS, &context.vectors())?;
         self.caller.put_signal_stack(thread, frame + offset_of!(ucontext_t, uc_stack))?;
         self.caller.put_signal_info(frame + INFO, sent)?;
         self.caller.put_value(frame - WORD, action.restorer)?;
@@ -103,8 +99,8 @@ impl Kernel {
 
     fn pop_frame(&mut self, thread: usize) -> CallResult {
         let frame = self.caller.process.space.executable().context(thread)[REG_RSP];
-        let saved: [u8; INFO] = self.caller.get(frame)?;
-        let word = |offset: usize| usize::from_ne_bytes(saved.as_chunks().0[offset / WORD]);
+        let saved: [usize; INFO / WORD] = self.caller.get(frame)?;
+        let word = |offset: usize| saved[offset / WORD];
         let vectors = self.caller.get(word(VECTORS_POINTER))?;
         self.caller.process.replace_mask(thread, word(MASK) as u64, &mut self.objects);
         let context = self.caller.process.space.executable().context(thread);

@@ -13,7 +13,7 @@ use super::CallStop::Errno;
 use super::descriptors::{ObjectKind, ObjectTable};
 use super::processes::NodeProcess;
 use super::{Awaited, CallResult, Caller, Kernel};
-use crate::platform::sys_plain::{self, SignalInfo};
+use crate::platform::{SignalInfo, sys_plain};
 use libc::*;
 use std::collections::BTreeMap;
 

@@ -4,7 +4,7 @@ use super::{FIRST_REAL_TIME, LAST, SentSignal};
 use crate::kernel::CallResult;
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::processes::{FIRST_PROCESS, ProcessFamily, SUPERVISOR};
-use crate::platform::sys_plain::SignalInfo;
+use crate::platform::SignalInfo;
 use libc::{
     EAGAIN, EINVAL, EPERM, ESRCH, RLIMIT_SIGPENDING, SI_TKILL, SI_USER, SIGSTOP, SIGTSTP, SIGTTIN, SIGTTOU,
 };

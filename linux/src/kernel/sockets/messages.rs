@@ -5,7 +5,7 @@ use crate::kernel::CallResult;
 use crate::kernel::CallStop::{Errno, Wait};
 use crate::kernel::arguments::flags;
 use crate::kernel::descriptors::{IoBuffers, ObjectId};
-use crate::platform::sys_plain::bytes_of;
+use crate::platform::bytes_of;
 
 use libc::*;
 use std::mem::offset_of;

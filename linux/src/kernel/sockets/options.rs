@@ -8,7 +8,7 @@ use crate::kernel::network::NetworkInterface;
 use crate::kernel::poll::{READABLE, WRITABLE};
 use crate::kernel::sockets::SocketCall;
 use crate::kernel::{Awaited, CallResult, USER_ID};
-use crate::platform::sys_plain::{self, PlainData, bytes_of};
+use crate::platform::{PlainData, bytes_of, sys_plain};
 use libc::*;
 
 /// The default of `net.core.rmem_default` and `wmem_default`.

@@ -2,7 +2,7 @@
 
 use crate::kernel::CallResult;
 use crate::kernel::CallStop::Refused;
-use crate::platform::sys_plain::{bytes_of, decode};
+use crate::platform::{bytes_of, decode};
 use libc::{
     B38400, BOTHER, CBAUD, CBAUDEX, CREAD, CS8, ECHO, ECHOCTL, ECHOE, ECHOK, ECHOKE, ECHOPRT, EXTPROC,
     IBSHIFT, ICANON, ICRNL, IEXTEN, ISIG, IUTF8, IXON, OLCUC, ONLCR, OPOST, PARENB, termios2,

@@ -5,7 +5,7 @@ use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, CallArgument, Dependent, Length, Signed, Unsigned, choices, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::{Awaited, CallPhase, CallResult, Kernel};
-use crate::platform::sys_space::PAGE;
+use crate::platform::PAGE;
 use libc::*;
 
 /// The bitset that matches every other.

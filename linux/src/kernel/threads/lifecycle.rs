@@ -6,9 +6,7 @@ use crate::kernel::arguments::{Address, Dependent, Length, Signed};
 use crate::kernel::calls::calls;
 use crate::kernel::processes::ProcessEnd;
 use crate::kernel::{Awaited, CallResult, Kernel, pseudo};
-use crate::platform::function::sys_stack::StackRequest;
-use crate::platform::function::sys_start::{Launch, ProgramMain, ThreadEntry};
-use crate::platform::sys_space::PAGE;
+use crate::platform::{Launch, PAGE, ProgramMain, StackRequest, ThreadEntry};
 use libc::*;
 use std::rc::Rc;
 

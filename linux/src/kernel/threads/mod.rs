@@ -117,7 +117,7 @@ impl Kernel {
             Ok(value) => return Some(value),
             Err(Errno(number)) => return Some(-i64::from(number)),
             Err(Wait(_))
-                if self.is_forked_function()
+                if self.caller.process.space.borrows_thread()
                     && self.caller.call.paused.is_none()
                     && self.caller.call.ticket.is_none() =>
             {

@@ -11,7 +11,7 @@ use crate::kernel::calls::calls;
 use crate::kernel::{CallState, Kernel, SystemCall, pseudo};
 
 use crate::kernel::settings::switches::{SwitchTrigger, ThreadSwitch};
-use crate::platform::processor::sites::{CodeOrigin, CodeSite, SiteKind};
+use crate::platform::{CodeOrigin, CodeSite, SiteKind};
 use seedfast_boundary::random::{Random, mix};
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -176,14 +176,14 @@ impl Kernel {
         let (plan, count, favour) = (&cluster.switches, sites.len() + pseudo::END, self.switch_entropy());
         let start = *plan.starts.borrow_mut().entry(node).and_modify(|start| *start += 1).or_insert(1);
         let is_listing = !plan.listed.is_empty() || plan.recorded.borrow().is_some();
-        let build = if self.runs_image() {
+        let build = if self.caller.process.space.has_own_runtime() {
             EXECUTABLE_BUILD
         } else if is_listing {
             sites.iter().fold(0, |digest, site| mix(digest ^ site.key)) as u32
         } else {
             0
         };
-        let is_stale = !self.runs_image()
+        let is_stale = !self.caller.process.space.has_own_runtime()
             && plan.listed.values().any(|switch| ![EXECUTABLE_BUILD, build].contains(&switch.build));
         self.caller.process.threads.points = Some(PointTable {
             sites,

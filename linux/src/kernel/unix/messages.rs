@@ -6,7 +6,7 @@ use crate::kernel::descriptors::{ObjectId, ObjectKind};
 use crate::kernel::poll::{READABLE, WRITABLE};
 use crate::kernel::sockets::{MessageFlags, OutgoingMessage, ReceivedMessage, SocketCall};
 use crate::kernel::{Awaited, CallResult, USER_ID};
-use crate::platform::sys_plain::bytes_of;
+use crate::platform::bytes_of;
 use libc::*;
 
 /// The default of `net.unix.max_dgram_qlen`. A queue accepts one datagram more.

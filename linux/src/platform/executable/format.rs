@@ -1,6 +1,6 @@
 //! What `execve` and reports read of a file: its `#!` line, or its segments and symbols. Sources: `execve(2)`, `elf(5)`.
 
-use crate::platform::sys_space::PAGE;
+use crate::platform::addresses::PAGE;
 use elf::endian::NativeEndian;
 use elf::file::{Class, FileHeader, parse_ident};
 use elf::segment::{ProgramHeader, SegmentTable};

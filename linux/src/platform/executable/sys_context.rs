@@ -6,11 +6,9 @@
 use super::sys_process::{LOCAL_STACK, RealProcess, continue_kernel, suspend_kernel};
 use super::sys_shared::PageMap;
 use crate::platform::ClockPage;
-use crate::platform::addresses::LOCAL;
+use crate::platform::addresses::{LOCAL, LOW, MAPPED, PAGE};
 use crate::platform::function::sys_thread::tls_base;
 use crate::platform::function::sys_traps::SignalHandler;
-use crate::platform::sys_mappings::{LOW, MAPPED};
-use crate::platform::sys_space::PAGE;
 use crate::platform::sys_status::OrExhausted;
 use libc::*;
 use std::arch::{asm, naked_asm};

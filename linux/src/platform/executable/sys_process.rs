@@ -9,10 +9,10 @@
 
 use super::sys_reaper::{self, DISMISSAL};
 use super::sys_shared;
-use crate::platform::addresses::{ARENA, LOCAL};
+use crate::platform::addresses::{ARENA, LOCAL, LOW, MAPPED, PAGE, SIMULATED};
 use crate::platform::function::sys_thread::raw_call;
-use crate::platform::sys_mappings::{LOW, MAPPED};
-use crate::platform::sys_space::{PAGE, SIMULATED, job_control, leave_nodes, map};
+use crate::platform::sys_mappings::map;
+use crate::platform::sys_node::{job_control, leave_nodes};
 use crate::platform::sys_status::{OrExhausted, exhausted, job_status};
 use libc::*;
 use std::arch::naked_asm;

@@ -6,12 +6,11 @@
 #![expect(unsafe_code, reason = "the memory of the running process is replaced")]
 
 use super::sys_process::{continue_kernel, suspend_kernel};
-use crate::platform::addresses::{ARENA, LOCAL, USER_END};
+use crate::platform::addresses::{ARENA, LOCAL, MAPPED, PAGE, SIMULATED, USER_END};
 use crate::platform::function::sys_heap::NodeHeap;
 use crate::platform::function::sys_names::{real, with_errno};
 use crate::platform::function::sys_thread::{Fiber, raw_call};
-use crate::platform::sys_mappings::MAPPED;
-use crate::platform::sys_space::{PAGE, SIMULATED, job_control};
+use crate::platform::sys_node::job_control;
 use crate::platform::sys_status::OrExhausted;
 use libc::{MADV_DONTNEED, MADV_REMOVE, MAP_ANONYMOUS, MAP_FIXED, MAP_FIXED_NOREPLACE, MAP_SHARED};
 use std::cell::Cell;

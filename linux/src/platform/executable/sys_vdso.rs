@@ -3,7 +3,7 @@
 
 use super::sys_context::CLOCK;
 use crate::platform::ClockPage;
-use crate::platform::sys_space::PAGE;
+use crate::platform::addresses::PAGE;
 use elf::abi;
 use libc::*;
 use std::mem::offset_of;

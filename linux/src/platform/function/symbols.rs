@@ -1,6 +1,6 @@
 //! The functions of well-known libraries that the diagnosis recognises, from the symbol table of the executable.
 
-use crate::platform::sys_space::sys_inspect::{entry_address, glibc_mutex_lock};
+use crate::platform::function::sys_inspect::{entry_address, glibc_mutex_lock};
 use elf::ElfStream;
 use elf::endian::NativeEndian;
 use std::collections::BTreeMap;

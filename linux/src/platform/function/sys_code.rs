@@ -155,7 +155,7 @@ fn visit_object(
     let ((index_start, index), (frames_start, frames)) = (section(".eh_frame_hdr")?, section(".eh_frame")?);
     if !index.starts_with(&UNWIND_INDEX) {
         // A library of data has only the few instructions that the linker adds.
-        let has_unlisted_code = symbols.is_empty() && text.len() > crate::platform::sys_space::PAGE;
+        let has_unlisted_code = symbols.is_empty() && text.len() > crate::platform::PAGE;
         return if has_unlisted_code {
             Err("it has neither `.symtab` nor `.eh_frame_hdr`".into())
         } else {

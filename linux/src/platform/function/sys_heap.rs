@@ -5,11 +5,10 @@
 //! point into the heap of a program that has crashed.
 #![expect(unsafe_code, reason = "this is an allocator")]
 
-use crate::platform::addresses::ARENA;
+use crate::platform::addresses::{ARENA, PAGE, SIMULATED, lies_in};
 use crate::platform::executable::sys_shared::{self, is_shared};
 use crate::platform::function::sys_names::real;
 use crate::platform::function::sys_thread::{call, current, untrapped};
-use crate::platform::sys_space::{PAGE, SIMULATED, lies_in};
 use crate::platform::{SystemCall, pseudo};
 use std::arch::naked_asm;
 use std::ffi::{c_int, c_void};

@@ -3,10 +3,10 @@
 //! All nodes share the statics of libc, but not those of this crate, so the state is kept here.
 #![expect(unsafe_code, reason = "functions of libc are replaced")]
 
+use crate::platform::addresses::PAGE;
 use crate::platform::function::sys_names::{names, real, simulate, vdso, with_errno};
 use crate::platform::function::sys_start::{PendingDestructor, destroy_thread_locals};
 use crate::platform::function::sys_thread::{Destructor, current};
-use crate::platform::sys_space::PAGE;
 use std::borrow::Cow;
 use std::ffi::{CStr, c_char, c_int, c_void};
 use std::ptr;

@@ -10,11 +10,12 @@
 //! too, the site raises a signal each time. Runs are the same either way.
 #![expect(unsafe_code, reason = "the executable's own code is changed")]
 
+use crate::platform::addresses::PAGE;
 use crate::platform::function::sys_thread::{Fiber, call, current_offset, raw_call, tls_base};
 use crate::platform::function::sys_traps::read_cycles;
 use crate::platform::processor::identity::ProcessorModel;
 use crate::platform::processor::sites::{self, CodeOrigin, CodeSite, SiteKind};
-use crate::platform::sys_space::{PAGE, map};
+use crate::platform::sys_mappings::map;
 use crate::platform::{SystemCall, pseudo};
 use libc::*;
 use std::cell::Cell;

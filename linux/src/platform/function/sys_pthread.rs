@@ -3,10 +3,10 @@
 //! Mutexes, condition variables, semaphores and barriers are glibc's own, on the simulated futexes.
 #![expect(unsafe_code, reason = "functions of libc are replaced")]
 
+use crate::platform::addresses::{PAGE, SIMULATED};
 use crate::platform::function::sys_names::{names, real, simulate};
 use crate::platform::function::sys_patch::COUNTDOWNS;
 use crate::platform::function::sys_thread::{Destructor, Fiber, call, current, end};
-use crate::platform::sys_space::{PAGE, SIMULATED};
 use crate::platform::{SystemCall, pseudo};
 use libc::{EAGAIN, EBUSY, EDEADLK, EINVAL, ETIMEDOUT, pthread_attr_t};
 use std::cell::Cell;

@@ -1,10 +1,11 @@
 //! The stack and the control block of a simulated thread. A job keeps them for one thread after another.
 #![expect(unsafe_code, reason = "stacks are mapped, and glibc's control blocks are written")]
 
+use crate::platform::addresses::PAGE;
 use crate::platform::function::sys_libc::unsupported_glibc;
 use crate::platform::function::sys_names::{LibcFunction, real};
 use crate::platform::function::sys_thread::{Registers, raw_call, tls_base};
-use crate::platform::sys_space::{PAGE, map};
+use crate::platform::sys_mappings::map;
 use crate::platform::sys_status::{OrExhausted, abandon, exhausted};
 use std::ffi::c_void;
 use std::ops::Range;

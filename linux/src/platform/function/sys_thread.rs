@@ -4,7 +4,6 @@
 //! thread-local storage, so that `thread_local!`, `errno` and `pthread_self` behave as on a real thread.
 #![expect(unsafe_code, reason = "stacks are switched")]
 
-use crate::platform::ClockPage;
 use crate::platform::function::sys_heap::NodeHeap;
 use crate::platform::function::sys_patch::CodePatches;
 use crate::platform::function::sys_pthread::KeyTable;
@@ -12,7 +11,7 @@ use crate::platform::function::sys_spin::CycleSearch;
 use crate::platform::function::sys_start::{self, ThreadEntry};
 use crate::platform::function::sys_statics::ExecutableLayout;
 use crate::platform::sys_status::JobStatus;
-use crate::platform::{SystemCall, pseudo};
+use crate::platform::{ClockPage, SystemCall, pseudo};
 use std::arch::asm;
 use std::cell::Cell;
 use std::ffi::c_void;

@@ -7,7 +7,7 @@
 use crate::platform::function::sys_patch::COUNTDOWNS;
 use crate::platform::function::sys_spin;
 use crate::platform::function::sys_thread::{Fiber, NodeShared, call, current, raw_call};
-use crate::platform::sys_space::job_control;
+use crate::platform::sys_node::job_control;
 use crate::platform::{SystemCall, pseudo};
 use libc::{REG_R8, REG_R9, REG_R10, REG_RAX, REG_RCX, REG_RDI, REG_RDX, REG_RIP, REG_RSI};
 use std::arch::{asm, naked_asm};

@@ -4,9 +4,9 @@
 //! job process is not used for another run afterwards.
 #![expect(unsafe_code, reason = "constants of the executable are replaced")]
 
+use crate::platform::addresses::PAGE;
 use crate::platform::function::symbols::{self, KnownFunction};
 use crate::platform::function::sys_thread::{call, current};
-use crate::platform::sys_space::PAGE;
 use crate::platform::{SystemCall, pseudo};
 use std::cell::RefCell;
 use std::mem::transmute;

@@ -18,8 +18,7 @@ use crate::kernel::descriptors::{ObjectId, ObjectKind};
 use crate::kernel::machine::RELEASE;
 use crate::kernel::processes::ProcessTable;
 use crate::kernel::terminals::{TerminalDevice, TerminalTable};
-use crate::platform::FileContents;
-use crate::platform::executable::format::has_magic;
+use crate::platform::{FileContents, has_magic};
 use InodeKind::{Device, Directory, Generated, Link};
 use libc::ENOENT;
 use std::borrow::Cow;
@@ -422,7 +421,7 @@ impl FileCall<'_> {
     /// Returns the inode of a function's executable. That is the test, from which backtraces take names.
     fn own_executable(&mut self) -> Option<InodeId> {
         if !self.files.inodes.contains_key(&EXECUTABLE) {
-            let kind = InodeKind::Real(crate::platform::sys_mappings::SharedPages::of_executable()?.into());
+            let kind = InodeKind::Real(crate::platform::SharedPages::of_executable()?.into());
             let inode = Inode::new(kind, Mount::Disk, 0o755, self.files.formatted_at);
             self.files.inodes.insert(EXECUTABLE, Inode { owner: 0, ..inode });
         }
