@@ -48,12 +48,14 @@ impl ForeignSuite for Go {
             ]);
             shell::run(go.args(["test", "-vet=off", "-c", "-o"]).arg(&tests).arg(group))?;
         }
-        // The tests read the sources and the data of their package.
-        let sources = prefix().join(format!("go/src/{group}/."));
-        shell::text(shell::command("cp").arg("-R").args([&sources, directory]))?;
-        shell::copy(&tests, &directory.join("tests"))?;
+        // The tests read the files of their package, and those of `../testdata`.
+        for (from, to) in [(group, "package"), ("testdata", "testdata")] {
+            let paths = [prefix().join("go/src").join(from), directory.join(to)];
+            shell::text(shell::command("cp").arg("-R").args(paths))?;
+        }
+        shell::copy(&tests, &directory.join("package/tests"))?;
         // Tests that need the compiler, which a node lacks, must not find it natively either.
-        let fixed = "env GOROOT=/nonexistent ./tests -test.short -test.v -test.parallel=1";
+        let fixed = "env -C package GOROOT=/nonexistent ./tests -test.short -test.v -test.parallel=1";
         let selection = [format!("-test.run={pattern}"), format!("-test.skip=^({})$", ended.join("|"))];
         Ok(fixed.split(' ').map(String::from).chain(selection).collect())
     }
