@@ -5,8 +5,7 @@ use crate::cluster::history::RecordedHistory;
 use crate::cluster::{Cluster, RunObserver};
 use crate::kernel::antithesis;
 use crate::kernel::{self, ANTITHESIS, ClusterState, Kernel, NodeSetup, ProgramRole, VIOLATION};
-use crate::platform::sys_space::leave_nodes;
-use crate::platform::sys_status::{in_kernel, job_status};
+use crate::platform::{in_kernel, job_status, leave_nodes};
 use seedfast_boundary::{
     DeviceId, Geometry, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Process,
 };
