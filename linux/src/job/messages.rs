@@ -73,8 +73,29 @@ pub(super) enum JobMessage {
     Ended(Result<Box<JobResponse>, String>),
 }
 
+/// One end of the connection between a worker and its job.
+///
+/// Each direction has a socket of its own. On a shared one, Linux wakes the side that awaits an answer as soon as its
+/// own message is read, which doubles the context switches of a run.
+pub(super) struct JobStream {
+    pub(super) input: UnixStream,
+    pub(super) output: UnixStream,
+}
+
+impl JobStream {
+    pub(super) fn pair() -> io::Result<(Self, Self)> {
+        let requests = UnixStream::pair()?;
+        let responses = UnixStream::pair()?;
+        Ok((
+            JobStream { input: responses.0, output: requests.0 },
+            JobStream { input: requests.1, output: responses.1 },
+        ))
+    }
+}
+
 /// Sends a value and the bytes that belong to it.
-pub(super) fn send(mut to: &UnixStream, value: &impl Serialize, bytes: &[u8]) -> io::Result<()> {
+pub(super) fn send(stream: &JobStream, value: &impl Serialize, bytes: &[u8]) -> io::Result<()> {
+    let mut to = &stream.output;
     let value = serde_json::to_vec(value)?;
     to.write_all(&[&value.len().to_ne_bytes()[..], &bytes.len().to_ne_bytes(), &value].concat())?;
     to.write_all(bytes)

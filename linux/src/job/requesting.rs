@@ -1,7 +1,7 @@
 //! The worker's side: starts jobs, sends them plans, and receives the results.
 
 use super::causes;
-use super::messages::{JobMessage, JobRequest, JobResponse, receive, send};
+use super::messages::{JobMessage, JobRequest, JobResponse, JobStream, receive, send};
 use super::sys_job::JobProcess;
 use super::watch::{INTERVAL, WatchedStream};
 use crate::cluster::Cluster;
@@ -12,7 +12,6 @@ use seedfast_sim::{Plan, Scenario, Schedule, World};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::io::{self, BufReader};
-use std::os::unix::net::UnixStream;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -119,14 +118,14 @@ impl Cluster {
         let mut scene = refusing_on_panic(|| self.scene(plan, seed))?;
         World::new().run(0, &Schedule::default(), &mut *scene, &mut NoTrace);
         drop(scene);
-        let serve = |stream: &UnixStream, is_ready| match &boot {
+        let serve = |stream: &JobStream, is_ready| match &boot {
             Some(boot) => self.serve_booted(stream, is_ready, boot),
             None => self.serve(stream, &is_ready),
         };
         let out_of_memory_kills = causes::out_of_memory_kills();
         let denied = |why| causes::denied("start a process", &why, std::process::id());
         let process = JobProcess::start(self.times.spin_limit, serve).map_err(denied)?;
-        process.stream.set_read_timeout(Some(INTERVAL)).map_err(denied)?;
+        process.stream.input.set_read_timeout(Some(INTERVAL)).map_err(denied)?;
         Ok(ClusterJob { cluster, process, runs: 0, boot, boot_trace: Vec::new(), out_of_memory_kills })
     }
 

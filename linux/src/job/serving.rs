@@ -1,6 +1,6 @@
 //! The job's side: runs the plans that its worker sends.
 
-use super::messages::{DiagnosisRequest, JobMessage, JobRequest, JobResponse, receive, send};
+use super::messages::{DiagnosisRequest, JobMessage, JobRequest, JobResponse, JobStream, receive, send};
 use crate::cluster::Cluster;
 use crate::cluster::explain;
 use crate::cluster::limits;
@@ -24,7 +24,6 @@ use seedfast_sim::{Broken, Plan, RunOutput, RunRequest, Scene, World};
 use std::cell::RefCell;
 use std::io::BufReader;
 use std::ops::ControlFlow;
-use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::rc::Rc;
 
@@ -41,7 +40,7 @@ type PreparedRun = (Box<dyn Scene>, Rc<ClusterState>, NodeKernels);
 
 /// Sends the trace to the worker, if it is wanted.
 struct JobSink<'a> {
-    stream: &'a UnixStream,
+    stream: &'a JobStream,
     is_wanted: bool,
     /// The latest piece, and its offset. It is held back because it may have a verdict that a second run replaces.
     held: Vec<u8>,
@@ -51,7 +50,7 @@ struct JobSink<'a> {
 }
 
 impl<'a> JobSink<'a> {
-    fn new(stream: &'a UnixStream, request: &JobRequest) -> Self {
+    fn new(stream: &'a JobStream, request: &JobRequest) -> Self {
         let kept = request.diagnosis.is_some().then(Vec::new);
         JobSink { stream, is_wanted: request.wants_trace, held: Vec::new(), offset: 0, kept }
     }
@@ -83,14 +82,14 @@ impl TraceSink for JobSink<'_> {
 }
 
 /// Returns `None` when the worker has closed the stream.
-fn next_request(stream: &UnixStream) -> Option<JobRequest> {
+fn next_request(stream: &JobStream) -> Option<JobRequest> {
     // The worker awaits each response, so that the buffer cannot read beyond this message.
-    receive(BufReader::new(stream)).ok().map(|(request, _)| request)
+    receive(BufReader::new(&stream.input)).ok().map(|(request, _)| request)
 }
 
 impl Cluster {
     /// Runs in the job process until the worker closes the stream.
-    pub(super) fn serve(&self, stream: &UnixStream, is_ready: &Result<(), String>) {
+    pub(super) fn serve(&self, stream: &JobStream, is_ready: &Result<(), String>) {
         // The parent keeps the counts that the fork inherited.
         sys_coverage::take();
         let mut world = World::new();
@@ -103,7 +102,7 @@ impl Cluster {
     }
 
     /// Boots, and then serves each request from a checkpoint. It returns only when the worker has closed the stream.
-    pub(super) fn serve_booted(&self, stream: &UnixStream, is_ready: Result<(), String>, boot: &Plan) {
+    pub(super) fn serve_booted(&self, stream: &JobStream, is_ready: Result<(), String>, boot: &Plan) {
         sys_coverage::take();
         let mut world = World::new();
         let mut sink = JobSink::new(stream, &JobRequest { wants_trace: true, ..JobRequest::default() });

@@ -1,13 +1,13 @@
 //! The process of a job, a fork of the thread that needs it.
 #![expect(unsafe_code, reason = "the process is forked")]
 
+use super::messages::JobStream;
 use crate::platform;
 use crate::platform::executable::sys_reaper::SHUTDOWN;
 use crate::platform::function::sys_thread::raw_call;
 use crate::platform::sys_status::{StatusPage, abandon_after_panic};
 use std::collections::BTreeSet;
 use std::os::fd::AsRawFd;
-use std::os::unix::net::UnixStream;
 use std::os::unix::process::ExitStatusExt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitStatus;
@@ -33,7 +33,7 @@ fn running() -> MutexGuard<'static, BTreeSet<libc::pid_t>> {
 pub(super) struct JobProcess {
     pub(super) id: libc::pid_t,
     ended: Option<ExitStatus>,
-    pub(super) stream: UnixStream,
+    pub(super) stream: JobStream,
     pub(super) status: StatusPage,
 }
 
@@ -42,12 +42,12 @@ impl JobProcess {
     /// they cannot.
     pub(super) fn start(
         spin_limit: Duration,
-        serve: impl FnOnce(&UnixStream, Result<(), String>),
+        serve: impl FnOnce(&JobStream, Result<(), String>),
     ) -> io::Result<Self> {
         // All jobs inherit the one scan. Each reports its failure.
         let _ = crate::platform::processor::sites::all();
         prepare_for_children();
-        let (stream, theirs) = UnixStream::pair()?;
+        let (stream, theirs) = JobStream::pair()?;
         let status = StatusPage::new()?;
         status.set_spin_limit(spin_limit);
         let _not_exiting = EXIT.read();
@@ -57,7 +57,7 @@ impl JobProcess {
             -1 => Err(io::Error::last_os_error()),
             // SAFETY: the values that own the other descriptors are never used or dropped in this process.
             0 => unsafe {
-                reset_inheritance(theirs.as_raw_fd() as usize);
+                reset_inheritance([&theirs.input, &theirs.output].map(|socket| socket.as_raw_fd() as usize));
                 status.adopt();
                 if let Err(panic) = catch_unwind(AssertUnwindSafe(|| serve(&theirs, platform::install()))) {
                     let message = panic.downcast_ref::<String>().map(String::as_str);
@@ -147,13 +147,16 @@ pub(super) fn hard_limit(resource: u32) -> Option<u64> {
 ///
 /// # Safety
 /// No descriptor but the standard ones and `kept` may be used afterwards.
-unsafe fn reset_inheritance(kept: usize) {
+unsafe fn reset_inheritance(mut kept: [usize; 2]) {
+    kept.sort_unstable();
     // SAFETY: this is the caller's promise, and all structures are complete.
     unsafe {
         libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
         // Sockets of other tests would stay open for as long as this process runs.
-        raw_call(libc::SYS_close_range, [3, kept - 1, 0, 0, 0, 0]);
-        raw_call(libc::SYS_close_range, [kept + 1, u32::MAX as usize, 0, 0, 0, 0]);
+        for (first, last) in [(3, kept[0] - 1), (kept[0] + 1, kept[1] - 1), (kept[1] + 1, u32::MAX as usize)]
+        {
+            raw_call(libc::SYS_close_range, [first, last, 0, 0, 0, 0]);
+        }
         // The parent decides what happens when the whole process group is interrupted.
         let mut blocked = mem::zeroed();
         for signal in [libc::SIGINT, libc::SIGTERM, SHUTDOWN] {

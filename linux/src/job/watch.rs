@@ -96,7 +96,7 @@ impl Read for WatchedStream<'_> {
                 self.next_look = Instant::now() + INTERVAL;
                 self.look().map_err(io::Error::other)?;
             }
-            match (&self.job.stream).read(to) {
+            match (&self.job.stream.input).read(to) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.next_look = Instant::now(),
                 result => return result,
             }
