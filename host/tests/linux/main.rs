@@ -45,8 +45,6 @@ mod sys_waits;
 mod sys_watches;
 
 fn main() -> std::process::ExitCode {
-    // SAFETY: no other thread exists yet.
-    unsafe { std::env::set_var("SEEDFAST_CHECK_WAKEUPS", "1") };
     sys_runner::run(&[
         // Descriptors.
         sys_descriptors::CASES,

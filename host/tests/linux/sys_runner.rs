@@ -122,6 +122,8 @@ fn compare(case: &Case, ways: &[(&str, Vec<String>)]) -> Result<(), String> {
 
 /// Runs the cases that the command line selects.
 pub fn run(modules: &[&[Case]]) -> ExitCode {
+    // SAFETY: no other thread exists yet.
+    unsafe { std::env::set_var("SEEDFAST_CHECK_WAKEUPS", "1") };
     let (cases, arguments) = (modules.concat(), std::env::args().skip(1).collect::<Vec<_>>());
     let single = match &arguments[..] {
         [flag, name] if flag == "--native" => {
