@@ -23,7 +23,7 @@ use InodeKind::{Device, Directory, Generated, Link};
 use libc::ENOENT;
 use std::borrow::Cow;
 use std::sync::Arc;
-use tasks::TaskEntry;
+use tasks::ProcEntry;
 
 /// What the generated files show of the node, beside its files and the caller.
 pub(super) struct NodeView<'a> {
@@ -283,7 +283,7 @@ impl FileCall<'_> {
     /// Whether a stored entry exists. Those of processes and terminals outlast them.
     fn is_current(&self, directory: InodeId, inode: InodeId) -> bool {
         match directory {
-            PROC => TaskEntry::of(inode).is_none(),
+            PROC => ProcEntry::of(inode).is_none(),
             TERMINALS => inode
                 .checked_sub(FIRST_TERMINAL)
                 .is_none_or(|number| self.node.terminals.is_listed(number as u32)),
@@ -292,7 +292,7 @@ impl FileCall<'_> {
     }
 
     pub(super) fn child(&mut self, directory: InodeId, name: &[u8]) -> Option<InodeId> {
-        if TaskEntry::of(directory).is_some() {
+        if ProcEntry::of(directory).is_some() {
             return self.task_child(directory, name);
         }
         self.files.populate(directory);
@@ -310,7 +310,7 @@ impl FileCall<'_> {
     }
 
     pub(super) fn children(&mut self, directory: InodeId) -> Vec<(Vec<u8>, InodeId)> {
-        if TaskEntry::of(directory).is_some() {
+        if ProcEntry::of(directory).is_some() {
             return self.task_children(directory);
         }
         self.files.populate(directory);
@@ -386,7 +386,7 @@ impl FileCall<'_> {
         match self.files.inode(inode).kind {
             Generated(FileGenerator::Text(text)) => Ok(Some(text.into())),
             Generated(FileGenerator::OfNode(generate)) => Ok(Some(generate(self).into())),
-            _ => TaskEntry::of(inode).map(|entry| self.task_contents(entry)).transpose(),
+            _ => ProcEntry::of(inode).map(|entry| self.task_contents(entry)).transpose(),
         }
     }
 

@@ -71,7 +71,7 @@ const ITEMS: &[(&str, u32, TaskItem)] = &[
 
 /// The directory of a task, or anything below it.
 #[derive(Clone, Copy, Default)]
-pub(super) struct TaskEntry {
+pub(super) struct ProcEntry {
     task: i32,
     /// Whether it lies below `/proc/PID/task`.
     is_of_thread: bool,
@@ -81,7 +81,7 @@ pub(super) struct TaskEntry {
     fd: Option<i32>,
 }
 
-impl TaskEntry {
+impl ProcEntry {
     /// A directory lists its entries in the order of these numbers. A descriptor takes 21 bits, and an item 6.
     fn inode(self) -> InodeId {
         let fd = self.fd.map_or(0, |fd| fd as usize + 1);
@@ -92,7 +92,7 @@ impl TaskEntry {
     pub(super) fn of(inode: InodeId) -> Option<Self> {
         let bits = inode.checked_sub(FIRST_INODE)?;
         let fd = (bits % (1 << 21)).checked_sub(1).map(|fd| fd as i32);
-        Some(TaskEntry {
+        Some(ProcEntry {
             task: (bits >> 28) as i32,
             is_of_thread: bits & 1 << 27 != 0,
             item: (bits >> 21) % (1 << 6),
@@ -116,7 +116,7 @@ impl TaskEntry {
 impl OpenInode {
     /// Returns the process whose directory this is.
     pub(in crate::kernel) fn process(&self) -> Option<i32> {
-        TaskEntry::of(self.inode)
+        ProcEntry::of(self.inode)
             .filter(|entry| matches!(entry.kind(), Top) && !entry.is_of_thread)
             .map(|entry| entry.task)
     }
@@ -142,9 +142,9 @@ impl FileCall<'_> {
         }))
     }
 
-    fn task_entries(&self, directory: InodeId) -> Vec<TaskEntry> {
-        let top = |is_of_thread| move |task| TaskEntry { task, is_of_thread, ..TaskEntry::default() };
-        let Some(parent) = TaskEntry::of(directory) else {
+    fn task_entries(&self, directory: InodeId) -> Vec<ProcEntry> {
+        let top = |is_of_thread| move |task| ProcEntry { task, is_of_thread, ..ProcEntry::default() };
+        let Some(parent) = ProcEntry::of(directory) else {
             return self.tasks().process_ids().map(|ids| ids.own).map(top(false)).collect();
         };
         let Some(task) = self.tasks().get(parent.task) else { return Vec::new() };
@@ -153,7 +153,7 @@ impl FileCall<'_> {
                 let absent = if parent.is_of_thread { "task" } else { "children" };
                 (1..ITEMS.len())
                     .filter(|item| ITEMS[*item].0 != absent)
-                    .map(|item| TaskEntry { item, ..parent })
+                    .map(|item| ProcEntry { item, ..parent })
                     .collect()
             }
             Threads => task.thread_ids().map(top(true)).collect(),
@@ -161,7 +161,7 @@ impl FileCall<'_> {
                 .process
                 .iter()
                 .flat_map(|process| process.descriptors.open())
-                .map(|(fd, _)| TaskEntry { fd: Some(fd), ..parent })
+                .map(|(fd, _)| ProcEntry { fd: Some(fd), ..parent })
                 .collect(),
         }
     }
@@ -175,29 +175,29 @@ impl FileCall<'_> {
     }
 
     pub(super) fn task_child(&mut self, directory: InodeId, name: &[u8]) -> Option<InodeId> {
-        if directory == (TaskEntry { task: self.caller.process.id(), ..TaskEntry::default() }).inode()
+        if directory == (ProcEntry { task: self.caller.process.id(), ..ProcEntry::default() }).inode()
             && let Some(replacement) = self.files.names.get(self.files.names.get(PROC, b"self")?, name)
         {
             return Some(replacement);
         }
         let name = str::from_utf8(name).ok()?;
         let number = name.parse::<i32>().ok().filter(|number| number.to_string() == name);
-        let entry = match TaskEntry::of(directory) {
+        let entry = match ProcEntry::of(directory) {
             // `/proc` also has a directory for each thread, which it does not list.
-            None => TaskEntry { task: number?, ..TaskEntry::default() },
+            None => ProcEntry { task: number?, ..ProcEntry::default() },
             Some(parent) => match parent.kind() {
                 Top => self.task_entries(directory).into_iter().find(|entry| ITEMS[entry.item].0 == name)?,
                 Threads => {
                     self.task_entries(directory).into_iter().find(|entry| Some(entry.task) == number)?
                 }
-                _ => TaskEntry { fd: Some(number?), ..parent },
+                _ => ProcEntry { fd: Some(number?), ..parent },
             },
         };
         self.update_entry(directory, entry)
     }
 
     /// Creates or updates the inode of an entry, if its task and its descriptor exist.
-    fn update_entry(&mut self, directory: InodeId, entry: TaskEntry) -> Option<InodeId> {
+    fn update_entry(&mut self, directory: InodeId, entry: ProcEntry) -> Option<InodeId> {
         let task = self.tasks().get(entry.task)?;
         let mut permissions = ITEMS[entry.item].1;
         let kind = match (entry.kind(), entry.fd) {
@@ -256,7 +256,7 @@ impl FileCall<'_> {
         let existing = BTreeSet::from_iter(tasks.all().flat_map(TaskView::thread_ids));
         let inodes = self.files.inodes.range(FIRST_INODE..);
         let is_used = |id, inode: &Inode| {
-            inode.opens > 0 || TaskEntry::of(id).is_some_and(|entry| existing.contains(&entry.task))
+            inode.opens > 0 || ProcEntry::of(id).is_some_and(|entry| existing.contains(&entry.task))
         };
         let used = inodes.clone().filter(|(id, inode)| is_used(**id, inode)).map(|(id, _)| *id);
         let mut kept = BTreeSet::new();
@@ -271,7 +271,7 @@ impl FileCall<'_> {
         }
     }
 
-    pub(super) fn task_contents(&mut self, entry: TaskEntry) -> CallResult<Vec<u8>> {
+    pub(super) fn task_contents(&mut self, entry: ProcEntry) -> CallResult<Vec<u8>> {
         if ITEMS[entry.item].0 == "stat" {
             // Like each reading of the processor time, this advances it, so that a loop which waits for it ends.
             self.caller.processor_time();
@@ -296,7 +296,7 @@ impl FileCall<'_> {
         inode: InodeId,
         buffers: IoBuffers,
     ) -> CallResult<bool> {
-        let Some(entry) = TaskEntry::of(inode) else { return Ok(false) };
+        let Some(entry) = ProcEntry::of(inode) else { return Ok(false) };
 
         let length = self.caller.length_of(buffers)?;
         self.caller.gather(buffers, length)?;
