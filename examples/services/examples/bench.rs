@@ -6,6 +6,7 @@ use seedfast_host::prelude::*;
 use std::hint::black_box;
 use std::io::{Read, Write};
 use std::net::SocketAddr;
+use std::os::unix::net::UnixStream;
 use std::time::Instant;
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -67,9 +68,27 @@ fn read_clock() {
 }
 
 fn write_and_read() {
-    let (mut near, mut far) = std::os::unix::net::UnixStream::pair().unwrap();
+    let (mut near, mut far) = UnixStream::pair().unwrap();
     for _ in 0..count() {
         near.write_all(&[1; 100]).and_then(|()| far.read_exact(&mut [0; 100])).unwrap();
+    }
+}
+
+/// Exchanges bytes between two threads, while `IDLE` others wait: for a socket, for a futex, or for time.
+fn round_trips<const IDLE: usize>() {
+    for number in 0..IDLE {
+        std::thread::spawn(move || match number % 3 {
+            0 => _ = UnixStream::pair().unwrap().0.read_exact(&mut [0]),
+            1 => std::thread::park(),
+            _ => std::thread::sleep(Duration::from_secs(3_600)),
+        });
+    }
+    let (mut near, far) = UnixStream::pair().unwrap();
+    std::thread::spawn(
+        move || while (&far).read_exact(&mut [0]).and_then(|()| (&far).write_all(&[1])).is_ok() {},
+    );
+    for _ in 0..count() {
+        near.write_all(&[1]).and_then(|()| near.read_exact(&mut [0])).unwrap();
     }
 }
 
@@ -136,6 +155,9 @@ fn turmoil(worlds: u64, count: u64) -> f64 {
 }
 
 fn main() {
+    // The first run of a process scans its code, which belongs to none of the figures.
+    seedfast(1, 1, hyper_client);
+    turmoil(1, 1);
     let figures = [
         ("host.requests_per_s", 1.0 / seedfast(1, 30_000, hyper_client)),
         ("host.reqwest_requests_per_s", 1.0 / seedfast(1, 30_000, reqwest_client)),
@@ -146,6 +168,8 @@ fn main() {
         ("host.unpreempted_seed_us", 1e6 * under_faults(Cluster::new().faults(FaultFamily::DEFAULT))),
         ("host.clock_read_ns", 1e9 * seedfast(1, 20_000_000, read_clock)),
         ("host.write_and_read_ns", 1e9 * seedfast(1, 2_000_000, write_and_read)),
+        ("host.round_trip_ns", 1e9 * seedfast(1, 500_000, round_trips::<0>)),
+        ("host.crowded_round_trip_ns", 1e9 * seedfast(1, 500_000, round_trips::<500>)),
     ];
     for (name, value) in figures {
         println!("{{\"{name}\": {value:.1}}}");
