@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 cases![
     calibration_against_the_clock,
     waiting,
+    clone_with_a_structure,
     groups_and_orphans,
     inheritance,
     scripts,
@@ -40,6 +41,31 @@ pub unsafe fn status_of(selector: i32) -> String {
 unsafe fn shared<T>(fd: i32) -> *mut T {
     mmap(null_mut(), 4096, PROT_READ | PROT_WRITE, MAP_SHARED | if fd < 0 { MAP_ANONYMOUS } else { 0 }, fd, 0)
         .cast()
+}
+
+unsafe fn clone_with_a_structure() {
+    // Containers deny the call. The case asserts instead of printing, so that it still checks the model there.
+    let is_denied = syscall(SYS_clone3, 0, 0) == -1
+        && errno() == ENOSYS
+        && std::env::var_os("SEEDFAST_INSTANCE").is_none();
+    if is_denied {
+        return;
+    }
+    extern "C" fn handler(_: i32) {}
+    signal(SIGUSR1, handler as *const () as usize);
+    let mut descriptor = -1;
+    let mut arguments: clone_args = zeroed();
+    // The upper bit is `CLONE_CLEAR_SIGHAND`.
+    arguments.flags = CLONE_PIDFD as u64 | 1 << 32;
+    arguments.pidfd = &raw mut descriptor as u64;
+    arguments.exit_signal = SIGCHLD as u64;
+    assert_eq!((syscall(SYS_clone3, &arguments, 8_usize), errno()), (-1, EINVAL));
+    let id = syscall(SYS_clone3, &arguments, size_of::<clone_args>());
+    if id == 0 {
+        _exit((signal(SIGUSR1, SIG_IGN) == SIG_DFL).into());
+    }
+    assert_eq!(status_of(id as i32), "0x100");
+    assert_eq!(fcntl(descriptor, F_GETFD), FD_CLOEXEC);
 }
 
 unsafe fn waiting() {

@@ -50,7 +50,7 @@ unpadded!(libc::iovec, libc::pollfd, libc::epoll_event, libc::timespec, libc::ti
 
 // Processes and signals.
 plain!(libc::rusage, libc::sysinfo, libc::utsname, libc::tms, libc::semid_ds, libc::sembuf);
-plain!(libc::stack_t, libc::signalfd_siginfo, SignalInfo);
+plain!(libc::clone_args, libc::stack_t, libc::signalfd_siginfo, SignalInfo);
 unpadded!(libc::termios2);
 
 /// A `siginfo_t`, whose fields libc does not let a caller set.

@@ -15,6 +15,10 @@ use std::path::{Path, PathBuf};
 
 const SUITES: &[&dyn ForeignSuite] = &[&cpython::Cpython, &go::Go];
 
+/// The tests that skip because a node denies what a container denies too (`docs/simulating/executables.md`). Servers probe
+/// for these calls, so the model refuses them with an error, and does not end the run.
+const DENIED: [&str; 1] = ["TestUnshareUidGidMapping"];
+
 #[derive(clap::Args)]
 pub(crate) struct SuitesArgs {
     /// Run only the groups whose name begins with one of these (cpython, cpython/test_os)
@@ -146,7 +150,11 @@ fn compare(native: &TestOutcomes, simulated: &TestOutcomes) -> Vec<TestCompariso
     let mut compared = Vec::new();
     for name in native.keys().chain(simulated.keys().filter(|name| !native.contains_key(*name))) {
         let outcome = |outcomes: &TestOutcomes| outcomes.get(name).map(|(outcome, _)| *outcome);
-        let comparison = TestComparison::of(outcome(native), outcome(simulated));
+        let in_model = match outcome(simulated) {
+            Some(TestOutcome::Skipped) if DENIED.contains(&name.as_str()) => Some(TestOutcome::Refused),
+            other => other,
+        };
+        let comparison = TestComparison::of(outcome(native), in_model);
         if let Some((_, why)) = simulated.get(name)
             && !matches!(comparison, TestComparison::Equal | TestComparison::NotPassedNatively)
         {

@@ -3,7 +3,7 @@
 use super::stacks::StackId;
 use crate::kernel::processes::FIRST_PROCESS;
 use crate::kernel::{CALLS_PER_TURN, Kernel, SystemCall, pseudo};
-use libc::{SYS_brk, SYS_clone, SYS_mmap, SYS_mprotect, SYS_mremap};
+use libc::{SYS_brk, SYS_clone, SYS_clone3, SYS_mmap, SYS_mprotect, SYS_mremap};
 use std::collections::BTreeMap;
 
 /// Number of allocations whose stacks are sampled while the heap grows to its limit.
@@ -149,7 +149,7 @@ impl Kernel {
         {
             self.record_mapped(thread, call);
         }
-        if [pseudo::SPAWN, SYS_clone].contains(&call.number)
+        if [pseudo::SPAWN, SYS_clone, SYS_clone3].contains(&call.number)
             && result >= 0
             && let Some((child, _)) =
                 self.caller.process.threads.records().max_by_key(|(_, record)| record.id)

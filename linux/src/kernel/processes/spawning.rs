@@ -2,12 +2,14 @@
 
 use super::NodeProcess;
 use crate::kernel::CallStop::{Ended, Errno, Refused};
-use crate::kernel::arguments::{Address, CallArgument, Dependent, flags};
+use crate::kernel::arguments::{Address, CallArgument, Dependent, Length, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::descriptors::ObjectKind;
 use crate::kernel::threads::ThreadState;
-use crate::kernel::{CallResult, Kernel};
+use crate::kernel::{CallResult, Caller, Kernel};
+use crate::platform::{PAGE, sys_plain};
 use libc::*;
+use linux_raw_sys::general;
 
 /// Maximum number of processes of a node. Each is a real one.
 const MOST_PROCESSES: usize = 512;
@@ -46,15 +48,14 @@ calls! { |kernel, thread|
     /// It creates a thread of an executable, or a process as `fork` or `vfork` does.
     SYS_clone(word: Dependent, stack: Address, parent_word: Address, child_word: Address, tls: Address) with [CloneFlags] => {
         let flags = CloneFlags::decode(word & !EXIT_SIGNAL)?;
-        let request = CloneRequest { flags, stack, parent_word, child_word, tls };
-        match (flags.bits() & SHARED_BY_THREADS, flags.has(CLONE_VM), flags.has(CLONE_VFORK)) {
-            (SHARED_BY_THREADS, true, false) if kernel.caller.process.space.has_own_runtime() => kernel.clone_thread(thread, request),
-            (0, false, _) | (0, true, true) => kernel.create_process(thread, request),
-            _ => Err(Refused("a way of sharing between processes")),
-        }
+        let request = CloneRequest { flags, stack, parent_word, child_word, tls, ..CloneRequest::default() };
+        kernel.clone_task(thread, CloneRequest { descriptor_word: parent_word, ..request })
     };
-    /// It fails with `ENOSYS`, as in a container, and libraries then use `clone`.
-    SYS_clone3() => Err(Errno(ENOSYS));
+    /// It is like `clone`. A function gets `ENOSYS`, as in a container, and its libc then uses that.
+    SYS_clone3(arguments: Address, size: Length) => {
+        let request = CloneRequest::read(&mut kernel.caller, arguments, size)?;
+        kernel.clone_task(thread, request)
+    };
 }
 
 #[derive(Clone, Copy, Default)]
@@ -64,7 +65,44 @@ struct CloneRequest {
     /// Where the new id is stored for the parent and for the child.
     parent_word: usize,
     child_word: usize,
+    /// Where the descriptor of `CLONE_PIDFD` is stored.
+    descriptor_word: usize,
     tls: usize,
+    clears_handlers: bool,
+}
+
+impl CloneRequest {
+    /// Reads the structure of `clone3`, of which a program may pass an older or a newer version.
+    fn read(caller: &mut Caller, address: usize, size: usize) -> CallResult<Self> {
+        if !caller.process.space.has_own_runtime() {
+            return Err(Errno(ENOSYS));
+        }
+        if !(general::CLONE_ARGS_SIZE_VER0 as usize..=PAGE).contains(&size) {
+            return Err(Errno(if size > PAGE { E2BIG } else { EINVAL }));
+        }
+        let mut bytes = caller.bytes(address, size)?.to_vec();
+        if bytes.iter().skip(size_of::<clone_args>()).any(|byte| *byte != 0) {
+            return Err(Errno(E2BIG));
+        }
+        bytes.resize(size_of::<clone_args>(), 0);
+        let given: clone_args = sys_plain::decode(&bytes);
+        if (given.stack == 0) != (given.stack_size == 0) {
+            return Err(Errno(EINVAL));
+        }
+        let flags = given.flags & !general::CLONE_CLEAR_SIGHAND;
+        if flags > u32::MAX.into() || given.set_tid_size != 0 {
+            return Err(Refused("a child with a chosen id or control group"));
+        }
+        Ok(CloneRequest {
+            flags: CloneFlags::decode(flags as usize)?,
+            stack: given.stack.checked_add(given.stack_size).ok_or(Errno(EINVAL))? as usize,
+            parent_word: given.parent_tid as usize,
+            child_word: given.child_tid as usize,
+            descriptor_word: given.pidfd as usize,
+            tls: given.tls as usize,
+            clears_handlers: flags != given.flags,
+        })
+    }
 }
 
 /// What a child uses of its suspended parent.
@@ -75,6 +113,18 @@ pub(super) struct ParentLoan {
 }
 
 impl Kernel {
+    fn clone_task(&mut self, thread: usize, request: CloneRequest) -> CallResult {
+        let flags = request.flags;
+        match (flags.bits() & SHARED_BY_THREADS, flags.has(CLONE_VM), flags.has(CLONE_VFORK)) {
+            _ if request.clears_handlers && flags.has(CLONE_SIGHAND) => Err(Errno(EINVAL)),
+            (SHARED_BY_THREADS, true, false) if self.caller.process.space.has_own_runtime() => {
+                self.clone_thread(thread, request)
+            }
+            (0, false, _) | (0, true, true) => self.create_process(thread, request),
+            _ => Err(Refused("a way of sharing between processes")),
+        }
+    }
+
     fn clone_thread(&mut self, parent: usize, request: CloneRequest) -> CallResult {
         let child = self.create_image_thread(Some(parent))?;
         *self.caller.process.space.executable().context(child) =
@@ -88,8 +138,11 @@ impl Kernel {
     fn begin_clone(
         &mut self,
         thread: usize,
-        CloneRequest { flags, stack, child_word, tls, .. }: CloneRequest,
+        CloneRequest { flags, stack, child_word, tls, clears_handlers, .. }: CloneRequest,
     ) {
+        if clears_handlers {
+            self.caller.process.signals.forget_handlers();
+        }
         if let Some(registers) = self.caller.process.space.registers(thread) {
             if stack != 0 {
                 registers[REG_RSP] = stack;
@@ -111,8 +164,9 @@ impl Kernel {
     fn report_clone(&mut self, id: i32, request: CloneRequest) -> CallResult {
         if request.flags.has(CLONE_PIDFD) {
             let fd = self.objects.open(&mut self.caller, ObjectKind::Process(id), O_CLOEXEC)? as i32;
-            self.caller.put_value(request.parent_word, fd)?;
-        } else if request.flags.has(CLONE_PARENT_SETTID) {
+            self.caller.put_value(request.descriptor_word, fd)?;
+        }
+        if request.flags.has(CLONE_PARENT_SETTID) {
             self.caller.put_value(request.parent_word, id)?;
         }
         Ok(id.into())
