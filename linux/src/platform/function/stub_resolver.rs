@@ -4,7 +4,7 @@
 
 use crate::platform::internet::dns::{self, DnsKey, DnsMessage, DomainName};
 use libc::{EAI_AGAIN, EAI_NONAME};
-use std::io::{Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
 
@@ -75,7 +75,11 @@ impl<'a> ResolverSettings<'a> {
         let mut buffer = vec![0; u16::MAX.into()];
         loop {
             socket.set_read_timeout(Some(deadline - Instant::now())).ok()?;
-            let length = socket.recv(&mut buffer).ok()?;
+            let length = match socket.recv(&mut buffer) {
+                // A call with a timeout is not restarted after a handler, even with `SA_RESTART`.
+                Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+                result => result.ok()?,
+            };
             match DnsMessage::decode_header(&buffer[..length]).filter(|header| header.id == id) {
                 Some(header) if header.flags & dns::TRUNCATED != 0 => {
                     return DnsMessage::decode(&self.exchange_over_tcp(server, &query).ok()?);
