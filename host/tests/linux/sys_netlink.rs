@@ -168,7 +168,8 @@ unsafe fn unix_sockets() {
     let [client, waiting] = ["socket"; 2].map(|name| UnixStream::connect(name).unwrap().into_raw_fd());
     let sockets = [server, client, waiting, take(server), socket(AF_UNIX, SOCK_DGRAM, 0)];
     shutdown(client, SHUT_WR);
-    let table = std::fs::read("/proc/net/unix").unwrap();
+    // Linux may skip a row while other processes close sockets.
+    let table = ["/proc/net/unix"; 3].map(|path| std::fs::read(path).unwrap()).concat();
     for inode in sockets.map(|fd| status(fd).st_ino as i32) {
         let entry = |show| ask(SOCK_DIAG_BY_FAMILY, 0, &[AF_UNIX, 0, inode, show, -1, -1]).remove(0);
         let with_name_and_queues = entry(0x11);
