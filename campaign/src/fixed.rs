@@ -251,6 +251,7 @@ pub(crate) fn fixed(
     let what = abbreviated(what);
     let mut text = format!("  the failure  {}  {what}\n{}", paint.bold(invariant), evidence.text());
     if let Some((what, path)) = found {
+        let what = abbreviated(&what);
         let replay = ReplayHint::File(&path).command(scenario.name(), bundle.seed);
         let _ = writeln!(text, "  found        {what}\n  replay it    {}", paint.bold(&replay));
     }
@@ -275,5 +276,5 @@ fn save(
         .with_machine(scenario, reads.as_ref())
         .write(&path)?;
     let violation = &outcome.broken.as_ref().expect("only failing runs are saved").violation;
-    Ok((format!("{}  {}", violation.invariant, abbreviated(&violation.what)), path.display().to_string()))
+    Ok((format!("{}  {}", violation.invariant, violation.what), path.display().to_string()))
 }

@@ -7,7 +7,7 @@ use crate::identity::{self, BuildIdentity};
 use crate::refusal::RefusedSeeds;
 use crate::rerun::{Difference, Mismatch, Origin};
 use crate::shrink::{case::Trial, lines};
-use crate::text::{Paint, count, grouped, shell_path, shell_word};
+use crate::text::{Paint, abbreviated, count, grouped, shell_path, shell_word};
 use crate::worker::FailedSeed;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -121,6 +121,7 @@ pub(crate) fn failure(
     let Some((shown, others)) = signature.examples.split_first() else { return String::new() };
     let FailedSeed { scenario, seed, invariant, what, at, event, bundle, last_events, halts, repeats } =
         shown;
+    let what = abbreviated(what);
     let noun = again_by.noun();
     let mut text = format!(
         "{}  {scenario}, {noun} {seed}\n\n  {}  {what}\n",

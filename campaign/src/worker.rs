@@ -12,7 +12,6 @@ use crate::panics;
 use crate::rerun::{self, Capped, Mismatch, Reference, Subject};
 use crate::seeds::is_sampled;
 use crate::shrink::case::Trial;
-use crate::text::abbreviated;
 use crate::user_error::UserError;
 use seedfast_sim::trace::NoTrace;
 use seedfast_sim::{Outcome, World};
@@ -253,7 +252,7 @@ fn confirm(
         scenario: item.scenario.name(),
         seed: item.seed,
         invariant: broken.violation.invariant.clone(),
-        what: abbreviated(&broken.violation.what),
+        what: broken.violation.what.clone(),
         at: broken.at,
         event: broken.event,
         last_events: events::last_before(shown, broken.event, LAST_EVENTS, &words),

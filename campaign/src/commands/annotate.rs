@@ -5,7 +5,7 @@
 
 use crate::conclusion::Conclusion;
 use crate::report::Saved;
-use crate::text::count;
+use crate::text::{abbreviated, count};
 use seedfast_harness::inert;
 
 /// A runner shows this number of errors for a step and discards the others.
@@ -43,7 +43,11 @@ pub(crate) fn lines(conclusion: &Conclusion, saved: &Saved, missing: &[String]) 
         let bundle = path.map_or_else(String::new, |path| format!("\nits bundle: {}", path.display()));
         found.push((
             format!("{scenario}: {kind} broke in {}", count(signature.seeds, noun)),
-            format!("{}\nreplay it: {}{bundle}", shown.what, hint.command(scenario, shown.seed)),
+            format!(
+                "{}\nreplay it: {}{bundle}",
+                abbreviated(&shown.what),
+                hint.command(scenario, shown.seed)
+            ),
         ));
     }
     for (scenario, refused) in &conclusion.refusals.0 {

@@ -10,7 +10,7 @@ use crate::conclusion::Conclusion;
 use crate::markup::{attribute, content};
 use crate::report::{self, Saved};
 use crate::tally::Tally;
-use crate::text::{Paint, count};
+use crate::text::{Paint, abbreviated, count};
 use seedfast_harness::inert;
 use std::fmt::Write as _;
 
@@ -99,7 +99,7 @@ fn holds(conclusion: &Conclusion, saved: &Saved, name: &str, tally: &Tally) -> J
             "{kind} in {}, first in {noun} {}: {}",
             count(signature.seeds, conclusion.noun()),
             first.seed,
-            first.what
+            abbreviated(&first.what)
         ));
         kinds.push(first.invariant.as_str());
         screens.push_str(&report::failure(signature, saved, Paint(false), conclusion.hint()));

@@ -6,7 +6,7 @@ use crate::identity::BuildIdentity;
 use crate::report::{self, ReplayHint};
 use crate::shrink::case::Trial;
 use crate::shrink::{ShrinkResources, Shrunk, shrink_case};
-use crate::text::{count, grouped, shell_path};
+use crate::text::{abbreviated, count, grouped, shell_path};
 use crate::worker::FailedSeed;
 use crate::{bundle, files};
 use seedfast_sim::explanation::Explanation;
@@ -132,5 +132,5 @@ impl TestFailure<'_> {
 
 /// Splits a violation into lines. The last takes all that remains, because a panic ends with its place.
 fn violation(what: &str) -> Vec<String> {
-    what.splitn(VIOLATION_LINES, '\n').map(|line| line.replace('\n', " ")).collect()
+    abbreviated(what).splitn(VIOLATION_LINES, '\n').map(|line| line.replace('\n', " ")).collect()
 }

@@ -3,7 +3,6 @@
 
 use super::case::{FailureKind, Trial, TrialResult};
 use crate::pool::{PooledResult, RunPool};
-use crate::text::abbreviated;
 use crate::user_error::UserError;
 use seedfast_sim::Scenario;
 use std::collections::HashMap;
@@ -136,5 +135,5 @@ impl TrialRunner {
 fn same_failure(result: PooledResult, signature: &FailureKind) -> Option<TrialResult> {
     let outcome = result.ok()?;
     let broken = outcome.broken.as_ref().filter(|_| FailureKind::of(&outcome).as_ref() == Some(signature))?;
-    Some(TrialResult { at: broken.at, what: abbreviated(&broken.violation.what), hash: outcome.trace_hash })
+    Some(TrialResult { at: broken.at, what: broken.violation.what.clone(), hash: outcome.trace_hash })
 }

@@ -25,7 +25,7 @@ use crate::executor::with_reads;
 use crate::replay;
 use crate::report::ReplayHint;
 use crate::rerun::Subject;
-use crate::text::{Paint, count};
+use crate::text::{Paint, abbreviated, count};
 use crate::user_error::UserError;
 use case::{FailureKind, Trial, TrialResult, time};
 use lab::TrialRunner;
@@ -214,7 +214,7 @@ impl Shrunk {
     pub(crate) fn summary(&self, path: Option<&Path>, paint: Paint) -> String {
         let Shrunk { scenario, seed, before, signature, seen, .. } = self;
         let mut text = format!("{}  {scenario}, {}\n\n", paint.good("SHRUNK"), self.origin());
-        let _ = writeln!(text, "  {}  {}", paint.bold(&signature.invariant), seen.what);
+        let _ = writeln!(text, "  {}  {}", paint.bold(&signature.invariant), abbreviated(&seen.what));
         let _ = writeln!(text, "  {}\n", paint.dim(&self.headline()));
         for line in &self.faults {
             let _ = writeln!(text, "    {line}");

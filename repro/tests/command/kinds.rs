@@ -5,7 +5,8 @@ use seedfast_core::{Input, NodeId, Now, Outbox, Process};
 use seedfast_sim::{Plan, Scenario, Scene, Schedule};
 use serde_json::{Value, json};
 
-/// Panics at one place in every run: with one message if `variant` is 0, with another one otherwise.
+/// Panics at one place in every run: with one message if `variant` is 0, with another one otherwise. From 2 on,
+/// the message is so long that reports abbreviate it.
 #[derive(Clone, Copy)]
 struct Panicking {
     variant: u64,
@@ -13,7 +14,8 @@ struct Panicking {
 
 impl Process for Panicking {
     fn turn(&mut self, _: Now, _: Input, _: &mut Outbox) {
-        panic!("{} {} is missing", if self.variant == 0 { "term" } else { "slot" }, self.variant);
+        let numbers = "1, ".repeat(self.variant as usize * 400);
+        panic!("{} {numbers}{} is missing", if self.variant == 0 { "term" } else { "slot" }, self.variant);
     }
 }
 
