@@ -370,7 +370,11 @@ fn redacted(case: &ReplayTarget, replayed: &Replayed) -> Result<Bundle, UserErro
     let events = RecordedEvents::redacted(&replayed.trace);
     let of_run = |bundle: &Bundle| Bundle {
         events: events.clone(),
-        inputs: bundle.inputs.clone().map(|inputs| ScenarioInputs { texts: Default::default(), ..inputs }),
+        inputs: bundle.inputs.clone().map(|inputs| ScenarioInputs {
+            texts: Default::default(),
+            machine: None,
+            ..inputs
+        }),
         format: bundle.format.max(bundle::FORMAT),
         ..bundle.clone()
     };
