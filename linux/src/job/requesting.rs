@@ -38,14 +38,15 @@ thread_local! {
 struct TraceRelay<'a> {
     sink: &'a mut dyn TraceSink,
     length: u64,
+    wants_more: bool,
 }
 
 impl TraceRelay<'_> {
     fn pass(&mut self, offset: u64, piece: &[u8]) {
-        if offset == self.length && !piece.is_empty() {
+        if self.wants_more && offset == self.length && !piece.is_empty() {
             self.length += piece.len() as u64;
             // The job is ahead, so it ends the run even if the sink wants no more.
-            let _ = self.sink.write(piece);
+            self.wants_more = self.sink.write(piece).is_continue();
         }
     }
 }
@@ -139,7 +140,7 @@ impl Cluster {
         let may_skip_boot =
             request.diagnosis.is_none() && request.until.is_none_or(|until| until >= self.boot_end());
         let mut boot = self.boot_of(&request.plan).filter(|_| may_skip_boot);
-        let mut trace = TraceRelay { sink, length: 0 };
+        let mut trace = TraceRelay { sink, length: 0, wants_more: true };
         loop {
             let mut job = self.take_job(&request.plan, request.seed, boot.take())?;
             let exchanged = job.exchange(self, request, spin_limit, &mut trace);
