@@ -203,7 +203,7 @@ impl ThreadTable {
         self.running
     }
 
-    pub(super) fn is_alone(&self) -> bool {
+    pub(in crate::kernel) fn is_alone(&self) -> bool {
         self.running <= 1
     }
 

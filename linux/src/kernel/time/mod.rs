@@ -49,7 +49,8 @@ impl CallArgument for AnyClock {
         // If both lowest bits are set, it is the clock of a device.
         let is_processor = (word as i32) < 0 && word & 3 != 3;
         if is_processor {
-            Ok(CLOCK_PROCESS_CPUTIME_ID)
+            // The third bit selects a thread. glibc creates its timers with such a number.
+            Ok(if word & 4 == 0 { CLOCK_PROCESS_CPUTIME_ID } else { CLOCK_THREAD_CPUTIME_ID })
         } else {
             ClockId::decode(word).map(|clock| clock as i32)
         }

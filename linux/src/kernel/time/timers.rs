@@ -241,6 +241,10 @@ impl Kernel {
             .find(|(_, timer)| timer.countdown.has_expired(reading(timer)))
         {
             let count = i32::try_from(timer.countdown.consume(reading(timer))).unwrap_or(i32::MAX);
+            // Threads share one clock, so the work of another would set off the watchdog of a thread that waits.
+            if timer.countdown.clock == CLOCK_THREAD_CPUTIME_ID && !self.caller.process.threads.is_alone() {
+                continue;
+            }
             if let Some(pending) = self.caller.process.signals.pending_of_timer(*id) {
                 timer.overruns = timer.overruns.saturating_add(count);
                 pending.origin[1] = timer.overruns;
