@@ -50,6 +50,8 @@ unsafe fn stops() {
     kill(id, SIGTERM);
     settle();
     say("SIGTERM waits", change_of(id, WNOHANG));
+    // Its number is below that of `SIGKILL`.
+    kill(id, SIGHUP);
     kill(id, SIGKILL);
     say("SIGKILL does not", status_of(id));
 }

@@ -23,7 +23,9 @@ impl ProcessFamily<'_> {
         let Some(process) = self.get(id) else { return };
         match sent.number {
             SIGKILL => {
-                process.attributes.is_stopped = false;
+                // Neither a stop nor a signal that has waited for `SIGCONT` may be taken before this one.
+                let was_stopped = std::mem::take(&mut process.attributes.is_stopped);
+                process.signals.pending.retain(|other| !was_stopped && STOPPING & bit(other.number) == 0);
                 process.attributes.unreported = None;
             }
             SIGCONT => {
