@@ -6,7 +6,8 @@ use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::processes::{FIRST_PROCESS, ProcessFamily, SUPERVISOR};
 use crate::platform::SignalInfo;
 use libc::{
-    EAGAIN, EINVAL, EPERM, ESRCH, RLIMIT_SIGPENDING, SI_TKILL, SI_USER, SIGSTOP, SIGTSTP, SIGTTIN, SIGTTOU,
+    EAGAIN, EINVAL, EPERM, ESRCH, RLIMIT_SIGPENDING, SI_TKILL, SI_USER, SIG_DFL, SIGSTOP, SIGTSTP, SIGTTIN,
+    SIGTTOU,
 };
 
 impl ProcessFamily<'_> {
@@ -72,7 +73,9 @@ impl ProcessFamily<'_> {
             SIGSTOP if id == FIRST_PROCESS => return Err(Refused("a stop of the first process")),
             // Its parent is suspended, and could not continue it.
             SIGSTOP | SIGTSTP | SIGTTIN | SIGTTOU
-                if id != FIRST_PROCESS && !process.space.has_own_runtime() =>
+                if id != FIRST_PROCESS
+                    && !process.space.has_own_runtime()
+                    && process.signals.action(sent.number).handler == SIG_DFL =>
             {
                 return Err(Refused("a stop before `execve` in the child of a function"));
             }
