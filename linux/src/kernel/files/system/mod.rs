@@ -353,7 +353,6 @@ impl FileCall<'_> {
     }
 
     /// Returns what `readlink` reports.
-    /// Returns what `readlink` reports.
     pub(super) fn link_text(&mut self, link: &LinkTarget) -> CallResult<Vec<u8>> {
         Ok(match link {
             LinkTarget::Path(path) => path.to_vec(),
