@@ -92,8 +92,12 @@ impl FileCall<'_> {
         self.collect_mapped_on_disk();
         let files = &mut *self.files;
         let clock = files.names.clock;
-        files.store.flusher.rounds.rotate_right(1);
-        files.store.flusher.rounds[0] = clock;
+        let Flusher { due, rounds } = &mut files.store.flusher;
+        // A node that is paused or down has no turns, but its data ages.
+        let missed = due.map_or(0, |due| self.caller.now().saturating_sub(due) / PERIOD);
+        let passed = rounds.len().min(1 + missed as usize);
+        rounds.rotate_right(passed);
+        rounds[..passed].fill(clock);
         if !files.store.disk.has_background_tasks() {
             for task in files.overdue_tasks(self.cluster.files.file_system) {
                 files.store.disk.push_background(task);
