@@ -81,6 +81,10 @@ impl Wakeups {
         self.woken.0.binary_search_by_key(&process, |waiter| waiter.process).is_ok()
     }
 
+    pub(super) fn is_woken(&self, waiter: QueuedThread) -> bool {
+        self.woken.0.contains(&waiter)
+    }
+
     /// Removes the first woken thread of a process from the number `lowest` on.
     #[inline]
     pub(in crate::kernel) fn take_woken(&mut self, process: i32, lowest: usize) -> Option<usize> {

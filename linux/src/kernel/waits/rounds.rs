@@ -136,7 +136,7 @@ impl Kernel {
         }
     }
 
-    /// Attempts every waiting call of an idle node that is not due.
+    /// Attempts every waiting call of an idle node that is neither due nor woken.
     ///
     /// # Panics
     /// If one makes progress, because its event has then happened without a wake-up.
@@ -144,13 +144,15 @@ impl Kernel {
     pub(in crate::kernel) fn check_wakeups(&mut self) {
         self.poll_silent_sources();
         let mut waiting = Vec::new();
-        for process in self.active_processes().filter(|process| !self.has_work(process)) {
-            waiting.extend(process.threads.records().map(|(thread, _)| (process.id(), thread)));
+        for process in self.active_processes() {
+            let due = Vec::from_iter(process.threads.due(self.caller.now()));
+            let idle = process.threads.records().filter(|(thread, _)| !due.contains(thread));
+            waiting.extend(idle.map(|(thread, _)| QueuedThread { process: process.id(), thread }));
         }
-        for (process, thread) in waiting {
+        waiting.retain(|waiter| !self.objects.wakeups.is_woken(*waiter));
+        for QueuedThread { process, thread } in waiting {
             self.switch_to(process);
-            let Some(&before @ ThreadState::Waiting(call, state)) = self.caller.process.threads.state(thread)
-            else {
+            let Some(&ThreadState::Waiting(call, state)) = self.caller.process.threads.state(thread) else {
                 continue;
             };
             self.attempt_again(thread);
@@ -161,8 +163,6 @@ impl Kernel {
                 "a wake-up was lost: `{}` of process {process} could continue",
                 call_name(call.number)
             );
-            // The attempt may have moved the next check of the wall clock, which would change the trace.
-            self.caller.process.threads.set_state(thread, before);
         }
     }
 }
