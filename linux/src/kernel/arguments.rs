@@ -14,7 +14,7 @@ pub(crate) trait CallArgument {
 }
 
 macro_rules! quantities {
-    ($($(#[$doc:meta])* $name:ident: $value:ty;)*) => {$(
+    ($($(#[$doc:meta])* $name:ident: $value:ty $(= $adjust:ident)?;)*) => {$(
         $(#[$doc])*
         pub(crate) enum $name {}
 
@@ -23,6 +23,7 @@ macro_rules! quantities {
 
             #[inline(always)]
             fn decode(word: usize) -> CallResult<$value> {
+                $(let word = $adjust(word);)?
                 Ok(word as $value)
             }
         }
@@ -32,6 +33,8 @@ macro_rules! quantities {
 quantities! {
     /// A file descriptor, or `AT_FDCWD`.
     Fd: i32;
+    /// An address in the program's memory.
+    Address: usize = with_room_above;
     /// A `size_t`.
     Length: usize;
     /// An `off_t`.
@@ -44,17 +47,10 @@ quantities! {
     Dependent: usize;
 }
 
-/// An address in the program's memory. One in the kernel's half stays there, but far enough from the end of all addresses
-/// that adding an offset cannot overflow.
-pub(crate) enum Address {}
-
-impl CallArgument for Address {
-    type Value = usize;
-
-    #[inline(always)]
-    fn decode(word: usize) -> CallResult<usize> {
-        Ok(if (word as isize) < 0 { word & !(1 << 62) } else { word })
-    }
+/// Keeps an address in the kernel's half there, but so far from the end that adding an offset cannot overflow.
+#[inline(always)]
+fn with_room_above(word: usize) -> usize {
+    if (word as isize) < 0 { word & !(1 << 62) } else { word }
 }
 
 /// The name of a constant of Linux, and its value.
