@@ -40,7 +40,7 @@ fn memory_is_judged_in_a_thread_that_never_waits_unless_it_is_one_temporary_buff
     let allocate = || black_box(Vec::<u8>::with_capacity(300 << 20));
     let cluster = || calm().max_memory(1 << 20);
     assert_eq!(run(&cluster().clients("a", 1, move || drop(allocate())), 0).broken, None);
-    let endless = cluster().clients("a", 1, move || (0..).for_each(|_| _ = allocate().leak()));
+    let endless = cluster().clients("a", 1, move || (0..u64::MAX).for_each(|_| _ = allocate().leak()));
     assert_lines(&unshrunk(endless), &[&["a-0", "`max_memory`"], &["originate", "sys_machine.rs"]]);
 }
 

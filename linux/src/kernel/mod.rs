@@ -20,6 +20,7 @@ mod descriptors;
 pub(crate) mod diagnosis;
 pub(crate) mod file_system;
 mod files;
+mod invariants;
 mod machine;
 mod memory;
 mod netlink;
@@ -236,7 +237,8 @@ impl Kernel {
         self.supervise();
         self.objects.wakeups.request_round();
         self.run_threads();
-        self.switch_to(processes::FIRST_PROCESS);
+        let has_first = self.switch_to(processes::FIRST_PROCESS);
+        seedfast_boundary::invariant!("processes", has_first, "the first process ends only with its program");
         self.check_ready_port();
         self.drive_disk();
         self.set_timer();

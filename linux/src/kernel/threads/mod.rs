@@ -39,6 +39,7 @@ impl Kernel {
         }
         if self.cluster.supervision.checks_wakeups {
             self.check_wakeups();
+            self.check_invariants();
         }
     }
 

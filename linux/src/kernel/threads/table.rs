@@ -5,7 +5,7 @@ use super::{images, lifecycle, policy, preemption};
 use crate::kernel::CallStop::Errno;
 use crate::kernel::{CallResult, CallState, SystemCall};
 use libc::ESRCH;
-use seedfast_boundary::requires;
+use seedfast_boundary::{invariant, requires};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Copy)]
@@ -151,6 +151,20 @@ impl ThreadTable {
             ThreadState::Ended(_) => return,
         }
         self.running += 1;
+    }
+
+    /// Checks that the indexes are those that the records would give.
+    pub(in crate::kernel) fn check_indexes(&self) {
+        let mut rebuilt = ThreadTable::default();
+        for (thread, record) in self.records() {
+            rebuilt.index(thread, &record.state);
+            rebuilt.futexes.extend(record.futex.map(|wait| ((wait.key.identity, wait.ticket), thread)));
+        }
+        let is_equal = rebuilt.ready == self.ready
+            && rebuilt.deadlines == self.deadlines
+            && rebuilt.futexes == self.futexes
+            && rebuilt.running == self.running;
+        invariant!("threads", is_equal, "a thread was changed without `set_state` or `set_futex`");
     }
 
     /// Moves a thread into the queue of a futex, or out of any.
