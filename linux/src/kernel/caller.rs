@@ -128,16 +128,4 @@ impl Caller {
         sys_plain::encode(self.writable(address, size_of::<T>())?, fill);
         Ok(())
     }
-
-    /// Writes a structure of `length` bytes that consists of zeros and of these values at their offsets.
-    pub(super) fn put_fields(
-        &mut self,
-        address: usize,
-        length: usize,
-        fields: &[(usize, &[u8])],
-    ) -> CallResult {
-        self.writable(address, length)?.fill(0);
-        fields.iter().try_for_each(|(offset, bytes)| self.put(address + offset, bytes))?;
-        Ok(0)
-    }
 }

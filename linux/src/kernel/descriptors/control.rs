@@ -151,11 +151,7 @@ impl Kernel {
             Command::F_GETOWN_EX => {
                 let owner = self.object_owner(id);
                 let kind = if owner < 0 { F_OWNER_PGRP } else { owner.signum() * F_OWNER_PID };
-                self.caller.put_fields(
-                    argument,
-                    8,
-                    &[(0, &kind.to_ne_bytes()), (4, &owner.abs().to_ne_bytes())],
-                )
+                self.caller.put_value(argument, [kind, owner.abs()]).map(|()| 0)
             }
             // The commands that would set a signal or a lease are refused.
             Command::F_GETSIG | Command::F_SET_RW_HINT => Ok(0),

@@ -60,7 +60,7 @@ pub(super) enum ConnectionOwner {
     /// A descriptor, or the queue of a listener.
     Program,
     /// Its last bytes and its end are still being delivered.
-    Kernel,
+    Orphaned,
     /// The DNS server of the node.
     NameServer,
 }
@@ -137,7 +137,7 @@ impl TcpConnection {
             (Some(since), Some(user)) => Some(since + user),
             // A peer that responds but has no room may do so for ever.
             (Some(since), None) => Some(since.max(self.last_arrival) + RETRANSMISSION_TIMEOUT),
-            (None, _) if self.owner == ConnectionOwner::Kernel => Some(self.last_arrival + FIN_TIMEOUT),
+            (None, _) if self.owner == ConnectionOwner::Orphaned => Some(self.last_arrival + FIN_TIMEOUT),
             (None, _) => self.timeouts.keep_alive.map(|[idle, interval, _]| match self.retries.count {
                 0 => self.last_arrival + idle,
                 _ => self.retries.last_at + interval,
@@ -158,7 +158,7 @@ impl TcpConnection {
     /// Whether keep-alive sends a further probe.
     fn may_probe(&self, now: u64) -> bool {
         match (self.timeouts.keep_alive, self.timeouts.user) {
-            _ if self.stalled_since.is_some() || self.owner == ConnectionOwner::Kernel => false,
+            _ if self.stalled_since.is_some() || self.owner == ConnectionOwner::Orphaned => false,
             (_, Some(user)) => self.retries.count == 0 || now < self.last_arrival + user,
             (keep_alive, None) => {
                 keep_alive.is_some_and(|[_, _, probes]| u64::from(self.retries.count) < probes)
@@ -383,7 +383,7 @@ impl SocketCall<'_> {
         let aborts = socket.options.is_on(SOL_SOCKET, SO_LINGER) && socket.options.linger_time == 0;
         socket.is_read_shut = true;
         let Some(connection) = socket.open_connection() else { return self.network.remove(slot) };
-        connection.owner = ConnectionOwner::Kernel;
+        connection.owner = ConnectionOwner::Orphaned;
         if aborts || connection.pipe.opening || !connection.pipe.unread.is_empty() {
             return self.abort_connection(slot, ECONNRESET);
         }
