@@ -23,6 +23,9 @@ const RENEWING_CALLS: u64 = 256;
 /// fall on the starts and the ends of measurements in turn.
 const SPARSE_READINGS: i32 = 12;
 const SPARSE_PAUSE: u64 = 20_000;
+/// Each streak beyond the allowance delays the first pause of the next by a measurement, up to this many readings. A thread
+/// that has such streaks all the time serves requests, and pauses in each would only cost turns.
+const MOST_TOLERATED: i32 = 256;
 /// A streak with this many pauses only waits for the clock, which the holds for polling make cheaper.
 const LONGEST_STREAK: u32 = 512;
 
@@ -35,6 +38,8 @@ pub(in crate::kernel) struct ReadingPace {
     pause: Option<u64>,
     /// When its allowance is whole again.
     renewed_at: u64,
+    /// The further readings with which a streak beyond the allowance begins.
+    tolerated: i32,
 }
 
 impl ReadingPace {
@@ -48,6 +53,7 @@ impl ReadingPace {
     pub(in crate::kernel) fn free_readings(&self, now: u64) -> i32 {
         match self.pauses {
             LONGEST_STREAK.. => i32::MAX,
+            0 if !self.has_allowance(now) => SPARSE_READINGS + self.tolerated,
             _ if !self.has_allowance(now) => SPARSE_READINGS,
             0 => FREE_READINGS,
             _ => 0,
@@ -68,6 +74,9 @@ impl ReadingPace {
         let earlier = self.pauses;
         self.pauses += 1;
         if !self.has_allowance(now) {
+            if earlier == 0 {
+                self.tolerated = MOST_TOLERATED.min(self.tolerated + 2);
+            }
             return SPARSE_PAUSE;
         }
         self.renewed_at = self.renewed_at.max(now) + RENEWAL;
