@@ -4,7 +4,7 @@ use super::{PolledState, READABLE, millis, when, with_normal};
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, CallArgument, Fd, Length, Signed, choices, flags};
 use crate::kernel::calls::calls;
-use crate::kernel::descriptors::{ObjectId, ObjectKind};
+use crate::kernel::descriptors::{ObjectId, ObjectKind, OpenObject};
 use crate::kernel::{Awaited, CallResult, Kernel};
 use libc::*;
 use std::ops::Range;
@@ -72,6 +72,12 @@ pub(in crate::kernel) struct EpollObject {
     added: u64,
     /// The indexes and states of the ready watches during a wait. It is kept for its allocation.
     ready: Vec<(usize, PolledState)>,
+}
+
+/// Whether an object notifies its watches whenever it becomes ready. Others depend on time, the caller or another object.
+#[inline]
+fn announces_changes(object: &OpenObject) -> bool {
+    matches!(object.kind, ObjectKind::Socket(_) | ObjectKind::Pipe(_) | ObjectKind::Counter(_))
 }
 
 /// Returns the indexes of the watches of an object.
@@ -262,10 +268,7 @@ impl Kernel {
                     watch.queued = None;
                 }
             }
-            // Other kinds depend on time, on the caller or on another object.
-            let announces =
-                matches!(object.kind, ObjectKind::Socket(_) | ObjectKind::Pipe(_) | ObjectKind::Counter(_));
-            ready.len() > listed || !announces
+            ready.len() > listed || !announces_changes(object)
         });
         if self.cluster.supervision.checks_wakeups {
             let all = watches.iter().filter(|watch| self.pending_report(watch, now).is_some());
@@ -277,7 +280,7 @@ impl Kernel {
     #[inline]
     fn report_events(
         &mut self,
-        EpollObject { watches, ready, .. }: &mut EpollObject,
+        EpollObject { watches, candidates, ready, .. }: &mut EpollObject,
         to: usize,
         room: usize,
     ) -> CallResult {
@@ -293,6 +296,14 @@ impl Kernel {
             // A level-triggered watch goes to the end of the list, so that all get their turn.
             watch.queued =
                 (!watch.interest.has(EPOLLET | EPOLLONESHOT)).then(|| self.objects.next_sequence());
+        }
+        // After its only edge is reported, the next wait has nothing to examine.
+        if let ([(index, _)], [id]) = (&ready[..], &candidates[..])
+            && room > 1
+            && watches[*index].queued.is_none()
+            && self.objects.peek(*id).is_some_and(announces_changes)
+        {
+            candidates.clear();
         }
         Ok(ready.len() as i64)
     }

@@ -71,7 +71,12 @@ impl Kernel {
             let mut call = SocketCall { file, ..self.sockets() };
             let result = attempt(&mut call);
             let effects = call.effects;
-            file = if effects.is_empty() { None } else { self.apply_socket_effects(effects) };
+            if effects.capacity() == 0 {
+                // It owns no memory, and its drop would be a call on the path of every message.
+                std::mem::forget(effects);
+                return result;
+            }
+            file = self.apply_socket_effects(effects);
             match file {
                 None => return result,
                 Some(Err(Ended)) => return Err(Ended),

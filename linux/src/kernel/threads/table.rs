@@ -3,7 +3,7 @@
 use super::futex::{FutexIdentity, FutexWait};
 use super::{images, lifecycle, policy, preemption};
 use crate::kernel::CallStop::Errno;
-use crate::kernel::{CallResult, CallState, SystemCall};
+use crate::kernel::{CallResult, CallState, SystemCall, earlier};
 use libc::ESRCH;
 use seedfast_boundary::{invariant, requires};
 use std::collections::{BTreeMap, BTreeSet};
@@ -73,6 +73,8 @@ pub(in crate::kernel) struct ThreadTable {
     ready: Vec<usize>,
     /// The waiting threads that have a deadline, by that.
     deadlines: BTreeSet<(u64, usize)>,
+    /// The first of these deadlines, which every round asks for.
+    earliest: Option<u64>,
     /// The threads in the queues of futexes, by futex and ticket.
     futexes: BTreeMap<(FutexIdentity, u64), usize>,
     /// The number of threads that have not ended.
@@ -125,6 +127,7 @@ impl ThreadTable {
             ThreadState::Waiting(_, former) => {
                 if let Some(deadline) = former.next_attempt() {
                     self.deadlines.remove(&(deadline, thread));
+                    self.earliest = self.deadlines.first().map(|(first, _)| *first);
                 }
                 self.running -= 1;
             }
@@ -146,7 +149,10 @@ impl ThreadTable {
                 self.ready.insert(self.ready.partition_point(|other| *other < thread), thread)
             }
             ThreadState::Waiting(_, state) => {
-                self.deadlines.extend(state.next_attempt().map(|at| (at, thread)))
+                if let Some(deadline) = state.next_attempt() {
+                    self.deadlines.insert((deadline, thread));
+                    self.earliest = earlier(self.earliest, Some(deadline));
+                }
             }
             ThreadState::Ended(_) => return,
         }
@@ -162,6 +168,7 @@ impl ThreadTable {
         }
         let is_equal = rebuilt.ready == self.ready
             && rebuilt.deadlines == self.deadlines
+            && rebuilt.earliest == self.earliest
             && rebuilt.futexes == self.futexes
             && rebuilt.running == self.running;
         invariant!("threads", is_equal, "a thread was changed without `set_state` or `set_futex`");
@@ -203,7 +210,7 @@ impl ThreadTable {
     /// Returns when the first waiting call has to be attempted again.
     #[inline]
     pub(in crate::kernel) fn next_attempt(&self) -> Option<u64> {
-        self.deadlines.first().map(|(deadline, _)| *deadline)
+        self.earliest
     }
 
     /// Returns the threads whose calls have to be attempted again by this time.

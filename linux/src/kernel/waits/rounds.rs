@@ -114,8 +114,11 @@ impl Kernel {
     fn advance_process(&mut self) {
         self.advance_rings();
         let process = self.caller.process.id();
-        for thread in self.caller.process.threads.due(self.caller.now()) {
-            self.objects.wakeups.add_woken(QueuedThread { process, thread });
+        let threads = &self.caller.process.threads;
+        if threads.next_attempt().is_some_and(|deadline| deadline <= self.caller.now()) {
+            for thread in threads.due(self.caller.now()) {
+                self.objects.wakeups.add_woken(QueuedThread { process, thread });
+            }
         }
         let mut lowest = 0;
         while let Some(thread) = self.objects.wakeups.take_woken(process, lowest) {
