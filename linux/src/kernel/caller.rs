@@ -13,6 +13,8 @@ pub(super) struct Caller {
     pub(super) turn: u64,
     /// The monotonic clock at the beginning of that turn.
     pub(super) turn_began: u64,
+    /// The world's reading of that clock, which the node's own may be ahead of.
+    pub(super) world_time: u64,
     /// Whether a fault may still set the wall clock.
     pub(super) may_clock_step: bool,
     /// The latest deadline of any call that has waited for the wall clock.
@@ -32,6 +34,7 @@ impl Caller {
             call: CallState::default(),
             turn: 0,
             turn_began: 0,
+            world_time: 0,
             may_clock_step: false,
             last_wall_deadline: 0,
             scratch: Vec::new(),

@@ -207,6 +207,7 @@ impl Kernel {
         let step = wall_offset.wrapping_sub(std::mem::replace(&mut clock.wall_offset, wall_offset));
         clock.budget = CALLS_PER_TURN;
         self.caller.turn_began = self.caller.now();
+        self.caller.world_time = monotonic;
         self.caller.may_clock_step = self.cluster.calendar.has_steps && !self.cluster.is_healed.get();
         if step != 0 {
             self.follow_clock_step(step);

@@ -66,8 +66,7 @@ calls! { |kernel, thread|
     /// thread polls or spins. The threads of a process share one.
     SYS_clock_gettime(clock: AnyClock, to: Address) => {
         if let Some(nanos) = kernel.caller.process.threads.get(thread).image.pace.pause() {
-            kernel.caller.take_time(nanos)?;
-            kernel.caller.use_processor(nanos);
+            kernel.caller.compute_for(nanos)?;
         }
         let reading = if is_in_page(clock) { kernel.caller.clock().read(clock) } else { kernel.caller.processor_time() };
         kernel.caller.put_duration(to, reading, NANO)

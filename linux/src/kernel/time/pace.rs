@@ -4,9 +4,13 @@
 //! takes some microseconds would therefore never end. Instructions cannot be counted, so the sign of such a loop is a
 //! *streak*: readings with no call between them. In a long streak, the thread pauses before each reading.
 //!
-//! Other code has streaks too, and each pause costs a turn, so a thread has an allowance of them. Beyond that it
+//! Other code has streaks too, and pauses cost turns, so a thread has an allowance of them. Beyond that it
 //! pauses rarely, which still ends a wait of some microseconds, as in the garbage collector of .NET.
 
+use crate::kernel::{CallPhase, CallResult, Caller};
+
+/// The nanoseconds by which pauses may put a node's clock ahead of the world's, as readings of the cycle counter do.
+const LONGEST_LEAD: u64 = 100_000;
 /// The number of readings with which a streak begins, and that do not pause.
 const FREE_READINGS: i32 = 4;
 /// The shortest pause, in nanoseconds. .NET measures for at most this long, so that its first batch suffices.
@@ -23,9 +27,6 @@ const RENEWING_CALLS: u64 = 256;
 /// fall on the starts and the ends of measurements in turn.
 const SPARSE_READINGS: i32 = 12;
 const SPARSE_PAUSE: u64 = 20_000;
-/// Each streak beyond the allowance delays the first pause of the next by a measurement, up to this many readings. A thread
-/// that has such streaks all the time serves requests, and pauses in each would only cost turns.
-const MOST_TOLERATED: i32 = 256;
 /// A streak with this many pauses only waits for the clock, which the holds for polling make cheaper.
 const LONGEST_STREAK: u32 = 512;
 
@@ -38,8 +39,6 @@ pub(in crate::kernel) struct ReadingPace {
     pause: Option<u64>,
     /// When its allowance is whole again.
     renewed_at: u64,
-    /// The further readings with which a streak beyond the allowance begins.
-    tolerated: i32,
 }
 
 impl ReadingPace {
@@ -53,7 +52,6 @@ impl ReadingPace {
     pub(in crate::kernel) fn free_readings(&self, now: u64) -> i32 {
         match self.pauses {
             LONGEST_STREAK.. => i32::MAX,
-            0 if !self.has_allowance(now) => SPARSE_READINGS + self.tolerated,
             _ if !self.has_allowance(now) => SPARSE_READINGS,
             0 => FREE_READINGS,
             _ => 0,
@@ -74,9 +72,6 @@ impl ReadingPace {
         let earlier = self.pauses;
         self.pauses += 1;
         if !self.has_allowance(now) {
-            if earlier == 0 {
-                self.tolerated = MOST_TOLERATED.min(self.tolerated + 2);
-            }
             return SPARSE_PAUSE;
         }
         self.renewed_at = self.renewed_at.max(now) + RENEWAL;
@@ -85,5 +80,18 @@ impl ReadingPace {
 
     pub(super) fn pause(&self) -> Option<u64> {
         self.pause
+    }
+}
+
+impl Caller {
+    /// Carries out a pause. A short one only advances the clock, because servers in Go have several in each request.
+    pub(super) fn compute_for(&mut self, nanos: u64) -> CallResult<()> {
+        if self.call.phase == CallPhase::New && self.now() + nanos <= self.world_time + LONGEST_LEAD {
+            self.clock().monotonic += nanos;
+        } else {
+            self.take_time(nanos)?;
+        }
+        self.use_processor(nanos);
+        Ok(())
     }
 }
