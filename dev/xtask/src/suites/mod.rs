@@ -15,9 +15,13 @@ use std::path::{Path, PathBuf};
 
 const SUITES: &[&dyn ForeignSuite] = &[&cpython::Cpython, &go::Go];
 
-/// The tests that skip because a node denies what a container denies too (`docs/simulating/executables.md`). Servers probe
-/// for these calls, so the model refuses them with an error, and does not end the run.
-const DENIED: [&str; 1] = ["TestUnshareUidGidMapping"];
+/// The tests that the model refuses in another way than as `unsupported`, with the outcome that shows it.
+const OTHER_REFUSALS: [(&str, TestOutcome); 2] = [
+    // Servers probe for namespaces, so `unshare` fails as in a container, and does not end the run.
+    ("TestUnshareUidGidMapping", TestOutcome::Skipped),
+    // A loop that counts without a call cannot be preempted, and ends the run as `spin`.
+    ("test.test_threading.InterruptMainTests.test_can_interrupt_tight_loops", TestOutcome::Hung),
+];
 
 #[derive(clap::Args)]
 pub(crate) struct SuitesArgs {
@@ -151,7 +155,7 @@ fn compare(native: &TestOutcomes, simulated: &TestOutcomes) -> Vec<TestCompariso
     for name in native.keys().chain(simulated.keys().filter(|name| !native.contains_key(*name))) {
         let outcome = |outcomes: &TestOutcomes| outcomes.get(name).map(|(outcome, _)| *outcome);
         let in_model = match outcome(simulated) {
-            Some(TestOutcome::Skipped) if DENIED.contains(&name.as_str()) => Some(TestOutcome::Refused),
+            Some(seen) if OTHER_REFUSALS.contains(&(name.as_str(), seen)) => Some(TestOutcome::Refused),
             other => other,
         };
         let comparison = TestComparison::of(outcome(native), in_model);
