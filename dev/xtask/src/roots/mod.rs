@@ -100,7 +100,10 @@ fn run_binaries(mut root: DebianRoot, binaries: &Path) -> TaskResult {
     }
     follow_manual(&root, &seedfast)?;
     HOST_TESTS.iter().try_for_each(|(name, filters)| {
-        shell::run(root.command(binaries.join(name)).args(filters.split_whitespace()))
+        // Like cargo, this starts a test in the folder of its package.
+        let mut test = root.command("env");
+        test.arg("--chdir").arg(shell::root().join("host")).arg(binaries.join(name));
+        shell::run(test.args(filters.split_whitespace()))
     })
 }
 
