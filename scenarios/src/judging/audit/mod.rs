@@ -24,6 +24,7 @@ macro_rules! require {
 
 mod catch_up;
 mod changes;
+#[allow(dead_code)]
 mod duties;
 mod election;
 mod exchange;

@@ -7,7 +7,7 @@ use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::observe::Observation;
 use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::Message;
-use seedfast_core::{Duration, Instant, PeerSet};
+use seedfast_core::{Duration, Instant, PeerSet, Process};
 use std::collections::VecDeque;
 
 /// The evidence of one term that another node should lead.
@@ -20,8 +20,6 @@ pub(super) struct TenureAudit {
     own_votes: VecDeque<Instant>,
     slowest_vote: Duration,
     last_decision: Instant,
-    /// Whether the leader had room for only a part of the open slots.
-    is_partial: bool,
     /// The peers that were nominated, or have a higher priority or a faster device.
     successors: PeerSet,
 }
@@ -62,7 +60,6 @@ impl TenureAudit {
             }
             AuditEvent::Observed(Observation::Apply { .. }) => self.last_decision = now,
 
-            AuditEvent::Probe(b"leader-for-a-part") => self.is_partial = true,
             AuditEvent::Probe(b"leader-with-slow-snapshot") => self.successors = voters,
             AuditEvent::Sent { to, message: Message::Nominate(_) } => self.successors.0 |= to.0,
             AuditEvent::Received { from, message: Message::Volunteer(volunteer), .. }
@@ -104,7 +101,9 @@ impl TenureAudit {
         let has_slow_device = vote >= config.heartbeat && has_lasted(term.begun, 2)
             || turn.replica.is_stalled(turn.now, config.election_max.times(2));
         let has_rival = voters.len() > 1 && (has_slow_links || lacks_votes || has_slow_device);
-        has_rival || !turn.is_quorum(reached, voters) || self.is_partial && !has_open_slots
+        has_rival
+            || !turn.is_quorum(reached, voters)
+            || turn.replica.room(config.group).first == 0 && !has_open_slots
     }
 }
 

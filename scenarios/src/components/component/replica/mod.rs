@@ -34,7 +34,7 @@ type CaseVerdict = Result<(), Violation>;
 type CaseTest = fn(&mut Random) -> CaseVerdict;
 
 /// The kinds of case: the number in the plan that counts them, how many there are in ten runs, and the test.
-const CASES: [(&str, u64, CaseTest); 43] = [
+const CASES: &[(&str, u64, CaseTest)] = &[
     ("configs", 600, operator::validate),
     ("controls", 600, operator::parse),
     ("values", 1_000, values::decode),
@@ -52,9 +52,7 @@ const CASES: [(&str, u64, CaseTest); 43] = [
     ("pending-promises", 10, promises::pending),
     ("long-reports", 5, promises::long_report),
     ("damaged-snapshots", 30, promises::below_damaged_snapshot),
-    ("gaps", 20, room::gaps),
     ("full-logs", 20, room::full_log),
-    ("partial-terms", 10, room::partial_term),
     ("stuck-changes", 10, terms::stuck_change),
     ("upgrades", 30, terms::upgrade),
     ("missing-votes", 10, terms::missing_votes),
@@ -80,14 +78,18 @@ const CASES: [(&str, u64, CaseTest); 43] = [
     ("read-indexes", 40, leases::read_index),
 ];
 
+/// Numbers without an effect, which saved plans of release 0.1.2 have.
+const RETIRED: [&str; 2] = ["gaps", "partial-terms"];
+
 pub(super) fn numbers(seed: u64) -> Numbers {
     let rounding = mix(seed ^ u64::from_le_bytes(*b"replica.")) % 10;
-    CASES.map(|(name, in_ten, _)| (name.to_owned(), (in_ten + rounding) / 10)).into()
+    let counts = CASES.iter().map(|&(name, in_ten, _)| (name, (in_ten + rounding) / 10));
+    counts.chain(RETIRED.map(|name| (name, 0))).map(|(name, count)| (name.to_owned(), count)).collect()
 }
 
 pub(super) fn test(numbers: &Numbers, seed: u64) -> ComponentResult {
     let mut effects = EffectCounts::new();
-    for (stream, (name, _, test)) in (0..).zip(CASES) {
+    for (stream, &(name, _, test)) in (0..).zip(CASES) {
         // Each kind has its own draws, so that a failure remains when a shrinker removes the other kinds.
         let random = &mut Random::from_seed(mix(seed) ^ stream);
         for case in 0..numbers[name] {

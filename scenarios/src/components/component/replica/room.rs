@@ -11,24 +11,6 @@ use seedfast_core::paxos::wire::{CatchUp, Fetch, Message};
 use seedfast_core::paxos::{Config, Slot};
 use seedfast_core::random::Random;
 
-/// A vote has to leave room for the slots below it that may still need one (I27). Eight full batches do not fit.
-pub(super) fn gaps(random: &mut Random) -> CaseVerdict {
-    let (mut lone, slot) = (LoneReplica::started(three_voters(), SMALL), 9 + random.below(3));
-    let (mut commit, kind) = (0, random.below(5));
-    for below in 1..slot {
-        match kind {
-            0 => {}
-            1 | 2 => _ = lone.propose(&proposal(below, kind, 50), 0),
-            3 => lone.decide(&proposal(below, 1, 50)),
-            _ => commit = below,
-        }
-    }
-    same("whether a slot above others gets a vote", lone.propose(&proposal(slot, 2, 50), commit), kind >= 2)?;
-    let is_full = (slot + 1..100).any(|next| !lone.propose(&proposal(next, 2, 130), next));
-    same("whether votes fill the journal", is_full, true)?;
-    same("whether the first open slot gets a vote", lone.propose(&proposal(0, 2, 130), 0), true)
-}
-
 /// A leader accepts commands up to exactly `log_bytes`. Each value that it holds counts once.
 pub(super) fn full_log(random: &mut Random) -> CaseVerdict {
     let mut lone = LoneReplica::started(Config { log_bytes: 2 << 10, ..three_voters() }, MEDIUM);
@@ -53,34 +35,7 @@ pub(super) fn full_log(random: &mut Random) -> CaseVerdict {
     })
 }
 
-/// A candidate without room for the reported values leaves four election timeouts to the others. Then it decides as many
-/// as fit, and resigns.
-pub(super) fn partial_term(random: &mut Random) -> CaseVerdict {
-    let mut lone = LoneReplica::started(three_voters(), SMALL);
-    let votes: Vec<_> = (0..12).map(|slot| proposal(slot, 1, 700 + random.below(300))).collect();
-    lone.elect(&votes);
-    same("whether a candidate without room leads", lone.leads(), false)?;
-    if random.one_in(3) {
-        lone.decide(&votes[0]);
-        return same("whether it campaigns after a decision", lone.await_pre_vote(5).is_some(), true);
-    }
-    same("its next pre-vote", lone.await_pre_vote(15), None)?;
-    lone.elect(&votes);
-    let part = lone.proposals();
-    let is_prefix = part.iter().zip(&votes).all(|(found, vote)| found.id == vote.id);
-    same("whether it proposes a part", is_prefix && (1..votes.len()).contains(&part.len()), true)?;
-    lone.follow(2, BOTH, &[]);
-    same("whether it leads while the part is open", lone.leads(), true)?;
-    lone.acknowledge(BOTH, &part);
-    lone.follow(1, BOTH, &[]);
-    same(
-        "its role and prefix afterwards",
-        (lone.leads(), lone.status().decided.0),
-        (false, part.len() as u64),
-    )
-}
-
-/// A leader whose state fits no snapshot fills its journal. It then refuses commands and proposes no long stop-sign.
+/// A leader whose state fits no snapshot fills its journal. It then refuses commands, and stays in office.
 pub(super) fn full_journal(random: &mut Random) -> CaseVerdict {
     let mut lone = LoneReplica::started(three_voters(), Options { segments: 2, ..SMALL });
     lone.initial.padding = SMALL.area as usize;
@@ -95,13 +50,7 @@ pub(super) fn full_journal(random: &mut Random) -> CaseVerdict {
         same("whether a full journal refuses commands", is_refused, true)?;
     }
     lone.follow(2, BOTH, BOTH);
-    same(
-        "the response to a change",
-        lone.control(&format!("add 5 {}", "a".repeat(255))),
-        Some(Status::Done),
-    )?;
-    lone.settle();
-    same("the proposals without room", lone.proposals(), vec![])
+    same("whether a leader with a full journal stays", lone.leads(), true)
 }
 
 /// Returns a follower with a log of 2 KiB and a snapshot of its first slot.

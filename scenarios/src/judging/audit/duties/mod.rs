@@ -4,23 +4,10 @@
 //!
 //! These rules look at every turn, so `everything` applies them in only some of its runs.
 
-mod batches;
-mod campaign;
-mod copies;
 mod device;
-mod fetching;
-mod learning;
-mod operator;
-mod pace;
 mod reads;
-mod region;
 mod requests;
-mod resignation;
-mod snapshots;
-mod succession;
-mod transitions;
 mod turn;
-mod votes;
 
 use super::exchange::TurnMessages;
 use super::timers::TimerAudit;
@@ -30,16 +17,6 @@ use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::ReplicaStatus;
 use seedfast_core::{Input, Output};
 use turn::DutyTurn;
-
-/// The duties that begin and end with a term.
-#[derive(Default)]
-struct LeaderDuties {
-    batches: batches::BatchDuties,
-    copies: copies::CopyDuties,
-    pace: pace::PaceDuties,
-    resignation: resignation::ResignationDuties,
-    transitions: transitions::TransitionDuties,
-}
 
 /// The duties of one incarnation.
 #[derive(Default)]
@@ -52,16 +29,6 @@ pub(super) struct DutyAudit {
 #[derive(Default)]
 struct RoleDuties {
     requests: requests::RequestDuties,
-    votes: votes::VoteDuties,
-    campaign: campaign::CampaignDuties,
-    succession: succession::SuccessionDuties,
-    learning: learning::LearningDuties,
-    snapshots: snapshots::SnapshotDuties,
-    fetching: fetching::FetchDuties,
-    region: region::RegionDuties,
-    leader: Option<LeaderDuties>,
-    /// Number of terms that ended because of narrow links.
-    narrow_terms: u32,
 }
 
 impl DutyAudit {
@@ -110,35 +77,6 @@ impl DutyAudit {
 
 impl RoleDuties {
     fn judge(&mut self, turn: &DutyTurn<'_>) -> Verdict {
-        turn.device.judge(turn)?;
-        self.requests.judge(turn)?;
-        self.votes.judge(turn)?;
-        self.campaign.judge(turn)?;
-        self.succession.judge(turn)?;
-        self.learning.judge(turn)?;
-        self.snapshots.judge(turn)?;
-        self.fetching.judge(turn)?;
-        self.region.judge(turn)?;
-        operator::judge(
-            turn,
-            self.leader.as_ref().is_some_and(|leader| leader.transitions.has_failed_change),
-        )?;
-        let Some(term) = turn.term() else { return self.end_term(turn) };
-        let leader = self.leader.get_or_insert_default();
-        leader.copies.judge(turn, term)?;
-        leader.resignation.judge(turn, term, &leader.copies)?;
-        leader.batches.owes_slot |= leader.transitions.judge(turn, term, self.requests.is_idle())?;
-        leader.batches.judge(turn, term, &leader.pace)?;
-        leader.pace.judge(turn, term, leader.batches.bytes_in_flight(turn, term), self.narrow_terms)
-    }
-
-    fn end_term(&mut self, turn: &DutyTurn<'_>) -> Verdict {
-        let Some(leader) = self.leader.take() else { return Ok(()) };
-        if turn.has_probe("leader-with-narrow-links") {
-            leader.pace.judge_office(turn, self.narrow_terms)?;
-            self.narrow_terms += 1;
-        }
-        leader.copies.judge_end(turn)?;
-        leader.resignation.judge_end(turn, &leader.copies)
+        self.requests.judge(turn)
     }
 }

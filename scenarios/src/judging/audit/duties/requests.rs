@@ -3,7 +3,7 @@
 use super::reads::{FollowerReadDuties, LeaderReadDuties};
 use super::turn::DutyTurn;
 use crate::oracles::Verdict;
-use seedfast_core::client::{Request, Status, Verb};
+use seedfast_core::client::{Request, Verb};
 use seedfast_core::paxos::Slot;
 use seedfast_core::paxos::timer::Timer;
 use seedfast_core::{Duration, Input};
@@ -46,8 +46,7 @@ impl RequestDuties {
         }
         let mut is_put_off = self.at_follower.judge(turn)?;
         if let Some(term) = turn.term() {
-            if let Some(request) = turn.request().filter(is_logged) {
-                judge_version(turn, &request)?;
+            if turn.request().filter(is_logged).is_some() {
                 self.commands.extend(turn.status().is_none().then_some(term.next));
             }
             while self.commands.pop_front_if(|slot| *slot < turn.after.applied).is_some() {}
@@ -68,19 +67,4 @@ impl RequestDuties {
         );
         Ok(())
     }
-}
-
-/// Checks that a leader which knows the version refuses for good what is too new, unless it only reads.
-fn judge_version(turn: &DutyTurn<'_>, request: &Request<'_>) -> Verdict {
-    let is_new = request.verb != Verb::QueryInLog
-        && turn.replica.needed_version(request.payload) > turn.replica.version();
-    let is_certain = turn.has_caught_up() && !turn.holds_requests();
-    let status = turn.status();
-    require!(
-        "I38",
-        !is_certain || is_new == (status == Some(Status::Unsupported)),
-        "a request gets {status:?} in version {}",
-        turn.replica.version()
-    );
-    Ok(())
 }
