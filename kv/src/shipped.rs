@@ -40,8 +40,7 @@ pub fn config(size: u64, group: GroupId, voters: PeerSet) -> Config {
     let log = config.log_bytes.max(limits(size).total as u64 / 8);
     config.log_bytes = log.min(log_of(size));
     config.snapshot_bytes = config.snapshot_bytes.min(log_of(size) / 4);
-    // Segments are released only from the oldest one on, and that may need a decision in a slot far ahead. The values
-    // in flight must therefore fit into the segments between the oldest one and the one that is being written.
+    // The core limits the bytes in flight by itself. A candidate of an earlier release gives up on votes far beyond this window.
     let Options { segment, segments, .. } = layout(&Geometry::disk(size));
     let batches = segment / (u64::from(config.batch_bytes) + RECORD) * u64::from(segments - 2);
     config.window = config.window.min(batches as u32).max(1);

@@ -7,6 +7,7 @@
 
 mod checkpoint;
 mod group;
+mod rewrite;
 mod space;
 
 pub use space::record_of;
@@ -141,6 +142,8 @@ pub struct Journal {
     submitted: u64,
     durable: u64,
     durable_checksum: u64,
+    /// The decided prefix that the next record may state, because its values are in earlier ones.
+    pub(crate) appended_decided: u64,
     submitted_decided: u64,
     durable_decided: u64,
     segments: VecDeque<Segment>,
@@ -199,6 +202,7 @@ impl Journal {
             submitted: tail.last,
             durable: tail.last,
             durable_checksum: tail.checksum,
+            appended_decided: tail.decided,
             submitted_decided: tail.decided,
             durable_decided: tail.decided,
             segments: beginnings.segments,
@@ -322,7 +326,7 @@ impl Journal {
         }
         if let Some(mut update) = self.update.take() {
             if core::mem::take(&mut update.waiting) {
-                update.op = self.submit_update(&update.bytes, out);
+                update.op = self.submit_update(&update.copies, &update.bytes, out);
             }
             self.update = Some(update);
         }
@@ -368,6 +372,7 @@ impl Journal {
         if let Some(update) = self.update.take_if(|update| update.op == op) {
             return match ended(&result) {
                 Ok(()) => {
+                    self.finish_rewrite(&update);
                     out.pool().recycle(update.bytes);
                     self.segments.drain(..update.freed);
                     self.marked = self.marked.max(update.metadata.mark);

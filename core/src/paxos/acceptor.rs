@@ -14,7 +14,7 @@ use super::leader::FRAME_BYTES;
 use super::log::{Log, Value};
 use super::members::Members;
 use super::observe::{Observation, VoteSeen, observe};
-use super::storage::{AcceptorRecord, vote_of};
+use super::storage::AcceptorRecord;
 use super::turn::Turn;
 use super::wire::{Address, Entry, Filling, Message, Promise};
 use super::{Ballot, Slot};
@@ -44,8 +44,8 @@ struct SentPromise {
 /// How much of the journal and of the log a vote may take.
 #[derive(Clone, Copy)]
 pub(crate) enum Allowance {
-    /// The proposal came as a message with this commit index. `reserved` bytes of the journal are kept for one-sided ones.
-    Message { commit: Slot, reserved: u64 },
+    /// The proposal came as a message.
+    Message,
     /// The proposal was found in the region. The leader may have counted the vote already.
     Region,
 }
@@ -164,26 +164,12 @@ impl Acceptor {
         entry.slot < self.log.first() || self.log.chosen(entry.slot).is_some_and(|value| value.id != entry.id)
     }
 
-    /// Returns how many bytes of the journal have to stay free for the slots from `commit` on that this node has skipped.
-    ///
-    /// The journal is a ring, so nothing after a vote is freed until all slots below that vote are decided. A snapshot can
-    /// replace those below `commit`, but each of the others may need the vote of this node (I27).
-    pub(crate) fn room_for_gaps(&self, commit: Slot, turn: &Turn<'_>) -> u64 {
-        self.room_for(self.log.gaps(commit, self.log.end(), Ballot::ZERO), turn)
-    }
-
-    /// Returns how many bytes of the journal the votes for `slots` unknown values can take, each in a write of its own.
-    fn room_for(&self, slots: u64, turn: &Turn<'_>) -> u64 {
-        slots * turn.storage.journal.layout().padded(vote_of(Some(self.config.batch_bytes as usize)))
-    }
-
     /// Votes for one entry under `ballot`. Returns the journal position of the vote if it is to be acknowledged, or
     /// `None` if this acceptor does not vote or an earlier acknowledgement is still pending.
     ///
     /// The caller has promised `ballot`, and has checked with `is_settled` that this node may vote in the slot. A
     /// refused vote is not an error: the leader repeats the accept, and this node may have more room by then. Slots are
-    /// voted for in any order, so an accept that was lost does not delay those after it, as long as they leave room for it
-    /// (see [`room_for_gaps`](Self::room_for_gaps)).
+    /// voted for in any order, so an accept that was lost does not delay those after it.
     pub(crate) fn vote(
         &mut self,
         turn: &mut Turn<'_>,
@@ -220,24 +206,13 @@ impl Acceptor {
         }
         let before = self.log.vote_for(slot, entry.id).cloned();
         let again = before.is_some();
-        // Votes may use the journal's reserve if they refer to a value that the journal already holds, or if they are
-        // for the first undecided slot: deciding that slot is what frees space. So may those from the region, which
-        // hold up this node's next promise.
+        let bytes = (!again).then_some(entry.value.len());
         let has_room = match allowance {
-            Allowance::Message { commit, reserved } if !again && slot != self.log.decided() => {
-                let for_gaps = self.room_for(self.log.gaps(commit, slot, ballot), turn);
-                turn.has_room_beside(reserved + for_gaps, entry.value.len())
-            }
-            _ => turn.fits_with_reserve(vote_of((!again).then_some(entry.value.len()))),
+            Allowance::Message => turn.has_room(&self.log, slot, bytes),
+            Allowance::Region => turn.has_reserved_room(&self.log, slot, bytes),
         };
         if !has_room {
             turn.out.sometimes(true, "acceptor-without-room");
-            // The same node would propose this value if it led, and every acceptor has to be able to follow.
-            ensures!(
-                "I19",
-                !again || !turn.has_room_to_lead(vote_of(None)),
-                "slot {slot} gets no vote for a value that this acceptor holds, and it has room to lead"
-            );
             return None;
         }
         // If this node leads later, its batches must have later timestamps than this one.
@@ -245,7 +220,7 @@ impl Acceptor {
         turn.out.sometimes(again, "vote-repeated");
         // The value is copied, because a slice would keep the whole frame in memory.
         let value = before.unwrap_or_else(|| Value { id: entry.id, bytes: self.log.keep(&entry.value) });
-        let position = turn.persist(AcceptorRecord::vote(slot, ballot, &value, again));
+        let position = turn.persist(AcceptorRecord::vote(slot, ballot, &value, again), &self.log);
         turn.out.sometimes(slot > self.log.end(), "voted-out-of-order");
         self.log.vote(slot, ballot, value, position);
         ensures!(

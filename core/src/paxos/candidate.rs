@@ -6,7 +6,6 @@ use super::batch::stop_sign;
 use super::config::Config;
 use super::log::{Log, Value};
 use super::observe::{Observation, observe};
-use super::storage::vote_of;
 use super::timer::Timer;
 use super::turn::Turn;
 use super::wire::{Entry, Message, Prepare, Promise};
@@ -221,27 +220,4 @@ impl Candidate {
         let end = self.best.keys().next_back().map_or(0, |last| last.0 + 1);
         end.saturating_sub(decided.0) - self.best.range(decided..).count() as u64
     }
-
-    /// Returns how many bytes of the journal this node's own votes take when it becomes leader. Each reported value
-    /// counts in full unless this node has voted for it before. A no-op is added for every open slot, as if no value
-    /// had been reported.
-    pub(crate) fn votes_to_lead(&self, log: &Log) -> RoomToLead {
-        let reported = self.best.iter().filter(|(slot, _)| !log.is_chosen(**slot));
-        let mut votes = reported.map(|(slot, (_, value))| match log.vote_for(*slot, value.id) {
-            Some(_) => vote_of(None),
-            None => vote_of(Some(value.bytes.len())),
-        });
-        let slots = self.best.keys().next_back().map_or(0, |last| last.0 + 1 - self.from.0);
-        let first = votes.next().unwrap_or(0);
-        RoomToLead { first, all: first + votes.sum::<u64>() + slots * vote_of(None) }
-    }
-}
-
-/// How many bytes of the journal the votes of a new leader take.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct RoomToLead {
-    /// For the first reported value.
-    pub(crate) first: u64,
-    /// For all open slots.
-    pub(crate) all: u64,
 }

@@ -6,19 +6,18 @@
 //! rejected waits for about as long as the other one may need.
 
 use super::acceptor::{Acceptor, observe_promise};
-use super::candidate::{Candidate, PromiseOutcome, RoomToLead};
+use super::candidate::{Candidate, PromiseOutcome};
 use super::config::Config;
 use super::leader::{Leader, Resignation};
 use super::observe::{Observation, observe};
 use super::protocol::{Paxos, Role};
 use super::region::Deferred;
-use super::storage::{AcceptorRecord, PendingReply, vote_of};
+use super::storage::PendingReply;
 use super::timer::Timer;
 use super::turn::Turn;
 use super::wire::{Message, PreVote, PreVoteReply, Promise, Reject};
 use super::{Ballot, Slot};
 use crate::id::{NodeId, PeerSet};
-use crate::journal::layout::GRAIN;
 use crate::outbox::Outbox;
 use crate::random::Random;
 use crate::requires;
@@ -60,11 +59,6 @@ pub(crate) struct Election {
     abstains_since: Option<Instant>,
     /// Number of terms that this node gave up because its links carried less than clients wrote.
     pub(crate) slow_link_terms: u32,
-    /// The decided prefix when this node last had no room in its journal to become leader, and how many bytes it would
-    /// have needed. The numbers are valid only while the prefix is the same.
-    needed: (Slot, RoomToLead),
-    /// Since when this node has had no room for all open slots, and followed no leader.
-    without_room_since: Option<Instant>,
 }
 
 impl Election {
@@ -79,8 +73,6 @@ impl Election {
             failed_campaigns: 0,
             abstains_since: None,
             slow_link_terms: 0,
-            needed: (Slot(0), RoomToLead::default()),
-            without_room_since: None,
         }
     }
 
@@ -122,15 +114,13 @@ impl Election {
     pub(crate) fn leader_found(&mut self, led: Option<Ballot>) {
         self.spent = self.spent.max(led.unwrap_or_default());
         self.failed_campaigns = 0;
-        // A term for a part of the open slots is followed by the next one at once.
-        self.without_room_since = self.without_room_since.filter(|_| led.is_some());
     }
 
     /// Records why this node gave up its leadership. After `Unreachable` it may campaign like any other node: the
     /// pre-vote shows whether it reaches a quorum again. The other reasons lie in its device or its links, and those of
     /// other nodes may be better, so it leaves the next elections to them.
     pub(crate) fn resigned(&mut self, now: Now, reason: Resignation) {
-        if !matches!(reason, Resignation::Unreachable | Resignation::PartDecided) {
+        if reason != Resignation::Unreachable {
             self.abstains_since = Some(now.monotonic);
         }
         self.slow_link_terms += u32::from(reason == Resignation::SlowLinks);
@@ -217,7 +207,7 @@ impl Paxos {
 
     /// Whether this node could lead if it were elected. A campaign without this chance would cost each voter a durable
     /// promise, and voters that promised do not campaign themselves for a while.
-    pub(crate) fn may_campaign(&mut self, turn: &mut Turn<'_>) -> bool {
+    pub(crate) fn may_campaign(&self, turn: &mut Turn<'_>) -> bool {
         let acceptor = &self.acceptor;
         let config = &acceptor.config;
         // A node without a state could not serve clients, and one that lost its promises must not take part in
@@ -233,33 +223,9 @@ impl Paxos {
             return false;
         }
         // A drained node leaves elections to the others. If none of them campaigns, it is better than no leader at all.
-        if let Some(since) = self.steering.drained_since
-            && turn.now.monotonic < self.election.leaderless_from(since, config)
-        {
-            return false;
-        }
-        // A node whose journal has no room to propose the undecided slots again does not campaign either.
-        let open = acceptor.log.end().0 - acceptor.log.decided().0;
-        let (decided, needed) = self.election.needed;
-        let needed = if decided == acceptor.log.decided() { needed } else { RoomToLead::default() };
-        self.has_room_to_lead(turn, RoomToLead { all: needed.all.max(open * vote_of(None)), ..needed })
-    }
-
-    /// Whether the journal has room for the votes of a new leader. If not, leadership is left to another voter, whose
-    /// journal may have room. If none leads for long, room for the first open slot is enough: this node then decides as
-    /// many slots as fit, which frees space for the next ones.
-    fn has_room_to_lead(&mut self, turn: &mut Turn<'_>, needed: RoomToLead) -> bool {
-        let settings = (self.versions.founding().len() as u64).next_multiple_of(GRAIN);
-        if turn.has_room_to_lead(needed.all + settings) {
-            self.election.without_room_since = None;
-            return true;
-        }
-        turn.out.sometimes(true, "no-room-to-lead");
-        // Without a leader nothing is decided and no space is freed, so release the segments that a snapshot covers now.
-        turn.effects.tasks.free_room = true;
-        let (now, patience) = (turn.now.monotonic, self.acceptor.config.election_max.times(LEADERLESS));
-        *self.election.without_room_since.get_or_insert(now) + patience <= now
-            && turn.has_room_to_lead(needed.first.max(vote_of(None)) + settings)
+        self.steering
+            .drained_since
+            .is_none_or(|since| self.election.leaderless_from(since, config) <= turn.now.monotonic)
     }
 
     /// Cancels a pre-vote, because this node received a message from a leader or was drained.
@@ -354,16 +320,11 @@ impl Paxos {
         if self.must_close_region(ballot) {
             return self.defer(Deferred::Campaign(ballot));
         }
-        let position = if ballot > self.acceptor.promised {
-            self.promise(turn, ballot);
-            turn.persist(AcceptorRecord::Promise(ballot))
-        } else {
-            // This ballot was promised in an earlier, failed campaign. Its record is in the journal, durable or being
-            // written. Waiting for the last record covers it, and also all votes that this node will report to itself
-            // (I7).
-            turn.out.sometimes(true, "ballot-reused");
-            turn.position()
-        };
+        turn.out.sometimes(ballot == self.acceptor.promised, "ballot-reused");
+        self.promise(turn, ballot);
+        // Waiting for the last record covers the promise, also that of an earlier campaign under this ballot, and all
+        // votes that this node will report to itself (I7).
+        let position = turn.position();
         self.role = Role::Candidate(Candidate::new(turn.now, ballot, self.acceptor.log.decided()));
         // At least two devices have to make the promise durable within this timeout, after the writes already in
         // progress. That time is not known in advance, so each failed campaign doubles the timeout.
@@ -430,14 +391,6 @@ impl Paxos {
             turn.out.sometimes(true, "candidate-succeeded");
             return self.step_down(turn);
         }
-        let needed = candidate.votes_to_lead(log);
-        // The quorum reported values that this node does not hold, and its journal has no room for them. It does not
-        // campaign again until a slot was decided, because each attempt would cost every acceptor a durable promise.
-        if !self.has_room_to_lead(turn, needed) {
-            turn.out.sometimes(true, "candidate-without-room");
-            self.election.needed = (self.acceptor.log.decided(), needed);
-            return self.step_down(turn);
-        }
         if let Role::Candidate(candidate) = core::mem::replace(&mut self.role, Role::Follower) {
             self.lead(turn, candidate);
         }
@@ -457,14 +410,12 @@ impl Paxos {
         observe(turn.out, || Observation::Leader { ballot });
         // From here on values are proposed under this ballot, so no later campaign may use it (I5).
         self.election.leader_found(Some(ballot));
-        let is_short_of_room = self.election.without_room_since.is_some();
         self.leader = Some(self.acceptor.me);
         self.role = Role::Leader(Box::new(Leader::begin(
             &mut self.acceptor,
             turn,
             candidate,
             self.versions.founding(),
-            is_short_of_room,
         )));
     }
 

@@ -20,8 +20,7 @@ pub(crate) enum HaltReason {
     Storage,
     /// The region for one-sided accepts could not be revoked or read, so this node cannot determine its votes.
     Region,
-    /// The journal has no room for another promise. Votes and learned values are refused earlier, because a part of the
-    /// journal is reserved for promises.
+    /// The journal has no room for records that were admitted, which is a defect (I46).
     Full,
     /// The group has this version, which is newer than the replica supports.
     Version(u8),

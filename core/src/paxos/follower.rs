@@ -4,7 +4,7 @@
 use super::acceptor::Allowance;
 use super::protocol::Paxos;
 use super::region::Deferred;
-use super::storage::{AcceptorRecord, PendingReply};
+use super::storage::PendingReply;
 use super::turn::Turn;
 use super::wire::{Accept, CatchUp, Entry, Heartbeat, HeartbeatReply, Message, Prepare, Reject};
 use super::{Ballot, Slot};
@@ -43,7 +43,6 @@ impl Paxos {
         if ballot > self.acceptor.promised {
             self.note_take_over(turn);
             self.promise(turn, ballot);
-            turn.persist(AcceptorRecord::Promise(ballot));
         }
         let promised = self.acceptor.promised;
         ensures!("I4", promised == ballot, "a promise for {ballot} while {promised} is promised");
@@ -83,8 +82,10 @@ impl Paxos {
         // A quorum has promised this ballot, although its prepare may not have reached this node. Its first accept or
         // heartbeat therefore counts as a prepare, and the promise is recorded before the votes.
         self.follow(turn, from, ballot);
-        let allowance = self.note_accept(commit);
-        let settled = self.vote_for_all(turn, ballot, entries, allowance);
+        self.note_accept();
+        // Earlier slots are closed first, so that they leave their space to these.
+        self.decide_votes(turn, ballot, commit);
+        let settled = self.vote_for_all(turn, ballot, entries, Allowance::Message);
         self.advance_commit(turn, from, ballot, commit);
         // Acceptors that hold the decided value do not vote for this one, so the proposal may never reach a quorum.
         // Send the leader the decided value, or offer it a snapshot. The reply to the first such slot also contains the
@@ -189,7 +190,6 @@ impl Paxos {
         requires!("I4", ballot >= promised, "following {ballot} while {promised} is promised");
         if ballot > promised {
             self.promise(turn, ballot);
-            turn.persist(AcceptorRecord::Promise(ballot));
         } else {
             self.cancel_pre_vote(turn);
         }

@@ -92,7 +92,9 @@ impl Grantor {
     /// Whether this node, which follows a leader, grants leases. It begins only when a promise is durable, because the
     /// next incarnation would otherwise find an empty journal and not wait for the end of the grant.
     pub(crate) fn may_grant(&mut self, turn: &Turn<'_>, config: &Config) -> bool {
-        config.has_leases() && *self.first_promise.get_or_insert(turn.position()) <= turn.storage.durable()
+        config.has_leases()
+            && (self.first_promise.is_some() || turn.has_durable_promise())
+            && *self.first_promise.get_or_insert(turn.position()) <= turn.storage.durable()
     }
 
     /// Grants a lease in reply to a heartbeat of the leader that this node follows.

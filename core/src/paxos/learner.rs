@@ -32,8 +32,6 @@ const MAX_MESSAGES: u8 = 8;
 pub(crate) struct Repair {
     /// The highest decided prefix that a peer has reported.
     reported: Slot,
-    /// The highest commit index that this replica received, and the ballot of the leader that sent it.
-    commit: (Slot, Ballot),
     /// The peer that last reported a decided prefix above this replica's own.
     source: Option<NodeId>,
     /// The peer that sent the last requested values. It is asked again, because the leader may not receive requests.
@@ -72,7 +70,6 @@ impl Repair {
     pub(crate) fn new(decided: Slot, config: &Config) -> Self {
         Repair {
             reported: decided,
-            commit: (Slot(0), Ballot::ZERO),
             source: None,
             responder: None,
             is_armed: false,
@@ -182,14 +179,13 @@ impl Paxos {
     pub(crate) fn advance_commit(&mut self, turn: &mut Turn<'_>, from: NodeId, ballot: Ballot, commit: Slot) {
         let promised = self.acceptor.promised;
         requires!("I10", ballot == promised, "a commit under {ballot} while {promised} is promised");
-        self.repair.commit = self.repair.commit.max((commit, ballot));
-        self.decide_votes(turn, (commit, ballot));
+        self.decide_votes(turn, ballot, commit);
         self.note_region_commit(commit);
         self.note_commit(turn, from, commit);
     }
 
     /// Extends the decided prefix over this node's votes under `ballot`, up to the commit index of that leader.
-    fn decide_votes(&mut self, turn: &mut Turn<'_>, (commit, ballot): (Slot, Ballot)) {
+    pub(crate) fn decide_votes(&mut self, turn: &mut Turn<'_>, ballot: Ballot, commit: Slot) {
         let acceptor = &mut self.acceptor;
         // A vote under a lower ballot may be for a value that was never decided, so it ends the prefix that this node
         // knows.
@@ -220,9 +216,6 @@ impl Paxos {
     /// Requests the decided values that this node lacks. The timer is set again until it has them, because requests and
     /// replies may be lost (I19).
     pub(crate) fn on_repair_timer(&mut self, turn: &mut Turn<'_>) {
-        // A gap below this node's votes may have closed since the leader failed. If they stayed undecided, the next
-        // leader would have to propose them all again, and they can be more than any journal has room for.
-        self.decide_votes(turn, self.repair.commit);
         let (repair, acceptor) = (&mut self.repair, &self.acceptor);
         repair.is_armed = false;
         let (decided, config) = (acceptor.log.decided(), &acceptor.config);
@@ -321,7 +314,6 @@ impl Paxos {
         let Learn { decided, ref entries } = *learn;
         let before = self.acceptor.log.decided();
         let (mut is_full, mut has_learned) = (false, false);
-        let for_gaps = self.acceptor.room_for_gaps(self.repair.reported.max(decided), turn);
         let most =
             before.plus(self.acceptor.config.votes_ahead() + u64::from(MAX_MESSAGES) * LEARN_SLOTS as u64);
         for entry in entries {
@@ -350,14 +342,14 @@ impl Paxos {
             let value = match vote {
                 // The value is already in memory and in the journal.
                 Some(value) => value,
-                None if !turn.has_room_beside(for_gaps, entry.value.len()) => {
+                None if !turn.has_room(&acceptor.log, slot, Some(entry.value.len())) => {
                     turn.out.sometimes(true, "learner-without-room");
-                    is_full = true;
+                    is_full = slot == acceptor.log.decided();
                     break;
                 }
                 None => {
                     let value = Value { id: entry.id, bytes: acceptor.log.keep(&entry.value) };
-                    turn.persist(AcceptorRecord::Learned(slot, value.clone()));
+                    turn.persist(AcceptorRecord::Learned(slot, value.clone()), &acceptor.log);
                     value
                 }
             };
@@ -374,8 +366,7 @@ impl Paxos {
             self.repair.awaited -= 1;
         }
         let is_complete = reached > before && self.repair.arrived(turn.now, from, &self.acceptor.config);
-        // The journal is full of votes for slots whose values this node has to learn first. Installing a snapshot of
-        // a later slot frees that space.
+        // A snapshot of a later slot needs no space in the ring.
         if is_full {
             let ask = Message::CatchUp(CatchUp { from: reached.next(), stateless: true, messages: 1 });
             return self.acceptor.send(PeerSet::one(from), &ask, turn.out);

@@ -1,6 +1,7 @@
 //! The log in memory: for each slot, this replica's own vote and the decided value.
 
 use super::members::Members;
+use super::storage::vote_of;
 use super::value_buffers::ValueBuffers;
 use super::{Ballot, Slot, ValueId};
 use crate::buffer::Buffer;
@@ -51,9 +52,19 @@ pub(crate) struct Cell {
 impl Cell {
     /// Returns the size in bytes of the values in this cell. A decided value that is also the vote is counted once.
     fn bytes(&self) -> u64 {
-        let voted = self.ballot != Ballot::ZERO;
-        let decided = self.chosen.as_ref().filter(|value| !voted || value.id != self.vote.id);
-        (self.vote.bytes.len() + decided.map_or(0, |value| value.bytes.len())) as u64
+        (self.vote.bytes.len() + self.learned().map_or(0, |value| value.bytes.len())) as u64
+    }
+
+    /// The decided value, unless it is that of the vote.
+    pub(crate) fn learned(&self) -> Option<&Value> {
+        self.chosen.as_ref().filter(|value| self.ballot == Ballot::ZERO || value.id != self.vote.id)
+    }
+
+    /// Returns how many bytes these values take as records of the journal.
+    fn record_bytes(&self) -> u64 {
+        let record = |value: &Value| vote_of(Some(value.bytes.len()));
+        let vote = if self.ballot == Ballot::ZERO { 0 } else { record(&self.vote) };
+        vote + self.learned().map_or(0, record)
     }
 }
 
@@ -71,6 +82,7 @@ pub(crate) struct Log {
     decided: Slot,
     cells: VecDeque<Cell>,
     bytes: u64,
+    open_bytes: u64,
     buffers: ValueBuffers,
     /// The configuration in which votes are cast from now on.
     pub(crate) epoch: u32,
@@ -136,13 +148,15 @@ impl Log {
         self.cells.iter().skip(skip).take(to.0.saturating_sub(from.0) as usize)
     }
 
-    /// Counts the undecided slots from `from` up to, but not including, `to` that have no vote under `ballot` or a higher
-    /// one.
-    pub(crate) fn gaps(&self, from: Slot, to: Slot, ballot: Ballot) -> u64 {
-        let from = from.max(self.decided);
-        let has_value =
-            |cell: &&Cell| cell.chosen.is_some() || (cell.ballot != Ballot::ZERO && cell.ballot >= ballot);
-        to.0.saturating_sub(from.0) - self.range(from, to).filter(has_value).count() as u64
+    /// Number of bytes that copies of the records of the open slots take in the journal. A slot is open from the decided
+    /// prefix on.
+    pub(crate) fn open_bytes(&self) -> u64 {
+        self.open_bytes
+    }
+
+    /// The part of [`open_bytes`](Self::open_bytes) after the first open slot.
+    pub(crate) fn ahead_bytes(&self) -> u64 {
+        self.open_bytes - self.get(self.decided).map_or(0, Cell::record_bytes)
     }
 
     /// Copies a value that this node votes for or learns into a buffer that the log can reuse.
@@ -194,7 +208,7 @@ impl Log {
             cell.ballot != ballot || cell.vote.id == value.id,
             "slot {slot}: two values under ballot {ballot}"
         );
-        let before = cell.bytes();
+        let before = (cell.bytes(), cell.record_bytes());
         cell.ballot = ballot;
         cell.vote = value;
         cell.position = position;
@@ -203,8 +217,17 @@ impl Log {
         // the value is the same (I10).
         cell.acks = PeerSet::EMPTY;
         cell.remote = PeerSet::EMPTY;
-        let after = cell.bytes();
-        self.bytes = self.bytes + after - before;
+        self.recount(slot, before);
+    }
+
+    /// Updates the sums after a change of the cell of `slot`, whose values and records had these sizes.
+    #[inline(always)]
+    fn recount(&mut self, slot: Slot, (bytes, record_bytes): (u64, u64)) {
+        let cell = &self.cells[(slot.0 - self.first.0) as usize];
+        self.bytes = self.bytes + cell.bytes() - bytes;
+        if slot >= self.decided {
+            self.open_bytes = self.open_bytes + cell.record_bytes() - record_bytes;
+        }
     }
 
     /// Records that `slot` was decided. The decided prefix grows over every slot already known.
@@ -217,10 +240,9 @@ impl Log {
                 invariant!("I3", chosen.id == value.id, "slot {slot}: two values were decided");
             }
             None => {
-                let bytes = cell.bytes();
+                let sizes = (cell.bytes(), cell.record_bytes());
                 cell.chosen = Some(value);
-                let after = cell.bytes();
-                self.bytes = self.bytes + after - bytes;
+                self.recount(slot, sizes);
             }
         }
         self.extend_prefix();
@@ -233,6 +255,7 @@ impl Log {
             if let Some(members) = Members::of_value(&value.bytes) {
                 self.reached = Some(members);
             }
+            self.open_bytes = self.ahead_bytes();
             self.decided = self.decided.next();
         }
     }
@@ -262,6 +285,7 @@ impl Log {
         while self.first < slot && self.forget() {}
         self.first = self.first.max(slot);
         self.decided = self.decided.max(slot);
+        self.open_bytes = self.range(self.decided, self.end()).map(Cell::record_bytes).sum();
         self.extend_prefix();
         ensures!("I3", self.first <= self.decided, "an undecided slot was trimmed");
     }

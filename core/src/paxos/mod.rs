@@ -39,6 +39,7 @@ mod service;
 mod sessions;
 mod snapshot;
 mod snapshots;
+mod space;
 mod steering;
 mod storage;
 #[doc(hidden)]

@@ -312,14 +312,14 @@ impl Paxos {
     /// Sends a reply as soon as the journal is durable up to `position`, which may be now. A reply that needs no new
     /// record must not wait: pending replies are released when a write completes, and there may be none.
     pub(crate) fn reply_when_durable(&mut self, turn: &mut Turn<'_>, position: u64, reply: PendingReply) {
-        if position <= turn.storage.durable() {
+        if position <= turn.storage.durable() && (turn.has_durable_promise() || !reply.is_promise()) {
             self.release(turn, reply);
         } else {
             turn.hold(position, reply);
         }
     }
 
-    /// Promises `ballot`. The caller appends the promise to the journal, and holds back every reply that depends on it
+    /// Promises `ballot`. The caller holds back every reply that depends on it
     /// until it is durable. In memory the promise takes effect at once, so that this node accepts nothing under a lower
     /// ballot meanwhile: it would have to report that vote in the promise.
     pub(crate) fn promise(&mut self, turn: &mut Turn<'_>, ballot: Ballot) {
@@ -330,6 +330,7 @@ impl Paxos {
             requires!("I39", self.is_region_closed(), "{ballot} is promised before the region is closed");
             self.step_down(turn);
             self.acceptor.promised = ballot;
+            turn.persist_promise(ballot, &self.acceptor.log);
             // The candidate of this ballot may still fail. It is followed only when it sends an accept or a heartbeat.
             self.leader = None;
         }

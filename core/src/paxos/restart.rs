@@ -15,6 +15,7 @@ use super::region::Region;
 use super::running::Running;
 use super::service::Service;
 use super::snapshots::{DecodedPieces, Snapshots};
+use super::space::Reservation;
 use super::storage::{ID, Storage};
 use super::turn::Effects;
 use super::versions::{GroupSettings, LONGEST_SETTINGS, Versions};
@@ -131,14 +132,16 @@ impl Restart {
         if acceptor.amnesiac {
             observe(out, || Observation::Amnesiac);
         }
-        let (promised, mut storage) = (acceptor.promised, Storage::new(journal));
+        let serial = journal.identity().serial;
+        let region = start.devices.get(1).and_then(|device| Region::new(device, serial)).map(Box::new);
+        let reservation = Reservation::new(config, journal.layout(), region.is_some());
+        let (promised, mut storage) = (acceptor.promised, Storage::new(journal, reservation));
         storage.begin_epoch(acceptor.members.epoch);
         out.sometimes(matches!(restored.snapshot, SnapshotFound::Damaged(_)), "snapshot-lost");
         let is_whole = matches!(restored.snapshot, SnapshotFound::Whole(_));
         let snapshots = Snapshots::new(first, snapshot.filter(|_| is_whole));
         let mut paxos = Paxos::new(started, acceptor, Versions::new(settings), &start.entropy);
-        let serial = storage.journal.identity().serial;
-        paxos.region = start.devices.get(1).and_then(|device| Region::new(device, serial)).map(Box::new);
+        paxos.region = region;
         paxos.election.arm_first(now, config, out);
         let seen = |(slot, cell): (Slot, &Cell)| VoteSeen { slot, ballot: cell.ballot, value: cell.vote.id };
         // The oracles compare this with every promise and vote that this node sent in earlier runs (I4).

@@ -107,8 +107,8 @@ impl Running {
                 // to the journal, so recovery finds a value for every slot of the prefix (I3).
                 let acceptor = &paxos.acceptor;
                 let needed = if paxos.region.is_some() { acceptor.members.first } else { Slot(0) };
-                let decided = (acceptor.log.decided(), needed);
-                let ended = turn.storage.end_burst(now, decided, &acceptor.config, turn.out);
+                turn.maintain_journal(acceptor, needed);
+                let ended = turn.storage.end_burst(now, acceptor.log.decided(), &acceptor.config, turn.out);
                 return ended.map_err(|_| HaltReason::Full);
             }
             Input::Landed { .. } => paxos.note_remote_writes(),
@@ -161,16 +161,9 @@ fn completed(
     if let Some(operation) = turn.storage.take_operation(op) {
         return turn.step(|turn| paxos.on_region_completion(turn, operation, &result));
     }
+    let durable = turn.storage.durable();
     match turn.storage.completed(turn.now, op, result, turn.out) {
-        JournalEvent::Durable => {
-            // This is reported before any reply that depends on it, because the simulator then checks on the
-            // device that these records would survive a power loss (I7).
-            turn.storage.observe_durable(turn.out);
-            // One sync may cover the records of many replies.
-            while let Some(reply) = turn.storage.next_reply() {
-                turn.step(|turn| paxos.release(turn, reply));
-            }
-        }
+        JournalEvent::Durable => {}
         JournalEvent::NoSpace => {
             turn.out.sometimes(true, "device-full");
             // The write is repeated with the same bytes. That is safe, unlike the repetition of a failed sync:
@@ -183,6 +176,15 @@ fn completed(
         // data, and replies would then report promises and votes that do not survive a crash (I4, I7).
         JournalEvent::Dead(_) => return Err(HaltReason::Storage),
         happened => snapshots.on_io(paxos, turn, happened),
+    }
+    // This is reported before any reply that depends on it, because the simulator then checks on the device that these
+    // records would survive a power loss (I7).
+    if turn.storage.durable() > durable {
+        turn.storage.observe_durable(turn.out);
+    }
+    // One sync may cover the records of many replies.
+    while let Some(reply) = turn.next_reply() {
+        turn.step(|turn| paxos.release(turn, reply));
     }
     Ok(())
 }
@@ -361,9 +363,6 @@ impl Running {
             StorageTurn { now, storage, effects, out }.step(|turn| paxos.enter(turn, next));
         }
         let tasks = core::mem::take(&mut effects.tasks);
-        if tasks.free_room {
-            snapshots.request_newest(service.applied());
-        }
         if let Some((peer, least)) = tasks.offer_snapshot {
             snapshots.offer(
                 paxos,

@@ -2,9 +2,10 @@
 //! sent before these records are durable (I7).
 
 use super::config::Config;
-use super::log::Value;
+use super::log::{Log, Value};
 use super::observe::{Observation, observe};
 use super::region::RegionOperation;
+use super::space::Reservation;
 use super::timer::Timer;
 use super::{Ballot, Slot};
 use crate::buffer::Buffer;
@@ -24,10 +25,6 @@ pub(crate) const ID: usize = 8;
 /// value's id (8), the batch's header (12), and padding to the next multiple of 64.
 const RECORD: u64 = 104 + 8 + 12 + 63;
 
-/// Number of slots by which the decided prefix grows before it is written to the journal although there is no other
-/// record to write.
-const DECIDED_LAG: u64 = 64;
-
 /// Returns the identity of a node's first device, for simulations that format every device once. The serial is derived
 /// from the ids of cluster, group and node, so a device that is formatted again needs a new one.
 pub fn founding(cluster: ClusterId, group: GroupId, node: NodeId) -> Identity {
@@ -42,9 +39,8 @@ pub(crate) enum AcceptorRecord {
     Vote(Slot, Ballot, Value),
     /// A decided value that a peer has sent.
     Learned(Slot, Value),
-    /// A peer's snapshot replaces the slots below this one. Later records state them as decided, although this node's
-    /// votes there may be for other values, so recovery has to notice if the device lost the checkpoint.
-    Installed(Slot),
+    /// A record for the decided prefix alone, with the slot of a snapshot that was just installed, or 0.
+    Note(Slot),
 }
 
 impl AcceptorRecord {
@@ -59,7 +55,7 @@ impl AcceptorRecord {
     /// Number of bytes that the record takes in the journal.
     pub(crate) fn size(&self) -> u64 {
         match self {
-            AcceptorRecord::Promise(_) | AcceptorRecord::Installed(_) => record_of(0),
+            AcceptorRecord::Promise(_) | AcceptorRecord::Note(_) => record_of(0),
             AcceptorRecord::Vote(_, _, value) | AcceptorRecord::Learned(_, value) => {
                 vote_of(Some(value.bytes.len()))
             }
@@ -73,6 +69,13 @@ pub(crate) enum PendingReply {
     OwnPromise { ballot: Ballot },
     Accepted { ballot: Ballot, first: Slot, count: u32, to: NodeId },
     OwnAccept { ballot: Ballot, slot: Slot },
+}
+
+impl PendingReply {
+    /// Whether it also has to wait for a promise that is written to the metadata. A vote's record implies its promise.
+    pub(crate) fn is_promise(&self) -> bool {
+        matches!(self, PendingReply::Promise { .. } | PendingReply::OwnPromise { .. })
+    }
 }
 
 /// How long the device takes for a snapshot of this replica's own state, until it is durable.
@@ -106,6 +109,9 @@ impl SnapshotTime {
 /// The journal of a running replica and the replies that wait for it.
 pub(crate) struct Storage {
     pub(crate) journal: Journal,
+    pub(crate) reservation: Reservation,
+    /// [`Reservation::open_after_vote`] at the end of the last burst.
+    pub(crate) open_after_vote: u64,
     /// The pending replies, each with the journal position that must be durable first, in ascending order.
     pending: VecDeque<(u64, PendingReply)>,
     /// Since when the device has had pending operations and completed none.
@@ -116,16 +122,18 @@ pub(crate) struct Storage {
     /// Whether the timer is set that writes the mark of an idle journal.
     is_idle_timer_set: bool,
     /// The configuration that new records belong to.
-    epoch: u32,
+    pub(crate) epoch: u32,
     /// The one-sided operations in flight, oldest first.
     operations: VecDeque<(OperationId, RegionOperation)>,
 }
 
 impl Storage {
     /// Creates the storage of a replica whose journal was read.
-    pub(crate) fn new(journal: Journal) -> Self {
+    pub(crate) fn new(journal: Journal, reservation: Reservation) -> Self {
         Storage {
             journal,
+            reservation,
+            open_after_vote: 0,
             pending: VecDeque::new(),
             waiting_since: None,
             usual: Duration::ZERO,
@@ -158,7 +166,11 @@ impl Storage {
 impl Storage {
     /// Keeps a reply until the journal is durable up to `position`.
     pub(crate) fn hold(&mut self, position: u64, reply: PendingReply) {
-        requires!("I7", position > self.durable(), "a reply waits for record {position}, which is durable");
+        requires!(
+            "I7",
+            position > self.durable() || reply.is_promise(),
+            "a reply waits for record {position}, which is durable"
+        );
         invariant!(
             "I7",
             self.pending.back().is_none_or(|(last, _)| *last <= position),
@@ -173,9 +185,9 @@ impl Storage {
     }
 
     /// Removes and returns the next pending reply if its records are durable.
-    pub(crate) fn next_reply(&mut self) -> Option<PendingReply> {
-        let (position, _) = self.pending.front()?;
-        if *position > self.durable() {
+    pub(crate) fn next_reply(&mut self, has_durable_promise: bool) -> Option<PendingReply> {
+        let (position, reply) = self.pending.front()?;
+        if *position > self.durable() || (reply.is_promise() && !has_durable_promise) {
             return None;
         }
         self.pending.pop_front().map(|(_, reply)| reply)
@@ -202,34 +214,27 @@ impl Storage {
 
 /// Records.
 impl Storage {
-    /// Appends a record to the group of this burst.
-    pub(crate) fn append(&mut self, record: &AcceptorRecord, out: &mut Outbox) {
+    /// Appends a record to the group of this burst. It states the decided prefix with which it was admitted, so that a
+    /// restart finds no more open slots than have space reserved, wherever a crash cuts the group.
+    pub(crate) fn append(&mut self, record: &AcceptorRecord, epoch: u32, decided: Slot, out: &mut Outbox) {
+        self.journal.appended_decided = decided.0;
         let (kind, slot, ballot, value) = match record {
             AcceptorRecord::Promise(ballot) => {
-                self.journal.append(RecordKind::Promise, 0, ballot.0, self.epoch, &[], out);
+                self.journal.append(RecordKind::Promise, 0, ballot.0, epoch, &[], out);
                 return;
             }
-            AcceptorRecord::Installed(slot) => {
-                self.journal.append(RecordKind::Note, slot.0, 0, self.epoch, &[], out);
+            AcceptorRecord::Note(slot) => {
+                self.journal.append(RecordKind::Note, slot.0, 0, epoch, &[], out);
                 return;
             }
             AcceptorRecord::Vote(slot, ballot, value) => (RecordKind::Vote, slot, *ballot, value),
             AcceptorRecord::Learned(slot, value) => (RecordKind::Learned, slot, Ballot::ZERO, value),
         };
-        self.journal.append(
-            kind,
-            slot.0,
-            ballot.0,
-            self.epoch,
-            &[&value.id.0.to_le_bytes(), &value.bytes],
-            out,
-        );
+        self.journal.append(kind, slot.0, ballot.0, epoch, &[&value.id.0.to_le_bytes(), &value.bytes], out);
     }
 
     /// Submits the records of this burst as one group, and writes the mark of the journal when it is idle. The group
-    /// also stores the decided prefix. If that has grown by [`DECIDED_LAG`] slots, it is written even without other
-    /// records, so that more slots are known to be decided after a restart. So it is if the journal has less than
-    /// `needed`.
+    /// also stores the decided prefix.
     ///
     /// # Errors
     /// [`Full`] if the group does not fit into the log; nothing is written then.
@@ -237,13 +242,11 @@ impl Storage {
     pub(crate) fn end_burst(
         &mut self,
         now: Now,
-        (decided, needed): (Slot, Slot),
+        decided: Slot,
         config: &Config,
         out: &mut Outbox,
     ) -> Result<(), Full> {
-        let submitted = self.journal.submitted_decided();
-        let lags = decided.0 - submitted >= DECIDED_LAG || submitted < needed.0;
-        self.journal.commit(decided.0, lags, out)?;
+        self.journal.commit(decided.0, false, out)?;
         if self.waiting_since.is_none() && self.journal.is_busy() {
             self.waiting_since = Some(now.monotonic);
         }
@@ -298,29 +301,12 @@ impl Storage {
 
 /// Room in the log.
 impl Storage {
-    /// Whether the log has room for a value of `bytes` bytes without using the reserve, after `staged` bytes of records
-    /// that are not appended yet.
-    #[inline(always)]
-    pub(crate) fn has_room(&self, staged: u64, bytes: usize) -> bool {
-        self.journal.has_room_after(staged, ID + bytes)
-    }
-
     /// Returns how many bytes of commands fit into the log in batches of at most `batch` bytes, if all but two of the
     /// batches are at least half full.
-    pub(crate) fn room(&self, batch: u32) -> u64 {
-        let spare = self.journal.spare();
+    pub(crate) fn room(&self, log: &Log, batch: u32) -> u64 {
+        let spare = self.spare(log);
         let records = 2 * spare / u64::from(batch) + 2;
         spare.saturating_sub(records * RECORD)
-    }
-
-    /// Whether `records` bytes of records fit after `staged` bytes of others, if they may use the reserve.
-    pub(crate) fn fits_with_reserve(&self, staged: u64, records: u64) -> bool {
-        self.journal.fits_with_reserve(staged + records)
-    }
-
-    /// Returns how many bytes of votes a new leader has room for if only one segment of the log is in use.
-    pub(crate) fn new_leader_capacity(&self) -> u64 {
-        self.journal.largest_group().saturating_sub(own_slot())
     }
 
     /// Whether at least `quarters` quarters of the memory for the log, of which `log_bytes` bytes are in use, or of the
@@ -330,18 +316,17 @@ impl Storage {
         log_bytes * 4 / quarters >= config.log_bytes || self.is_ring_filled(quarters)
     }
 
-    /// Whether at least `quarters` quarters of the journal's ring are in use.
+    /// Whether at least `quarters` quarters of the journal's ring are in use, or it is short of space.
     #[inline(always)]
     pub(crate) fn is_ring_filled(&self, quarters: u64) -> bool {
-        self.journal.free() <= self.journal.lap() / 4 * (4 - quarters)
+        self.journal.free() <= self.journal.lap() / 4 * (4 - quarters) || self.is_short()
     }
 
-    /// Whether there is no room for the largest command. A small journal or log cannot always hold a full batch, so a
+    /// Whether there is no room for the largest command. A small log cannot always hold a full batch, so a
     /// quarter of it counts as room.
     pub(crate) fn is_full(&self, log_bytes: u64, config: &Config) -> bool {
-        let least = config.log_bytes.min(self.journal.layout().lap()) / 4;
-        let room = u64::from(config.batch_bytes).min(least);
-        !self.has_room(0, room as usize) || log_bytes + room > config.log_bytes
+        let room = u64::from(config.batch_bytes).min(config.log_bytes / 4);
+        self.is_short() || self.journal.is_stuck() || log_bytes + room > config.log_bytes
     }
 }
 
@@ -349,9 +334,4 @@ impl Storage {
 /// refers to the value of an earlier one.
 pub(crate) fn vote_of(value: Option<usize>) -> u64 {
     record_of(ID + value.unwrap_or(0))
-}
-
-/// Returns how many bytes of the journal a new leader's promise and its own first slot take.
-pub(crate) fn own_slot() -> u64 {
-    vote_of(None) + vote_of(Some(64))
 }

@@ -4,9 +4,10 @@
 //! and returns effects: messages and timers in the outbox, everything else in [`Effects`]. Only [`StorageTurn::step`]
 //! passes records to the journal.
 
-use super::Slot;
+use super::log::Log;
 use super::region::RegionOperation;
 use super::storage::{AcceptorRecord, PendingReply, Storage};
+use super::{Ballot, Slot};
 use crate::id::NodeId;
 use crate::outbox::Outbox;
 use crate::time::Now;
@@ -15,10 +16,15 @@ use alloc::vec::Vec;
 /// What the other parts of the replica have to do after a step of the protocol.
 #[derive(Default)]
 pub(crate) struct Effects {
-    /// The records to append to the journal, in order.
-    records: Vec<AcceptorRecord>,
+    /// The records to append to the journal, in order, each with the decided prefix before it.
+    records: Vec<(AcceptorRecord, Slot)>,
     /// Number of bytes that these will take in the journal.
     record_bytes: u64,
+    /// The slot of a peer's snapshot, whose note has to precede the next record. That record states the slots below as
+    /// decided, although this node's votes there may be for other values, so recovery has to notice a lost checkpoint.
+    pub(crate) installed: Option<Slot>,
+    /// The highest promise that has no record.
+    metadata_promise: Ballot,
     /// The replies to hold back, each with the journal position that must be durable first.
     replies: Vec<(u64, PendingReply)>,
     /// The one-sided operations to start, in order.
@@ -39,17 +45,12 @@ pub(crate) struct Tasks {
     pub(crate) offer_snapshot: Option<(NodeId, Slot)>,
     /// A peer was sent all decided values that it lacks, so the log need not be kept for it.
     pub(crate) supplied: Option<NodeId>,
-    /// The journal is short of room, and a new snapshot would free some.
-    pub(crate) free_room: bool,
 }
 
 impl Tasks {
     /// Whether there is nothing to do.
     pub(crate) fn is_empty(&self) -> bool {
-        self.lost_leadership.is_none()
-            && self.offer_snapshot.is_none()
-            && self.supplied.is_none()
-            && !self.free_room
+        self.lost_leadership.is_none() && self.offer_snapshot.is_none() && self.supplied.is_none()
     }
 }
 
@@ -65,11 +66,37 @@ pub(crate) struct Turn<'a> {
 }
 
 impl Turn<'_> {
-    /// Requests that a record is made durable. Returns the position that it will have in the journal.
-    pub(crate) fn persist(&mut self, record: AcceptorRecord) -> u64 {
-        self.effects.record_bytes += record.size();
-        self.effects.records.push(record);
+    /// Requests that a record is made durable, before it changes `log`. Returns the position that it will have in the
+    /// journal.
+    pub(crate) fn persist(&mut self, record: AcceptorRecord, log: &Log) -> u64 {
+        self.effects.record_bytes = self.staged() + record.size();
+        if let Some(slot) = self.effects.installed.take() {
+            self.effects.records.push((AcceptorRecord::Note(slot), log.decided()));
+        }
+        self.effects.records.push((record, log.decided()));
         self.position()
+    }
+
+    /// Requests that a promise is made durable: as a record, which takes one sync, or else in the metadata, which takes
+    /// two and no space.
+    pub(crate) fn persist_promise(&mut self, ballot: Ballot, log: &Log) {
+        if self.is_short(log) {
+            self.out.sometimes(true, "candidate-without-room");
+            self.effects.metadata_promise = ballot;
+        } else {
+            self.persist(AcceptorRecord::Promise(ballot), log);
+        }
+    }
+
+    /// Whether no promise waits for an update of the metadata.
+    pub(crate) fn has_durable_promise(&self) -> bool {
+        self.effects.metadata_promise.0 <= self.storage.journal.metadata().promised
+    }
+
+    /// Number of bytes of the records that precede the next one and are not appended yet.
+    #[inline(always)]
+    pub(crate) fn staged(&self) -> u64 {
+        self.effects.record_bytes + self.effects.installed.map_or(0, |slot| AcceptorRecord::Note(slot).size())
     }
 
     /// The position of the last record. It is durable once [`Storage::durable`] reaches it.
@@ -85,28 +112,6 @@ impl Turn<'_> {
     /// Whether a reply for which `is_wanted` holds is held back.
     pub(crate) fn holds(&self, is_wanted: impl Fn(&PendingReply) -> bool) -> bool {
         self.storage.pending().chain(&self.effects.replies).any(|(_, reply)| is_wanted(reply))
-    }
-
-    /// Whether the journal has room for a value of `bytes` bytes without using its reserve.
-    #[inline(always)]
-    pub(crate) fn has_room(&self, bytes: usize) -> bool {
-        self.storage.has_room(self.effects.record_bytes, bytes)
-    }
-
-    /// Whether [`has_room`](Self::has_room) holds if `reserved` more bytes are left free.
-    pub(crate) fn has_room_beside(&self, reserved: u64, bytes: usize) -> bool {
-        self.storage.has_room(self.effects.record_bytes + reserved, bytes)
-    }
-
-    /// Whether `records` bytes of records fit if they may use the reserve.
-    pub(crate) fn fits_with_reserve(&self, records: u64) -> bool {
-        self.storage.fits_with_reserve(self.effects.record_bytes, records)
-    }
-
-    /// Whether `records` bytes of records fit, with a promise and a no-op in addition. They may use the reserve,
-    /// because deciding slots is what frees space.
-    pub(crate) fn has_room_to_lead(&self, records: u64) -> bool {
-        self.fits_with_reserve(records + super::storage::own_slot())
     }
 }
 
@@ -133,10 +138,20 @@ impl StorageTurn<'_> {
         result
     }
 
+    /// Whether no promise waits for an update of the metadata.
+    pub(crate) fn has_durable_promise(&self) -> bool {
+        self.effects.metadata_promise.0 <= self.storage.journal.metadata().promised
+    }
+
+    /// Removes and returns the next pending reply if all that it reports is durable.
+    pub(crate) fn next_reply(&mut self) -> Option<PendingReply> {
+        self.storage.next_reply(self.has_durable_promise())
+    }
+
     fn store(&mut self) {
         self.effects.record_bytes = 0;
-        for record in self.effects.records.drain(..) {
-            self.storage.append(&record, self.out);
+        for (record, decided) in self.effects.records.drain(..) {
+            self.storage.append(&record, self.storage.epoch, decided, self.out);
         }
         for (position, reply) in self.effects.replies.drain(..) {
             self.storage.hold(position, reply);

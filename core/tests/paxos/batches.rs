@@ -148,18 +148,19 @@ fn a_leader_that_limits_its_bytes_in_flight_refuses_nothing_that_it_reported_roo
 }
 
 #[test]
-fn a_limit_for_narrow_links_does_not_replace_that_of_the_journal() {
-    // The next leader has room for one segment of open slots, which is little more than one full batch.
+fn a_ring_below_the_inequality_takes_the_largest_commands_one_at_a_time() {
     let format = Options { copy: 512, area: 4096, segment: 32 << 10, segments: 4 };
-    let cluster =
+    let mut cluster =
         TestCluster::with_log(3, &format, |config| (config.batch_bytes, config.eager) = (31 << 10, 32));
-    let (mut cluster, leader) = after_a_pause(cluster);
-    let before = sent(&cluster, kind::ACCEPT);
-    for sequence in 2..6 {
-        cluster.now += Duration::from_millis(2).as_nanos();
-        propose(&mut cluster, leader, SessionId::NONE, sequence, &[7; 1_000]);
+    let leader = cluster.elect();
+    for _ in 0..20 {
+        assert!(cluster.nodes[leader].replica.room(GROUP).first > 30 << 10);
+        let before = sent(&cluster, kind::ACCEPT);
+        (1..=2).for_each(|sequence| propose(&mut cluster, leader, SessionId::NONE, sequence, &[7; 30 << 10]));
+        assert_eq!(sent(&cluster, kind::ACCEPT) - before, 1);
+        cluster.run(Duration::from_millis(500));
+        assert!(cluster.statuses().contains(&Status::Done));
     }
-    assert_eq!(sent(&cluster, kind::ACCEPT) - before, 1);
 }
 
 #[test]
@@ -215,7 +216,7 @@ fn the_journal_has_room_for_what_a_leader_reports() {
             );
             taken += 1;
         }
-        assert!(taken * size > 24 << 10, "only {taken} commands of {size} bytes were accepted");
+        assert!(taken * size > 20 << 10, "only {taken} commands of {size} bytes were accepted");
     }
 }
 

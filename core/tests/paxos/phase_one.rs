@@ -54,13 +54,13 @@ fn open_values_of_many_frames_are_reported_in_parts_and_all_proposed_again() {
     let mut cluster = three();
     cluster.longest_frame = FRAME as usize;
     let leader = cluster.elect();
-    votes_in_flight(&mut cluster, leader, 8, 200 << 10);
+    votes_in_flight(&mut cluster, leader, 6, 200 << 10);
     cluster.down = Some(leader);
     let others: Vec<usize> = (0..3).filter(|id| *id != leader).collect();
     within(&mut cluster, Duration::from_secs(2), |cluster| others.iter().any(|id| leads(cluster, *id)));
     cluster.settle();
     let next = others.iter().copied().find(|id| leads(&cluster, *id)).expect("the node leads");
-    assert_eq!(cluster.nodes[next].replica.machine().count, 8);
+    assert_eq!(cluster.nodes[next].replica.machine().count, 6);
     assert!(sent(&cluster, kind::PROMISE) > 2, "the report of votes took more than one frame");
 }
 
@@ -186,7 +186,7 @@ fn candidates_with_slow_devices_do_not_reject_each_other_for_minutes() {
 fn a_long_report_of_votes_is_not_repeated_while_it_may_be_on_its_way() {
     let mut cluster = three();
     let leader = cluster.elect();
-    votes_in_flight(&mut cluster, leader, 8, 200 << 10);
+    votes_in_flight(&mut cluster, leader, 6, 200 << 10);
     cluster.down = Some(leader);
     cluster.lost = Some(kind::PROMISE);
     let before = [kind::PREPARE, kind::PROMISE].map(|kind| sent(&cluster, kind));

@@ -243,32 +243,6 @@ fn a_log_that_is_nearly_full_is_truncated_in_time() {
     assert_eq!(cluster.statuses(), [Status::Done; 100]);
 }
 
-#[test]
-fn a_replica_with_a_full_device_refuses_commands_and_then_halts() {
-    let small = Options { copy: 512, area: 0, segment: 16 << 10, segments: 4 };
-    let mut cluster = TestCluster::with_log(3, &small, |config| config.batch_bytes = 8 << 10);
-    let leader = cluster.elect();
-    let session = open_session(&mut cluster, leader);
-    for number in 1..=200 {
-        cluster.request(leader, Verb::Command, session, number, &[0; 8]);
-        cluster.settle();
-    }
-    let answers = cluster.statuses();
-    assert_eq!(answers.first(), Some(&Status::Done));
-    assert_eq!(answers.last(), Some(&Status::Overloaded));
-    // The replica may still promise until there is no room for promises either.
-    let mut round = 1000;
-    while cluster.nodes[leader].halted.is_none() {
-        round += 1;
-        assert!(round < 2000, "it still promises on a full device");
-        let candidate = NodeId((leader as u8 + 1) % 3);
-        let message = Message::Prepare(Prepare { ballot: Ballot::new(round, candidate), from: Slot(0) });
-        cluster.deliver(leader, candidate, &message);
-        drain_inbox(&mut cluster, leader);
-    }
-    assert!(cluster.nodes[leader].halted.as_ref().is_some_and(|why| why.contains("device is full")));
-}
-
 /// Delivers `message` to `to` as a frame of `from`.
 fn deliver(cluster: &mut TestCluster, to: usize, from: u8, message: &Message) {
     let frame = message.encode(&ADDRESS, NodeId(from), &mut Outbox::new(false));

@@ -22,6 +22,11 @@ pub fn releases() -> Vec<Fixture> {
 }
 
 impl Fixture {
+    /// Returns the fixture in a directory that belongs to no set.
+    pub fn at(path: &str) -> Self {
+        Fixture(path.into())
+    }
+
     /// The name of the directory: a release, or a case.
     pub fn name(&self) -> String {
         self.0.file_name().unwrap_or_default().to_string_lossy().into_owned()

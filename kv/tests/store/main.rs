@@ -11,3 +11,4 @@ mod memory;
 mod replicated;
 mod scan;
 mod snapshot;
+mod space;

@@ -6,6 +6,7 @@ use crate::id::OperationId;
 use crate::journal::metadata::{FIXED, Head, Metadata, Snapshot};
 use crate::outbox::Outbox;
 use crate::storage::{Durability, Step};
+use alloc::vec::Vec;
 
 /// A metadata update.
 #[derive(Clone, Copy, Debug)]
@@ -27,6 +28,8 @@ pub(super) struct Update {
     pub(super) op: OperationId,
     pub(super) metadata: Metadata,
     pub(super) bytes: Buffer,
+    /// The groups of a rewrite and their offsets, which become durable before the metadata.
+    pub(super) copies: Vec<(u64, Buffer)>,
     /// Number of segments that the update releases.
     pub(super) freed: usize,
     pub(super) waiting: bool,
@@ -49,10 +52,7 @@ impl Journal {
         if FIXED + configuration as u64 > self.layout.copy {
             return Err(NotNow::TooLarge);
         }
-        let mut metadata = self.metadata.clone();
-        metadata.generation += 1;
-        metadata.incarnation = self.writer;
-        metadata.promised = metadata.promised.max(new.promised);
+        let mut metadata = self.next_metadata(new.promised);
         metadata.decided = metadata.decided.max(new.decided);
         metadata.mark = self.durable;
         metadata.snapshot = new.snapshot.or(metadata.snapshot);
@@ -64,14 +64,32 @@ impl Journal {
             metadata.head = next;
             freed += 1;
         }
+        self.begin_update(metadata, freed, Vec::new(), out);
+        Ok(())
+    }
+
+    pub(super) fn next_metadata(&self, promised: u64) -> Metadata {
+        let mut metadata = self.metadata.clone();
+        metadata.generation += 1;
+        metadata.incarnation = self.writer;
+        metadata.promised = metadata.promised.max(promised);
+        metadata
+    }
+
+    pub(super) fn begin_update(
+        &mut self,
+        metadata: Metadata,
+        freed: usize,
+        copies: Vec<(u64, Buffer)>,
+        out: &mut Outbox,
+    ) {
         let mut bytes = out.buffer();
         metadata.encode(&mut bytes);
         let padded = self.layout.padded(bytes.len() as u64);
         bytes.resize(padded as usize, 0);
         let bytes = bytes.freeze();
-        let op = self.submit_update(&bytes, out);
-        self.update = Some(Update { op, metadata, bytes, freed, waiting: false });
-        Ok(())
+        let op = self.submit_update(&copies, &bytes, out);
+        self.update = Some(Update { op, metadata, bytes, copies, freed, waiting: false });
     }
 
     /// Returns the first record after segment `index` if [`checkpoint`](Self::checkpoint) may release that segment. It
@@ -86,9 +104,20 @@ impl Journal {
         self.update.is_none() && self.may_submit(1) && self.first_after_covered(0, covered).is_some()
     }
 
-    pub(super) fn submit_update(&mut self, bytes: &Buffer, out: &mut Outbox) -> OperationId {
+    pub(super) fn submit_update(
+        &mut self,
+        copies: &[(u64, Buffer)],
+        bytes: &Buffer,
+        out: &mut Outbox,
+    ) -> OperationId {
         let op = self.next_operation();
         let mut chain = out.chain();
+        for (at, buffer) in copies {
+            chain.push(Step::Write { at: *at, buffer: buffer.clone() });
+        }
+        if !copies.is_empty() {
+            chain.push(Step::Barrier);
+        }
         chain.push(Step::Write { at: self.layout.metadata(0), buffer: bytes.clone() });
         chain.push(Step::Barrier);
         chain.push(Step::Write { at: self.layout.metadata(1), buffer: bytes.clone() });

@@ -1,6 +1,7 @@
 //! Records are collected in a group, which is one write and one sync.
 
 use super::{Full, InFlight, Journal, note_segment};
+use crate::buffer::Buffer;
 use crate::journal::frame::{self, HEADER, Header, LAST, RecordKind, VERSION};
 use crate::journal::layout::GRAIN;
 use crate::outbox::Outbox;
@@ -32,10 +33,9 @@ impl Journal {
         self.appended += 1;
         let length = HEADER + parts.iter().map(|part| part.len()).sum::<usize>();
         requires!("I18", length as u64 <= self.layout.segment, "a record of {length} bytes fits no segment");
-        // Space that values take from the reserve is missing for the promises of the next election.
         requires!(
             "I18",
-            !matches!(kind, RecordKind::Vote | RecordKind::Learned) || self.leaves_reserve(length),
+            !matches!(kind, RecordKind::Vote | RecordKind::Learned) || self.fits(length as u64),
             "a value of {length} bytes was appended to a log without room for it"
         );
         let header = Header {
@@ -50,11 +50,11 @@ impl Journal {
             epoch,
             incarnation: self.writer,
             number: self.appended,
+            decided: self.appended_decided,
             // These fields are set when the group is submitted.
             position: 0,
             previous: 0,
             mark: 0,
-            decided: 0,
         };
         let group = self.open.get_or_insert_with(|| out.buffer());
         let mut fixed = [0; HEADER];
@@ -79,7 +79,11 @@ impl Journal {
     /// [`Full`] if the group does not fit into the ring; nothing is submitted then.
     #[inline]
     pub fn commit(&mut self, decided: u64, even_empty: bool, out: &mut Outbox) -> Result<(), Full> {
-        if self.group.is_some() || (self.open.is_none() && !even_empty) || !self.may_submit(0) {
+        if self.group.is_some()
+            || (self.open.is_none() && !even_empty)
+            || self.is_rewriting()
+            || !self.may_submit(0)
+        {
             return Ok(());
         }
         self.submit_group(decided, out)
@@ -95,11 +99,22 @@ impl Journal {
             let epoch = self.metadata.epoch;
             self.append(RecordKind::Note, 0, 0, epoch, &[], out);
         }
-        let Some(mut bytes) = self.open.take() else { return Ok(()) };
+        let (at, buffer) = self.close_group(decided, out)?;
+        let op = self.write(at, &buffer, Durability::Durable, out);
+        let write = InFlight { op, at, buffer, waiting: false };
+        let (last, decided) = (self.submitted, self.submitted_decided);
+        self.group = Some(Group { write, last, decided, checksum: self.previous, mark: self.durable });
+        Ok(())
+    }
+
+    /// Takes as much of the open group as one write holds, and returns its offset on the device and its bytes.
+    #[inline(always)]
+    pub(super) fn close_group(&mut self, decided: u64, out: &mut Outbox) -> Result<(u64, Buffer), Full> {
+        let mut bytes = self.open.take().expect("the callers have appended a record");
         let (at, length) = self.place(&bytes);
         if at + self.layout.padded(length as u64) > self.limit {
             self.open = Some(bytes);
-            ensures!("I18", !self.leaves_reserve(0), "records that had room found the log full");
+            ensures!("I18", !self.fits(0), "records that had room found the log full");
             return Err(Full);
         }
         let decided = if length < bytes.len() {
@@ -109,19 +124,13 @@ impl Journal {
             self.open = Some(rest);
             self.submitted_decided
         } else {
-            decided.max(self.submitted_decided)
+            decided
         };
         self.seal(at, &mut bytes, decided);
         let padded = self.layout.padded(length as u64);
         bytes.resize(padded as usize, 0);
-        let buffer = bytes.freeze();
-        let op = self.write(self.layout.offset(at), &buffer, Durability::Durable, out);
-        let write = InFlight { op, at: self.layout.offset(at), buffer, waiting: false };
         self.tail = at + padded;
         self.left = self.layout.left(self.tail);
-        self.submitted_decided = decided;
-        self.group =
-            Some(Group { write, last: self.submitted, decided, checksum: self.previous, mark: self.durable });
         ensures!(
             "I18",
             self.tail <= self.latest_end,
@@ -129,12 +138,12 @@ impl Journal {
             self.tail,
             self.latest_end
         );
-        Ok(())
+        Ok((self.layout.offset(at), bytes.freeze()))
     }
 
     /// Returns the position of the next group, and how many bytes of `records` it takes: as many as fit into its
     /// segment.
-    fn place(&self, records: &[u8]) -> (u64, usize) {
+    pub(super) fn place(&self, records: &[u8]) -> (u64, usize) {
         let (segment, left) = (self.layout.segment, self.left);
         if self.layout.padded(records.len() as u64) <= left {
             return (self.tail, records.len());
@@ -174,7 +183,8 @@ impl Journal {
             header.mark = self.durable;
             // A crash may leave only a prefix of the group, so only the last record may refer to values in the whole
             // group.
-            header.decided = if last { decided } else { self.submitted_decided };
+            header.decided = header.decided.max(self.submitted_decided).max(if last { decided } else { 0 });
+            self.submitted_decided = header.decided;
             header.put(&mut records[at..]);
             note_segment(&mut self.segments, &self.layout, &header);
             self.previous = frame::seal(self.identity.serial, &mut records[at..], header.length);

@@ -58,23 +58,27 @@ impl Journal {
     }
 
     /// Whether the log has room for records of `records` bytes in total, each with the size that [`record_of`] returns,
-    /// if they may use half of the reserve. The other half remains for promises, because a replica that cannot append
-    /// one must stop.
+    /// if they may use half of the reserve. The other half remains for promises.
     pub fn fits_with_reserve(&self, records: u64) -> bool {
         !self.is_stuck() && self.end_after(records) + self.reserve / 2 <= self.limit
     }
 
-    /// Whether half of the reserve remains after another record of `length` bytes.
-    pub(super) fn leaves_reserve(&self, length: usize) -> bool {
-        let record = (length as u64).next_multiple_of(GRAIN);
-        self.end_after(record) + self.reserve / 2 <= self.limit
+    /// Whether `records` more bytes of records fit, if they may use all of the reserve.
+    pub(crate) fn fits(&self, records: u64) -> bool {
+        self.end_after(records) <= self.limit
+    }
+
+    /// Number of bytes of the records that are appended and not submitted.
+    #[inline(always)]
+    pub(crate) fn unsubmitted(&self) -> u64 {
+        self.open.as_ref().map_or(0, |group| group.len() as u64)
     }
 
     /// Returns an upper bound of the position at which the log ends if `records` bytes of records are added to the open
     /// group.
     #[inline(always)]
     pub(super) fn end_after(&self, records: u64) -> u64 {
-        let open = self.open.as_ref().map_or(0, |group| group.len() as u64) + records;
+        let open = self.unsubmitted() + records;
         let (left, padded) = (self.left, self.layout.padded(open));
         if padded <= left {
             self.tail + padded
@@ -82,7 +86,7 @@ impl Journal {
             self.tail + left + padded
         } else {
             // Split: each part may leave up to the next record's length unused.
-            self.tail + left + 2 * padded + self.layout.segment
+            self.tail + 2 * padded
         }
     }
 
@@ -91,7 +95,7 @@ impl Journal {
     pub fn largest_group(&self) -> u64 {
         let segment = self.layout.segment;
         let others = self.lap - segment - self.layout.padded(self.reserve / 2);
-        let split = others.saturating_sub(segment) / 2;
+        let split = others / 2;
         (split - split % self.layout.unit()).max(others.min(segment))
     }
 
@@ -103,10 +107,9 @@ impl Journal {
         }
         let (segment, left) = (self.layout.segment, self.left);
         let most = self.limit.saturating_sub(self.reserve).saturating_sub(self.tail);
-        let split = most.saturating_sub(left + segment) / 2;
+        let split = most / 2;
         let group =
             if split > segment { split } else { most.min(left).max(most.saturating_sub(left).min(segment)) };
-        let open = self.open.as_ref().map_or(0, |group| group.len() as u64);
-        (group - group % self.layout.unit()).saturating_sub(open)
+        (group - group % self.layout.unit()).saturating_sub(self.unsubmitted())
     }
 }

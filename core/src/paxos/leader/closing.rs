@@ -7,7 +7,6 @@ use crate::paxos::acceptor::Acceptor;
 use crate::paxos::batch;
 use crate::paxos::log::Value;
 use crate::paxos::members::{ChangeRefused, Members};
-use crate::paxos::storage::vote_of;
 use crate::paxos::turn::Turn;
 use crate::time::{Instant, Now};
 
@@ -25,8 +24,6 @@ pub(super) enum ChangePhase {
     /// The stop-sign is proposed. Another node may learn first that it is decided, and the next configuration then
     /// executes writes, so this leader must not even serve reads any more (I16).
     Stopped,
-    /// The leader had room for only a part of the open slots. It accepts no requests, and resigns when these are decided.
-    Partial,
 }
 
 impl Leader {
@@ -94,9 +91,9 @@ impl Leader {
         if self.open.count() == 0 && acceptor.log.decided() >= self.next && reads == 0 {
             (next.first, next.ballot) = (self.next.next(), self.ballot);
             let (id, bytes) = batch::seal_stop_sign(acceptor.tick(turn.now), &next.encode());
-            if turn.has_room_to_lead(vote_of(Some(bytes.len()))) {
+            if turn.has_room(&acceptor.log, self.next, Some(bytes.len())) {
                 (self.closing, self.needs_timestamp) = (ChangePhase::Stopped, false);
-                self.propose(acceptor, turn, self.next, Value { id, bytes: bytes.into() });
+                self.propose(acceptor, turn, self.next, Value { id, bytes: bytes.into() }, self.quorum);
                 return self.send_proposals(acceptor, turn);
             }
         }

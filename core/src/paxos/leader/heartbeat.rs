@@ -1,7 +1,6 @@
 //! Heartbeat rounds. They show that this leader still reaches a quorum, which confirms reads, and are the occasion to
 //! check whether another node should lead.
 
-use super::closing::ChangePhase;
 use super::{FIRST_ROUND, Leader, MAX_DOUBLINGS, PeerProgress, ReadPoint, Resignation};
 use crate::ensures;
 use crate::outbox::Outbox;
@@ -31,8 +30,6 @@ impl Leader {
         // node from campaigning again, and after the others a longer pause (`Election::resigned`).
         let reason = if 1 + self.responsive(turn.now, config.election_max) < config.voters.majority() {
             Resignation::Unreachable
-        } else if matches!(self.closing, ChangePhase::Partial) && acceptor.log.decided() >= self.next {
-            Resignation::PartDecided
         } else if self.has_slow_links(acceptor, turn.now, election.slow_link_terms) {
             Resignation::SlowLinks
         } else if self.lacks_votes(acceptor, turn) {
@@ -76,13 +73,15 @@ impl Leader {
     /// down before its first votes arrive.
     fn lacks_votes(&mut self, acceptor: &Acceptor, turn: &Turn<'_>) -> bool {
         let (now, decided, timeout) = (turn.now, acceptor.log.decided(), acceptor.config.election_max);
-        if self.next <= decided || self.progress.0 != decided {
+        if self.open_slot() <= decided || self.progress.0 != decided {
             self.progress = (decided, now.monotonic);
         }
         let own = turn.storage.usual().min(timeout.times(1 << MAX_DOUBLINGS));
         // A voter without room needs four syncs for a snapshot, after the write in flight and before that of its vote.
         let threshold = timeout.times(4).max(self.device.usual().max(own).times(8));
-        self.responsive(now, timeout) < self.peers.len() && self.progress.1 + threshold <= now.monotonic
+        // A journal that an earlier release has filled may never have room for an inherited value.
+        let may_be_better = self.responsive(now, timeout) < self.peers.len() || self.next <= decided;
+        may_be_better && self.progress.1 + threshold <= now.monotonic
     }
 
     /// Whether this leader's device is so much slower than those of a quorum that the group is better off with another
@@ -142,8 +141,8 @@ impl Leader {
     /// Returns when a read that arrives now may be served.
     pub(crate) fn read_point(&mut self, acceptor: &Acceptor, turn: &mut Turn<'_>) -> ReadPoint {
         // Earlier leaders may have decided slots that this node does not know to be decided yet. All of them lie below
-        // its own first slot, so a read waits at least for that one.
-        let index = acceptor.log.decided().max(self.barrier.next());
+        // `first_free`.
+        let index = acceptor.log.decided().max(self.first_free);
         if self.has_lease(acceptor, turn.now) {
             turn.out.sometimes(true, "read-with-lease");
             observe(turn.out, || Observation::Ask { index, ballot: self.ballot, round: 0 });
@@ -171,7 +170,7 @@ impl Leader {
 
     /// Reports a read that is served to the oracles.
     pub(crate) fn observe_read(&self, acceptor: &Acceptor, read: ReadPoint, out: &mut Outbox) {
-        ensures!("I16", read.index > self.barrier, "a read was answered before this leader's first slot");
+        ensures!("I16", read.index >= self.first_free, "a read was answered before this leader's first slot");
         let confirmed = |peer: &PeerProgress| (peer.round >= read.round).then_some(peer.node);
         observe(out, || Observation::Read {
             index: read.index,

@@ -88,7 +88,7 @@ impl Leader {
         }
         // Until its first slot is decided, this leader may lack writes that its predecessors acknowledged.
         let commit = acceptor.log.decided();
-        if self.has_lease(acceptor, turn.now) && commit > self.barrier {
+        if self.has_lease(acceptor, turn.now) && commit >= self.first_free {
             acceptor.send(
                 PeerSet::one(from),
                 &Message::ReadIndex(ReadIndex { ballot, commit, clock }),

@@ -16,15 +16,14 @@ use super::device_check::DeviceCheck;
 use super::gather::Gather;
 use super::log::Value;
 use super::pace::Pace;
-use super::storage::vote_of;
 use super::timer::Timer;
 use super::turn::Turn;
 use super::wire::{Accepted, HeartbeatReply, LeaseGrant, Message};
 use super::{Ballot, Slot};
 use crate::ensures;
 use crate::id::{NodeId, PeerSet};
-use crate::journal::layout::GRAIN;
 use crate::time::{Instant, Now};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use closing::ChangePhase;
 use lease::{LeaderLease, PeerLease};
@@ -50,9 +49,11 @@ pub(crate) struct Leader {
     quorum: PeerSet,
     /// The slot of the next proposal.
     next: Slot,
-    /// The slot of the no-op behind all open slots of earlier leaders. Everything that was decided before this leader's
-    /// election is in lower slots, so reads wait until this slot is applied.
-    barrier: Slot,
+    /// The slot after the open slots of earlier leaders and the barrier. Everything that was decided before this leader's
+    /// election is in lower slots, so reads wait until they are applied.
+    first_free: Slot,
+    /// The values for the slots below it that wait for space, each with the acceptors whose votes there were respected.
+    inherited: VecDeque<(Slot, Value, PeerSet)>,
     /// The batch that is proposed next.
     open: BatchBuilder,
     /// Whether the open batch is proposed even without commands, because its timestamp is needed.
@@ -102,12 +103,10 @@ pub(crate) enum Resignation {
     Unreachable,
     /// The links to a quorum carry less than the clients write.
     SlowLinks,
-    /// Nothing is decided, and voters that this leader does not reach may form a quorum with another one.
+    /// Nothing is decided, and another leader may reach other voters or have more space.
     NoVotes,
     /// The device is slower than those of the other voters.
     SlowDevice,
-    /// The journal had room for only a part of the open slots, and that part is decided.
-    PartDecided,
 }
 
 /// When a read may be served.
@@ -126,19 +125,15 @@ impl Leader {
     ///
     /// This leader cannot distinguish a decided value from one that only a minority voted for. Proposing the reported
     /// value again under the new ballot is right in both cases (I6). Without the no-ops for open slots, nothing after
-    /// them could be applied (I11). The last no-op is needed for reads: they wait until it is applied, and with it
-    /// everything that earlier leaders decided. It also announces the new leader to the voters.
+    /// them could be applied (I11). The last no-op, the barrier, gives reads a recent timestamp. It is left out if the
+    /// journal is short of space, so that elections do not use up what commands have left.
     ///
     /// The first no-op contains `settings`. In a new group it is in slot 0, so they precede every command.
-    ///
-    /// A leader that `is_short_of_room` proposes only as many of the open slots as fit into its journal. Its term ends
-    /// when they are decided, and it serves no client.
     pub(crate) fn begin(
         acceptor: &mut Acceptor,
         turn: &mut Turn<'_>,
         mut candidate: Candidate,
         mut settings: Vec<u8>,
-        is_short_of_room: bool,
     ) -> Self {
         let (now, config) = (turn.now, &acceptor.config);
         let end = candidate.end(&acceptor.log);
@@ -161,7 +156,8 @@ impl Leader {
             begun: now.monotonic,
             quorum: promises,
             next: from,
-            barrier: end,
+            first_free: end,
+            inherited: VecDeque::new(),
             open: BatchBuilder::new(),
             needs_timestamp: false,
             unsent: Vec::new(),
@@ -197,31 +193,28 @@ impl Leader {
                         no_op(acceptor, now, &mut settings)
                     }
                 };
-                let bytes = acceptor.log.vote_for(slot, value.id).is_none().then_some(value.bytes.len());
-                let founding = (settings.len() as u64).next_multiple_of(GRAIN);
-                if is_short_of_room && !turn.has_room_to_lead(vote_of(bytes) + founding) {
-                    break;
-                }
+                // A value of an earlier leader may have a timestamp ahead of this node's clock, and later batches need later ones.
+                acceptor.note_time(&value.bytes);
                 // Votes in partial reports were respected as well, so the quorum depends on the slot.
-                leader.quorum = candidate.quorum_at(slot);
-                leader.propose(acceptor, turn, slot, value);
+                leader.inherited.push_back((slot, value, candidate.quorum_at(slot)));
             }
             slot = slot.next();
         }
-        leader.quorum = promises;
-        if slot < end {
-            turn.out.sometimes(true, "leader-for-a-part");
-            (leader.closing, leader.next) = (ChangePhase::Partial, slot);
-        } else if is_stopped {
+        if is_stopped {
             // This leader only completes the change that its predecessor began. Nothing may follow it (C1).
-            (leader.closing, leader.next) = (ChangePhase::Stopped, end);
+            leader.closing = ChangePhase::Stopped;
+        } else if settings.is_empty() && turn.is_short(&acceptor.log) {
+            turn.out.sometimes(true, "no-room-to-lead");
         } else {
-            let barrier = no_op(acceptor, now, &mut settings);
-            leader.propose(acceptor, turn, end, barrier);
+            leader.inherited.push_back((end, no_op(acceptor, now, &mut settings), promises));
+            leader.first_free = end.next();
         }
+        leader.propose_inherited(acceptor, turn);
+        turn.out.sometimes(!leader.inherited.is_empty(), "leader-for-a-part");
+        // Requests wait at the other nodes until they can be redirected, and those that do not vote receive no accepts.
+        let is_announced = !leader.unsent.is_empty() && acceptor.members.audience() == acceptor.config.voters;
         leader.send_proposals(acceptor, turn);
-        // Nodes that do not vote receive no accepts, and requests wait at them until they can be redirected.
-        if acceptor.members.audience() != acceptor.config.voters {
+        if !is_announced {
             leader.begin_round(acceptor, turn);
         }
         for (timer, after) in timers {
@@ -230,9 +223,9 @@ impl Leader {
         leader
     }
 
-    /// Whether this leader's first slot is decided, and with it everything of its predecessors.
+    /// Whether the slots of this leader's predecessors are decided, and its barrier.
     pub(crate) fn has_caught_up(&self, acceptor: &Acceptor) -> bool {
-        acceptor.log.decided() > self.barrier
+        acceptor.log.decided() >= self.first_free
     }
 
     /// The peers that have not replied recently. One that has not replied in this term has the time of the election as

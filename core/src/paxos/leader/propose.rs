@@ -5,6 +5,7 @@
 //! order (I11). A lost message therefore delays no other slot on its way to a decision.
 
 use super::Leader;
+use super::closing::ChangePhase;
 use crate::client::{REQUEST_HEADER, Status, Verb};
 use crate::id::{PeerSet, SessionId};
 use crate::paxos::Slot;
@@ -33,11 +34,16 @@ impl Leader {
     /// therefore crash and forget a proposal that others have voted for. That is safe, because its ballot is spent:
     /// after the restart it campaigns under a higher one and learns of these votes in phase 1.
     ///
-    /// The caller has checked that the journal has room for the vote: `close_batch` for a batch, and `has_room_to_lead`
-    /// for everything that a new leader proposes at once. A journal that is full when the vote is written stops the
-    /// process.
-    pub(super) fn propose(&mut self, acceptor: &mut Acceptor, turn: &mut Turn<'_>, slot: Slot, value: Value) {
-        let (ballot, quorum) = (self.ballot, self.quorum);
+    /// The caller has checked that the journal has room for the vote. `quorum` has reported its votes in this slot.
+    pub(super) fn propose(
+        &mut self,
+        acceptor: &mut Acceptor,
+        turn: &mut Turn<'_>,
+        slot: Slot,
+        value: Value,
+        quorum: PeerSet,
+    ) {
+        let ballot = self.ballot;
         // Acceptors rely on one value for each slot and ballot (I5): they treat a second accept under the same ballot
         // as a copy of the first, and acknowledge it without comparing the values.
         requires!("I5", slot >= self.next, "slot {slot} was proposed before under {ballot}");
@@ -48,9 +54,6 @@ impl Leader {
         self.next = slot.next();
         self.unsent.push(slot);
         self.gather.proposed(turn.now.monotonic);
-        // A value of an earlier leader may have a timestamp ahead of this node's clock. This leader's own batches must
-        // have later ones.
-        acceptor.note_time(&value.bytes);
         if let Some(next) = Members::of_value(&value.bytes) {
             observe(turn.out, || Observation::StopSign(value.id, (&next).into()));
         }
@@ -62,7 +65,7 @@ impl Leader {
             commands: commands_seen(&value.bytes),
         });
         let again = acceptor.log.vote_for(slot, value.id).is_some();
-        let position = turn.persist(AcceptorRecord::vote(slot, ballot, &value, again));
+        let position = turn.persist(AcceptorRecord::vote(slot, ballot, &value, again), &acceptor.log);
         acceptor.log.vote(slot, ballot, value, position);
         if let Some(cell) = acceptor.log.get_mut(slot) {
             (cell.proposed, cell.sent) = (turn.now.monotonic, turn.now.monotonic);
@@ -70,6 +73,23 @@ impl Leader {
         }
         // The leader's vote is one like any other: it counts only when it is durable (I7).
         turn.hold(position, PendingReply::OwnAccept { ballot, slot });
+    }
+
+    /// Proposes the values that phase 1 has determined, in order, as far as this node has room to vote for them.
+    #[inline(never)]
+    pub(super) fn propose_inherited(&mut self, acceptor: &mut Acceptor, turn: &mut Turn<'_>) {
+        while let Some((slot, value, quorum)) = self.inherited.pop_front_if(|(slot, value, _)| {
+            let bytes = acceptor.log.vote_for(*slot, value.id).is_none().then_some(value.bytes.len());
+            turn.has_room(&acceptor.log, *slot, bytes)
+        }) {
+            self.propose(acceptor, turn, slot, value, quorum);
+        }
+        self.next = self.inherited.front().map_or(self.first_free, |(slot, ..)| *slot);
+    }
+
+    /// The slot of the open batch.
+    pub(super) fn open_slot(&self) -> Slot {
+        self.next.max(self.first_free)
     }
 
     /// Adds a command to the open batch. Returns the slot in which it will be proposed. A command that is rejected here
@@ -104,23 +124,24 @@ impl Leader {
         let held = self.open.len() + size;
         if still_full
             || acceptor.log.bytes() + held as u64 > acceptor.config.log_bytes
-            || !turn.has_room(held)
+            || !turn.storage.admits_batch(turn.staged(), &acceptor.log, held)
         {
             turn.out.sometimes(true, "command-refused");
             return Err(Status::Overloaded);
         }
         self.open.push(command);
-        // Slots are proposed in order, and the open batch is the next one.
-        Ok(self.next)
+        Ok(self.open_slot())
     }
 
     /// Makes sure that another slot is proposed, whose timestamp is at least the current time, and returns it. Without
     /// room there is none: reads then continue with the time of the last slot.
     pub(crate) fn advance_time(&mut self, acceptor: &Acceptor, turn: &Turn<'_>) -> Option<Slot> {
         let bytes = self.open.len();
-        let fits = acceptor.log.bytes() + bytes as u64 <= acceptor.config.log_bytes && turn.has_room(bytes);
+        let fits = acceptor.log.bytes() + bytes as u64 <= acceptor.config.log_bytes
+            && turn.storage.admits_batch(turn.staged(), &acceptor.log, bytes)
+            && !matches!(self.closing, ChangePhase::Stopped);
         self.needs_timestamp |= fits;
-        fits.then_some(self.next)
+        fits.then_some(self.open_slot())
     }
 
     /// Returns how many more requests this leader accepts now. The driver passes on no more requests than that, so that
@@ -132,7 +153,10 @@ impl Leader {
         let max_bytes = self.pace.limit().min(u64::from(config.batch_bytes)) as usize;
         let largest = REQUEST_HEADER + batch::largest_payload(config.batch_bytes);
         let one_batch = REQUEST_HEADER + batch::largest_payload(max_bytes as u32) + Room::EACH;
-        let (requests, bytes, first) = match self.window_left(acceptor, storage) as usize {
+        let ahead = storage.reservation.left_ahead(&acceptor.log).unwrap_or(0)
+            / vote_of(Some(config.batch_bytes as usize));
+        let batches = self.window_left(acceptor).min(ahead + u64::from(self.next <= acceptor.log.decided()));
+        let (requests, bytes, first) = match batches as usize {
             // While the window is full, commands can only join the open batch.
             0 => (most.saturating_sub(count), max_bytes.saturating_sub(held), 0),
             // A command that does not fit into the open batch starts the next one, so each batch may be only half full.
@@ -144,14 +168,16 @@ impl Leader {
         };
         // The open batch is in neither the log nor the journal yet, but will need room in both.
         let log = config.log_bytes.saturating_sub(acceptor.log.bytes()).saturating_sub(held as u64);
-        let free = log.min(storage.room(config.batch_bytes).saturating_sub(held as u64)) as usize;
-        Room { requests, bytes: bytes.min(free), first: first.min(free), largest }
+        let free =
+            log.min(storage.room(&acceptor.log, config.batch_bytes).saturating_sub(held as u64)) as usize;
+        let alone =
+            if count == 0 { log.min(storage.largest_admitted(&acceptor.log, config.batch_bytes)) } else { 0 };
+        let first = first.min(free.max(alone as usize));
+        Room { requests, bytes: bytes.min(free), first, largest }
     }
 
-    /// How many more batches of the maximum size may be proposed before one is decided. Besides the window, the
-    /// journal limits them: the next leader may have to write all values in flight again, so its journal must have room
-    /// for them wherever its current segment ends.
-    fn window_left(&self, acceptor: &Acceptor, storage: &Storage) -> u64 {
+    /// How many more batches may be proposed before one is decided, if the journal has room for them.
+    fn window_left(&self, acceptor: &Acceptor) -> u64 {
         let (config, decided) = (&acceptor.config, acceptor.log.decided());
         let in_flight = self.next.0.saturating_sub(decided.0);
         let mut left = u64::from(config.window).saturating_sub(in_flight);
@@ -161,16 +187,7 @@ impl Leader {
             let is_free = in_flight == 0 || self.bytes_in_flight(acceptor) < self.pace.limit();
             left = left.min(u64::from(is_free));
         }
-        // A new leader may have voted for another value in each of these slots, and counts a no-op for each.
-        let votes = |bytes: usize| vote_of(Some(bytes)) + vote_of(None);
-        let (batch, most) = (votes(config.batch_bytes as usize), storage.new_leader_capacity());
-        // The first batch is always allowed. In a journal of two segments that are hardly larger than a batch, this
-        // limit is below one batch, and nothing would ever be proposed.
-        if in_flight == 0 || u64::from(config.window) * batch <= most {
-            return left;
-        }
-        let values = acceptor.log.range(decided, self.next).map(|cell| cell.vote.bytes.len());
-        left.min(most.saturating_sub(values.map(votes).sum()) / batch)
+        if self.inherited.is_empty() { left } else { 0 }
     }
 
     /// Returns the size in bytes of the values that this leader proposed and that are not decided.
@@ -185,15 +202,14 @@ impl Leader {
         if self.open.count() == 0 && !self.needs_timestamp {
             return;
         }
-        if self.window_left(acceptor, turn.storage) == 0 {
+        if self.window_left(acceptor) == 0 {
             turn.out.sometimes(true, "window-full");
             // A limit for narrow links is raised only if it keeps batches back.
             self.pace.reached();
             return;
         }
-        // The room was checked when the commands arrived. Records written since then may have left the end of a segment
-        // too short for the batch, which then waits until a snapshot frees space.
-        if !turn.fits_with_reserve(vote_of(Some(self.open.len()))) {
+        // The batch waits until earlier slots are decided, or until a snapshot frees space.
+        if !turn.has_room(&acceptor.log, self.next, Some(self.open.len())) {
             return;
         }
         let (slot, decided) = (self.next, acceptor.log.decided());
@@ -208,7 +224,7 @@ impl Leader {
         self.attach_upgrade(acceptor, turn);
         let time = acceptor.tick(turn.now);
         let (id, bytes) = self.open.seal(time, |bytes| acceptor.log.keep(bytes));
-        self.propose(acceptor, turn, slot, Value { id, bytes });
+        self.propose(acceptor, turn, slot, Value { id, bytes }, self.quorum);
     }
 
     /// Ends a burst: proposes the open batch unless it waits for more commands, sends the proposals, and starts one
@@ -216,6 +232,10 @@ impl Leader {
     /// records and one round for all of them cost as much as for a single command.
     #[inline(always)]
     pub(crate) fn end_burst(&mut self, acceptor: &mut Acceptor, turn: &mut Turn<'_>) {
+        if !self.inherited.is_empty() {
+            self.propose_inherited(acceptor, turn);
+            turn.out.sometimes(self.inherited.is_empty(), "leader-proposed-the-rest");
+        }
         // Most bursts bring only replies to heartbeats.
         let has_batch = self.open.count() > 0 || self.needs_timestamp || self.gathering.is_some();
         if has_batch || self.gather.has_answered() {

@@ -46,10 +46,7 @@ impl Leader {
     /// Whether this leader has a successor or ends its configuration, and accepts no more requests.
     pub(crate) fn is_finishing(&self) -> bool {
         matches!(self.transfer, LeaderTransfer::Finishing { .. })
-            || matches!(
-                self.closing,
-                ChangePhase::Draining { .. } | ChangePhase::Stopped | ChangePhase::Partial
-            )
+            || matches!(self.closing, ChangePhase::Draining { .. } | ChangePhase::Stopped)
     }
 
     /// Ends a transfer for which no peer has volunteered yet.

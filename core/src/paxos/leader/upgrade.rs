@@ -4,7 +4,6 @@ use super::Leader;
 use crate::id::{NodeId, PeerSet};
 use crate::paxos::acceptor::Acceptor;
 use crate::paxos::members::ChangeRefused;
-use crate::paxos::storage::vote_of;
 use crate::paxos::turn::Turn;
 use crate::paxos::versions::Versions;
 use crate::time::{Instant, Now};
@@ -81,7 +80,8 @@ impl Leader {
     pub(super) fn attach_upgrade(&mut self, acceptor: &Acceptor, turn: &mut Turn<'_>) {
         self.upgrade.take_if(|upgrade| upgrade.until <= turn.now.monotonic);
         let fits = |bytes| {
-            bytes <= acceptor.config.batch_bytes as usize && turn.fits_with_reserve(vote_of(Some(bytes)))
+            bytes <= acceptor.config.batch_bytes as usize
+                && turn.has_room(&acceptor.log, self.next, Some(bytes))
         };
         let is_ready = |upgrade: &mut PendingUpgrade| {
             upgrade.awaited.is_empty() && fits(self.open.len() + upgrade.settings.len())

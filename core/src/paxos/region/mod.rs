@@ -220,12 +220,12 @@ impl Paxos {
         }
     }
 
-    /// Records that an accept came as a message, and returns what its votes may take.
+    /// Records that an accept came as a message.
     #[inline]
-    pub(crate) fn note_accept(&mut self, commit: Slot) -> Allowance {
-        let Some(region) = &mut self.region else { return Allowance::Message { commit, reserved: 0 } };
-        region.progress.is_bypassed = true;
-        Allowance::Message { commit, reserved: region.progress.until.saturating_sub(region.progress.head) }
+    pub(crate) fn note_accept(&mut self) {
+        if let Some(region) = &mut self.region {
+            region.progress.is_bypassed = true;
+        }
     }
 
     /// Records a commit index of the promised ballot. If this node lacks votes below it, they may be in the ring.
@@ -333,10 +333,10 @@ impl Paxos {
                 None if is_wanted
                     && is_configuration_durable
                     && region.backoff.0 <= now
-                    && turn.has_room(0) =>
+                    && !turn.is_short(&acceptor.log) =>
                 {
                     // Waiting for this record also covers the promise.
-                    let number = turn.persist(AcceptorRecord::Promise(acceptor.promised));
+                    let number = turn.persist(AcceptorRecord::Promise(acceptor.promised), &acceptor.log);
                     region.phase = RegionPhase::Recording;
                     region.progress = RingProgress { number, ..RingProgress::default() };
                 }
@@ -396,7 +396,6 @@ impl Paxos {
         let (ballot, commit) = (self.acceptor.promised, region.progress.commit);
         self.vote_for_all(turn, ballot, &entries, Allowance::Region);
         entries.retain(|entry| reading::lacks_vote(&self.acceptor, entry));
-        turn.effects.tasks.free_room |= !entries.is_empty();
         self.advance_commit(turn, ballot.node(), ballot, commit);
         if let Some(region) = &mut self.region {
             region.pending = (epoch, entries);
@@ -432,11 +431,9 @@ impl Region {
             progress.released = head;
             self.backoff.1 = Duration::ZERO;
         }
-        // This node cannot refuse what the leader writes, so it offers only a part of the room in its journal, and
+        // This node cannot refuse what the leader writes, so it offers only what its journal has reserved, and
         // leaves half of the slots in which it votes to messages.
-        let spare =
-            turn.storage.journal.spare().saturating_sub(acceptor.room_for_gaps(progress.commit, turn));
-        let until = (progress.released + self.ring).min(progress.head + spare / 4);
+        let until = progress.released + self.ring.min(turn.storage.one_sided_window(&acceptor.log));
         let slots = config.votes_ahead() / 2;
         let (until, below) = (until.max(progress.until), acceptor.log.decided().plus(slots));
         // Each offer costs the leader a receive, so one is sent only when half of the last one is used up.

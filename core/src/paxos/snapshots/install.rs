@@ -10,7 +10,6 @@ use crate::paxos::observe::{Observation, observe};
 use crate::paxos::protocol::Paxos;
 use crate::paxos::service::Service;
 use crate::paxos::snapshot::{SnapshotHeader, SnapshotReader};
-use crate::paxos::storage::AcceptorRecord;
 use crate::paxos::turn::StorageTurn;
 use crate::paxos::wire::SnapshotName;
 use crate::paxos::{Members, Slot};
@@ -328,7 +327,7 @@ impl Snapshots {
             turn.out.sometimes(true, "snapshot-installed");
             // Requests of a leader wait for slots that the snapshot replaces, and would never get a response.
             turn.step(|turn| paxos.step_down(turn));
-            turn.step(|turn| turn.persist(AcceptorRecord::Installed(slot)));
+            turn.effects.installed = Some(slot);
             self.install(paxos, service, reading)
         });
         (SnapshotTask::Idle, installed)

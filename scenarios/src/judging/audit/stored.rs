@@ -8,6 +8,7 @@ use super::timestamps::TimestampAudit;
 use super::{AuditEvent, AuditedTurn};
 use crate::oracles::Verdict;
 use seedfast_core::journal::frame::{HEADER, Header, RecordKind};
+use seedfast_core::journal::metadata::{Metadata, MetadataCopy};
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::observe::{Observation, VoteSeen};
 use seedfast_core::paxos::wire::{Accepted, Message, Promise};
@@ -109,6 +110,9 @@ impl StorageAudit {
     }
 
     fn written(&mut self, op: OperationId, mut bytes: &[u8]) -> Verdict {
+        if let MetadataCopy::Whole(metadata) = Metadata::read(bytes) {
+            self.in_flight.push((op, WrittenRecord::Promise(Ballot(metadata.promised))));
+        }
         while let Ok(header) = Header::peek(bytes) {
             self.timestamps.written(&header, &bytes[HEADER..header.length as usize])?;
             let (slot, ballot) = (Slot(header.slot), Ballot(header.ballot));

@@ -47,8 +47,10 @@ pub(super) struct PeerReplies {
 #[derive(Default)]
 pub(super) struct TermRecord {
     pub(super) begun: Instant,
-    /// The slot after the proposals of the first turn, which cover all that earlier leaders may have decided.
+    /// The slot after the proposals that cover all that earlier leaders may have decided.
     pub(super) inherited: Option<Slot>,
+    /// Whether some of these proposals had to wait for space.
+    is_inheriting: bool,
     /// The slot after the last proposal.
     pub(super) next: Slot,
     /// The last round that was sent.
@@ -137,8 +139,12 @@ impl TermAudit {
             AuditEvent::Probe(b"batch-waited") => self.idle_heartbeats = 0,
             AuditEvent::Probe(b"leases-suspended") => self.judge_suspension(turn)?,
             AuditEvent::Input(Input::EndOfBurst) => self.record.has_found_expired = false,
+            AuditEvent::Probe(b"leader-for-a-part") => self.record.is_inheriting = true,
+            AuditEvent::Probe(b"leader-proposed-the-rest") => self.record.inherited = Some(self.record.next),
             AuditEvent::End => {
-                self.record.inherited.get_or_insert(self.record.next);
+                if !self.record.is_inheriting {
+                    self.record.inherited.get_or_insert(self.record.next);
+                }
                 self.judge_end_of_lease(turn)?;
             }
             _ => {}
@@ -345,8 +351,8 @@ impl TermAudit {
     /// Checks that the replica would not rely on its lease at the first moment at which it binds no majority. A read
     /// hardly ever arrives just then. The wall clock stands still meanwhile, as it may.
     fn judge_end_of_lease(&mut self, turn: &AuditedTurn<'_, impl ChunkedMachine>) -> Verdict {
-        let owes_index =
-            std::mem::take(&mut self.record.has_new_grant) && Some(self.applied) >= self.record.inherited;
+        let owes_index = std::mem::take(&mut self.record.has_new_grant)
+            && self.record.inherited.is_some_and(|end| self.applied >= end);
         if !turn.replica.has_lease(turn.now) {
             return Ok(());
         }

@@ -12,6 +12,8 @@ use std::collections::VecDeque;
 pub(super) struct TimestampAudit {
     /// Whether a term began in this turn. Its first proposals may be values of earlier leaders.
     is_elected: bool,
+    /// Whether values of phase 1 may still wait for space.
+    has_inherited: bool,
     /// The ballot, the slot and the least timestamp of each new batch that is not written yet.
     proposed: VecDeque<((u64, u64), WallTime)>,
     latest: Option<WallTime>,
@@ -30,7 +32,11 @@ impl TimestampAudit {
             AuditEvent::Observed(Observation::Apply { time, .. }) => {
                 self.after_applied = WallTime(time.0 + 1)
             }
-            AuditEvent::End => self.is_elected = false,
+            // The rest of the inherited values follows in later turns, with the timestamps of earlier leaders.
+            AuditEvent::Probe(b"leader-for-a-part") => self.has_inherited = true,
+            AuditEvent::Observed(Observation::StepDown { .. })
+            | AuditEvent::Probe(b"leader-proposed-the-rest") => self.has_inherited = false,
+            AuditEvent::End => self.is_elected = self.has_inherited,
             _ => {}
         }
     }

@@ -14,7 +14,7 @@ use super::Mix;
 use crate::sampler::clients::{clients, many_sessions};
 use crate::sampler::{
     Draw, Draws, Family, MILLI, SECOND, Sketch, age, bounds, environment, faults, features, impaired, media,
-    operator, rdma,
+    operator, rdma, space,
 };
 use crate::{groups, strange};
 use seedfast_sim::{Fault, Nanos, Plan};
@@ -101,7 +101,7 @@ fn with_faults(mut sketch: Sketch, draws: &Draws) -> Sketch {
 
     // The other families of faults may overlap with the ones above.
     let when = 500 * MILLI..sketch.heal - 400 * MILLI;
-    let families: [(&str, u64, u64, Family); 15] = [
+    let families: [(&str, u64, u64, Family); 16] = [
         ("stray crashes", 50, 3, faults::stray_crash),
         ("crashes mid-write", 50, 3, faults::crash_mid_write),
         ("late ears", 40, 3, faults::delayed_receiver),
@@ -111,6 +111,7 @@ fn with_faults(mut sketch: Sketch, draws: &Draws) -> Sketch {
         ("late voices", 35, 2, faults::delayed_sender),
         ("degraded", 30, 2, faults::degrade),
         ("starved", 30, 2, faults::starve),
+        ("gaps", 10, 1, space::gaps),
         ("sluggish", 40, 3, faults::slow_process),
         ("odd clocks", 40, 4, |sketch, draw, when| faults::clock_fault(sketch, draw, when, DRIFT)),
         ("tired disks", 30, 2, faults::slow_device),
@@ -230,6 +231,7 @@ fn bounds(sketch: &mut Sketch, draws: &Draws) {
         0 => bounds::large(sketch, &mut draw),
         1..=10 => bounds::small_areas(sketch, &mut draw),
         11..=18 => bounds::slow_syncs(sketch, &mut draw),
+        380.. if sketch.workload.padding <= 1_500 => space::elections_without_decisions(sketch, &mut draw),
         _ => {}
     }
     age::numbers(sketch, &mut draws.of("numbers"));

@@ -1,6 +1,6 @@
 //! A minority stays impaired while clients continue to read and write.
 //!
-//! There are no other faults. At least one node, in half of the runs the leader, is down, cannot send, cannot receive,
+//! There are hardly any other faults. At least one node, in half of the runs the leader, is down, cannot send, cannot receive,
 //! cannot receive from one other node or is cut off from it, has devices that hang or take a hundred times as long, or
 //! has links with a high latency and a low bandwidth. A few nodes recover after seconds and have to catch up, sometimes
 //! over a slow link or without the leader. The others are a quorum and have to serve. In a few runs only one node is
@@ -8,7 +8,9 @@
 //! election timeout.
 
 use super::Mix;
-use crate::sampler::{Draw, Draws, MICRO, MILLI, SECOND, Sketch, bounds, environment, impaired, media};
+use crate::sampler::{
+    Draw, Draws, MICRO, MILLI, SECOND, Sketch, bounds, environment, impaired, media, space,
+};
 use crate::workload::{self, Workload};
 use seedfast_sim::{Disk, Impairment, Nanos, Network, Plan, Target};
 use std::ops::Range;
@@ -49,6 +51,7 @@ fn plan(seed: u64) -> Plan {
             impaired::one_connected_node_with_an_old_ballot(&mut sketch, &mut draw, &strikes)
         }
         77..=83 => leader_with_slow_snapshots(&mut sketch, &mut draw, &strikes),
+        84..=91 => space::small_server_loses_its_leader(&mut sketch, &mut draw),
         _ => impaired::minority(&mut sketch, &mut draws.of("impaired"), &strikes),
     }
     sketch.go_on();

@@ -151,7 +151,13 @@ pub fn small_journal(sketch: &mut Sketch, draw: &mut Draw) {
     let unit = if sketch.workload.sector == 0 { 1 } else { 8 };
     sketch.workload.journal_kib = unit * draw.one_of(&[64, 64, 96, 128]);
     sketch.workload.padding = sketch.workload.padding.min(900);
-    // The log can hold the open slots several times over.
+    // With the usual window, a vote can be so far ahead that the values below it fill the log.
+    if draw.percent(50) {
+        sketch.workload.tail_slots = 1_024;
+        // The smallest logs that meet the inequality for space.
+        sketch.workload.journal_kib = if sketch.workload.sector == 0 { 64 } else { 176 };
+        return;
+    }
     sketch.workload.window = sketch.workload.window.min(draw.between(3, 8));
     sketch.workload.batch_commands = sketch.workload.batch_commands.min(2);
 }

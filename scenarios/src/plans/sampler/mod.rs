@@ -12,6 +12,7 @@ pub mod impaired;
 pub mod media;
 pub mod operator;
 pub mod rdma;
+pub(crate) mod space;
 
 pub use seedfast_harness::sampler::{Draw, Draws, MICRO, MILLI, SECOND, environment, generic};
 

@@ -31,7 +31,7 @@ pub(super) fn pending(random: &mut Random) -> CaseVerdict {
 /// The wait between copies of a report of 64 KiB doubles up to a limit. Other reports are sent at once.
 pub(super) fn long_report(random: &mut Random) -> CaseVerdict {
     let config = Config { batch_bytes: 33 << 10, ..three_voters() };
-    let mut lone = LoneReplica::started(config, Options { segment: 68 << 10, ..SMALL });
+    let mut lone = LoneReplica::started(config, Options { segment: 68 << 10, segments: 12, ..SMALL });
     for (slot, bytes) in (0..).zip([50, 32 << 10, 32 << 10]) {
         lone.propose(&proposal(slot, 1, bytes), 0);
     }
