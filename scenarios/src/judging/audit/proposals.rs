@@ -84,7 +84,7 @@ impl ProposalAudit {
                     "a batch has {} commands",
                     commands.len()
                 );
-                self.causes = self.causes.saturating_sub(1);
+                self.causes = self.causes.saturating_sub(u64::from(term.inherited.is_some()));
                 self.open.push(OpenProposal {
                     slot,
                     voters: PeerSet::EMPTY,

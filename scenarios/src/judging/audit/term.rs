@@ -139,6 +139,8 @@ impl TermAudit {
             AuditEvent::Probe(b"batch-waited") => self.idle_heartbeats = 0,
             AuditEvent::Probe(b"leases-suspended") => self.judge_suspension(turn)?,
             AuditEvent::Input(Input::EndOfBurst) => self.record.has_found_expired = false,
+            // Without a barrier, a read may come before this term applies anything.
+            AuditEvent::Probe(b"no-room-to-lead") => self.applied = turn.status().applied,
             AuditEvent::Probe(b"leader-for-a-part") => self.record.is_inheriting = true,
             AuditEvent::Probe(b"leader-proposed-the-rest") => self.record.inherited = Some(self.record.next),
             AuditEvent::End => {
