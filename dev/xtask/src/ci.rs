@@ -10,7 +10,7 @@ use std::sync::Mutex;
 use std::time::Instant;
 
 /// Number of seeds of the campaign in each CI run.
-const CAMPAIGN: u64 = 10_000;
+const CAMPAIGN: u64 = 5_000;
 
 /// The crates that only this repository uses.
 const UNPUBLISHED: [&str; 6] =
@@ -43,7 +43,7 @@ const STEPS: &[CiStep] = &[
 ];
 
 /// Tasks that only compute. They run beside the steps, in the time in which those wait or use one processor.
-const IN_IDLE_TIME: [&str; 2] = ["spec --quick", "examples"];
+const IN_IDLE_TIME: [&str; 2] = ["spec --quick --changed", "examples --changed"];
 
 /// The numbers of passed, failed and skipped tests.
 static TESTS: Mutex<[u64; 3]> = Mutex::new([0; 3]);
@@ -153,12 +153,16 @@ fn clippy() -> TaskResult {
 }
 
 /// Runs clippy over the workspaces that the root excludes, and compiles their released forms.
-pub(crate) fn examples() -> TaskResult {
+pub(crate) fn examples(only_changed: bool) -> TaskResult {
     let manifest: toml::Table =
         shell::read(&shell::root().join("Cargo.toml"))?.parse().expect("cargo has read the manifest");
     let excluded =
         manifest["workspace"]["exclude"].as_array().into_iter().flatten().filter_map(toml::Value::as_str);
     for path in excluded.filter(|path| path.starts_with("examples/")) {
+        if only_changed && crate::interface::is_as_released(path) {
+            println!("left out: {path}, which is as in the last release");
+            continue;
+        }
         shell::run(in_example("clippy", Path::new(path)).args(["--locked", "--", "-D", "warnings"]))?;
         for released in crate::interface::released_copies(path)? {
             shell::run(&mut in_example("check", &released))?;

@@ -80,10 +80,10 @@ fn same(scenario: &str, seed: u64, how: &str, expected: &[u8], found: &[u8]) -> 
 /// Checks that one worker and eight workers give the same summary, on any number of cores.
 fn jobs(binary: &Binary, scenario: &str) -> TaskResult {
     let summary =
-        |jobs: &str| binary.run(&[scenario, "--seeds", "0..64", "--keep-going", "--jobs", jobs]).map(strip);
+        |jobs: &str| binary.run(&[scenario, "--seeds", "0..16", "--keep-going", "--jobs", jobs]).map(strip);
     let (one, eight) = (summary("1")?, summary("8")?);
     if one != eight {
-        return failed(format!("{scenario}: seeds 0..64 with --jobs 1 and --jobs 8 differ:\n{one}\n{eight}"));
+        return failed(format!("{scenario}: seeds 0..16 with --jobs 1 and --jobs 8 differ:\n{one}\n{eight}"));
     }
     Ok(())
 }

@@ -55,7 +55,11 @@ enum DevelopmentTask {
     /// Checks the style rules that can be checked automatically (dev/xtask/tests/tidy.rs)
     Tidy,
     /// Runs clippy over the examples that are workspaces of their own
-    Examples,
+    Examples {
+        /// Omit those that are as in the last release
+        #[arg(long)]
+        changed: bool,
+    },
     /// Runs published crates as unmodified programs (docs/simulating/found.md)
     Crates(crates::CratesArgs),
     /// Installs Redis, etcd and PostgreSQL, and runs the cluster files (examples/executables/README.md)
@@ -141,7 +145,7 @@ fn run(line: CommandLine) -> TaskResult {
         DevelopmentTask::Ci { steps } => ci::run(&steps),
         DevelopmentTask::Edges => edges::run(),
         DevelopmentTask::Tidy => ci::tidy(),
-        DevelopmentTask::Examples => ci::examples(),
+        DevelopmentTask::Examples { changed } => ci::examples(changed),
         DevelopmentTask::Crates(args) => crates::run(&args),
         DevelopmentTask::Executables(args) => executables::run(&args),
         DevelopmentTask::Suites(args) => suites::run(&args),

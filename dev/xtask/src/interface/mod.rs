@@ -25,6 +25,13 @@ struct Release {
     commit: &'static str,
 }
 
+impl Release {
+    fn has_same(&self, folder: &str) -> bool {
+        let compare = ["diff", "--quiet", self.commit, "--", folder, ":!*.lock", ":!*.md"];
+        shell::text(shell::command("git").args(compare)).is_ok()
+    }
+}
+
 /// The releases, from the oldest. Each has the listings `VERSION.folders`, `VERSION.items` and `VERSION.names`.
 const RELEASES: [Release; 3] = [
     Release { version: "0.1.0", commit: "edcd701" },
@@ -89,6 +96,11 @@ pub(crate) fn run(args: &InterfaceArgs) -> TaskResult {
         shell::write(&file(&format!("{version}.names")), names::record(&args.binaries()?)?)?;
     }
     Ok(())
+}
+
+/// Whether a folder is as in the last release, apart from lock files and pages.
+pub(crate) fn is_as_released(folder: &str) -> bool {
+    RELEASES.last().is_some_and(|release| release.has_same(folder))
 }
 
 /// Returns the path of a checked-in file of this task.

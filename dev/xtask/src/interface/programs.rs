@@ -37,8 +37,7 @@ pub(crate) fn released_copies(folder: &str) -> TaskResult<Vec<PathBuf>> {
     let mut copies = Vec::new();
     for release in &RELEASES {
         let is_listed = listed(&list, release).any(|path| path.strip_suffix('/') == Some(folder));
-        let compare = ["diff", "--quiet", release.commit, "--", folder, ":!*.lock", ":!*.md"];
-        if !is_listed || shell::text(shell::command("git").args(compare)).is_ok() {
+        if !is_listed || release.has_same(folder) {
             continue;
         }
         let tree = scratch(&format!("{folder}-{}", release.version))?;
