@@ -473,6 +473,12 @@ fn scan<'a>(fields: &mut Reader<'a>) -> Result<Command<'a>, Malformed> {
     }
 }
 
+/// Returns whether encoded bytes begin as a set without an expiry. Most commands do, and this saves decoding them.
+#[inline]
+pub(crate) fn is_plain_set(command: &[u8]) -> bool {
+    matches!(command, [SET, flags, ..] if flags >> EXPIRY_SHIFT == 0)
+}
+
 /// Returns whether an encoded command lists keys, or is a transaction with such a command.
 #[inline]
 pub(crate) fn lists_keys(command: &[u8]) -> bool {

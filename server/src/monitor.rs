@@ -1,5 +1,6 @@
 //! Status of a running replica: sections of `INFO`, metrics, readiness, and log messages about changes.
 
+mod alarms;
 mod capacity;
 mod changes;
 mod document;
@@ -146,6 +147,9 @@ impl Monitor {
         };
         let drained = if status.steering.is_drained { ", drained" } else { "" };
         let _ = writeln!(text, "priority: {}{drained}", status.steering.priority);
+        for (name, sentence) in alarms::raised(shared) {
+            let _ = writeln!(text, "alarm: {name}: {sentence}");
+        }
         if status.amnesiac {
             text.push_str("memory: lost; this replica learns and never votes\n");
         }
@@ -175,6 +179,7 @@ impl Monitor {
             line(text, "paxos_priority", status.steering.priority);
             line(text, "paxos_drained", u8::from(status.steering.is_drained));
             line(text, "paxos_learns_only", u8::from(status.amnesiac));
+            line(text, "alarms", Vec::from_iter(alarms::raised(shared).into_keys()).join(","));
             line(text, "paxos_version", shared.get().version());
             line(text, "paxos_foreign_frames", shared.get().foreign_frames());
         });
@@ -238,6 +243,7 @@ impl Monitor {
             runtime.sleep(runtime.now().monotonic + GLANCE).await;
             for (logged, replica) in logged.iter_mut().zip(replicas) {
                 logged.update(replica, service.leader(replica.group()), identity.node);
+                logged.alarms.update(replica, runtime.now().monotonic);
                 replica
                     .store(|store| logged.capacity.update(store, replica.label(), runtime.now().monotonic));
             }

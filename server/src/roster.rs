@@ -9,6 +9,7 @@ use seedfast_core::transport::MeshView;
 use seedfast_core::{NodeId, PeerSet};
 use seedfast_kv::server::Member;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::rc::Rc;
 
@@ -128,6 +129,9 @@ pub(crate) struct GroupDocument {
     pub(crate) configuration: u32,
     pub(crate) members: Vec<MemberDocument>,
     pub(crate) removed: Vec<u8>,
+    /// The sentences of the alarms that are raised, by name.
+    #[serde(default)]
+    pub(crate) alarms: BTreeMap<String, String>,
     pub(crate) replica: serde_json::Value,
 }
 

@@ -1,6 +1,6 @@
 //! A machine behind a pointer, so that scenes and servers are compiled once and not for each machine.
 
-use super::{Chunk, ChunkedMachine};
+use super::{Chunk, ChunkedMachine, CommandSupport};
 use crate::codec::Malformed;
 use crate::time::WallTime;
 use alloc::boxed::Box;
@@ -59,6 +59,18 @@ impl ChunkedMachine for BoxedMachine {
 
     fn version_of(&self, command: &[u8]) -> u8 {
         self.0.version_of(command)
+    }
+
+    fn can_decode(&self, command: &[u8]) -> bool {
+        self.0.can_decode(command)
+    }
+
+    fn support_of(&self, command: &[u8]) -> CommandSupport {
+        self.0.support_of(command)
+    }
+
+    fn refusal(&self, reply: &mut Vec<u8>) {
+        self.0.refusal(reply);
     }
 
     fn is_legacy(&self) -> bool {

@@ -1,6 +1,6 @@
 //! Chunked snapshots for a state machine that encodes and decodes its state at once.
 
-use super::{Chunk, ChunkedMachine, StateMachine};
+use super::{Chunk, ChunkedMachine, CommandSupport, StateMachine};
 use crate::codec::Malformed;
 use crate::time::WallTime;
 use alloc::vec::Vec;
@@ -48,6 +48,18 @@ impl<M: StateMachine> ChunkedMachine for Buffered<M> {
 
     fn digest(&self) -> u64 {
         self.machine.digest()
+    }
+
+    fn can_decode(&self, command: &[u8]) -> bool {
+        self.machine.can_decode(command)
+    }
+
+    fn support_of(&self, command: &[u8]) -> CommandSupport {
+        self.machine.support_of(command)
+    }
+
+    fn refusal(&self, reply: &mut Vec<u8>) {
+        self.machine.refusal(reply);
     }
 
     fn freeze(&mut self) {

@@ -1,5 +1,6 @@
 //! The state machine as a replica runs it, with snapshots that are written and read in chunks.
 
+use super::CommandSupport;
 use crate::codec::Malformed;
 use crate::time::WallTime;
 use alloc::vec::Vec;
@@ -66,10 +67,23 @@ pub trait ChunkedMachine {
     fn configure(&mut self, _settings: &[u8]) {}
 
     /// Returns the first [version](crate::paxos::Config::newest_version) whose builds can apply this command. The
-    /// leader of a group with a lower version refuses it.
+    /// leader of a group with a lower version refuses it, and in a slot of such a version it has no effect.
     fn version_of(&self, _command: &[u8]) -> u8 {
         crate::paxos::FIRST_VERSION
     }
+
+    /// See [`StateMachine::can_decode`](super::StateMachine::can_decode).
+    fn can_decode(&self, _command: &[u8]) -> bool {
+        true
+    }
+
+    /// See [`StateMachine::support_of`](super::StateMachine::support_of).
+    fn support_of(&self, _command: &[u8]) -> CommandSupport {
+        CommandSupport::Enabled
+    }
+
+    /// See [`StateMachine::refusal`](super::StateMachine::refusal).
+    fn refusal(&self, _reply: &mut Vec<u8>) {}
 
     /// Returns whether the group was created by release 0.1.0, which stored its sessions in another layout and did not
     /// limit their replies. The initial state is asked, and all replicas must give the same answer.

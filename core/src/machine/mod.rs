@@ -1,6 +1,6 @@
 //! The deterministic state machine that a user of the core writes. Every replica applies the same commands to it.
 //!
-//! - [`StateMachine`] has five methods, and encodes its state at once. [`Buffered`] adapts it to a
+//! - [`StateMachine`] requires five methods, and encodes its state at once. [`Buffered`] adapts it to a
 //!   [`Replica`](crate::paxos::Replica).
 //! - [`ChunkedMachine`] is what a replica runs. A state that is too large to encode in one turn implements it directly.
 //! - [`BoxedMachine`] is a machine whose type is chosen at run time.
@@ -16,6 +16,19 @@ pub use chunked::{Chunk, ChunkedMachine};
 use crate::codec::Malformed;
 use crate::time::WallTime;
 use alloc::vec::Vec;
+
+/// Whether a command may be applied to a state. A leader responds with
+/// [`Unsupported`](crate::client::Status::Unsupported) unless it is enabled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum CommandSupport {
+    /// The command is applied.
+    Enabled,
+    /// The command is of a later version than the state. If it is in the log all the same, it has no effect.
+    Disabled,
+    /// The command raises the state to a version that this build lacks. If it is in the log, the replica halts.
+    NeedsNewerBuild,
+}
 
 /// A replicated state machine. Everything it does must follow from its state and its arguments alone.
 ///
@@ -41,4 +54,20 @@ pub trait StateMachine: Sized {
 
     /// Returns a digest of the whole state: equal states have equal digests on every machine.
     fn digest(&self) -> u64;
+
+    /// Returns whether this build can decode a command, whatever the state. A leader answers any other with the
+    /// [`refusal`](Self::refusal) and does not log it, so that no later build can give it a meaning.
+    fn can_decode(&self, _command: &[u8]) -> bool {
+        true
+    }
+
+    /// Returns whether a command may be applied to the present state. A machine that gains commands keeps its own
+    /// version in its state, and has a command that raises it (`docs/simulating/state-machine.md`).
+    fn support_of(&self, _command: &[u8]) -> CommandSupport {
+        CommandSupport::Enabled
+    }
+
+    /// Appends the reply to a command that is not applied. It has to equal what [`apply`](Self::apply) replies to an
+    /// invalid command, because that is what a build without the command stores in the client's session.
+    fn refusal(&self, _reply: &mut Vec<u8>) {}
 }

@@ -1,5 +1,6 @@
 //! Why a replica stops by itself.
 
+use super::Slot;
 use super::observe::{HaltCause, Observation, observe};
 use crate::journal::Refusal;
 use crate::outbox::Outbox;
@@ -26,6 +27,10 @@ pub(crate) enum HaltReason {
     Version(u8),
     /// The replica's own snapshot matches its checksums and cannot be decoded. One from a peer would overwrite it.
     SnapshotFormat,
+    /// The log does not show whether an earlier release executed or refused a command of this slot.
+    AmbiguousCommand(Slot),
+    /// The state machine cannot follow a command of this slot.
+    NewerCommand(Slot),
 }
 
 impl HaltReason {
@@ -63,6 +68,7 @@ impl HaltReason {
             // No data is lost: the device or the transport was set up for smaller batches.
             HaltReason::Segments(_) | HaltReason::Frames(_) => HaltCause::Foreign,
             HaltReason::Settings | HaltReason::Version(_) | HaltReason::SnapshotFormat => HaltCause::Foreign,
+            HaltReason::AmbiguousCommand(_) | HaltReason::NewerCommand(_) => HaltCause::Foreign,
             HaltReason::Storage | HaltReason::Region => HaltCause::Device,
             HaltReason::Full => HaltCause::Full,
         }
@@ -82,6 +88,14 @@ impl HaltReason {
             ),
             HaltReason::Version(version) => alloc::format!(
                 "the group was upgraded to version {version}, which this build does not support: start a newer one"
+            ),
+            HaltReason::AmbiguousCommand(slot) => alloc::format!(
+                "slot {slot} has a command from before the upgrade that added it, and the log does not show whether it \
+                 took effect: start the release that served last, take a snapshot (SEEDFAST SNAPSHOT), then start \
+                 this one again"
+            ),
+            HaltReason::NewerCommand(slot) => alloc::format!(
+                "slot {slot} raises the state machine to a version that this build does not support: start a newer one"
             ),
             HaltReason::SnapshotFormat => {
                 "the snapshot is intact and has a format that this build does not know: start the build that wrote it, \

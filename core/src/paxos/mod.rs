@@ -13,6 +13,7 @@ mod candidate;
 mod config;
 pub mod control;
 mod device_check;
+mod digests;
 mod election;
 mod ended;
 mod follower;
@@ -22,6 +23,7 @@ mod grantor;
 mod leader;
 mod learner;
 mod log;
+mod meaning;
 mod members;
 #[doc(hidden)]
 pub mod observe;

@@ -8,10 +8,13 @@ mod encoding;
 
 use super::{Ballot, Members, Slot, ValueId};
 use crate::codec::{Malformed, Reader};
-use crate::id::{NodeId, PeerSet, SessionId};
+use crate::id::{NodeId, ObservationKind, PeerSet, SessionId};
 use crate::outbox::Outbox;
 use crate::time::WallTime;
 use alloc::vec::Vec;
+
+/// The kind of the observation that precedes the `Apply` of a slot with settings: `value id u64 | version u8`.
+pub const VERSION_DECIDED: ObservationKind = ObservationKind(64);
 
 /// A vote: slot, ballot and value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,6 +4,7 @@
 
 use super::acceptor::Acceptor;
 use super::candidate::Candidate;
+use super::digests::DigestCheck;
 use super::election::{Election, PreCandidate};
 use super::grantor::Grantor;
 use super::leader::Leader;
@@ -53,6 +54,7 @@ pub(crate) struct Paxos {
     pub(crate) repair: Repair,
     pub(crate) grantor: Grantor,
     pub(crate) versions: Versions,
+    pub(crate) digests: DigestCheck,
     /// The memory for one-sided accepts, if this replica has a second device.
     pub(crate) region: Option<Box<Region>>,
     /// Number of frames that were refused because they belong to another cluster or group.
@@ -78,6 +80,7 @@ impl Paxos {
             repair,
             grantor,
             versions,
+            digests: DigestCheck::default(),
             region: None,
             foreign_frames: 0,
             catch_up_goal,

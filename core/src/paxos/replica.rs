@@ -16,7 +16,7 @@ use super::service::{Service, Waiter};
 use super::sessions::Sessions;
 use super::{Ballot, Members, Slot, control, wire};
 use crate::client::{REQUEST_HEADER, RESPONSE_HEADER, Status};
-use crate::id::{GroupId, Kind, NodeId};
+use crate::id::{GroupId, Kind, NodeId, PeerSet};
 use crate::input::Input;
 use crate::machine::ChunkedMachine;
 use crate::outbox::Outbox;
@@ -144,6 +144,17 @@ impl<M: ChunkedMachine> Replica<M> {
         self.paxos()?.versions.of(peer)
     }
 
+    /// The members whose state machines had another digest after the same slots, at the last comparison. A leader is
+    /// compared with all members at every 20th heartbeat, and a follower only with its leader.
+    pub fn differing_peers(&self) -> PeerSet {
+        self.paxos().map_or(PeerSet::EMPTY, |paxos| paxos.digests.differing.and(paxos.acceptor.members.all()))
+    }
+
+    /// The first slot that this incarnation applied with a command that the group's version still lacks. It was refused.
+    pub fn first_refused_slot(&self) -> Option<Slot> {
+        self.service.definition.gate.first_refused()
+    }
+
     /// For how long another voter has not replied to this replica, or `None` if this replica does not lead.
     pub fn silence_of(&self, voter: NodeId, now: Now) -> Option<Duration> {
         let Role::Leader(leader) = &self.paxos()?.role else { return None };
@@ -229,7 +240,7 @@ impl<M: ChunkedMachine> Replica<M> {
                 {
                     let mut running = Box::new(restart.finish(now, &self.config, out)?);
                     // This installs the snapshot, and applies the decided slots after it.
-                    running.follow_up(&mut self.service, now, out);
+                    running.follow_up(&mut self.service, now, out)?;
                     self.state = ReplicaState::Running(running);
                 }
             }

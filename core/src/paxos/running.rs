@@ -5,6 +5,7 @@ use super::Slot;
 use super::batch::{BatchCommand, largest_payload};
 use super::control;
 use super::ended::HaltReason;
+use super::meaning;
 use super::observe::{Observation, observe};
 use super::protocol::{Paxos, Role};
 use super::service::{PendingRead, Service, Waiter};
@@ -12,8 +13,7 @@ use super::snapshots::Snapshots;
 use super::storage::Storage;
 use super::timer::Timer;
 use super::turn::{Effects, StorageTurn, Turn};
-use super::versions::NEWEST_VERSION;
-use super::wire::{FrameError, Message, epoch_of};
+use super::wire::{DigestFrame, FrameError, Message, epoch_of};
 use crate::buffer::Buffer;
 use crate::client::{REQUEST_HEADER, Request, Status, Verb};
 use crate::id::{Kind, NodeId, OperationId};
@@ -51,7 +51,7 @@ impl Running {
     ) -> Result<(), HaltReason> {
         let ends_burst = matches!(input, Input::EndOfBurst);
         self.on_input(service, now, input, out)?;
-        self.follow_up(service, now, out);
+        self.follow_up(service, now, out)?;
         if !self.paxos.supports_version() {
             return Err(HaltReason::Version(self.paxos.versions.current));
         }
@@ -77,6 +77,10 @@ impl Running {
         let Running { paxos, storage, snapshots, effects } = self;
         let turn = &mut StorageTurn { now, storage, effects, out };
         match input {
+            Input::Receive { from, kind: DigestFrame::KIND, frame, .. } => {
+                paxos.digests.receive(&paxos.acceptor, from, &frame);
+                paxos.digests.compare(&paxos.acceptor, &service.machine, service.applied(), turn.out);
+            }
             Input::Receive { from, kind, frame, .. } => receive(paxos, snapshots, turn, from, kind, &frame),
             Input::Request { group, connection, session, sequence, bytes } => {
                 let waiter = Waiter { connection, session, sequence };
@@ -91,7 +95,7 @@ impl Running {
                 Some(Timer::Storage) => turn.storage.journal.retry(turn.out),
                 Some(Timer::Rest) => turn.storage.on_idle_timer(turn.out),
                 Some(Timer::Snapshot) => snapshots.on_timer(paxos, turn),
-                Some(timer) => turn.step(|turn| on_timer(paxos, &service.machine, turn, timer)),
+                Some(timer) => turn.step(|turn| on_timer(paxos, service, turn, timer)),
                 None => {}
             },
             Input::Completed { op, result } => return completed(paxos, snapshots, turn, op, result),
@@ -136,7 +140,11 @@ impl Running {
 
 /// Processes a timer of the protocol. An idle leader's heartbeats are also the occasion to let time pass in the log.
 #[inline(never)]
-fn on_timer(paxos: &mut Paxos, machine: &impl ChunkedMachine, turn: &mut Turn<'_>, timer: Timer) {
+fn on_timer(paxos: &mut Paxos, service: &Service<impl ChunkedMachine>, turn: &mut Turn<'_>, timer: Timer) {
+    let machine = &service.machine;
+    if timer == Timer::Heartbeat {
+        paxos.digests.on_heartbeat(&paxos.acceptor, machine, service.applied(), turn.out);
+    }
     paxos.on_timer(turn, timer);
     if let (Timer::Heartbeat, Role::Leader(leader)) = (timer, &mut paxos.role)
         && leader.next() <= paxos.acceptor.log.decided()
@@ -290,19 +298,9 @@ fn request<M: ChunkedMachine>(
                 waiter.respond(Status::Done, Some(acceptor.me), reply, turn.out);
                 return Ok(());
             }
-            // A replica with an older build would apply this command differently (I38). It skips queries.
-            let version = paxos.versions.usable();
-            if version < NEWEST_VERSION
-                && request.verb != Verb::QueryInLog
-                && service.machine.version_of(request.payload) > version
-            {
-                turn.out.sometimes(true, "command-too-new");
-                // The upgrade may be among the slots of earlier leaders.
-                return Err(if leader.has_caught_up(acceptor) {
-                    Status::Unsupported
-                } else {
-                    Status::Overloaded
-                });
+            if let Err((status, reply)) = meaning::admit(service, leader, acceptor, &request, turn.out) {
+                waiter.respond(status, Some(acceptor.me), &reply, turn.out);
+                return Ok(());
             }
             // A copy of a command that is still in flight is proposed as well. In a session only the first copy has an
             // effect, and the second gets its reply from the table (I13).
@@ -328,21 +326,24 @@ impl Running {
     /// The order matters. A leader that lost its leadership first responds to its waiting requests: a slot that is
     /// applied afterwards may hold another leader's batch, whose results belong to other clients. Reads come last,
     /// because they see what was applied.
+    ///
+    /// # Errors
+    /// A decided command cannot be applied.
     #[inline(always)]
     pub(crate) fn follow_up<M: ChunkedMachine>(
         &mut self,
         service: &mut Service<M>,
         now: Now,
         out: &mut Outbox,
-    ) {
+    ) -> Result<(), HaltReason> {
         if !self.effects.tasks.is_empty() || self.paxos.acceptor.log.reached.is_some() {
             self.run_tasks(service, now, out);
         }
         if service.applied() < self.paxos.acceptor.log.decided() {
-            self.apply(service, now, out);
+            self.apply(service, now, out)?;
         }
         if !self.snapshots.is_idle(&self.paxos, &self.storage) {
-            self.work_on_snapshot(service, now, out);
+            self.work_on_snapshot(service, now, out)?;
         }
         if self.paxos.grantor.is_pending() || !service.follower_reads.is_empty() {
             service.serve_follower_reads(&mut self.paxos, now, out);
@@ -350,6 +351,7 @@ impl Running {
         if service.reads() > 0 || service.is_busy() {
             self.serve_reads(service, now, out);
         }
+        Ok(())
     }
 
     /// Enters a configuration that was decided, and does what the protocol requested of the other parts.
@@ -383,7 +385,12 @@ impl Running {
     /// Applies all decided slots in order (I11), and takes a snapshot when one is due. A replica without a state
     /// applies nothing, because these slots follow a snapshot that it has yet to read or to fetch.
     #[inline(never)]
-    fn apply<M: ChunkedMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
+    fn apply<M: ChunkedMachine>(
+        &mut self,
+        service: &mut Service<M>,
+        now: Now,
+        out: &mut Outbox,
+    ) -> Result<(), HaltReason> {
         while self.paxos.acceptor.has_state
             && service.applied() < self.paxos.acceptor.log.decided()
             && self.paxos.supports_version()
@@ -391,7 +398,7 @@ impl Running {
             let (slot, acceptor) = (service.applied(), &self.paxos.acceptor);
             let value = acceptor.log.chosen(slot).cloned();
             invariant!("I11", value.is_some(), "slot {slot} is decided and its value is not held");
-            let Some(value) = value else { return };
+            let Some(value) = value else { break };
             // Requests wait only for slots that this node proposed as the current leader, so the responses are for the
             // right clients.
             let waiters = service.waiters_of(slot);
@@ -399,12 +406,12 @@ impl Running {
                 // These clients may send their next commands at once, and the open batch may wait for them.
                 leader.answered(waiters.len());
             }
-            if let Some(settings) = service.apply(&value, waiters, acceptor.me, out)
-                && settings.cluster == acceptor.members.cluster
-            {
-                service.adopt(settings);
+            if let Some(settings) = service.apply(&value, waiters, acceptor.me, out) {
+                service.adopt(settings, acceptor.members.cluster);
                 self.paxos.versions.current = self.paxos.versions.current.max(service.version());
             }
+            service.definition.gate.check(&service.machine, &acceptor.config)?;
+            self.paxos.digests.compare(acceptor, &service.machine, service.applied(), out);
             ensures!(
                 "I11",
                 service.applied() <= acceptor.log.decided(),
@@ -416,6 +423,7 @@ impl Running {
                 self.take_snapshot(service, now, out);
             }
         }
+        Ok(())
     }
 
     /// Starts a snapshot of the current state if one is due.
@@ -431,7 +439,12 @@ impl Running {
     /// Does a bounded part of the current snapshot task. If that installed a snapshot, applies the decided slots that
     /// follow.
     #[inline(never)]
-    fn work_on_snapshot<M: ChunkedMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
+    fn work_on_snapshot<M: ChunkedMachine>(
+        &mut self,
+        service: &mut Service<M>,
+        now: Now,
+        out: &mut Outbox,
+    ) -> Result<(), HaltReason> {
         // A snapshot can become due without a newly applied slot: because a peer or an operator requested it, or
         // because the delay after one that did not fit has passed.
         self.take_snapshot(service, now, out);
@@ -440,13 +453,13 @@ impl Running {
         // Installing a fetched snapshot ends this node's leadership. As in `follow_up`, its clients get their responses
         // before later slots are applied.
         self.run_tasks(service, now, out);
-        let Some(head) = installed else { return };
+        let Some(head) = installed else { return Ok(()) };
         let (slot, digest) = (head.slot, service.digest());
         // The replica that took the snapshot made the header from its state at that slot. It has the digest, and also the
         // members and settings, which this replica must pass on with its own snapshots.
         ensures!("I21", service.head() == head, "the state restored from the snapshot below {slot} differs");
         observe(out, || Observation::Install { slot, digest });
-        self.apply(service, now, out);
+        self.apply(service, now, out)
     }
 
     /// Serves the reads that a quorum has confirmed, up to the limit of one burst.

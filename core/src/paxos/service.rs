@@ -6,14 +6,15 @@ use super::batch::{BatchCommand, BatchCommands, time_of};
 use super::follower_reads::FollowerRead;
 use super::leader::ReadPoint;
 use super::log::Value;
+use super::meaning::CommandGate;
 use super::members::Members;
-use super::observe::{CommandSeen, Observation};
+use super::observe::{CommandSeen, Observation, VERSION_DECIDED};
 use super::sessions::{NotExecuted, Sessions};
 use super::snapshot::SnapshotHeader;
 use super::versions::{FIRST_VERSION, GroupSettings};
 use crate::buffer::Buffer;
 use crate::client::{Response, Status, Verb};
-use crate::id::{ConnectionId, NodeId, SessionId};
+use crate::id::{ClusterId, ConnectionId, NodeId, SessionId};
 use crate::machine::ChunkedMachine;
 use crate::outbox::Outbox;
 use crate::random::mix;
@@ -73,12 +74,14 @@ pub(crate) struct PendingRead {
 }
 
 /// What the applied slots have decided about the group itself. Snapshots contain it.
-#[derive(Default)]
-struct GroupDefinition {
+pub(crate) struct GroupDefinition {
     /// The configuration of the last stop-sign.
     members: Option<Members>,
     /// Without settings, those of this replica apply.
     settings: Option<GroupSettings>,
+    /// See [`SnapshotHeader::inherited`].
+    inherited: Option<GroupSettings>,
+    pub(crate) gate: CommandGate,
 }
 
 pub(crate) struct Service<M> {
@@ -94,7 +97,7 @@ pub(crate) struct Service<M> {
     reads: VecDeque<PendingRead>,
     /// The reads that wait at a follower, in ascending order of how recent a state they need.
     pub(crate) follower_reads: VecDeque<FollowerRead>,
-    definition: GroupDefinition,
+    pub(crate) definition: GroupDefinition,
     spare: Vec<Vec<Waiter>>,
     reply: Vec<u8>,
     /// Bytes of the responses to queries in this burst so far.
@@ -113,7 +116,12 @@ impl<M: ChunkedMachine> Service<M> {
             waiting: VecDeque::new(),
             reads: VecDeque::new(),
             follower_reads: VecDeque::new(),
-            definition: GroupDefinition::default(),
+            definition: GroupDefinition {
+                members: None,
+                settings: None,
+                inherited: None,
+                gate: CommandGate::new(None),
+            },
             spare: Vec::new(),
             reply: Vec::new(),
             answered: 0,
@@ -140,6 +148,7 @@ impl<M: ChunkedMachine> Service<M> {
             digest: self.digest(),
             members: self.definition.members.clone(),
             settings: self.definition.settings.clone(),
+            inherited: self.definition.inherited.clone(),
         }
     }
 
@@ -151,6 +160,8 @@ impl<M: ChunkedMachine> Service<M> {
         (self.applied, self.time) = (head.slot, head.time);
         self.definition.members.clone_from(&head.members);
         self.definition.settings.clone_from(&head.settings);
+        self.definition.inherited.clone_from(&head.inherited);
+        self.definition.gate = CommandGate::new(head.settings.as_ref().or(head.inherited.as_ref()));
     }
 
     /// The version of the group as of the applied slots.
@@ -158,15 +169,25 @@ impl<M: ChunkedMachine> Service<M> {
         self.definition.settings.as_ref().map_or(FIRST_VERSION, |settings| settings.version)
     }
 
-    /// Applies settings that were decided. Only the first ones set limits, because the state may exceed later ones.
-    pub(crate) fn adopt(&mut self, decided: GroupSettings) {
-        if let Some(settings) = &mut self.definition.settings {
-            settings.version = settings.version.max(decided.version);
-        } else {
-            self.sessions.set_limits(decided.sessions);
-            self.machine.configure(&decided.machine);
-            self.definition.settings = Some(decided);
+    /// Applies settings that were decided. Only the first ones of this `cluster` set limits, because the state may
+    /// exceed later ones.
+    pub(crate) fn adopt(&mut self, decided: GroupSettings, cluster: ClusterId) {
+        let GroupDefinition { settings, inherited, gate, .. } = &mut self.definition;
+        gate.settle(&decided);
+        let decided = GroupSettings { is_strict: false, ..decided };
+        match settings {
+            Some(_) if decided.cluster != cluster => {}
+            Some(settings) => settings.version = settings.version.max(decided.version),
+            None if decided.cluster == cluster => {
+                self.sessions.set_limits(decided.sessions);
+                self.machine.configure(&decided.machine);
+                *settings = Some(decided);
+                *inherited = None;
+            }
+            None if decided.version > gate.version => *inherited = Some(decided),
+            None => {}
         }
+        gate.version = settings.as_ref().or(inherited.as_ref()).map_or(FIRST_VERSION, |found| found.version);
     }
 }
 
@@ -263,7 +284,12 @@ impl<M: ChunkedMachine> Service<M> {
             self.execute_all(batch, move || waiters.next(), me, out)
         };
         // The settings of another cluster count too: one that was restored from backups repeats that cluster's history.
-        if settings.is_some() {
+        if let Some(settings) = &settings {
+            if out.observing() {
+                out.observe(VERSION_DECIDED, |bytes| {
+                    bytes.extend(value.id.0.to_le_bytes().iter().chain(&[settings.version]));
+                });
+            }
             self.sessions.migrate();
             self.machine.migrate();
         }
@@ -319,7 +345,7 @@ impl<M: ChunkedMachine> Service<M> {
         // Every replica stores the reply, although only the leader responds. If the leader fails first, the client sends
         // the command again, and the next leader needs the reply (I13).
         let executed = self.sessions.execute_once(command, self.applied, |reply| {
-            self.machine.apply(self.time, payload, reply);
+            self.definition.gate.apply(&mut self.machine, (self.applied, self.time), payload, reply);
             if let Some(waiter) = waiter {
                 waiter.respond_within_limit(&mut self.answered, me, reply, out);
             }
@@ -384,7 +410,8 @@ impl<M: ChunkedMachine> Service<M> {
             }
             // Without a session, a command that the client sent twice is executed twice.
             (Verb::Once, _) => {
-                self.machine.apply(self.time, payload, &mut self.reply);
+                let at = (self.applied, self.time);
+                self.definition.gate.apply(&mut self.machine, at, payload, &mut self.reply);
                 if let Some(waiter) = waiter {
                     waiter.respond_within_limit(&mut self.answered, me, &self.reply, out);
                 }

@@ -44,20 +44,22 @@ pub(crate) struct SnapshotHeader {
     pub(crate) members: Option<Members>,
     /// The settings at `slot`, unless the group has version 1.
     pub(crate) settings: Option<GroupSettings>,
+    /// Until a restored cluster has settings, those of the cluster that was backed up. Only their version applies.
+    pub(crate) inherited: Option<GroupSettings>,
 }
 
 impl SnapshotHeader {
-    /// Decodes a complete header, without the settings of another cluster than `cluster`.
+    /// Decodes a complete header for a replica of `cluster`.
     fn decode(bytes: &[u8], cluster: ClusterId) -> Result<Self, Malformed> {
         let mut fields = Reader::new(bytes);
         let encoding = fields.u8()?;
         let (slot, time, digest) = (Slot(fields.u64()?), WallTime(fields.u64()? as i64), fields.u64()?);
-        let mut head = SnapshotHeader { slot, time, digest, members: None, settings: None };
+        let mut head = SnapshotHeader { slot, time, digest, members: None, settings: None, inherited: None };
         if encoding != VERSION {
             let mut fields = Reader::new(fields.block()?);
             if encoding == WITH_SETTINGS {
-                head.settings =
-                    Some(GroupSettings::decode(fields.block()?)?).filter(|found| found.cluster == cluster);
+                head.settings = Some(GroupSettings::decode(fields.block()?)?);
+                head.inherited = head.settings.take_if(|found| found.cluster != cluster);
             }
             let members = Some(fields.bytes(fields.remaining())?).filter(|bytes| !bytes.is_empty());
             head.members = members.map(Members::decode).transpose()?;
@@ -123,8 +125,9 @@ impl SnapshotWriter {
         machine.freeze();
         sessions.freeze();
         piece.clear();
+        let settings = head.settings.as_ref().or(head.inherited.as_ref());
         let encoding = match head {
-            SnapshotHeader { settings: Some(_), .. } => WITH_SETTINGS,
+            _ if settings.is_some() => WITH_SETTINGS,
             SnapshotHeader { members: Some(_), .. } => WITH_MEMBERS,
             // A cluster that was restored from a migrated one has no settings of its own at first.
             _ if sessions.is_migrated() => WITH_MEMBERS,
@@ -136,7 +139,7 @@ impl SnapshotWriter {
         piece.u64(head.digest);
         if encoding != VERSION {
             block_of(piece, |piece| {
-                if let Some(settings) = &head.settings {
+                if let Some(settings) = settings {
                     block_of(piece, |piece| settings.append_to(piece));
                 }
                 piece.extend(head.members.iter().flat_map(Members::encode));
@@ -373,9 +376,9 @@ mod tests {
             let initial = Members::initial(crate::ClusterId(1), crate::PeerSet::first(3));
             let members = (before.len() % 2 == 1).then(|| initial.promoted(crate::NodeId(3)));
             let settings =
-                GroupSettings { cluster: ClusterId(0), version: 2, sessions: [8, 4, 1 << 10], machine: during.clone().into() };
+                GroupSettings { cluster: ClusterId(0), version: 2, sessions: [8, 4, 1 << 10], machine: during.clone().into(), is_strict: false };
             let (slot, settings) = (Slot(before.len() as u64), (during.len() % 2 == 1).then_some(settings));
-            let head = SnapshotHeader { slot, time: WallTime(-7), digest, members, settings };
+            let head = SnapshotHeader { slot, time: WallTime(-7), digest, members, settings, inherited: None };
             let (bytes, name) = written(&mut Buffered::new(machine.get().clone()), &mut sessions, head.clone(), most);
             prop_assert_eq!(name.checksum, crate::checksum::xxh3_64(&bytes));
             prop_assert_eq!((name.slot, name.bytes), (head.slot, bytes.len() as u64));

@@ -181,7 +181,8 @@ impl Paxos {
     /// Whether new requests should wait outside the replica, because leadership is changing as planned.
     pub(crate) fn holds_requests(&self) -> bool {
         match &self.role {
-            Role::Leader(leader) => leader.is_finishing(),
+            // Until a leader's settings are applied, it would have to reject the commands that need them.
+            Role::Leader(leader) => leader.is_finishing() || self.versions.current < self.versions.usable(),
             _ => self.steering.expects_leader && self.leader.is_none(),
         }
     }

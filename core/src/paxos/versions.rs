@@ -11,7 +11,7 @@
 //! | 3 | commands that need it |
 //!
 //! ```text
-//! settings: cluster u128 | version u8 | sessions u32 | session_window u32 | session_bytes u32 | machine block
+//! settings: cluster u128 | version u8 | sessions u32 | session_window u32 | session_bytes u32 | machine block | [strict u8 = 1]
 //! ```
 //! In the log these bytes follow the last command of a batch. Later versions may append fields.
 
@@ -45,13 +45,17 @@ pub(crate) struct GroupSettings {
     pub(crate) sessions: [u32; 3],
     /// [`ChunkedMachine::settings`].
     pub(crate) machine: Buffer,
+    /// Whether their leader [refuses](super::meaning) logged commands of later versions, as all do since release 0.1.3.
+    /// Earlier releases ignore this field, and snapshots do not contain it.
+    pub(crate) is_strict: bool,
 }
 
 impl GroupSettings {
     /// Returns the settings that a replica proposes if its group has none.
     pub(crate) fn own(cluster: ClusterId, config: &Config, machine: &impl ChunkedMachine) -> Self {
         let sessions = [config.sessions, config.session_window, config.session_bytes];
-        GroupSettings { cluster, version: config.least_version, sessions, machine: machine.settings().into() }
+        let machine = machine.settings().into();
+        GroupSettings { cluster, version: config.least_version, sessions, machine, is_strict: true }
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
@@ -65,6 +69,7 @@ impl GroupSettings {
         bytes.u8(self.version);
         self.sessions.iter().for_each(|limit| bytes.u32(*limit));
         bytes.block(&self.machine);
+        bytes.extend(self.is_strict.then_some(1));
     }
 
     /// # Errors
@@ -76,6 +81,7 @@ impl GroupSettings {
             version: fields.u8()?,
             sessions: [fields.u32()?, fields.u32()?, fields.u32()?],
             machine: Buffer::copy_from(fields.block()?),
+            is_strict: fields.u8() == Ok(1),
         };
         let is_valid = settings.version > FIRST_VERSION
             && bytes.len() <= LONGEST_SETTINGS
@@ -102,8 +108,8 @@ impl Versions {
         Versions { current: FIRST_VERSION, own, peers: [0; MAX_NODES] }
     }
 
-    /// The version that this node's proposals may use while it leads. Its first slot raises a lower one to
-    /// [`Config::least_version`], and they follow that slot.
+    /// The version of the group once this node's first slot as leader is applied, which raises a lower one to
+    /// [`Config::least_version`].
     pub(crate) fn usable(&self) -> u8 {
         self.current.max(self.own.version)
     }

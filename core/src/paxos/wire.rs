@@ -8,11 +8,13 @@
 //! `docs/internals/paxos.md` has the table of messages.
 
 mod describe;
+mod digest;
 mod entries;
 mod fields;
 mod messages;
 
 pub use describe::describe;
+pub use digest::DigestFrame;
 pub(crate) use entries::Filling;
 pub use entries::{Entry, least_frame_limit};
 pub use messages::{

@@ -8,6 +8,7 @@ mod decided;
 mod implausible;
 mod lab;
 mod leases;
+mod meaning;
 mod members;
 mod phase_one;
 mod replica;

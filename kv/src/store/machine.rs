@@ -1,8 +1,7 @@
 //! The store as the state machine of a replica.
 
 use super::Store;
-use crate::command::{Command, lists_keys};
-use crate::expiry::Expiry;
+use crate::command::{Command, is_plain_set, lists_keys};
 use crate::limits::Limits;
 use crate::lineage::Lineage;
 use crate::reply::{Error, Reply};
@@ -33,11 +32,27 @@ impl Store {
     }
 }
 
+/// Returns the first version with a command. `added` is that of the commands that release 0.1.1 added without a version.
+fn needed_version(command: &[u8], added: u8) -> u8 {
+    if is_plain_set(command) {
+        return FIRST_VERSION;
+    }
+    match Command::decode(command) {
+        Ok(Command::Set { .. } | Command::Expire { .. } | Command::TimeToLive { .. }) => WITH_EXPIRY,
+        Ok(Command::Scan { .. } | Command::Keys { .. } | Command::Flush) => WITH_KEYSPACE,
+        Ok(Command::Take { .. } | Command::Type { .. } | Command::Revision) => added,
+        Ok(Command::Transaction { commands, .. }) => {
+            commands.iter().map(|part| needed_version(part, added)).fold(added, u8::max)
+        }
+        _ => FIRST_VERSION,
+    }
+}
+
 impl ChunkedMachine for Store {
     fn apply(&mut self, time: WallTime, command: &[u8], reply: &mut Vec<u8>) {
-        // The slot with the settings may be lost with its leader, while a later command of that leader is decided. A
-        // legacy snapshot has no place for the effects of such a command.
-        if self.table.lineage() == Lineage::Legacy && self.version_of(command) > FIRST_VERSION {
+        // A legacy snapshot has no place for the effects of a newer command. No replica passes one before the migration,
+        // but a program that uses the store by itself may.
+        if self.table.lineage() == Lineage::Legacy && needed_version(command, FIRST_VERSION) > FIRST_VERSION {
             self.migrate();
         }
         self.advance(time);
@@ -87,15 +102,17 @@ impl ChunkedMachine for Store {
     }
 
     fn version_of(&self, command: &[u8]) -> u8 {
-        match Command::decode(command) {
-            Ok(Command::Set { expiry: Expiry::Never, .. }) => FIRST_VERSION,
-            Ok(Command::Set { .. } | Command::Expire { .. } | Command::TimeToLive { .. }) => WITH_EXPIRY,
-            Ok(Command::Scan { .. } | Command::Keys { .. } | Command::Flush) => WITH_KEYSPACE,
-            Ok(Command::Transaction { commands, .. }) => {
-                commands.iter().map(|part| self.version_of(part)).fold(FIRST_VERSION, u8::max)
-            }
-            _ => FIRST_VERSION,
-        }
+        // Release 0.1.0 refused the commands that 0.1.1 added to version 1, so its groups get them with their migration.
+        let added = if self.table.lineage() == Lineage::Legacy { WITH_EXPIRY } else { FIRST_VERSION };
+        needed_version(command, added)
+    }
+
+    fn can_decode(&self, command: &[u8]) -> bool {
+        Command::decode(command).is_ok()
+    }
+
+    fn refusal(&self, reply: &mut Vec<u8>) {
+        Reply::Error(Error::Malformed).encode(reply);
     }
 
     fn is_legacy(&self) -> bool {

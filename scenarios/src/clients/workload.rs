@@ -129,6 +129,9 @@ settings! {
     version = NEWEST_VERSION as u64, "version", 2..=3, before 2, "The newest version that the current build supports.";
     old_version = 1, "old-version", 1..=2, before 1, "The version of old builds, and of a group that is founded with them.";
     old_builds_millis = 0, "old-builds-millis", 0..=60_000, before 0, "Until this time, voters may start with an old build; 0: the group is founded with the newest version.";
+    legacy = 0, "legacy", 0..=1, before 0, "1: release 0.1.0 created the store, and the first leader with the current build migrates it.";
+    flush_percent = 0, "flush-percent", 0..=100, before 0, "The percentage of the commands on all keys that may be a flush.";
+    obstinate = 0, "obstinate", 0..=1, before 0, "1: clients send commands that have to be refused, and go on in the same session.";
     other_defaults = 0, "other-defaults", 0..=1, before 0, "Whether replicas that start after the first decision have other limits than the group.";
     clock_drift = SHIPPED.clock_drift as u64, "clock-drift", 0..=250_000, before 0, "The bound of the clocks' drift that leases rely on, in parts per million; 0: no leases.";
     unleased_percent = 0, "unleased-percent", 0..=100, before 0, "The percentage of restarts after which a replica runs without leases.";

@@ -20,8 +20,10 @@ const PROTOCOL: &[(&str, &str)] = &[
     ("command-decided-twice", "A command was decided in two slots and executed once."),
     ("command-refused", "A leader refused a command because it had no room for it."),
     ("command-too-new", "A leader refused a command that older builds cannot apply."),
+    ("command-unknown", "A leader refused a command that it cannot decode."),
     ("decided-out-of-order", "A slot was decided before an earlier one."),
     ("device-full", "A write found the device full and was repeated."),
+    ("digests-compared", "A replica compared its state with that of its leader."),
     ("frame-refused", "A replica refused a frame that no correct peer sends."),
     (
         "handover-given-up",

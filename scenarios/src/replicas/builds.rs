@@ -25,8 +25,9 @@ pub(crate) struct Builds {
 
 impl Builds {
     /// Returns the state machine in its initial state.
-    pub(crate) fn initial(&self) -> BoxedMachine {
-        self.machine.as_ref().map_or_else(|| BoxedMachine::new(Store::new()), TestedMachine::initial)
+    pub(crate) fn initial(&self, workload: &Workload) -> BoxedMachine {
+        let store = || BoxedMachine::new(initial_store(workload, Limits::DEFAULT));
+        self.machine.as_ref().map_or_else(store, TestedMachine::initial)
     }
 
     /// Returns the replica for the next incarnation of `node`.
@@ -48,16 +49,28 @@ impl Builds {
         let is_odd = draw % 2 == 1;
         let is_old = now < workload.old_builds_millis * 1_000_000
             && usize::from(node.0) < config.voters.len()
-            && (now == 0 || is_odd);
+            && (now == 0 || is_odd || workload.legacy == 1);
         if is_old {
-            return Box::new(OldBuild::new(workload.old_version as u8, config, Store::with_limits(limits)));
+            return Box::new(OldBuild::new(
+                workload.old_version as u8,
+                config,
+                initial_store(workload, limits),
+            ));
+        }
+        if workload.legacy == 1 {
+            config.least_version = config.newest_version;
         }
         if workload.other_defaults == 1 && self.is_founded {
             (config.sessions, config.session_window, config.session_bytes) = (1, 1, 1);
             limits = Limits { value: 1, total: 1, ..limits };
         }
-        current_build(config, Store::with_limits(limits), workload)
+        current_build(config, initial_store(workload, limits), workload)
     }
+}
+
+/// Returns the empty store of a workload.
+pub(crate) fn initial_store(workload: &Workload, limits: Limits) -> Store {
+    if workload.legacy == 1 { Store::legacy(limits) } else { Store::with_limits(limits) }
 }
 
 fn current_build(

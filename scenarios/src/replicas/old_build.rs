@@ -16,8 +16,8 @@ use seedfast_core::{
 use seedfast_kv::{Command, Expiry, Store};
 use seedfast_sim::CLUSTER;
 
-/// An older build. It reports a violation of I38 if it applies a command of a later version, or continues after an
-/// upgrade. Whether the upgrade was allowed is judged where it is proposed.
+/// An older build. It reports a violation of I38 if it continues after an upgrade.
+/// Whether the upgrade was allowed is judged where it is proposed.
 pub(super) struct OldBuild {
     audited: Audited<OldStore>,
     me: NodeId,
@@ -27,17 +27,14 @@ impl OldBuild {
     pub(super) fn new(version: u8, config: Config, store: Store) -> Self {
         let clock_drift = if version == FIRST_VERSION { 0 } else { config.clock_drift };
         let config = Config { newest_version: version, clock_drift, ..config };
-        let store = OldStore { store, version, has_applied_newer: false };
+        let store = OldStore { store, version };
         OldBuild { audited: Audited::new(config, store), me: NodeId(0) }
     }
 
-    /// Whether a request fails because this build lacks it. A follower redirects a command without decoding it.
-    fn refuses(&self, frame: &[u8]) -> bool {
-        let replica = &self.audited.replica;
-        let leads = replica.status().is_some_and(|status| status.leads.is_some());
-        Request::decode(frame).is_ok_and(|Request { verb, payload, .. }| {
-            (leads || verb == Verb::QueryAnywhere) && lacks_request(replica.machine().version, verb, payload)
-        })
+    /// Whether a request has a verb that this build lacks.
+    fn lacks_verb(&self, frame: &[u8]) -> bool {
+        self.audited.replica.machine().version == FIRST_VERSION
+            && Request::decode(frame).is_ok_and(|request| request.verb == Verb::QueryAnywhere)
     }
 
     /// Returns what has reached the state although this build cannot represent it.
@@ -48,20 +45,22 @@ impl OldBuild {
         let findings = [
             (is_running && replica.version() > old.version, "an upgrade"),
             (is_running && old.version == FIRST_VERSION && old.store.volatile() > 0, "a key that expires"),
-            (old.has_applied_newer, "a newer command"),
         ];
         findings.into_iter().find_map(|(is_found, what)| is_found.then_some(what))
     }
 }
 
-/// Whether the release of `version` lacks the verb or the command of a request.
-pub(crate) fn lacks_request(version: u8, verb: Verb, command: &[u8]) -> bool {
+/// Whether the builds of `version` cannot decode a command that the current one can.
+pub(crate) fn lacks_command(version: u8, is_legacy: bool, command: &[u8]) -> bool {
     use Command::{Revision, Take, Transaction, Type};
     // Release 0.1.1 added these without a new version of the group, because it never runs beside 0.1.0.
-    let is_added = verb == Verb::QueryAnywhere
+    let is_added =
         || matches!(Command::decode(command), Ok(Take { .. } | Type { .. } | Revision | Transaction { .. }));
-    first_version_with(command) > version || (version == FIRST_VERSION && is_added)
+    first_version_with(command) > version || (version == FIRST_VERSION && is_legacy && is_added())
 }
+
+/// The reply of every release to a command or a query that it cannot decode.
+pub(crate) const UNKNOWN_COMMAND: &[u8] = &[6, 4];
 
 /// Removes the fields that version 1 lacks from an intact frame: the sender's version, and the size of a catch-up.
 fn to_first_version(group: GroupId, sender: NodeId, kind: Kind, frame: &mut Buffer, out: &mut Outbox) {
@@ -98,8 +97,8 @@ impl Process for OldBuild {
             {
                 to_first_version(group, from, kind::CATCH_UP, frame, out);
             }
-            Input::Request { connection, session, sequence, ref bytes, .. } if self.refuses(bytes) => {
-                let (status, mut response) = (Status::Unsupported, out.buffer());
+            Input::Request { connection, session, sequence, ref bytes, .. } if self.lacks_verb(bytes) => {
+                let (status, mut response) = (Status::Malformed, out.buffer());
                 Response { status, leader: None, session, sequence, payload: &[] }.encode(&mut response);
                 return out.respond(connection, response.freeze());
             }
@@ -132,11 +131,16 @@ impl Process for OldBuild {
     super::forward_queries_to!(audited);
 }
 
-/// The store of an older build. A real one would take a newer command for a malformed one, and diverge.
+/// The store of an older build. Its leader logs any bytes, and it takes a newer command for a malformed one.
 struct OldStore {
     store: Store,
     version: u8,
-    has_applied_newer: bool,
+}
+
+impl OldStore {
+    fn lacks(&self, command: &[u8]) -> bool {
+        lacks_command(self.version, self.store.is_legacy(), command)
+    }
 }
 
 /// Returns the first version whose log may contain a command. The store's own `version_of` is under test.
@@ -154,11 +158,16 @@ pub(crate) fn first_version_with(command: &[u8]) -> u8 {
 
 impl ChunkedMachine for OldStore {
     fn apply(&mut self, time: WallTime, command: &[u8], reply: &mut Vec<u8>) {
-        self.has_applied_newer |= first_version_with(command) > self.version;
+        if self.lacks(command) {
+            return reply.extend(UNKNOWN_COMMAND);
+        }
         self.store.apply(time, command, reply);
     }
 
     fn query(&self, query: &[u8], reply: &mut Vec<u8>) {
+        if self.lacks(query) {
+            return reply.extend(UNKNOWN_COMMAND);
+        }
         self.store.query(query, reply);
     }
 
@@ -182,8 +191,12 @@ impl ChunkedMachine for OldStore {
         self.store.configure(settings);
     }
 
-    fn version_of(&self, command: &[u8]) -> u8 {
-        self.store.version_of(command)
+    fn is_legacy(&self) -> bool {
+        self.store.is_legacy()
+    }
+
+    fn migrate(&mut self) {
+        self.store.migrate();
     }
 
     fn digest(&self) -> u64 {
@@ -226,16 +239,15 @@ mod tests {
     use seedfast_core::paxos::wire::{CatchUp, newest_of};
 
     #[test]
-    fn each_release_lacks_the_requests_of_later_ones() {
-        let lacking = |verb, command: Command<'_>| {
+    fn each_release_lacks_the_commands_of_later_ones() {
+        let lacking = |command: Command<'_>| {
             let mut payload = Vec::new();
             command.encode(&mut payload);
-            [1, 2].map(|version| lacks_request(version, verb, &payload))
+            [1, 2].map(|version| lacks_command(version, true, &payload))
         };
-        assert_eq!(lacking(Verb::Query, Command::Count), [false, false]);
-        assert_eq!(lacking(Verb::QueryAnywhere, Command::Count), [true, false]);
-        assert_eq!(lacking(Verb::Command, Command::Take { key: b"k" }), [true, false]);
-        assert_eq!(lacking(Verb::Query, Command::Keys { pattern: b"*" }), [true, true]);
+        assert_eq!(lacking(Command::Count), [false, false]);
+        assert_eq!(lacking(Command::Take { key: b"k" }), [true, false]);
+        assert_eq!(lacking(Command::Keys { pattern: b"*" }), [true, true]);
     }
 
     #[test]

@@ -103,3 +103,24 @@ fn every_pair_takes_effect_in_one_run_or_is_listed() {
     }
     panic!("these pairs never took effect: {:?}", missing.iter().map(names).collect::<Vec<_>>());
 }
+
+#[test]
+fn flushes_legacy_stores_and_refusals_each_take_effect_in_several_of_the_first_seeds() {
+    let corners: [RunTrait; 5] = [
+        ("flushes", |plan| plan.workload["flush-percent"] > 0, &["effect.flushed-key"]),
+        ("legacy stores", |plan| plan.workload["legacy"] > 0, &["effect.migrated-key"]),
+        ("refusals in old logs", |plan| plan.workload["old-builds-millis"] > 0, &["effect.logged-too-new"]),
+        ("sessions after a refusal", |plan| plan.workload["obstinate"] > 0, &["effect.resumed-session"]),
+        ("unknown commands", |plan| plan.workload["obstinate"] > 0, &["command-unknown"]),
+    ];
+    let mut world = World::new();
+    for corner @ (name, allows, _) in &corners {
+        let plans = (0..300).map(|seed| (seed, EVERYTHING.plan(seed))).filter(|(_, plan)| allows(plan));
+        let reached = plans.filter(|(seed, plan)| {
+            let outcome = run_plan(&mut world, &EVERYTHING, plan, *seed);
+            assert_eq!(outcome.broken, None, "seed {seed}");
+            happened(corner, &outcome)
+        });
+        assert_eq!(reached.take(3).count(), 3, "{name}");
+    }
+}

@@ -3,7 +3,7 @@
 use crate::common::run;
 use seedfast_core::WallTime;
 use seedfast_core::codec::Malformed;
-use seedfast_core::machine::{Chunk, ChunkedMachine, StateMachine};
+use seedfast_core::machine::{Chunk, ChunkedMachine, CommandSupport, StateMachine};
 use seedfast_core::random::{Random, mix};
 use seedfast_kv::{Command, Store};
 use seedfast_scenarios::client::commands::CommandScope;
@@ -15,7 +15,7 @@ fn first_violation(scenario: &dyn Scenario, seeds: u64) -> Option<Violation> {
     (0..seeds).find_map(|seed| run(&mut World::new(), scenario, seed).broken).map(|broken| broken.violation)
 }
 
-/// A digest of all commands, whose snapshot is padded to `SIZE` bytes.
+/// A digest of all commands, whose snapshot is padded to `SIZE` bytes. It refuses some commands in each way.
 struct Chain<const SIZE: usize>(u64);
 
 impl<const SIZE: usize> StateMachine for Chain<SIZE> {
@@ -32,6 +32,13 @@ impl<const SIZE: usize> StateMachine for Chain<SIZE> {
     }
     fn restore(bytes: &[u8]) -> Result<Self, Malformed> {
         Ok(Chain(u64::from_le_bytes(*bytes.first_chunk().ok_or(Malformed)?)))
+    }
+    fn can_decode(&self, command: &[u8]) -> bool {
+        command.first().is_some_and(|first| *first >= 32)
+    }
+    fn support_of(&self, command: &[u8]) -> CommandSupport {
+        let is_disabled = command.first() >= Some(&192) && self.0 % 2 == 1;
+        if is_disabled { CommandSupport::Disabled } else { CommandSupport::Enabled }
     }
     fn digest(&self) -> u64 {
         self.0
@@ -60,6 +67,8 @@ fn the_faults_take_effect() {
         "learner-promoted",
         "read-with-lease",
         "took-over",
+        "command-unknown",
+        "command-too-new",
     ] {
         assert!(reached.contains(effect), "{effect} is not among {reached:?}");
     }

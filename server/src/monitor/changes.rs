@@ -1,8 +1,9 @@
 //! Log messages about changes in one group.
 
+use super::alarms::AlarmLog;
 use super::capacity::CapacityLog;
 use crate::shared_replica::SharedReplica;
-use seedfast_core::paxos::ReplicaStatus;
+use seedfast_core::paxos::{ReplicaStatus, Slot};
 use seedfast_core::{NodeId, PeerSet};
 use tracing::{info, warn};
 
@@ -13,6 +14,8 @@ pub(super) struct LoggedState {
     leader: Option<NodeId>,
     /// The peers whose builds are older than the group.
     outdated: PeerSet,
+    refused: Option<Slot>,
+    pub(super) alarms: AlarmLog,
     pub(super) capacity: CapacityLog,
 }
 
@@ -46,6 +49,15 @@ impl LoggedState {
             }
             (Some(_), None) => warn!(group, "no leader is known"),
             _ => {}
+        }
+        let refused = replica.get().first_refused_slot();
+        if let (None, Some(slot)) = (std::mem::replace(&mut self.refused, refused), refused) {
+            warn!(
+                group,
+                slot = slot.0,
+                "an earlier release logged and refused a command of a later version, which stays refused; release 0.1.2 \
+                 executes it, so check the data if that has run since (docs/operating/formats.md)"
+            );
         }
         // Only a leader has recent frames of its peers.
         let replica = replica.get();

@@ -1,6 +1,6 @@
 //! The status of a replica as one JSON document.
 
-use super::Monitor;
+use super::{Monitor, alarms};
 use crate::admin::STARTING;
 use crate::roster::{GroupDocument, MemberDocument, StatusDocument};
 use crate::shared_replica::SharedReplica;
@@ -73,6 +73,7 @@ impl Monitor {
             configuration: members.epoch,
             members: members.all().iter().map(member).collect(),
             removed: members.retired.iter().map(|node| node.0).collect(),
+            alarms: alarms::raised(shared),
             replica: json!({
                 "promised": status.promised.to_string(),
                 "decided": status.decided.0,

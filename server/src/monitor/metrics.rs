@@ -1,5 +1,6 @@
 //! The metrics of the groups, of the transport and of the ring.
 
+use super::alarms::ALARMS;
 use super::{Monitor, capacity, transport};
 use crate::machine::of_store;
 use seedfast_core::machine::BoxedMachine;
@@ -54,6 +55,14 @@ impl Monitor {
                 let Some(status) = replica.status() else { continue };
                 let label = replica.label().map_or(String::new(), |group| format!("{{group=\"{group}\"}}"));
                 let _ = writeln!(text, "seedfast_{name}{label} {}", value(&replica.get(), &status));
+            }
+        }
+        heading(text, "alarm", "Whether the alarm of this name is raised.");
+        for replica in &self.replicas {
+            let group = replica.label().map_or(String::new(), |group| format!(",group=\"{group}\""));
+            for (name, check) in ALARMS {
+                let is_raised = u8::from(check(replica).is_some());
+                let _ = writeln!(text, "seedfast_alarm{{name=\"{name}\"{group}}} {is_raised}");
             }
         }
         let mut metric = |name: &str, help: &str, value: u64| {

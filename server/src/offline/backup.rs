@@ -82,11 +82,13 @@ fn examine(
     let mut examination = subject.examine(index, None::<Listing>, &mut |_| ());
     subject.try_to_start(index, &mut examination, machine);
     let report = examination.report;
+    // The other replicas have the same log, so the advice below would not help.
+    let is_ambiguous = report.start.as_ref().is_some_and(StartReport::is_ambiguous);
     let start = report.start.filter(|start| start.ready && start.halted.is_none());
     let (Some(metadata), Some(found), Some(start)) = (examination.metadata, report.journal, start) else {
         let why = report.problems.first().map_or("its state must come from a peer first", String::as_str);
         let at = data.display();
-        return Err(ExitError::wrong(match report.has_unknown_format {
+        return Err(ExitError::wrong(match report.has_unknown_format || is_ambiguous {
             true => format!("{at} cannot be backed up by this program: {why}"),
             false => format!("{at} has no complete state to back up: {why}; back up another replica"),
         }));

@@ -43,6 +43,11 @@ pub(crate) fn start(source: &dyn JournalSource, metadata: &Metadata, machine: &S
 }
 
 impl StartReport {
+    /// Whether the replica halted at a command that an earlier release may have executed or refused.
+    pub(crate) fn is_ambiguous(&self) -> bool {
+        self.halted.as_ref().is_some_and(|why| why.contains("the log does not show"))
+    }
+
     /// Whether the replica halted at a version or a snapshot that it does not support. A halt has only a text.
     pub(crate) fn has_unknown_format(&self) -> bool {
         self.halted.as_ref().is_some_and(|why| why.contains("this build does not"))

@@ -7,7 +7,7 @@ use seedfast_core::client::Request;
 use seedfast_core::codec::{Malformed, Reader};
 use seedfast_core::paxos::control::Control;
 use seedfast_core::paxos::wire::{
-    Accept, Address, Entry, Fetch, HEADER, Learn, Message, Promise, SnapshotName, SnapshotOffer,
+    Accept, Address, DigestFrame, Entry, Fetch, HEADER, Learn, Message, Promise, SnapshotName, SnapshotOffer,
     SnapshotPiece, newest_of,
 };
 use seedfast_core::paxos::{MemberChange, Members, Slot, ValueId};
@@ -92,6 +92,10 @@ impl Learned<'_> {
     }
 
     fn frame(&mut self, frame: &Buffer) -> Buffer {
+        if let Ok(mut compared) = DigestFrame::decode(frame) {
+            compared.digest ^= self.secret.mask();
+            return compared.encode(&mut self.out);
+        }
         let Some((address, sender, mut message)) = message(frame) else { return blank(frame) };
         match &mut message {
             Message::Promise(Promise { votes: entries, .. })

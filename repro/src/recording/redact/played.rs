@@ -155,6 +155,18 @@ impl<M: ChunkedMachine> ChunkedMachine for ResultRecorder<M> {
         version
     }
 
+    fn can_decode(&self, command: &[u8]) -> bool {
+        let can_decode = self.machine.can_decode(command);
+        self.note(FLAG, can_decode.into());
+        can_decode
+    }
+
+    fn refusal(&self, reply: &mut Vec<u8>) {
+        let before = reply.len();
+        self.machine.refusal(reply);
+        self.note(REPLY, (reply.len() - before) as u64);
+    }
+
     fn is_legacy(&self) -> bool {
         let is_legacy = self.machine.is_legacy();
         self.answers.borrow_mut().is_legacy = is_legacy;
@@ -273,6 +285,14 @@ impl ChunkedMachine for ReplayedMachine {
 
     fn version_of(&self, _: &[u8]) -> u8 {
         self.next(&[FLAG]).1 as u8
+    }
+
+    fn can_decode(&self, _: &[u8]) -> bool {
+        self.next(&[FLAG]).1 == 1
+    }
+
+    fn refusal(&self, reply: &mut Vec<u8>) {
+        self.reply(reply);
     }
 
     fn is_legacy(&self) -> bool {

@@ -3,7 +3,7 @@
 use super::Answered;
 use super::operations::{PlannedOperation, ReadMode};
 use crate::history::{Key, OperationIndex};
-use crate::replicas::old_build::lacks_request;
+use crate::replicas::old_build::{UNKNOWN_COMMAND, lacks_command};
 use crate::workload::Workload;
 use seedfast_core::client::{Request, Response, Status, Verb};
 use seedfast_core::paxos::observe::CommandSeen;
@@ -165,8 +165,26 @@ impl Call {
     /// Whether the old builds of `workload` lack this request, or their version does. The audit of the leader judges
     /// whether the group still has that version.
     pub(super) fn may_be_unsupported(&self, workload: &Workload) -> bool {
-        let verb = if self.staleness.is_some() { Verb::QueryAnywhere } else { self.verb };
-        workload.old_builds_millis > 0 && lacks_request(workload.old_version as u8, verb, &self.payload)
+        workload.old_builds_millis > 0
+            && lacks_command(workload.old_version as u8, workload.legacy == 1, &self.payload)
+    }
+
+    /// Whether this is how an old build of `workload` refuses a read that it lacks.
+    pub(super) fn is_unknown_read(&self, response: &Response<'_>, workload: &Workload) -> bool {
+        let is_anywhere = self.staleness.is_some();
+        let reply = response.payload.get(if is_anywhere { 8 } else { 0 }..);
+        match response.status {
+            Status::Malformed => is_anywhere && workload.old_builds_millis > 0 && workload.old_version == 1,
+            Status::Done => {
+                !self.is_command() && reply == Some(UNKNOWN_COMMAND) && self.may_be_unsupported(workload)
+            }
+            _ => false,
+        }
+    }
+
+    /// Whether the copy that executes the log judges the reply. The history of its key judges any other.
+    pub(super) fn is_replayed(&self, workload: &Workload) -> bool {
+        self.verb != Verb::Query || matches!(self.what, CallKind::Any { .. }) || workload.flush_percent > 0
     }
 
     /// Sends the request to `to`.

@@ -15,6 +15,8 @@ const SET_HEADER: usize = 10;
 pub const LARGE_KEYS: u64 = 4;
 /// The percentage of commands that set many keys with one deadline, if the workload has such keys.
 const MASS_EXPIRY_PERCENT: u64 = 4;
+/// The percentage of the commands of obstinate clients that no build can decode.
+const UNKNOWN_PERCENT: u64 = 8;
 
 /// The commands that may be drawn.
 #[derive(Clone, Copy, Debug)]
@@ -66,8 +68,13 @@ impl CommandScope<'_> {
         if self.wild && workload.expiring_keys > 0 && random.below(100) < MASS_EXPIRY_PERCENT {
             self.expiring_together(random, workload.expiring_keys)
         } else if self.wild && scans > 0 && random.below(100) < scans {
-            // A flush is left out: the judges of lists and registers take every change from the history of their key.
-            self.on_all_keys(random, fresh, false)
+            let may_flush = workload.flush_percent > 0 && random.below(100) < workload.flush_percent;
+            self.on_all_keys(random, fresh, may_flush)
+        } else if self.wild && workload.obstinate == 1 && random.below(100) < UNKNOWN_PERCENT {
+            // A later release may have a further verb, or a further field.
+            let longer = [self.small(random, fresh).payload, vec![1]].concat();
+            let payload = if random.below(2) == 0 { vec![u8::MAX] } else { longer };
+            DrawnCommand { payload, is_read: false, too_long: false }
         } else {
             self.draw(random, fresh)
         }

@@ -42,7 +42,7 @@ impl WorkloadClient {
         let call = &mut self.calls[index];
         let is_exclusive = matches!(what, CallKind::Any { .. });
         // A read outside the log is observed only by the node that responds to it.
-        if attempts == 0 && !self.anonymous && (verb != Verb::Query || is_exclusive) {
+        if attempts == 0 && !self.anonymous && call.is_replayed(&self.workload) {
             let (command, payload) = (call.command(), call.payload.clone());
             turn.ledger.sent.push(SentRequest { command, verb, payload, is_exclusive });
         }
@@ -177,11 +177,16 @@ impl WorkloadClient {
         let Some(index) = self.calls.iter().position(|call| call.is_answered_by(&response)) else {
             return;
         };
+        let is_obstinate = self.is_obstinate();
         let call = &mut self.calls[index];
         let operation = call.recorded.map(|(operation, _)| operation);
         turn.ledger.attempts.answered(self.number, node, turn.now, operation, response.status);
         let cause = cause_of(response.status);
         match response.status {
+            _ if call.is_unknown_read(&response, &self.workload) => {
+                turn.ledger.answered.push(call.without_reply(Status::Unsupported));
+                self.finish(index, OperationEnd::Fail, Some(Cause::TooNew), turn);
+            }
             Status::Done if call.staleness.is_some() => self.done_anywhere(index, &response, turn),
             Status::Done => self.done(index, &response, turn),
             Status::NotLeader | Status::Overloaded => {
@@ -213,12 +218,22 @@ impl WorkloadClient {
                     self.back_off(index, turn.now, MILLI, 40 * MILLI);
                 }
             }
+            // No other attempt can be in flight, whose refusal would arrive later.
+            Status::Malformed
+                if call.what == CallKind::BeyondWindow
+                    && self.workload.obstinate == 1
+                    && self.session == SessionId::NONE
+                    && call.attempts == call.refusals + 1 =>
+            {
+                self.resume(index, turn)
+            }
             Status::Malformed
                 if matches!(call.what, CallKind::Any { too_long: true } | CallKind::BeyondWindow) =>
             {
                 self.finish(index, OperationEnd::Fail, cause, turn);
             }
-            Status::Unsupported if call.may_be_unsupported(&self.workload) => {
+            // The audit of the leader judges whether a user's machine has disabled the command.
+            Status::Unsupported if call.may_be_unsupported(&self.workload) || self.machine.is_some() => {
                 call.refusals += 1;
                 let end = if call.certainly_refused() { OperationEnd::Fail } else { OperationEnd::Info };
                 self.finish(index, end, cause, turn);
@@ -236,7 +251,7 @@ impl WorkloadClient {
                 self.problem(turn.ledger, what);
             }
             Status::SessionUnknown if call.verb == Verb::Command => {
-                if call.session == self.session {
+                if call.session == self.session && !(is_obstinate && self.random.below(2) == 0) {
                     self.session = SessionId::NONE;
                 }
                 turn.ledger.answered.push(call.without_reply(response.status));
@@ -286,8 +301,8 @@ impl WorkloadClient {
         }
     }
 
-    /// Uses a new session for a command that exceeds its window, and never again: a delayed copy of the command would
-    /// be within the window once other commands of the session were acknowledged.
+    /// Uses a new session for a command that exceeds its window. No other command may use the session meanwhile: a
+    /// delayed copy of this one would be within the window once they were acknowledged.
     fn exceed_window(&mut self, session: SessionId, turn: &mut ClientTurn<'_>) {
         let mut payload = Vec::new();
         PlannedOperation::read(Key::List(0), false).encode(0, &mut payload);
@@ -296,22 +311,41 @@ impl WorkloadClient {
         self.attempt(self.calls.len() - 1, turn);
     }
 
+    /// Whether the client goes on in a session after a refusal. The probe does not, because it has a deadline.
+    fn is_obstinate(&self) -> bool {
+        self.workload.obstinate == 1 && matches!(self.part, ClientRole::Worker { .. })
+    }
+
+    /// Moves the window of a session to the command that has exceeded it, sends that again, and keeps the session.
+    fn resume(&mut self, index: usize, turn: &mut ClientTurn<'_>) {
+        let call = &mut self.calls[index];
+        call.what = CallKind::Any { too_long: false };
+        self.session = call.session;
+        self.sequence = call.sequence;
+        self.acknowledged = call.sequence;
+        self.resumed += 1;
+        self.attempt(index, turn);
+    }
+
     fn done(&mut self, index: usize, response: &Response<'_>, turn: &mut ClientTurn<'_>) {
         let call = &self.calls[index];
-        if !self.anonymous && (call.verb != Verb::Query || matches!(call.what, CallKind::Any { .. })) {
+        if !self.anonymous && call.is_replayed(&self.workload) {
             let (command, status, session) = (call.command(), response.status, response.session);
             let reply = response.payload.to_vec();
             turn.ledger.answered.push(Answered { command, status, session, reply });
         }
         let (is_own, is_command) = (matches!(call.what, CallKind::Own { .. }), call.is_command());
         let end = match call.what {
+            // A leader refuses a command that it cannot decode before it looks at the session.
+            CallKind::BeyondWindow if !self.can_decode(&call.payload) => Ok(OperationEnd::Fail),
             CallKind::BeyondWindow => {
                 Err("a command was executed although it exceeds the session's window".into())
             }
             CallKind::Open => {
                 if self.session != SessionId::NONE || self.anonymous {
                     // A surplus session, which is not used.
-                } else if self.opened.is_multiple_of(WINDOW_TESTS) {
+                } else if self.opened.is_multiple_of(WINDOW_TESTS) || self.is_obstinate() && self.resumed == 0
+                {
                     self.exceed_window(response.session, turn);
                 } else {
                     (self.session, self.sequence, self.acknowledged) = (response.session, 0, 1);

@@ -5,6 +5,7 @@ use super::call::CallKind;
 use super::operations::ReadMode;
 use super::{ClientTurn, WorkloadClient};
 use crate::replicated::{LONGEST_REQUEST, TestedMachine};
+use seedfast_core::machine::ChunkedMachine;
 
 impl WorkloadClient {
     /// Makes the client draw all its requests from the generators of `machine`.
@@ -16,6 +17,11 @@ impl WorkloadClient {
     /// Draws a request from the generators of the machine, if there is one.
     pub(super) fn generate(&mut self, read_mode: ReadMode) -> Option<Vec<u8>> {
         Some(self.machine.as_ref()?.draw(read_mode != ReadMode::NotARead, &mut self.random))
+    }
+
+    /// Whether the user's machine, if there is one, can decode a command.
+    pub(super) fn can_decode(&self, command: &[u8]) -> bool {
+        self.machine.as_ref().is_none_or(|machine| machine.initial().can_decode(command))
     }
 
     /// Begins a generated request.

@@ -140,6 +140,8 @@ pub struct WorkloadClient {
     acknowledged: u64,
     /// Number of sessions requested so far, which also numbers these requests.
     opened: u64,
+    /// Number of sessions in which it went on after a refusal.
+    pub(crate) resumed: u64,
     /// Number of surplus sessions that remain to be opened. The client does not use them.
     spare: u64,
     /// Whether its commands have no name that replicas observe, as with RESP. Then only its responses are checked.
@@ -189,6 +191,7 @@ impl WorkloadClient {
             sequence: 0,
             acknowledged: 1,
             opened: 0,
+            resumed: 0,
             spare: if number == 0 { workload.openings } else { 0 },
             anonymous: number < workload.resp,
             outside: 0,
@@ -299,7 +302,8 @@ impl WorkloadClient {
             ClientRole::Worker { .. } if self.finals.is_empty() => self.workload.pipeline as usize,
             _ => 1,
         };
-        let opening = self.calls.iter().any(|call| call.what == CallKind::Open);
+        let may_resume = |call: &Call| call.what == CallKind::BeyondWindow && self.workload.obstinate == 1;
+        let opening = self.calls.iter().any(|call| call.what == CallKind::Open || may_resume(call));
         let ahead = self.sequence + 1 - self.oldest();
         self.calls.len() < depth && !opening && ahead < self.workload.session_window.min(MOST_AHEAD)
     }
@@ -471,13 +475,15 @@ impl WorkloadClient {
             if !self.anonymous {
                 turn.ledger.answered.push(call.without_reply(Status::InDoubt));
             }
-            // Liveness needs a command that is certainly executed, so a command in doubt is followed by another one.
-            if matches!(self.part, ClientRole::Probe { .. }) {
-                self.left = 1;
-                self.next = self.after(turn.now, MILLI, 40 * MILLI);
-            }
         } else {
             self.processes.push(process);
+        }
+        // Liveness needs a command that is certainly executed, so any other is followed by another one.
+        let is_refused =
+            || cause == Some(Cause::TooNew) || call.is_command() && !self.can_decode(&call.payload);
+        if matches!(self.part, ClientRole::Probe { .. }) && (end == OperationEnd::Info || is_refused()) {
+            self.left = 1;
+            self.next = self.after(turn.now, MILLI, 40 * MILLI);
         }
         if matches!(end, OperationEnd::Read(_) | OperationEnd::Replied(_)) {
             self.finals.pop_front();

@@ -50,11 +50,11 @@ use exchange::{ExchangeAudits, TurnMessages};
 use excuses::ExcuseAudit;
 use follower::FollowerAudit;
 use room::RoomAudit;
-use seedfast_core::client::Response;
-use seedfast_core::machine::ChunkedMachine;
+use seedfast_core::client::{Request, Response};
+use seedfast_core::machine::{ChunkedMachine, CommandSupport};
 use seedfast_core::paxos::observe::Observation;
 use seedfast_core::paxos::timer::Timer;
-use seedfast_core::paxos::wire::{Address, HEADER, Message, kind, newest_of};
+use seedfast_core::paxos::wire::{Address, DigestFrame, HEADER, Message, kind, newest_of};
 use seedfast_core::paxos::{Config, Members, Replica, ReplicaStatus};
 use seedfast_core::process::Room;
 use seedfast_core::{
@@ -149,6 +149,15 @@ fn is_refusal(outputs: &[Output]) -> bool {
     matches!(outputs.first(), Some(Output::Observe { kind: ObservationKind::PROBE, bytes }) if bytes[..] == *b"frame-refused")
 }
 
+/// Whether the version of the group or that of the state machine lacks the command of a request.
+fn is_too_new(replica: &Replica<impl ChunkedMachine>, request: &[u8]) -> bool {
+    let machine = replica.machine();
+    Request::decode(request).is_ok_and(|Request { payload, .. }| {
+        machine.version_of(payload) > replica.version()
+            || machine.support_of(payload) != CommandSupport::Enabled
+    })
+}
+
 fn is_about_decisions(kind: Kind) -> bool {
     (kind::CATCH_UP..=kind::PIECE).contains(&kind)
 }
@@ -177,6 +186,7 @@ impl RoleAudits {
     ) -> Verdict {
         match *turn.input {
             Input::Receive { kind: kind::PIECE, .. } if !messages.is_detailed => {}
+            Input::Receive { kind: DigestFrame::KIND, .. } => {}
             Input::Receive { .. } if is_refusal(outputs) => {}
             Input::Receive { from, kind, ref frame, .. } => match turn.decode(from, kind, frame) {
                 Some(message) if turn.is_current(kind, frame) => {
@@ -200,6 +210,10 @@ impl RoleAudits {
         }
         for output in outputs {
             match output {
+                Output::Send { kind: DigestFrame::KIND, frame, .. } => {
+                    let is_calm = DigestFrame::decode(frame).is_ok_and(|sent| sent.differs != Some(true));
+                    require!("I15", is_calm, "a replica reports that its state differs from its leader's");
+                }
                 // These long frames would cost a second checksum, and the oracles judge the values in them.
                 Output::Send { kind: kind::PIECE, .. } => {}
                 Output::Send { kind: kind::ACCEPT, .. } if matches!(turn.input, Input::EndOfBurst) => {

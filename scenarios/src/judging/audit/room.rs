@@ -2,7 +2,7 @@
 //! (I45). The room for several batches is an estimate, so only that for the first one is judged.
 
 use crate::oracles::Verdict;
-use seedfast_core::client::{Request, Response, Status};
+use seedfast_core::client::{Response, Status};
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::{Config, Replica};
 use seedfast_core::process::Room;
@@ -77,8 +77,7 @@ pub(super) fn judge_admitted(
     if outputs.iter().any(is_refusal) {
         // A new leader cannot tell yet whether the group has been upgraded.
         let bytes = input.bytes();
-        let is_newer = Request::decode(&bytes)
-            .is_ok_and(|request| replica.machine().version_of(request.payload) > replica.version());
+        let is_newer = super::is_too_new(replica, &bytes);
         require!("I45", is_newer, "a request of {} bytes is refused within the reported room", bytes.len());
     }
     Ok(())

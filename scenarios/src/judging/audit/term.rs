@@ -7,7 +7,7 @@ use super::ring::header_of;
 use super::tenure::TenureAudit;
 use super::{AuditEvent, AuditedTurn};
 use crate::oracles::Verdict;
-use seedfast_core::client::{Request, Status};
+use seedfast_core::client::Status;
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::observe::Observation;
 use seedfast_core::paxos::timer::Timer;
@@ -391,10 +391,8 @@ impl TermAudit {
     }
 
     fn judge_refusal(&self, turn: &AuditedTurn<'_, impl ChunkedMachine>) -> Verdict {
-        let (bytes, version) = (turn.input.bytes(), turn.replica.version());
-        let needed =
-            Request::decode(&bytes).map_or(0, |request| turn.replica.machine().version_of(request.payload));
-        require!("I38", needed > version, "a command of version {needed} is refused in version {version}");
+        let is_too_new = super::is_too_new(turn.replica, &turn.input.bytes());
+        require!("I38", is_too_new, "a command is refused as too new, although its version is in force");
         let is_certain = Some(turn.status().decided) >= self.record.inherited;
         require!("I38", is_certain, "a command is refused as too new, but an open slot may hold the upgrade");
         Ok(())

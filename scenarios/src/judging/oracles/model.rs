@@ -35,6 +35,10 @@ pub(crate) struct StoreModel {
     time: Option<WallTime>,
     /// The most expired keys that a store may not have freed yet. They count for its size, and not yet for its revision.
     pub(super) backlog: usize,
+    /// Whether release 0.1.0 created the store, so that only keys and values count for its size.
+    pub(super) is_legacy: bool,
+    /// Whether such a store has yet to be migrated, and counts no revisions.
+    pub(super) lacks_revisions: bool,
 }
 
 /// Number of expired keys that each slot has to free (`docs/operating/commands.md`).
@@ -95,7 +99,11 @@ impl StoreModel {
         let right = match command {
             Command::Transaction { watched, commands } => {
                 let watched: Vec<(u64, &[u8])> = watched.iter().filter_map(watched_key).collect();
-                if watched.iter().any(|(since, key)| self.changed.get(*key).is_some_and(|at| at > since)) {
+                // Without revisions, a store cannot show that a key is unchanged.
+                let has_changed = |(since, key): &(u64, &[u8])| {
+                    self.lacks_revisions || self.changed.get(*key).is_some_and(|at| at > since)
+                };
+                if watched.iter().any(has_changed) {
                     return if reply == ABORTED { Ok(()) } else { Err(ABORTED.into()) };
                 }
                 // A store need not record exactly when a key was removed, so it may abort a transaction that watches an
@@ -241,7 +249,7 @@ impl StoreModel {
     }
 
     fn note_change(&mut self, key: &[u8]) {
-        self.revision += 1;
+        self.revision += u64::from(!self.lacks_revisions);
         self.changed.insert(key.to_vec(), self.revision);
     }
 
@@ -252,7 +260,8 @@ impl StoreModel {
             ModelValue::Text(text) => text.len(),
             ModelValue::List(list) => list.iter().map(|item| item.len() + 4).sum(),
         };
-        self.values.iter().map(|(key, value)| 17 + key.len() + size(value)).sum::<usize>()
+        let overhead = if self.is_legacy { 0 } else { 17 };
+        self.values.iter().map(|(key, value)| overhead + key.len() + size(value)).sum::<usize>()
             + 8 * self.deadlines.len()
     }
 

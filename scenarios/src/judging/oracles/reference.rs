@@ -2,10 +2,11 @@
 
 use super::model::{REFUSED, StoreModel};
 use super::{Verdict, broken};
-use crate::replicas::old_build::first_version_with;
+use crate::replicas::old_build::{UNKNOWN_COMMAND, lacks_command};
 use crate::words::Notation;
 use seedfast_core::WallTime;
 use seedfast_core::machine::ChunkedMachine;
+use seedfast_core::paxos::{FIRST_VERSION, NEWEST_VERSION};
 use seedfast_kv::{Command, Limits, Store};
 
 /// A single copy of the replicated machine, with checks of its own results.
@@ -18,6 +19,12 @@ pub(crate) trait ReferenceMachine {
 
     /// Applies a command, writes its reply to the empty `reply`, and checks the reply and the new state.
     fn apply(&mut self, time: WallTime, command: &[u8], reply: &mut Vec<u8>) -> Verdict;
+
+    /// Receives the version in a slot's settings, after its commands.
+    fn upgrade(&mut self, _version: u8) {}
+
+    /// Returns the reply to a command that cannot be decoded, and `None` for any other.
+    fn refusal_of(&self, command: &[u8]) -> Option<Vec<u8>>;
 
     /// Evaluates a query.
     fn query(&self, query: &[u8], reply: &mut Vec<u8>);
@@ -45,14 +52,29 @@ pub(super) struct ModelledStore {
     /// Number of slots that could not free all expired keys.
     backlogs: u64,
     transactions: u64,
+    /// The version in force.
+    version: u8,
+    /// Number of commands in the log that are of a later version than their slot.
+    too_new: u64,
+    /// Number of keys that were flushed.
+    flushed: u64,
+    /// Number of keys that a legacy store had at its migration.
+    migrated: u64,
 }
 
 impl ModelledStore {
-    pub(super) fn new(limits: Limits) -> Self {
+    pub(super) fn new(store: Store, version: u8) -> Self {
+        let mut model = StoreModel::default();
+        model.is_legacy = store.is_legacy();
+        model.lacks_revisions = store.is_legacy();
         ModelledStore {
-            store: Store::with_limits(limits),
-            limits,
-            model: StoreModel::default(),
+            limits: store.limits(),
+            store,
+            model,
+            version,
+            too_new: 0,
+            flushed: 0,
+            migrated: 0,
             expired: 0,
             backlogs: 0,
             transactions: 0,
@@ -72,7 +94,9 @@ impl ModelledStore {
         if REFUSED.contains(&reply) && !self.may_exceed_limit(command) {
             return broken("I14", format!("{:?} is refused far below every limit", Command::decode(command)));
         }
-        let (stated, needed) = (self.store.version_of(command), first_version_with(command));
+        let is_enough = |version: &u8| !lacks_command(*version, self.model.lacks_revisions, command);
+        let needed = (FIRST_VERSION..NEWEST_VERSION).find(is_enough).unwrap_or(NEWEST_VERSION);
+        let stated = self.store.version_of(command);
         if stated != needed {
             return broken(
                 "I38",
@@ -104,10 +128,33 @@ impl ReferenceMachine for ModelledStore {
             ("effect.expiry", self.expired),
             ("effect.mass-expiry", self.backlogs),
             ("effect.transaction", self.transactions),
+            ("effect.logged-too-new", self.too_new),
+            ("effect.flushed-key", self.flushed),
+            ("effect.migrated-key", self.migrated),
         ]
     }
 
+    fn upgrade(&mut self, version: u8) {
+        self.version = self.version.max(version);
+        self.store.migrate();
+        if std::mem::take(&mut self.model.lacks_revisions) {
+            self.migrated = self.model.len() as u64;
+        }
+    }
+
+    fn refusal_of(&self, command: &[u8]) -> Option<Vec<u8>> {
+        Command::decode(command).is_err().then(|| UNKNOWN_COMMAND.into())
+    }
+
     fn apply(&mut self, time: WallTime, command: &[u8], reply: &mut Vec<u8>) -> Verdict {
+        if self.version < NEWEST_VERSION && lacks_command(self.version, self.model.is_legacy, command) {
+            self.too_new += 1;
+            reply.extend(UNKNOWN_COMMAND);
+            return Ok(());
+        }
+        if Command::decode(command) == Ok(Command::Flush) {
+            self.flushed += self.model.len() as u64;
+        }
         self.store.apply(time, command, reply);
         self.compare(command, reply)?;
         self.transactions += u64::from(matches!(Command::decode(command), Ok(Command::Transaction { .. })));
@@ -165,7 +212,7 @@ mod tests {
     /// I41.
     #[test]
     fn a_store_that_reports_its_first_expiry_late_is_caught() {
-        let (mut copy, time) = (ModelledStore::new(Limits::DEFAULT), WallTime(1));
+        let (mut copy, time) = (ModelledStore::new(Store::new(), NEWEST_VERSION), WallTime(1));
         copy.advance(time);
         assert_eq!(copy.apply(time, &set(b"a", 5), &mut Vec::new()), Ok(()));
         copy.store.apply(time, &set(b"a", 6), &mut Vec::new());

@@ -14,6 +14,7 @@ use super::by_slot::BySlot;
 use super::reference::{ModelledStore, ReferenceMachine};
 use super::table::SessionTable;
 use super::{By, ProtocolStep, Verdict, broken};
+use crate::builds::initial_store;
 use crate::client::call::is_in_session;
 use crate::client::{Answered, SentRequest};
 use crate::old_device;
@@ -21,9 +22,9 @@ use crate::paxos_scene::store_limits;
 use crate::words::short;
 use crate::workload::Workload;
 use seedfast_core::client::{Status, Verb};
-use seedfast_core::paxos::observe::CommandSeen;
+use seedfast_core::paxos::observe::{CommandSeen, VERSION_DECIDED};
 use seedfast_core::paxos::{Slot, ValueId};
-use seedfast_core::{SessionId, WallTime};
+use seedfast_core::{ObservationKind, SessionId, WallTime};
 use std::collections::BTreeMap;
 
 /// A request, and the responses that the log allows for it.
@@ -34,6 +35,8 @@ struct TrackedRequest {
     opened: Vec<SessionId>,
     /// Whether a slot of the log contains the command although its session was not in the table at that slot.
     unknown: bool,
+    /// Whether it is a command that cannot be decoded, and so is answered without a slot.
+    is_invalid: bool,
     /// When the request was sent, if the leader's clock is known to be exact.
     time: Option<WallTime>,
 }
@@ -51,22 +54,26 @@ pub struct ReferenceStore {
     reads: Vec<CommandSeen>,
     /// Responses received before their slot was observed as applied: the leader can crash between the two.
     early: Vec<Answered>,
-    /// Whether every command has a name; otherwise only commands on exclusive keys can be checked.
-    is_whole: bool,
-    /// The limit on the bytes of replies that all sessions keep together, and the bytes of all replies so far.
-    most_bytes: u64,
+    /// The last value with settings that a replica began to apply, and their version.
+    upgrade: Option<(ValueId, u8)>,
+    workload: Workload,
+    /// The bytes of all replies so far.
     bytes: u64,
 }
 
-/// A reply larger than this fraction (one in `SHARE`) of `most_bytes` is not kept.
+/// A reply larger than this fraction (one in `SHARE`) of `session_bytes` is not kept.
 const SHARE: u64 = 16;
 
 impl ReferenceStore {
     /// Creates the copy for a group that serves this workload.
     pub fn new(workload: &Workload) -> Self {
         let (old, generation) = (old_device::sessions(workload), workload.session_generation);
+        let has_old_builds = workload.old_builds_millis > 0;
+        let version = if has_old_builds { workload.old_version } else { workload.version };
+        let store = initial_store(workload, store_limits(workload));
         ReferenceStore {
-            machine: Box::new(ModelledStore::new(store_limits(workload))),
+            machine: Box::new(ModelledStore::new(store, version as u8)),
+            upgrade: None,
             table: SessionTable::new(workload.sessions as usize, old, generation),
             time: WallTime(i64::MIN),
             next: Slot(0),
@@ -74,8 +81,7 @@ impl ReferenceStore {
             requests: BTreeMap::new(),
             reads: Vec::new(),
             early: Vec::new(),
-            is_whole: workload.resp == 0,
-            most_bytes: workload.session_bytes,
+            workload: *workload,
             bytes: 0,
         }
     }
@@ -86,8 +92,11 @@ impl ReferenceStore {
     /// I14 if the store's reply to a read differs from the model's.
     pub fn sent(&mut self, sent: SentRequest, time: Option<WallTime>) -> Verdict {
         let (command, is_read) = (sent.command, sent.verb == Verb::Query);
+        let is_command = matches!(sent.verb, Verb::Command | Verb::Once);
+        let replies = Vec::from_iter(is_command.then(|| self.machine.refusal_of(&sent.payload)).flatten());
+        let is_invalid = !replies.is_empty();
         let mut request =
-            TrackedRequest { sent, replies: Vec::new(), opened: Vec::new(), unknown: false, time };
+            TrackedRequest { sent, replies, is_invalid, opened: Vec::new(), unknown: false, time };
         if is_read {
             request.look(&mut *self.machine)?;
             self.reads.push(command);
@@ -96,9 +105,9 @@ impl ReferenceStore {
         Ok(())
     }
 
-    /// Whether the request of that name is a command.
+    /// Whether the request of that name is a command that needs a slot.
     pub fn is_command(&self, name: CommandSeen) -> bool {
-        let request = self.requests.get(&name);
+        let request = self.requests.get(&name).filter(|request| !request.is_invalid);
         request.is_some_and(|request| matches!(request.sent.verb, Verb::Command | Verb::Once))
     }
 
@@ -140,7 +149,8 @@ impl ReferenceStore {
                     ),
                 )),
             },
-            Status::Done if !self.is_whole && !request.sent.is_exclusive => Some(Ok(())),
+            // The commands of RESP clients have no name, so the copy lacks their effects.
+            Status::Done if self.workload.resp > 0 && !request.sent.is_exclusive => Some(Ok(())),
             Status::Done if request.replies.contains(reply) => Some(Ok(())),
             Status::Done if verb == Verb::Query && request.replies.is_empty() => {
                 let read = short(&notation.command(&request.sent.payload));
@@ -159,7 +169,8 @@ impl ReferenceStore {
             Status::SessionUnknown if !request.unknown => None,
             Status::Stale => {
                 let length = request.replies.first()?.len() as u64;
-                let may_be_gone = length > self.most_bytes / SHARE || self.bytes > self.most_bytes;
+                let most = self.workload.session_bytes;
+                let may_be_gone = length > most / SHARE || self.bytes > most;
                 Some(if may_be_gone {
                     Ok(())
                 } else {
@@ -182,6 +193,15 @@ impl ReferenceStore {
     fn is_to_come(&self, command: &CommandSeen) -> bool {
         let mut batches = self.batches.from(self.next).flat_map(|(_, batches)| batches);
         batches.any(|(_, commands)| commands.contains(command))
+    }
+
+    /// Records the settings of a value, if the observation is of them.
+    pub(crate) fn see_version(&mut self, kind: ObservationKind, bytes: &[u8]) {
+        if kind == VERSION_DECIDED
+            && let Some((value, &[version])) = bytes.split_first_chunk()
+        {
+            self.upgrade = Some((ValueId(u64::from_le_bytes(*value)), version));
+        }
     }
 
     /// Judges one step, in the world's total order.
@@ -211,6 +231,7 @@ impl ReferenceStore {
                 self.time = time;
                 self.machine.advance(time);
                 self.next = slot.next();
+                self.upgrade.take_if(|(with_settings, _)| *with_settings != value);
                 let batches = std::mem::take(self.batches.at(slot));
                 let batch = batches.into_iter().find(|(known, _)| *known == value);
                 self.execute(slot, batch.map(|(_, batch)| batch).unwrap_or_default(), &mut executed.iter())
@@ -231,6 +252,9 @@ impl ReferenceStore {
             match request.sent.verb {
                 Verb::OpenSession => request.opened.push(self.table.open(slot)),
                 Verb::Query | Verb::QueryAnywhere | Verb::QueryInLog => request.look(&mut *self.machine)?,
+                Verb::Command | Verb::Once if request.is_invalid && self.workload.old_builds_millis == 0 => {
+                    return broken("I38", format!("slot {slot} has a command that its leader cannot decode"));
+                }
                 Verb::Command | Verb::Once => {
                     let is_known = !is_in_session(command) || self.table.touch(command.session, slot);
                     request.unknown |= !is_known;
@@ -253,6 +277,9 @@ impl ReferenceStore {
                     request.replies.push(reply);
                 }
             }
+        }
+        if let Some((_, version)) = self.upgrade.take() {
+            self.machine.upgrade(version);
         }
         for read in &self.reads {
             if let Some(request) = self.requests.get_mut(read) {

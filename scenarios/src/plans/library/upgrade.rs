@@ -6,7 +6,7 @@
 
 use super::Mix;
 use crate::sampler::clients::clients;
-use crate::sampler::{Draw, Draws, MILLI, SECOND, Sketch, environment, faults, media, operator};
+use crate::sampler::{Draw, Draws, MILLI, SECOND, Sketch, environment, faults, features, media, operator};
 use crate::stray;
 use seedfast_core::paxos::control::Control;
 use seedfast_sim::{Cut, Fault, Loss, Nanos, Plan, Target};
@@ -34,6 +34,9 @@ fn plan(seed: u64) -> Plan {
     let mut versions = draws.of("versions");
     (workload.old_version, workload.scan_percent) =
         (versions.one_of(&[1, 1, 2]), versions.one_of(&[0, 10, 30]));
+    if versions.percent(50) {
+        features::flushes(&mut sketch, &mut versions);
+    }
     for step in 1..=8 {
         restart(&mut sketch, step * 300 * MILLI, (step % u64::from(voters)) as u8);
     }

@@ -56,6 +56,16 @@ pub(crate) fn cross(sketch: &mut Sketch, draws: &Draws, drift: u64) {
     if let Some(draw) = &mut drawn("feature: upgrade", 25) {
         upgrade(sketch, draw);
     }
+    if sketch.workload.old_builds_millis > 0
+        && sketch.workload.old_version == 1
+        && drawn("feature: legacy", 50).is_some()
+    {
+        legacy(sketch);
+    }
+    if let Some(draw) = &mut drawn("feature: flushes", 12) {
+        flushes(sketch, draw);
+    }
+    sketch.workload.obstinate = drawn("feature: obstinate clients", 20).is_some().into();
     if let Some(draw) = &mut drawn("feature: members", 40) {
         replace_failed_members(sketch, draw);
     }
@@ -78,6 +88,30 @@ fn upgrade(sketch: &mut Sketch, draw: &mut Draw) {
     let force = draw.percent(50);
     for _ in 0..16 {
         operator::command(sketch, draw.between(SECOND, end), Target::Focus, Control::Upgrade { force });
+    }
+}
+
+/// Makes the old builds those of release 0.1.0, which are all stopped before the first current one starts.
+fn legacy(sketch: &mut Sketch) {
+    sketch.workload.legacy = 1;
+    let at = sketch.workload.old_builds_millis * MILLI;
+    for target in (0..sketch.nodes).map(Target::Node) {
+        sketch.fault(
+            at,
+            Fault::Crash { target, loss: Loss::Process, cut: Cut::Now, restart_after: Some(20 * MILLI) },
+        );
+    }
+}
+
+/// Lets the clients that use every command remove all keys.
+pub(crate) fn flushes(sketch: &mut Sketch, draw: &mut Draw) {
+    let workload = &mut sketch.workload;
+    // The model does not know how many expired keys a flush removes before they have counted as revisions.
+    if workload.keys > 0 && workload.expiring_keys == 0 {
+        workload.scan_percent = 30;
+        workload.flush_percent = draw.one_of(&[50, 100]);
+        // Stale reads are judged by the length of a list that only grows.
+        workload.staleness_millis = 0;
     }
 }
 

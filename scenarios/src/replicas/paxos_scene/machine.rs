@@ -12,7 +12,9 @@ impl PaxosScene {
     /// The plan has a setting that needs the store.
     pub(crate) fn replicating(mut self, machine: &TestedMachine) -> Result<Self, String> {
         let workload = &self.workload;
-        if workload.has_unnamed() || workload.old_builds_millis + workload.other_defaults > 0 {
+        if workload.has_unnamed()
+            || workload.old_builds_millis + workload.other_defaults + workload.legacy > 0
+        {
             return Err("this plan has RESP clients or other builds, which need the key-value store".into());
         }
         self.builds.machine = Some(machine.clone());

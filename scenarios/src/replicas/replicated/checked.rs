@@ -8,7 +8,7 @@ use crate::oracles::reference::ReferenceMachine;
 use crate::oracles::{Verdict, broken};
 use crate::words::{Notation, short};
 use seedfast_core::WallTime;
-use seedfast_core::machine::{BoxedMachine, ChunkedMachine};
+use seedfast_core::machine::{BoxedMachine, ChunkedMachine, CommandSupport};
 
 /// A machine that has applied every command, and one that was restored from its latest snapshot.
 pub(crate) struct CheckedMachine {
@@ -79,7 +79,19 @@ impl ReferenceMachine for CheckedMachine {
         self.restored.advance(time);
     }
 
+    fn refusal_of(&self, command: &[u8]) -> Option<Vec<u8>> {
+        (!self.machine.can_decode(command)).then(|| {
+            let mut reply = Vec::new();
+            self.machine.refusal(&mut reply);
+            reply
+        })
+    }
+
     fn apply(&mut self, time: WallTime, command: &[u8], reply: &mut Vec<u8>) -> Verdict {
+        if self.machine.support_of(command) != CommandSupport::Enabled {
+            self.machine.refusal(reply);
+            return Ok(());
+        }
         self.machine.apply(time, command, reply);
         if let Some(name) = self.tested.violated(&self.machine) {
             return broken(name, format!("it does not hold after {}", shown(command)));

@@ -3,5 +3,6 @@
 mod backup;
 mod damage;
 mod image;
+mod meaning;
 mod releases;
 mod unknown;

@@ -46,7 +46,7 @@ fn written(snapshot: &[u8], value: &[u8]) -> Cluster {
 }
 
 /// Returns a batch of one command with this verb, followed by `rest`.
-fn batch(verb: u8, command: &[u8], rest: &[u8]) -> Vec<u8> {
+pub(super) fn batch(verb: u8, command: &[u8], rest: &[u8]) -> Vec<u8> {
     let mut bytes = vec![0; 8];
     bytes.u32(1);
     bytes.extend([0; 24]);
@@ -78,7 +78,7 @@ fn is_named(outcome: Outcome, what: &str) {
 
 const UNKNOWN: &str = "does not know";
 const COUNT: &[u8] = &[13];
-const ONCE: u8 = 5;
+pub(super) const ONCE: u8 = 5;
 
 #[test]
 fn a_snapshot_of_an_unknown_format_is_not_sound_and_no_replica_replaces_it() {

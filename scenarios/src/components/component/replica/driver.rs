@@ -7,7 +7,7 @@ use seedfast_core::client::{Request, Response, Status};
 use seedfast_core::journal::{DeviceOrigin, Identity, Options, format};
 use seedfast_core::paxos::observe::Observation;
 use seedfast_core::paxos::timer::Timer;
-use seedfast_core::paxos::wire::{Address, HEADER, Learn, Message};
+use seedfast_core::paxos::wire::{Address, DigestFrame, HEADER, Learn, Message};
 use seedfast_core::paxos::{Config, NEWEST_VERSION, Replica, ReplicaStatus, Slot, founding};
 use seedfast_core::{
     Buffer, ClusterId, Completion, ConnectionId, ControlCommand, DeviceId, Duration, Geometry, GroupId,
@@ -141,6 +141,7 @@ impl LoneReplica {
         };
         for output in self.out.outputs_mut().extract_if(.., |output| !stays(output)) {
             match output {
+                Output::Send { kind: DigestFrame::KIND, .. } => {}
                 Output::Send { kind, frame, .. } => {
                     assert!(frame.len() <= self.start.frame_limit as usize, "a frame exceeds the limit");
                     let address = Address { epoch: codec::word(&frame, HEADER - 4), ..HOME };

@@ -201,12 +201,11 @@ impl FollowerCase<'_> {
         if self.random.one_in(4) {
             self.model.sessions = vec![fullest_session(self.model.limits)];
         }
-        let (mut state, is_restored) = (self.model.clone(), !self.model.is_legacy && self.random.one_in(3));
-        if is_restored {
-            state
-                .settings
-                .get_or_insert(DrawnSettings { cluster: OTHER_CLUSTER, ..DrawnSettings::new(9, [1; 3]) });
+        if !self.model.is_legacy && self.random.one_in(3) {
+            self.model.inherited =
+                Some(DrawnSettings { cluster: OTHER_CLUSTER, ..DrawnSettings::new(9, [1; 3]) });
         }
+        let state = self.model.clone();
         let bytes = state.snapshot();
         self.supply(offer_of(&state, &bytes), &bytes);
         self.compare()?;

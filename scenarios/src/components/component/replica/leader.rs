@@ -76,7 +76,8 @@ fn serve(
         } else if let Some(reply) = stored {
             Some((Status::Done, reply.bytes.clone()))
         } else {
-            (is_too_new && command.verb != Verb::QueryInLog).then_some((Status::Unsupported, Vec::new()))
+            (is_too_new && matches!(command.verb, Verb::Command | Verb::Once))
+                .then_some((Status::Unsupported, Vec::new()))
         };
         immediate.push(response.map(|(status, bytes)| (status, command.session, bytes)));
     }

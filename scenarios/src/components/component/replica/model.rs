@@ -54,6 +54,8 @@ pub(super) struct ServiceModel {
     /// Whether the table still has the rules and the layout of release 0.1.0.
     pub(super) is_legacy: bool,
     pub(super) settings: Option<DrawnSettings>,
+    /// The settings with the highest version, of any cluster.
+    pub(super) inherited: Option<DrawnSettings>,
     pub(super) members: Option<Members>,
     /// The digest of the table. It does not follow from the contents, so it is taken from the replica.
     pub(super) table_digest: u64,
@@ -206,6 +208,9 @@ impl ServiceModel {
         self.is_legacy = false;
         self.make_room(0);
         self.machine.migrate();
+        if self.inherited.as_ref().is_none_or(|known| known.version < decided.version) {
+            self.inherited = Some(decided.clone());
+        }
         if decided.cluster == HOME.cluster {
             let settings = self.settings.get_or_insert_with(|| decided.clone());
             settings.version = settings.version.max(decided.version);
@@ -224,11 +229,12 @@ impl ServiceModel {
 
     pub(super) fn snapshot(&self) -> Vec<u8> {
         let mut group = Vec::new();
-        self.settings.iter().for_each(|settings| group.block(&settings.encode()));
+        let settings = self.settings.as_ref().or(self.inherited.as_ref());
+        settings.iter().for_each(|settings| group.block(&settings.encode()));
         self.members.iter().for_each(|members| group.bytes(&members.encode()));
         // In a group of release 0.1.0, the first encoding stands for the legacy layout.
         let is_first = group.is_empty() && self.is_legacy == self.machine.is_legacy;
-        let mut bytes = vec![if is_first { 1 } else { 2 + u8::from(self.settings.is_some()) }];
+        let mut bytes = vec![if is_first { 1 } else { 2 + u8::from(settings.is_some()) }];
         [self.slot, self.machine.time.0 as u64, self.digest()].iter().for_each(|word| bytes.u64(*word));
         if !is_first {
             bytes.block(&group);

@@ -85,7 +85,8 @@ pub(super) fn start(random: &mut Random) -> CaseVerdict {
     let (fits, segment) = (&mut true, random.pick(&[2 << 10, 8 << 10]));
     // A record holds the id of its value too.
     let batch_bytes = segment - frame::HEADER - size_of::<u64>() + random.edge(fits, &[0], &[1]);
-    let longest = MAX_MACHINE_SETTINGS.min(batch_bytes - BATCH_OVERHEAD - SETTINGS_OVERHEAD);
+    // A leader ends its own settings with one more byte.
+    let longest = MAX_MACHINE_SETTINGS.min(batch_bytes - BATCH_OVERHEAD - SETTINGS_OVERHEAD) - 1;
     let mut machine = HashMachine::default();
     machine.settings = vec![0; random.edge(fits, &[longest], &[longest + 1])];
     let config = Config { batch_bytes: batch_bytes as u32, ..config(PeerSet::first(3)) };

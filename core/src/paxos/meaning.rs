@@ -1,0 +1,137 @@
+//! A command is applied under the version in force at its slot, by whichever build applies it (I38).
+//!
+//! Releases up to 0.1.2 logged commands that they could not decode, and applied every logged command that they could.
+//! A command in their logs that needs a later version than that of its slot is therefore one of two kinds:
+//!
+//! 1. Its leader did not know it, and its client got an error.
+//! 2. Its leader had proposed the later version in an earlier slot, which was decided otherwise. It was executed.
+//!
+//! The settings that next raise the version are the only evidence. If they are [strict](GroupSettings::is_strict),
+//! or until there are any, no leader of those releases has served under the later version, and the command stays
+//! refused. Otherwise one has, from a state that has the command's effect unless a snapshot had covered it.
+
+use super::Slot;
+use super::acceptor::Acceptor;
+use super::batch::largest_payload;
+use super::config::Config;
+use super::ended::HaltReason;
+use super::leader::Leader;
+use super::service::Service;
+use super::versions::{FIRST_VERSION, GroupSettings, NEWEST_VERSION};
+use crate::client::{Request, Status, Verb};
+use crate::machine::{ChunkedMachine, CommandSupport};
+use crate::outbox::Outbox;
+use crate::time::WallTime;
+use alloc::vec::Vec;
+
+/// Decides which commands of the log reach the state machine.
+pub(crate) struct CommandGate {
+    /// The version in force at the next slot.
+    pub(crate) version: u8,
+    /// For each version that is not in force yet, the first slot with a command that needs it.
+    refused: [Option<Slot>; NEWEST_VERSION as usize + 1],
+    /// Why the state must not be used any more.
+    halt: Option<HaltReason>,
+}
+
+impl CommandGate {
+    /// Creates the gate of a state with these settings.
+    pub(crate) fn new(settings: Option<&GroupSettings>) -> Self {
+        let version = settings.map_or(FIRST_VERSION, |settings| settings.version);
+        CommandGate { version, refused: [None; _], halt: None }
+    }
+
+    /// Applies or refuses a command of `slot`, and appends the reply.
+    #[inline(always)]
+    pub(crate) fn apply(
+        &mut self,
+        machine: &mut impl ChunkedMachine,
+        (slot, time): (Slot, WallTime),
+        command: &[u8],
+        reply: &mut Vec<u8>,
+    ) {
+        if let Some(needed) = missing_version(machine, command, self.version) {
+            self.refused[usize::from(needed.min(NEWEST_VERSION))].get_or_insert(slot);
+            return machine.refusal(reply);
+        }
+        match machine.support_of(command) {
+            CommandSupport::Enabled => machine.apply(time, command, reply),
+            CommandSupport::Disabled => machine.refusal(reply),
+            CommandSupport::NeedsNewerBuild => self.halt = Some(HaltReason::NewerCommand(slot)),
+        }
+    }
+
+    /// Settles the refused commands that `decided` would have allowed.
+    pub(crate) fn settle(&mut self, decided: &GroupSettings) {
+        let allowed = self.refused.iter_mut().take(usize::from(decided.version) + 1);
+        if let Some(slot) = allowed.filter_map(Option::take).min().filter(|_| !decided.is_strict) {
+            self.halt = Some(HaltReason::AmbiguousCommand(slot));
+        }
+    }
+
+    /// Checks that the state may be used after a slot.
+    ///
+    /// # Errors
+    /// Why it may not.
+    #[inline]
+    pub(crate) fn check(&mut self, machine: &impl ChunkedMachine, config: &Config) -> Result<(), HaltReason> {
+        // With this configuration, release 0.1.2 served a group of 0.1.0 without writing settings, and accepted more commands.
+        let is_unmarked = |_: &Slot| self.version == FIRST_VERSION && machine.is_legacy();
+        if config.least_version == FIRST_VERSION
+            && let Some(slot) = self.first_refused().filter(is_unmarked)
+        {
+            return Err(HaltReason::AmbiguousCommand(slot));
+        }
+        self.halt.take().map_or(Ok(()), Err)
+    }
+
+    /// The first slot with a refused command that is not settled.
+    pub(crate) fn first_refused(&self) -> Option<Slot> {
+        self.refused.iter().flatten().min().copied()
+    }
+}
+
+/// Checks that a leader may propose a request.
+///
+/// # Errors
+/// The status and the reply for one that must not enter the log.
+#[inline(always)]
+pub(crate) fn admit(
+    service: &Service<impl ChunkedMachine>,
+    leader: &Leader,
+    acceptor: &Acceptor,
+    request: &Request<'_>,
+    out: &mut Outbox,
+) -> Result<(), (Status, Vec<u8>)> {
+    let (machine, mut reply) = (&service.machine, Vec::new());
+    // Only this leader evaluates a query in the log, but any later build may apply a command.
+    if !matches!(request.verb, Verb::Command | Verb::Once) {
+        return Ok(());
+    }
+    if !machine.can_decode(request.payload) {
+        out.sometimes(true, "command-unknown");
+        if request.payload.len() > largest_payload(acceptor.config.batch_bytes) {
+            return Err((Status::Malformed, reply));
+        }
+        // Clients get the same response as from the releases that logged such a command.
+        machine.refusal(&mut reply);
+        return Err((Status::Done, reply));
+    }
+    // Settings that are only proposed do not count: they may be lost while a later slot is decided.
+    if missing_version(machine, request.payload, service.version()).is_some()
+        || machine.support_of(request.payload) != CommandSupport::Enabled
+    {
+        out.sometimes(true, "command-too-new");
+        // The upgrade may be among the slots of earlier leaders.
+        let status = if leader.has_caught_up(acceptor) { Status::Unsupported } else { Status::Overloaded };
+        return Err((status, reply));
+    }
+    Ok(())
+}
+
+/// Returns the version that a command needs, if that is later than `version`.
+#[inline(always)]
+fn missing_version(machine: &impl ChunkedMachine, command: &[u8], version: u8) -> Option<u8> {
+    // No command is decoded for this in a group that has finished its upgrade.
+    (version < NEWEST_VERSION).then(|| machine.version_of(command)).filter(|needed| *needed > version)
+}

@@ -1,0 +1,70 @@
+//! The frame with which replicas compare their states. It is no [`Message`](super::Message), because it takes no part in
+//! consensus. Releases up to 0.1.2 ignore it, as they do any frame of an unknown kind.
+
+use super::{Address, VERSION};
+use crate::checksum::xxh3_64;
+use crate::codec::{Malformed, Reader, Write};
+use crate::id::{ClusterId, GroupId, Kind, NodeId, PeerSet};
+use crate::outbox::Outbox;
+use crate::paxos::{NEWEST_VERSION, Slot};
+use crate::{Buffer, Output};
+
+/// The usual header, then `slot u64 | digest u64 | 0 from a leader, 1 if equal, 2 if different`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DigestFrame {
+    /// The group. Its configuration does not matter.
+    pub address: Address,
+    /// The replica that has this state.
+    pub sender: NodeId,
+    /// The first slot that the state lacks.
+    pub slot: Slot,
+    /// The digest of the state machine.
+    pub digest: u64,
+    /// In the reply to a leader, whether the two digests differ.
+    pub differs: Option<bool>,
+}
+
+impl DigestFrame {
+    /// The kind of these frames.
+    pub const KIND: Kind = Kind(24);
+
+    /// Encodes the frame.
+    pub fn encode(&self, out: &mut Outbox) -> Buffer {
+        let mut frame = out.buffer();
+        let bytes = &mut *frame;
+        bytes.u64(0);
+        bytes.bytes(&[VERSION, Self::KIND.0, self.sender.0, NEWEST_VERSION]);
+        bytes.u32(self.address.group.0);
+        bytes.u128(self.address.cluster.0);
+        bytes.u32(self.address.epoch);
+        bytes.u64(self.slot.0);
+        bytes.u64(self.digest);
+        bytes.u8(self.differs.map_or(0, |differs| 1 + u8::from(differs)));
+        let (checksum, checked) = bytes.split_at_mut(8);
+        checksum.copy_from_slice(&xxh3_64(checked).to_le_bytes());
+        frame.freeze()
+    }
+
+    /// Decodes a frame.
+    ///
+    /// # Errors
+    /// It is damaged, or of another kind or version.
+    pub fn decode(frame: &[u8]) -> Result<Self, Malformed> {
+        let mut fields = Reader::new(frame);
+        if fields.u64()? != xxh3_64(&frame[8..]) || fields.bytes(2)? != [VERSION, Self::KIND.0] {
+            return Err(Malformed);
+        }
+        let sender = NodeId(fields.bytes(2)?[0]);
+        let group = GroupId(fields.u32()?);
+        let address = Address { group, cluster: ClusterId(fields.u128()?), epoch: fields.u32()? };
+        let (slot, digest) = (Slot(fields.u64()?), fields.u64()?);
+        let differs = fields.u8()?.checked_sub(1).map(|result| result > 0);
+        fields.end().map(|()| DigestFrame { address, sender, slot, digest, differs })
+    }
+
+    pub(crate) fn send(&self, to: PeerSet, out: &mut Outbox) {
+        let frame = self.encode(out);
+        out.push(Output::Send { to, kind: Self::KIND, group: self.address.group, frame });
+    }
+}

@@ -1,0 +1,85 @@
+//! Alarms: conditions of a group that need an operator. Each appears in the log, the metrics and the status.
+
+use crate::shared_replica::SharedReplica;
+use seedfast_core::{Duration, Instant};
+use std::collections::BTreeMap;
+use tracing::{info, warn};
+
+/// Returns what is wrong and what to do, while the alarm is raised.
+type AlarmCheck = fn(&SharedReplica) -> Option<String>;
+
+/// The name and the condition of each alarm.
+pub(super) const ALARMS: [(&str, AlarmCheck); 1] = [("state_differs", state_differs)];
+
+/// Minimum interval between two warnings of one alarm, because a condition may come and go.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+fn state_differs(replica: &SharedReplica) -> Option<String> {
+    let peers = Vec::from_iter(replica.get().differing_peers().iter().map(|peer| peer.0.to_string()));
+    (!peers.is_empty()).then(|| {
+        format!(
+            "after the same slots, the digest of this replica's state differs from that of replica {}: back up all \
+             replicas, and replace those whose state is wrong (docs/operating/monitoring.md)",
+            peers.join(" and ")
+        )
+    })
+}
+
+/// Returns the sentences of the alarms that are raised, by name.
+pub(super) fn raised(replica: &SharedReplica) -> BTreeMap<String, String> {
+    ALARMS.iter().filter_map(|(name, check)| Some(((*name).to_owned(), check(replica)?))).collect()
+}
+
+/// What was last logged about the alarms of a group.
+#[derive(Clone, Default)]
+pub(super) struct AlarmLog([LoggedAlarm; ALARMS.len()]);
+
+impl AlarmLog {
+    /// Logs the alarms that were raised or cleared.
+    pub(super) fn update(&mut self, replica: &SharedReplica, now: Instant) {
+        let group = replica.label();
+        for (logged, (alarm, check)) in self.0.iter_mut().zip(ALARMS) {
+            let sentence = check(replica);
+            match (logged.changes(sentence.is_some(), now), sentence) {
+                (true, Some(sentence)) => warn!(group, alarm, "{sentence}"),
+                (true, None) => info!(group, alarm, "the alarm is cleared"),
+                (false, _) => {}
+            }
+        }
+    }
+}
+
+#[derive(Clone, Default)]
+struct LoggedAlarm {
+    is_raised: bool,
+    warned: Option<Instant>,
+}
+
+impl LoggedAlarm {
+    /// Returns whether this state is to be logged.
+    fn changes(&mut self, is_raised: bool, now: Instant) -> bool {
+        let is_too_soon = is_raised && self.warned.is_some_and(|at| now < at + WARNING_INTERVAL);
+        if is_raised == self.is_raised || is_too_soon {
+            return false;
+        }
+        self.is_raised = is_raised;
+        if is_raised {
+            self.warned = Some(now);
+        }
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_alarm_that_comes_and_goes_is_logged_once_a_minute() {
+        let mut alarm = LoggedAlarm::default();
+        let mut at =
+            |second: u64, is_raised| alarm.changes(is_raised, Instant::from_nanos(second * 1_000_000_000));
+        assert_eq!([at(0, false), at(1, true), at(2, true), at(3, false)], [false, true, false, true]);
+        assert_eq!([at(4, true), at(5, false), at(60, true), at(61, true)], [false, false, false, true]);
+    }
+}

@@ -1,0 +1,134 @@
+//! Logs with commands of later versions, as earlier releases wrote them, and replicas whose states differ.
+
+use super::unknown::{ONCE, batch};
+use crate::common::{Cluster, ask, assert_contains, command, contents, encoded, wait_until};
+use seedfast_core::Geometry;
+use seedfast_core::checksum::xxh3_64;
+use seedfast_core::codec::Write;
+use seedfast_core::journal::{ExpectedOwner, Identity, RecordKind, survey};
+use seedfast_kv::Command;
+use seedfast_server::launcher::http_get;
+use seedfast_testkit::device::MemoryDevice;
+use seedfast_testkit::journal::JournalHost;
+use std::fs;
+
+const SET: Command<'_> = Command::set(b"k", b"v");
+
+/// Writes decided slots into a new journal. Each has a command, and perhaps the settings of a version as releases up to
+/// 0.1.2 encoded them.
+fn log(cluster: &Cluster, index: usize, slots: &[(Command<'_>, Option<u8>)]) {
+    let path = format!("{}/journal", cluster.nodes[index].data);
+    let bytes = fs::read(&path).expect("it was formatted");
+    let geometry = Geometry::disk(bytes.len() as u64);
+    let Identity { cluster, group, node, .. } =
+        survey::metadata(&bytes, &[], &geometry).expect("a journal").identity;
+    let mut host = JournalHost::new(MemoryDevice { bytes, ..MemoryDevice::blank(geometry) });
+    let mut journal = host.recover_as(ExpectedOwner { cluster, group, node }).expect("it is new").journal;
+    for (slot, (command, version)) in (0..).zip(slots) {
+        let mut settings = Vec::new();
+        if let Some(version) = version {
+            settings.u128(cluster.0);
+            settings.u8(*version);
+            [1_024, 64, 1 << 20].into_iter().for_each(|limit| settings.u32(limit));
+            settings.block(&[]);
+        }
+        let value = batch(ONCE, &encoded(command), &settings);
+        journal.append(
+            RecordKind::Vote,
+            slot,
+            0x101,
+            0,
+            &[&xxh3_64(&value).to_le_bytes(), &value],
+            &mut host.out,
+        );
+    }
+    journal.commit(slots.len() as u64, false, &mut host.out).expect("there is room");
+    host.settle(&mut journal);
+    journal.rest(&mut host.out);
+    host.settle(&mut journal);
+    fs::write(path, &host.bytes).expect("it can be written");
+}
+
+/// Checks the keys of a backup of the stopped replica, and of clusters of two sizes that are restored from it.
+#[track_caller]
+fn is_restored_with(cluster: &Cluster, keys: &str) {
+    let backup = cluster.directory.path("backup");
+    command("backup {} --to {}", &[&cluster.nodes[0].data, &backup]).ended(0).with(keys);
+    for size in ["16MiB", "17MiB"] {
+        let restore = "restore {} --data {} --size {} --found again --id 1 --cluster 1=127.0.0.1:1";
+        command(restore, &[&backup, &cluster.directory.path(size), size]).ended(0).with(keys);
+    }
+}
+
+/// I38.
+#[test]
+fn a_refused_flush_stays_refused_after_the_upgrade_and_in_backups() {
+    let mut cluster = Cluster::formatted_with(1, &["--compatible", "2"]);
+    log(&cluster, 0, &[(SET, Some(2)), (Command::Flush, None)]);
+    cluster.serve(0);
+    cluster.wait_for_log(0, "stays refused");
+    cluster.ask(&["SET", "before", "v"]);
+    cluster.succeed(&["upgrade"]);
+    cluster.ask(&["SET", "after", "v"]);
+    cluster.ask(&["SET", "after", "w"]);
+    cluster.kill(0);
+    is_restored_with(&cluster, " 3 keys");
+}
+
+#[test]
+fn a_restored_cluster_applies_its_history_under_the_version_of_the_original() {
+    for has_snapshot in [false, true] {
+        let mut cluster = Cluster::formatted(1);
+        log(&cluster, 0, &[(SET, Some(3))]);
+        cluster.serve(0);
+        cluster.ask(&["SET", "other", "v"]);
+        if has_snapshot {
+            cluster.ask(&["SEEDFAST", "SNAPSHOT"]);
+        }
+        cluster.ask(&["FLUSHALL"]);
+        cluster.ask(&["DEL", "absent"]);
+        cluster.kill(0);
+        is_restored_with(&cluster, " 0 keys");
+    }
+}
+
+#[test]
+fn a_command_that_an_earlier_release_may_have_executed_stops_every_tool() {
+    let cluster = Cluster::formatted(1);
+    log(&cluster, 0, &[(SET, Some(2)), (Command::Flush, None), (Command::Count, Some(3))]);
+    let (data, backup) = (&cluster.nodes[0].data, cluster.directory.path("backup"));
+    let before = contents(data.as_ref());
+    for outcome in [
+        command("verify {}", &[data]).ended(1),
+        command("backup {} --to {}", &[data, &backup]).ended(1),
+        command("serve --data {}", &[data]).ended(2),
+    ] {
+        assert!(
+            !outcome.with("slot 1 has a command").with("take a snapshot").all().contains("another replica")
+        );
+    }
+    assert!(contents(data.as_ref()) == before);
+}
+
+/// I15.
+#[test]
+fn different_states_raise_an_alarm_in_the_log_the_metrics_and_the_status() {
+    let mut cluster = Cluster::formatted(2);
+    log(&cluster, 0, &[(SET, Some(3))]);
+    log(&cluster, 1, &[(Command::Count, Some(3))]);
+    cluster.serve_all();
+    for (index, node) in cluster.nodes.iter().enumerate() {
+        let peer = format!("differs from that of replica {}", 2 - index);
+        cluster.wait_for_log(index, &peer);
+        wait_until("the metric", || {
+            http_get(node.metrics, "/metrics")
+                .is_ok_and(|(_, page)| page.contains("seedfast_alarm{name=\"state_differs\"} 1"))
+        });
+        for form in ["JSON", "STATUS"] {
+            assert_contains(
+                &ask(node.clients, &["SEEDFAST", form]).expect("it runs"),
+                &["state_differs", &peer],
+            );
+        }
+    }
+}
