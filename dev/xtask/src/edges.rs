@@ -36,7 +36,7 @@ const OTHERS: &[(&str, &str)] = &[
     ("torture", "scenarios server kv core"),
     // Its disks lose data by the simulator's crash model, and it compares what recovery finds with campaigns.
     ("guest", "torture scenarios server sim kv core"),
-    ("xtask", "torture guest server kv"),
+    ("xtask", "torture guest server kv core"),
 ];
 
 /// The two dependency lines that give a user the simulator alone.

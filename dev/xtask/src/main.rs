@@ -26,6 +26,7 @@ mod spec;
 mod suites;
 mod torture;
 mod traces;
+mod upgrades;
 
 use clap::builder::RangedU64ValueParser;
 use clap::{CommandFactory, Parser, Subcommand};
@@ -64,6 +65,8 @@ enum DevelopmentTask {
     Crates(crates::CratesArgs),
     /// Installs Redis, etcd and PostgreSQL, and runs the cluster files (examples/executables/README.md)
     Executables(executables::ExecutablesArgs),
+    /// Simulates upgrades from the servers of earlier releases (docs/operating/formats.md)
+    Upgrades(upgrades::UpgradesArgs),
     /// Runs the tests of other projects on Linux and in the model, and compares them (docs/internals/executables.md)
     Suites(suites::SuitesArgs),
     /// Runs functions, executables, reports and replays in Debian 12, 13 and unstable (docs/internals/roots.md)
@@ -148,6 +151,7 @@ fn run(line: CommandLine) -> TaskResult {
         DevelopmentTask::Examples { changed } => ci::examples(changed),
         DevelopmentTask::Crates(args) => crates::run(&args),
         DevelopmentTask::Executables(args) => executables::run(&args),
+        DevelopmentTask::Upgrades(args) => upgrades::run(&args),
         DevelopmentTask::Suites(args) => suites::run(&args),
         DevelopmentTask::Roots(args) => roots::run(&args),
         DevelopmentTask::Python => python::run(),
