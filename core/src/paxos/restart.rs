@@ -15,7 +15,7 @@ use super::region::Region;
 use super::running::Running;
 use super::service::Service;
 use super::snapshots::{DecodedPieces, Snapshots};
-use super::space::Reservation;
+use super::space::{Reservation, check_ring};
 use super::storage::{ID, Storage};
 use super::turn::Effects;
 use super::versions::{GroupSettings, LONGEST_SETTINGS, Versions};
@@ -134,6 +134,7 @@ impl Restart {
         }
         let serial = journal.identity().serial;
         let region = start.devices.get(1).and_then(|device| Region::new(device, serial)).map(Box::new);
+        check_ring(config, journal.layout(), out);
         let reservation = Reservation::new(config, journal.layout(), region.is_some());
         let (promised, mut storage) = (acceptor.promised, Storage::new(journal, reservation));
         storage.begin_epoch(acceptor.members.epoch);

@@ -112,7 +112,9 @@ impl Running {
                 let acceptor = &paxos.acceptor;
                 let needed = if paxos.region.is_some() { acceptor.members.first } else { Slot(0) };
                 turn.maintain_journal(acceptor, needed);
-                let ended = turn.storage.end_burst(now, acceptor.log.decided(), &acceptor.config, turn.out);
+                // No record may state the prefix of an installed snapshot before its note.
+                let decided = if turn.effects.installed.is_some() { Slot(0) } else { acceptor.log.decided() };
+                let ended = turn.storage.end_burst(now, decided, &acceptor.config, turn.out);
                 return ended.map_err(|_| HaltReason::Full);
             }
             Input::Landed { .. } => paxos.note_remote_writes(),
@@ -277,8 +279,8 @@ fn request<M: ChunkedMachine>(
             // The point is fixed on arrival. Only a heartbeat round that begins later shows that no other leader was
             // elected before the read arrived (I16), and slots that are decided later need not be applied for it.
             let mut point = leader.read_point(acceptor, turn);
-            // A new leader's state may lack slots of its predecessor, but its own first slot has a recent timestamp.
-            if service.machine.is_outdated(turn.now.wall, Some(&query))
+            // A new leader's state may lack slots of its predecessor, whose deadlines only its barrier covers.
+            if (leader.lacks_barrier(acceptor) || service.machine.is_outdated(turn.now.wall, Some(&query)))
                 && let Some(slot) = leader.advance_time(acceptor, turn)
             {
                 turn.out.sometimes(true, "read-waited-for-time");
@@ -365,6 +367,9 @@ impl Running {
             StorageTurn { now, storage, effects, out }.step(|turn| paxos.enter(turn, next));
         }
         let tasks = core::mem::take(&mut effects.tasks);
+        if tasks.free_room {
+            snapshots.request_newest(service.applied());
+        }
         if let Some((peer, least)) = tasks.offer_snapshot {
             snapshots.offer(
                 paxos,

@@ -16,8 +16,9 @@ use super::log::Log;
 use super::storage::{AcceptorRecord, Storage, vote_of};
 use super::turn::{StorageTurn, Turn};
 use super::{Ballot, Slot};
-use crate::invariant;
 use crate::journal::{Checkpoint, Layout, record_of};
+use crate::{ObservationKind, Outbox, invariant};
+use alloc::format;
 
 /// Number of slots by which the decided prefix grows before it is written to the journal although there is no other
 /// record to write.
@@ -45,6 +46,18 @@ impl Config {
     pub fn least_ring_bytes(&self, layout: &Layout) -> u64 {
         // The inequality, with half a batch ahead.
         layout.segment + 8 * layout.padded(vote_of(Some(self.batch_bytes as usize + margin(layout))))
+    }
+}
+
+/// Logs a warning if the ring does not meet the inequality. Earlier releases have served from such rings, so the replica
+/// starts all the same.
+pub(crate) fn check_ring(config: &Config, layout: &Layout, out: &mut Outbox) {
+    let (ring, least) = (layout.lap(), config.least_ring_bytes(layout));
+    if ring < least {
+        out.observe(ObservationKind::LOG, |line| {
+let warning = format!("the journal's log has {ring} bytes, and large batches can stall a group with less than {least}: lower \
+                 batch_bytes, or format a larger log");
+line.extend_from_slice(warning.as_bytes()); });
     }
 }
 
@@ -119,6 +132,7 @@ impl Storage {
     /// Whether the open slots exceed their reservation, as in a journal that an earlier release has filled.
     fn is_overdrawn(&self, log: &Log) -> bool {
         log.open_bytes() > self.reservation.batch + self.reservation.ahead
+            || log.ahead_bytes() > self.reservation.ahead
             || (self.journal.is_log_idle() && !self.fits(0, log.open_bytes()))
     }
 
@@ -211,9 +225,7 @@ impl StorageTurn<'_> {
         if !is_useful {
             invariant!(
                 "I46",
-                open == 0
-                    || self.storage.is_overdrawn(log)
-                    || log.ahead_bytes() > self.storage.reservation.ahead,
+                open == 0 || self.storage.is_overdrawn(log),
                 "{used} bytes are in use for {open} of open slots, and no batch fits"
             );
             return;

@@ -45,12 +45,17 @@ pub(crate) struct Tasks {
     pub(crate) offer_snapshot: Option<(NodeId, Slot)>,
     /// A peer was sent all decided values that it lacks, so the log need not be kept for it.
     pub(crate) supplied: Option<NodeId>,
+    /// A value that is larger than the reservation waits for space.
+    pub(crate) free_room: bool,
 }
 
 impl Tasks {
     /// Whether there is nothing to do.
     pub(crate) fn is_empty(&self) -> bool {
-        self.lost_leadership.is_none() && self.offer_snapshot.is_none() && self.supplied.is_none()
+        self.lost_leadership.is_none()
+            && self.offer_snapshot.is_none()
+            && self.supplied.is_none()
+            && !self.free_room
     }
 }
 

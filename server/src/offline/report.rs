@@ -100,7 +100,7 @@ pub(crate) struct MetadataReport {
     pub(crate) promised: String,
     pub(crate) decided: u64,
     pub(crate) mark: u64,
-    /// The number of the oldest record that counts. `head_at` is the offset of its segment.
+    /// The number of the oldest record that counts. `head_at` is its offset.
     pub(crate) head: u64,
     pub(crate) head_at: u64,
     pub(crate) epoch: u32,

@@ -52,6 +52,7 @@ pub(crate) struct Leader {
     /// The slot after the open slots of earlier leaders and the barrier. Everything that was decided before this leader's
     /// election is in lower slots, so reads wait until they are applied.
     first_free: Slot,
+    has_barrier: bool,
     /// The values for the slots below it that wait for space, each with the acceptors whose votes there were respected.
     inherited: VecDeque<(Slot, Value, PeerSet)>,
     /// The batch that is proposed next.
@@ -157,6 +158,7 @@ impl Leader {
             quorum: promises,
             next: from,
             first_free: end,
+            has_barrier: false,
             inherited: VecDeque::new(),
             open: BatchBuilder::new(),
             needs_timestamp: false,
@@ -208,6 +210,7 @@ impl Leader {
         } else {
             leader.inherited.push_back((end, no_op(acceptor, now, &mut settings), promises));
             leader.first_free = end.next();
+            leader.has_barrier = true;
         }
         leader.propose_inherited(acceptor, turn);
         turn.out.sometimes(!leader.inherited.is_empty(), "leader-for-a-part");
@@ -226,6 +229,11 @@ impl Leader {
     /// Whether the slots of this leader's predecessors are decided, and its barrier.
     pub(crate) fn has_caught_up(&self, acceptor: &Acceptor) -> bool {
         acceptor.log.decided() >= self.first_free
+    }
+
+    /// Whether slots of earlier leaders are open, and no barrier with a recent timestamp follows them.
+    pub(crate) fn lacks_barrier(&self, acceptor: &Acceptor) -> bool {
+        !self.has_barrier && !self.has_caught_up(acceptor)
     }
 
     /// The peers that have not replied recently. One that has not replied in this term has the time of the election as

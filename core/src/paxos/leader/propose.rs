@@ -85,6 +85,7 @@ impl Leader {
             self.propose(acceptor, turn, slot, value, quorum);
         }
         self.next = self.inherited.front().map_or(self.first_free, |(slot, ..)| *slot);
+        turn.effects.tasks.free_room |= !self.inherited.is_empty() && self.next <= acceptor.log.decided();
     }
 
     /// The slot of the open batch.

@@ -296,6 +296,11 @@ impl TermAudit {
     fn observed(&mut self, turn: &AuditedTurn<'_, impl ChunkedMachine>, observed: &Observation) -> Verdict {
         match *observed {
             Observation::Propose { slot, .. } => {
+                // Without a barrier, only the first batch shows where the slots of earlier leaders end.
+                if slot > self.record.next {
+                    self.record.inherited = self.record.inherited.map(|_| slot);
+                }
+
                 (self.record.next, self.idle_heartbeats) = (self.record.next.max(slot.next()), 0);
             }
             Observation::Apply { slot, .. } => self.applied = slot.next(),

@@ -49,7 +49,9 @@ impl RequestDuties {
             if turn.request().filter(is_logged).is_some() {
                 self.commands.extend(turn.status().is_none().then_some(term.next));
             }
-            while self.commands.pop_front_if(|slot| *slot < turn.after.applied).is_some() {}
+            // No command precedes the slots of earlier leaders.
+            let (first, done) = (term.inherited.unwrap_or(Slot::END), term.next.min(turn.after.applied));
+            while self.commands.pop_front_if(|slot| first.max(*slot) < done).is_some() {}
             is_put_off |= self.at_leader.judge(turn, term)?;
         } else {
             self.commands.clear();
