@@ -4,8 +4,11 @@
 const LONGEST: usize = 80;
 
 /// Returns the kind of a violation: its invariant and, for a panic, the place in the source and the first line of the
-/// message, with `#` for each word that contains a digit.
+/// message, with `#` for each word that contains a digit. A sentence that ends in `[rule NAME]` adds that name instead.
 pub(crate) fn of(invariant: &str, what: &str) -> String {
+    if let Some((_, rule)) = what.strip_suffix(']').and_then(|rest| rest.rsplit_once(" [rule ")) {
+        return format!("{invariant} ({rule})");
+    }
     // The world reports a panic as "n0: message (file.rs:12)".
     let parts = || what.split_once(": ")?.1.strip_suffix(')')?.rsplit_once(" (");
     let Some((message, place)) = parts().filter(|_| invariant == "panic") else {
@@ -31,6 +34,12 @@ pub(crate) fn of(invariant: &str, what: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_rules_of_one_invariant_are_different_kinds() {
+        assert_eq!(of("I43", "n0: slot 7 is sent again to [1] [rule copy-rate]"), "I43 (copy-rate)");
+        assert_eq!(of("I43", "n0: slot 7 is sent again to [1]"), "I43");
+    }
 
     #[test]
     fn panics_differ_by_place_and_words_but_not_by_numbers() {

@@ -116,7 +116,7 @@ settings! {
     region_kib = 16, "region-kib", 1..=4_096, before 16, "The size of each region, in KiB.";
     journal_kib = 320, "journal-kib", 32..=65_536, "The size of the log in each journal, in KiB.";
     strange = 0, "strange", 0..=16, "The first replacement for lost devices: 0 for a correct device, otherwise a kind of wrong one.";
-    stray = 0, "stray", 0..=3, before 0, "The stray messages that replicas send: 1 copies of old ones, 2 ones that must be refused, 3 both.";
+    stray = 0, "stray", 0..=7, before 0, "The stray messages that replicas send, as a sum: 1 copies of old ones, 2 ones that must be refused, 4 ones of earlier ballots.";
     after_heal_millis = 0, "after-heal-millis", 0..=3_600_000, before 0, "The time for which clients continue after faults have ended.";
     whole = 0, "whole", 0..=1, "1: the run continues to its end even if there is nothing left to check.";
     audited = 1, "audited", 0..=2, before 1, "1: each turn of a replica is also judged by its inputs and outputs; 2: and by whether it does what is due.";

@@ -8,7 +8,7 @@
 
 use crate::paxos_scene::GROUP;
 use seedfast_core::paxos::wire::{
-    Accept, Accepted, Address, CatchUp, Entry, Heartbeat, Learn, Message, PreVote, Prepare,
+    Accept, Accepted, Address, CatchUp, Entry, HEADER, Heartbeat, Learn, Message, PreVote, Prepare, kind,
 };
 use seedfast_core::paxos::{Ballot, Slot, ValueId};
 use seedfast_core::random::Random;
@@ -18,6 +18,8 @@ use seedfast_core::{Buffer, ClusterId, GroupId, Input, Kind, NodeId, Now, Outbox
 pub const OLD: u64 = 1;
 /// Bit of the workload's `stray`: messages are sent that must be refused.
 pub const FORGED: u64 = 2;
+/// Bit of the workload's `stray`: messages of earlier ballots arrive among the first ones of a new ballot.
+pub(crate) const LATE: u64 = 4;
 
 /// The number of old messages from which copies are made.
 const KEPT: usize = 12;
@@ -27,6 +29,55 @@ const REPEATS: u64 = 12;
 /// After one of this many turns that send a message, one is sent that must be refused.
 const FORGES: u64 = 30;
 
+/// Maximum number of messages of earlier ballots that are kept, and of those that are sent under each new one.
+const LATE_MESSAGES: usize = 24;
+/// Longer frames are not kept, because their copies would load narrow links.
+const LONGEST_LATE: usize = 2 << 10;
+
+/// The receivers, the kind and the frame of a message.
+type SentFrame = (PeerSet, Kind, Buffer);
+
+/// Messages that are kept for the next ballot. Those of [`OLD`] are soon replaced, and seldom outlast an election.
+#[derive(Default)]
+struct LateMessages {
+    /// One message of each kind and ballot.
+    kept: Vec<(Ballot, SentFrame)>,
+    ballot: Ballot,
+    /// Number of messages that may still be sent under this ballot.
+    left: usize,
+}
+
+impl LateMessages {
+    /// Records a message, and may return one of an earlier ballot for the same receiver.
+    fn exchange(&mut self, sent: &SentFrame, random: &mut Random) -> Option<SentFrame> {
+        let (to, kind, frame) = sent;
+        let has_ballot = *kind < kind::CATCH_UP || (kind::NOMINATE..=kind::SLOW_SNAPSHOT).contains(kind);
+        let ballot = Ballot(u64::from_le_bytes(*frame.get(HEADER..).filter(|_| has_ballot)?.first_chunk()?));
+        // The ballot of a pre-vote may never be used.
+        if ballot > self.ballot && *kind > kind::PRE_VOTE_REPLY {
+            self.ballot = ballot;
+            self.left = LATE_MESSAGES;
+        }
+        match self.kept.iter_mut().rfind(|(other, kept)| (*other, kept.1) == (ballot, *kind)) {
+            _ if frame.len() > LONGEST_LATE => {}
+            // Rounds begin again with each ballot and slots go on, so an early round or a late slot fits the next one.
+            Some((_, kept)) if [kind::ACCEPT, kind::ACCEPTED].contains(kind) || random.below(16) == 0 => {
+                *kept = sent.clone()
+            }
+            Some(_) => {}
+            None => self.kept.push((ballot, sent.clone())),
+        }
+        if self.kept.len() > LATE_MESSAGES {
+            self.kept.remove(0);
+        }
+        self.left = self.left.checked_sub(1)?;
+        let mut earlier =
+            self.kept.iter().filter(|(other, kept)| *other < ballot && !kept.0.and(*to).is_empty());
+        let index = random.below(earlier.clone().count() as u64 + 1);
+        earlier.nth(index as usize).map(|(_, kept)| kept.clone())
+    }
+}
+
 /// A replica that also sends such messages.
 pub struct Straying {
     process: Box<dyn Process>,
@@ -35,7 +86,8 @@ pub struct Straying {
     cluster: ClusterId,
     group: GroupId,
     random: Random,
-    kept: Vec<(PeerSet, Kind, Buffer)>,
+    kept: Vec<SentFrame>,
+    late: LateMessages,
 }
 
 impl Straying {
@@ -45,7 +97,16 @@ impl Straying {
             return process;
         }
         let (me, cluster, random) = (NodeId(0), ClusterId(0), Random::new(&[0; 32]));
-        Box::new(Straying { process, kinds, me, cluster, group: GROUP, random, kept: Vec::new() })
+        Box::new(Straying {
+            process,
+            kinds,
+            me,
+            cluster,
+            group: GROUP,
+            random,
+            kept: Vec::new(),
+            late: LateMessages::default(),
+        })
     }
 
     /// Keeps some of the messages that were just sent, and sends one that was kept earlier.
@@ -150,6 +211,12 @@ impl Process for Straying {
         let Some(last) = sent.last().cloned() else { return };
         if self.kinds & FORGED != 0 && self.random.below(FORGES) == 0 {
             self.forge(last, out);
+        }
+        if self.kinds & LATE != 0 {
+            for (to, kind, frame) in sent.iter().filter_map(|sent| self.late.exchange(sent, &mut self.random))
+            {
+                out.send(to, kind, self.group, frame);
+            }
         }
         if self.kinds & OLD != 0 {
             self.repeat(sent, out);

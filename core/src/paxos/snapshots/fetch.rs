@@ -16,8 +16,8 @@ use crate::paxos::protocol::{Paxos, Role};
 use crate::paxos::service::Service;
 use crate::paxos::turn::StorageTurn;
 use crate::paxos::wire::{Fetch, Message, SnapshotName, SnapshotOffer, SnapshotPiece};
+use crate::requires;
 use crate::time::{Duration, Instant, Now};
-use crate::{ensures, requires};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -40,8 +40,6 @@ const WINDOW: u64 = 1 << 20;
 const SLOW: Duration = Duration::from_secs(2);
 /// A source that sends at least this many bytes per second is never slow, however long its snapshot takes.
 const SLOW_RATE: u64 = 1 << 20;
-/// Snapshots of up to this many bytes are requested ever faster until the end.
-const FAST: u64 = 1 << 20;
 /// The longest time between responses that postpones the deadline of the next ones. A longer one means that the peer
 /// was unreachable, and not that its link is slow: after two seconds of isolation, a lost request would otherwise be
 /// repeated only after eight.
@@ -90,8 +88,6 @@ pub(super) struct Fetching {
     active: Instant,
     /// Number of requests since then that got no response.
     silent: u32,
-    /// Number of bytes that arrived since the last ones were overdue, or since the transfer began.
-    in_time: u64,
     /// When the transfer began.
     since: Instant,
     /// How long it has to show that its source is not slow.
@@ -117,7 +113,6 @@ impl Fetching {
             responded: now.monotonic,
             active: Instant::ZERO,
             silent: 0,
-            in_time: 0,
             since: now.monotonic,
             timeout,
         }
@@ -162,7 +157,6 @@ impl Fetching {
     fn request_again(&mut self) {
         self.requested = self.arrived();
         self.window = (self.window / 2).max(MIN_WINDOW);
-        self.in_time = 0;
     }
 
     /// Records that requested bytes arrived.
@@ -188,15 +182,6 @@ impl Fetching {
             self.staged.extend_from_slice(bytes.get(known..).unwrap_or_default());
         }
         self.requested = self.requested.max(self.arrived());
-    }
-
-    /// Whether the transfer gets faster as long as nothing is late: three quarters of what has arrived in time are on
-    /// their way again. A snapshot of a megabyte then takes only a few round trips more than one of a kilobyte. Larger
-    /// ones are limited by the memory for them, and a gap is closed first.
-    fn is_fast(&self) -> bool {
-        let in_flight = self.requested - self.arrived();
-        let is_all = self.requested == self.name.bytes || !self.early.is_empty();
-        is_all || self.name.bytes > FAST || 4 * in_flight >= 3 * self.in_time
     }
 
     /// The next range to request, if it is time for a request. It is either a large step, so that not every piece
@@ -329,7 +314,6 @@ impl Snapshots {
             fetching.note_response(now.monotonic);
             let arrived = fetching.arrived() - before;
             fetching.window = (fetching.window + arrived).min(WINDOW);
-            fetching.in_time += arrived;
         }
     }
 
@@ -380,14 +364,6 @@ impl Snapshots {
             let request = Message::Fetch(Fetch { name, offset, until });
             paxos.acceptor.send(PeerSet::one(fetching.source), &request, turn.out);
         }
-        ensures!(
-            "I30",
-            fetching.is_fast(),
-            "after {} bytes in time only {} are in flight, and the snapshot has {}",
-            fetching.in_time,
-            fetching.requested - fetching.arrived(),
-            name.bytes
-        );
         SnapshotTask::Fetching(fetching)
     }
 

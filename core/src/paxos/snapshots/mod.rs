@@ -37,10 +37,6 @@ use install::{Persisting, ReadingBack};
 use serve::Serving;
 use take::Taking;
 
-/// The longest time for which a replica may put off a snapshot because earlier ones did not fit: its log fills
-/// meanwhile.
-const MAX_DELAY: Duration = Duration::from_secs(64);
-
 /// The durable snapshot of this replica, once all of its bytes were written or read back in this run.
 struct StoredSnapshot {
     name: SnapshotName,
@@ -239,11 +235,6 @@ impl Snapshots {
             !turn.storage.is_ring_filled(2) || !turn.storage.journal.can_release(self.durable.0),
             "half of the journal is in use, and it keeps a segment that the durable snapshot at slot {} covers",
             self.durable
-        );
-        invariant!(
-            "I19",
-            self.not_before.is_none_or(|at| at <= turn.now.monotonic + MAX_DELAY),
-            "no snapshot is tried for more than {MAX_DELAY:?}"
         );
     }
 

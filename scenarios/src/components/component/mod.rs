@@ -50,7 +50,7 @@ pub(crate) const REPLICA: Component = Component {
     name: "replica",
     about: "a replica alone: sessions, frames, snapshots and settings at and beyond their limits",
     numbers: replica::numbers,
-    optional: &[],
+    optional: &replica::NAMES,
     test: replica::test,
 };
 

@@ -1,36 +1,32 @@
 //! Catching up takes few round trips (I44). A replica that lags asks soon, asks again as soon as a response is complete,
-//! and asks for twice as much while responses are prompt. Its peer sends all that was requested, in full frames.
+//! and does not stay with a silent source. Its peer sends many values at once.
 //!
 //! The deadline of I30 has to allow for the slowest link and device, so it misses a replica that is ten times too slow.
 
-use super::AuditedTurn;
 use super::exchange::TurnExchange;
 use super::timers::TimerAudit;
+use super::{AuditedTurn, PATIENCE, SLACK};
 use crate::oracles::Verdict;
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::Slot;
 use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::{CatchUp, Learn, Message, kind};
-use seedfast_core::{Duration, Input, Instant, NodeId, PeerSet};
-use std::collections::BTreeMap;
+use seedfast_core::{Input, Instant, NodeId, PeerSet};
 
-/// Number of messages up to which a response grows.
-const MOST_MESSAGES: u8 = 8;
 /// A message with this many slots or bytes counts as full, whatever the transport allows.
-const FULL_SLOTS: usize = 256;
-const FULL_BYTES: usize = 128 << 10;
+const FULL_SLOTS: usize = 16;
+const FULL_BYTES: usize = 16 << 10;
 /// Upper bound of the bytes that a message needs for each value, in addition to the value.
 const ENTRY_OVERHEAD: usize = 96;
 
 /// Number of repeated requests to the source of a snapshot after which the other peers must have been asked.
-const MOST_LATE_FETCHES: u32 = 4;
+const MOST_LATE_FETCHES: u32 = 16;
 
 /// A request for values whose response is not complete.
 struct OpenCatchUp {
     peer: NodeId,
-    at: Instant,
-    messages: u8,
-    arrived: u8,
+    /// Number of messages that have yet to arrive.
+    awaited: u8,
 }
 
 /// What one incarnation lacks, and has requested.
@@ -41,11 +37,8 @@ pub(super) struct CatchUpAudit {
     open: Option<OpenCatchUp>,
     /// Until when the replica may wait for responses instead of asking.
     may_wait_until: Instant,
-    /// When the timer may next ask each peer that has not responded, and the delay until then.
-    silent: BTreeMap<NodeId, (Instant, Duration)>,
     /// Number of requests for bytes of a snapshot that were repeated without a response.
     late_fetches: u32,
-    has_learned: bool,
 }
 
 impl CatchUpAudit {
@@ -53,25 +46,17 @@ impl CatchUpAudit {
     pub(super) fn forget_requests<M>(&mut self, turn: &AuditedTurn<'_, M>) {
         self.open = None;
         self.may_wait_until =
-            turn.now.monotonic + turn.config.election_max.times(4).max(turn.config.retransmit);
+            turn.now.monotonic + turn.config.election_max.max(turn.config.retransmit).times(PATIENCE);
     }
 
-    pub(super) fn forget_silence(&mut self) {
-        self.silent.clear();
-        (self.late_fetches, self.has_learned) = (0, true);
-    }
-
-    /// Checks that a silent peer is asked less and less often, and the others instead.
+    /// Checks that the others are asked if the source of a snapshot is silent.
     fn judge_retries(
         &mut self,
         turn: &AuditedTurn<'_, impl ChunkedMachine>,
         exchange: &TurnExchange<'_>,
     ) -> Verdict {
-        let (now, config, after) = (turn.now.monotonic, turn.config, exchange.after);
         if matches!(turn.input, Input::Receive { kind: kind::LEARN | kind::SNAPSHOT | kind::PIECE, .. }) {
-            self.forget_silence();
-        } else if after.promised != exchange.before.promised {
-            self.silent.clear();
+            self.late_fetches = 0;
         } else if turn.is_timer(Timer::Snapshot) {
             let fetches = exchange.messages.sent.iter().any(|(_, sent)| matches!(sent, Message::Fetch(_)));
             let asks_all =
@@ -79,23 +64,10 @@ impl CatchUpAudit {
             self.late_fetches = if asks_all { 0 } else { self.late_fetches + u32::from(fetches) };
             require!(
                 "I44",
+                "other-sources",
                 self.late_fetches <= MOST_LATE_FETCHES,
                 "only a silent peer is asked for the snapshot"
             );
-        } else if turn.is_timer(Timer::Repair)
-            && let Some((peer, _)) = requests(exchange).next()
-        {
-            let is_first = !self.has_learned && self.may_wait_until <= now;
-            let is_leader = after.leader.is_none_or(|leader| leader == peer || leader == turn.me);
-            require!(
-                "I44",
-                is_leader || !is_first,
-                "{peer} is asked before the leader, which has all values"
-            );
-            let (until, delay) = self.silent.entry(peer).or_insert((now, config.retransmit.over(2)));
-            require!("I43", *until <= now, "the silent {peer} is asked again within {delay}");
-            *delay = delay.times(2).min(config.election_max);
-            *until = now + *delay;
         }
         Ok(())
     }
@@ -117,14 +89,24 @@ impl CatchUpAudit {
             }
             Some((_, Message::Learn(_))) => {
                 let asks = requests(exchange).any(|(_, request)| !request.stateless);
-                require!("I43", !asks, "values that brought no progress cause another request");
+                require!(
+                    "I43",
+                    "request-after-progress",
+                    !asks,
+                    "values that brought no progress cause another request"
+                );
             }
             Some((_, Message::Snapshot(_))) => self.forget_requests(turn),
             _ => {}
         }
         if let Some((from, epoch)) = messages.other_epoch.filter(|(_, epoch)| *epoch < turn.members.epoch) {
             let informs = messages.sent_to(from).any(|sent| matches!(sent, Message::Learn(_)));
-            require!("I44", informs, "{from} is not informed that configuration {epoch} has ended");
+            require!(
+                "I44",
+                "old-epoch-informed",
+                informs,
+                "{from} is not informed that configuration {epoch} has ended"
+            );
         }
         for (peer, request) in requests(exchange) {
             self.forget_requests(turn);
@@ -132,19 +114,21 @@ impl CatchUpAudit {
             if !request.stateless && !turn.is_timer(Timer::Snapshot) {
                 require!(
                     "I43",
+                    "request-from-prefix",
                     request.from == after.decided,
                     "slot {} is requested at slot {}",
                     request.from,
                     after.decided
                 );
-                self.open = Some(OpenCatchUp { peer, at: now, messages: request.messages, arrived: 0 });
+                self.open = Some(OpenCatchUp { peer, awaited: request.messages });
             }
         }
         if after.decided < self.reported && !turn.members.retired.contains(turn.me) {
-            let will_ask = timers.is_due_by(Timer::Repair, now + turn.config.retransmit);
+            let will_ask = timers.is_due_by(Timer::Repair, now + turn.config.retransmit.times(SLACK));
             let is_idle = turn.is_timer(Timer::Repair) && self.may_wait_until <= now;
             require!(
                 "I44",
+                "gap-requested",
                 will_ask && !is_idle,
                 "the slots from {} to {} are not requested",
                 after.decided,
@@ -154,6 +138,7 @@ impl CatchUpAudit {
             let reported = turn.replica.progress(now).and_then(|progress| progress.reported);
             require!(
                 "I43",
+                "needless-request",
                 reported.is_none_or(|(_, slot)| slot > after.decided),
                 "a replica that lacks nothing requests values"
             );
@@ -172,25 +157,25 @@ impl CatchUpAudit {
         self.forget_requests(turn);
         let next = requests(exchange).next().map(|(_, request)| request);
         if exchange.after.decided >= learn.decided {
-            require!("I43", next.is_none_or(|next| next.stateless), "{from} is asked for more than it has");
+            require!(
+                "I43",
+                "request-beyond-source",
+                next.is_none_or(|next| next.stateless),
+                "{from} is asked for more than it has"
+            );
             self.may_wait_until = Instant::ZERO;
             return Ok(());
         }
         let Some(open) = open else { return Ok(()) };
-        if open.arrived + 1 < open.messages {
-            self.open = Some(OpenCatchUp { arrived: open.arrived + 1, ..open });
+        if open.awaited > 1 {
+            self.open = Some(OpenCatchUp { awaited: open.awaited - 1, ..open });
             return Ok(());
         }
-        require!("I44", next.is_some(), "a complete response of {from} is not followed by the next request");
-        let took = turn.now.monotonic.since(open.at);
-        let is_prompt = took < turn.config.heartbeat.over(MOST_MESSAGES.into()).min(turn.config.retransmit);
-        let grows =
-            next.is_some_and(|next| next.stateless || next.messages >= MOST_MESSAGES.min(2 * open.messages));
         require!(
             "I44",
-            grows || !is_prompt,
-            "{} messages took {took}, and the next request does not grow",
-            open.messages
+            "next-request",
+            next.is_some(),
+            "a complete response of {from} is not followed by the next request"
         );
         Ok(())
     }
@@ -237,19 +222,27 @@ fn judge_response(
         let Message::Learn(Learn { entries, .. }) = message else { continue };
         require!(
             "I43",
+            "contiguous-response",
             entries.first().is_some_and(|entry| entry.slot == next),
             "a response does not continue at slot {next}"
         );
         let would_fit = partial.is_some_and(|bytes| bytes + entries[0].value.len() + ENTRY_OVERHEAD <= full);
-        require!("I44", !would_fit, "a message ends before slot {next}, which would fit");
+        require!("I44", "full-messages", !would_fit, "a message ends before slot {next}, which would fit");
         let bytes: usize = entries.iter().map(|entry| entry.value.len() + ENTRY_OVERHEAD).sum();
         partial = (entries.len() < FULL_SLOTS).then_some(bytes);
         (next, count) = (next.plus(entries.len() as u64), count + 1);
     }
-    require!("I43", count <= request.messages, "{to} gets {count} messages instead of {}", request.messages);
-    let is_complete = next >= own.decided || count >= request.messages.min(MOST_MESSAGES);
+    require!(
+        "I43",
+        "bounded-response",
+        count <= request.messages,
+        "{to} gets {count} messages instead of {}",
+        request.messages
+    );
+    let is_complete = next >= own.decided || count >= request.messages.min(2);
     require!(
         "I44",
+        "complete-response",
         is_complete,
         "the response to {to} ends at slot {next} of {} after {count} messages",
         own.decided

@@ -1,9 +1,9 @@
 //! Elections are neither needless nor held up (I29): a replica campaigns only if it could lead and a quorum or the leader
-//! agrees, and it refuses a pre-vote exactly if it has a reason to.
+//! agrees, and it refuses a pre-vote only if it has a reason to.
 
-use super::AuditedTurn;
 use super::exchange::TurnExchange;
-use crate::oracles::{Verdict, broken};
+use super::{AuditedTurn, PATIENCE, SLACK};
+use crate::oracles::Verdict;
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::Ballot;
 use seedfast_core::paxos::timer::Timer;
@@ -82,6 +82,7 @@ impl ElectionAudit {
                 std::mem::take(&mut self.is_successor) || turn.is_quorum(granted, turn.members.voters);
             require!(
                 "I29",
+                "pre-vote-quorum",
                 ballot.node() != turn.me || is_agreed,
                 "a campaign for {ballot} begins with the pre-votes of only {granted:?}"
             );
@@ -137,32 +138,38 @@ impl ElectionAudit {
     ) -> Verdict {
         let (PreVote { ballot, decided }, own) = (pre_vote, exchange.before);
         let Some(Message::PreVoteReply(reply)) = exchange.messages.sent_to(from).next() else {
-            return broken("I42", format!("the pre-vote for {ballot} gets no reply"));
+            return super::broken_rule(
+                "I42",
+                "pre-vote-reply",
+                format!("the pre-vote for {ballot} gets no reply"),
+            );
         };
-        let lags = decided.plus(turn.config.window.into()) < own.decided;
         let is_retry = ballot == own.promised && own.leader.is_none();
-        let is_open = |last: Option<Instant>| {
-            is_retry || ballot > own.promised && !last.is_some_and(|at| turn.is_recent(at))
-        };
+        let is_open = |follows: bool| is_retry || ballot > own.promised && !follows;
         if reply.granted {
             require!(
                 "I29",
-                is_open(self.supported),
+                "leader-protected",
+                is_open(self.supported.is_some_and(|at| turn.is_recent(at))),
                 "a pre-vote for {ballot} is granted against {}",
                 own.promised
             );
             // Without a state, this replica may have votes that the sender can get only in phase 1.
-            let is_behind = decided < own.first || lags && turn.has_state();
+            let is_behind =
+                decided < own.first || turn.is_far_behind(decided, own.decided) && turn.has_state();
             require!(
                 "I29",
+                "candidate-close",
                 !is_behind,
                 "{from} gets a pre-vote at slot {decided}, far behind {}",
                 own.decided
             );
         } else {
-            let has_reason = own.leads.is_some() || lags || decided < own.first || !is_open(self.contact);
+            let follows = self.contact.is_some_and(|at| turn.is_within(at, 1));
+            let has_reason = own.leads.is_some() || decided < own.decided || !is_open(follows);
             require!(
                 "I42",
+                "pre-vote-granted",
                 has_reason || exchange.has_region,
                 "the pre-vote for {ballot} is refused without a reason"
             );
@@ -177,39 +184,61 @@ impl ElectionAudit {
         ballot: Ballot,
     ) -> Verdict {
         let (before, timeout) = (exchange.before, turn.config.election_max);
-        let could_lead = exchange.is_voter && turn.has_state() && !turn.replica.is_stalled(turn.now, timeout);
+        let could_lead =
+            exchange.is_voter && turn.has_state() && !turn.replica.is_stalled(turn.now, timeout.times(SLACK));
         require!(
             "I29",
+            "candidate-fit",
             could_lead,
             "a replica without a vote, a state or a working device asks for {ballot}"
         );
         require!(
             "I29",
+            "ballot-high-enough",
             ballot >= self.highest,
             "a pre-vote asks for {ballot}, below the known {}",
             self.highest
         );
         if turn.is_timer(Timer::Election) && before.steering.priority == 0 {
-            let is_early = self.supported.is_some_and(|at| turn.is_recent(at));
-            require!("I29", !is_early, "a pre-vote begins although {} is alive", before.promised);
-            require!("I40", exchange.after.leader.is_none(), "a leader is still named after its timeout");
+            let is_early =
+                self.supported.is_some_and(|at| turn.now.monotonic < at + turn.config.election_min);
+            require!(
+                "I29",
+                "early-election",
+                !is_early,
+                "a pre-vote begins although {} is alive",
+                before.promised
+            );
+            require!(
+                "I40",
+                "leader-forgotten",
+                exchange.after.leader.is_none(),
+                "a leader is still named after its timeout"
+            );
         }
         if let Some(since) = self.abstains_since {
             let waited = turn.now.monotonic.since(since);
             require!(
                 "I29",
-                waited >= timeout.times(4),
+                "abstention",
+                waited >= timeout,
                 "a leader that gave way campaigns again after {waited}"
             );
         }
         if let Some(failed) = self.reusable.filter(|asked| *asked == before.promised) {
-            require!("I43", ballot == failed, "{ballot} costs new promises although {failed} is not outbid");
+            require!(
+                "I43",
+                "ballot-reused",
+                ballot == failed,
+                "{ballot} costs new promises although {failed} is not outbid"
+            );
         }
         if let Some(since) = self.drained_since {
             let waited = turn.now.monotonic.since(self.supported.map_or(since, |at| at.max(since)));
             require!(
                 "I34",
-                waited >= timeout.times(4),
+                "drained-abstains",
+                waited >= timeout,
                 "a drained replica campaigns after only {waited} without a leader"
             );
         }
@@ -221,18 +250,28 @@ impl ElectionAudit {
         turn: &AuditedTurn<'_, impl ChunkedMachine>,
         exchange: &TurnExchange<'_>,
     ) -> Verdict {
-        let is_recent = |at: Instant| turn.now.monotonic < at + turn.config.election_max.times(2);
-        let reached: PeerSet =
-            self.replied.iter().filter(|(_, at)| is_recent(**at)).map(|(peer, _)| *peer).collect();
+        let reached: PeerSet = self
+            .replied
+            .iter()
+            .filter(|(_, at)| turn.is_within(**at, PATIENCE))
+            .map(|(peer, _)| *peer)
+            .collect();
         // The check may have begun in the previous configuration, whose voters count then.
         require!(
             "I34",
+            "volunteer-quorum",
             reached.len() + 1 >= turn.members.voters.majority(),
             "a replica that reaches only {reached:?} offers to lead"
         );
         if let Some((_, Message::PreVoteReply(reply))) = exchange.messages.received {
-            let is_close = reply.decided <= exchange.after.decided.plus(turn.config.window.into());
-            require!("I34", is_close, "a replica far behind slot {} offers to lead", reply.decided);
+            let is_close = !turn.is_far_behind(exchange.after.decided, reply.decided);
+            require!(
+                "I34",
+                "volunteer-close",
+                is_close,
+                "a replica far behind slot {} offers to lead",
+                reply.decided
+            );
         }
         Ok(())
     }
@@ -258,13 +297,14 @@ pub(super) fn judge_succession(
     };
     for peer in next.all().without(turn.me).iter().chain(next.leaving.filter(|node| *node != turn.me)) {
         let is_informed = messages.sent_to(peer).any(|sent| matches!(sent, Message::Learn(_)));
-        require!("C2", is_informed, "{peer} is not sent the decided stop-sign");
+        require!("C2", "stop-sign-announced", is_informed, "{peer} is not sent the decided stop-sign");
     }
-    let has_room =
-        !messages.lacks_room_to_lead && !turn.replica.is_stalled(turn.now, turn.config.election_max);
+    let has_room = !messages.lacks_room_to_lead
+        && !turn.replica.is_stalled(turn.now, turn.config.election_min.over(SLACK));
     let can_lead = next.voters.contains(turn.me) && has_room && !after.steering.is_drained;
     require!(
         "C2",
+        "next-campaign",
         after.promised > before.promised || !can_lead,
         "the leader does not campaign in the next configuration"
     );

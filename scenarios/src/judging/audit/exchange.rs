@@ -23,9 +23,7 @@ pub(super) struct TurnMessages {
     /// The sender and the epoch of a message that counts only in another configuration.
     pub(super) other_epoch: Option<(NodeId, u32)>,
     pub(super) sent: Vec<(PeerSet, Message)>,
-    /// The messages of the configuration that began in this turn.
-    pub(super) sent_in_next: Vec<(PeerSet, Message)>,
-    /// Whether pieces of snapshots are decoded, and observations are kept.
+    /// Whether observations are kept.
     pub(super) is_detailed: bool,
     pub(super) observed: Vec<Observation>,
     pub(super) has_stepped_down: bool,
@@ -39,7 +37,6 @@ pub(super) struct TurnMessages {
 impl TurnMessages {
     pub(super) fn clear(&mut self) {
         self.sent.clear();
-        self.sent_in_next.clear();
         self.observed.clear();
         (self.has_trimmed, self.lacks_room_to_lead) = (false, false);
         (self.received, self.other_epoch) = (None, None);
@@ -131,7 +128,6 @@ impl ExchangeAudits {
         if turn.ends_configuration() {
             self.election.enter_configuration();
             self.catch_up.forget_requests(turn);
-            self.catch_up.forget_silence();
             return judge_succession(turn, exchange);
         }
         self.replies.judge(turn, exchange, roles)?;

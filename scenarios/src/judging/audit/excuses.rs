@@ -39,16 +39,31 @@ impl ExcuseAudit {
             }
             // The other cause is 64 MiB of replies in one burst, which no workload reaches.
             AuditEvent::Responded(response) if response.status == Status::InDoubt => {
-                require!("I19", self.has_stepped_down, "a client is left in doubt although no term ends");
+                require!(
+                    "I19",
+                    "doubt-cause",
+                    self.has_stepped_down,
+                    "a client is left in doubt although no term ends"
+                );
                 let command = CommandSeen { session: response.session, sequence: response.sequence };
                 let is_open = command.session == SessionId::NONE
                     || self.proposed.iter().any(|(_, open)| *open == command);
-                require!("I19", is_open, "a client is left in doubt about a command that was never proposed");
+                require!(
+                    "I19",
+                    "doubt-proposed",
+                    is_open,
+                    "a client is left in doubt about a command that was never proposed"
+                );
             }
             AuditEvent::Responded(response) if response.status == Status::NotLeader => {
                 let is_new = matches!(turn.input, Input::Request { session, sequence, .. }
                     if (*session, *sequence) == (response.session, response.sequence));
-                require!("I40", !is_new || turn.status().leads.is_none(), "the leader redirects a client");
+                require!(
+                    "I40",
+                    "leader-serves",
+                    !is_new || turn.status().leads.is_none(),
+                    "the leader redirects a client"
+                );
             }
             AuditEvent::End => self.has_stepped_down = false,
             _ => {}
@@ -66,6 +81,7 @@ impl ExcuseAudit {
         {
             require!(
                 "I19",
+                "halt-cause",
                 self.has_device_failed,
                 "a replica halts although no operation has failed: {why}"
             );

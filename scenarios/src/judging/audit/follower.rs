@@ -1,7 +1,7 @@
 //! A replica that does not lead: it names its leader to clients (I40) and does not disturb it (I29, I34), its reads rest
 //! on a read index (I35, I37), it supports no older build (I38), and as a learner it reports only real progress (C2).
 
-use super::{AuditEvent, AuditedTurn};
+use super::{AuditEvent, AuditedTurn, SLACK};
 use crate::oracles::Verdict;
 use seedfast_core::client::{REQUEST_HEADER, Request, Response, Status, Verb};
 use seedfast_core::machine::ChunkedMachine;
@@ -79,7 +79,7 @@ impl FollowerAudit {
                 self.indexes.extend(grant.map(|(_, sent)| (index.commit, *sent)));
             }
             Message::Heartbeat(heartbeat) if turn.members.learner == Some(turn.me) => {
-                self.commits.retain(|(_, at)| now < *at + turn.config.election_max);
+                self.commits.retain(|(_, at)| turn.is_within(*at, SLACK));
                 self.commits.push((heartbeat.commit, now));
             }
             _ => {}
@@ -92,7 +92,12 @@ impl FollowerAudit {
             Message::HeartbeatReply(_) if turn.members.learner == Some(turn.me) => {
                 let decided = turn.status().decided;
                 let keeps_up = self.commits.iter().any(|(commit, _)| *commit <= decided);
-                require!("C2", keeps_up, "a learner at slot {decided} reports that it has caught up");
+                require!(
+                    "C2",
+                    "learner-progress",
+                    keeps_up,
+                    "a learner at slot {decided} reports that it has caught up"
+                );
             }
             Message::HeartbeatReply(HeartbeatReply { ballot, .. }) => self.confirmed = Some((ballot, now)),
             Message::LeaseGrant(LeaseGrant { ballot, clock, .. }) => {
@@ -103,24 +108,28 @@ impl FollowerAudit {
                 let is_needed = self.live_leader(turn).is_none();
                 require!(
                     "I29",
+                    "needless-campaign",
                     is_needed,
                     "a campaign for {} begins although the leader is alive",
                     prepare.ballot
                 );
             }
             Message::PreVoteReply(reply) if reply.granted => {
-                let disturbs =
-                    reply.ballot > reply.promised && self.live_leader(turn) == Some(reply.promised);
-                require!("I29", !disturbs, "a pre-vote is granted although {} is alive", reply.promised);
                 let (newest, version) = (newest_of(&turn.input.bytes()), turn.replica.version());
                 require!(
                     "I38",
+                    "candidate-version",
                     newest.max(1) >= version,
                     "a build of version {newest} gets a pre-vote in version {version}"
                 );
             }
             Message::Volunteer(_) => {
-                require!("I34", !turn.status().steering.is_drained, "a drained replica offers to lead");
+                require!(
+                    "I34",
+                    "drained-volunteer",
+                    !turn.status().steering.is_drained,
+                    "a drained replica offers to lead"
+                );
             }
             _ => {}
         }
@@ -129,10 +138,20 @@ impl FollowerAudit {
 
     fn judge_hint(&self, turn: &AuditedTurn<'_, impl ChunkedMachine>, response: &Response<'_>) -> Verdict {
         let hint = response.leader;
-        require!("I40", hint != Some(turn.me), "a replica that does not lead redirects a client to itself");
+        require!(
+            "I40",
+            "hint-to-self",
+            hint != Some(turn.me),
+            "a replica that does not lead redirects a client to itself"
+        );
         if let Some(ballot) = self.live_leader(turn) {
             let is_right = hint == Some(ballot.node()) || turn.status().promised > ballot;
-            require!("I40", is_right, "a follower of {ballot} redirects a client to {hint:?}");
+            require!(
+                "I40",
+                "hint-to-leader",
+                is_right,
+                "a follower of {ballot} redirects a client to {hint:?}"
+            );
             if let Some((arrived, query)) = self.reads.get(&(response.session, response.sequence)) {
                 let may_wait = hint.is_some()
                     && turn.config.clock_drift > 0
@@ -141,6 +160,7 @@ impl FollowerAudit {
                 let needs_leader = turn.replica.machine().is_outdated(turn.now.wall, Some(query));
                 require!(
                     "I42",
+                    "follower-read-waits",
                     needs_leader || !may_wait,
                     "a follower of {ballot} redirects a read that could wait"
                 );
@@ -161,9 +181,19 @@ impl FollowerAudit {
                 && u128::from(arrived.since(*granted).as_nanos()) * fastest / slowest <= stated.into()
         };
         let is_justified = self.indexes.iter().rev().any(justifies);
-        require!("I37", is_justified, "no read index shows that slot {applied} is at most {stated} ns stale");
+        require!(
+            "I37",
+            "stated-staleness",
+            is_justified,
+            "no read index shows that slot {applied} is at most {stated} ns stale"
+        );
         let is_outdated = turn.replica.machine().is_outdated(turn.now.wall, Some(query));
-        require!("I35", !is_outdated, "a follower serves a read whose reply has changed with time");
+        require!(
+            "I35",
+            "follower-expiry",
+            !is_outdated,
+            "a follower serves a read whose reply has changed with time"
+        );
         Ok(())
     }
 }

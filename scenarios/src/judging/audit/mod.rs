@@ -10,21 +10,22 @@
 //! - [`proposals`], [`remote`]: what a leader sends and decides; [`tenure`]: why it resigns; [`room`]: which requests it refuses
 //! - [`stored`], [`ring`], [`timestamps`]: the bytes on the devices; [`excuses`]: doubts and halts
 //! - [`exchange`]: what an input obliges to, in [`replies`], [`timers`], [`election`] and [`catch_up`]
-//! - [`duties`]: that every feature does its work, and how soon
+//! - [`duties`]: that no request and no peer waits in vain
+//!
+//! A rule states a property, or a bound that leaves [`SLACK`] to the core's heuristics. It never repeats their formulas.
 
-/// Returns a violation of `$invariant` unless the condition holds.
+/// Returns a violation of the rule `$name` of `$invariant` unless the condition holds.
 macro_rules! require {
-    ($invariant:literal, $holds:expr, $($what:tt)+) => {
+    ($invariant:literal, $name:literal, $holds:expr, $($what:tt)+) => {
         let holds: bool = $holds;
         if !holds {
-            $crate::oracles::broken($invariant, format!($($what)+))?;
+            $crate::judging::audit::broken_rule($invariant, $name, format!($($what)+))?;
         }
     };
 }
 
 mod catch_up;
 mod changes;
-#[allow(dead_code)]
 mod duties;
 mod election;
 mod exchange;
@@ -55,7 +56,7 @@ use seedfast_core::machine::{ChunkedMachine, CommandSupport};
 use seedfast_core::paxos::observe::Observation;
 use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::{Address, DigestFrame, HEADER, Message, kind, newest_of};
-use seedfast_core::paxos::{Config, Members, Replica, ReplicaStatus};
+use seedfast_core::paxos::{Config, Members, Replica, ReplicaStatus, Slot};
 use seedfast_core::process::Room;
 use seedfast_core::{
     Buffer, GroupId, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Output, PeerSet, Process,
@@ -63,6 +64,17 @@ use seedfast_core::{
 use stored::StorageAudit;
 use term::TermAudit;
 use voter::VoterAudit;
+
+/// The factor by which a replica may deviate from a time or a window of its `Config`, where that only guides a heuristic.
+const SLACK: u64 = 4;
+/// Number of the longest election timeouts after which any wait has ended, and any evidence is out of date.
+const PATIENCE: u64 = 16;
+
+/// Returns the verdict that a rule is violated. Campaigns group failures by the name at the end of the sentence.
+#[cold]
+pub(crate) fn broken_rule(invariant: &str, name: &str, what: String) -> Verdict {
+    broken(invariant, what + " [rule " + name + "]")
+}
 
 /// One thing that happened in a turn. Frames are intact, and belong to the configuration in which the turn began.
 enum AuditEvent<'a> {
@@ -115,9 +127,19 @@ impl<M: ChunkedMachine> AuditedTurn<'_, M> {
         self.replica.members().is_some_and(|current| current.epoch != self.members.epoch)
     }
 
-    /// Whether less than the shortest election timeout has passed since `at`.
+    /// Whether `at` is so recent that no heuristic may treat it as past.
     fn is_recent(&self, at: Instant) -> bool {
-        self.now.monotonic < at + self.config.election_min
+        self.now.monotonic < at + self.config.election_min.over(SLACK)
+    }
+
+    /// Whether less than `timeouts` of the longest election timeouts have passed since `at`.
+    fn is_within(&self, at: Instant, timeouts: u64) -> bool {
+        self.now.monotonic < at + self.config.election_max.times(timeouts)
+    }
+
+    /// Whether a replica with the decided prefix `slot` would keep clients waiting until it reaches `goal`.
+    fn is_far_behind(&self, slot: Slot, goal: Slot) -> bool {
+        slot.plus(SLACK * u64::from(self.config.window)) < goal
     }
 
     /// Whether this node and `peers` include a majority of `voters`.
@@ -185,8 +207,7 @@ impl RoleAudits {
         messages: &mut TurnMessages,
     ) -> Verdict {
         match *turn.input {
-            Input::Receive { kind: kind::PIECE, .. } if !messages.is_detailed => {}
-            Input::Receive { kind: DigestFrame::KIND, .. } => {}
+            Input::Receive { kind: kind::PIECE | DigestFrame::KIND, .. } => {}
             Input::Receive { .. } if is_refusal(outputs) => {}
             Input::Receive { from, kind, ref frame, .. } => match turn.decode(from, kind, frame) {
                 Some(message) if turn.is_current(kind, frame) => {
@@ -198,8 +219,9 @@ impl RoleAudits {
                 }
                 Some(_) => messages.other_epoch = epoch_of(frame).map(|epoch| (from, epoch)),
                 None => {
-                    return broken(
+                    return broken_rule(
                         "I17",
+                        "frame-refused",
                         format!(
                             "a frame of {from} is not refused, although it is damaged or of another group"
                         ),
@@ -221,16 +243,15 @@ impl RoleAudits {
                 }
                 Output::Send { to, kind, frame, .. } => {
                     let Some(message) = turn.decode(turn.me, *kind, frame) else {
-                        return broken(
+                        return broken_rule(
                             "I43",
+                            "valid-frame",
                             format!("a frame of kind {} is sent that its receiver has to refuse", kind.0),
                         );
                     };
                     if turn.is_current(*kind, frame) {
                         self.see(turn, &AuditEvent::Sent { to: *to, message: &message })?;
                         messages.sent.push((*to, message));
-                    } else {
-                        messages.sent_in_next.push((*to, message));
                     }
                 }
                 Output::Observe { kind: ObservationKind::PROBE, bytes } => {
@@ -321,7 +342,12 @@ impl<M: ChunkedMachine> Audited<M> {
     fn judge(&mut self, now: Now, input: &Input, outputs: &[Output]) -> Verdict {
         let Audited { replica, config, audits, exchanges, messages, .. } = self;
         let (Some((me, members)), Some(current)) = (&mut self.identity, replica.members()) else {
-            require!("I19", !self.has_halted || outputs.is_empty(), "a replica goes on after it has halted");
+            require!(
+                "I19",
+                "halt-final",
+                !self.has_halted || outputs.is_empty(),
+                "a replica goes on after it has halted"
+            );
             self.has_halted |= matches!(outputs.last(), Some(Output::Halt { .. }));
             if !self.has_halted {
                 DutyAudit::judge_startup(input, outputs)?;

@@ -3,8 +3,8 @@
 
 use super::remote::RemoteAudit;
 use super::term::TermRecord;
-use super::{AuditEvent, AuditedTurn};
-use crate::oracles::{Verdict, broken};
+use super::{AuditEvent, AuditedTurn, SLACK};
+use crate::oracles::Verdict;
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::observe::Observation;
 use seedfast_core::paxos::timer::Timer;
@@ -67,6 +67,7 @@ impl ProposalAudit {
             {
                 require!(
                     "I34",
+                    "idle-hand-over",
                     self.open.is_empty() && self.waiting_reads == 0,
                     "a term is ended on purpose while requests wait"
                 );
@@ -74,12 +75,23 @@ impl ProposalAudit {
             }
             AuditEvent::Sent { message: Message::Heartbeat(_), .. } => {
                 let is_needed = std::mem::take(&mut self.needs_round) || turn.is_timer(Timer::Heartbeat);
-                require!("I43", is_needed || is_excused, "a round begins for which no read waits");
+                require!(
+                    "I43",
+                    "round-cause",
+                    is_needed || is_excused,
+                    "a round begins for which no read waits"
+                );
             }
             AuditEvent::Observed(&Observation::Propose { slot, ref commands, .. }) => {
-                require!("I43", self.causes > 0 || is_excused, "slot {slot} is proposed without a request");
+                require!(
+                    "I43",
+                    "proposal-cause",
+                    self.causes > 0 || is_excused,
+                    "slot {slot} is proposed without a request"
+                );
                 require!(
                     "I18",
+                    "batch-size",
                     commands.len() <= turn.config.batch_commands as usize,
                     "a batch has {} commands",
                     commands.len()
@@ -110,8 +122,9 @@ impl ProposalAudit {
             }
             AuditEvent::End => {
                 if let Some(slot) = self.complete {
-                    return broken(
+                    return super::broken_rule(
                         "I42",
+                        "quorum-decides",
                         format!("a quorum has voted in slot {slot}, which stays undecided"),
                     );
                 }
@@ -140,10 +153,15 @@ impl ProposalAudit {
     ) -> Verdict {
         for slot in accept.entries.iter().map(|entry| entry.slot) {
             let Some(open) = self.open.iter_mut().find(|open| open.slot == slot) else {
-                return broken("I43", format!("slot {slot} is sent again after its decision"));
+                return super::broken_rule(
+                    "I43",
+                    "copy-after-decision",
+                    format!("slot {slot} is sent again after its decision"),
+                );
             };
             require!(
                 "I43",
+                "copy-to-voter",
                 open.voters.and(to).is_empty(),
                 "slot {slot} is sent again to {to:?}, which has voted"
             );
@@ -151,7 +169,8 @@ impl ProposalAudit {
             let waited = turn.now.monotonic.since(std::mem::replace(&mut open.sent, turn.now.monotonic));
             require!(
                 "I43",
-                waited.as_nanos() == 0 || waited >= turn.config.retransmit,
+                "copy-rate",
+                waited.as_nanos() == 0 || waited >= turn.config.retransmit.over(SLACK),
                 "slot {slot} is sent again after {waited}"
             );
             // A one-sided write does not travel with the heartbeats.
@@ -159,6 +178,7 @@ impl ProposalAudit {
                 term.peers_with(|peer| peer.round > open.round).and(to) == to || self.remote.has_rings();
             require!(
                 "I43",
+                "copy-cause",
                 is_lost || slot >= self.sent_below,
                 "slot {slot} is sent again to {to:?}, which has confirmed no later round"
             );

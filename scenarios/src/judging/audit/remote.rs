@@ -53,8 +53,6 @@ pub(super) struct RemoteAudit {
     owes_accept: bool,
     owes_report: bool,
     owes_vote: bool,
-    /// Bytes at the end of a ring that the last write has left unused.
-    skipped: u64,
 }
 
 impl RemoteAudit {
@@ -105,20 +103,20 @@ impl RemoteAudit {
                     (header_of(buffer), self.rings.entry(to).or_default());
                 require!(
                     "I39",
+                    "ring-continued",
                     grant == ring.grant && position == ring.end,
                     "a write does not continue the ring of {to}"
                 );
-                require!("I43", !ring.has_failed, "a write goes to the broken ring of {to}");
-                let skipped = std::mem::take(&mut self.skipped);
                 require!(
                     "I43",
-                    skipped < buffer.len() as u64,
-                    "a record is not written to the end of the ring, where it fits"
+                    "broken-ring-unused",
+                    !ring.has_failed,
+                    "a write goes to the broken ring of {to}"
                 );
-                if length == 0 {
-                    self.skipped = ring.size - position % ring.size;
-                }
-                (ring.end, ring.is_owed) = (position + self.skipped.max(buffer.len() as u64), false);
+                // A record without a frame skips the rest of the ring.
+                let skipped = if length == 0 { ring.size - position % ring.size } else { 0 };
+                ring.end = position + skipped.max(buffer.len() as u64);
+                ring.is_owed = false;
                 self.writes.push(RingWrite {
                     op,
                     to,
@@ -131,6 +129,7 @@ impl RemoteAudit {
             AuditEvent::Sent { message: Message::RegionBroken(_), .. } => {
                 require!(
                     "I43",
+                    "broken-ring-cause",
                     std::mem::take(&mut self.owes_report),
                     "a ring is reported as broken without a cause"
                 );
@@ -142,13 +141,33 @@ impl RemoteAudit {
                         && !ring.has_failed
                         && term.next <= ring.below
                         && ring.has_room(bypassed);
-                    require!("I42", !is_unused, "a proposal is not written to the ring of {peer}");
+                    require!(
+                        "I42",
+                        "ring-used",
+                        !is_unused,
+                        "a proposal is not written to the ring of {peer}"
+                    );
                 }
             }
             AuditEvent::End => {
-                require!("I42", !self.owes_accept, "no message replaces a one-sided write that failed");
-                require!("I42", !self.owes_vote, "a durable one-sided write does not count as a vote");
-                require!("I42", !self.owes_report, "a broken ring is not reported to its owner");
+                require!(
+                    "I42",
+                    "ring-fallback",
+                    !self.owes_accept,
+                    "no message replaces a one-sided write that failed"
+                );
+                require!(
+                    "I42",
+                    "remote-vote-counted",
+                    !self.owes_vote,
+                    "a durable one-sided write does not count as a vote"
+                );
+                require!(
+                    "I42",
+                    "broken-ring-reported",
+                    !self.owes_report,
+                    "a broken ring is not reported to its owner"
+                );
             }
             _ => {}
         }

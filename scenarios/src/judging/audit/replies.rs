@@ -41,6 +41,7 @@ impl ReplyAudit {
                 let reject = Message::Reject(Reject { promised: before.promised });
                 require!(
                     "I42",
+                    "low-ballot-rejected",
                     messages.sent_to(*from).any(|sent| *sent == reject),
                     "{ballot} is not rejected after {}",
                     before.promised
@@ -50,11 +51,17 @@ impl ReplyAudit {
             Message::Prepare(Prepare { ballot, .. }) if ballot > after.promised => {
                 let may_wait =
                     exchange.has_region || turn.now.monotonic < roles.voter.bound_until(turn.config);
-                require!("I42", may_wait, "{ballot} is not promised although no lease prevents it");
+                require!(
+                    "I42",
+                    "prepare-promised",
+                    may_wait,
+                    "{ballot} is not promised although no lease prevents it"
+                );
             }
             Message::Prepare(Prepare { ballot, .. }) if ballot > before.promised => {
                 require!(
                     "I40",
+                    "hint-after-promise",
                     after.leader.is_none(),
                     "a leader is still named after the promise of {ballot}"
                 );
@@ -69,34 +76,53 @@ impl ReplyAudit {
                 {
                     let is_repeated =
                         messages.sent_to(*from).any(|sent| matches!(sent, Message::Accepted(_)));
-                    require!("I42", is_repeated, "the durable vote in slot {slot} is not acknowledged again");
+                    require!(
+                        "I42",
+                        "vote-repeated",
+                        is_repeated,
+                        "the durable vote in slot {slot} is not acknowledged again"
+                    );
                 }
             }
             Message::Reject(Reject { promised }) if promised > before.promised => {
                 let goes_on = after.leads.is_some() || after.steering.is_transferring;
                 require!(
                     "I42",
+                    "reject-heeded",
                     !goes_on,
                     "{} is not given up although {from} has promised {promised}",
                     after.promised
                 );
             }
             Message::Reject(Reject { promised }) => {
-                require!("I29", !messages.has_stepped_down, "{} is given up for {promised}", after.promised);
+                require!(
+                    "I29",
+                    "old-reject-ignored",
+                    !messages.has_stepped_down,
+                    "{} is given up for {promised}",
+                    after.promised
+                );
             }
             Message::ReadIndex(index) => self.leased = self.leased.max(index.ballot),
             _ => {}
         }
         let Some((ballot, commit)) = messages.commit_index() else { return Ok(()) };
-        require!("I40", after.leader == Some(*from), "the leader of {ballot} is not named after its message");
+        require!(
+            "I40",
+            "leader-named",
+            after.leader == Some(*from),
+            "the leader of {ballot} is not named after its message"
+        );
         require!(
             "I42",
+            "leader-followed",
             after.promised == ballot || exchange.has_region,
             "the leader of {ballot} is not followed"
         );
         let is_ignored = after.decided < commit && roles.stored.has_vote(after.decided, ballot);
         require!(
             "I42",
+            "commit-applied",
             !is_ignored,
             "the vote in slot {} stays undecided below the commit index {commit}",
             after.decided
@@ -114,13 +140,14 @@ impl ReplyAudit {
                 _ => {}
             }
         }
-        require!("I42", replies || grants, "a heartbeat of {ballot} is not confirmed");
+        require!("I42", "round-confirmed", replies || grants, "a heartbeat of {ballot} is not confirmed");
         require!(
             "I38",
+            "plain-reply",
             replies || ballot <= self.leased,
             "{ballot} gets only a grant, which its build may lack"
         );
-        require!("I42", grants || !self.has_granted, "the lease of {ballot} is not renewed");
+        require!("I42", "lease-renewed", grants || !self.has_granted, "the lease of {ballot} is not renewed");
         self.has_granted |= grants;
         Ok(())
     }
@@ -134,6 +161,7 @@ fn judge_sender<M>(turn: &AuditedTurn<'_, M>, from: NodeId, message: &Message) -
     let is_progress = is_learner && matches!(message, Message::HeartbeatReply(_));
     require!(
         "C1",
+        "sender-votes",
         is_progress || is_known && is_about_decisions(message.kind()),
         "a message of {from}, which is no voter, is not refused"
     );

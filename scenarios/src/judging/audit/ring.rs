@@ -62,7 +62,7 @@ impl RingAudit {
             }
             AuditEvent::Output(Output::Revoke { .. }) => self.owes_offer = false,
             AuditEvent::End if matches!(turn.input, Input::EndOfBurst) => {
-                require!("I42", !self.owes_offer, "a region is granted and not offered");
+                require!("I42", "region-offered", !self.owes_offer, "a region is granted and not offered");
             }
             _ => {}
         }
@@ -97,7 +97,13 @@ impl RingAudit {
     pub(super) fn judge_durable(&mut self, vote: VoteSeen) -> Verdict {
         let is_late =
             self.proposals.remove(&(vote.slot, vote.ballot)).is_some_and(|place| place < self.released);
-        require!("I39", !is_late, "the vote in slot {} left the region before the journal had it", vote.slot);
+        require!(
+            "I39",
+            "region-vote-kept",
+            !is_late,
+            "the vote in slot {} left the region before the journal had it",
+            vote.slot
+        );
         Ok(())
     }
 }

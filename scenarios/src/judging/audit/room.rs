@@ -28,6 +28,7 @@ impl RoomAudit {
     pub(super) fn judge_order(&self, input: &Input) -> Verdict {
         require!(
             "I45",
+            "room-current",
             !self.is_outdated.get() || !matches!(input, Input::Request { .. }),
             "a request is admitted by a room that is out of date"
         );
@@ -78,7 +79,13 @@ pub(super) fn judge_admitted(
         // A new leader cannot tell yet whether the group has been upgraded.
         let bytes = input.bytes();
         let is_newer = super::is_too_new(replica, &bytes);
-        require!("I45", is_newer, "a request of {} bytes is refused within the reported room", bytes.len());
+        require!(
+            "I45",
+            "room-kept",
+            is_newer,
+            "a request of {} bytes is refused within the reported room",
+            bytes.len()
+        );
     }
     Ok(())
 }

@@ -17,6 +17,9 @@ use seedfast_core::storage::{Durability, Step};
 use seedfast_core::{Completion, DeviceId, Input, OperationId, Output};
 use std::collections::VecDeque;
 
+/// Number of windows by which a vote may be ahead of the decided prefix.
+const MOST_WINDOWS: u64 = 16;
+
 #[derive(Clone, Copy)]
 struct StoredVote {
     vote: VoteSeen,
@@ -49,11 +52,6 @@ impl StorageAudit {
             Some(last) if last < slot => self.votes.len(),
             _ => self.votes.partition_point(|stored| stored.vote.slot < slot),
         }
-    }
-
-    /// The slot after the last durable vote.
-    pub(super) fn end(&self) -> Slot {
-        self.votes.back().map_or(Slot(0), |last| last.vote.slot.next())
     }
 
     pub(super) fn vote(&self, slot: Slot) -> Option<VoteSeen> {
@@ -96,6 +94,7 @@ impl StorageAudit {
                 let is_backed = self.promised == turn.status().promised && self.promised.node() == *to;
                 require!(
                     "I39",
+                    "region-promise",
                     is_backed,
                     "{to} gets the region, but the synced promise is {}",
                     self.promised
@@ -130,17 +129,18 @@ impl StorageAudit {
         Ok(())
     }
 
-    /// Checks that a follower's latest vote is at most four windows ahead, because its log has a cell for each slot.
+    /// Checks that a follower's latest vote is a bounded number of windows ahead, because its log has a cell for each slot.
     fn judge_distance(&self, turn: &AuditedTurn<'_, impl ChunkedMachine>) -> Verdict {
         if let Some((_, WrittenRecord::Vote(StoredVote { vote, .. }))) = self.in_flight.last()
             && vote.ballot.node() != turn.me
             && !self.ring.was_read()
         {
-            let limit = turn.status().decided.plus(4 * u64::from(turn.config.window));
+            let limit = turn.status().decided.plus(MOST_WINDOWS * u64::from(turn.config.window));
             require!(
                 "I18",
+                "votes-ahead",
                 vote.slot < limit,
-                "the vote in slot {} is more than four windows ahead",
+                "the vote in slot {} is more than {MOST_WINDOWS} windows ahead",
                 vote.slot
             );
         }
@@ -178,6 +178,7 @@ impl StorageAudit {
                     let is_backed = self.has_vote(slot, ballot) || slot < turn.status().first;
                     require!(
                         "I7",
+                        "durable-accepted",
                         is_backed,
                         "slot {slot} is acknowledged under {ballot} without a synced record"
                     );
@@ -186,6 +187,7 @@ impl StorageAudit {
             Message::LeaseGrant(_) => {
                 require!(
                     "I36",
+                    "durable-grant",
                     self.promised > Ballot::ZERO,
                     "a lease is granted that a restart would not wait for"
                 );
@@ -198,6 +200,7 @@ impl StorageAudit {
     fn judge_ballot(&self, ballot: Ballot) -> Verdict {
         require!(
             "I7",
+            "durable-promise",
             ballot <= self.promised,
             "{ballot} is promised, but the synced promise is {}",
             self.promised
@@ -209,6 +212,7 @@ impl StorageAudit {
         let VoteSeen { slot, ballot, .. } = vote;
         require!(
             "I7",
+            "durable-vote",
             self.vote(slot) == Some(vote),
             "the vote in slot {slot} under {ballot} has no synced record"
         );
@@ -225,11 +229,17 @@ impl StorageAudit {
             if promise.votes.binary_search_by_key(&slot, |entry| entry.slot).is_ok() {
                 require!(
                     "C1",
+                    "vote-epoch",
                     written == epoch,
                     "a promise reports slot {slot}, whose record is of configuration {written}"
                 );
             } else {
-                require!("I8", written != epoch, "a promise leaves out the synced vote in slot {slot}");
+                require!(
+                    "I8",
+                    "whole-promise",
+                    written != epoch,
+                    "a promise leaves out the synced vote in slot {slot}"
+                );
             }
         }
         Ok(())

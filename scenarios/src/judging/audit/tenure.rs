@@ -1,7 +1,7 @@
 //! A leader gives up its office only for one of the documented reasons (I29, I34), and without a quorum it does (I42).
 
 use super::term::TermRecord;
-use super::{AuditEvent, AuditedTurn};
+use super::{AuditEvent, AuditedTurn, SLACK};
 use crate::oracles::Verdict;
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::observe::Observation;
@@ -37,9 +37,10 @@ impl TenureAudit {
             AuditEvent::Sent { message: Message::Heartbeat(heartbeat), .. } if voters.len() > 1 => {
                 self.rounds.push_back((heartbeat.round, now));
                 if turn.is_timer(Timer::Heartbeat) {
-                    let reached = responsive(turn, term);
+                    let reached = responsive(turn, term, turn.config.election_max.times(SLACK));
                     require!(
                         "I42",
+                        "leader-quorum",
                         turn.is_quorum(reached, voters),
                         "a leader stays although only {reached:?} respond"
                     );
@@ -70,6 +71,7 @@ impl TenureAudit {
             AuditEvent::Sent { to, message: Message::TakeOver(_) } => {
                 require!(
                     "I34",
+                    "successor-wanted",
                     to.and(self.successors) == to,
                     "{to:?} is to take over, but is neither nominated nor preferred"
                 );
@@ -78,7 +80,8 @@ impl TenureAudit {
                 let taken = Duration::from_nanos(slow.nanos);
                 require!(
                     "I29",
-                    taken >= turn.config.election_max.times(3),
+                    "slow-snapshot-cause",
+                    taken >= turn.config.election_min,
                     "a snapshot counts as slow after {taken}"
                 );
             }
@@ -87,19 +90,19 @@ impl TenureAudit {
         Ok(())
     }
 
+    /// Whether there is any sign that another leader could do better. How much it takes is up to the core.
     pub(super) fn may_resign(&self, turn: &AuditedTurn<'_, impl ChunkedMachine>, term: &TermRecord) -> bool {
         let (now, config, voters) = (turn.now.monotonic, turn.config, turn.members.voters);
-        let has_lasted =
-            |since: Instant, timeouts| since.max(term.begun) + config.election_max.times(timeouts) <= now;
-        let (reached, has_open_slots) = (responsive(turn, term), turn.status().decided < term.next);
+        let has_lasted = |since: Instant| since.max(term.begun) + config.election_min <= now;
+        let reached = responsive(turn, term, config.election_min.over(2));
+        let has_open_slots = turn.status().decided < term.next;
         let round = self.slowest_round.max(now.since(self.rounds.front().map_or(now, |(_, begun)| *begun)));
         let vote = self.slowest_vote.max(now.since(self.own_votes.front().copied().unwrap_or(now)));
 
-        let has_slow_links = round > config.election_min.over(2) && has_lasted(term.begun, 4);
-        let lacks_votes =
-            has_open_slots && reached.with(turn.me) != voters && has_lasted(self.last_decision, 4);
-        let has_slow_device = vote >= config.heartbeat && has_lasted(term.begun, 2)
-            || turn.replica.is_stalled(turn.now, config.election_max.times(2));
+        let has_slow_links = round > config.heartbeat.over(SLACK) && has_lasted(term.begun);
+        let lacks_votes = has_open_slots && reached.with(turn.me) != voters && has_lasted(self.last_decision);
+        let has_slow_device = vote >= config.heartbeat.over(SLACK) && has_lasted(term.begun)
+            || turn.replica.is_stalled(turn.now, config.election_min);
         let has_rival = voters.len() > 1 && (has_slow_links || lacks_votes || has_slow_device);
         has_rival
             || !turn.is_quorum(reached, voters)
@@ -107,9 +110,9 @@ impl TenureAudit {
     }
 }
 
-/// The voters that have replied within the longest election timeout, or have not had that much time.
-fn responsive<M>(turn: &AuditedTurn<'_, M>, term: &TermRecord) -> PeerSet {
-    let is_recent = |at: Instant| turn.now.monotonic < at + turn.config.election_max;
+/// The voters that have replied within `time`, or have not had that much time.
+fn responsive<M>(turn: &AuditedTurn<'_, M>, term: &TermRecord, time: Duration) -> PeerSet {
+    let is_recent = |at: Instant| turn.now.monotonic < at + time;
     if is_recent(term.begun) {
         return turn.members.voters;
     }

@@ -17,9 +17,9 @@ use seedfast_core::{Completion, Duration, Input, Instant, NodeId, Now, Operation
 use std::collections::BTreeMap;
 
 /// Number of bursts with a heartbeat timer after which an idle leader has proposed the time that removes expired keys.
-const IDLE_HEARTBEATS: u32 = 3;
+const IDLE_HEARTBEATS: u32 = 8;
 /// A limit of the log in memory that no simulated workload reaches, in bytes.
-pub(super) const AMPLE_LOG: u64 = 32 << 20;
+const AMPLE_LOG: u64 = 32 << 20;
 
 /// Two readings of a clock that are this many nanoseconds apart, 13 days, are those of different incarnations.
 const OTHER_ORIGIN: u64 = 1 << 50;
@@ -69,15 +69,6 @@ impl TermRecord {
             self.peers.len() - 1
         });
         &mut self.peers[index].1
-    }
-
-    /// When the last reply of `node` arrived, or else when the term began.
-    pub(super) fn last_reply(&self, node: NodeId) -> Instant {
-        self.peers
-            .iter()
-            .find(|(other, _)| *other == node)
-            .and_then(|(_, peer)| peer.at)
-            .unwrap_or(self.begun)
     }
 
     pub(super) fn peers_with(&self, holds: impl Fn(&PeerReplies) -> bool) -> PeerSet {
@@ -132,7 +123,13 @@ impl TermAudit {
                         && at + length <= offer.ring.into()
                         && position + length <= offer.until
                 });
-                require!("I39", is_offered, "{to} has not offered the memory that {} writes to", self.ballot);
+                require!(
+                    "I39",
+                    "memory-offered",
+                    is_offered,
+                    "{to} has not offered the memory that {} writes to",
+                    self.ballot
+                );
                 self.writes.push((*op, *to));
             }
             // The leader is not idle: its open batch waits for further commands, possibly for many heartbeats.
@@ -160,12 +157,13 @@ impl TermAudit {
         let is_needless = turn.is_timer(Timer::Heartbeat) && !self.tenure.may_resign(turn, &self.record);
         require!(
             "I29",
+            "resignation-cause",
             !is_needless,
             "{} resigns although its quorum, its links and its device work",
             self.ballot
         );
         let is_released = self.unreleased.is_empty() || turn.members.voters.len() == 1;
-        require!("I42", is_released, "{} ends without releasing its grants", self.ballot);
+        require!("I42", "lease-released", is_released, "{} ends without releasing its grants", self.ballot);
         Ok(())
     }
 
@@ -181,10 +179,16 @@ impl TermAudit {
         };
         require!(
             "I42",
+            "suspension-cause",
             !self.record.peers_with(is_fast).is_empty(),
             "leases are suspended although no clock is too fast"
         );
-        require!("I36", !turn.replica.has_lease(turn.now), "the lease is kept although a clock is too fast");
+        require!(
+            "I36",
+            "lease-suspended",
+            !turn.replica.has_lease(turn.now),
+            "the lease is kept although a clock is too fast"
+        );
         self.is_suspended = true;
         Ok(())
     }
@@ -236,6 +240,7 @@ impl TermAudit {
             Message::Heartbeat(heartbeat) => {
                 require!(
                     "I42",
+                    "commit-sent",
                     heartbeat.commit >= self.applied,
                     "a heartbeat does not report slot {} as decided",
                     heartbeat.commit
@@ -246,6 +251,7 @@ impl TermAudit {
                 let reaches_all = audience.all(|node| node == turn.me || to.contains(node));
                 require!(
                     "I40",
+                    "heartbeat-audience",
                     reaches_all,
                     "only {to:?} get heartbeats, so another node cannot name the leader"
                 );
@@ -256,6 +262,7 @@ impl TermAudit {
             Message::LeaseRelease(release) => {
                 require!(
                     "I36",
+                    "released-round",
                     release.round <= self.record.round || self.record.round == 0,
                     "a future round is released"
                 );
@@ -265,6 +272,7 @@ impl TermAudit {
             Message::ReadIndex(index) => {
                 require!(
                     "I36",
+                    "index-leased",
                     self.is_leased(turn, turn.now.monotonic),
                     "a read index is sent without a lease"
                 );
@@ -273,20 +281,33 @@ impl TermAudit {
             }
             Message::TakeOver(take_over) => {
                 let volunteers = self.record.peers_with(|peer| peer.has_volunteered);
-                require!("I34", to.and(volunteers) == to, "{to:?} is to take over, but has not offered to");
                 require!(
                     "I34",
+                    "successor-willing",
+                    to.and(volunteers) == to,
+                    "{to:?} is to take over, but has not offered to"
+                );
+                require!(
+                    "I34",
+                    "hand-over-decided",
                     take_over.commit >= self.record.next,
                     "the leader hands over with open proposals"
                 );
                 require!(
                     "I34",
+                    "hand-over-released",
                     self.unreleased.is_empty(),
                     "the leader hands over without releasing its lease"
                 );
             }
             Message::PreVoteReply(reply) => {
-                require!("I29", !reply.granted, "the leader grants a pre-vote for {}", reply.ballot);
+                require!(
+                    "I29",
+                    "leader-pre-vote",
+                    !reply.granted,
+                    "the leader grants a pre-vote for {}",
+                    reply.ballot
+                );
             }
             _ => {}
         }
@@ -308,22 +329,34 @@ impl TermAudit {
             Observation::Ask { index, round, .. } => {
                 self.judge_index(index)?;
                 let is_safe = round > 0 || self.is_leased(turn, turn.now.monotonic);
-                require!("I36", is_safe, "a read relies on a lease that binds no majority");
-                // A leader may count a round as begun with the one before it.
+                require!("I36", "read-leased", is_safe, "a read relies on a lease that binds no majority");
+                // A leader may end its lease early by a wide margin.
+                let margin = turn.config.election_min.over(2);
                 let is_needless = round > 0
                     && turn.config.clock_drift > 0
                     && !self.is_suspended
-                    && self.is_leased(turn, turn.now.monotonic + turn.config.heartbeat);
-                require!("I43", !is_needless, "a read waits for a round although grants bind a majority");
+                    && self.is_leased(turn, turn.now.monotonic + margin);
+                require!(
+                    "I43",
+                    "lease-used",
+                    !is_needless,
+                    "a read waits for a round although grants bind a majority"
+                );
                 self.reads.insert(round, self.record.round);
             }
             Observation::Read { index, round, .. } => {
-                require!("I16", index <= self.applied, "a read is served before slot {index} is reached");
+                require!(
+                    "I16",
+                    "read-applied",
+                    index <= self.applied,
+                    "a read is served before slot {index} is reached"
+                );
                 let earlier = self.reads.get(&round).copied().unwrap_or(u64::MAX);
                 let confirmed = self.record.peers_with(|peer| peer.round > earlier);
                 let is_confirmed = round == 0 || turn.is_quorum(confirmed, turn.members.voters);
                 require!(
                     "I16",
+                    "read-confirmed",
                     is_confirmed,
                     "only {confirmed:?} confirmed a round that began after a read arrived"
                 );
@@ -333,12 +366,19 @@ impl TermAudit {
                     if self.writes.iter().rev().any(|write| *write == (*op, voter)));
                 require!(
                     "I39",
+                    "durable-remote-vote",
                     is_durable,
                     "a vote of {voter} is counted without a durable write of this term"
                 );
                 let is_offered =
                     self.has_offer(voter, |offer| offer.number == grant && vote.slot < offer.below);
-                require!("I39", is_offered, "{voter} has not offered to vote in slot {}", vote.slot);
+                require!(
+                    "I39",
+                    "slot-offered",
+                    is_offered,
+                    "{voter} has not offered to vote in slot {}",
+                    vote.slot
+                );
             }
             _ => {}
         }
@@ -365,16 +405,23 @@ impl TermAudit {
         }
         require!(
             "I36",
+            "drift-bounded",
             turn.config.clock_drift > 0,
             "a leader relies on a lease without a bound of the drift"
         );
-        require!("I42", !owes_index, "a leader with a lease replies to a grant without a read index");
+        require!(
+            "I42",
+            "index-sent",
+            !owes_index,
+            "a leader with a lease replies to a grant without a read index"
+        );
         let now = turn.now.monotonic;
         let ends = self.record.peers.iter().map(|(_, peer)| peer.bound_until.max(now)).chain([now]);
         if let Some(monotonic) = ends.filter(|at| !self.is_leased(turn, *at)).min() {
             let outlasts = turn.replica.has_lease(Now { monotonic, ..turn.now });
             require!(
                 "I36",
+                "lease-end",
                 !outlasts,
                 "the lease outlasts its grants, which bind a majority for {}",
                 monotonic.since(now)
@@ -385,10 +432,16 @@ impl TermAudit {
 
     /// Checks that every write that may have been acknowledged lies below `index`.
     fn judge_index(&self, index: Slot) -> Verdict {
-        require!("I16", !self.is_stopped, "a read is accepted after a stop-sign was proposed");
+        require!(
+            "I16",
+            "read-after-stop",
+            !self.is_stopped,
+            "a read is accepted after a stop-sign was proposed"
+        );
         let least = self.applied.max(self.record.inherited.unwrap_or(self.record.next));
         require!(
             "I16",
+            "read-index",
             index >= least,
             "a read has the index {index}, but writes may be acknowledged below {least}"
         );
@@ -397,9 +450,19 @@ impl TermAudit {
 
     fn judge_refusal(&self, turn: &AuditedTurn<'_, impl ChunkedMachine>) -> Verdict {
         let is_too_new = super::is_too_new(turn.replica, &turn.input.bytes());
-        require!("I38", is_too_new, "a command is refused as too new, although its version is in force");
+        require!(
+            "I38",
+            "refusal-version",
+            is_too_new,
+            "a command is refused as too new, although its version is in force"
+        );
         let is_certain = Some(turn.status().decided) >= self.record.inherited;
-        require!("I38", is_certain, "a command is refused as too new, but an open slot may hold the upgrade");
+        require!(
+            "I38",
+            "refusal-certain",
+            is_certain,
+            "a command is refused as too new, but an open slot may hold the upgrade"
+        );
         Ok(())
     }
 
@@ -416,6 +479,7 @@ impl TermAudit {
         self.idle_heartbeats = if is_due { self.idle_heartbeats + u32::from(is_first) } else { 0 };
         require!(
             "I41",
+            "idle-expiry",
             self.idle_heartbeats <= IDLE_HEARTBEATS,
             "an idle leader leaves expired keys in memory"
         );

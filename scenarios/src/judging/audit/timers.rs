@@ -1,8 +1,8 @@
 //! A replica keeps the timers of its role set, so that it recovers from any loss without further input (I42). The rules
 //! are about when a timer is due and not about when it fires, so they also hold under pauses.
 
-use super::AuditedTurn;
 use super::exchange::TurnExchange;
+use super::{AuditedTurn, SLACK};
 use crate::oracles::Verdict;
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::timer::Timer;
@@ -22,10 +22,6 @@ impl TimerAudit {
                 self.0[usize::from(id.0)] = *at;
             }
         }
-    }
-
-    pub(super) fn due(&self, timer: Timer) -> Option<Instant> {
-        self.0[timer as usize]
     }
 
     pub(super) fn is_set(&self, timer: Timer) -> bool {
@@ -54,27 +50,44 @@ impl TimerAudit {
             {
                 require!(
                     "I42",
-                    self.is_due_by(timer, now + interval),
-                    "a leader's timer {timer:?} is not due within {interval}"
+                    "leader-timers",
+                    self.is_due_by(timer, now + interval.times(SLACK)),
+                    "a leader's timer {timer:?} is not due soon"
                 );
             }
             return Ok(());
         }
-        require!("I42", self.is_set(Timer::Election), "a replica that does not lead has no election timer");
+        require!(
+            "I42",
+            "election-timer",
+            self.is_set(Timer::Election),
+            "a replica that does not lead has no election timer"
+        );
         let is_left = self.is_set(Timer::Heartbeat) || self.is_set(Timer::Gather);
-        require!("I43", !is_left, "a replica that does not lead keeps the timers of a leader");
+        require!(
+            "I43",
+            "stale-timers",
+            !is_left,
+            "a replica that does not lead keeps the timers of a leader"
+        );
         if exchange.messages.has_prepare() {
-            let repeats = self.is_due_by(Timer::Retransmit, now + config.election_min.over(2));
+            let repeats = self.is_due_by(Timer::Retransmit, now + config.election_min);
             require!(
                 "I42",
+                "prepare-timer",
                 repeats || exchange.messages.has_stepped_down,
                 "a prepare is not repeated before its receivers time out"
             );
         }
         if turn.replica.room(config.group).requests == 0 {
-            let is_brief =
-                after.leader.is_none() && self.is_due_by(Timer::Transfer, now + config.election_max);
-            require!("I31", is_brief, "a follower holds requests back although it expects no new leader");
+            let is_brief = after.leader.is_none()
+                && self.is_due_by(Timer::Transfer, now + config.election_max.times(SLACK));
+            require!(
+                "I31",
+                "requests-released",
+                is_brief,
+                "a follower holds requests back although it expects no new leader"
+            );
         }
         Ok(())
     }

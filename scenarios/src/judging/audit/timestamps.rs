@@ -52,11 +52,13 @@ impl TimestampAudit {
             self.proposed.pop_front();
             require!(
                 "I25",
+                "time-current",
                 time >= wall,
                 "the timestamp of slot {slot} is behind the leader's clock or state"
             );
             require!(
                 "I25",
+                "time-ascends",
                 Some(time) > self.latest,
                 "the timestamp of slot {slot} is not after that of an earlier record"
             );

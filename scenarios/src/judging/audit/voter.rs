@@ -72,9 +72,9 @@ impl VoterAudit {
         Ok(())
     }
 
-    /// Until when a lease of this incarnation or of the previous one may be valid.
+    /// Until when the replica may wait for the end of a lease of this incarnation or of the previous one.
     pub(super) fn bound_until(&self, config: &Config) -> Instant {
-        self.granted_until.max(self.started + longest_lease(config))
+        self.granted_until.max(self.started + config.election_max)
     }
 
     fn sent(&mut self, turn: &AuditedTurn<'_, impl ChunkedMachine>, message: &Message) -> Verdict {
@@ -93,6 +93,7 @@ impl VoterAudit {
                 let lasts = Duration::from_nanos(grant.nanos);
                 require!(
                     "I36",
+                    "lease-length",
                     lasts <= longest_lease(turn.config),
                     "a lease of {lasts} outlasts the wait after a restart"
                 );
@@ -113,13 +114,25 @@ impl VoterAudit {
         // These replies may have waited for the device while their sender was removed.
         let was_pending = matches!(message, Message::Promise(_) | Message::Accepted(_))
             && turn.members.retired.contains(turn.me);
-        require!("I20", !self.is_amnesiac, "a replica that lost its votes takes part in {ballot}");
+        require!(
+            "I20",
+            "amnesiac-silent",
+            !self.is_amnesiac,
+            "a replica that lost its votes takes part in {ballot}"
+        );
         require!(
             "C1",
+            "only-voters",
             turn.members.voters.contains(turn.me) || was_pending,
             "a replica that is no voter takes part in {ballot}"
         );
-        require!("I4", ballot >= self.floor, "a message supports {ballot} after one for {}", self.floor);
+        require!(
+            "I4",
+            "ballot-floor",
+            ballot >= self.floor,
+            "a message supports {ballot} after one for {}",
+            self.floor
+        );
         self.floor = ballot;
         Ok(())
     }
@@ -132,11 +145,17 @@ impl VoterAudit {
         let left = self.granted_until.max(self.inherited_until).since(turn.now.monotonic);
         require!(
             "I36",
+            "grant-kept",
             left == Duration::ZERO,
             "{ballot} is promised {left} before the end of a granted lease"
         );
         let is_closed = self.writer.is_none_or(|writer| writer == ballot.node());
-        require!("I39", is_closed, "{ballot} is promised while another leader can write into the region");
+        require!(
+            "I39",
+            "region-closed",
+            is_closed,
+            "{ballot} is promised while another leader can write into the region"
+        );
         Ok(())
     }
 
@@ -149,12 +168,19 @@ impl VoterAudit {
             value: vote.id,
         });
         let is_same = promise.from == *from && sent.eq(held);
-        require!("I8", is_same, "the promise of {} differs from the votes in the log", promise.ballot);
+        require!(
+            "I8",
+            "reported-votes",
+            is_same,
+            "the promise of {} differs from the votes in the log",
+            promise.ballot
+        );
         Ok(())
     }
 }
 
-/// The time for which every build stays out of elections after its start, and so the limit of a lease.
+/// The time for which every build stays out of elections after its start, and so the limit of a lease. It is no
+/// heuristic: a replica may restart into another release, which has to wait for its grants.
 fn longest_lease(config: &Config) -> Duration {
     config.election_min.over(4).times(3)
 }

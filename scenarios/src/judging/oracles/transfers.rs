@@ -103,7 +103,8 @@ impl Transfers {
                 _ => PeerSet::one(leader),
             };
             let succeeds = is_certain && !successors.is_empty() && at + self.bound <= next;
-            busy = at + self.bound + if succeeds { Duration::ZERO } else { self.search };
+            // A leader may look for a successor for several election timeouts.
+            busy = at + self.bound + if succeeds { Duration::ZERO } else { self.search.times(4) };
             if is_certain && at + self.bound <= next {
                 let expected = if successors.is_empty() { PeerSet::one(leader) } else { successors };
                 self.expect(at + self.bound, expected, &format!("`{command}` was sent to {node} at {at:?}"))?;

@@ -218,7 +218,7 @@ fn limits(sketch: &mut Sketch, draw: &mut Draw) {
 /// Draws which messages replicas send that a correct network does not deliver.
 fn stray(sketch: &mut Sketch, draw: &mut Draw) {
     if draw.percent(30) {
-        sketch.workload.stray = draw.between(1, 3);
+        sketch.workload.stray = draw.between(1, 7);
     }
 }
 

@@ -40,7 +40,7 @@ fn sketch(seed: u64) -> Sketch {
     // A stale read shows only if the same list was written just before, by a client that found the new leader quickly.
     let workload = &mut sketch.workload;
     (workload.lists, workload.registers, workload.read_percent, workload.in_log_percent) = (1, 0, 70, 0);
-    (workload.attempt_millis, workload.stray) = (60, draw.one_of(&[0, stray::OLD]));
+    (workload.attempt_millis, workload.stray) = (60, draw.one_of(&[0, stray::OLD | stray::LATE]));
     workload.election_max_millis = draw.one_of(&[400, 600]);
     // A leader can detect this excess. Without a second leader no read is stale in the meantime.
     if bound == 1_000 && draw.percent(15) {

@@ -63,7 +63,7 @@ fn disturbed(sketch: &mut Sketch, draw: &mut Draw) {
     }
     sketch.disk = environment::disk(draw);
     media::journal(sketch, draw);
-    sketch.workload.stray = draw.one_of(&[0, stray::OLD]);
+    sketch.workload.stray = draw.one_of(&[0, stray::OLD | stray::LATE]);
     sketch.workload.eager = draw.one_of(&[1, 4_096, 4_096]);
     sketch.workload.snapshot_slots = draw.one_of(&[8, 32, 1_024]);
     let when = 700 * MILLI..6_500 * MILLI;

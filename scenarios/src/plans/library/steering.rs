@@ -55,7 +55,7 @@ fn undisturbed(sketch: &mut Sketch, draw: &mut Draw) {
 fn disturbed(sketch: &mut Sketch, draw: &mut Draw) {
     sketch.network = environment::unreliable(environment::network(draw), draw, 40_000);
     sketch.disk = environment::disk(draw);
-    sketch.workload.stray = draw.one_of(&[0, stray::OLD]);
+    sketch.workload.stray = draw.one_of(&[0, stray::OLD | stray::LATE]);
     sketch.several(draw, 4..=10, operator::steer, &(500 * MILLI..5_600 * MILLI));
     if draw.percent(10) {
         for node in 0..sketch.nodes {

@@ -25,7 +25,8 @@ fn plan(seed: u64) -> Plan {
     let mut sketch = Sketch::calm(nodes, workers, draw.between(60, 150), heal);
     sketch.network = environment::unreliable(sketch.network, &mut draws.of("network"), 60_000);
     sketch.disk = environment::disk(&mut draws.of("disk"));
-    sketch.workload.stray = if draw.percent(80) { stray::OLD } else { stray::OLD | stray::FORGED };
+    sketch.workload.stray =
+        if draw.percent(80) { stray::OLD | stray::LATE } else { stray::OLD | stray::FORGED };
     sketch.workload.window = draw.one_of(&[2, 4, 32]);
     sketch.workload.snapshot_slots = draw.one_of(&[4, 8, 32]);
     sketch.workload.tail_slots = draw.between(0, 4);

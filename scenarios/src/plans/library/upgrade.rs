@@ -62,7 +62,7 @@ fn disturbed(sketch: &mut Sketch, draw: &mut Draw, voters: u8) {
     sketch.network = environment::unreliable(environment::network(draw), draw, 40_000);
     sketch.disk = environment::disk(draw);
     media::journal(sketch, draw);
-    sketch.workload.stray = draw.one_of(&[0, stray::OLD]);
+    sketch.workload.stray = draw.one_of(&[0, stray::OLD | stray::LATE]);
     let when = 500 * MILLI..6_500 * MILLI;
     // Some voters keep the old build until the end.
     (0..voters).for_each(|node| restart(sketch, draw.between(LAST_DOWNGRADE, 7_500 * MILLI), node));

@@ -12,7 +12,7 @@ pub(crate) fn enlarge(sketch: &mut Sketch, draws: &Draws, has_regions: bool) {
     // Several groups have no regions.
     if draws.of("feature: groups").percent(10) && !has_regions {
         // Forged frames claim to be of the next group, which exists here.
-        (workload.groups, workload.stray) = (2, workload.stray & stray::OLD);
+        (workload.groups, workload.stray) = (2, workload.stray & !stray::FORGED);
         // The groups share the load of one.
         (workload.commands, workload.think_micros) = (workload.commands / 2, 2 * workload.think_micros);
     }

@@ -11,7 +11,7 @@ use seedfast_core::paxos::wire::{Address, DigestFrame, HEADER, Learn, Message};
 use seedfast_core::paxos::{Config, NEWEST_VERSION, Replica, ReplicaStatus, Slot, founding};
 use seedfast_core::{
     Buffer, ClusterId, Completion, ConnectionId, ControlCommand, DeviceId, Duration, Geometry, GroupId,
-    Incarnation, Input, Instant, NodeId, Now, ObservationKind, Outbox, Output, PeerSet, Process, Start,
+    Incarnation, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Output, PeerSet, Process, Start,
     TimerId, codec,
 };
 use std::collections::BTreeMap;
@@ -27,6 +27,8 @@ pub(super) const SMALL: Options = Options { copy: 512, area: 1 << 10, segment: 2
 pub(super) const MEDIUM: Options = Options { copy: 512, area: 4 << 10, segment: 10 << 10, segments: 4 };
 /// A journal that no case fills.
 pub(super) const LARGE: Options = Options { copy: 512, area: 192 << 10, segment: 16 << 10, segments: 8 };
+/// A journal for long values.
+pub(super) const WIDE: Options = Options { copy: 512, area: 4 << 10, segment: 68 << 10, segments: 48 };
 /// No case needs this many bursts without a new input.
 const MAX_BURSTS: usize = 20_000;
 
@@ -45,6 +47,8 @@ pub(super) fn first_start(device: Geometry) -> Start {
 #[derive(Default)]
 pub(super) struct ReplicaOutputs {
     pub(super) sent: Vec<Message>,
+    /// The nodes that have received a message of each kind.
+    pub(super) receivers: BTreeMap<Kind, PeerSet>,
     pub(super) responses: Vec<(ConnectionId, Buffer)>,
     pub(super) observed: Vec<Observation>,
     pub(super) probes: Vec<Buffer>,
@@ -142,7 +146,8 @@ impl LoneReplica {
         for output in self.out.outputs_mut().extract_if(.., |output| !stays(output)) {
             match output {
                 Output::Send { kind: DigestFrame::KIND, .. } => {}
-                Output::Send { kind, frame, .. } => {
+                Output::Send { to, kind, frame, .. } => {
+                    self.outputs.receivers.entry(kind).or_default().0 |= to.0;
                     assert!(frame.len() <= self.start.frame_limit as usize, "a frame exceeds the limit");
                     let address = Address { epoch: codec::word(&frame, HEADER - 4), ..HOME };
                     let message = Message::decode(&address, ME, kind, &frame);

@@ -1,16 +1,16 @@
 //! How a replica gets a role: as a candidate with drawn reports, as a leader's successor, or as a learner.
 
-use super::driver::{HOME, LoneReplica, ME, MEDIUM, PEER, SMALL};
+use super::driver::{HOME, LARGE, LoneReplica, ME, MEDIUM, PEER, SMALL};
 use super::machine::HashMachine;
-use super::peers::{BEAT, BOTH, THIRD, proposal, sent, three_voters, up_to};
+use super::peers::{BEAT, BOTH, THIRD, proposal, sent, three_voters};
 use super::values::{entry, stop_sign};
-use super::{CaseVerdict, EdgeDraws, same};
+use super::{CaseVerdict, EdgeDraws, same, takes};
 use seedfast_core::codec::long;
 use seedfast_core::journal::DeviceOrigin;
 use seedfast_core::paxos::wire::{Entry, Heartbeat, Message, PreVoteReply, Reject, SlowSnapshot, TakeOver};
 use seedfast_core::paxos::{Ballot, Config, Members, Slot, commands_of};
 use seedfast_core::random::Random;
-use seedfast_core::{Duration, NodeId, PeerSet};
+use seedfast_core::{Duration, NodeId, PeerSet, Process};
 
 const FIVE: PeerSet = PeerSet::first(5);
 /// Votes are drawn for the slots below this one.
@@ -94,12 +94,13 @@ pub(super) fn adopt(random: &mut Random) -> CaseVerdict {
     })
 }
 
-/// No correct quorum reports more than eight windows of holes.
+/// A candidate fills a window of holes. A hundred windows are a wrong report, which would exhaust its memory.
 pub(super) fn holes(random: &mut Random) -> CaseVerdict {
-    let (window, excess) = (1 + random.below(3), random.below(2));
-    let mut lone = LoneReplica::started(Config { window: window as u32, ..three_voters() }, MEDIUM);
-    lone.elect(&[proposal(random.below(8), 1, 50), proposal(8 * window + 1 + excess, 1, 50)]);
-    same("whether a candidate with many holes leads", lone.leads(), excess == 0)
+    let window = 1 + random.below(3);
+    let windows = random.pick(&[1, 100]);
+    let mut lone = LoneReplica::started(Config { window: window as u32, ..three_voters() }, LARGE);
+    lone.elect(&[proposal(windows * window, 1, 50)]);
+    same("whether a candidate with holes leads", lone.leads(), windows == 1)
 }
 
 /// Votes of an earlier term do not count, even for the same value (I10).
@@ -118,7 +119,7 @@ pub(super) fn second_term(random: &mut Random) -> CaseVerdict {
     })
 }
 
-/// A follower takes over from a slow leader only if it is four times as fast, reaches a quorum and is not drained.
+/// A follower takes over from a slow leader only if it is much faster, reaches a quorum and is not drained.
 pub(super) fn take_over(random: &mut Random) -> CaseVerdict {
     let (mut lone, ballot) = (LoneReplica::started(three_voters(), SMALL), Ballot::new(3, PEER));
     let (is_fit, took) = (&mut true, Duration::from_millis(10 + random.below(200)));
@@ -128,43 +129,56 @@ pub(super) fn take_over(random: &mut Random) -> CaseVerdict {
     lone.now.monotonic += took;
     lone.settle();
     lone.control(random.edge(is_fit, &["undrain"], &["drain"]));
-    let nanos = took.as_nanos() * random.edge(is_fit, &[5], &[3]);
+    let nanos = took.as_nanos() * random.edge(is_fit, &[20], &[1]);
     lone.deliver(PEER, Message::SlowSnapshot(SlowSnapshot::new(ballot, nanos)));
     let check = sent!(lone, PreVote).pop();
     same("whether a nominee checks its quorum", check.is_some(), *is_fit)?;
     if let Some(check) = check {
         lone.control(random.edge(is_fit, &["undrain"], &["drain"]));
-        let decided = check.decided.plus(u64::from(lone.config.window) + random.edge(is_fit, &[0], &[1]));
+        let decided = check.decided.plus(u64::from(lone.config.window) * random.edge(is_fit, &[0], &[8]));
         let reply = PreVoteReply { ballot: check.ballot, granted: false, promised: ballot, decided };
         lone.deliver(PEER, Message::PreVoteReply(reply));
         lone.deliver(THIRD, Message::PreVoteReply(PreVoteReply { decided: check.decided, ..reply }));
         same("whether a nominee volunteers", !sent!(lone, Volunteer).is_empty(), *is_fit)?;
     }
-    lone.now.monotonic += up_to(BEAT.times(8), random.edge(is_fit, &[false], &[true]));
+    lone.now.monotonic += BEAT.times(random.edge(is_fit, &[1], &[64]));
     let expires = lone.now.monotonic.as_nanos() + random.edge(is_fit, &[1], &[0]);
     let ballot = random.edge(is_fit, &[ballot], &[Ballot::new(2, PEER)]);
     lone.deliver(PEER, Message::TakeOver(TakeOver { ballot, commit: Slot(1), expires }));
     same("whether a nominee takes over", !sent!(lone, Prepare).is_empty(), *is_fit)
 }
 
-/// After each takeover, a node with a priority waits twice as long before it claims the leadership again.
+/// A node with a priority claims the leadership soon, and after a takeover only with a pause.
 pub(super) fn claim(random: &mut Random) -> CaseVerdict {
     let mut lone = LoneReplica::started(three_voters(), SMALL);
     lone.control(&format!("priority {}", 1 + random.below(255)));
-    for pause in [0, 32, 64] {
-        let ballot = Ballot::new(1 + pause, PEER);
-        let claim = (1..=pause + 5).find_map(|beat| {
-            lone.heartbeat(ballot, beat);
+    for (round, bounds) in [(1, 1..=20), (10, 6..=200), (20, 6..=800)] {
+        let ballot = Ballot::new(round, PEER);
+        let mut check = None;
+        takes("the intervals until a claim", bounds, || {
+            lone.heartbeat(ballot, 1);
             lone.wait(BEAT);
-            sent!(lone, PreVote).pop().map(|check| (beat, check))
-        });
-        let (beat, check) = claim.expect("a node with a priority claims the leadership after its pause");
-        same("whether a claim is early", beat < pause, false)?;
+            check = sent!(lone, PreVote).pop();
+            check.is_some()
+        })?;
+        let check = check.expect("the last step found one");
         let reply = PreVoteReply { ballot: check.ballot, granted: false, promised: ballot, decided: Slot(0) };
         lone.deliver(PEER, Message::PreVoteReply(reply));
         lone.deliver(PEER, Message::TakeOver(TakeOver { ballot, commit: Slot(0), expires: u64::MAX }));
     }
     Ok(())
+}
+
+/// Requests wait for the successor of a leader that is alive, but not for ever.
+pub(super) fn held_requests(random: &mut Random) -> CaseVerdict {
+    let mut lone = LoneReplica::started(three_voters(), SMALL);
+    lone.heartbeat(Ballot::new(1 + random.below(9), PEER), 1);
+    lone.prepare(0);
+    same("the room during a takeover", lone.replica.room(HOME.group).requests, 0)?;
+    takes("the intervals for which requests wait", 1..=20, || {
+        lone.wait(BEAT);
+        lone.replica.room(HOME.group).requests > 0
+    })
 }
 
 /// A learner asks for its promotion only if it has caught up, on its original device, which is not stalled.
@@ -178,13 +192,14 @@ pub(super) fn learner(random: &mut Random) -> CaseVerdict {
         Members { epoch: 1, first: Slot(1), learner: Some(ME), ..Members::initial(HOME.cluster, voters) };
     lone.is_stalled = random.edge(is_fit, &[false], &[true]);
     lone.learn(&[stop_sign(1, &next)]);
-    lone.wait(BEAT.times(5));
-    // The commit index at the beginning of an election timeout is the goal for all of it.
+    lone.wait(BEAT.times(20));
+    // Under load a learner never has the latest slot, so it is enough to reach a recent commit index.
     let is_over = random.one_in(2);
     for (commit, has_caught_up) in [(Slot(1), true), (Slot(2), !is_over)] {
         lone.deliver(PEER, Message::Heartbeat(Heartbeat { ballot: Ballot::new(1, PEER), round: 1, commit }));
         same("whether a learner replies", !sent!(lone, HeartbeatReply).is_empty(), *is_fit && has_caught_up)?;
-        lone.now.monotonic += up_to(lone.config.election_max, is_over);
+        same("the leader that a learner names", lone.status().leader, Some(PEER))?;
+        lone.now.monotonic += if is_over { BEAT.times(20) } else { BEAT.over(2) };
     }
     Ok(())
 }

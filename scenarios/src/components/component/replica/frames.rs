@@ -6,7 +6,7 @@ use super::machine::HashMachine;
 use super::values::{
     BATCH_OVERHEAD, DrawnRequest, DrawnSettings, batch, draw_commands, draw_members, entry, stop_sign,
 };
-use super::{CaseVerdict, EdgeDraws, same};
+use super::{CaseVerdict, EdgeDraws, same, takes};
 use seedfast_core::checksum::xxh3_64;
 use seedfast_core::client::Verb;
 use seedfast_core::journal::DeviceOrigin;
@@ -17,8 +17,10 @@ use seedfast_core::random::Random;
 use seedfast_core::{Input, Kind, NodeId, Outbox, PeerSet};
 use std::mem::take;
 
-/// How far a round may be above the highest one that the receiver has seen.
-const ROUNDS_AHEAD: u64 = 1 << 40;
+/// A round this far above the highest one that the receiver has seen is plausible.
+const ROUNDS_AHEAD: u64 = 1 << 36;
+/// A round this much further is not: a few thousand such steps would use up the ballots.
+const TOO_FAR: u64 = 1 << 45;
 /// The round that a receiver without election history assumes instead.
 const ASSUMED_ROUND: u64 = 1 << 55;
 const LAST_SLOT: u64 = 3 << 62;
@@ -78,6 +80,16 @@ pub(super) fn fill(random: &mut Random) -> CaseVerdict {
     lone.receive(&Message::Prepare(wire::Prepare { ballot, from: Slot(0) }));
     lone.settle();
     same("the reply to a prepare", lone.outputs.sent.pop(), Some(Message::Promise(promise)))
+}
+
+/// A round that a voter reports again and again may be real, so it becomes plausible.
+pub(super) fn distant_ballot(random: &mut Random) -> CaseVerdict {
+    let mut lone = LoneReplica::started(config(PeerSet::first(3)), SMALL);
+    lone.heartbeat(Ballot::new(1 + random.below(9), PEER), 1);
+    takes("the reports until a distant ballot is accepted", 2..=TOO_FAR / ROUNDS_AHEAD, || {
+        lone.receive(&Message::Reject(wire::Reject { promised: Ballot::new(TOO_FAR, PEER) }));
+        refusal(&take(&mut lone.outputs)).is_none()
+    })
 }
 
 /// Returns the number of the reason why a frame was not processed.
@@ -198,7 +210,7 @@ impl FrameCase<'_> {
         }
     }
 
-    /// Returns the highest round that is plausible for a voter. For a learner, any round is.
+    /// Returns a high round that is plausible for a voter. For a learner, any round is.
     fn last_round(&self) -> u64 {
         let has_history = self.round > 0 && !self.lone.status().amnesiac;
         ROUNDS_AHEAD + if has_history { self.round } else { self.round.max(ASSUMED_ROUND) }
@@ -207,7 +219,7 @@ impl FrameCase<'_> {
     /// Checks the highest round seen, which shows only in the rounds that the replica refuses.
     fn probe_last_round(&mut self) -> CaseVerdict {
         for (round, is_refused) in
-            [(self.last_round() + 1, self.members.voters.contains(ME)), (self.last_round(), false)]
+            [(self.last_round() + TOO_FAR, self.members.voters.contains(ME)), (self.last_round(), false)]
         {
             self.lone.receive(&Message::Nominate(wire::Nominate { ballot: Ballot::new(round, PEER) }));
             let found = refusal(&take(&mut self.lone.outputs)).is_some();
@@ -219,7 +231,7 @@ impl FrameCase<'_> {
     /// Draws a ballot that has to belong to one of `owners`.
     fn ballot(&mut self, owners: &[NodeId]) -> Ballot {
         let last = self.last_round();
-        let round = self.random.pick(&[1, 7, 8, 8, last, last, last, last + 1]);
+        let round = self.random.pick(&[1, 7, 8, 8, last, last, last, last + TOO_FAR]);
         let node = self.random.edge(&mut true, owners, &[NodeId(0), ME, STRANGER]);
         self.is_plausible &= owners.contains(&node) && (round <= last || !self.members.voters.contains(ME));
         Ballot::new(round, node)

@@ -44,7 +44,7 @@ pub(super) fn test(random: &mut Random) -> CaseVerdict {
             }
         }
     }
-    many_reads(lone, if random.one_in(8) { 256 << 10 } else { 1 })
+    many_reads(lone, if random.one_in(32) { 1 << 20 } else { 1 })
 }
 
 fn longest_payload(lone: &LoneReplica) -> usize {
@@ -92,7 +92,7 @@ fn serve(
     Ok(())
 }
 
-/// Sends one read more than may wait, each for `length` bytes. One burst serves a mebibyte of them.
+/// Sends one read more than may wait, each for `length` bytes. One burst does not serve many mebibytes.
 fn many_reads(lone: &mut LoneReplica, length: u32) -> CaseVerdict {
     lone.settle();
     let most = lone.config.waiting as usize;
@@ -103,26 +103,24 @@ fn many_reads(lone: &mut LoneReplica, length: u32) -> CaseVerdict {
     let statuses = |lone: &mut LoneReplica| lone.take_responses(|response| response.status);
     same("the responses to too many reads", statuses(lone), vec![Status::Overloaded])?;
     lone.turn(Input::EndOfBurst);
-    let first = most.min((1 << 20) / length as usize);
-    same("the reads of the first burst", statuses(lone), vec![Status::Done; first])?;
+    let first = statuses(lone).iter().filter(|status| **status == Status::Done).count();
+    same("whether one burst serves all reads", first == most, length == 1)?;
     same("whether another turn is requested", lone.continue_work(), first < most)?;
     lone.settle();
     same("the reads of later bursts", statuses(lone), vec![Status::Done; most - first])
 }
 
-/// Fills one batch with requests for 64 MiB. Of the requests after them, only commands with short replies get one.
+/// Fills one batch with requests for more than 256 MiB. Of the requests after them, only commands with short replies get one.
 pub(super) fn long_replies(random: &mut Random) -> CaseVerdict {
     let config = Config { batch_bytes: 4 << 10, ..config(PeerSet::one(ME)) };
     let mut lone = LoneReplica::leading(config, HashMachine::default());
-    let mut requests: Vec<_> =
-        (0..64).map(|_| (random.pick(&[Verb::Once, Verb::QueryInLog]), 1 << 20, Status::Done)).collect();
-    requests.push((Verb::Once, 1 << 10, Status::Done));
-    requests.push((Verb::Once, (1 << 10) + 1, Status::InDoubt));
-    requests.push((Verb::QueryInLog, 1, Status::Overloaded));
-    for (verb, length, _) in &requests {
-        lone.request(HOME.group, 0, &DrawnRequest::plain(*verb, *length));
+    let first = [(random.pick(&[Verb::Once, Verb::QueryInLog]), 4 << 20)];
+    let last = [(Verb::Once, 16), (Verb::Once, 1 << 20), (Verb::QueryInLog, 1 << 20)];
+    for (verb, length) in [&first[..], &[(Verb::QueryInLog, 4 << 20); 64], &last].concat() {
+        lone.request(HOME.group, 0, &DrawnRequest::plain(verb, length));
     }
     lone.settle();
-    let expected = requests.iter().map(|(.., status)| *status).collect();
-    same("the responses of one burst", lone.take_responses(|response| response.status), expected)
+    let found = lone.take_responses(|response| response.status);
+    same("the first responses", found.first_chunk(), Some(&[Status::Done; 2]))?;
+    same("the last responses", found.last_chunk(), Some(&[Status::Done, Status::InDoubt, Status::Overloaded]))
 }

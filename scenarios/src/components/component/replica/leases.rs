@@ -4,7 +4,7 @@ use super::driver::{HOME, LoneReplica, PEER, SMALL};
 use super::machine::EXPIRY;
 use super::peers::{BEAT, BOTH, proposal, sent, three_voters, up_to};
 use super::values::DrawnRequest;
-use super::{CaseVerdict, EdgeDraws, same};
+use super::{CaseVerdict, EdgeDraws, same, takes};
 use seedfast_core::Duration;
 use seedfast_core::client::{Status, Verb};
 use seedfast_core::paxos::wire::{LeaseGrant, LeaseRelease, Message, ReadIndex, Volunteer};
@@ -12,7 +12,7 @@ use seedfast_core::paxos::{Ballot, Config, Slot};
 use seedfast_core::random::Random;
 
 /// Returns a configuration in which one clock may be one and a half times as fast as another.
-fn with_leases() -> Config {
+pub(super) fn with_leases() -> Config {
     Config { clock_drift: 200_000, ..three_voters() }
 }
 
@@ -33,43 +33,56 @@ pub(super) fn grant(random: &mut Random) -> CaseVerdict {
     )
 }
 
-/// Replies to the next heartbeat with a grant, and returns it.
-fn renew(lone: &mut LoneReplica, clock: u64) -> LeaseGrant {
-    lone.wait(BEAT);
-    let last = sent!(lone, Heartbeat).pop().expect("a leader sends heartbeats");
-    let grant = LeaseGrant { ballot: last.ballot, round: last.round, nanos: 2 * BEAT.as_nanos(), clock };
+/// Replies to the next heartbeat with a grant, and returns it. The peer's `clock` runs at `percent` of the leader's rate.
+fn renew(lone: &mut LoneReplica, clock: &mut u64, percent: u64) -> LeaseGrant {
+    lone.outputs.sent.clear();
+    let step = BEAT.over(4);
+    let next = (0..16).find_map(|_| {
+        lone.wait(step);
+        *clock += step.as_nanos() * percent / 100;
+        sent!(lone, Heartbeat).pop()
+    });
+    let next = next.expect("a leader sends heartbeats");
+    let grant =
+        LeaseGrant { ballot: next.ballot, round: next.round, nanos: 2 * BEAT.as_nanos(), clock: *clock };
     lone.deliver(PEER, Message::LeaseGrant(grant));
     grant
 }
 
-/// A leader does without leases once a peer's clock has been too fast over the last seconds.
+/// A leader does without leases once a peer's clock is too fast, and never counts a grant that it has released.
 pub(super) fn hold(random: &mut Random) -> CaseVerdict {
-    let ((mut lone, ballot), mut clock) = (LoneReplica::elected(with_leases()), random.next() >> 1);
-    renew(&mut lone, clock);
-    // A clock that was slow in an earlier comparison, which takes two seconds, gets no credit for that.
-    if random.one_in(2) {
-        lone.follow(13, BOTH, &[]);
-        renew(&mut lone, clock);
+    let (mut lone, ballot) = LoneReplica::elected(with_leases());
+    let clock = &mut (random.next() >> 1);
+    let mut gains_lease = |lone: &mut LoneReplica, percent| {
+        renew(lone, clock, percent);
+        lone.replica.has_lease(lone.now)
+    };
+    same(
+        "whether a clock within the bound gives a lease",
+        (0..4).all(|_| gains_lease(&mut lone, 149)),
+        true,
+    )?;
+    if random.one_in(4) {
+        // A clock that stood still long ago gets no credit for that.
+        (0..random.pick(&[0, 40])).for_each(|_| _ = gains_lease(&mut lone, 0));
+        return takes("the grants of a fast clock that count", 1..=100, || !gains_lease(&mut lone, 170));
     }
-    let (beats, is_fast) = (2 + random.below(3), random.one_in(2));
-    (1..beats).for_each(|_| _ = renew(&mut lone, clock));
-    clock += BEAT.as_nanos() * beats * 3 / 2 + 2 * u64::from(is_fast);
-    let grant = renew(&mut lone, clock);
-    same("whether the leader has a lease", lone.replica.has_lease(lone.now), !is_fast)?;
-
-    // A slot stays open until the transfer is about to fail, so that the released grant would outlast the transfer.
+    // If the slot stays open until the transfer is about to fail, the released grant would outlast the transfer.
     lone.write(50);
     lone.deliver(PEER, Message::Volunteer(Volunteer { ballot, priority: 1, expires: 0 }));
     let proposals = lone.proposals();
-    lone.follow(2, BOTH, &[]);
-    let late = renew(&mut lone, grant.clock);
+    lone.follow(random.below(4), BOTH, &[]);
+    let late = renew(&mut lone, clock, 100);
     lone.acknowledge(BOTH, &proposals);
-    same("the number of releases", sent!(lone, LeaseRelease).len(), 1)?;
-    lone.deliver(PEER, Message::LeaseGrant(late));
-    lone.wait(BEAT);
-    same("whether a released grant counts", lone.replica.has_lease(lone.now), false)?;
-    renew(&mut lone, clock);
-    same("whether a new grant counts", lone.replica.has_lease(lone.now), !is_fast)
+    if !sent!(lone, LeaseRelease).is_empty() {
+        lone.deliver(PEER, Message::LeaseGrant(late));
+        lone.wait(BEAT);
+        same("whether a released grant counts", lone.replica.has_lease(lone.now), false)?;
+    }
+    takes("the grants until there is a lease again", 1..=80, || {
+        renew(&mut lone, clock, 100);
+        lone.replica.has_lease(lone.now)
+    })
 }
 
 /// A read index counts once its slots are applied, which they are not while the snapshot is damaged (I37).

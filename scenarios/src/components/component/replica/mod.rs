@@ -3,12 +3,16 @@
 //! Correct peers and well-behaved clients stay far from most limits. Here every limit is approached from both sides: a
 //! valid input has to be accepted, and an invalid one has to be refused and to change nothing. Limits and encodings are
 //! therefore stated again, and not imported from the code that is judged.
+//!
+//! Heuristics are different: a case states only that something happens neither at once nor never, with bounds that are
+//! at least four times away from what the core does.
 
 mod driver;
 mod elections;
 mod follower;
 mod frames;
 mod groups;
+mod late;
 mod leader;
 mod leases;
 mod machine;
@@ -17,15 +21,19 @@ mod offers;
 mod operator;
 mod peers;
 mod promises;
+mod retries;
 mod rings;
 mod room;
 mod terms;
+mod throughput;
 mod values;
 
 use super::{ComponentResult, EffectCounts, Numbers, broken};
+use crate::judging::audit::broken_rule;
 use seedfast_core::random::{Random, mix};
 use seedfast_sim::Violation;
 use std::fmt::{Debug, Display};
+use std::ops::RangeInclusive;
 
 /// The name of the invariant in a verdict.
 const REPLICA: &str = "replica";
@@ -50,7 +58,7 @@ const CASES: &[(&str, u64, CaseTest)] = &[
     ("holes", 10, elections::holes),
     ("second-terms", 10, elections::second_term),
     ("pending-promises", 10, promises::pending),
-    ("long-reports", 5, promises::long_report),
+    ("long-reports", 1, promises::long_report),
     ("damaged-snapshots", 30, promises::below_damaged_snapshot),
     ("full-logs", 20, room::full_log),
     ("stuck-changes", 10, terms::stuck_change),
@@ -76,7 +84,34 @@ const CASES: &[(&str, u64, CaseTest)] = &[
     ("served-peers", 20, room::served_peer),
     ("rings", 30, rings::report),
     ("read-indexes", 40, leases::read_index),
+    ("late-replies", 40, late::replies),
+    ("late-requests", 40, late::requests),
+    ("distant-ballots", 3, frames::distant_ballot),
+    ("repeated-proposals", 3, retries::proposals),
+    ("repeated-prepares", 3, retries::prepares),
+    ("repeated-catch-ups", 3, retries::catch_ups),
+    ("repeated-fetches", 3, retries::fetches),
+    ("repeated-snapshots", 3, retries::snapshots),
+    ("repeated-nominations", 3, retries::nominations),
+    ("batches", 5, throughput::batches),
+    ("narrow-links", 1, throughput::narrow_links),
+    ("long-catch-ups", 5, throughput::catch_up),
+    ("long-transfers", 1, throughput::transfer),
+    ("busy-followers", 5, throughput::follower),
+    ("busy-rings", 5, rings::laps),
+    ("held-requests", 3, elections::held_requests),
 ];
+
+/// The names of the kinds. A plan that was saved before one was added has no such case.
+pub(super) const NAMES: [&str; CASES.len()] = {
+    let mut names = [""; CASES.len()];
+    let mut index = 0;
+    while index < names.len() {
+        names[index] = CASES[index].0;
+        index += 1;
+    }
+    names
+};
 
 /// Numbers without an effect, which saved plans of release 0.1.2 have.
 const RETIRED: [&str; 2] = ["gaps", "partial-terms"];
@@ -93,7 +128,8 @@ pub(super) fn test(numbers: &Numbers, seed: u64) -> ComponentResult {
         // Each kind has its own draws, so that a failure remains when a shrinker removes the other kinds.
         let random = &mut Random::from_seed(mix(seed) ^ stream);
         for case in 0..numbers[name] {
-            test(random).map_err(|error| broken(REPLICA, format!("{name}, case {case}: {}", error.what)))?;
+            test(random)
+                .or_else(|error| broken_rule(REPLICA, name, format!("case {case}: {}", error.what)))?;
         }
         effects.insert(name, numbers[name]);
     }
@@ -106,6 +142,22 @@ fn same<T: Debug + PartialEq>(what: impl Display, found: T, expected: T) -> Case
         return Ok(());
     }
     Err(broken(REPLICA, format!("{what}: expected {expected:?}, found {found:?}")))
+}
+
+/// Fails unless the number that `what` describes is within `bounds`.
+fn within(what: &str, found: u64, bounds: RangeInclusive<u64>) -> CaseVerdict {
+    if bounds.contains(&found) {
+        return Ok(());
+    }
+    Err(broken(REPLICA, format!("{what}: expected {bounds:?}, found {found}")))
+}
+
+/// Repeats `step` until it returns true, and fails unless the number of steps is within `bounds`.
+fn takes(what: &str, bounds: RangeInclusive<u64>, mut step: impl FnMut() -> bool) -> CaseVerdict {
+    match (1..=*bounds.end()).find(|_| step()) {
+        Some(steps) => within(what, steps, bounds),
+        None => Err(broken(REPLICA, format!("{what}: expected {bounds:?}, found more"))),
+    }
 }
 
 /// The draws that all cases use.

@@ -115,7 +115,7 @@ impl LoneReplica {
         let (ballot, promised) = (Ballot::new(1, ME), Ballot::new(9, PEER));
         let refusal = PreVoteReply { ballot, granted: false, promised, decided: Slot(0) };
         self.deliver(PEER, Message::PreVoteReply(refusal));
-        let ballot = self.await_pre_vote(12).expect("a voter without a leader starts a pre-vote");
+        let ballot = self.await_pre_vote(40).expect("a voter without a leader starts a pre-vote");
         assert!(ballot > promised, "a pre-vote is for a ballot below a reported promise");
         for peer in BOTH {
             self.deliver(*peer, Message::PreVoteReply(PreVoteReply { ballot, granted: true, ..refusal }));
@@ -148,6 +148,12 @@ impl LoneReplica {
                 self.deliver(*peer, Message::Accepted(Accepted { ballot, first, count: 1 }))
             });
         }
+    }
+
+    /// Lets one heartbeat interval pass without votes, and returns whether the replica has resigned.
+    pub(super) fn resigns(&mut self, responsive: &[NodeId]) -> bool {
+        self.follow(1, responsive, &[]);
+        !self.leads()
     }
 
     /// Lets `beats` heartbeat intervals pass, in which the `responsive` peers confirm heartbeats and `voters` vote.

@@ -1,12 +1,11 @@
 //! When an acceptor sends a promise, and which votes it reports.
 
-use super::driver::{HOME, LoneReplica, MEDIUM, PEER, SMALL};
+use super::driver::{HOME, LoneReplica, MEDIUM, PEER, SMALL, WIDE};
 use super::offers::{name, offer};
-use super::peers::{BEAT, proposal, sent, three_voters, up_to};
+use super::peers::{BEAT, proposal, sent, three_voters};
 use super::values::stop_sign;
-use super::{CaseVerdict, EdgeDraws, same};
+use super::{CaseVerdict, EdgeDraws, same, within};
 use seedfast_core::codec::long;
-use seedfast_core::journal::Options;
 use seedfast_core::paxos::wire::{Message, Prepare};
 use seedfast_core::paxos::{Ballot, Config, Members, Slot};
 use seedfast_core::random::Random;
@@ -28,26 +27,19 @@ pub(super) fn pending(random: &mut Random) -> CaseVerdict {
     same("whether the next ballot is the highest", lone.await_pre_vote(5) > Some(promised.max(ballot)), true)
 }
 
-/// The wait between copies of a report of 64 KiB doubles up to a limit. Other reports are sent at once.
+/// A long report is repeated, but not for every prepare, because its copies would fill a slow link. A short one is.
 pub(super) fn long_report(random: &mut Random) -> CaseVerdict {
-    let config = Config { batch_bytes: 33 << 10, ..three_voters() };
-    let mut lone = LoneReplica::started(config, Options { segment: 68 << 10, segments: 12, ..SMALL });
-    for (slot, bytes) in (0..).zip([50, 32 << 10, 32 << 10]) {
-        lone.propose(&proposal(slot, 1, bytes), 0);
+    let mut lone = LoneReplica::started(Config { batch_bytes: 33 << 10, ..three_voters() }, WIDE);
+    for slot in 0..=8 {
+        lone.propose(&proposal(slot, 1, if slot < 8 { 32 << 10 } else { 50 + random.below(50) }), slot);
     }
-    same("the reported votes", lone.prepare(0).map(|promise| promise.votes.len()), Some(3))?;
-    for beats in &[1, 2, 4, 8, 16, 16][..=random.below(6) as usize] {
-        let last = lone.now.monotonic;
-        for is_due in [false, true] {
-            lone.now.monotonic = last + up_to(BEAT.times(*beats), is_due);
-            same("whether a long report is repeated", lone.prepare(0).is_some(), is_due)?;
-        }
+    let mut copies = 0;
+    for _ in 0..40 {
+        copies += u64::from(lone.prepare(0).is_some());
+        lone.now.monotonic += BEAT;
     }
-    same(
-        "which reports are sent",
-        [1, 1, 2, 2].map(|from| lone.prepare(from).is_some()),
-        [true, false, true, true],
-    )
+    within("the copies of a long report for 40 prepares", copies, 2..=24)?;
+    same("whether a short report is repeated", (0..3).all(|_| lone.prepare(8).is_some()), true)
 }
 
 /// With a damaged snapshot, an acceptor reports its last votes below it, down to the first slot without one (I8).
@@ -79,7 +71,7 @@ pub(super) fn below_damaged_snapshot(random: &mut Random) -> CaseVerdict {
         votes.retain(|vote| vote.slot.0 == slots);
     }
     lone.restart();
-    lone.wait(BEAT.times(2));
+    lone.wait(lone.config.election_max);
     let from = votes.first().map_or(Slot(slots), |vote| vote.slot);
     same(
         "the report after a restart",

@@ -1,14 +1,14 @@
 //! Whatever a leader has written whole into a follower's ring is a vote, and nothing else in it is (I39).
 
-use super::driver::{HOME, LoneReplica, PEER, SMALL};
+use super::driver::{HOME, LARGE, LoneReplica, PEER, SMALL};
 use super::peers::{BEAT, proposal, sent, three_voters};
-use super::{CaseVerdict, EdgeDraws, same};
-use seedfast_core::Outbox;
+use super::{CaseVerdict, EdgeDraws, same, takes};
 use seedfast_core::checksum::xxh3_64_with_seed;
-use seedfast_core::paxos::wire::{Accept, Address, Entry, Heartbeat, Message, RegionOffer};
-use seedfast_core::paxos::{Ballot, Slot};
+use seedfast_core::paxos::wire::{Accept, Address, Entry, Heartbeat, Message, RegionBroken, RegionOffer};
+use seedfast_core::paxos::{Ballot, Config, Slot};
 use seedfast_core::random::Random;
 use seedfast_core::storage::Geometry;
+use seedfast_core::{Input, Outbox, Range};
 
 /// Size of the ring, which holds more than the journal.
 const RING: usize = 16 << 10;
@@ -60,10 +60,56 @@ pub(super) fn report(random: &mut Random) -> CaseVerdict {
     if random.one_in(2) {
         lone.restart();
     }
-    lone.wait(BEAT.times(2));
+    lone.wait(lone.config.election_max);
     let report = (0..3).find_map(|_| lone.prepare(0)).map(|promise| promise.votes);
     if report.is_none() && bytes > 60 {
         return Ok(());
     }
     same("the votes in a promise", report, Some(votes))
+}
+
+/// A follower takes the votes from its ring and offers the space again, lap after lap. It replaces a broken grant.
+pub(super) fn laps(random: &mut Random) -> CaseVerdict {
+    const RECORD: usize = 256;
+    const SIZE: usize = 8 * RECORD;
+    let mut lone = LoneReplica::started(Config { window: 4, ..three_voters() }, LARGE);
+    let ballot = Ballot::new(3, PEER);
+    lone.ring = vec![0; SIZE];
+    lone.start.devices.push(Geometry::nvm(SIZE as u64));
+    lone.restart();
+    lone.heartbeat(ballot, 1);
+    lone.wait(BEAT);
+    let mut offer = sent!(lone, RegionOffer).pop().expect("a follower offers its ring");
+    let bytes = (50 + RECORD - record(&offer, 0, 0, &proposal(0, 3, 50)).len()) as u64;
+    for slot in 0..24 {
+        let position = slot as usize * RECORD;
+        same(
+            "whether the next record is offered",
+            (position + RECORD) as u64 <= offer.until && slot < offer.below.0,
+            true,
+        )?;
+        lone.ring[position % SIZE..][..RECORD].copy_from_slice(&record(
+            &offer,
+            position,
+            0,
+            &proposal(slot, 3, bytes),
+        ));
+        if random.one_in(2) {
+            let range = Range { at: (position % SIZE) as u64, length: RECORD as u64 };
+            lone.turn(Input::Landed { from: PEER, region: offer.region, range });
+        }
+        for round in [2 * slot + 2, 2 * slot + 3] {
+            lone.deliver(PEER, Message::Heartbeat(Heartbeat { ballot, round, commit: Slot(slot + 1) }));
+        }
+        same("the slots that are decided from the ring", lone.status().decided, Slot(slot + 1))?;
+        let next = sent!(lone, RegionOffer).pop().unwrap_or(offer);
+        same("whether the grant lasts", next.number == offer.number && next.until >= offer.until, true)?;
+        offer = next;
+    }
+    lone.deliver(PEER, Message::RegionBroken(RegionBroken { ballot, number: offer.number }));
+    takes("the intervals until a broken ring is offered again", 1..=20, || {
+        lone.heartbeat(ballot, 99);
+        lone.wait(BEAT);
+        sent!(lone, RegionOffer).iter().any(|next| next.number > offer.number)
+    })
 }

@@ -3,7 +3,7 @@
 use super::driver::{LoneReplica, MEDIUM, PEER, SMALL};
 use super::peers::{BEAT, BOTH, proposal, sent, three_voters};
 use super::values::batch;
-use super::{CaseVerdict, EdgeDraws, same};
+use super::{CaseVerdict, EdgeDraws, same, takes};
 use seedfast_core::Duration;
 use seedfast_core::client::Status;
 use seedfast_core::journal::Options;
@@ -72,39 +72,36 @@ fn begin_fetch(lone: &mut LoneReplica) -> Fetch {
     fetch
 }
 
-/// A snapshot that a peer fetches is kept while the log has room, and for two seconds once three quarters are in use.
-/// After such a wait there is none for a minute.
+/// A full log waits for a peer that fetches its snapshot, but only for seconds, and not twice in a row.
 pub(super) fn kept_snapshot(random: &mut Random) -> CaseVerdict {
     let mut lone = with_snapshot();
-    for (slot, (pause, beats)) in [(1, (0, 14)), (3, random.pick(&[(58, 0), (60, 14)]))] {
+    for (slot, (pause, bounds)) in [(1, (0, 2..=64)), (3, random.pick(&[(0, 1..=1), (600, 2..=64)]))] {
         lone.now.monotonic += Duration::from_secs(pause);
         let fetch = begin_fetch(&mut lone);
-        lone.decide(&proposal(slot, 1, 1 << 10));
-        lone.wait(BEAT.times(random.below(7)));
-        lone.decide(&proposal(slot + 1, 1, 1 << 9));
-        let waited = (0..20).find(|_| {
+        lone.learn(&[slot, slot + 1].map(|slot| proposal(slot, 1, 1_000).value.to_vec()));
+        takes("the intervals for which a full log waits", bounds, || {
             lone.deliver(PEER, Message::Fetch(fetch));
             lone.now.monotonic += BEAT;
             lone.status().snapshot > fetch.name.slot
-        });
-        same("the heartbeat intervals for which a full log waits", waited, Some(beats))?;
+        })?;
     }
     Ok(())
 }
 
-/// A full log waits neither for a peer that was sent all of it (I31), nor for one that was silent for eight intervals.
+/// A full log waits neither for a peer that was sent all of it (I31), nor for one that has long been silent.
 pub(super) fn served_peer(random: &mut Random) -> CaseVerdict {
     let mut lone = with_snapshot();
     begin_fetch(&mut lone);
-    let (is_supplied, silence) = (random.one_in(3), 7 + random.below(2));
+    let is_supplied = random.one_in(3);
+    let silence = random.pick(&[1, 64]);
     // The peer is more than a window behind, so that only the response shows that it needs nothing more.
     lone.learn(&vec![batch(1, &[], None); 40]);
     lone.wait(BEAT.times(silence));
-    lone.deliver(PEER, Message::CatchUp(CatchUp { from: Slot(1), stateless: !is_supplied, messages: 1 }));
-    for (slot, is_full) in [(41, false), (42, true)] {
-        lone.decide(&proposal(slot, 1, 600));
-        let is_replaced = silence == 8 || (is_supplied && is_full);
-        same("whether a fetched snapshot is replaced", lone.status().snapshot > Slot(1), is_replaced)?;
-    }
-    Ok(())
+    lone.deliver(PEER, Message::CatchUp(CatchUp { from: Slot(1), stateless: !is_supplied, messages: 4 }));
+    [41, 42].into_iter().for_each(|slot| lone.decide(&proposal(slot, 1, 760)));
+    same(
+        "whether a fetched snapshot is replaced",
+        lone.status().snapshot > Slot(1),
+        is_supplied || silence > 1,
+    )
 }

@@ -1,12 +1,14 @@
-//! What a replica has to do, and how soon. Timeouts, retries and fallbacks hide the absence of almost any feature from
-//! clients: a cluster without leases, rings or snapshots still serves them. So each duty is judged in the turn in which it
-//! falls due (I31, I42), and work without a cause is a violation too (I43).
+//! What clients, operators and peers may expect of a replica. Their retries hide a missing response from the oracles, so
+//! each is required in the turn in which it becomes possible.
 //!
 //! These rules look at every turn, so `everything` applies them in only some of its runs.
 
 mod device;
+mod operator;
 mod reads;
 mod requests;
+mod roles;
+mod snapshots;
 mod turn;
 
 use super::exchange::TurnMessages;
@@ -21,13 +23,9 @@ use turn::DutyTurn;
 /// The duties of one incarnation.
 #[derive(Default)]
 pub(super) struct DutyAudit {
-    before: Option<(ReplicaStatus, TimerAudit)>,
-    device: device::DeviceActivity,
-    roles: RoleDuties,
-}
-
-#[derive(Default)]
-struct RoleDuties {
+    before: Option<ReplicaStatus>,
+    device: device::DeviceDuties,
+    snapshots: snapshots::SnapshotDuties,
     requests: requests::RequestDuties,
 }
 
@@ -41,10 +39,8 @@ impl DutyAudit {
         roles: &RoleAudits,
     ) -> Verdict {
         let (replica, now, after) = (turn.replica, turn.now, turn.status());
-        let (before, timers_before) =
-            self.before.replace((after, *timers)).unwrap_or((after, TimerAudit::default()));
-        self.device.update(now.monotonic, turn.input, outputs);
-        self.roles.judge(&DutyTurn {
+        let before = self.before.replace(after).unwrap_or(after);
+        let turn = &DutyTurn {
             now: now.monotonic,
             me: turn.me,
             config: turn.config,
@@ -55,12 +51,15 @@ impl DutyAudit {
             messages,
             before: &before,
             after: &after,
-            timers_before: &timers_before,
             timers,
-            device: &self.device,
             roles,
             replica: &(replica, now),
-        })
+        };
+        self.device.judge(turn)?;
+        self.requests.judge(turn)?;
+        self.snapshots.judge(turn)?;
+        operator::judge(turn)?;
+        roles::judge(turn, self.requests.is_idle())
     }
 
     /// Judges a turn before the journal is read. A client should try another node at once.
@@ -68,15 +67,10 @@ impl DutyAudit {
         let is_request = matches!(input, Input::Request { .. } | Input::Control(_));
         require!(
             "I31",
+            "startup-response",
             !is_request || matches!(outputs, [Output::Respond { .. }]),
             "a request is not refused while the journal is read"
         );
         Ok(())
-    }
-}
-
-impl RoleDuties {
-    fn judge(&mut self, turn: &DutyTurn<'_>) -> Verdict {
-        self.requests.judge(turn)
     }
 }

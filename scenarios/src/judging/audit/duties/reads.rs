@@ -1,6 +1,7 @@
 //! When a read can be answered: at the leader once a round has confirmed it, and at a follower once a read index shows
 //! that its state is recent enough, or none can be expected.
 
+use super::super::SLACK;
 use super::super::term::TermRecord;
 use super::turn::DutyTurn;
 use seedfast_core::client::Verb;
@@ -26,9 +27,15 @@ impl LeaderReadDuties {
                 Observation::Ask { index, round, .. } => {
                     let is_outdated = turn.replica.is_outdated(turn.request().map(|request| request.payload));
                     let waits = turn.has_probe("read-waited-for-time");
-                    require!("I43", is_outdated || !waits, "a read waits for a time that changes nothing");
+                    require!(
+                        "I43",
+                        "needless-wait",
+                        is_outdated || !waits,
+                        "a read waits for a time that changes nothing"
+                    );
                     require!(
                         "I35",
+                        "leader-expiry",
                         waits || !is_outdated || !turn.has_room_for_a_batch(),
                         "a read whose reply has changed with time does not wait for a slot"
                     );
@@ -38,6 +45,7 @@ impl LeaderReadDuties {
                     ));
                     require!(
                         "I18",
+                        "waiting-reads",
                         self.waiting.len() <= turn.config.waiting as usize,
                         "too many reads wait at the leader"
                     );
@@ -46,6 +54,7 @@ impl LeaderReadDuties {
                     let (index, _) = self.waiting.pop_front().unwrap_or_default();
                     require!(
                         "I35",
+                        "read-after-expiry",
                         index <= turn.after.applied,
                         "a read is served before slot {index} is reached"
                     );
@@ -57,7 +66,7 @@ impl LeaderReadDuties {
         let is_alone = turn.peers().is_empty();
         if turn.ends_burst() && !is_alone {
             let lacks_round = self.waiting.iter().any(|(_, earlier)| *earlier == Some(term.round));
-            require!("I42", !lacks_round, "no round begins for a read");
+            require!("I42", "read-round", !lacks_round, "no round begins for a read");
         }
         let is_confirmed = |earlier| {
             turn.is_quorum(term.peers_with(|peer| peer.round > earlier)) && (!is_alone || turn.ends_burst())
@@ -97,17 +106,19 @@ impl FollowerReadDuties {
         let replies_twice = turn.after.promised == self.leased
             && turn.sends(kind::LEASE_GRANT)
             && turn.sends(kind::HEARTBEAT_REPLY);
-        require!("I43", !replies_twice, "a leader that uses grants gets a second reply");
+        require!("I43", "single-reply", !replies_twice, "a leader that uses grants gets a second reply");
         let read = turn
             .request()
             .filter(|request| request.verb == Verb::QueryAnywhere && turn.after.leads.is_none());
         if let (Some(read), &Input::Request { session, sequence, .. }) = (&read, turn.input) {
-            let drift = u128::from(turn.config.clock_drift);
-            let staleness = u128::from(read.acknowledged_below) * (1_000_000 - drift) / (1_000_000 + drift);
-            let needs = Instant::from_nanos(turn.now.as_nanos().saturating_sub(staleness as u64));
-            let may_wait = drift > 0 && turn.is_voter() && self.waiting.len() < turn.config.waiting as usize;
+            // Half of the allowed staleness is left as a margin for the drift of clocks.
+            let needs = Instant::from_nanos(turn.now.as_nanos().saturating_sub(read.acknowledged_below / 2));
+            let may_wait = turn.config.clock_drift > 0
+                && turn.is_voter()
+                && self.waiting.len() < turn.config.waiting as usize;
             require!(
                 "I31",
+                "read-redirected",
                 may_wait || turn.status().is_some(),
                 "a read waits at a follower that cannot serve it"
             );
@@ -120,8 +131,9 @@ impl FollowerReadDuties {
         for response in turn.responses().skip(usize::from(read.is_none() && turn.status().is_some())) {
             self.waiting.extract_if(.., |read| read.name == (response.session, response.sequence)).next();
         }
-        let is_hopeless =
-            turn.after.leader.is_none() || !self.waiting.iter().any(|read| turn.is_recent(read.arrived));
+        let patience = turn.config.election_max.times(SLACK);
+        let is_hopeless = turn.after.leader.is_none()
+            || !self.waiting.iter().any(|read| turn.now < read.arrived + patience);
         Ok(self.waiting.iter().any(|read| is_hopeless || read.needs < self.current))
     }
 

@@ -2,32 +2,26 @@
 
 use super::super::RoleAudits;
 use super::super::exchange::TurnMessages;
-use super::super::term::{AMPLE_LOG, TermRecord};
+use super::super::term::TermRecord;
 use super::super::timers::TimerAudit;
-use super::device::DeviceActivity;
 use seedfast_core::client::{Request, Response, Status};
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::control::Control;
-use seedfast_core::paxos::observe::Observation;
 use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::Message;
-use seedfast_core::paxos::{Config, Members, Replica, ReplicaProgress, ReplicaStatus, Slot};
+use seedfast_core::paxos::{Config, Members, Replica, ReplicaProgress, ReplicaStatus};
 use seedfast_core::process::Room;
 use seedfast_core::{
-    Duration, GroupId, Input, Instant, Kind, NodeId, Now, ObservationKind, Output, PeerSet, Process, WallTime,
+    Duration, GroupId, Input, Instant, Kind, NodeId, Now, ObservationKind, Output, PeerSet, Process,
 };
 
 /// What a driver or an operator can ask a running replica after the turn.
 pub(super) trait ReplicaQueries {
     fn progress(&self) -> ReplicaProgress;
     fn room(&self, group: GroupId) -> Room;
-    fn version(&self) -> u8;
     fn version_of(&self, peer: NodeId) -> Option<u8>;
-    fn silence_of(&self, peer: NodeId) -> Option<Duration>;
     fn is_stalled(&self, time: Duration) -> bool;
     fn is_outdated(&self, query: Option<&[u8]>) -> bool;
-    fn has_expired(&self, time: WallTime) -> bool;
-    fn needed_version(&self, command: &[u8]) -> u8;
 }
 
 impl<M: ChunkedMachine> ReplicaQueries for (&Replica<M>, Now) {
@@ -39,16 +33,8 @@ impl<M: ChunkedMachine> ReplicaQueries for (&Replica<M>, Now) {
         self.0.room(group)
     }
 
-    fn version(&self) -> u8 {
-        self.0.version()
-    }
-
     fn version_of(&self, peer: NodeId) -> Option<u8> {
         self.0.version_of(peer)
-    }
-
-    fn silence_of(&self, peer: NodeId) -> Option<Duration> {
-        self.0.silence_of(peer, self.1)
     }
 
     fn is_stalled(&self, time: Duration) -> bool {
@@ -57,14 +43,6 @@ impl<M: ChunkedMachine> ReplicaQueries for (&Replica<M>, Now) {
 
     fn is_outdated(&self, query: Option<&[u8]>) -> bool {
         self.0.machine().is_outdated(self.1.wall, query)
-    }
-
-    fn has_expired(&self, time: WallTime) -> bool {
-        self.0.machine().is_outdated(time, None)
-    }
-
-    fn needed_version(&self, command: &[u8]) -> u8 {
-        self.0.machine().version_of(command)
     }
 }
 
@@ -80,9 +58,7 @@ pub(super) struct DutyTurn<'a> {
     pub(super) messages: &'a TurnMessages,
     pub(super) before: &'a ReplicaStatus,
     pub(super) after: &'a ReplicaStatus,
-    pub(super) timers_before: &'a TimerAudit,
     pub(super) timers: &'a TimerAudit,
-    pub(super) device: &'a DeviceActivity,
     pub(super) roles: &'a RoleAudits,
     pub(super) replica: &'a dyn ReplicaQueries,
 }
@@ -97,17 +73,8 @@ impl DutyTurn<'_> {
         matches!(self.input, Input::Timer { id } if *id == timer.id())
     }
 
-    pub(super) fn is_restart(&self) -> bool {
-        self.messages.observed.iter().any(|observed| matches!(observed, Observation::Restart { .. }))
-    }
-
     pub(super) fn received(&self) -> Option<(NodeId, &Message)> {
         self.messages.received.as_ref().map(|(from, message)| (*from, message))
-    }
-
-    /// Whether an accept or a heartbeat of the promised ballot arrived.
-    pub(super) fn is_from_leader(&self) -> bool {
-        self.messages.commit_index().is_some_and(|(ballot, _)| ballot == self.after.promised)
     }
 
     pub(super) fn request(&self) -> Option<Request<'_>> {
@@ -141,12 +108,6 @@ impl DutyTurn<'_> {
         !self.receivers(kind).is_empty()
     }
 
-    pub(super) fn sets(&self, timer: Timer) -> bool {
-        self.outputs
-            .iter()
-            .any(|output| matches!(output, Output::Timer { id, at: Some(_) } if *id == timer.id()))
-    }
-
     pub(super) fn responses(&self) -> impl Iterator<Item = Response<'_>> {
         self.outputs.iter().filter_map(|output| match output {
             Output::Respond { bytes, .. } => Response::decode(bytes).ok(),
@@ -165,13 +126,6 @@ impl DutyTurn<'_> {
                 _ => matches!(self.input, Input::Control(_)),
             })
             .map(|response| response.status)
-    }
-
-    pub(super) fn proposals(&self) -> impl Iterator<Item = Slot> {
-        self.messages.observed.iter().filter_map(|observed| match observed {
-            Observation::Propose { slot, .. } => Some(*slot),
-            _ => None,
-        })
     }
 }
 
@@ -199,24 +153,8 @@ impl DutyTurn<'_> {
         peers.with(self.me).and(self.members.voters).len() >= self.members.voters.majority()
     }
 
-    pub(super) fn is_recent(&self, at: Instant) -> bool {
-        self.now < at + self.config.election_min
-    }
-
-    pub(super) fn has_region(&self) -> bool {
-        self.roles.follower.has_region
-    }
-
     pub(super) fn has_state(&self) -> bool {
         self.replica.progress().applied.is_some()
-    }
-
-    /// Whether the replica found itself unable to lead in this turn, or is no voter or has no state.
-    pub(super) fn cannot_lead(&self) -> bool {
-        self.messages.lacks_room_to_lead
-            || self.has_probe("no-campaign-with-slow-device")
-            || !self.is_voter()
-            || !self.has_state()
     }
 
     /// Whether requests wait in the driver for the next leader.
@@ -229,15 +167,5 @@ impl DutyTurn<'_> {
     pub(super) fn has_room_for_a_batch(&self) -> bool {
         let room = self.replica.room(self.config.group);
         room.first > room.largest
-    }
-
-    /// Whether the limit of the log in memory is out of reach, so that only the journal can fill up.
-    pub(super) fn has_ample_memory(&self) -> bool {
-        self.config.log_bytes >= AMPLE_LOG
-    }
-
-    /// Whether a burst ends with all records written, and with most of the journal free.
-    pub(super) fn is_at_rest(&self) -> bool {
-        self.ends_burst() && self.device.is_idle() && 4 * self.after.log_used < self.after.log_bytes
     }
 }
