@@ -97,6 +97,8 @@ enum DevelopmentTask {
     Bugs(mutants::bugs::BugsArgs),
     /// Counts the seeds of the default mix that find each mutant (docs/internals/mutants.md)
     Mutants(mutants::MutantsArgs),
+    /// Checks that no judge objects to harmless retunings of the core (docs/internals/mutants.md)
+    Harmless(mutants::harmless::HarmlessArgs),
     /// Kills, stops and disconnects real processes of the server under load (docs/internals/torture.md)
     Torture(torture::TortureArgs),
     /// Runs the server in QEMU over soft-RoCE, on persistent memory and on a disk (docs/internals/guest.md)
@@ -167,6 +169,7 @@ fn run(line: CommandLine) -> TaskResult {
         DevelopmentTask::Traces(args) => traces::run(&args),
         DevelopmentTask::Bugs(args) => mutants::bugs::run(&args),
         DevelopmentTask::Mutants(args) => mutants::run(&args),
+        DevelopmentTask::Harmless(args) => mutants::harmless::run(&args),
         DevelopmentTask::Torture(args) => torture::run(&args),
         DevelopmentTask::Guest(args) => guest::hardware(&args),
         DevelopmentTask::Power(args) => guest::power(&args),

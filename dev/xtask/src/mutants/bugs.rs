@@ -14,7 +14,7 @@ const FLAVOURS: [(Flavour, &str); 2] = [(Flavour::USUAL, "on"), (Flavour::PRODUC
 
 #[derive(clap::Args)]
 pub(crate) struct BugsArgs {
-    /// Names or sources of planted bugs [default: all]
+    /// Names, lists or sources of planted bugs [default: all]
     #[arg(value_name = "NAME")]
     names: Vec<String>,
     /// Print one JSON object for each bug
@@ -66,7 +66,9 @@ pub(crate) fn run(args: &BugsArgs) -> TaskResult {
 fn choose<'a>(all: &'a [Mutant], names: &[String]) -> TaskResult<Vec<PlantedBug<'a>>> {
     let mut bugs: Vec<PlantedBug<'_>> = all.iter().flat_map(Mutant::bugs).collect();
     bugs.sort_by_key(|bug| bug.name);
-    let is_called = |bug: &PlantedBug<'_>, name: &String| bug.name == name || bug.source == name;
+    let is_called = |bug: &PlantedBug<'_>, name: &String| {
+        bug.name == name || bug.source == name || bug.mutant.list == *name
+    };
     if let Some(unknown) = names.iter().find(|name| !bugs.iter().any(|bug| is_called(bug, name))) {
         let known: Vec<&str> = bugs.iter().map(|bug| bug.name).collect();
         return cannot(format!("there is no planted bug `{unknown}`; available: {}", known.join(", ")));

@@ -1,7 +1,7 @@
 //! Builds the binaries that contain mutants.
 //!
-//! All mutants are planted in one copy of the tree (`plant.rs`), which is built once for each flavour. An environment
-//! variable enables one of them. Only a `standalone` mutant needs a build of its own, in the same directories.
+//! All mutants are planted in one copy of the tree (`plant.rs`), which is built once. One environment variable enables a
+//! mutant, and another one disables contracts and early judges. Only a `standalone` mutant needs a build of its own.
 
 use super::list::{self, Mutant, SourceEdit};
 use super::plant::{self, Change, SourceFile};
@@ -15,16 +15,22 @@ use std::process::Command;
 
 /// The environment variable that selects the mutant in the shared binary.
 pub(super) const SWITCH: &str = "SEEDFAST_MUTANT";
+/// The environment variable with which only the oracles judge a run.
+const ONLY_ORACLES: &str = "SEEDFAST_ONLY_ORACLES";
 
 /// Holds the number of the enabled mutant, from 1. It is added to `boundary`, on which every other crate depends.
 const SWITCH_MODULE: &str = "
 #[doc(hidden)]
 pub mod mutant {
-    use core::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+    use core::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
     static PLANTED: AtomicUsize = AtomicUsize::new(0);
     #[inline]
     pub fn planted() -> usize { PLANTED.load(Relaxed) }
     pub fn plant(number: usize) { PLANTED.store(number, Relaxed) }
+    static ONLY_ORACLES: AtomicBool = AtomicBool::new(false);
+    #[inline]
+    pub fn only_oracles() -> bool { ONLY_ORACLES.load(Relaxed) }
+    pub fn leave_to_oracles() { ONLY_ORACLES.store(true, Relaxed) }
 }
 ";
 
@@ -32,6 +38,7 @@ pub mod mutant {
 pub(super) struct MutantBinary {
     pub(super) path: PathBuf,
     enabled: Option<String>,
+    has_contracts: bool,
 }
 
 impl MutantBinary {
@@ -45,6 +52,7 @@ impl MutantBinary {
     /// Selects the mutant in the environment of a command.
     pub(super) fn enable(&self, command: &mut Command) {
         command.env_remove(SWITCH).envs(self.enabled.iter().map(|id| (SWITCH, id)));
+        command.env_remove(ONLY_ORACLES).envs((!self.has_contracts).then_some((ONLY_ORACLES, "1")));
     }
 }
 
@@ -73,26 +81,24 @@ impl MutantBuilder {
         mutant: Option<&Mutant>,
         flavour: Flavour,
     ) -> TaskResult<MutantBinary> {
-        let judges = if flavour.contracts { ChangedFiles::new() } else { without_early_judges()? };
-        let with_judges = |files: ChangedFiles| files.into_iter().chain(judges).collect::<ChangedFiles>();
+        let has_contracts = flavour.contracts;
         if let Some(mutant) = mutant.filter(|mutant| mutant.standalone) {
-            let built = self.copies.build(&mutant.id, program, flavour, &with_judges(apply(mutant)?));
+            let mut files = apply(mutant)?;
+            add_switch(&[], &mut files)?;
+            let built = self.copies.build(&mutant.id, program, Flavour::USUAL, &files);
             let built = built.map_err(|why| TaskError::Cannot(format!("{}: {why}", mutant.id)))?;
-            return Ok(MutantBinary { path: built.path, enabled: None });
+            return Ok(MutantBinary { path: built.path, enabled: None, has_contracts });
         }
-        match self.copies.build(program.with_mutants, program, flavour, &with_judges(self.planted.clone())) {
-            Ok(built) => {
-                Ok(MutantBinary { path: built.path, enabled: mutant.map(|mutant| mutant.id.clone()) })
-            }
+        match self.copies.build(program.with_mutants, program, Flavour::USUAL, &self.planted) {
+            Ok(built) => Ok(MutantBinary {
+                path: built.path,
+                enabled: mutant.map(|mutant| mutant.id.clone()),
+                has_contracts,
+            }),
             Err(TaskError::Failed(errors)) => cannot(blame(&self.planted, &errors)),
             Err(other) => Err(other),
         }
     }
-}
-
-/// Returns the files in which the judges are disabled that fire before an oracle can.
-pub(super) fn without_early_judges() -> TaskResult<ChangedFiles> {
-    apply_file("dev/xtask/early-judges.toml")
 }
 
 /// Returns the files that the only mutant of a list changes.
@@ -164,6 +170,11 @@ fn selector(file: &str) -> TaskResult<String> {
 /// Adds the switch, and the statement in `main` that sets it. The ids are listed only there, so that a new mutant
 /// rebuilds no crate below its own.
 fn add_switch(shared: &[&Mutant], files: &mut ChangedFiles) -> TaskResult {
+    for (file, text) in apply_file("dev/xtask/early-judges.toml")? {
+        if files.insert(file.clone(), text).is_some() {
+            return cannot(format!("{file} has an early judge and can have no mutant; remove that"));
+        }
+    }
     let reexport = "\npub use seedfast_boundary::mutant;\n";
     for (library, addition) in [("boundary/src/lib.rs", SWITCH_MODULE), ("core/src/lib.rs", reexport)] {
         let text = files.remove(library).map_or_else(|| read(library), Ok)?;
@@ -180,8 +191,9 @@ fn set_switch(main: &str, shared: &[&Mutant], files: &mut ChangedFiles) -> TaskR
     };
     let ids: Vec<&str> = shared.iter().map(|mutant| mutant.id.as_str()).collect();
     let enable = format!(
-        "if let Ok(name) = std::env::var({SWITCH:?}) {{
-            let index = {ids:?}.iter().position(|id| *id == name);
+        "if std::env::var_os({ONLY_ORACLES:?}).is_some() {{ seedfast_core::mutant::leave_to_oracles(); }}
+        if let Ok(name) = std::env::var({SWITCH:?}) {{
+            let index = {ids:?}.iter().position(|id: &&str| *id == name);
             seedfast_core::mutant::plant(1 + index.expect(\"there is no mutant of that name\"));
         }}"
     );

@@ -9,7 +9,10 @@ use std::path::Path;
 /// The scenario of a mutant that names none.
 const USUAL_SCENARIO: &str = "everything";
 
-/// A small change that is a bug.
+/// The name of the list of changes that are no bugs.
+pub(super) const HARMLESS: &str = "harmless";
+
+/// A small change that is a bug, unless it is in the list [`HARMLESS`].
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Mutant {
@@ -19,6 +22,7 @@ pub(crate) struct Mutant {
     #[serde(skip)]
     pub(crate) list: String,
     /// The bug, in one sentence.
+    #[serde(alias = "what")]
     pub(crate) bug: String,
     /// The source file, relative to the repository.
     pub(crate) file: String,
@@ -122,6 +126,7 @@ impl Mutant {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct MutantFile {
+    #[serde(alias = "change")]
     mutant: Vec<Mutant>,
 }
 
@@ -134,9 +139,9 @@ pub(crate) fn read_file(path: &Path) -> TaskResult<Vec<Mutant>> {
     Ok(file.mutant.into_iter().map(|mutant| Mutant { list: list.to_string(), ..mutant }).collect())
 }
 
-/// Every mutant, in the order of the files and of their lines.
+/// Every harmless change and every mutant, in the order of the files and of their lines.
 pub(crate) fn read() -> TaskResult<Vec<Mutant>> {
-    let mut all = Vec::new();
+    let mut all = read_file(&shell::root().join(format!("scenarios/{HARMLESS}.toml")))?;
     for path in lines::files(&shell::root().join("scenarios/mutants"), "toml") {
         all.extend(read_file(&path)?);
     }
@@ -150,7 +155,7 @@ pub(crate) fn read() -> TaskResult<Vec<Mutant>> {
     if all.is_empty() { cannot("scenarios/mutants contains no mutant") } else { Ok(all) }
 }
 
-/// Selects the mutants with one of these ids, lists, sources or names of planted bugs, or all if `names` is empty.
+/// Selects the mutants with one of these ids, lists, sources or names of planted bugs, or all bugs if `names` is empty.
 pub(crate) fn choose(all: &[Mutant], names: &[String]) -> TaskResult<Vec<Mutant>> {
     let is_called = |mutant: &Mutant, name: &String| {
         mutant.id == *name
@@ -161,7 +166,9 @@ pub(crate) fn choose(all: &[Mutant], names: &[String]) -> TaskResult<Vec<Mutant>
     if let Some(unknown) = names.iter().find(|name| !all.iter().any(|mutant| is_called(mutant, name))) {
         return cannot(format!("scenarios/mutants has no mutant `{unknown}`"));
     }
-    let wanted = |mutant: &&Mutant| names.is_empty() || names.iter().any(|name| is_called(mutant, name));
+    let wanted = |mutant: &&Mutant| {
+        names.is_empty() && mutant.list != HARMLESS || names.iter().any(|name| is_called(mutant, name))
+    };
     Ok(all.iter().filter(wanted).cloned().collect())
 }
 

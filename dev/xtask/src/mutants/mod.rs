@@ -1,11 +1,12 @@
 //! Mutation testing of campaigns: finds out which small bugs in production code the campaigns miss.
 //!
 //! The lists in `scenarios/mutants/` (`list.rs`) are planted and built once (`builder.rs`), and one search (`search.rs`)
-//! serves both tasks: `mutants` scores the default mix, and `bugs` checks the mutants that have an `expect`. Results
-//! are cached, so that an interrupted search continues where it stopped, and only new mutants are run again.
+//! serves all tasks: `mutants` scores the default mix, `bugs` checks the mutants that have an `expect`, and `harmless`
+//! the changes that no judge may object to. Results are cached, so that an interrupted search continues where it stopped.
 
 pub(crate) mod bugs;
 mod builder;
+pub(crate) mod harmless;
 mod list;
 mod plant;
 mod report;
@@ -77,7 +78,6 @@ pub(crate) fn run(args: &MutantsArgs) -> TaskResult {
     if args.check {
         builder::plant(&all)?;
         power_controls()?;
-        builder::without_early_judges()?;
         for mutant in chosen.iter().filter(|mutant| mutant.list == sample::LIST) {
             println!("{}  {}", mutant.id, mutant.bug);
         }
