@@ -7,7 +7,7 @@ use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::observe::Observation;
 use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::Message;
-use seedfast_core::{Duration, Instant, PeerSet, Process};
+use seedfast_core::{Duration, Instant, PeerSet};
 use std::collections::VecDeque;
 
 /// The evidence of one term that another node should lead.
@@ -104,9 +104,7 @@ impl TenureAudit {
         let has_slow_device = vote >= config.heartbeat.over(SLACK) && has_lasted(term.begun)
             || turn.replica.is_stalled(turn.now, config.election_min);
         let has_rival = voters.len() > 1 && (has_slow_links || lacks_votes || has_slow_device);
-        has_rival
-            || !turn.is_quorum(reached, voters)
-            || turn.replica.room(config.group).first == 0 && !has_open_slots
+        has_rival || !turn.is_quorum(reached, voters)
     }
 }
 

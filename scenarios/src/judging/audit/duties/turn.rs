@@ -137,7 +137,7 @@ impl DutyTurn<'_> {
 
     /// Whether this replica leads, and has decided the slots of its predecessors and its own first one.
     pub(super) fn has_caught_up(&self) -> bool {
-        self.term().is_some_and(|term| Some(self.after.decided) >= term.inherited)
+        self.term().is_some_and(|term| term.inherited.is_some_and(|end| self.after.decided >= end))
     }
 
     pub(super) fn is_voter(&self) -> bool {
