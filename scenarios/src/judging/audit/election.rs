@@ -299,9 +299,8 @@ pub(super) fn judge_succession(
         let is_informed = messages.sent_to(peer).any(|sent| matches!(sent, Message::Learn(_)));
         require!("C2", "stop-sign-announced", is_informed, "{peer} is not sent the decided stop-sign");
     }
-    let has_room = !messages.lacks_room_to_lead
-        && !turn.replica.is_stalled(turn.now, turn.config.election_min.over(SLACK));
-    let can_lead = next.voters.contains(turn.me) && has_room && !after.steering.is_drained;
+    let is_stalled = turn.replica.is_stalled(turn.now, turn.config.election_min.over(SLACK));
+    let can_lead = next.voters.contains(turn.me) && !is_stalled && !after.steering.is_drained;
     require!(
         "C2",
         "next-campaign",

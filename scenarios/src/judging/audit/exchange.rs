@@ -31,14 +31,13 @@ pub(super) struct TurnMessages {
     has_trimmed: bool,
     /// Whether a leader resigned so that another node can do better.
     pub(super) abstains: bool,
-    pub(super) lacks_room_to_lead: bool,
 }
 
 impl TurnMessages {
     pub(super) fn clear(&mut self) {
         self.sent.clear();
         self.observed.clear();
-        (self.has_trimmed, self.lacks_room_to_lead) = (false, false);
+        self.has_trimmed = false;
         (self.received, self.other_epoch) = (None, None);
         (self.has_stepped_down, self.has_installed, self.abstains) = (false, false, false);
     }
@@ -56,13 +55,10 @@ impl TurnMessages {
     }
 
     pub(super) fn note_probe(&mut self, probe: &[u8]) {
-        match probe {
-            b"leader-with-narrow-links" | b"leader-without-votes" | b"leader-with-slow-device" => {
-                self.abstains = true
-            }
-            b"no-room-to-lead" => self.lacks_room_to_lead = true,
-            _ => {}
-        }
+        self.abstains |= matches!(
+            probe,
+            b"leader-with-narrow-links" | b"leader-without-votes" | b"leader-with-slow-device"
+        );
     }
 
     pub(super) fn sent_to(&self, peer: NodeId) -> impl Iterator<Item = &Message> {

@@ -234,7 +234,12 @@ impl RoleAudits {
             match output {
                 Output::Send { kind: DigestFrame::KIND, frame, .. } => {
                     let is_calm = DigestFrame::decode(frame).is_ok_and(|sent| sent.differs != Some(true));
-                    require!("I15", is_calm, "a replica reports that its state differs from its leader's");
+                    require!(
+                        "I15",
+                        "digest-alarm",
+                        is_calm,
+                        "a replica reports that its state differs from its leader's"
+                    );
                 }
                 // These long frames would cost a second checksum, and the oracles judge the values in them.
                 Output::Send { kind: kind::PIECE, .. } => {}

@@ -20,7 +20,9 @@ pub(super) fn with_leases() -> Config {
 pub(super) fn grant(random: &mut Random) -> CaseVerdict {
     let (mut lone, ballot) = (LoneReplica::started(with_leases(), SMALL), Ballot::new(3, PEER));
     let [first, second, round] = [(); 3].map(|()| 1 + random.below(4));
-    [0, first, second].into_iter().for_each(|round| lone.heartbeat(ballot, round));
+    lone.heartbeat(ballot, 0);
+    same("the grants before a promise is durable", sent!(lone, LeaseGrant).len(), 0)?;
+    [first, second].into_iter().for_each(|round| lone.heartbeat(ballot, round));
     let grant = sent!(lone, LeaseGrant).pop().expect("a follower with a durable promise grants leases");
     let released = random.pick(&[ballot, ballot, Ballot::new(2, PEER)]);
     lone.deliver(PEER, Message::LeaseRelease(LeaseRelease { ballot: released, round }));
