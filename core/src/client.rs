@@ -19,6 +19,12 @@ pub const REQUEST_HEADER: usize = 20;
 /// Length of a response before its payload, in bytes.
 pub const RESPONSE_HEADER: usize = 28;
 
+/// The payload of an [`Overloaded`](Status::Overloaded) response to a command that would exceed the quota of the state.
+/// A retry is useless until the state shrinks.
+pub const OVER_QUOTA: &[u8] = b"over quota";
+/// The payload of such a response while the leader cannot tell yet whether the command fits.
+pub const NEAR_QUOTA: &[u8] = b"near quota";
+
 /// The kind of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verb {

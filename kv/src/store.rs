@@ -7,6 +7,7 @@
 mod expire;
 mod machine;
 mod scan;
+mod size;
 
 use crate::blocks::Blocks;
 use crate::command::{Command, Condition, watched_key};

@@ -181,7 +181,7 @@ fn write_all(
 ///
 /// # Errors
 /// The device is too small.
-pub(crate) fn empty(
+fn empty(
     identity: &DirectoryIdentity,
     group: GroupId,
     geometry: &Geometry,

@@ -49,6 +49,22 @@ impl ChunkedMachine for BoxedMachine {
         self.0.reply_size(command)
     }
 
+    fn snapshot_len(&self) -> Option<u64> {
+        self.0.snapshot_len()
+    }
+
+    fn max_snapshot_len(&self) -> Option<u64> {
+        self.0.max_snapshot_len()
+    }
+
+    fn growth(&self, command: &[u8]) -> Option<u64> {
+        self.0.growth(command)
+    }
+
+    fn growth_on_copy(&self, time: WallTime, command: &[u8]) -> Option<u64> {
+        self.0.growth_on_copy(time, command)
+    }
+
     fn settings(&self) -> Vec<u8> {
         self.0.settings()
     }

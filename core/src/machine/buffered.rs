@@ -62,6 +62,25 @@ impl<M: StateMachine> ChunkedMachine for Buffered<M> {
         self.machine.refusal(reply);
     }
 
+    fn snapshot_len(&self) -> Option<u64> {
+        self.machine.snapshot_len()
+    }
+
+    fn growth(&self, command: &[u8]) -> Option<u64> {
+        self.machine.growth(command)
+    }
+
+    fn growth_on_copy(&self, time: WallTime, command: &[u8]) -> Option<u64> {
+        let mut bytes = Vec::new();
+        self.machine.snapshot(&mut bytes);
+        let before = bytes.len();
+        let mut copy = M::restore(&bytes).ok()?;
+        copy.apply(time, command, &mut Vec::new());
+        bytes.clear();
+        copy.snapshot(&mut bytes);
+        Some(bytes.len().saturating_sub(before) as u64)
+    }
+
     fn freeze(&mut self) {
         let mut bytes = Vec::new();
         self.machine.snapshot(&mut bytes);

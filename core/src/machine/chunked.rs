@@ -56,6 +56,30 @@ pub trait ChunkedMachine {
         0
     }
 
+    /// Returns the length in bytes of a snapshot of the current state, or a close upper bound, in constant time. Without
+    /// it, the replica measures the state by its snapshots to enforce the quota.
+    fn snapshot_len(&self) -> Option<u64> {
+        None
+    }
+
+    /// Returns a length that no snapshot exceeds, if the machine limits its state by itself. If that fits the snapshot
+    /// area, the replica refuses nothing for the quota.
+    fn max_snapshot_len(&self) -> Option<u64> {
+        None
+    }
+
+    /// Returns by how many bytes at most the command would lengthen the snapshot now. At the quota, commands with 0
+    /// are still admitted. Only admission depends on it, so builds may differ in it.
+    fn growth(&self, _command: &[u8]) -> Option<u64> {
+        None
+    }
+
+    /// Finds the [`growth`](Self::growth) by applying the command to a copy of the state, if that can be done in one
+    /// turn. The leader calls it only at the quota, and rarely if the state is large.
+    fn growth_on_copy(&self, _time: WallTime, _command: &[u8]) -> Option<u64> {
+        None
+    }
+
     /// Returns the settings on which the results of commands depend, such as limits, in at most 4,000 bytes. Those of
     /// a group's first leader are stored in its log and its snapshots.
     fn settings(&self) -> Vec<u8> {

@@ -70,4 +70,16 @@ pub trait StateMachine: Sized {
     /// Appends the reply to a command that is not applied. It has to equal what [`apply`](Self::apply) replies to an
     /// invalid command, because that is what a build without the command stores in the client's session.
     fn refusal(&self, _reply: &mut Vec<u8>) {}
+
+    /// Returns the length in bytes of a snapshot of the current state, or a close upper bound, in constant time. Without
+    /// it, the replica measures the state by its snapshots to enforce the quota.
+    fn snapshot_len(&self) -> Option<u64> {
+        None
+    }
+
+    /// Returns by how many bytes at most the command would lengthen the snapshot now. At the quota, commands with 0
+    /// are still admitted. Without it, the leader then tries each command on a restored copy of the state.
+    fn growth(&self, _command: &[u8]) -> Option<u64> {
+        None
+    }
 }

@@ -32,6 +32,7 @@ mod plausible;
 #[cfg(test)]
 mod properties;
 mod protocol;
+mod quota;
 mod reconfigure;
 mod region;
 mod replica;
@@ -58,6 +59,7 @@ pub use crate::journal::format;
 pub use batch::commands_of;
 pub use config::{Config, ConfigError};
 pub use members::{MemberChange, Members};
+pub use quota::QuotaStatus;
 pub use replica::{Replica, ReplicaProgress, ReplicaStatus, SteeringStatus};
 pub use storage::founding;
 pub use versions::{FIRST_VERSION, NEWEST_VERSION};

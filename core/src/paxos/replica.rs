@@ -10,6 +10,7 @@
 use super::config::{Config, ConfigError};
 use super::ended::HaltReason;
 use super::protocol::{Paxos, Role};
+use super::quota::{Quota, QuotaStatus};
 use super::restart::Restart;
 use super::running::Running;
 use super::service::{Service, Waiter};
@@ -30,6 +31,7 @@ pub struct Replica<M> {
     config: Config,
     service: Service<M>,
     state: ReplicaState,
+    has_quota: bool,
 }
 
 enum ReplicaState {
@@ -111,7 +113,25 @@ impl<M: ChunkedMachine> Replica<M> {
         if machine.is_legacy() {
             sessions.make_legacy();
         }
-        Ok(Replica { config, service: Service::new(machine, sessions), state: ReplicaState::Created })
+        Ok(Replica {
+            config,
+            service: Service::new(machine, sessions),
+            state: ReplicaState::Created,
+            has_quota: true,
+        })
+    }
+
+    /// Makes a replica that has not started admit commands whatever the size of the state. The caller then has to keep
+    /// the state within the snapshot area, or the log fills for good.
+    pub fn disable_quota(&mut self) {
+        self.has_quota = false;
+    }
+
+    /// Returns how much of its quota the state uses, or `None` if the replica does not run or has no quota. A journal
+    /// without snapshot areas has none.
+    pub fn quota(&self) -> Option<QuotaStatus> {
+        let ReplicaState::Running(running) = &self.state else { return None };
+        running.snapshots.quota.status(&self.service)
     }
 
     /// Its state machine.
@@ -239,6 +259,10 @@ impl<M: ChunkedMachine> Replica<M> {
                         core::mem::replace(&mut self.state, ReplicaState::Created)
                 {
                     let mut running = Box::new(restart.finish(now, &self.config, out)?);
+                    if self.has_quota {
+                        let capacity = running.storage.journal.area_capacity(self.config.piece_bytes.into());
+                        running.snapshots.quota = Quota::new(capacity, &self.service.machine);
+                    }
                     // This installs the snapshot, and applies the decided slots after it.
                     running.follow_up(&mut self.service, now, out)?;
                     self.state = ReplicaState::Running(running);

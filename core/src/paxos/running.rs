@@ -87,7 +87,9 @@ impl Running {
                 // A request for another group must not reach the state of this one (I17).
                 if group != paxos.acceptor.config.group {
                     waiter.respond(Status::Malformed, None, &[], turn.out);
-                } else if let Err(status) = turn.step(|turn| request(paxos, service, turn, waiter, &bytes)) {
+                } else if let Err(status) =
+                    turn.step(|turn| request(paxos, snapshots, service, turn, waiter, &bytes))
+                {
                     waiter.respond(status, paxos.leader, &[], turn.out);
                 }
             }
@@ -248,6 +250,7 @@ fn receive(
 #[inline(never)]
 fn request<M: ChunkedMachine>(
     paxos: &mut Paxos,
+    snapshots: &mut Snapshots,
     service: &mut Service<M>,
     turn: &mut Turn<'_>,
     waiter: Waiter,
@@ -304,6 +307,13 @@ fn request<M: ChunkedMachine>(
                 waiter.respond(status, Some(acceptor.me), &reply, turn.out);
                 return Ok(());
             }
+            let growth = match snapshots.admit(leader, acceptor, service, turn, &request) {
+                Ok(growth) => growth,
+                Err(why) => {
+                    waiter.respond(Status::Overloaded, Some(acceptor.me), why, turn.out);
+                    return Ok(());
+                }
+            };
             // A copy of a command that is still in flight is proposed as well. In a session only the first copy has an
             // effect, and the second gets its reply from the table (I13).
             let command = BatchCommand {
@@ -314,6 +324,7 @@ fn request<M: ChunkedMachine>(
                 payload: request.payload,
             };
             let slot = leader.submit(acceptor, turn, &command)?;
+            snapshots.quota.reserve(slot, growth);
             service.wait(slot, waiter);
         }
     }

@@ -107,6 +107,8 @@ enum SnapshotSection {
 pub(crate) struct SnapshotWriter {
     pub(crate) head: SnapshotHeader,
     part: SnapshotSection,
+    /// The length of the machine's part so far.
+    pub(crate) machine_len: u64,
     bytes: u64,
     /// It is boxed, because its state is large and the snapshot task is moved in each step.
     hash: XxHash3_64,
@@ -145,7 +147,13 @@ impl SnapshotWriter {
                 piece.extend(head.members.iter().flat_map(Members::encode));
             });
         }
-        SnapshotWriter { head, part: SnapshotSection::Sessions, bytes: 0, hash: XxHash3_64::new() }
+        SnapshotWriter {
+            head,
+            part: SnapshotSection::Sessions,
+            machine_len: 0,
+            bytes: 0,
+            hash: XxHash3_64::new(),
+        }
     }
 
     /// Appends to `piece` until it holds about `most` bytes. The amount of work is bounded, so the piece may be
@@ -164,12 +172,14 @@ impl SnapshotWriter {
         {
             self.part = SnapshotSection::Machine;
         }
+        let start = piece.len();
         if self.part == SnapshotSection::Machine
             && let Some(room) = most.checked_sub(piece.len()).filter(|room| *room > 0)
             && machine.chunk(room, piece) == Chunk::Last
         {
             self.part = SnapshotSection::Done;
         }
+        self.machine_len += (piece.len() - start) as u64;
     }
 
     /// Whether [`fill`](Self::fill) has appended everything.
@@ -202,6 +212,8 @@ pub(crate) struct SnapshotReader {
     head: Option<SnapshotHeader>,
     decoder: Option<SessionsDecoder>,
     sessions: Option<Sessions>,
+    /// The length of the machine's part so far.
+    pub(crate) machine_len: u64,
     bytes: u64,
     /// It is boxed, because its state is large and the snapshot task is moved in each step.
     hash: XxHash3_64,
@@ -217,6 +229,7 @@ impl SnapshotReader {
             head: None,
             decoder: Some(sessions.decoder()),
             sessions: None,
+            machine_len: 0,
             bytes: 0,
             hash: XxHash3_64::new(),
         }
@@ -257,6 +270,7 @@ impl SnapshotReader {
             rest = &rest[rest.len() - behind..];
             self.sessions = self.decoder.take().map(SessionsDecoder::end).transpose()?;
         }
+        self.machine_len += rest.len() as u64;
         if rest.is_empty() { Ok(()) } else { machine.restore_chunk(rest) }
     }
 

@@ -8,5 +8,6 @@ pub mod cluster;
 pub mod device;
 pub mod fixtures;
 pub mod journal;
+pub mod pile;
 pub mod skip;
 pub mod sum;

@@ -10,7 +10,7 @@
 use super::frame::{InvalidFrame, put_request, take_answer};
 use alloc::string::String;
 use alloc::vec::Vec;
-use seedfast_core::client::{Request, Response, Status, Verb};
+use seedfast_core::client::{OVER_QUOTA, Request, Response, Status, Verb};
 use seedfast_core::random::Random;
 use seedfast_core::transport::Backoff;
 use seedfast_core::{Duration, Instant, NodeId, SessionId};
@@ -59,7 +59,7 @@ pub enum FailureReason {
     /// No replica accepted the request as leader.
     #[error("no leader was found")]
     NoLeader,
-    /// The replicas have no room for more requests.
+    /// The replicas have no room for more requests, or the command would exceed the quota of the state.
     #[error("the replicas have no room for more requests")]
     Overloaded,
     /// The leader lost leadership while the request was in progress.
@@ -315,6 +315,7 @@ impl ClientState {
                 call.last = Some(FailureReason::NoLeader);
                 self.redirect(&mut call, response.leader);
             }
+            Status::Overloaded if response.payload == OVER_QUOTA => call.end(FailureReason::Overloaded),
             Status::Overloaded => {
                 call.last = Some(FailureReason::Overloaded);
                 call.pauses = true;

@@ -10,7 +10,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::fmt;
 use core::task::{Context, Poll};
-use seedfast_core::client::{RESPONSE_HEADER, Response, Status};
+use seedfast_core::client::{OVER_QUOTA, RESPONSE_HEADER, Response, Status};
 use seedfast_core::codec::{Malformed, Reader};
 use seedfast_core::{Buffer, NodeId};
 
@@ -337,6 +337,9 @@ fn write(
             };
         }
         Status::NotLeader => redirect(answer.leader, asked, service, out),
+        Status::Overloaded if answer.frame[answer.start..] == *OVER_QUOTA => {
+            out.error(reply::words(crate::Error::Full))
+        }
         Status::Overloaded => {
             service.add(Counter::Busy, 1);
             out.error("BUSY too many requests are under way; this one was not carried out, try again");

@@ -93,6 +93,18 @@ impl ChunkedMachine for Store {
         Command::decode(command).map_or(0, |command| self.size_of_reply(&command).min(self.limits.reply))
     }
 
+    fn snapshot_len(&self) -> Option<u64> {
+        Some(self.encoded_len() as u64)
+    }
+
+    fn max_snapshot_len(&self) -> Option<u64> {
+        (!self.is_legacy()).then(|| self.limits.total.saturating_add(snapshot::BESIDE) as u64)
+    }
+
+    fn growth(&self, command: &[u8]) -> Option<u64> {
+        Some(self.growth_by(command) as u64)
+    }
+
     fn settings(&self) -> Vec<u8> {
         self.limits.encode()
     }

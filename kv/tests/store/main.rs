@@ -8,6 +8,7 @@ mod documented;
 mod expiry;
 mod malformed;
 mod memory;
+mod quota;
 mod replicated;
 mod scan;
 mod snapshot;

@@ -175,6 +175,17 @@ impl Workload {
         self.resp + self.scripts + self.patient + self.smallest > 0
     }
 
+    /// Whether the journals have no snapshot areas, so that the log fills for the connections that measure their wait.
+    pub(crate) fn lacks_areas(&self) -> bool {
+        self.patient > 0 && self.area_percent == 1
+    }
+
+    /// Whether replicas enforce the quota. In other runs the workload bounds the state, as the limit of a server's store
+    /// does, and the areas have no reserve.
+    pub(crate) fn has_quota(&self) -> bool {
+        self.smallest == 1 || (self.area_percent < 100 && !self.lacks_areas())
+    }
+
     /// Returns the most bytes that the keys with one deadline take in a snapshot, with the replies for them.
     pub(crate) fn expiring_bytes(&self) -> u64 {
         80 * self.expiring_keys

@@ -149,7 +149,7 @@ fn without_faults(seed: u64) -> Plan {
     }
 }
 
-/// Plans a run of one replica that soon has no room for anything: its snapshots do not fit their areas, so that its log
+/// Plans a run of one replica that soon has no room for anything: its journal has no snapshot areas, so that its log
 /// is never trimmed. Nothing is carried out from then on, so the run has no heal after which something has to be.
 fn without_room(mut sketch: Sketch, end: Nanos) -> Plan {
     sketch.nodes = 1;

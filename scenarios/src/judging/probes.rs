@@ -51,6 +51,7 @@ const PROTOCOL: &[(&str, &str)] = &[
     ),
     ("no-campaign-with-slow-device", "A replica did not campaign because of its slow device."),
     ("no-room-to-lead", "A new leader proposed no barrier, because its log was short of space."),
+    ("over-quota", "The leader refused a command that would exceed the quota of the state."),
     ("peer-snapshot-too-large", "The snapshot of a peer did not fit the device."),
     ("pre-vote-refused-far-behind", "A pre-vote was refused because the candidate is too far behind."),
     ("prepare-during-lease", "A voter ignored a prepare, because it had granted a lease."),

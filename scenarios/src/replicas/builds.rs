@@ -52,7 +52,7 @@ impl Builds {
             && (now == 0 || is_odd || workload.legacy == 1);
         if is_old {
             return Box::new(OldBuild::new(
-                workload.old_version as u8,
+                workload,
                 config,
                 initial_store(workload, limits),
             ));
@@ -78,7 +78,10 @@ fn current_build(
     machine: impl ChunkedMachine + 'static,
     workload: &Workload,
 ) -> Box<dyn Process> {
-    let audited = Audited::new(config, machine);
+    let mut audited = Audited::new(config, machine);
+    if !workload.has_quota() {
+        audited.replica.disable_quota();
+    }
     match workload.audited {
         0 => Box::new(audited.replica),
         1 => Box::new(audited),

@@ -4,6 +4,7 @@
 //! `docs/internals/paxos.md`, "Features in campaigns".
 
 use crate::judging::audit::Audited;
+use crate::workload::Workload;
 use seedfast_core::client::{Request, Response, Status, Verb};
 use seedfast_core::codec::Malformed;
 use seedfast_core::machine::{Chunk, ChunkedMachine};
@@ -24,11 +25,16 @@ pub(super) struct OldBuild {
 }
 
 impl OldBuild {
-    pub(super) fn new(version: u8, config: Config, store: Store) -> Self {
+    pub(super) fn new(workload: &Workload, config: Config, store: Store) -> Self {
+        let version = workload.old_version as u8;
         let clock_drift = if version == FIRST_VERSION { 0 } else { config.clock_drift };
         let config = Config { newest_version: version, clock_drift, ..config };
         let store = OldStore { store, version };
-        OldBuild { audited: Audited::new(config, store), me: NodeId(0) }
+        let mut audited = Audited::new(config, store);
+        if !workload.has_quota() {
+            audited.replica.disable_quota();
+        }
+        OldBuild { audited, me: NodeId(0) }
     }
 
     /// Whether a request has a verb that this build lacks.
@@ -181,6 +187,18 @@ impl ChunkedMachine for OldStore {
 
     fn reply_size(&self, command: &[u8]) -> usize {
         self.store.reply_size(command)
+    }
+
+    fn snapshot_len(&self) -> Option<u64> {
+        self.store.snapshot_len()
+    }
+
+    fn max_snapshot_len(&self) -> Option<u64> {
+        self.store.max_snapshot_len()
+    }
+
+    fn growth(&self, command: &[u8]) -> Option<u64> {
+        self.store.growth(command)
     }
 
     fn settings(&self) -> Vec<u8> {

@@ -144,6 +144,31 @@ fn plans_that_found_bugs_pass() {
     }
 }
 
+/// In this plan the state outgrew the areas, so that no peer could replace the damaged snapshot of a replica (I19).
+#[test]
+fn a_damaged_snapshot_is_replaced_while_the_state_is_at_its_quota() {
+    let plan = include_str!("../plans/everything-44990819846452.json");
+    let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+    let outcome = run_plan(&mut World::new(), &EVERYTHING, &plan, 44_990_819_846_452);
+    assert_eq!(outcome.broken, None);
+    assert!(outcome.probes.contains_key("over-quota"));
+}
+
+#[test]
+fn plans_with_small_areas_reach_the_quota() {
+    let mut world = World::new();
+    for scenario in [&EVERYTHING, &SNAPSHOTS] {
+        let seeds = (0..2_000).filter(|seed| scenario.plan(*seed).workload["area-percent"] < 100);
+        let mut reached = 0;
+        for seed in seeds.take(12) {
+            let outcome = run(&mut world, scenario, seed);
+            assert_eq!(outcome.broken, None, "{} {seed}", scenario.name());
+            reached += usize::from(outcome.probes.contains_key("over-quota"));
+        }
+        assert!(reached >= 4, "{}: {reached} of 12", scenario.name());
+    }
+}
+
 /// The known limit in `docs/internals/paxos.md`, "Sustained overload". About half of the seeds fail with the smaller journal.
 #[test]
 fn an_overloaded_group_misses_its_deadlines_and_meets_them_with_a_larger_journal() {

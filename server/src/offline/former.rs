@@ -16,10 +16,10 @@ use crate::identity::DirectoryIdentity;
 use crate::machine::ServedMachine;
 use crate::size;
 use seedfast_core::blocking::{BlockingDevice, RecoveryOutcome};
-use seedfast_core::journal::{DeviceOrigin, ExpectedOwner, SnapshotFound};
-use seedfast_core::paxos::control;
+use seedfast_core::journal::{self, DeviceOrigin, ExpectedOwner, Options, SnapshotFound};
+use seedfast_core::paxos::{control, founding};
 use seedfast_core::{ConnectionId, ControlCommand, GroupId, Input, Step};
-use seedfast_kv::Store;
+use seedfast_kv::{Store, shipped};
 use std::fs::{self, OpenOptions};
 use std::path::Path;
 
@@ -49,16 +49,23 @@ pub(crate) fn condense(
     // Its journal is larger than its limits call for, so that a history or a state that has outgrown the former size can
     // be restored into a larger one.
     let machine = &machine.for_cluster(source);
-    let source =
-        &DirectoryIdentity { origin: DeviceOrigin::Founding, size: 4 * source.size, ..source.clone() };
+    let source = &DirectoryIdentity {
+        origin: DeviceOrigin::Founding,
+        size: 4 * source.size.max(size),
+        ..source.clone()
+    };
     let path = directory.join(TEMPORARY);
     let made = OpenOptions::new().read(true).write(true).create_new(true).open(&path);
     let made = made.and_then(|file| fs::remove_file(&path).and(file.set_len(source.size)).map(|()| file));
     let file =
         made.map_err(|why| ExitError::usage(format!("{} cannot be created: {why}", path.display())))?;
     let mut driver = SyncDriver::new(Fresh(file, dry::range(0, source.size)));
+    // The log of a large journal does not grow with it, and a full one may take more room when it is written again.
+    let usual = shipped::layout(&dry::geometry(&driver.medium));
+    let log = usual.segment * u64::from(usual.segments);
+    let layout = Options { area: usual.area - log / 2, segments: 2 * usual.segments, ..usual };
     let former = "a journal of the former size";
-    format::empty(source, group, &dry::geometry(&driver.medium), 0)
+    journal::format(&founding(source.cluster, group, source.node), &dry::geometry(&driver.medium), &layout)
         .map_err(|why| ExitError::wrong(format!("{former} cannot be created: {why}")))?
         .into_iter()
         .try_for_each(|(at, bytes)| driver.medium.execute_step(&Step::Write { at, buffer: bytes.into() }))
@@ -72,9 +79,13 @@ pub(crate) fn condense(
         let bytes = replica.store(Store::bytes) as u64;
         let snapshot =
             ControlCommand { connection: ConnectionId(0), bytes: control::Control::Snapshot.encode() };
-        let current = replica.process(Input::Control(snapshot))?;
-        if current.snapshot.0 != history.end {
-            return Err(format!("its snapshot is of slots below {}", current.snapshot.0));
+        let mut current = replica.process(Input::Control(snapshot))?;
+        // A machine whose chunks are short needs turns that no completion causes.
+        while current.snapshot.0 != history.end {
+            if replica.quota().is_none_or(|quota| quota.is_oversized) {
+                return Err("their state does not fit: give a larger --size".into());
+            }
+            current = replica.process(Input::EndOfBurst)?;
         }
         Ok((replica.end(), bytes))
     });
@@ -103,4 +114,81 @@ pub(crate) fn condense(
         return Ok(());
     }
     Err(ExitError::wrong("the restored state cannot be decoded: report this bug"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::MemberArgs;
+    use crate::cluster::Cluster;
+    use crate::identity::journal;
+    use crate::offline::medium::Shielded;
+    use crate::offline::{backup, cli, open};
+    use seedfast_core::client::{Status, Verb};
+    use seedfast_core::machine::{BoxedMachine, Buffered};
+    use seedfast_core::{Duration, Geometry, NodeId, PeerSet, SessionId};
+    use seedfast_kv::shipped::SMALLEST;
+    use seedfast_testkit::cluster::{CLUSTER, GROUP, TestCluster};
+    use seedfast_testkit::pile::Pile;
+
+    /// Returns the journal of a replica without a quota whose log is full for good, and the size of its state.
+    fn wedged() -> (Vec<u8>, usize) {
+        let geometry = Geometry::disk(SMALLEST);
+        let mut group =
+            TestCluster::<Buffered<Pile>>::on(1, geometry, &shipped::layout(&geometry), |config| {
+                *config = shipped::config(SMALLEST, GROUP, PeerSet::first(1));
+            });
+        group.nodes[0].replica.disable_quota();
+        group.elect();
+        let mut executes = |command: &[u8]| {
+            group.request(0, Verb::Once, SessionId::NONE, 1, command);
+            group.run(Duration::from_millis(10));
+            group.statuses() == [Status::Done]
+        };
+        // This alone exceeds the area of a journal of four times the size.
+        assert!(executes(b"26000000"));
+        for length in [100_000, 1] {
+            while executes(&vec![b'x'; length]) {}
+        }
+        assert!(!executes(b"clear"));
+        let node = group.nodes.remove(0);
+        (node.device.bytes, node.replica.machine().get().0)
+    }
+
+    #[test]
+    fn a_users_machine_with_a_full_log_moves_to_a_larger_journal() {
+        seedfast_testkit::needs_io_uring!();
+        let directory = tempfile::tempdir().expect("it is created");
+        let [old, saved, new] = ["old", "saved", "new"].map(|name| directory.path().join(name));
+        let machine = ServedMachine::named("pile", || BoxedMachine::new(Buffered::new(Pile(0))));
+        let members: Cluster = "0=127.0.0.1:1".parse().expect("it is valid");
+        let founder = DirectoryIdentity::founder(NodeId(0), &members, None, SMALLEST, 1, machine.name);
+        format::make(&DirectoryIdentity { cluster: CLUSTER, ..founder }, &old).expect("it is formatted");
+        let (bytes, state) = wedged();
+        fs::write(journal(&old), bytes).expect("it is written");
+
+        backup(&cli::Backup { data: old, to: saved.clone() }, &machine).expect("it is saved");
+        let restore = |mebibytes: u64| {
+            let options = cli::Restore {
+                backups: vec![saved.clone()],
+                data: new.clone(),
+                who: MemberArgs { id: NodeId(0), cluster: members.clone() },
+                found: Some("larger".into()),
+                replace: false,
+                size: Some(mebibytes << 20),
+                nvm: false,
+            };
+            restore::run(&options, &machine)
+        };
+        let refusal = restore(32).expect_err("it is too small").to_string();
+        assert!(refusal.contains("give a larger --size"), "{refusal}");
+        restore(128).expect("it is restored");
+
+        let restored = open(&new).expect("it opens");
+        let metadata = restored.examine(0, None, &mut |_| ()).metadata.expect("it is sound");
+        let (replica, status) =
+            OfflineReplica::begin(Shielded::new(&*restored.source), &metadata, &machine).expect("it starts");
+        let quota = replica.quota().expect("it has one");
+        assert_eq!((quota.used, quota.is_near(), status.snapshot), (state as u64, false, status.applied));
+    }
 }

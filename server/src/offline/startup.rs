@@ -10,7 +10,7 @@ use seedfast_core::blocking::BlockingDevice;
 use seedfast_core::journal::Metadata;
 use seedfast_core::journal::frame::HEADER;
 use seedfast_core::machine::BoxedMachine;
-use seedfast_core::paxos::{Ballot, Replica, ReplicaStatus};
+use seedfast_core::paxos::{Ballot, QuotaStatus, Replica, ReplicaStatus};
 use seedfast_core::{
     self as core, Incarnation, Input, Instant, Now, Outbox, Output, PeerSet, Process, WallTime,
 };
@@ -140,6 +140,10 @@ impl<M: JournalSource + BlockingDevice> OfflineReplica<M> {
     /// Returns a statistic of the store, which is zero for any other machine.
     pub(crate) fn store(&self, look: fn(&Store) -> usize) -> usize {
         of_store(self.replica.machine(), look)
+    }
+
+    pub(crate) fn quota(&self) -> Option<QuotaStatus> {
+        self.replica.quota()
     }
 
     /// Stops the replica and returns its medium.

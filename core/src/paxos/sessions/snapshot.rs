@@ -67,6 +67,17 @@ impl Sessions {
         12 + u64::from(most) * session + u64::from(max_bytes)
     }
 
+    /// Maximum size in bytes of this table in a snapshot.
+    #[inline]
+    pub(crate) fn max_len(&self) -> u64 {
+        Self::max_encoded_len(self.most, self.window as u32, 0) + self.max_bytes
+    }
+
+    /// Its present size, if each session has one unacknowledged command.
+    pub(crate) fn estimated_len(&self) -> u64 {
+        self.places.len() as u64 * (SESSION + REPLY) + self.bytes
+    }
+
     /// Cancels a freeze, if there is one.
     pub(crate) fn thaw(&mut self) {
         self.frozen = None;

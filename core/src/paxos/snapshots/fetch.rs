@@ -338,7 +338,7 @@ impl Snapshots {
                 }
                 // The completion of the operation that is in flight causes the next turn.
                 Err(NotNow::Busy) => return SnapshotTask::Fetching(fetching),
-                Err(_) => return SnapshotTask::Idle,
+                Err(_) => return self.decline_transfer(&service.sessions),
             }
         }
         if !write_fetched(paxos, turn, &mut fetching) {

@@ -247,6 +247,7 @@ impl Snapshots {
         service: &mut Service<M>,
         reading: SnapshotReader,
     ) -> Option<SnapshotHeader> {
+        let machine_len = reading.machine_len;
         // This does not fail, because `was_read` has checked the snapshot. A replica that kept its older state here
         // could not continue, because the log is trimmed up to the snapshot.
         let head = reading.end(&mut service.machine, &mut service.sessions).ok()?;
@@ -257,6 +258,8 @@ impl Snapshots {
             head.slot
         );
         service.installed(&head);
+        self.quota.unmeasured = 0;
+        self.quota.measure(Some(machine_len), 0, &service.sessions);
         let acceptor = &mut paxos.acceptor;
         acceptor.has_state = true;
         // If this node leads later, its batches must have later timestamps than those in the snapshot.
@@ -315,7 +318,6 @@ impl Snapshots {
         requires!("I22", slot >= self.durable, "the durable snapshot got older: {slot}");
         // From here on, `trim_log` may discard the slots below this one.
         self.durable = slot;
-        self.oversized_count = 0;
         self.held = Some(persisting.held);
         // A request for a later slot remains. It arrived while this snapshot was being written.
         self.wanted = self.wanted.filter(|wanted| *wanted > slot);

@@ -20,6 +20,7 @@ pub(crate) use install::DecodedPieces;
 use super::Slot;
 use super::observe::{Observation, observe};
 use super::protocol::Paxos;
+use super::quota::Quota;
 use super::service::Service;
 use super::snapshot::SnapshotHeader;
 use super::storage::Storage;
@@ -87,8 +88,7 @@ pub(crate) struct Snapshots {
     applied_bytes: u64,
     /// No snapshot is begun before this time, because the last one did not fit.
     not_before: Option<Instant>,
-    /// Number of consecutive snapshots that did not fit.
-    oversized_count: u32,
+    pub(crate) quota: Quota,
     /// Whether the task needs another turn soon. A timer causes it, because there may be no other input.
     soon: bool,
     /// An empty buffer that is reused for the encoded bytes of the next snapshot.
@@ -212,7 +212,9 @@ impl Snapshots {
         self.trim_log(paxos, turn);
         self.set_timer(paxos, turn);
         self.check_progress(turn);
-        self.is_settled = self.timer.is_none() && !self.is_needed(paxos, turn.storage, service.applied());
+        self.is_settled = self.timer.is_none()
+            && !self.quota.is_outdated()
+            && !self.is_needed(paxos, turn.storage, service.applied());
         installed
     }
 

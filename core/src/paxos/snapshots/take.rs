@@ -11,6 +11,7 @@ use crate::machine::ChunkedMachine;
 use crate::paxos::Slot;
 use crate::paxos::protocol::Paxos;
 use crate::paxos::service::Service;
+use crate::paxos::sessions::Sessions;
 use crate::paxos::snapshot::{SnapshotHeader, SnapshotWriter};
 use crate::paxos::storage::Storage;
 use crate::paxos::turn::StorageTurn;
@@ -33,6 +34,8 @@ pub(super) struct Taking {
     /// Whether a piece is being written. The next one is encoded only afterwards.
     pub(super) in_flight: bool,
     begun: Instant,
+    /// The bytes of commands between the last measured state and this one.
+    covered: u64,
 }
 
 impl Taking {
@@ -60,7 +63,8 @@ impl Snapshots {
         // A snapshot that cannot be read any more may be replaced by another one of the same slot.
         let renewed = self.wanted.is_some() && self.held.is_none();
         let newer = applied > self.durable || (renewed && applied > Slot(0));
-        let backs_off = self.not_before.is_some_and(|at| turn.now.monotonic < at);
+        let remeasures = self.quota.is_outdated() && self.quota.measure_at <= turn.now.monotonic;
+        let backs_off = !remeasures && self.not_before.is_some_and(|at| turn.now.monotonic < at);
         if !acceptor.has_state || !newer || backs_off || !matches!(self.work, SnapshotTask::Idle) {
             return false;
         }
@@ -69,7 +73,7 @@ impl Snapshots {
         if is_fetched && (self.serving.defers_snapshot(turn.now) || !is_filled(3)) {
             return false;
         }
-        self.is_needed(paxos, storage, applied)
+        remeasures || self.is_needed(paxos, storage, applied)
     }
 
     /// Whether there is a reason for a snapshot of the applied state, even if it has to wait.
@@ -87,6 +91,7 @@ impl Snapshots {
             || self.applied_bytes >= config.snapshot_bytes
             || (is_filled(2) && worth_it)
             || is_filled(3)
+            || self.quota.needs_measurement()
     }
 
     /// Records that the slot before `applied` was applied, whose value has `bytes` bytes. Returns whether there is a
@@ -99,8 +104,9 @@ impl Snapshots {
         bytes: usize,
     ) -> bool {
         self.applied_bytes += bytes as u64;
+        self.quota.note_applied(applied, bytes);
         let is_needed = self.is_needed(paxos, storage, applied);
-        self.is_settled &= !is_needed;
+        self.is_settled &= !is_needed && !self.quota.is_outdated();
         is_needed
     }
 
@@ -118,24 +124,45 @@ impl Snapshots {
             // The journal may be updating its metadata. The caller tries again in the next turn. If another slot is
             // applied by then, the snapshot at a multiple of `snapshot_slots` is left out, which I32 allows once.
             Err(NotNow::Busy) => return,
-            Err(_) => return self.back_off(turn),
+            Err(_) => {
+                self.back_off(turn);
+                return self.quota.measure(None, 0, &service.sessions);
+            }
         }
         let mut staged = core::mem::take(&mut self.staged);
         let writing = SnapshotWriter::begin(head, &mut service.machine, &mut service.sessions, &mut staged);
         // Values that are applied while the snapshot is written are not in it, so they count towards the next one.
         self.applied_bytes = 0;
         let begun = turn.now.monotonic;
-        self.work =
-            SnapshotTask::Taking(Taking { writing, staged, ends: Vec::new(), in_flight: false, begun });
+        let covered = self.quota.unmeasured;
+        self.work = SnapshotTask::Taking(Taking {
+            writing,
+            staged,
+            ends: Vec::new(),
+            in_flight: false,
+            begun,
+            covered,
+        });
     }
 
     /// Delays the next snapshot, because this one did not fit. Clients may reduce the state meanwhile, so attempts
     /// never end.
     fn back_off(&mut self, turn: &mut StorageTurn<'_>) {
         turn.out.sometimes(true, "snapshot-too-large");
-        let delay = BACK_OFF.times(1 << self.oversized_count.min(MAX_DOUBLINGS));
+        let delay = BACK_OFF.times(1 << self.quota.misfits.min(MAX_DOUBLINGS));
         self.not_before = Some(turn.now.monotonic + delay);
-        self.oversized_count += 1;
+    }
+
+    /// Records that the snapshot of a peer does not fit this device.
+    pub(super) fn decline_transfer(&mut self, sessions: &Sessions) -> SnapshotTask {
+        self.quota.measure(None, 0, sessions);
+        SnapshotTask::Idle
+    }
+
+    /// Passes the result of a snapshot to the quota. Snapshots that only measure take a tenth of the time at most.
+    fn measure(&mut self, taking: &Taking, len: Option<u64>, sessions: &Sessions, now: Instant) {
+        self.quota.measure(len, taking.covered, sessions);
+        self.quota.measure_at = now + now.since(taking.begun).times(10).max(BACK_OFF);
     }
 
     /// Writes the next piece if the previous one is written.
@@ -150,6 +177,8 @@ impl Snapshots {
             return SnapshotTask::Taking(taking);
         }
         if taking.is_written() {
+            self.measure(&taking, Some(taking.writing.machine_len), &service.sessions, turn.now.monotonic);
+            self.not_before = None;
             self.staged = taking.staged;
             self.serving.write_time = turn.now.monotonic.since(taking.begun);
             let held = StoredSnapshot {
@@ -198,11 +227,12 @@ impl Snapshots {
             }
             Err(NotNow::Busy) => SnapshotTask::Taking(taking),
             // The state outgrew the snapshot area. The previous snapshot remains, so the log is not trimmed, and the
-            // leader rejects commands when it is full.
+            // leader admits only what may shrink the state.
             Err(_) => {
                 turn.storage.journal.abandon_snapshot();
-                taking.abandon(service);
                 self.back_off(turn);
+                self.measure(&taking, None, &service.sessions, turn.now.monotonic);
+                taking.abandon(service);
                 SnapshotTask::Idle
             }
         }

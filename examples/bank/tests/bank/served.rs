@@ -42,8 +42,12 @@ impl Served {
     }
 
     fn call(&self, request: &str) -> String {
+        self.attempt(request).expect("the replica replies")
+    }
+
+    fn attempt(&self, request: &str) -> Result<String, String> {
         let words = format!("1=127.0.0.1:{} {request}", self.1);
-        run(env!("CARGO_BIN_EXE_teller"), Path::new("."), &words).expect("the replica replies")
+        run(env!("CARGO_BIN_EXE_teller"), Path::new("."), &words)
     }
 }
 
@@ -65,7 +69,7 @@ fn resp(port: u16, command: &str) -> String {
 }
 
 #[test]
-fn a_bank_is_formatted_served_backed_up_and_restored() {
+fn a_bank_is_filled_to_its_quota_and_restored_into_a_larger_journal() {
     seedfast_testkit::needs_io_uring!();
     let (here, [peers, clients, native]) = (empty("served"), ports());
     let member = format!("--id 1 --cluster 1=127.0.0.1:{peers}/{clients}");
@@ -76,8 +80,13 @@ fn a_bank_is_formatted_served_backed_up_and_restored() {
     for command in ["SET a b", "DBSIZE", "MULTI"] {
         assert!(resp(clients, command).starts_with("-ERR this server has no key-value store"), "{command}");
     }
+    let note = format!("note {}", "x".repeat(120_000));
+    let refusal = (0..50).find_map(|_| served.attempt(&note).err()).expect("notes reach the quota");
+    assert!(refusal.contains("no room"), "{refusal}");
+    assert_eq!(served.call("transfer 2 3 1"), "ok", "a transfer adds nothing");
     let status = bank(&here, &format!("status --server 127.0.0.1:{clients}")).expect("it reports its status");
     assert!(status.contains(r#""machine": "bank""#), "{status}");
+    assert!(status.contains("of its quota"), "{status}");
     drop(served);
 
     let served = Served::start(&here, "first", native);
@@ -90,7 +99,10 @@ fn a_bank_is_formatted_served_backed_up_and_restored() {
     // For another size the log is condensed into a snapshot, which only the bank can write.
     bank(&here, &format!("restore saved {member} --found again --size 32MiB --data second"))
         .expect("it is restored");
-    assert_eq!(Served::start(&here, "second", native).call("balance 0"), "70");
+    let served = Served::start(&here, "second", native);
+    assert_eq!(served.call("balance 0"), "70");
+    assert_eq!(served.call(&note), "ok");
+    drop(served);
     std::fs::remove_dir_all(here).expect("the data can be removed");
 }
 

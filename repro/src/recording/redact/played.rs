@@ -63,7 +63,9 @@ impl CallResults {
     fn decode(settings: &[u8]) -> Result<Self, Malformed> {
         let mut fields = Reader::new(settings);
         let count = fields.u64()?;
-        let mut answers = CallResults { is_legacy: count & LEGACY != 0, ..CallResults::default() };
+        let mut answers = CallResults {
+            is_legacy: count & LEGACY != 0, ..CallResults::default()
+        };
         for _ in 0..count & !LEGACY {
             answers.digests.push((fields.u64()?, fields.u64()?));
         }
@@ -71,7 +73,7 @@ impl CallResults {
         let mut at = 0;
         while at < answers.bytes.len() {
             let (value, next) = number(&answers.bytes, at).ok_or(Malformed)?;
-            if value >> 2 > LONGEST {
+            if value & 3 != FLAG && value >> 2 > LONGEST {
                 return Err(Malformed);
             }
             (at, answers.calls) = (next, answers.calls + 1);
@@ -105,6 +107,11 @@ impl<M> ResultRecorder<M> {
 
     fn note(&self, kind: u64, value: u64) {
         self.answers.borrow_mut().push(kind, value);
+    }
+
+    fn size(&self, size: Option<u64>) -> Option<u64> {
+        self.note(FLAG, size.map_or(0, |size| size.min(1 << 60) + 1));
+        size
     }
 
     fn restored(&self, result: Result<(), Malformed>) -> Result<(), Malformed> {
@@ -143,6 +150,24 @@ impl<M: ChunkedMachine> ChunkedMachine for ResultRecorder<M> {
         self.note(REPLY, settings.len() as u64);
         settings.iter().for_each(|byte| self.note(FLAG, (*byte).into()));
         settings
+    }
+
+    fn reply_size(&self, command: &[u8]) -> usize {
+        let size = self.machine.reply_size(command);
+        self.size(Some(size as u64));
+        size
+    }
+
+    fn snapshot_len(&self) -> Option<u64> {
+        self.size(self.machine.snapshot_len())
+    }
+
+    fn max_snapshot_len(&self) -> Option<u64> {
+        self.size(self.machine.max_snapshot_len())
+    }
+
+    fn growth(&self, command: &[u8]) -> Option<u64> {
+        self.size(self.machine.growth(command))
     }
 
     fn configure(&mut self, settings: &[u8]) {
@@ -257,6 +282,10 @@ impl ReplayedMachine {
         reply.resize(reply.len() + length as usize, BLANK);
     }
 
+    fn size(&self) -> Option<u64> {
+        self.next(&[FLAG]).1.checked_sub(1)
+    }
+
     fn restored(&self) -> Result<(), Malformed> {
         if self.next(&[FLAG]).1 == 1 { Ok(()) } else { Err(Malformed) }
     }
@@ -293,6 +322,22 @@ impl ChunkedMachine for ReplayedMachine {
 
     fn refusal(&self, reply: &mut Vec<u8>) {
         self.reply(reply);
+    }
+
+    fn reply_size(&self, _: &[u8]) -> usize {
+        self.size().unwrap_or_default() as usize
+    }
+
+    fn snapshot_len(&self) -> Option<u64> {
+        self.size()
+    }
+
+    fn max_snapshot_len(&self) -> Option<u64> {
+        self.size()
+    }
+
+    fn growth(&self, _: &[u8]) -> Option<u64> {
+        self.size()
     }
 
     fn is_legacy(&self) -> bool {

@@ -8,6 +8,7 @@ use crate::workload::Workload;
 use seedfast_core::client::{Request, Response, Status, Verb};
 use seedfast_core::paxos::observe::CommandSeen;
 use seedfast_core::{Instant, NodeId, SessionId};
+use seedfast_kv::Command;
 use seedfast_sim::{ClientOutbox, ClientOutput};
 
 /// Sequence numbers of requests for a session begin here, far above those of commands; each client has a range of its
@@ -127,6 +128,12 @@ impl Call {
     /// Whether the request may change the store.
     pub(super) fn is_command(&self) -> bool {
         matches!(self.verb, Verb::Command | Verb::Once)
+    }
+
+    /// Whether the request has to be admitted at the quota: a query, a removal, or the opening of a session.
+    pub(super) fn needs_no_room(&self) -> bool {
+        !self.is_command()
+            || matches!(Command::decode(&self.payload), Ok(Command::Delete { .. } | Command::Flush))
     }
 
     pub(super) fn command(&self) -> CommandSeen {

@@ -6,7 +6,7 @@ use super::operations::PlannedOperation;
 use super::{Answered, ClientRole, ClientTurn, MILLI, SentRequest, WINDOW_TESTS, WorkloadClient};
 use crate::history::{Cause, Key, OperationEnd};
 use crate::oracles::staleness;
-use seedfast_core::client::{Response, Status, Verb};
+use seedfast_core::client::{OVER_QUOTA, Response, Status, Verb};
 use seedfast_core::{Instant, NodeId, SessionId};
 use seedfast_sim::ClientOutput;
 
@@ -189,6 +189,24 @@ impl WorkloadClient {
             }
             Status::Done if call.staleness.is_some() => self.done_anywhere(index, &response, turn),
             Status::Done => self.done(index, &response, turn),
+            Status::Overloaded if !response.payload.is_empty() && call.needs_no_room() => {
+                self.violated(
+                    "I48",
+                    turn.ledger,
+                    "a request that adds nothing was refused for the quota".into(),
+                );
+            }
+            Status::Overloaded if response.payload == OVER_QUOTA => {
+                call.refusals += 1;
+                let end = if call.certainly_refused() { OperationEnd::Fail } else { OperationEnd::Info };
+                // This is a final result, like the refusal of a full store.
+                turn.ledger.served += 1;
+                if matches!(self.part, ClientRole::Probe { .. }) {
+                    self.verbs.is_over_quota = true;
+                    self.left = 1;
+                }
+                self.finish(index, end, cause, turn);
+            }
             Status::NotLeader | Status::Overloaded => {
                 call.refusals += 1;
                 // The call was sent to another node meanwhile.

@@ -137,6 +137,8 @@ impl PlannedOperation {
 
 /// Draws one client's operations.
 pub struct Verbs {
+    /// Whether the command of the probe was refused for the quota, so that it sends a removal.
+    pub(super) is_over_quota: bool,
     client: u64,
     workload: Workload,
     values: u64,
@@ -147,7 +149,7 @@ pub struct Verbs {
 impl Verbs {
     /// Creates the operations of `client`.
     pub fn new(client: u64, workload: Workload) -> Self {
-        Verbs { client, workload, values: 0, seen: BTreeMap::new() }
+        Verbs { is_over_quota: false, client, workload, values: 0, seen: BTreeMap::new() }
     }
 
     /// Returns a value that no other operation in the run writes.
@@ -186,6 +188,12 @@ impl Verbs {
 
     /// Creates the command that liveness is judged by. It uses its own list, after those of the workload.
     pub fn probe(&mut self) -> PlannedOperation {
+        if self.is_over_quota {
+            return PlannedOperation::command(
+                Key::Register(self.workload.registers as u16),
+                Function::Delete,
+            );
+        }
         let value = self.fresh();
         PlannedOperation::command(Key::List(self.workload.lists as u16), Function::Append { value })
     }

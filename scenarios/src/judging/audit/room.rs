@@ -73,7 +73,7 @@ pub(super) fn judge_admitted(
 ) -> Verdict {
     let is_refusal = |output: &Output| {
         matches!(output, Output::Respond { bytes, .. }
-            if Response::decode(bytes).is_ok_and(|response| response.status == Status::Overloaded))
+            if Response::decode(bytes).is_ok_and(|response| response.status == Status::Overloaded && response.payload.is_empty()))
     };
     if outputs.iter().any(is_refusal) {
         // A new leader cannot tell yet whether the group has been upgraded.

@@ -2,7 +2,7 @@
 //! connection is closed, within the bound. Only a limited share of the requests is refused as overload.
 
 use super::{Verdict, broken};
-use seedfast_core::client::{Response, Status};
+use seedfast_core::client::{OVER_QUOTA, Response, Status};
 use seedfast_core::{Duration, Instant, NodeId, SessionId};
 use seedfast_sim::{ClientId, ClientInput, ClientOutput};
 
@@ -78,7 +78,8 @@ impl Answers {
                     self.open.remove(place);
                 }
                 self.answered += u64::from(response.status != Status::NotLeader);
-                self.refused += u64::from(response.status == Status::Overloaded);
+                self.refused +=
+                    u64::from(response.status == Status::Overloaded && response.payload != OVER_QUOTA);
             }
             ClientInput::Closed { node, .. } => self.closed(client, *node),
             _ => {}

@@ -25,6 +25,7 @@ pub mod durability;
 pub mod elections;
 pub mod events;
 pub mod exactly_once;
+pub(crate) mod fit;
 pub mod handover;
 pub mod held;
 pub mod judge;

@@ -8,7 +8,7 @@
 //! all nodes; then the group has to serve only if a quorum is left, and no node may serve wrong data.
 
 use super::Mix;
-use crate::sampler::{Draws, MILLI, SECOND, Sketch, environment, faults, media};
+use crate::sampler::{Draws, MILLI, SECOND, Sketch, bounds, environment, faults, media};
 use crate::strange;
 use seedfast_sim::{Atlas, Caches, Fault, Nanos, Plan};
 use std::ops::Range;
@@ -187,6 +187,10 @@ fn snapshots(seed: u64) -> Plan {
     sketch.workload.commands = draws.of("commands").between(250, 400);
     sketch.workload.think_micros /= 2;
     media::small_journal(&mut sketch, &mut draws.of("small journal"));
+    let mut draw = draws.of("small areas");
+    if draw.percent(20) {
+        bounds::small_areas(&mut sketch, &mut draw);
+    }
     let when = when(&sketch);
     // One node is absent for so long that the others have truncated the log entries that it lacks.
     let mut draw = draws.of("absence");

@@ -101,16 +101,13 @@ pub fn large(sketch: &mut Sketch, draw: &mut Draw) {
         (Limits::DEFAULT.total as u64, Limits::DEFAULT.value as u64);
 }
 
-/// Makes the snapshot areas too small for the snapshots. The log has room for the whole run, so clients must not be
-/// affected.
+/// Makes the snapshot areas too small for what clients try to store, so that the state reaches its quota.
 pub fn small_areas(sketch: &mut Sketch, draw: &mut Draw) {
-    sketch.workload.area_percent = draw.between(3, 40);
-    // All replicas need the same medium, and so the same space: otherwise a snapshot might fit every device but one.
-    if sketch.workload.nvm != ALL_NVM {
+    sketch.workload.area_percent = draw.between(3, 25);
+    // Large sectors leave a fraction of what NVM holds, and the state may grow before the leader knows that.
+    if sketch.workload.nvm != ALL_NVM && sketch.workload.sector > 0 {
         sketch.workload.nvm = 0;
     }
-    sketch.workload.journal_kib = 4_096;
-    sketch.workload.log_kib = shipped().log_bytes >> 10;
 }
 
 /// Makes each sync take longer than an election timeout, for the whole run.

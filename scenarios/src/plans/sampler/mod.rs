@@ -170,6 +170,10 @@ impl Sketch {
     /// for twice the time that liveness allows, and the frame limit is at least what the largest batch needs.
     pub fn plan(mut self) -> Plan {
         // What depends on other settings is derived here, because no draw follows that could change them.
+        if self.workload.has_quota() {
+            let least = paxos_scene::least_area_percent(&self.workload);
+            self.workload.area_percent = self.workload.area_percent.max(least);
+        }
         let config = paxos_scene::config(self.nodes, &self.workload);
         let frame_limit = match self.frame_limit {
             // This stands for the world's default.

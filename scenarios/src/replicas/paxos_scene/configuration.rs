@@ -45,6 +45,15 @@ fn state_of(workload: &Workload) -> u64 {
     state.next_multiple_of(4096)
 }
 
+/// The lowest `area_percent` at which the quota's reserve holds the sessions and a few of the longest commands, as it
+/// does on every server.
+pub(crate) fn least_area_percent(workload: &Workload) -> u64 {
+    let longest = if workload.large_percent > 0 { segment_of(workload) } else { workload.padding };
+    let sessions = workload.sessions.min(workload.openings + 64);
+    let least = 12 * longest + 160 * sessions + 6 * workload.expiring_bytes();
+    (100 * least).div_ceil(state_of(workload)).min(100)
+}
+
 /// The size of a snapshot piece, in bytes: pieces are written, read and sent one at a time.
 fn piece_of(workload: &Workload) -> u64 {
     match workload.piece_bytes {
@@ -70,6 +79,7 @@ pub fn format_of(workload: &Workload) -> Options {
     }
     let (unit, segment) = (unit_of(workload), segment_of(workload));
     let area = (area_of(workload) * workload.area_percent / 100).next_multiple_of(4096);
+    let area = if workload.lacks_areas() { 0 } else { area };
     let segments = ((workload.journal_kib << 10) / segment) as u32;
     Options { copy: workload.copy_bytes.max(unit), area, segment, segments }
 }

@@ -17,6 +17,8 @@ impl PaxosScene {
         {
             return Err("this plan has RESP clients or other builds, which need the key-value store".into());
         }
+        // Liveness needs a command that is admitted, and generators need not have one for a state at its quota.
+        self.workload.area_percent = 100;
         self.builds.machine = Some(machine.clone());
         self.clients.iter_mut().for_each(|client| client.use_generators(machine));
         self.replay.machine = Box::new(CheckedMachine::new(machine));

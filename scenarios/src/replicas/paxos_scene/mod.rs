@@ -23,6 +23,7 @@ use crate::numbering::Numbering;
 use crate::old_device;
 use crate::oracles::calm::Calm;
 use crate::oracles::events::Events;
+use crate::oracles::fit::FittingSnapshots;
 use crate::oracles::held::LogSizes;
 use crate::oracles::leases::ExclusiveLeases;
 use crate::oracles::regular::RegularSnapshots;
@@ -283,6 +284,7 @@ impl Scene for PaxosScene {
         } else {
             replica()
         };
+        let process = FittingSnapshots::wrap(process, self.workload.has_quota());
         let process = self.numbering.translate(Straying::wrap(process, self.workload.stray));
         AddressBook::connect(self.addresses.as_ref(), node, process)
     }

@@ -35,8 +35,8 @@ impl CheckedMachine {
         CheckedMachine { machine: tested.initial(), restored: tested.initial(), tested: tested.clone() }
     }
 
-    /// Replaces the restored copy by that of the state after `command`.
-    fn restore(&mut self, time: WallTime, command: &[u8]) -> Verdict {
+    /// Replaces the restored copy by that of the state after `command`, whose length `growth` has `predicted`.
+    fn restore(&mut self, time: WallTime, command: &[u8], predicted: Option<u64>) -> Verdict {
         let wrong = |invariant, what: &str| {
             broken(invariant, format!("the snapshot of the state after {} {what}", shown(command)))
         };
@@ -46,6 +46,19 @@ impl CheckedMachine {
             let what =
                 format!("exceeds the {LONGEST_SNAPSHOT} bytes of a simulated device: generate less data");
             return wrong("workload", &what);
+        }
+        let bounds = [
+            ("snapshot_len", self.machine.snapshot_len()),
+            ("max_snapshot_len", self.machine.max_snapshot_len()),
+            ("growth", predicted),
+        ];
+        for (method, bound) in bounds {
+            if let Some(bound) = bound.filter(|bound| *bound < bytes.len() as u64) {
+                return wrong(
+                    "I48",
+                    &format!("has {} bytes, but at most {bound} by `{method}`", bytes.len()),
+                );
+            }
         }
         self.restored = self.tested.initial();
         if self.restored.restore(&bytes).is_err() {
@@ -92,6 +105,11 @@ impl ReferenceMachine for CheckedMachine {
             self.machine.refusal(reply);
             return Ok(());
         }
+        let predicted = self.machine.growth(command).map(|growth| {
+            let mut bytes = Vec::new();
+            self.machine.snapshot(&mut bytes);
+            self.machine.snapshot_len().unwrap_or(bytes.len() as u64).saturating_add(growth)
+        });
         self.machine.apply(time, command, reply);
         if let Some(name) = self.tested.violated(&self.machine) {
             return broken(name, format!("it does not hold after {}", shown(command)));
@@ -104,7 +122,7 @@ impl ReferenceMachine for CheckedMachine {
         if self.restored.digest() != self.machine.digest() {
             return diverged(command, "another effect");
         }
-        self.restore(time, command)
+        self.restore(time, command, predicted)
     }
 
     fn query(&self, query: &[u8], reply: &mut Vec<u8>) {

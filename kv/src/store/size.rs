@@ -1,0 +1,58 @@
+//! The length of the store's snapshot, and what a command adds to it. The replica's quota rests on both.
+
+use super::Store;
+use crate::command::Command;
+use crate::expiry::Expiry;
+use crate::lineage::Lineage;
+use crate::snapshot::{HEAD, REMOVAL};
+use crate::table::OVERHEAD;
+
+/// The length of a deadline, of the clock and of the digest.
+const WORD: usize = 8;
+/// The length of the longest integer in decimal form.
+const DIGITS: usize = 20;
+
+/// Returns the length of a number in LEB128.
+fn leb128_len(number: u64) -> usize {
+    number.max(1).ilog2() as usize / 7 + 1
+}
+
+impl Store {
+    /// Returns an upper bound of the snapshot's length.
+    pub(super) fn encoded_len(&self) -> usize {
+        let table = &self.table;
+        // The limit of a legacy store leaves out the type, the revision and the two lengths of each entry.
+        let uncounted = match table.lineage() {
+            Lineage::Current => 0,
+            Lineage::Legacy => OVERHEAD - WORD,
+            Lineage::Migrated => {
+                let numbers = [table.revision(), table.longest_key() as u64, table.largest() as u64];
+                1 + numbers.into_iter().map(leb128_len).sum::<usize>()
+            }
+        };
+        HEAD + REMOVAL * table.removals().len() + table.bytes() + uncounted * table.len() + 2 * WORD
+    }
+
+    /// Returns an upper bound of what a command adds to the entries now.
+    pub(super) fn growth_by(&self, command: &[u8]) -> usize {
+        let stored = |key: &[u8], length: usize| match self.table.get(key) {
+            Some(old) => length.saturating_sub(old.size()),
+            None => OVERHEAD + key.len() + length,
+        };
+        let deadline = |expiry| if matches!(expiry, Expiry::Never | Expiry::Keep) { 0 } else { WORD };
+        match Command::decode(command) {
+            Ok(Command::Set { key, value, expiry, .. }) => stored(key, value.len() + deadline(expiry)),
+            Ok(Command::MultiSet { pairs }) => {
+                pairs.pairs().map(|(key, value)| stored(key, value.len())).sum()
+            }
+            Ok(Command::IncrementBy { key, .. }) => stored(key, DIGITS),
+            Ok(Command::Expire { expiry, .. }) => deadline(expiry),
+            Ok(Command::Transaction { commands, .. }) => {
+                commands.iter().map(|part| self.growth_by(part)).sum()
+            }
+            Ok(Command::Delete { .. } | Command::Take { .. } | Command::Flush) | Err(_) => 0,
+            Ok(other) if other.is_read_only() => 0,
+            Ok(_) => OVERHEAD + command.len(),
+        }
+    }
+}

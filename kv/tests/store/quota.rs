@@ -1,0 +1,222 @@
+//! States that would outgrow their snapshot areas (I48): of stores, and of machines that report nothing about their size.
+
+use crate::common::{Op, apply, ops, snapshot};
+use proptest::{prop_assert, proptest};
+use seedfast_core::client::{NEAR_QUOTA, OVER_QUOTA, Response, Status, Verb};
+use seedfast_core::codec::Malformed;
+use seedfast_core::journal::Options;
+use seedfast_core::machine::{Buffered, Chunk, ChunkedMachine};
+use seedfast_core::paxos::{QuotaStatus, founding};
+use seedfast_core::{Duration, Geometry, NodeId, SessionId, WallTime};
+use seedfast_kv::{Limits, Store};
+use seedfast_testkit::cluster::{CLUSTER, GROUP, TestCluster};
+use seedfast_testkit::device::MemoryDevice;
+use seedfast_testkit::pile::Pile;
+
+const DEVICE: Geometry = Geometry::disk(2 << 20);
+const LAYOUT: Options = Options { copy: 512, area: 128 << 10, segment: 64 << 10, segments: 16 };
+const FLUSH: &[u8] = &[22];
+
+/// A [`Pile`] with only the required methods of a chunked machine.
+#[derive(Default)]
+struct ChunkedPile(Buffered<Pile>);
+
+impl ChunkedMachine for ChunkedPile {
+    fn apply(&mut self, time: WallTime, command: &[u8], reply: &mut Vec<u8>) {
+        self.0.apply(time, command, reply);
+    }
+    fn query(&self, query: &[u8], reply: &mut Vec<u8>) {
+        self.0.query(query, reply);
+    }
+    fn digest(&self) -> u64 {
+        self.0.digest()
+    }
+    fn freeze(&mut self) {
+        self.0.freeze();
+    }
+    fn chunk(&mut self, most: usize, bytes: &mut Vec<u8>) -> Chunk {
+        self.0.chunk(most, bytes)
+    }
+    fn thaw(&mut self) {
+        self.0.thaw();
+    }
+    fn restore_begin(&mut self) {
+        self.0.restore_begin();
+    }
+    fn restore_chunk(&mut self, bytes: &[u8]) -> Result<(), Malformed> {
+        self.0.restore_chunk(bytes)
+    }
+    fn restore_check(&self) -> Result<(), Malformed> {
+        self.0.restore_check()
+    }
+    fn restore_end(&mut self) -> Result<(), Malformed> {
+        self.0.restore_end()
+    }
+}
+
+struct SmallGroup<M>(TestCluster<M>);
+
+impl<M: ChunkedMachine + Default> SmallGroup<M> {
+    fn new() -> Self {
+        SmallGroup(TestCluster::on(3, DEVICE, &LAYOUT, |config| {
+            config.batch_bytes = 8 << 10;
+            config.window = 4;
+            config.piece_bytes = 8 << 10;
+            config.least_version = 3;
+        }))
+    }
+
+    /// Sends a request until it has a final result. Returns the session of the response, or `None` if it is over the quota.
+    fn call(&mut self, verb: Verb, session: SessionId, payload: &[u8]) -> Option<SessionId> {
+        for _ in 0..400 {
+            let leader = self.0.elect();
+            self.0.request(leader, verb, session, 1, payload);
+            self.0.run(Duration::from_millis(5));
+            let frame = self.0.responses.pop().expect("the leader responds");
+            let response = Response::decode(&frame).expect("it is valid");
+            match (response.status, response.payload) {
+                (Status::Done, _) => return Some(response.session),
+                (Status::Overloaded, OVER_QUOTA) => return None,
+                (Status::Overloaded, NEAR_QUOTA) => {}
+                _ => panic!("{response:?}"),
+            }
+        }
+        panic!("a request has no final result after two seconds");
+    }
+
+    fn admits(&mut self, command: &[u8]) -> bool {
+        self.call(Verb::Once, SessionId::NONE, command).is_some()
+    }
+
+    /// Sends commands until one is refused, and returns the number of the others.
+    fn fill(&mut self, command: impl Fn(u32) -> Vec<u8>) -> u32 {
+        (0..5_000).find(|number| !self.admits(&command(*number))).expect("the quota is reached")
+    }
+
+    fn quotas(&mut self) -> Vec<QuotaStatus> {
+        self.0.run(Duration::from_secs(3));
+        self.0.nodes.iter().map(|node| node.replica.quota().expect("it runs")).collect()
+    }
+
+    /// Checks that a full group raises the alarm, elects and reads, and has room again after `shrink`.
+    fn recovers(&mut self, is_oversized: bool, grow: &[u8], shrink: &[u8]) {
+        for _ in 0..4 {
+            let quotas = self.quotas();
+            assert!(
+                quotas.iter().all(|quota| quota.is_near() && quota.is_oversized == is_oversized),
+                "{quotas:?}"
+            );
+            assert!(!self.admits(grow));
+            assert!(self.call(Verb::Query, SessionId::NONE, &[13]).is_some());
+            let leader = self.0.elect();
+            self.0.restart_with(leader, |_| ());
+        }
+        let session = self.call(Verb::OpenSession, SessionId::NONE, &[]).expect("a session is opened");
+        assert!(self.call(Verb::Command, session, shrink).is_some());
+        let quotas = self.quotas();
+        assert!(quotas.iter().all(|quota| !quota.is_near() && !quota.is_oversized), "{quotas:?}");
+        assert!(self.admits(grow));
+    }
+}
+
+fn set(key: u32) -> Vec<u8> {
+    Op::set(key.to_le_bytes(), [1; 2_000]).encoded()
+}
+
+/// I48: the state fits.
+#[test]
+fn a_store_without_a_cap_stops_at_the_quota_and_goes_on_with_what_adds_nothing() {
+    let mut group = SmallGroup::<Store>::new();
+    let stored = group.fill(set);
+    assert!(u64::from(stored) * 2_000 > LAYOUT.area / 2, "{stored}");
+    // These take more than the whole log.
+    assert!((0..600).all(|_| group.admits(&set(0))));
+    group.recovers(false, &set(stored), FLUSH);
+}
+
+#[test]
+fn commands_in_flight_count() {
+    let mut group = SmallGroup::<Store>::new();
+    let stored = group.fill(set);
+    assert!(group.admits(&Op::Delete(vec![vec![0; 4]]).encoded()));
+    let leader = group.0.elect();
+    (0..3).for_each(|more| group.0.request(leader, Verb::Once, SessionId::NONE, 1, &set(stored + more)));
+    group.0.run(Duration::from_millis(10));
+    assert_eq!(group.0.statuses(), [Status::Overloaded, Status::Overloaded, Status::Done]);
+}
+
+#[test]
+fn replies_that_sessions_keep_count() {
+    let mut group = SmallGroup::<Store>::new();
+    assert!(group.admits(&set(0)));
+    let refused = (0..64).find(|_| {
+        let session = group.call(Verb::OpenSession, SessionId::NONE, &[]).expect("a session is opened");
+        group.call(Verb::Command, session, &Op::Get(vec![0; 4]).encoded()).is_none()
+    });
+    assert!(refused > Some(32), "{refused:?}");
+}
+
+#[test]
+fn the_smallest_area_of_the_members_sets_the_quota() {
+    for small in 0..3 {
+        let mut group = SmallGroup::<Store>::new();
+        let layout = Options { area: LAYOUT.area / 4, ..LAYOUT };
+        group.0.nodes[small].device =
+            MemoryDevice::formatted(&founding(CLUSTER, GROUP, NodeId(small as u8)), DEVICE, &layout);
+        group.quotas();
+        let stored = group.fill(set);
+        assert!(u64::from(stored) * 2_000 < layout.area, "{stored}");
+        group.recovers(false, &set(stored), FLUSH);
+    }
+}
+
+#[test]
+fn a_machine_with_five_methods_is_measured_and_its_commands_are_tried() {
+    // The second command is shorter than the one that shrinks, and adds twice what it takes in the log.
+    for grow in [&[b'x'; 2_000][..], b"90"] {
+        let mut group = SmallGroup::<Buffered<Pile>>::new();
+        group.fill(|_| grow.to_vec());
+        group.recovers(false, grow, b"clear");
+    }
+}
+
+#[test]
+fn a_chunked_machine_that_reports_nothing_is_measured_and_shrinks_by_a_short_command() {
+    let mut group = SmallGroup::<ChunkedPile>::new();
+    for length in [2_000, 65] {
+        group.fill(|_| vec![b'x'; length]);
+    }
+    group.recovers(false, &[b'x'; 65], b"clear");
+}
+
+#[test]
+fn a_state_that_outgrows_its_area_in_one_step_can_still_shrink() {
+    fn outgrow<M: ChunkedMachine + Default>() {
+        let mut group = SmallGroup::<M>::new();
+        assert!(group.admits(b"200000"));
+        group.fill(|_| vec![b'x'; 2_000]);
+        // Queries in the log must leave room for the removal.
+        while group.call(Verb::QueryInLog, SessionId::NONE, &[0; 8_000]).is_some() {}
+        group.recovers(true, &[b'x'; 2_000], b"clear");
+    }
+    outgrow::<Buffered<Pile>>();
+    outgrow::<ChunkedPile>();
+}
+
+proptest! {
+    #[test]
+    fn every_kind_of_store_reports_its_size_and_growth(ops in ops(30), lineage in 0..3) {
+        let mut store = if lineage == 0 { Store::new() } else { Store::legacy(Limits::DEFAULT) };
+        if lineage == 2 {
+            store.migrate();
+        }
+        for command in ops.iter().map(Op::encoded) {
+            let predicted = store.bytes() as u64 + store.growth(&command).expect("it is known");
+            apply(&mut store, &command);
+            prop_assert!(store.bytes() as u64 <= predicted);
+            let length = snapshot(&store).len();
+            let reported = store.snapshot_len().expect("it is known") as usize;
+            prop_assert!((length..=length + 20 + 3 * store.len()).contains(&reported), "{length} {reported}");
+        }
+    }
+}
