@@ -244,8 +244,6 @@ impl Monitor {
             for (logged, replica) in logged.iter_mut().zip(replicas) {
                 logged.update(replica, service.leader(replica.group()), identity.node);
                 logged.alarms.update(replica, runtime.now().monotonic);
-                replica
-                    .store(|store| logged.capacity.update(store, replica.label(), runtime.now().monotonic));
             }
             let is_led = replicas.iter().all(|replica| replica.get().leader().is_some());
             // Until the next configuration has a leader, this replica may have the only copy of the last writes.

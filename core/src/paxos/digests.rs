@@ -10,6 +10,7 @@ use super::wire::DigestFrame;
 use crate::id::{NodeId, PeerSet};
 use crate::machine::ChunkedMachine;
 use crate::outbox::Outbox;
+use alloc::collections::BTreeMap;
 
 /// Number of heartbeats for each comparison: a second by default.
 const HEARTBEATS: u8 = 20;
@@ -22,9 +23,22 @@ pub(crate) struct DigestCheck {
     pending: Option<DigestFrame>,
     /// The peers whose states differed at the last comparison.
     pub(crate) differing: PeerSet,
+    /// The longest snapshot that each replica can store, as far as it is known. The quota needs the smallest.
+    pub(crate) areas: BTreeMap<NodeId, u64>,
 }
 
 impl DigestCheck {
+    /// Returns the member with the smallest snapshot area and its capacity, which is 0 if none has an area.
+    pub(crate) fn smallest_area(&self, acceptor: &Acceptor) -> (NodeId, u64) {
+        let known = acceptor
+            .members
+            .all()
+            .with(acceptor.me)
+            .iter()
+            .filter_map(|node| Some((node, *self.areas.get(&node)?)));
+        known.min_by_key(|(_, capacity)| *capacity).unwrap_or((acceptor.me, 0))
+    }
+
     /// Counts a heartbeat of this replica, whose machine has applied the slots below `slot`.
     pub(crate) fn on_heartbeat(
         &mut self,
@@ -37,7 +51,15 @@ impl DigestCheck {
         let peers = acceptor.members.all().without(acceptor.me);
         if self.heartbeats == 0 && acceptor.has_state && !peers.is_empty() {
             let (address, sender) = (acceptor.address(), acceptor.me);
-            DigestFrame { address, sender, slot, digest: machine.digest(), differs: None }.send(peers, out);
+            DigestFrame {
+                address,
+                sender,
+                slot,
+                digest: machine.digest(),
+                differs: None,
+                area: self.smallest_area(acceptor),
+            }
+            .send(peers, out);
         }
     }
 
@@ -46,8 +68,15 @@ impl DigestCheck {
         let Ok(frame) = DigestFrame::decode(frame) else { return };
         let (own, theirs) = (acceptor.address(), frame.address);
         let is_member = frame.sender == from && acceptor.members.all().iter().any(|member| member == from);
+        if !is_member || (theirs.cluster, theirs.group) != (own.cluster, own.group) {
+            return;
+        }
+        if let (node, capacity @ 1..) = frame.area
+            && node != acceptor.me
+        {
+            self.areas.insert(node, capacity);
+        }
         match frame.differs {
-            _ if !is_member || (theirs.cluster, theirs.group) != (own.cluster, own.group) => {}
             Some(true) => self.differing = self.differing.with(from),
             Some(false) => self.differing = self.differing.without(from),
             // A follower that always lags would never reach the slot of the newest digest.
@@ -71,7 +100,9 @@ impl DigestCheck {
             // A follower is compared only with its leader, so its other results would never be renewed.
             self.differing = if differs { leader } else { PeerSet::EMPTY };
             out.sometimes(true, "digests-compared");
-            DigestFrame { sender: acceptor.me, digest, differs: Some(differs), ..theirs }.send(leader, out);
+            let area = (acceptor.me, self.areas.get(&acceptor.me).copied().unwrap_or(0));
+            DigestFrame { sender: acceptor.me, digest, area, differs: Some(differs), ..theirs }
+                .send(leader, out);
         }
     }
 }

@@ -70,7 +70,7 @@ fn first_interval(capacity: u64) -> u64 {
 /// The size of the state, and the growth that was admitted.
 #[derive(Default)]
 pub(crate) struct Quota {
-    /// The length of the longest snapshot that fits; 0 if there is no quota.
+    /// The length of the longest snapshot that fits on every member; 0 if there is no quota.
     capacity: u64,
     /// Whether only snapshots show the size of the state.
     needs_snapshots: bool,
@@ -91,9 +91,17 @@ pub(crate) struct Quota {
 
 impl Quota {
     pub(crate) fn new(capacity: u64, machine: &impl ChunkedMachine) -> Self {
-        let needs_snapshots = capacity > 0 && machine.snapshot_len().is_none();
+        let needs_snapshots = machine.snapshot_len().is_none();
         let measured = StateMeasurement { interval: first_interval(capacity), ..StateMeasurement::default() };
         Quota { capacity, needs_snapshots, measured, ..Quota::default() }
+    }
+
+    /// Adopts the capacity of the smallest area in the group.
+    pub(crate) fn resize(&mut self, capacity: u64) {
+        if self.capacity > 0 && self.capacity != capacity {
+            self.capacity = capacity;
+            self.measured.interval = 0;
+        }
     }
 
     /// The quota of the machine. The rest of the area is for the sessions, and for errors of the estimates.
@@ -180,12 +188,7 @@ impl Snapshots {
         {
             return Ok(0);
         }
-        self.quota.enter_term(
-            leader.ballot,
-            service.applied()..leader.next(),
-            &acceptor.log,
-            &service.machine,
-        );
+        self.quota.enter_term(leader, &acceptor.log, service);
         let is_filled = |quarters| turn.storage.is_filled(quarters, acceptor.log.bytes(), &acceptor.config);
         let result = self.quota.decide(request, service, turn.now, is_filled);
         turn.out.sometimes(result == Err(OVER_QUOTA), "over-quota");
@@ -211,24 +214,20 @@ impl Quota {
         self.capacity > 0 && (self.misfits > 0 || !is_bounded())
     }
 
-    /// Counts the proposals in `slots` that a new leader took over, unless that was done in this term.
-    fn enter_term(
-        &mut self,
-        term: Ballot,
-        slots: core::ops::Range<Slot>,
-        log: &Log,
-        machine: &impl ChunkedMachine,
-    ) {
-        if core::mem::replace(&mut self.term, term) == term {
+    /// Counts the values that a new leader took over, unless that was done in this term.
+    fn enter_term<M: ChunkedMachine>(&mut self, leader: &Leader, log: &Log, service: &Service<M>) {
+        if core::mem::replace(&mut self.term, leader.ballot) == leader.ballot {
             return;
         }
         self.pending.clear();
         self.pending_bytes = 0;
-        for (offset, cell) in (0..).zip(log.range(slots.start, slots.end)) {
-            let value = cell.chosen.as_ref().unwrap_or(&cell.vote);
+        let proposed = log
+            .range(service.applied(), leader.next())
+            .map(|cell| cell.chosen.as_ref().unwrap_or(&cell.vote));
+        for (slot, value) in (service.applied().0..).map(Slot).zip(proposed).chain(leader.inherited()) {
             for command in commands_of(&value.bytes).unwrap_or_default() {
-                let growth = machine.growth(command).unwrap_or_else(|| self.estimate(command));
-                self.reserve(slots.start.plus(offset), growth);
+                let growth = service.machine.growth(command).unwrap_or_else(|| self.estimate(command));
+                self.reserve(slot, growth);
             }
         }
     }

@@ -259,9 +259,12 @@ impl<M: ChunkedMachine> Replica<M> {
                         core::mem::replace(&mut self.state, ReplicaState::Created)
                 {
                     let mut running = Box::new(restart.finish(now, &self.config, out)?);
-                    if self.has_quota {
-                        let capacity = running.storage.journal.area_capacity(self.config.piece_bytes.into());
-                        running.snapshots.quota = Quota::new(capacity, &self.service.machine);
+                    let capacity = running.storage.journal.area_capacity(self.config.piece_bytes.into());
+                    if capacity > 0 {
+                        running.paxos.digests.areas.insert(running.paxos.acceptor.me, capacity);
+                        if self.has_quota {
+                            running.snapshots.quota = Quota::new(capacity, &self.service.machine);
+                        }
                     }
                     // This installs the snapshot, and applies the decided slots after it.
                     running.follow_up(&mut self.service, now, out)?;

@@ -79,6 +79,7 @@ impl Running {
         match input {
             Input::Receive { from, kind: DigestFrame::KIND, frame, .. } => {
                 paxos.digests.receive(&paxos.acceptor, from, &frame);
+                snapshots.quota.resize(paxos.digests.smallest_area(&paxos.acceptor).1);
                 paxos.digests.compare(&paxos.acceptor, &service.machine, service.applied(), turn.out);
             }
             Input::Receive { from, kind, frame, .. } => receive(paxos, snapshots, turn, from, kind, &frame),
@@ -307,13 +308,9 @@ fn request<M: ChunkedMachine>(
                 waiter.respond(status, Some(acceptor.me), &reply, turn.out);
                 return Ok(());
             }
-            let growth = match snapshots.admit(leader, acceptor, service, turn, &request) {
-                Ok(growth) => growth,
-                Err(why) => {
-                    waiter.respond(Status::Overloaded, Some(acceptor.me), why, turn.out);
-                    return Ok(());
-                }
-            };
+            let admitted = snapshots.admit(leader, acceptor, service, turn, &request);
+            let refuse = |why| waiter.respond(Status::Overloaded, Some(acceptor.me), why, turn.out);
+            let Ok(growth) = admitted.map_err(refuse) else { return Ok(()) };
             // A copy of a command that is still in flight is proposed as well. In a session only the first copy has an
             // effect, and the second gets its reply from the table (I13).
             let command = BatchCommand {
@@ -376,6 +373,7 @@ impl Running {
                 storage.begin_epoch(next.epoch);
             }
             StorageTurn { now, storage, effects, out }.step(|turn| paxos.enter(turn, next));
+            snapshots.quota.resize(paxos.digests.smallest_area(&paxos.acceptor).1);
         }
         let tasks = core::mem::take(&mut effects.tasks);
         if tasks.free_room {

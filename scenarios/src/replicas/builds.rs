@@ -51,11 +51,7 @@ impl Builds {
             && usize::from(node.0) < config.voters.len()
             && (now == 0 || is_odd || workload.legacy == 1);
         if is_old {
-            return Box::new(OldBuild::new(
-                workload,
-                config,
-                initial_store(workload, limits),
-            ));
+            return Box::new(OldBuild::new(workload, config, initial_store(workload, limits)));
         }
         if workload.legacy == 1 {
             config.least_version = config.newest_version;

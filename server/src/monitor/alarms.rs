@@ -1,5 +1,6 @@
 //! Alarms: conditions of a group that need an operator. Each appears in the log, the metrics and the status.
 
+use super::capacity;
 use crate::shared_replica::SharedReplica;
 use seedfast_core::{Duration, Instant};
 use std::collections::BTreeMap;
@@ -9,7 +10,12 @@ use tracing::{info, warn};
 type AlarmCheck = fn(&SharedReplica) -> Option<String>;
 
 /// The name and the condition of each alarm.
-pub(super) const ALARMS: [(&str, AlarmCheck); 1] = [("state_differs", state_differs)];
+pub(super) const ALARMS: [(&str, AlarmCheck); 4] = [
+    ("state_differs", state_differs),
+    ("quota", capacity::near_quota),
+    ("store_full", capacity::store_full),
+    ("snapshot_too_large", capacity::snapshot_too_large),
+];
 
 /// Minimum interval between two warnings of one alarm, because a condition may come and go.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);

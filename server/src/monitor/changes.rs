@@ -1,7 +1,6 @@
 //! Log messages about changes in one group.
 
 use super::alarms::AlarmLog;
-use super::capacity::CapacityLog;
 use crate::shared_replica::SharedReplica;
 use seedfast_core::paxos::{ReplicaStatus, Slot};
 use seedfast_core::{NodeId, PeerSet};
@@ -16,7 +15,6 @@ pub(super) struct LoggedState {
     outdated: PeerSet,
     refused: Option<Slot>,
     pub(super) alarms: AlarmLog,
-    pub(super) capacity: CapacityLog,
 }
 
 impl LoggedState {

@@ -84,6 +84,8 @@ impl Monitor {
                 "log_bytes": status.log_bytes,
                 "keys": keys,
                 "stored_bytes": bytes,
+                "state_bytes": replica.quota().map(|quota| quota.used),
+                "state_bytes_limit": replica.quota().map(|quota| quota.limit),
                 "priority": status.steering.priority,
                 "drained": status.steering.is_drained,
                 "lease": replica.has_lease(runtime.now()),

@@ -11,7 +11,7 @@ use std::fmt::Write;
 type GroupMetric = fn(&Replica<BoxedMachine>, &ReplicaStatus) -> u64;
 
 /// The name, the description and the value of each metric of a group.
-const OF_A_GROUP: [(&str, &str, GroupMetric); 16] = [
+const OF_A_GROUP: [(&str, &str, GroupMetric); 18] = [
     ("drained", "Whether this replica leads only if no other one can.", |_, status| {
         status.steering.is_drained.into()
     }),
@@ -41,6 +41,12 @@ const OF_A_GROUP: [(&str, &str, GroupMetric); 16] = [
         "Whether the store is so close to its limit that it may refuse a command.",
         |replica, _| of_store(replica.machine(), capacity::is_full).into(),
     ),
+    ("state_bytes", "Bytes of the state in a snapshot.", |replica, _| {
+        replica.quota().map_or(0, |quota| quota.used)
+    }),
+    ("state_bytes_limit", "Bytes up to which the state may grow.", |replica, _| {
+        replica.quota().map_or(0, |quota| quota.limit)
+    }),
     ("foreign_frames_total", "Refused frames of another cluster or group.", |replica, _| {
         replica.foreign_frames()
     }),

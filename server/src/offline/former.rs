@@ -122,14 +122,15 @@ mod tests {
     use crate::cli::MemberArgs;
     use crate::cluster::Cluster;
     use crate::identity::journal;
-    use crate::offline::medium::Shielded;
     use crate::offline::{backup, cli, open};
     use seedfast_core::client::{Status, Verb};
-    use seedfast_core::machine::{BoxedMachine, Buffered};
+    use seedfast_core::machine::{BoxedMachine, Buffered, ChunkedMachine};
     use seedfast_core::{Duration, Geometry, NodeId, PeerSet, SessionId};
     use seedfast_kv::shipped::SMALLEST;
     use seedfast_testkit::cluster::{CLUSTER, GROUP, TestCluster};
+    use seedfast_testkit::fixtures::Fixture;
     use seedfast_testkit::pile::Pile;
+    use seedfast_testkit::sum::Sum;
 
     /// Returns the journal of a replica without a quota whose log is full for good, and the size of its state.
     fn wedged() -> (Vec<u8>, usize) {
@@ -155,40 +156,62 @@ mod tests {
         (node.device.bytes, node.replica.machine().get().0)
     }
 
+    /// Backs up the journals of these nodes and restores them together. Returns the replica that starts from the result.
+    fn enlarged<M: ChunkedMachine + Default + 'static>(
+        journals: &[(u8, Vec<u8>)],
+        mebibytes: u64,
+    ) -> Result<OfflineReplica<Fresh>, ExitError> {
+        let directory = tempfile::tempdir().expect("it is created");
+        let machine = ServedMachine::named("own", || BoxedMachine::new(M::default()));
+        let cluster: Cluster = "0=127.0.0.1:1,1=127.0.0.1:2,2=127.0.0.1:3".parse().expect("it is valid");
+        let mut backups = Vec::new();
+        for (id, bytes) in journals {
+            let [data, to] = ["old", "saved"].map(|name| directory.path().join(format!("{name}-{id}")));
+            let founder = DirectoryIdentity::founder(NodeId(*id), &cluster, None, SMALLEST, 1, machine.name);
+            format::make(&DirectoryIdentity { cluster: CLUSTER, ..founder }, &data)?;
+            fs::write(journal(&data), bytes).expect("it is written");
+            backups.push(to.clone());
+            backup(&cli::Backup { data, to }, &machine)?;
+        }
+        let options = cli::Restore {
+            backups,
+            data: directory.path().join("new"),
+            who: MemberArgs { id: NodeId(0), cluster },
+            found: Some("larger".into()),
+            replace: false,
+            size: Some(mebibytes << 20),
+            nvm: false,
+        };
+        restore::run(&options, &machine)?;
+        let metadata = open(&options.data)?.examine(0, None, &mut |_| ()).metadata.expect("it is sound");
+        let file = OpenOptions::new().read(true).write(true).open(journal(&options.data)).expect("it opens");
+        let medium = Fresh(file, dry::range(0, mebibytes << 20));
+        let (replica, status) = OfflineReplica::begin(medium, &metadata, &machine).expect("it starts");
+        assert_eq!(status.snapshot, status.applied, "the log is empty");
+        assert!(replica.quota().is_some_and(|quota| !quota.is_near()));
+        Ok(replica)
+    }
+
     #[test]
     fn a_users_machine_with_a_full_log_moves_to_a_larger_journal() {
         seedfast_testkit::needs_io_uring!();
-        let directory = tempfile::tempdir().expect("it is created");
-        let [old, saved, new] = ["old", "saved", "new"].map(|name| directory.path().join(name));
-        let machine = ServedMachine::named("pile", || BoxedMachine::new(Buffered::new(Pile(0))));
-        let members: Cluster = "0=127.0.0.1:1".parse().expect("it is valid");
-        let founder = DirectoryIdentity::founder(NodeId(0), &members, None, SMALLEST, 1, machine.name);
-        format::make(&DirectoryIdentity { cluster: CLUSTER, ..founder }, &old).expect("it is formatted");
         let (bytes, state) = wedged();
-        fs::write(journal(&old), bytes).expect("it is written");
-
-        backup(&cli::Backup { data: old, to: saved.clone() }, &machine).expect("it is saved");
-        let restore = |mebibytes: u64| {
-            let options = cli::Restore {
-                backups: vec![saved.clone()],
-                data: new.clone(),
-                who: MemberArgs { id: NodeId(0), cluster: members.clone() },
-                found: Some("larger".into()),
-                replace: false,
-                size: Some(mebibytes << 20),
-                nvm: false,
-            };
-            restore::run(&options, &machine)
-        };
-        let refusal = restore(32).expect_err("it is too small").to_string();
+        let journals = [(0, bytes)];
+        let refusal = enlarged::<Buffered<Pile>>(&journals, 17).err().expect("it is too small").to_string();
         assert!(refusal.contains("give a larger --size"), "{refusal}");
-        restore(128).expect("it is restored");
+        let replica = enlarged::<Buffered<Pile>>(&journals, 128).expect("it is restored");
+        assert_eq!(replica.quota().map(|quota| quota.used), Some(state as u64));
+    }
 
-        let restored = open(&new).expect("it opens");
-        let metadata = restored.examine(0, None, &mut |_| ()).metadata.expect("it is sound");
-        let (replica, status) =
-            OfflineReplica::begin(Shielded::new(&*restored.source), &metadata, &machine).expect("it starts");
-        let quota = replica.quota().expect("it has one");
-        assert_eq!((quota.used, quota.is_near(), status.snapshot), (state as u64, false, status.applied));
+    #[test]
+    fn a_majority_of_the_journals_that_a_release_has_filled_moves_to_larger_ones() {
+        seedfast_testkit::needs_io_uring!();
+        let fixture = Fixture::at(concat!(env!("CARGO_MANIFEST_DIR"), "/../kv/tests/journals"));
+        let journals = |name: &str| [0, 2].map(|id| (id, fixture.read(&format!("{name}-{id}"))));
+        let outgrown = enlarged::<Store>(&journals("outgrown"), 64).expect("it is restored");
+        assert!(outgrown.store(Store::bytes) > 6 << 20);
+        // The two followers hold 13 acknowledged writes as votes around their gaps.
+        let mut replica = enlarged::<Sum>(&journals("gaps"), 32).expect("it is restored");
+        assert!(replica.process(Input::EndOfBurst).expect("it runs").applied.0 > 13);
     }
 }

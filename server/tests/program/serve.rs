@@ -178,9 +178,10 @@ fn a_replica_reports_that_its_store_is_full_and_that_it_has_room_again() {
     let refused = (0..20).find(|key| cluster.ask(&["SET", &key.to_string(), &value]).starts_with("-OOM"));
     assert_eq!(refused, Some(12));
     cluster.wait_for_log(0, "the store is full");
+    cluster.wait_for_log(0, "bytes of its quota");
     shows(1);
     assert_eq!(cluster.ask(&["DEL", "0", "1"]), "2");
-    assert_eq!(cluster.wait_for_log(0, "the store has room again").matches("the store is full").count(), 1);
+    assert_eq!(cluster.wait_for_log(0, "the alarm is cleared").matches("the store is full").count(), 1);
     shows(0);
 }
 

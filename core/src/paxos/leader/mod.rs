@@ -248,6 +248,11 @@ impl Leader {
         self.peers.iter().find(|peer| peer.node == voter).map(|peer| peer.last_reply)
     }
 
+    /// The values of earlier leaders that are not proposed yet.
+    pub(crate) fn inherited(&self) -> impl Iterator<Item = (Slot, &Value)> {
+        self.inherited.iter().map(|(slot, value, _)| (*slot, value))
+    }
+
     /// The slot of the next proposal: all slots below it were proposed.
     pub(crate) fn next(&self) -> Slot {
         self.next

@@ -9,7 +9,7 @@ use crate::outbox::Outbox;
 use crate::paxos::{NEWEST_VERSION, Slot};
 use crate::{Buffer, Output};
 
-/// The usual header, then `slot u64 | digest u64 | 0 from a leader, 1 if equal, 2 if different`.
+/// The usual header, then `slot u64 | digest u64 | 0 from a leader, 1 if equal, 2 if different | node u8 | capacity u64`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DigestFrame {
@@ -23,6 +23,9 @@ pub struct DigestFrame {
     pub digest: u64,
     /// In the reply to a leader, whether the two digests differ.
     pub differs: Option<bool>,
+    /// A member and the longest snapshot that it can store, or 0 without an area. A leader names the member with the
+    /// smallest area, and a follower itself.
+    pub area: (NodeId, u64),
 }
 
 impl DigestFrame {
@@ -41,6 +44,8 @@ impl DigestFrame {
         bytes.u64(self.slot.0);
         bytes.u64(self.digest);
         bytes.u8(self.differs.map_or(0, |differs| 1 + u8::from(differs)));
+        bytes.u8(self.area.0.0);
+        bytes.u64(self.area.1);
         let (checksum, checked) = bytes.split_at_mut(8);
         checksum.copy_from_slice(&xxh3_64(checked).to_le_bytes());
         frame.freeze()
@@ -60,7 +65,8 @@ impl DigestFrame {
         let address = Address { group, cluster: ClusterId(fields.u128()?), epoch: fields.u32()? };
         let (slot, digest) = (Slot(fields.u64()?), fields.u64()?);
         let differs = fields.u8()?.checked_sub(1).map(|result| result > 0);
-        fields.end().map(|()| DigestFrame { address, sender, slot, digest, differs })
+        let area = (NodeId(fields.u8()?), fields.u64()?);
+        fields.end().map(|()| DigestFrame { address, sender, slot, digest, differs, area })
     }
 
     pub(crate) fn send(&self, to: PeerSet, out: &mut Outbox) {

@@ -63,9 +63,7 @@ impl CallResults {
     fn decode(settings: &[u8]) -> Result<Self, Malformed> {
         let mut fields = Reader::new(settings);
         let count = fields.u64()?;
-        let mut answers = CallResults {
-            is_legacy: count & LEGACY != 0, ..CallResults::default()
-        };
+        let mut answers = CallResults { is_legacy: count & LEGACY != 0, ..CallResults::default() };
         for _ in 0..count & !LEGACY {
             answers.digests.push((fields.u64()?, fields.u64()?));
         }
