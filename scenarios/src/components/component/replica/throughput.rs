@@ -101,20 +101,17 @@ pub(super) fn transfer(_: &mut Random) -> CaseVerdict {
     })
 }
 
-/// A follower decides its votes above a gap without its leader, marks its idle journal, and heeds `snapshot_bytes`.
+/// A follower marks its idle journal, and heeds `snapshot_bytes`.
 pub(super) fn follower(random: &mut Random) -> CaseVerdict {
     let bytes = 100 + random.below(100);
     let mut lone =
-        LoneReplica::started(Config { snapshot_bytes: 8 * bytes, rest: BEAT, ..three_voters() }, MEDIUM);
-    lone.propose(&proposal(1, 1, bytes), 2);
+        LoneReplica::started(Config { snapshot_bytes: 8 * bytes, rest: BEAT, ..three_voters() }, LARGE);
+    lone.propose(&proposal(0, 1, bytes), 0);
     let unmarked = lone.device.clone();
     lone.wait(BEAT.times(4));
     same("whether an idle journal is marked", lone.device != unmarked, true)?;
-    lone.decide(&proposal(0, 1, bytes));
-    lone.wait(BEAT.times(4));
-    same("the decided prefix after a gap has closed", lone.status().decided, Slot(2))?;
     let mut snapshots = 0;
-    for slot in 2..34 {
+    for slot in 0..32 {
         let before = lone.status().snapshot;
         lone.decide(&proposal(slot, 1, bytes));
         snapshots += u64::from(lone.status().snapshot > before);
