@@ -3,9 +3,11 @@
 //! - [`sampler`] draws plans from seeds: the environment, and faults by family
 //! - [`judges`] are rules of one line each over what nodes log
 //! - [`history`] records the operations of clients, and [`linearizable`] checks them
+//! - [`checkers`] check histories of any values against the standard models of a database test
 //! - [`process_cluster`] combines these into a scenario for any [`Process`](seedfast_boundary::Process)
 #![forbid(unsafe_code)]
 
+pub mod checkers;
 mod compat;
 pub mod history;
 #[doc(hidden)]

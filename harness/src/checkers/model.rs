@@ -1,0 +1,218 @@
+//! The models that a history can be checked against, and the recognition of its kind.
+
+use super::{ClientHistory, Datum};
+use std::fmt;
+use std::str::FromStr;
+
+/// What a history is checked against. Where Elle or elle-cli has the model, it has their name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum ConsistencyModel {
+    /// Each key behaves as a single copy that executes every operation between its invocation and its completion.
+    Linearizable,
+    /// Registers with `read`, `write`, `cas` and `delete` are linearizable.
+    CasRegister,
+    /// Strings or lists with `get`, `put` and `append` are linearizable.
+    Kv,
+    /// A lock is never acquired while it is held, nor released while it is free.
+    Mutex,
+    /// The tokens of a lock increase, and no write with an outdated token succeeds. Leases may expire.
+    FencedLock,
+    /// The last read of a set has every acknowledged element, and only added ones.
+    Set,
+    /// No element that was acknowledged or read is lost, and every read has only added elements, once each.
+    SetFull,
+    /// As `set-full`, and the set is linearizable, so no read is stale.
+    LinearizableSet,
+    /// Every acknowledged element is delivered at least once, and only enqueued ones are.
+    Queue,
+    /// As `queue`, and no element is delivered twice.
+    ExactlyOnceQueue,
+    /// As `exactly-once-queue`, and no element overtakes another.
+    FifoQueue,
+    /// Every read lies between the additions that must and those that may have taken effect.
+    Counter,
+    /// No value is generated twice.
+    UniqueIds,
+    /// Every read of all accounts has the same total and no negative balance.
+    Bank,
+    /// All consumers of a log or watch receive the same records in the same order, without gaps.
+    Stream,
+    /// Transactions show no G0.
+    ReadUncommitted,
+    /// Transactions show neither G0 nor G1.
+    ReadCommitted,
+    /// Each transaction reads from one snapshot, and concurrent transactions write different keys.
+    SnapshotIsolation,
+    /// Transactions show none of G0, G1 and G2-item.
+    RepeatableRead,
+    /// Transactions appear to execute one at a time.
+    Serializable,
+    /// Transactions appear to execute one at a time, in an order that respects real time.
+    StrictSerializable,
+    /// Transactions over lists are strictly serializable.
+    ListAppend,
+    /// Transactions over registers are strictly serializable.
+    RwRegister,
+    /// No two reads observe independent writes in opposite orders.
+    LongFork,
+}
+
+impl ConsistencyModel {
+    /// Every model.
+    pub const ALL: &[Self] = &[
+        Self::Linearizable,
+        Self::CasRegister,
+        Self::Kv,
+        Self::Mutex,
+        Self::FencedLock,
+        Self::Set,
+        Self::SetFull,
+        Self::LinearizableSet,
+        Self::Queue,
+        Self::ExactlyOnceQueue,
+        Self::FifoQueue,
+        Self::Counter,
+        Self::UniqueIds,
+        Self::Bank,
+        Self::Stream,
+        Self::ReadUncommitted,
+        Self::ReadCommitted,
+        Self::SnapshotIsolation,
+        Self::RepeatableRead,
+        Self::Serializable,
+        Self::StrictSerializable,
+        Self::ListAppend,
+        Self::RwRegister,
+        Self::LongFork,
+    ];
+
+    /// Returns the name by which users select it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Linearizable => "linearizable",
+            Self::CasRegister => "cas-register",
+            Self::Kv => "kv",
+            Self::Mutex => "mutex",
+            Self::FencedLock => "fenced-lock",
+            Self::Set => "set",
+            Self::SetFull => "set-full",
+            Self::LinearizableSet => "linearizable-set",
+            Self::Queue => "queue",
+            Self::ExactlyOnceQueue => "exactly-once-queue",
+            Self::FifoQueue => "fifo-queue",
+            Self::Counter => "counter",
+            Self::UniqueIds => "unique-ids",
+            Self::Bank => "bank",
+            Self::Stream => "stream",
+            Self::ReadUncommitted => "read-uncommitted",
+            Self::ReadCommitted => "read-committed",
+            Self::SnapshotIsolation => "snapshot-isolation",
+            Self::RepeatableRead => "repeatable-read",
+            Self::Serializable => "serializable",
+            Self::StrictSerializable => "strict-serializable",
+            Self::ListAppend => "list-append",
+            Self::RwRegister => "rw-register",
+            Self::LongFork => "long-fork",
+        }
+    }
+}
+
+impl fmt::Display for ConsistencyModel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl FromStr for ConsistencyModel {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Self, String> {
+        let canonical = match name {
+            "register" => "cas-register",
+            "total-queue" => "queue",
+            "strong-serializable" => "strict-serializable",
+            other => other,
+        };
+        Self::ALL.iter().copied().find(|model| model.name() == canonical).ok_or_else(|| {
+            let names: Vec<&str> = Self::ALL.iter().map(|model| model.name()).collect();
+            format!("there is no model {name:?}: choose one of {}", names.join(", "))
+        })
+    }
+}
+
+/// What the operations of a history apply to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum HistoryKind {
+    /// Registers, or strings and lists that can also be appended to.
+    Register,
+    /// Locks without tokens.
+    Mutex,
+    /// Locks that return tokens.
+    FencedLock,
+    /// Sets that only grow.
+    Set,
+    /// Queues.
+    Queue,
+    /// Counters.
+    Counter,
+    /// Generators of identifiers.
+    UniqueIds,
+    /// Accounts.
+    Bank,
+    /// Logs or watches.
+    Stream,
+    /// Transactions over lists or registers.
+    Transactions,
+}
+
+impl HistoryKind {
+    /// Recognises the kind by the functions and the results. Returns `None` if it is unknown or ambiguous.
+    pub fn of(history: &ClientHistory) -> Option<HistoryKind> {
+        let has = |names: &[&str]| names.iter().any(|name| history.functions.contains(*name));
+        let result = |f: &str| {
+            let mut succeeded = history.operations.iter().filter(|operation| operation.is_ok());
+            succeeded
+                .find(|operation| &*operation.f == f && !operation.result.is_null())
+                .map(|found| &found.result)
+        };
+        let is_step = |step: &Datum| matches!(step.as_list(), Some([f, _, _]) if matches!(f.as_text(), Some("r" | "w" | "append")));
+        let steps = history.operations.first()?.argument.as_list().unwrap_or_default();
+        if has(&["txn"]) || steps.iter().any(is_step) {
+            return Some(Self::Transactions);
+        }
+        let is_lock = has(&["acquire", "release"]);
+        let has_tokens = is_lock && result("acquire").is_some_and(|token| token.as_int().is_some());
+        let added = if has(&["add"]) { result("read") } else { None };
+        let signs = [
+            (Self::Register, !is_lock && has(&["write", "cas", "delete", "get", "put", "append", "list"])),
+            (Self::Mutex, is_lock && !has_tokens),
+            (Self::FencedLock, has_tokens),
+            (Self::Set, matches!(added, Some(Datum::List(_)))),
+            (Self::Counter, matches!(added, Some(Datum::Int(_)))),
+            (Self::Queue, has(&["enqueue", "dequeue"])),
+            (Self::UniqueIds, has(&["generate"])),
+            (Self::Bank, has(&["transfer"])),
+            (Self::Stream, has(&["send", "poll", "watch"])),
+        ];
+        let mut kinds = signs.into_iter().filter(|(_, fits)| *fits).map(|(kind, _)| kind);
+        kinds.next().filter(|_| kinds.next().is_none())
+    }
+
+    /// Returns the model to use if the user names none.
+    pub fn default_model(self) -> ConsistencyModel {
+        match self {
+            Self::Register => ConsistencyModel::Linearizable,
+            Self::Mutex => ConsistencyModel::Mutex,
+            Self::FencedLock => ConsistencyModel::FencedLock,
+            Self::Set => ConsistencyModel::SetFull,
+            Self::Queue => ConsistencyModel::Queue,
+            Self::Counter => ConsistencyModel::Counter,
+            Self::UniqueIds => ConsistencyModel::UniqueIds,
+            Self::Bank => ConsistencyModel::Bank,
+            Self::Stream => ConsistencyModel::Stream,
+            Self::Transactions => ConsistencyModel::StrictSerializable,
+        }
+    }
+}
