@@ -14,6 +14,7 @@ pub mod deviation;
 mod disk;
 pub mod draw;
 pub mod effects;
+pub mod evidence;
 #[doc(hidden)]
 pub mod explanation;
 mod faults;

@@ -1,5 +1,6 @@
 //! The result of a run.
 
+use crate::evidence::Evidence;
 use crate::scene::Violation;
 use std::collections::BTreeMap;
 
@@ -33,4 +34,6 @@ pub struct Outcome {
     pub effects: BTreeMap<&'static str, u64>,
     /// The probes that were reached, and how often.
     pub probes: BTreeMap<String, u64>,
+    /// What the judges examined, and what is doubtful.
+    pub evidence: Evidence,
 }

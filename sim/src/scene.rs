@@ -1,6 +1,7 @@
 //! What a scenario provides to a world: processes, clients, and checks.
 
 use crate::disk::DeviceModel;
+use crate::evidence::Evidence;
 use crate::schedule::Schedule;
 use crate::scope::ExplorationScope;
 use seedfast_boundary::{
@@ -320,6 +321,10 @@ pub trait Scene {
     fn effects(&self) -> BTreeMap<&'static str, u64> {
         BTreeMap::new()
     }
+
+    /// Reports what the judges examined, and what makes a pass doubtful. Called once, when the run has ended at true
+    /// time `_at`: after [`finish`](Self::finish), or after a violation.
+    fn evidence(&self, _at: Instant, _evidence: &mut Evidence) {}
 
     /// The client history in Jepsen's format, one JSON object per line (DESIGN section 7).
     fn history(&self) -> String {

@@ -32,6 +32,7 @@ pub use run::{PlanExecutor, RunOutput, RunRequest};
 use crate::clients::ClientModel;
 use crate::context::{QueuedEvent, WorldContext};
 use crate::deviation::Deviation;
+use crate::evidence::Evidence;
 use crate::faults::FaultTable;
 use crate::network::NetworkModel;
 use crate::nodes::{Node, NodeTable};
@@ -257,6 +258,9 @@ impl World {
         for (name, count) in crate::panics::catch(|| scene.effects()).unwrap_or_default() {
             *effects.entry(name).or_default() += count;
         }
+        let mut evidence = Evidence::default();
+        // A scene that has panicked may do so again, which must not hide the first panic.
+        let _ = crate::panics::catch(|| scene.evidence(self.cx.instant(), &mut evidence));
         Outcome {
             broken: self.broken().cloned(),
             trace_hash,
@@ -266,6 +270,7 @@ impl World {
             sim_nanos: self.cx.now(),
             effects,
             probes: self.cx.status.take_probes(),
+            evidence,
         }
     }
 

@@ -4,6 +4,7 @@ use crate::platform::function::sys_coverage::CoverageCounts;
 use seedfast_campaign::CoreFiles;
 use seedfast_campaign::executor::MachineReads;
 use seedfast_sim::draw::Branch;
+use seedfast_sim::evidence::Evidence;
 use seedfast_sim::explanation::{Explanation, StopPoint};
 use seedfast_sim::{Plan, Timed};
 use serde::de::DeserializeOwned;
@@ -46,6 +47,7 @@ pub(super) struct JobResponse {
     pub(super) counts: [u64; 4],
     pub(super) effects: BTreeMap<String, u64>,
     pub(super) probes: BTreeMap<String, u64>,
+    pub(super) evidence: Evidence,
     pub(super) declared: BTreeSet<String>,
     pub(super) executed: BTreeSet<PathBuf>,
     pub(super) reads: Option<MachineReads>,

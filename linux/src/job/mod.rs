@@ -75,6 +75,7 @@ impl Cluster {
                 .map(|(name, count)| (seedfast_campaign::names::kept(name), *count))
                 .collect(),
             probes: response.probes,
+            evidence: response.evidence,
         };
         let JobResponse { history, is_cut, is_judged_at_end, .. } = response;
         Ok(RunOutput { outcome, history, events: String::new(), is_cut, is_judged_at_end })

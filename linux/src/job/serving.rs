@@ -274,6 +274,7 @@ impl Cluster {
             counts: [outcome.trace_bytes, outcome.events, outcome.delivered, outcome.sim_nanos],
             effects: outcome.effects.into_iter().map(|(name, count)| (name.to_owned(), count)).collect(),
             probes: outcome.probes,
+            evidence: outcome.evidence,
             losses_beyond_ext4: state.findings.losses_beyond_ext4.take(),
             declared: state.findings.declared.take(),
             executed: state.findings.executed.take(),

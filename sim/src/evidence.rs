@@ -1,0 +1,243 @@
+//! What the judges of a run examined, and what makes a pass doubtful.
+//!
+//! Evidence adds up over seeds, in any order, and warnings follow from the sum: one seed without a completed operation
+//! is normal, and a campaign without one is not. Evidence is no part of the trace.
+//!
+//! ```
+//! use seedfast_sim::evidence::{Doubt, Evidence};
+//!
+//! let of_run = |reads: u64| {
+//!     let mut evidence = Evidence::default();
+//!     let judge = evidence.of("reads are fresh");
+//!     judge.count("reads", reads);
+//!     judge.expect("no-reads", reads > 0, || Doubt::new("no read completed", "check the port"));
+//!     evidence
+//! };
+//! let mut sum = of_run(0);
+//! assert_eq!(sum.warnings().count(), 1);
+//! sum.merge(&of_run(7));
+//! assert_eq!(sum.warnings().count(), 0);
+//! ```
+
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Maximum number of characters of a line that is kept as an example.
+const LONGEST_EXAMPLE: usize = 200;
+
+/// The evidence of one run, or the sum over many.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Evidence {
+    subjects: BTreeMap<String, SubjectEvidence>,
+    #[serde(skip_serializing_if = "is_default")]
+    strict: bool,
+}
+
+/// The evidence about one judge, program or other subject.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SubjectEvidence {
+    #[serde(skip_serializing_if = "is_default")]
+    counts: BTreeMap<String, u64>,
+    #[serde(skip_serializing_if = "is_default")]
+    example: Option<(u64, String)>,
+    #[serde(skip_serializing_if = "is_default")]
+    doubts: BTreeMap<String, WeighedDoubt>,
+}
+
+/// A reason to distrust a pass.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Doubt {
+    /// What is doubtful, as a clause that follows the subject and a colon.
+    pub what: String,
+    /// What the user can do about it.
+    pub remedy: String,
+    /// A line that shows it.
+    pub example: Option<String>,
+}
+
+/// The weights for and against a doubt, and its text with the lowest seed that raised it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct WeighedDoubt(u64, u64, Option<(u64, Doubt)>);
+
+/// A doubt that remains in the sum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct EvidenceWarning<'a> {
+    /// The judge, program or other subject.
+    pub subject: &'a str,
+    /// The stable name of this kind of doubt, such as `no-match`.
+    pub kind: &'a str,
+    /// The lowest seed that raised the doubt.
+    pub seed: u64,
+    /// The doubt as that seed described it.
+    pub doubt: &'a Doubt,
+}
+
+impl Doubt {
+    /// Creates a doubt without an example.
+    pub fn new(what: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Doubt { what: what.into(), remedy: remedy.into(), example: None }
+    }
+
+    /// Adds a line that shows the doubt. A long one is cut.
+    #[must_use]
+    pub fn with_example(self, line: &str) -> Self {
+        Doubt { example: Some(shortened(line)), ..self }
+    }
+}
+
+impl SubjectEvidence {
+    /// Adds to a count. Reports print the number and then the label, as in `12 lines`.
+    pub fn count(&mut self, label: &str, number: u64) -> &mut Self {
+        let sum = entry(&mut self.counts, label);
+        *sum = sum.saturating_add(number);
+        self
+    }
+
+    /// Keeps a line to be shown beside the counts. The sum has that of the lowest seed.
+    pub fn quote(&mut self, line: &str) -> &mut Self {
+        self.example = Some((0, shortened(line)));
+        self
+    }
+
+    /// Raises a warning, whatever the other seeds show.
+    pub fn warn(&mut self, kind: &str, doubt: Doubt) -> &mut Self {
+        self.weigh(kind, 1, 0, || doubt)
+    }
+
+    /// Raises a warning unless `is_met` in at least one seed.
+    pub fn expect(&mut self, kind: &str, is_met: bool, doubt: impl FnOnce() -> Doubt) -> &mut Self {
+        self.weigh(kind, 1, if is_met { u64::MAX } else { 0 }, doubt)
+    }
+
+    /// Raises a warning if the sum of `doubtful` over all seeds exceeds that of `sound`.
+    pub fn weigh(
+        &mut self,
+        kind: &str,
+        doubtful: u64,
+        sound: u64,
+        doubt: impl FnOnce() -> Doubt,
+    ) -> &mut Self {
+        // If the sums raise the doubt, so does at least one seed. The others need no text.
+        let text = (doubtful > sound).then(|| (0, doubt()));
+        entry(&mut self.doubts, kind).merge(&WeighedDoubt(doubtful, sound, text));
+        self
+    }
+
+    /// Returns the counts by their labels.
+    pub fn counts(&self) -> &BTreeMap<String, u64> {
+        &self.counts
+    }
+
+    /// Returns the [quoted](Self::quote) line, after its seed.
+    pub fn example(&self) -> Option<(u64, &str)> {
+        self.example.as_ref().map(|(seed, line)| (*seed, line.as_str()))
+    }
+
+    fn merge(&mut self, other: &SubjectEvidence) {
+        for (label, number) in &other.counts {
+            self.count(label, *number);
+        }
+        keep_lowest(&mut self.example, &other.example);
+        for (kind, doubt) in &other.doubts {
+            entry(&mut self.doubts, kind).merge(doubt);
+        }
+    }
+}
+
+impl WeighedDoubt {
+    fn merge(&mut self, WeighedDoubt(doubtful, sound, text): &WeighedDoubt) {
+        self.0 = self.0.saturating_add(*doubtful);
+        self.1 = self.1.saturating_add(*sound);
+        keep_lowest(&mut self.2, text);
+    }
+}
+
+impl Evidence {
+    /// Returns the evidence about a subject, such as the name of a judge. Subjects, labels and kinds must not contain
+    /// values of a run, because the sum keeps each of them.
+    pub fn of(&mut self, subject: &str) -> &mut SubjectEvidence {
+        entry(&mut self.subjects, subject)
+    }
+
+    /// Returns all subjects by their names.
+    pub fn subjects(&self) -> &BTreeMap<String, SubjectEvidence> {
+        &self.subjects
+    }
+
+    /// Whether nothing was reported.
+    pub fn is_empty(&self) -> bool {
+        is_default(self)
+    }
+
+    /// Makes a campaign fail if it ends with a warning.
+    pub fn make_strict(&mut self) {
+        self.strict = true;
+    }
+
+    /// Whether a warning makes the campaign fail.
+    pub fn is_strict(&self) -> bool {
+        self.strict
+    }
+
+    /// Removes the doubts of which `is_allowed` accepts the subject and the kind.
+    pub fn allow(&mut self, is_allowed: impl Fn(&str, &str) -> bool) {
+        for (name, subject) in &mut self.subjects {
+            subject.doubts.retain(|kind, _| !is_allowed(name, kind));
+        }
+    }
+
+    /// Marks the examples and doubts of one run with its seed, before they are added to a sum.
+    pub fn set_seed(&mut self, seed: u64) {
+        for subject in self.subjects.values_mut() {
+            let doubts = subject.doubts.values_mut().filter_map(|doubt| Some(&mut doubt.2.as_mut()?.0));
+            doubts.chain(subject.example.as_mut().map(|(seed, _)| seed)).for_each(|place| *place = seed);
+        }
+    }
+
+    /// Adds the evidence of other runs.
+    pub fn merge(&mut self, other: &Evidence) {
+        self.strict |= other.strict;
+        for (name, subject) in &other.subjects {
+            self.of(name).merge(subject);
+        }
+    }
+
+    /// Returns the doubts that remain, ordered by subject and kind.
+    pub fn warnings(&self) -> impl Iterator<Item = EvidenceWarning<'_>> {
+        self.subjects.iter().flat_map(|(subject, evidence)| {
+            evidence.doubts.iter().filter_map(move |(kind, WeighedDoubt(doubtful, sound, text))| {
+                let (seed, doubt) = text.as_ref().filter(|_| doubtful > sound)?;
+                Some(EvidenceWarning { subject, kind, seed: *seed, doubt })
+            })
+        })
+    }
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+fn shortened(line: &str) -> String {
+    match line.char_indices().nth(LONGEST_EXAMPLE) {
+        Some((end, _)) => format!("{}..", &line[..end]),
+        None => line.to_owned(),
+    }
+}
+
+/// Returns the entry of `name`, and allocates the name only if it is new.
+fn entry<'a, T: Default>(map: &'a mut BTreeMap<String, T>, name: &str) -> &'a mut T {
+    if !map.contains_key(name) {
+        return map.entry(name.to_owned()).or_default();
+    }
+    map.get_mut(name).expect("it was just found")
+}
+
+fn keep_lowest<T: Clone + Ord>(kept: &mut Option<T>, other: &Option<T>) {
+    if other.is_some() && (kept.is_none() || *other < *kept) {
+        kept.clone_from(other);
+    }
+}
