@@ -3,6 +3,7 @@
 mod analysis;
 mod datum;
 mod history;
+mod jepsen;
 mod model;
 
 pub use analysis::{Analysis, Anomaly};
@@ -10,6 +11,7 @@ pub use datum::Datum;
 pub use history::{
     ClientHistory, ClientOperation, CompletionType, EntrySource, EntryStamp, MalformedHistory, OTHER_VALUE,
 };
+pub use jepsen::{HistoryFile, JepsenEntry, json_lines_to_edn};
 pub use model::{ConsistencyModel, HistoryKind};
 
 /// What a history does not state about its workload.

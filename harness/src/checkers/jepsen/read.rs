@@ -1,0 +1,266 @@
+//! Reads a whole history: recognises its format, and pairs each completion with its invocation.
+
+use super::syntax::DatumParser;
+use super::{JepsenEntry, keyword};
+use crate::checkers::{ClientHistory, CompletionType, Datum, EntrySource, MalformedHistory};
+use std::collections::BTreeMap;
+use std::io::BufRead;
+
+/// The number of the first process that has a name instead of a number.
+const FIRST_NAMED_PROCESS: u64 = 1_000_000_000;
+
+/// A history that was read from text.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct HistoryFile {
+    /// The operations of the clients.
+    pub history: ClientHistory,
+    /// Number of entries of the nemesis, which are left out.
+    pub nemesis_entries: u64,
+    /// Number of lines of a log that are no entries.
+    pub other_lines: u64,
+    /// Whether the text has only completions of transactions. All of them then count as concurrent.
+    pub lacks_invocations: bool,
+}
+
+impl HistoryFile {
+    /// Reads maps of JSON or EDN, one after another or in an array, or the lines of `jepsen.log` or `history.txt`.
+    ///
+    /// # Errors
+    /// If the source cannot be read or is malformed. The sentence begins with the line.
+    pub fn read(source: &mut dyn BufRead) -> Result<HistoryFile, MalformedHistory> {
+        let mut parser = DatumParser::new(source);
+        let mut reader = HistoryReader { line: 1, ..HistoryReader::default() };
+        let mut result = reader.read(&mut parser);
+        if let Some(error) = parser.read_error {
+            result = Err(format!("cannot read further: {error}"));
+        }
+        match result {
+            Ok(()) => Ok(reader.finish()),
+            Err(why) => {
+                Err(MalformedHistory { operation: None, what: format!("line {}: {why}", reader.line) })
+            }
+        }
+    }
+}
+
+#[derive(Default)]
+struct HistoryReader {
+    file: HistoryFile,
+    /// The line on which the current entry begins.
+    line: u32,
+    last_index: Option<i64>,
+    named_processes: BTreeMap<Datum, u64>,
+    /// The pending operation of each process, with its line.
+    pending: BTreeMap<u64, (u32, u32)>,
+    /// The completions of a history without invocations, with their lines, by operation.
+    deferred: Vec<(u32, CompletionType, JepsenEntry)>,
+}
+
+/// Returns whether a message begins with a process, as an entry of a log does.
+fn begins_with_process(message: &str) -> bool {
+    message.split_whitespace().next().is_some_and(|word| word == ":nemesis" || word.parse::<u64>().is_ok())
+}
+
+/// Returns the message of a line that one of Jepsen's loggers of operations wrote.
+fn logged_message(line: &str) -> Option<&str> {
+    let (_, rest) = line.split_once("jepsen.util").or_else(|| line.split_once("jepsen.print"))?;
+    rest.trim_start().strip_prefix(['-', ':'])
+}
+
+/// Parses `PROCESS TYPE F VALUE [ERROR]`.
+fn logged_entry(message: &str) -> Result<JepsenEntry, String> {
+    let mut bytes = message.as_bytes();
+    let mut parser = DatumParser::new(&mut bytes);
+    let mut fields = Vec::new();
+    for name in ["process", "type", "f", "value"] {
+        let value = parser.edn(0).map_err(|why| format!("{why}: write PROCESS :TYPE :F VALUE"))?;
+        fields.push((name.into(), value));
+    }
+    if parser.skip_space().is_some() {
+        fields.push(("error".into(), parser.rest_of_line()?.trim_end().into()));
+    }
+    Datum::map(fields).try_into()
+}
+
+/// Returns the steps of a value that has the shape of a transaction.
+fn steps(value: &Datum) -> Option<&[Datum]> {
+    let is_step = |step: &Datum| matches!(step.as_list(), Some([f, _, ..]) if matches!(keyword(f), Some("r" | "w" | "append")));
+    value.as_list().filter(|steps| !steps.is_empty() && steps.iter().all(is_step))
+}
+
+impl HistoryReader {
+    fn read(&mut self, parser: &mut DatumParser<'_>) -> Result<(), String> {
+        match parser.peek() {
+            Some(0xfe | 0xff) => return Err("the text is UTF-16: save it as UTF-8".into()),
+            Some(0x1f) => return Err("the file is compressed: decompress it first".into()),
+            _ => _ = "\u{feff}".bytes().all(|byte| parser.accept(byte)),
+        }
+        match parser.skip_ignored(0)? {
+            None | Some(b'{' | b'[' | b'(' | b'#') => self.read_maps(parser),
+            Some(_) => self.read_log(parser),
+        }
+    }
+
+    fn read_maps(&mut self, parser: &mut DatumParser<'_>) -> Result<(), String> {
+        let mut closing = None;
+        loop {
+            let next = parser.skip_ignored(0).inspect_err(|_| self.line = parser.line)?;
+            let Some(next) = next else { break };
+            self.line = parser.line;
+            match (next, closing) {
+                (b'[', None) => closing = Some(b']'),
+                (b'(', None) => closing = Some(b')'),
+                _ if Some(next) == closing => closing = None,
+                _ => {
+                    let map = parser.entry().map_err(|why| match parser.line {
+                        line if line == self.line => format!("{why}: correct this entry"),
+                        line => format!("{why} on line {line}: correct the entry that begins here"),
+                    })?;
+                    self.add(map.try_into()?)?;
+                    continue;
+                }
+            }
+            parser.accept(next);
+        }
+        match closing.map(char::from) {
+            Some(closing) => {
+                Err(format!("the history ends without its `{closing}`: check that the file is complete"))
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn read_log(&mut self, parser: &mut DatumParser<'_>) -> Result<(), String> {
+        let first_line = parser.line;
+        // Every line of `history.txt` is an entry. `jepsen.log` has prefixes, and other messages in between.
+        let mut has_only_entries = None;
+        while parser.skip_space().is_some() {
+            self.line = parser.line;
+            let line = parser.rest_of_line()?;
+            let is_bare = *has_only_entries.get_or_insert_with(|| begins_with_process(&line));
+            let message = logged_message(&line).filter(|message| begins_with_process(message));
+            match message.or(is_bare.then_some(line.as_str())) {
+                Some(message) if message.trim_start().starts_with(":nemesis") => {
+                    self.file.nemesis_entries += 1
+                }
+                Some(message) => self.add(logged_entry(message)?)?,
+                None => self.file.other_lines += 1,
+            }
+        }
+        if self.file.history.operations().is_empty() && self.file.nemesis_entries == 0 {
+            self.line = first_line;
+            return Err("this is neither JSON, EDN nor a log of Jepsen: begin with an entry such as \
+                {\"process\":0,\"type\":\"invoke\",\"f\":\"read\",\"value\":null}"
+                .into());
+        }
+        Ok(())
+    }
+
+    fn process_number(&mut self, entry: &JepsenEntry) -> u64 {
+        let name = match &entry.process {
+            Datum::Int(number @ 0..) => return *number as u64,
+            // Without processes, only the function connects a completion with its invocation.
+            Datum::Null => Datum::list(entry.f.as_deref()),
+            name => name.clone(),
+        };
+        let first = if entry.process.is_null() { 0 } else { FIRST_NAMED_PROCESS };
+        let unused = first + self.named_processes.len() as u64;
+        *self.named_processes.entry(name).or_insert(unused)
+    }
+
+    fn add(&mut self, mut entry: JepsenEntry) -> Result<(), String> {
+        if let (Some(last), Some(index)) = (self.last_index, entry.index)
+            && index < last
+        {
+            return Err(format!("index {index} follows index {last}: sort the entries into real-time order"));
+        }
+        self.last_index = entry.index;
+        if keyword(&entry.process) == Some("nemesis") || entry.process == Datum::Int(-1) {
+            self.file.nemesis_entries += 1;
+            return Ok(());
+        }
+        // This reverses what the export to EDN does for Elle.
+        if entry.f.as_deref().is_some_and(|f| f != "txn")
+            && let Some([step]) = steps(&entry.value)
+            && let Some([_, key, value]) = step.as_list()
+            && *key == entry.key
+        {
+            entry.value = value.clone();
+        }
+        let process = self.process_number(&entry);
+        let subject = || match &entry.process {
+            Datum::Null => "an entry without a `process`".into(),
+            name => format!("process {}", name.brief()),
+        };
+        match (entry.completion, self.pending.remove(&process)) {
+            (None, Some((_, line))) => Err(format!(
+                "{} invokes an operation while that of line {line} is pending: complete that first, or use another process",
+                subject()
+            )),
+            (None, None) => {
+                if let Some((line, ..)) = self.deferred.first() {
+                    self.line = *line;
+                    return Err("this transaction was not invoked: add its `invoke` before it".into());
+                }
+                let number = self.invoke(process, entry)?;
+                self.pending.insert(process, (number, self.line));
+                Ok(())
+            }
+            (Some(outcome), Some((number, line))) => {
+                let invoked = &self.file.history.operations()[number as usize];
+                let has_other_key = !entry.key.is_null() && entry.key != invoked.key;
+                if has_other_key || entry.f.as_deref().is_some_and(|f| f != &*invoked.f) {
+                    return Err(format!(
+                        "{} completes another operation than it invoked on line {line}: give both the same `f` and `key`",
+                        subject()
+                    ));
+                }
+                self.complete(number, outcome, entry);
+                Ok(())
+            }
+            (Some(outcome), None) => {
+                if self.deferred.len() < self.file.history.operations().len() || steps(&entry.value).is_none()
+                {
+                    return Err(format!(
+                        "{} completes an operation that it has not invoked: add its `invoke` before it",
+                        subject()
+                    ));
+                }
+                self.invoke(process, entry.clone())?;
+                self.deferred.push((self.line, outcome, entry));
+                Ok(())
+            }
+        }
+    }
+
+    fn invoke(&mut self, process: u64, entry: JepsenEntry) -> Result<u32, String> {
+        let is_transaction = || steps(&entry.value).is_some() || entry.value.as_list() == Some(&[]);
+        let f = entry.f.as_deref().or_else(|| is_transaction().then_some("txn"));
+        let f = f.ok_or("the entry has no `f`: name its function, such as read")?;
+        Ok(self.file.history.invoke(
+            entry.time,
+            EntrySource::Line(self.line),
+            process,
+            f,
+            entry.key,
+            entry.value,
+        ))
+    }
+
+    fn complete(&mut self, number: u32, outcome: CompletionType, entry: JepsenEntry) {
+        self.file.history.complete(entry.time, EntrySource::Line(self.line), number, outcome, entry.value);
+        if let Some(error) = entry.error {
+            self.file.history.set_error(number, &error);
+        }
+    }
+
+    fn finish(mut self) -> HistoryFile {
+        self.file.lacks_invocations = !self.deferred.is_empty();
+        for (number, (line, outcome, entry)) in (0..).zip(std::mem::take(&mut self.deferred)) {
+            self.line = line;
+            self.complete(number, outcome, entry);
+        }
+        self.file
+    }
+}

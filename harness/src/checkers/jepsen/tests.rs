@@ -1,0 +1,86 @@
+//! Every format gives the same history, and malformed text is refused with its line.
+
+use super::{HistoryFile, json_lines_to_edn};
+use crate::checkers::Datum;
+use std::io::BufReader;
+
+const LINES: &str = r#"{"index":0,"time":0,"process":3,"type":"invoke","f":"cas","value":[null,2]}
+{"index":1,"time":0,"process":3,"type":"info","f":"cas","value":[null,2],"why":"timeout"}
+"#;
+
+/// Reads one byte at a time, so that every token spans chunks, and exports the history.
+fn read(text: &str) -> Result<String, String> {
+    let file = HistoryFile::read(&mut BufReader::with_capacity(1, text.as_bytes()));
+    file.map(|file| file.history.json_lines()).map_err(|error| error.what)
+}
+
+#[test]
+fn every_format_gives_the_same_history() {
+    for text in [
+        LINES,
+        &format!("\u{feff}[\r\n{}]", LINES.replacen('\n', ",\r\n", 1)),
+        &json_lines_to_edn(LINES).unwrap(),
+        r#"; a comment
+           (#jepsen.history.Op{:process 3, :type :invoke, :f :cas, :value (nil #_1 2N)}
+            #_{:type :ok}
+            {:process :nemesis :type :info :f :start :value {"n1" #{"n2"}}}
+            {:process 3 :type :info :f :cas :error :timeout
+             :exception [a.B$c #object[D 0x1f "e"] #inst "2020" \] 1/2 ##Inf]})"#,
+        "3\t:invoke\t:cas\t[nil 2]\n:nemesis\t:info\t:start\t[\n3\t:info\t:cas\tnil\t:timeout\n",
+        "INFO jepsen.core - Run\nINFO jepsen.util - 3 :invoke :cas [nil 2]\r\n\
+         12:00 INFO [worker 3] jepsen.print: 3 :info :cas nil timeout",
+    ] {
+        assert_eq!(read(text).as_deref(), Ok(LINES), "{text}");
+    }
+}
+
+#[test]
+fn malformed_text_is_refused_with_its_line() {
+    for (second, why) in [
+        (r#"{"type":"ok" "f":1}"#, "expected `,` or `}`, found `\"`"),
+        (r#"{"type":"ok","value":None}"#, "`None` is not a value of JSON"),
+        ("{\"type\":\"ok\n\"}", "no closing quote"),
+        ("{:type :ok :value [1}", "expected `]`"),
+        ("{:type :ok\n\n", "the text ends on line 4"),
+        ("{:type :ok :f}", "a key without a value"),
+        ("{:type :ok :type :fail}", "twice"),
+        ("{:type :done}", "is \"done\""),
+        ("{:type :ok :process 2}", "has not invoked"),
+        ("{:type :invoke :process 1}", "that of line 1 is pending"),
+        ("{:type :invoke :process 2}", "no `f`"),
+        ("{:type :ok :process 1 :f :write}", "another operation"),
+        ("{:type :ok :process 1 :index 4}", "sort the entries"),
+        ("[{:type :ok :process 1}", "without its `]`"),
+        (&format!("{{\"value\":{}", "[".repeat(100_000)), "nested"),
+        (&format!("{{:value {}", "#a ".repeat(100_000)), "nested"),
+        (&"#_".repeat(100_000), "nested"),
+    ] {
+        let error = read(&format!("{{:type :invoke :process 1 :f :read :index 5}}\n{second}")).unwrap_err();
+        assert!(error.starts_with("line 2: ") && error.contains(why), "{why}: {error}");
+    }
+    assert!(read("process,type\n1,ok").unwrap_err().starts_with("line 1: this is neither"));
+}
+
+#[test]
+fn damaged_json_is_parsed_as_serde_parses_it() {
+    let text = r#"{"a":[1,-2.5e3,true,null,{}],"b\n":"\ud83d\ude00\u00e9\\\/","c":18446744073709551615}"#;
+    for place in 0..text.len() {
+        for replacement in ["", " ", ",", "\"", "]", "\\"] {
+            let text = format!("{}{replacement}{}", &text[..place], &text[place + 1..]);
+            let by_serde = |text: &str| serde_json::from_str::<serde_json::Value>(text).ok();
+            let parsed = text.parse::<Datum>().ok().map(|value| by_serde(&value.to_string()));
+            assert_eq!(parsed, by_serde(&text).map(Some), "{text}");
+        }
+    }
+}
+
+#[test]
+fn operations_on_keys_become_transactions_for_elle() {
+    let lines = "{\"index\":0,\"time\":1,\"process\":2,\"type\":\"invoke\",\"f\":\"append\",\"key\":\"k\",\"value\":7}\n";
+    let edn = json_lines_to_edn(lines).unwrap();
+    assert_eq!(
+        edn,
+        "{:f :append, :index 0, :key \"k\", :process 2, :time 1, :type :invoke, :value [[:append \"k\" 7]]}\n"
+    );
+    assert_eq!(read(&edn).as_deref(), Ok(lines));
+}
