@@ -6,13 +6,7 @@
 
 use seedfast_scenarios::history::{Function, History, Key, OperationEnd, OperationIndex, ReadValue};
 use seedfast_scenarios::linearizable;
-use seedfast_scenarios::linearizable::general::{Finding, check};
-use seedfast_scenarios::linearizable::models::{RegisterModel, register_calls};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// Maximum number of steps of the search for one register. It is larger than in the simulator, because these clients
-/// have longer pauses.
-const BUDGET: u64 = 1 << 23;
 
 /// Checks a history in which the operations from number `finals` on are the final reads.
 ///
@@ -21,22 +15,14 @@ const BUDGET: u64 = 1 << 23;
 pub(crate) fn judge(history: &History, finals: usize) -> Result<(), String> {
     durable(history, finals)?;
     let mut undecided = Ok(());
-    for (key, part) in by_key(history) {
-        let Some(key) = key else {
-            linearizable::judge(&part, |_| false)
-                .map_err(|found| format!("{}: {}", found.invariant, found.what))?;
-            continue;
-        };
-        match check(&RegisterModel, &register_calls(&part, key), BUDGET) {
-            Finding::Linearizable => {}
-            Finding::NotLinearizable => {
-                return Err(format!("I14: {key} is not linearizable: no order of its operations is legal"));
-            }
-            // Another key may have a definite violation.
-            Finding::Undecided => {
-                undecided = Err(format!("undecided: the search for a linearization of {key} took too long"));
-            }
+    for part in by_key(history).values() {
+        let Err(found) = linearizable::judge(part, |_| false) else { continue };
+        let error = Err(format!("{}: {}", found.invariant, found.what));
+        if found.invariant != "undecided" {
+            return error;
         }
+        // Another key may have a definite violation.
+        undecided = error;
     }
     undecided
 }

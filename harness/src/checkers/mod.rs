@@ -1,10 +1,29 @@
 //! Checks a history of client operations against a model. Every checker is a pure function of the history.
+//!
+//! ```
+//! use seedfast_harness::checkers::{ConsistencyModel, HistoryFile, check};
+//!
+//! let text = "0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :read nil\n1 :ok :read nil\n";
+//! let history = HistoryFile::read(&mut text.as_bytes())?.history;
+//! assert_eq!(check(&history, ConsistencyModel::Linearizable)?.anomalies[0].name, "stale");
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 mod analysis;
 mod datum;
 mod history;
 mod jepsen;
 mod model;
+mod numbers;
+mod object;
+mod queues;
+#[cfg(test)]
+mod random_tests;
+pub(crate) mod registers;
+mod sets;
+mod streams;
+#[cfg(test)]
+mod tests;
 
 pub use analysis::{Analysis, Anomaly};
 pub use datum::Datum;
@@ -13,6 +32,8 @@ pub use history::{
 };
 pub use jepsen::{HistoryFile, JepsenEntry, json_lines_to_edn};
 pub use model::{ConsistencyModel, HistoryKind};
+
+use object::{KeyHistory, has_keys_in_values, with_keys_extracted};
 
 /// What a history does not state about its workload.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,12 +60,83 @@ pub fn check(history: &ClientHistory, model: ConsistencyModel) -> Result<Analysi
 pub fn check_with(
     history: &ClientHistory,
     model: ConsistencyModel,
-    _settings: &CheckSettings,
+    settings: &CheckSettings,
 ) -> Result<Analysis, MalformedHistory> {
     let mut analysis = Analysis::new(model);
     for operation in history.operations() {
         analysis.add(operation.outcome.name(), 1);
     }
-    analysis.undecided = Some(format!("there is no checker for {model}"));
+    let model = match (model == ConsistencyModel::Linearizable).then(|| HistoryKind::of(history)).flatten() {
+        Some(HistoryKind::Mutex | HistoryKind::FencedLock) => ConsistencyModel::Mutex,
+        Some(HistoryKind::Set) => ConsistencyModel::LinearizableSet,
+        Some(HistoryKind::Transactions) => ConsistencyModel::StrictSerializable,
+        _ => model,
+    };
+    let kind = model.kind();
+    if kind == HistoryKind::Transactions {
+        analysis.undecided = Some(format!("there is no checker for {model}"));
+        return Ok(analysis);
+    }
+    check_functions(history, model)?;
+    let extracted = has_keys_in_values(history).then(|| with_keys_extracted(history));
+    for object in &KeyHistory::split(extracted.as_ref().unwrap_or(history)) {
+        match kind {
+            HistoryKind::Register | HistoryKind::Mutex => registers::check(object, model, &mut analysis),
+            HistoryKind::FencedLock => numbers::fenced_lock(object, &mut analysis),
+            HistoryKind::Set => sets::check(object, model, &mut analysis),
+            HistoryKind::Queue => queues::check(object, model, &mut analysis),
+            HistoryKind::Counter => numbers::counter(object, &mut analysis),
+            HistoryKind::UniqueIds => numbers::unique_ids(object, &mut analysis),
+            HistoryKind::Bank => numbers::bank(object, settings, &mut analysis),
+            HistoryKind::Stream => streams::check(object, &mut analysis),
+            HistoryKind::Transactions => unreachable!("transactions are not divided by key"),
+        }?;
+    }
+    let unchecked = why_unchecked(kind, &analysis).map(String::from).or(analysis.unchecked.take());
+    analysis.unchecked = unchecked.filter(|_| analysis.anomalies.is_empty());
     Ok(analysis)
+}
+
+/// Refuses a function that the model does not have, because to skip it could hide a misspelt read.
+fn check_functions(history: &ClientHistory, model: ConsistencyModel) -> Result<(), MalformedHistory> {
+    let known = model.kind().functions();
+    let Some(number) = history.operations.iter().position(|operation| !known.contains(&&*operation.f)) else {
+        return Ok(());
+    };
+    let remedy = match HistoryKind::of(history).filter(|kind| *kind != model.kind()) {
+        Some(kind) => format!("this history fits the model {}", kind.default_model()),
+        None => "rename or remove the operation, or choose another model".into(),
+    };
+    Err(history.malformed(
+        number as u32,
+        &format!("the model {model} has only the functions {}; {remedy}", known.join(", ")),
+    ))
+}
+
+/// Returns why the history could hardly have violated the model.
+fn why_unchecked(kind: HistoryKind, analysis: &Analysis) -> Option<&'static str> {
+    use HistoryKind::{Bank, Counter, FencedLock, Mutex, Queue, Register, Set, Stream, UniqueIds};
+    let lacks = |name| analysis.count(name) == 0;
+    Some(match kind {
+        _ if lacks("ok") => "no operation succeeded: check that the clients reach the service",
+        Register | Set | Counter | Bank if lacks("reads") => {
+            "no read succeeded: end with a read, after the faults"
+        }
+        Register | Counter | Bank if lacks("writes") => {
+            "no update succeeded: check the errors that the clients received"
+        }
+        Set if lacks("elements") => {
+            "no read began after an element had been added: end with a read, after the faults"
+        }
+        Queue | Stream if lacks("delivered") => {
+            "nothing was delivered: check the producers, and end with a `drain`"
+        }
+        Mutex | FencedLock if analysis.count("acquired") < 2 => {
+            "the lock was acquired at most once: release it, and let several clients compete"
+        }
+        UniqueIds if analysis.count("ok") < 2 => {
+            "only one identifier was generated: let the clients run longer"
+        }
+        _ => return None,
+    })
 }

@@ -1,5 +1,6 @@
 //! The models that a history can be checked against, and the recognition of its kind.
 
+use super::object::has_keys_in_values;
 use super::{ClientHistory, Datum};
 use std::fmt;
 use std::str::FromStr;
@@ -87,6 +88,22 @@ impl ConsistencyModel {
         Self::LongFork,
     ];
 
+    /// Returns the kind of history that it applies to. `linearizable` also accepts mutexes, sets and transactions.
+    pub fn kind(self) -> HistoryKind {
+        match self {
+            Self::Linearizable | Self::CasRegister | Self::Kv => HistoryKind::Register,
+            Self::Mutex => HistoryKind::Mutex,
+            Self::FencedLock => HistoryKind::FencedLock,
+            Self::Set | Self::SetFull | Self::LinearizableSet => HistoryKind::Set,
+            Self::Queue | Self::ExactlyOnceQueue | Self::FifoQueue => HistoryKind::Queue,
+            Self::Counter => HistoryKind::Counter,
+            Self::UniqueIds => HistoryKind::UniqueIds,
+            Self::Bank => HistoryKind::Bank,
+            Self::Stream => HistoryKind::Stream,
+            _ => HistoryKind::Transactions,
+        }
+    }
+
     /// Returns the name by which users select it.
     pub fn name(self) -> &'static str {
         match self {
@@ -171,11 +188,14 @@ impl HistoryKind {
     /// Recognises the kind by the functions and the results. Returns `None` if it is unknown or ambiguous.
     pub fn of(history: &ClientHistory) -> Option<HistoryKind> {
         let has = |names: &[&str]| names.iter().any(|name| history.functions.contains(*name));
+        let is_paired = has_keys_in_values(history);
         let result = |f: &str| {
-            let mut succeeded = history.operations.iter().filter(|operation| operation.is_ok());
-            succeeded
-                .find(|operation| &*operation.f == f && !operation.result.is_null())
-                .map(|found| &found.result)
+            let calls = history.operations.iter().filter(|operation| operation.is_ok() && &*operation.f == f);
+            let mut results =
+                calls.filter_map(
+                    |call| if is_paired { call.result.as_list()?.last() } else { Some(&call.result) },
+                );
+            results.find(|result| !result.is_null())
         };
         let is_step = |step: &Datum| matches!(step.as_list(), Some([f, _, _]) if matches!(f.as_text(), Some("r" | "w" | "append")));
         let steps = history.operations.first()?.argument.as_list().unwrap_or_default();
@@ -198,6 +218,21 @@ impl HistoryKind {
         ];
         let mut kinds = signs.into_iter().filter(|(_, fits)| *fits).map(|(kind, _)| kind);
         kinds.next().filter(|_| kinds.next().is_none())
+    }
+
+    /// Returns the functions that its operations may have.
+    pub fn functions(self) -> &'static [&'static str] {
+        match self {
+            Self::Register => &["read", "write", "cas", "delete", "append", "get", "put", "list"],
+            Self::Mutex => &["acquire", "release"],
+            Self::FencedLock => &["acquire", "release", "write"],
+            Self::Set | Self::Counter => &["add", "read"],
+            Self::Queue => &["enqueue", "dequeue", "drain"],
+            Self::UniqueIds => &["generate"],
+            Self::Bank => &["transfer", "read"],
+            Self::Stream => &["send", "poll", "watch", "drain"],
+            Self::Transactions => &["txn"],
+        }
     }
 
     /// Returns the model to use if the user names none.

@@ -1,8 +1,9 @@
 //! I14, linearizability: the results that clients observed must be possible with a single copy that executes one
 //! operation at a time, each between its invocation and its end. Reads of every kind are judged too, which is I16.
 //!
-//! Append lists, the bulk of the workload, are judged on every seed in one pass ([`appends`]). Registers, and lists on
-//! a sample and on every refusal, go through the general search ([`general`]). Keys are judged one by one:
+//! Append lists, the bulk of the workload, are judged on every seed in one pass ([`appends`]). A sample of them, and
+//! every refusal, also goes through the search for any model ([`general`]). Registers are judged by the algorithms of
+//! [`checkers`](crate::checkers), which do not model the length that an append returns. Keys are judged one by one:
 //! linearizability is local (Herlihy and Wing, "Linearizability", 1990, section 3.3).
 //!
 //! `todc-utils` is a second checker in the tests, but is not used here: its search has no budget, so it could hang
@@ -14,9 +15,10 @@ pub mod models;
 #[cfg(test)]
 mod tests;
 
+use crate::checkers::registers::check_calls;
 use crate::history::{History, Key};
 use general::{Finding, check};
-use models::{ListCall, ListModel, RegisterCall, RegisterModel, list_calls, register_calls};
+use models::{ListCall, ListModel, list_calls, register_calls};
 use seedfast_sim::Violation;
 use std::collections::BTreeSet;
 
@@ -49,7 +51,7 @@ pub fn judge(history: &History, sampled: impl Fn(Key) -> bool) -> Result<(), Vio
     let keys: BTreeSet<Key> = history.operations().iter().map(|operation| operation.key).collect();
     for key in keys {
         let finding = match key {
-            Key::Register(_) => search_register(history, key),
+            Key::Register(_) => check_calls(&register_calls(history, key)),
             Key::List(_) if sampled(key) => search_list(history, key),
             // These keys are judged by the oracle that executes the log.
             Key::List(_) | Key::Store => continue,
@@ -77,25 +79,6 @@ pub fn judge(history: &History, sampled: impl Fn(Key) -> bool) -> Result<(), Vio
         }
     }
     Ok(())
-}
-
-/// Judges a register by the search. If it is only read and written, a write in doubt whose value no read returned may be
-/// assumed never to have taken effect. Each one that stayed would double the search.
-fn search_register(history: &History, key: Key) -> Finding {
-    let mut calls = register_calls(history, key);
-    let mut seen = BTreeSet::new();
-    for timed in &calls {
-        match timed.call {
-            RegisterCall::Read(value) => seen.extend(value),
-            RegisterCall::Write(_) => {}
-            RegisterCall::Cas { .. } | RegisterCall::Delete { .. } => {
-                return check(&RegisterModel, &calls, BUDGET);
-            }
-        }
-    }
-    let is_unseen = |call| matches!(call, RegisterCall::Write(value) if !seen.contains(&value));
-    calls.retain(|timed| timed.returned.is_some() || !is_unseen(timed.call));
-    check(&RegisterModel, &calls, BUDGET)
 }
 
 /// Judges a list by the search, which uses the longest read to cut off states that contradict it. An append in doubt

@@ -1,0 +1,200 @@
+//! A short history for each anomaly, beside the nearest one that is legal.
+
+use super::{
+    Analysis, CheckSettings, ClientHistory, CompletionType, Datum, EntrySource, HistoryKind, OTHER_VALUE,
+    check, check_with,
+};
+use crate::history::{Function, History, Key, OperationEnd};
+
+/// Parses `f [argument] [> result]`, separated by `;`, as operations that follow each other. The result may be `fail`,
+/// `info` or `other-value`. After `&`, an operation completes only at the end. `N:` names the process.
+fn story(text: &str) -> ClientHistory {
+    let mut history = ClientHistory::default();
+    let mut open = Vec::new();
+    for (text, line) in text.split("; ").zip(1..) {
+        let source = EntrySource::Line(line);
+        let (process, text) = text.split_once(": ").unwrap_or(("0", text));
+        let (call, result) = text.split_once(" > ").unwrap_or((text, "null"));
+        let (f, argument) = call.split_once(' ').unwrap_or((call, "null"));
+        let number = history.invoke(
+            0,
+            source,
+            process.parse().unwrap(),
+            f.trim_start_matches('&'),
+            Datum::Null,
+            argument.parse().unwrap(),
+        );
+        let (outcome, value) = match result {
+            "fail" | OTHER_VALUE => (CompletionType::Fail, Datum::Null),
+            "info" => (CompletionType::Info, Datum::Null),
+            _ => (CompletionType::Ok, result.parse().unwrap()),
+        };
+        if outcome == CompletionType::Fail {
+            history.set_error(number, result);
+        }
+        if f.starts_with('&') {
+            open.push((source, number, outcome, value));
+        } else {
+            history.complete(0, source, number, outcome, value);
+        }
+    }
+    for (source, number, outcome, value) in open {
+        history.complete(0, source, number, outcome, value);
+    }
+    history
+}
+
+fn analyse(model: &str, text: &str) -> Analysis {
+    check(&story(text), model.parse().unwrap()).unwrap()
+}
+
+/// The model, the history, and the names of its anomalies, or `valid`, `unchecked` or `malformed`.
+const STORIES: &str = r#"
+    linearizable | write 1; write 2; read > 1 | stale
+    linearizable | write 1 > info; write 2; read > 1 | valid
+    linearizable | write 1 > fail; read > 1 | unexpected
+    linearizable | read > 1; write 1 | unexpected
+    linearizable | write 1; &cas [1,2]; &cas [1,3] | lost-update
+    linearizable | write 1; cas [1,2] > fail; read > 1 | valid
+    linearizable | write 1; cas [1,2] > other-value | wrong-mismatch
+    linearizable | write 1; cas [3,2] > false; read > 1 | valid
+    linearizable | write 1; write 1 > info; write 2; read > 1; write 2; read > 1 | no-order
+    linearizable | write [7,1] > [7,1]; write [8,2] > [8,2]; read [7,null] > [7,1] | valid
+    linearizable | write [7,1] > [7,1]; write [8,2] > [8,2]; read > [7,1] | stale
+    linearizable | append 1; read > [1,1] | duplicated
+    linearizable | append 1; append 2; read > [2,1] | reordered
+    linearizable | &append 1; &append 2; read > [1]; read > [2,1] | diverged
+    linearizable | append 1; read > [1]; read > 1 | malformed
+    linearizable | write 1; raed > 2 | malformed
+    linearizable | cas 1 | malformed
+    linearizable | write 1; read > info | unchecked
+    linearizable | write 1 > fail; read | unchecked
+    kv | get > ""; put "a"; append "b"; append "b"; get > "abb" | valid
+    kv | put "a"; append "b"; append "c"; get > "ac" | stale
+    kv | put ""; get | stale
+    mutex | acquire; release; acquire; 1: acquire | two-holders
+    mutex | acquire; release > info; 1: acquire | valid
+    mutex | acquire; 1: acquire > fail | unchecked
+    fenced-lock | acquire > 1; 1: acquire > 2; write 1; 1: write 2; write 1 > fail | valid
+    fenced-lock | acquire > 1; 1: acquire > 2; 1: write 2; write 1 | stale-write
+    fenced-lock | acquire > 2; 1: acquire > 1 | stale-token
+    fenced-lock | &acquire > 2; 1: acquire > 1 | valid
+    fenced-lock | acquire > 1; 1: acquire > 1 | duplicated
+    fenced-lock | acquire > 1; release > info; 1: acquire > 1 | valid
+    set | add 1; add 2; add 3 > info; read > [1,4] | unexpected lost
+    set | add 1; add 2 > info; read > [2]; read > [1,1] | valid
+    set-full | add 1; add 2 > info; read > [2]; read > [1,1] | duplicated lost
+    set-full | add 1; read > []; read > [1] | valid
+    set-full | add 1 > fail; read > [1] | unexpected
+    set-full | read > []; add 1 | unchecked
+    set-full | add 1; read > 1 | malformed
+    linearizable | add 1; read > []; read > [1] | stale
+    linearizable-set | &read > [2]; add 1; add 2 | reordered
+    linearizable-set | &add 1; &add 2; &read > [1]; &read > [2] | diverged
+    queue | enqueue 1; enqueue 2; dequeue > 2; drain > [2] | lost
+    queue | enqueue 1; enqueue 2; dequeue > info; drain > [2] | valid
+    queue | enqueue 1; enqueue 2; dequeue > info; drain > [] | lost
+    queue | enqueue 1; enqueue 2; dequeue > 2; dequeue | unchecked
+    queue | enqueue 1; enqueue 2; drain > info; drain > [2] | unchecked
+    queue | dequeue > 1; enqueue 1 | unexpected
+    exactly-once-queue | enqueue 1; dequeue > 1; drain > [1] | duplicated
+    exactly-once-queue | enqueue 1; enqueue 2; enqueue 1; drain > [2,1,1] | valid
+    fifo-queue | enqueue 1; enqueue 2; drain > [2,1] | reordered
+    fifo-queue | enqueue 1; enqueue 2; dequeue > 2; dequeue > 1 | reordered
+    fifo-queue | enqueue 1; enqueue 2; dequeue > 2 | reordered
+    fifo-queue | enqueue 1; enqueue 2; &dequeue > 1; dequeue > 2 | valid
+    counter | add 2; add 3 > info; add -1 > info; add 9 > fail; read > 1; read > 5 | valid
+    counter | add 2; add 3 > info; add -1 > info; add 9 > fail; read > 0; read > 6 | too-low too-high
+    counter | add "2" | malformed
+    unique-ids | generate > 1; generate > 2; generate > 1 | duplicated
+    bank | read > {"a":5,"b":5}; transfer; read > [10,0] | valid
+    bank | read > [5,5]; read > [4,5]; read > [11,-1]; read > [10,null] | wrong-total negative-value nil-balance
+    bank | read > [5,5]; transfer > fail | unchecked
+    stream | send 1; send 2; poll > [["9-0",1]]; drain "9-0" > [["10-0",2]] | valid
+    stream | send 1; send 2; poll > [[0,1]]; drain 0 > [] | lost
+    stream | send 1; send 2; poll > [[5,2]] | lost
+    stream | send 1; send 2; drain 4 > [[5,2]] | valid
+    stream | send 1 > [0,1]; send 2 > [1,2]; drain > [[0,1]] | lost
+    stream | send 1 > [0,1]; send 2 > [0,2] | diverged
+    stream | send 1 > [1,1]; send 2 > [0,2] | reordered
+    stream | send 1; send 2; poll > [[1,2],[0,1]] | reordered
+    stream | send 1; poll > [[0,1],[1,1]] | duplicated
+    stream | send 1; watch > [[0,1]]; watch > []; watch > [[0,1]] | duplicated
+    stream | send 1; send 2; send 3; watch > [[0,1]]; watch > [[2,3]]; 1: watch > [[1,2]] | skipped
+    stream | send 1; send 2 > [1,2]; send 3; watch > [[0,1]]; watch > info; watch > [[2,3]] | valid
+    stream | poll > [[0,1]] | unexpected
+    stream | send 1; poll > [1] | malformed
+"#;
+
+#[test]
+fn each_story_has_its_verdict() {
+    for line in STORIES.trim().lines() {
+        let [model, text, expected] = Vec::from_iter(line.trim().split(" | "))[..] else { panic!("{line}") };
+        let result = check(&story(text), model.parse().unwrap());
+        let found = match &result {
+            Err(_) => vec!["malformed"],
+            Ok(analysis) if analysis.unchecked.is_some() => vec!["unchecked"],
+            Ok(analysis) if analysis.violation().is_none() => vec!["valid"],
+            Ok(analysis) => analysis.anomalies.iter().map(|anomaly| anomaly.name).collect(),
+        };
+        assert_eq!(found.join(" "), expected, "{line}\n{result:?}");
+    }
+}
+
+#[test]
+fn a_violation_names_the_operations_of_the_first_conflict() {
+    let analysis =
+        analyse("linearizable", "write 0; write 1; write 2; 1: read > 1; write 3; read > 0; read > 9");
+    assert_eq!(analysis.anomalies[0].operations, [1, 2, 3]);
+    assert_eq!(
+        analysis.violation().unwrap().what,
+        "stale: the history is not linearizable: read -> 1 (process 1, line 4) continues from the state of write 1 \
+         (process 0, line 2), although write 2 (process 0, line 3) came between them"
+    );
+}
+
+#[test]
+fn all_anomalies_are_counted_and_a_few_are_explained() {
+    let analysis = analyse(
+        "set-full",
+        "add 1; add 2; add 3; add 4; add 5; add 6 > info; read > []; read > [5,6]; add 7",
+    );
+    assert_eq!(["lost", "stale", "recovered", "unread"].map(|name| analysis.count(name)), [4, 1, 1, 1]);
+    assert_eq!(analysis.anomalies.len(), 3);
+    assert!(analysis.violation().unwrap().what.ends_with("in all: 4 lost"));
+}
+
+#[test]
+fn a_bank_follows_its_settings() {
+    let settings = CheckSettings { total_amount: Some(10), allow_negative_balances: true };
+    let analysis =
+        check_with(&story("read > [4,5]; read > [11,-1]"), "bank".parse().unwrap(), &settings).unwrap();
+    assert_eq!(Vec::from_iter(analysis.anomalies.iter().map(|anomaly| &anomaly.operations[..])), [[0]]);
+}
+
+#[test]
+fn a_kind_is_recognised_only_if_it_is_unambiguous() {
+    for (text, kind) in [
+        ("add 1; read > [1]", Some(HistoryKind::Set)),
+        ("add [7,1] > [7,1]; read [7,null] > [7,1]", Some(HistoryKind::Counter)),
+        ("acquire > 1; write 1", Some(HistoryKind::FencedLock)),
+        (r#"read [["r",1,null]]"#, Some(HistoryKind::Transactions)),
+        ("add 1", None),
+        ("write 1; enqueue 1", None),
+    ] {
+        assert_eq!(HistoryKind::of(&story(text)), kind, "{text}");
+    }
+}
+
+#[test]
+fn the_typed_history_keeps_its_mismatches_and_large_values() {
+    for (old, is_valid) in [(u64::MAX, false), (u64::MAX - 1, true)] {
+        let mut typed = History::default();
+        let write = typed.invoke(1, 0, Key::Register(0), Function::Write { value: u64::MAX });
+        typed.end(2, write, OperationEnd::Written);
+        let cas = typed.invoke(3, 0, Key::Register(0), Function::Cas { old, new: 1 });
+        typed.end(4, cas, OperationEnd::NotSwapped);
+        let analysis = check(&ClientHistory::from(&typed), "linearizable".parse().unwrap()).unwrap();
+        assert_eq!(analysis.violation().is_none(), is_valid);
+    }
+}
