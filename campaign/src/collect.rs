@@ -114,7 +114,8 @@ impl<'a> Collector<'a> {
             self.state.sums.is_over = refused.why.contains(EXHAUSTED) && !self.campaign.keep_going;
             return self.state.refusals.add(scenario, RefusedSeeds { seeds: 1, examples: vec![refused] });
         }
-        let ran = open.ran.expect("only complete seeds are merged");
+        let mut ran = open.ran.expect("only complete seeds are merged");
+        ran.outcome.evidence.set_seed(ran.item.seed);
         let sums = &mut self.state.sums;
         let tally = &mut sums.tallies[ran.item.place];
         tally.add(&ran.outcome);

@@ -1,12 +1,14 @@
 //! How a campaign ended: its findings, the seeds without a run, and from these the exit code and the last line.
 
 use crate::campaign::Findings;
+use crate::evidence::{self, ScenarioWarning};
 use crate::explore::coverage::ScheduleCoverage;
 use crate::interrupt::StopSignal;
 use crate::refusal::Refusals;
 use crate::report::{self, ReplayHint};
 use crate::text::{Paint, count, grouped};
 use crate::user_error::UserError;
+use seedfast_sim::evidence::Evidence;
 
 /// Everything that the reports of a campaign, or of merged parts, contain.
 pub(crate) struct Conclusion {
@@ -47,6 +49,37 @@ impl Conclusion {
         numbers
     }
 
+    /// Makes the warnings of every scenario fail the campaign, if `is_strict`.
+    pub(crate) fn apply_strictness(&mut self, is_strict: bool) {
+        if is_strict {
+            self.findings.scenarios.iter_mut().for_each(|(_, tally)| tally.evidence.make_strict());
+        }
+    }
+
+    /// Returns the evidence of the scenarios that held. A failure ends its run early, and leaves judges without work.
+    fn passes(&self) -> impl Iterator<Item = (&str, &Evidence)> {
+        let held = self.findings.scenarios.iter().filter(|(_, tally)| tally.failures == 0);
+        held.map(|(scenario, tally)| (*scenario, &tally.evidence))
+    }
+
+    pub(crate) fn warnings(&self) -> Vec<ScenarioWarning<'_>> {
+        self.passes().flat_map(|(scenario, evidence)| ScenarioWarning::all_of(scenario, evidence)).collect()
+    }
+
+    fn has_strict_warning(&self) -> bool {
+        self.warnings().iter().any(|warning| warning.is_strict)
+    }
+
+    /// Formats what was checked in each scenario that held.
+    pub(crate) fn evidence(&self, paint: Paint) -> String {
+        let table = |(scenario, evidence)| {
+            let of =
+                if self.findings.scenarios.len() > 1 { format!(" in {scenario}") } else { String::new() };
+            evidence::table(&format!("what was checked{of}"), evidence, self.noun(), paint)
+        };
+        self.passes().map(table).collect()
+    }
+
     /// Formats what is missing from the campaign, and the last line. `is_lacking`: that alone makes it fail.
     pub(crate) fn ending(&self, missing: &[String], is_lacking: bool, paint: Paint) -> String {
         let text: String = missing.iter().map(|what| format!("{}  {what}\n", paint.bad("MISSING"))).collect();
@@ -57,11 +90,13 @@ impl Conclusion {
         format!("{text}{}  {runs}, no invariant broken in these\n", paint.bad("INCOMPLETE"))
     }
 
-    /// Returns the code of the signal, or else that of the findings, or 2 if nothing broke but a seed was refused.
+    /// Returns the code of the signal, or else that of the findings, or 2 if nothing broke but a seed was refused,
+    /// or 1 for a strict warning.
     pub(crate) fn exit_code(&self) -> u8 {
         match (&self.interruption, self.findings.exit_code()) {
             (Some(interruption), _) => interruption.signal.exit_code,
             (None, 0) if !self.refusals.is_empty() => 2,
+            (None, 0) => u8::from(self.has_strict_warning()),
             (None, code) => code,
         }
     }
@@ -102,6 +137,12 @@ impl Conclusion {
     pub(crate) fn verdict(&self, paint: Paint) -> String {
         if let Some(interrupted) = self.interrupted() {
             return format!("{}  {interrupted}\n", paint.bad("INTERRUPTED"));
+        }
+        let warnings = self.warnings();
+        if self.findings.exit_code() == 0 && self.refusals.is_empty() && !warnings.is_empty() {
+            let word = if self.has_strict_warning() { paint.bad("DOUBTFUL") } else { paint.bold("HELD") };
+            let seeds = count(self.seeds(), self.noun());
+            return format!("{word}  {seeds}, no invariant broken{}\n", evidence::clause(&warnings));
         }
         let verdict = report::verdict(&self.findings, self.noun(), paint);
         if self.refusals.is_empty() {

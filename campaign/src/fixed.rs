@@ -7,6 +7,7 @@ use crate::bundle::{self, Bundle, FailureRate};
 use crate::campaign::processors;
 use crate::commands::progress::Meter;
 use crate::commands::{DEFAULT_DIRECTORY, FixedArgs};
+use crate::evidence::{ScenarioWarning, clause};
 use crate::executor::with_reads;
 use crate::pool::RunPool;
 use crate::report::ReplayHint;
@@ -14,6 +15,7 @@ use crate::shrink::case::Trial;
 use crate::text::{Console, Paint, abbreviated, count, grouped};
 use crate::user_error::UserError;
 use crate::{execute, failure_kind, files, scenarios, seeds, variation};
+use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{NoTrace, Outcome, Scenario, World};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
@@ -32,6 +34,8 @@ struct StageCounts {
     same: u64,
     other: u64,
     refused: u64,
+    /// What the judges examined in the runs that held.
+    examined: Evidence,
 }
 
 impl StageCounts {
@@ -85,7 +89,7 @@ impl FixTrials<'_, '_> {
             let batch =
                 numbers.map(|number| Ok((case(number)?, None))).collect::<Result<Vec<_>, UserError>>()?;
             for (result, (case, _)) in self.pool.run(&batch)?.into_iter().zip(batch) {
-                let outcome = match result {
+                let mut outcome = match result {
                     Ok(outcome) => outcome,
                     Err(problem) => {
                         if counts.refused == 0 {
@@ -96,7 +100,11 @@ impl FixTrials<'_, '_> {
                     }
                 };
                 match outcome.broken.as_ref().map(|broken| &broken.violation) {
-                    None => counts.held += 1,
+                    None => {
+                        counts.held += 1;
+                        outcome.evidence.set_seed(case.seed);
+                        counts.examined.merge(&outcome.evidence);
+                    }
                     Some(found) if is_same(&failure_kind::of(&found.invariant, &found.what), &self.kind) => {
                         self.same = Some((case, outcome));
                         return Ok(StageCounts { same: 1, ..counts });
@@ -227,7 +235,15 @@ pub(crate) fn fixed(
         None => None,
     };
     let evidence = FixEvidence { stages, rate, confidence: options.confidence, first_seed, needed };
-    let (code, verdict, reason) = evidence.verdict();
+    // A change that silences the line of a judge also makes its failure disappear.
+    let warnings = ScenarioWarning::all_of(scenario.name(), &evidence.stages[2].examined);
+    let (code, verdict, reason) = match evidence.verdict() {
+        (0, _, reason) if warnings.iter().any(|warning| warning.is_strict) => {
+            (2, "UNDECIDED", reason + &clause(&warnings))
+        }
+        (0, verdict, reason) => (0, verdict, reason + &clause(&warnings)),
+        other => other,
+    };
     if options.json {
         let [replay, variations, fresh] = evidence.stages.each_ref().map(StageCounts::json);
         let object = json!({
@@ -235,6 +251,7 @@ pub(crate) fn fixed(
             "invariant": invariant,
             "verdict": verdict.to_lowercase(),
             "reason": reason,
+            "warnings": warnings.iter().map(ScenarioWarning::json).collect::<Vec<_>>(),
             "rate": rate,
             "confidence": options.confidence,
             "first_seed": first_seed,

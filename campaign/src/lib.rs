@@ -78,6 +78,7 @@ mod conclusion;
 #[doc(hidden)]
 pub mod duration;
 mod events;
+mod evidence;
 pub mod execute;
 #[doc(hidden)]
 pub mod executor;

@@ -2,6 +2,7 @@
 
 use crate::bundle::{self, Bundle, SavedVerdict, ScenarioInputs};
 use crate::events::{self, Descriptions, Filter, LEGEND};
+use crate::evidence;
 use crate::execute;
 use crate::executor;
 use crate::explain::{self, debugger};
@@ -333,6 +334,9 @@ fn summary(case: &ReplayTarget, options: &ReplayArgs, replayed: &Replayed, paint
         }
         None => {
             let _ = writeln!(text, "{}  {}, seed {seed}{cut}\n", paint.good("HELD"), scenario.name());
+            if !replayed.is_cut {
+                text += &evidence::of_run(scenario.name(), *seed, outcome.evidence.clone(), paint);
+            }
         }
     }
     let simulated = seedfast_boundary::Duration::from_nanos(outcome.sim_nanos);

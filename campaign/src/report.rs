@@ -3,6 +3,7 @@
 use crate::campaign::{Findings, Signature, Stuck};
 use crate::conclusion::Conclusion;
 use crate::duration::human;
+use crate::evidence;
 use crate::identity::{self, BuildIdentity};
 use crate::refusal::RefusedSeeds;
 use crate::rerun::{Difference, Mismatch, Origin};
@@ -59,7 +60,7 @@ impl ReplayHint<'_> {
     }
 }
 
-/// Formats one report for each kind of failure.
+/// Formats the warnings, and one report for each kind of failure.
 pub(crate) fn failures(conclusion: &Conclusion, saved: &Saved, paint: Paint) -> String {
     failures_as(conclusion, paint, conclusion.hint(), |signature| {
         failure(signature, saved, paint, conclusion.hint())
@@ -74,7 +75,7 @@ pub(crate) fn failures_as(
     format_failure: impl Fn(&Signature) -> String,
 ) -> String {
     let Conclusion { findings, refusals, .. } = conclusion;
-    let mut text = String::new();
+    let mut text = evidence::paragraphs(&conclusion.warnings(), again.noun(), paint);
     for (scenario, seeds) in &refusals.0 {
         text.push_str(&refused(scenario, seeds, paint, again));
     }

@@ -3,6 +3,7 @@
 
 use crate::names::hexadecimal;
 use seedfast_sim::Outcome;
+use seedfast_sim::evidence::Evidence;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -53,6 +54,9 @@ pub struct Tally {
     pub effects: BTreeMap<String, Frequency>,
     /// The probes that were reached, by name.
     pub probes: BTreeMap<String, Frequency>,
+    /// What the judges examined.
+    #[serde(default, skip_serializing_if = "Evidence::is_empty")]
+    pub evidence: Evidence,
 }
 
 impl Tally {
@@ -65,6 +69,7 @@ impl Tally {
         self.sim_nanos += u128::from(outcome.sim_nanos);
         self.trace_bytes += outcome.trace_bytes;
         self.trace_hash = self.trace_hash.wrapping_add(outcome.trace_hash);
+        self.evidence.merge(&outcome.evidence);
         for (name, times) in &outcome.effects {
             entry(&mut self.effects, name).add(*times);
         }
@@ -84,6 +89,7 @@ impl Tally {
         self.trace_hash = self.trace_hash.wrapping_add(other.trace_hash);
         self.rerun_checked += other.rerun_checked;
         self.rerun_mismatches += other.rerun_mismatches;
+        self.evidence.merge(&other.evidence);
         for (name, frequency) in &other.effects {
             entry(&mut self.effects, name).merge(*frequency);
         }

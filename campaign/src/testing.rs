@@ -250,8 +250,22 @@ impl Check {
             let (total, wall) = (&findings.total, human(findings.wall.as_nanos()));
             let twice = count(total.rerun_checked, "seed");
             text.push_str(&format!("      {wall}; {twice} run twice, byte for byte the same\n"));
+            if !conclusion.warnings().is_empty() {
+                self.show_warnings(&conclusion.verdict(Paint(false)));
+            }
+        }
+        let evidence = conclusion.evidence(Paint(false));
+        if !evidence.is_empty() {
+            text = format!("{text}\n{evidence}");
         }
         Ok(TestReport { broken, text })
+    }
+
+    /// Prints a verdict with warnings where the test runner does not discard it, although the test passes.
+    fn show_warnings(&self, verdict: &str) {
+        let name = self.name().unwrap_or_else(|| self.scenario.name().to_owned());
+        let _ = std::io::stderr()
+            .write_all(inert::text(&format!("\nWARNING  {name}: {}\n", verdict.trim_end())).as_bytes());
     }
 
     /// Runs one seed and writes its events and its picture to files.

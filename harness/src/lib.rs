@@ -16,3 +16,5 @@ pub mod judges;
 pub mod linearizable;
 pub mod process_cluster;
 pub mod sampler;
+#[doc(hidden)]
+pub mod warnings;

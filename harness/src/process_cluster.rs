@@ -4,7 +4,9 @@
 use crate::judges::{Judged, Judges, LogJudge, LogLine};
 use crate::sampler::generic::{FaultFamily, FaultMix};
 use crate::sampler::{Draws, MILLI, SECOND};
+use crate::warnings::{FAULTS, WarningPolicy, idle_faults};
 use seedfast_boundary::{Geometry, Instant, NodeId, ObservationKind, PeerSet, Process};
+use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::{Formatted, Plan, Scenario, Scene, Schedule, Seen, Violation};
 use std::collections::BTreeMap;
@@ -50,6 +52,7 @@ pub struct ProcessCluster {
     settings: BTreeMap<&'static str, RangeInclusive<u64>>,
     edits: Vec<ScheduleEdit>,
     judges: Judges,
+    warnings: WarningPolicy,
 }
 
 impl ProcessCluster {
@@ -68,6 +71,7 @@ impl ProcessCluster {
             settings: BTreeMap::new(),
             edits: Vec::new(),
             judges: Judges::default(),
+            warnings: WarningPolicy::default(),
         }
     }
 
@@ -88,6 +92,20 @@ impl ProcessCluster {
     #[must_use]
     pub fn setting(mut self, name: &'static str, range: RangeInclusive<u64>) -> Self {
         self.settings.insert(name, range);
+        self
+    }
+
+    /// Makes a campaign fail if it ends with a warning, such as that of a judge that matched no line.
+    #[must_use]
+    pub fn strict(mut self) -> Self {
+        self.warnings.is_strict = true;
+        self
+    }
+
+    /// Leaves out the warnings of a kind, or with `"SUBJECT: KIND"` only that of one subject.
+    #[must_use]
+    pub fn allow_warning(mut self, warning: &'static str) -> Self {
+        self.warnings.allowed.push(warning);
         self
     }
 
@@ -152,6 +170,10 @@ impl Scenario for ProcessCluster {
             setup: ProcessSetup { nodes, workload: plan.workload.clone() },
             judge: LogJudge::new(&self.judges),
             end: Instant::from_nanos(plan.schedule.end),
+            // An edit may add any fault.
+            idle_faults: idle_faults(&self.families, nodes.len(), nodes.len())
+                .filter(|_| self.edits.is_empty()),
+            warnings: self.warnings.clone(),
         }))
     }
 }
@@ -161,6 +183,8 @@ struct ProcessClusterScene {
     setup: ProcessSetup,
     judge: LogJudge,
     end: Instant,
+    idle_faults: Option<Doubt>,
+    warnings: WarningPolicy,
 }
 
 impl Scene for ProcessClusterScene {
@@ -190,5 +214,12 @@ impl Scene for ProcessClusterScene {
 
     fn finish(&mut self, _at: Instant) -> Result<(), Violation> {
         self.judge.finish(self.end)
+    }
+
+    fn evidence(&self, _at: Instant, evidence: &mut Evidence) {
+        if let Some(doubt) = &self.idle_faults {
+            evidence.of(FAULTS).warn("idle-faults", doubt.clone());
+        }
+        self.warnings.apply(evidence);
     }
 }

@@ -16,7 +16,7 @@ pub(crate) fn is_github_step() -> bool {
     std::env::var("GITHUB_ACTIONS").is_ok_and(|value| value == "true")
 }
 
-/// Returns the lines; the text is empty if nothing broke and nothing is missing.
+/// Returns the lines; the text is empty if nothing broke and nothing is missing or doubtful.
 pub(crate) fn lines(conclusion: &Conclusion, saved: &Saved, missing: &[String]) -> String {
     let (findings, hint, noun) = (&conclusion.findings, conclusion.hint(), conclusion.noun());
     let mut found: Vec<(String, String)> = Vec::new();
@@ -73,11 +73,20 @@ pub(crate) fn lines(conclusion: &Conclusion, saved: &Saved, missing: &[String]) 
     }
     found.extend(interrupted);
     // The runner copies the decoded message into the log, and other readers of the log have commands of their own.
-    found.iter().map(|(title, message)| error(&inert::text(title), &inert::text(message))).collect()
+    let mut text: String = found
+        .iter()
+        .map(|(title, message)| command("error", &inert::text(title), &inert::text(message)))
+        .collect();
+    for warning in conclusion.warnings().iter().take(MOST) {
+        let level = if warning.is_strict { "error" } else { "warning" };
+        let title = format!("{}: the pass is doubtful", warning.scenario);
+        text += &command(level, &inert::text(&title), &inert::text(&warning.sentence()));
+    }
+    text
 }
 
-fn error(title: &str, message: &str) -> String {
-    format!("::error title={}::{}\n", property(title), data(message))
+fn command(level: &str, title: &str, message: &str) -> String {
+    format!("::{level} title={}::{}\n", property(title), data(message))
 }
 
 /// Escapes the text after the second `::`.
@@ -109,7 +118,7 @@ mod tests {
         for hostile in
             ["a\n::stop-commands::x", "50 %0A, file=/etc/passwd::error", "\r\n::error::", "::", "100%"]
         {
-            let line = error(hostile, hostile);
+            let line = command("error", hostile, hostile);
             assert_eq!(line.matches(['\n', '\r']).count(), 1, "{line:?}");
             let (command, title, message) = parsed(line.trim_end()).expect("it is a command");
             assert_eq!((command.as_str(), title.as_str(), message.as_str()), ("error", hostile, hostile));

@@ -6,6 +6,7 @@ use crate::campaign::Stuck;
 use crate::commands::merge::Merged;
 use crate::commands::run::RunSettings;
 use crate::conclusion::Conclusion;
+use crate::evidence::{self, ScenarioWarning};
 use crate::identity::BuildIdentity;
 use crate::report::{ReplayHint, Saved};
 use crate::seeds::SeedRange;
@@ -85,6 +86,7 @@ fn object(conclusion: &Conclusion, saved: &Saved, former: FormerName) -> Value {
     let Conclusion { findings, refusals, .. } = conclusion;
     let hint = conclusion.hint();
     let mut fields = json!({
+        "warnings": conclusion.warnings().iter().map(ScenarioWarning::json).collect::<Vec<_>>(),
         "refused": refusals.seeds(),
         "refusals": refusals.0.iter().map(|(scenario, refused)| json!({
             "scenario": scenario, "seeds": refused.seeds, "examples": refused.examples,
@@ -157,6 +159,7 @@ fn tally(tally: &Tally, wall: Duration, former: FormerName) -> Value {
         "faults": times(&tally.effects),
         "probes": probes,
         "efficacy": efficacy,
+        "evidence": evidence::json(&tally.evidence),
     })
 }
 

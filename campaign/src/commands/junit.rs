@@ -4,9 +4,10 @@
 //! build to build: `holds` (no invariant broke) and `repeats` (two runs of one seed gave the same bytes). A failed
 //! `holds` contains the reports of all its signatures, because readers keep only one failure of a case. Refused seeds
 //! make `holds` an error, unless it has failed. An interruption, and parts that are missing from a merge, are an error
-//! in a suite of their own.
+//! in a suite of their own. Evidence and warnings are the output of a `holds` that has passed; a strict warning fails it.
 
 use crate::conclusion::Conclusion;
+use crate::evidence::{self, ScenarioWarning};
 use crate::markup::{attribute, content};
 use crate::report::{self, Saved};
 use crate::tally::Tally;
@@ -19,7 +20,8 @@ const CAMPAIGN: &str = "campaign";
 
 /// The outcome of a case.
 enum JunitOutcome {
-    Passed,
+    /// A check that passed, with its output.
+    Passed(String),
     Skipped(String),
     /// A failed check: its description in one line, its type, and the whole report.
     Failed(String, String, String),
@@ -80,6 +82,8 @@ fn suite(conclusion: &Conclusion, saved: &Saved, name: &str, tally: &Tally) -> S
         ("trace_hash_sum", format!("{:032x}", tally.trace_hash)),
     ];
     properties.extend(conclusion.coverage.as_ref().map(|coverage| ("covered", coverage.claim())));
+    let warnings = conclusion.warnings().into_iter().filter(|warning| warning.scenario == name);
+    properties.extend(warnings.map(|warning| ("warning", warning.sentence())));
     let cases = vec![
         JunitCase { name: "holds", outcome: holds(conclusion, saved, name, tally) },
         JunitCase { name: "repeats", outcome: repeats(conclusion, name, tally) },
@@ -122,9 +126,21 @@ fn holds(conclusion: &Conclusion, saved: &Saved, name: &str, tally: &Tally) -> J
     }
     match short.is_empty() {
         true if tally.seeds == 0 => JunitOutcome::Skipped("no seed of it was run".to_owned()),
-        true => JunitOutcome::Passed,
+        true => held(name, tally, noun),
         false if has_failed => JunitOutcome::Failed(short.join("; "), kinds.join(" "), screens),
         false => JunitOutcome::Erred(short.join("; "), kinds.join(" "), screens),
+    }
+}
+
+fn held(name: &str, tally: &Tally, noun: &str) -> JunitOutcome {
+    let warnings = ScenarioWarning::all_of(name, &tally.evidence);
+    let output = evidence::table("what was checked", &tally.evidence, noun, Paint(false))
+        + &evidence::paragraphs(&warnings, noun, Paint(false));
+    match warnings.first() {
+        Some(first) if first.is_strict => {
+            JunitOutcome::Failed(first.sentence(), "warning".to_owned(), output)
+        }
+        _ => JunitOutcome::Passed(output),
     }
 }
 
@@ -132,7 +148,7 @@ fn repeats(conclusion: &Conclusion, name: &str, tally: &Tally) -> JunitOutcome {
     if tally.rerun_mismatches == 0 {
         return match tally.rerun_checked {
             0 => JunitOutcome::Skipped("no seed of it was run twice".to_owned()),
-            _ => JunitOutcome::Passed,
+            _ => JunitOutcome::Passed(String::new()),
         };
     }
     let screens: String = conclusion
@@ -178,7 +194,14 @@ fn xml(suites: &[Suite], seconds: Option<f64>) -> String {
         for JunitCase { name: case, outcome } in &suite.cases {
             let _ = write!(text, "    <testcase classname=\"seedfast.{name}\" name=\"{case}\"");
             match outcome {
-                JunitOutcome::Passed => text.push_str("/>\n"),
+                JunitOutcome::Passed(output) if output.is_empty() => text.push_str("/>\n"),
+                JunitOutcome::Passed(output) => {
+                    let _ = writeln!(
+                        text,
+                        ">\n      <system-out>{}</system-out>\n    </testcase>",
+                        content(output)
+                    );
+                }
                 JunitOutcome::Skipped(why) => {
                     let _ =
                         writeln!(text, ">\n      <skipped message=\"{}\"/>\n    </testcase>", attribute(why));

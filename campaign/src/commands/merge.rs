@@ -49,7 +49,8 @@ pub(crate) fn merge(
     console: &mut Console<'_>,
 ) -> Result<u8, UserError> {
     options.ci.begin()?;
-    let merged = add_up(scenarios, parts(&options.directories)?)?;
+    let mut merged = add_up(scenarios, parts(&options.directories)?)?;
+    merged.conclusion.apply_strictness(options.ci.strict);
     let saved = bundles(&merged);
     let Merged { conclusion, missing, .. } = &merged;
     let is_lacking = conclusion.exit_code() == 0 && !missing.is_empty() && !options.partial;

@@ -96,7 +96,7 @@ pub(crate) struct CampaignOptions {
     pub(crate) watchdog: Duration,
 }
 
-/// Options for additional output in the formats of CI systems.
+/// Options for CI systems.
 #[cfg_attr(feature = "cli", derive(clap::Args))]
 pub(crate) struct CiOptions {
     /// Write the results as JUnit XML, for CI
@@ -105,6 +105,9 @@ pub(crate) struct CiOptions {
     /// Also print the failures as annotations of GitHub Actions; always done in a step of GitHub Actions
     #[cfg_attr(feature = "cli", arg(long))]
     pub(crate) annotate: bool,
+    /// Exit with 1 if there is a warning, such as that of a judge that matched no line
+    #[cfg_attr(feature = "cli", arg(long))]
+    pub(crate) strict: bool,
 }
 
 /// The options of `merge`.

@@ -136,6 +136,7 @@ pub(crate) fn conduct(
         }
     };
     let mut conclusion = campaign.conclude(state.clone());
+    conclusion.apply_strictness(options.ci.strict);
     // The bundles that were written meanwhile lack their rates.
     bundles.saved.clear();
     bundles.put_examples(&conclusion.findings.signatures);
@@ -256,6 +257,7 @@ fn resume_command(setting: &RunSettings, options: &CampaignOptions, directory: &
         flag("--keep-going", options.keep_going),
         flag("--no-shrink", options.no_shrink),
         flag("--json", options.json),
+        flag("--strict", options.ci.strict),
         flag("--annotate", options.ci.annotate),
         options.ci.junit.as_ref().map(|path| format!("--junit {}", shell_path(path))),
     ];

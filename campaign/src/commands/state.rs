@@ -36,7 +36,7 @@ const FORMAT: &str = "seedfast campaign, format 1";
 const FORMAT_WITH_REFUSALS: &str = "seedfast campaign, format 2";
 /// The format that adds `inputs`, and `explored`, with which all seeds in the file are numbers of schedules.
 const FORMAT_WITH_INPUTS: &str = "seedfast campaign, format 3";
-/// The format whose failures have bundles of format 5.
+/// The format that adds `evidence`, and whose failures have bundles of format 5.
 const NEWEST_FORMAT: &str = "seedfast campaign, format 4";
 /// Minimum time between two saves.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
@@ -134,7 +134,8 @@ impl SavedCampaign {
             .values()
             .flat_map(|signature| signature.examples.iter().chain([&signature.quickest]));
         let of_failures = Vec::from_iter(failures.filter_map(|failure| failure.bundle.inputs.as_ref()));
-        let format = if of_failures.iter().any(|inputs| inputs.machine.is_some()) {
+        let has_evidence = self.sums.tallies.iter().any(|tally| !tally.evidence.is_empty());
+        let format = if has_evidence || of_failures.iter().any(|inputs| inputs.machine.is_some()) {
             NEWEST_FORMAT
         } else if !self.inputs.is_empty() || !of_failures.is_empty() || self.explored.is_some() {
             FORMAT_WITH_INPUTS

@@ -25,7 +25,7 @@ fn tables(conclusion: &Conclusion, paint: Paint) -> String {
     if scenarios.len() > 1 {
         per_scenario(&mut text, scenarios, paint);
     }
-    text
+    text + &conclusion.evidence(paint)
 }
 
 /// Formats the sums of merged parts.

@@ -96,6 +96,7 @@ impl TestFailure<'_> {
             lines.push(format!("with {}", named(&at_most(shrunk.settings.clone(), FAULT_LINES).join("; "))));
         }
         let what = if shrunk.seen.what == self.failure.what { "in the same way" } else { &shrunk.seen.what };
+        let what = what.split_once("; its output:").map_or(what, |(end, _)| end);
         lines.push(format!("breaks at {}: {}", seconds(shrunk.seen.at), violation(what).join(" ")));
         let scheduled = self.failure.bundle.plan.schedule.faults.len();
         let heading = format!(
@@ -132,5 +133,7 @@ impl TestFailure<'_> {
 
 /// Splits a violation into lines. The last takes all that remains, because a panic ends with its place.
 fn violation(what: &str) -> Vec<String> {
-    abbreviated(what).splitn(VIOLATION_LINES, '\n').map(|line| line.replace('\n', " ")).collect()
+    // The output of a test keeps its lines.
+    let most = VIOLATION_LINES + what.matches("\n    | ").count();
+    abbreviated(what).splitn(most, '\n').map(|line| line.replace('\n', " ")).collect()
 }

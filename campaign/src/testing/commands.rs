@@ -275,5 +275,9 @@ fn limit_option(words: &mut CommandWords, default: &str) -> Result<Duration, Use
 }
 
 fn ci_options(words: &mut CommandWords) -> Result<CiOptions, UserError> {
-    Ok(CiOptions { junit: words.path("--junit")?, annotate: words.flag("--annotate") })
+    Ok(CiOptions {
+        junit: words.path("--junit")?,
+        annotate: words.flag("--annotate"),
+        strict: words.flag("--strict"),
+    })
 }

@@ -100,7 +100,14 @@ impl ExplorationCheck {
             (Ok(((0, schedules), report)), Some(expected)) if schedules != expected => {
                 panic!("\n\n{report}there are {schedules} schedules, but the test expects {expected}")
             }
-            (Ok(((0, _), report)), _) => print!("{report}"),
+            (Ok(((0, _), report)), _) => {
+                if let Some(verdict) =
+                    report.lines().rfind(|line| line.starts_with("HELD") && line.contains(" warning"))
+                {
+                    check.show_warnings(verdict);
+                }
+                print!("{report}");
+            }
             (Ok((_, report)), _) => panic!("\n\n{report}"),
             (Err(problem), _) => panic!("{}", inert::text(&problem.to_string())),
         }

@@ -323,7 +323,7 @@ const LARGE_TYPES: [(&str, &str); 6] = [
         "mirrors a stored format, field by field",
     ),
     (
-        "Cluster Config Disk Options ReplayArgs Serve TortureSettings TestCluster",
+        "Cluster Config Disk Options ProgramSpec ReplayArgs Serve TortureSettings TestCluster",
         "independent settings, which users set by name",
     ),
     ("LogReport ShownMessage TortureReport", "results that are printed, one field for each item"),

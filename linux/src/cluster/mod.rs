@@ -7,6 +7,7 @@ pub(crate) mod crash_points;
 pub(crate) mod crashes;
 mod damage;
 mod disks;
+mod evidence;
 pub(crate) mod executables;
 pub(crate) mod explain;
 #[cfg(feature = "cluster-file")]
@@ -26,6 +27,7 @@ use crate::kernel::{ProgramRole, ReadySign};
 use crate::platform::{FileContents, ProgramMain};
 use seedfast_harness::judges::{Judged, Judges};
 use seedfast_harness::sampler::generic::FaultFamily;
+use seedfast_harness::warnings::WarningPolicy;
 use seedfast_sim::{Scenario, Seen, Violation};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -52,6 +54,8 @@ pub(crate) struct ProgramSpec {
     pub(crate) templates: Vec<String>,
     pub(crate) ready: Option<ReadySign>,
     pub(crate) starts_after: Vec<&'static str>,
+    /// Whether its first failure is a violation.
+    pub(crate) runs_once: bool,
 }
 
 /// What prepares the disk of a program.
@@ -96,6 +100,7 @@ pub struct Cluster {
     /// Whether thread switches are among the faults.
     pub(crate) preempts: bool,
     pub(crate) judges: Judges,
+    warnings: WarningPolicy,
     pub(crate) observers: Vec<Box<dyn Fn() -> RunObserver + Send + Sync>>,
     pub(crate) network: crate::kernel::NetworkSettings,
     pub(crate) outer: Option<OuterScenario>,
@@ -139,6 +144,7 @@ impl Cluster {
             families: FaultFamily::DEFAULT.to_vec(),
             preempts: true,
             judges: Judges::default(),
+            warnings: WarningPolicy::default(),
             observers: Vec::new(),
             network: Default::default(),
             outer: None,
@@ -224,6 +230,7 @@ impl Cluster {
             templates: Vec::new(),
             ready: None,
             starts_after: Vec::new(),
+            runs_once: false,
         });
         self.changed()
     }

@@ -7,6 +7,7 @@ use crate::cluster::scene::ProgramScene;
 use crate::kernel::{NOTICE, ProgramEvent};
 use crate::platform::leave_nodes;
 use seedfast_boundary::{DeviceId, Geometry, Incarnation, Instant, NodeId, ObservationKind, Process};
+use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, Damage, DamageKind, Formatted, Progress, Scenario, Scene, Seen,
     Violation,
@@ -140,6 +141,11 @@ impl Scene for ProgramsAsNodes {
 
     fn effects(&self) -> BTreeMap<&'static str, u64> {
         self.outer.effects()
+    }
+
+    fn evidence(&self, at: Instant, evidence: &mut Evidence) {
+        self.outer.evidence(at, evidence);
+        self.programs.evidence(at, evidence);
     }
 
     fn history(&self) -> String {

@@ -1,6 +1,7 @@
 //! One run of a cluster: a kernel as the process of each node, and the judges of what the programs log.
 
 use crate::cluster::damage::DamageQuota;
+use crate::cluster::evidence::ClusterWatch;
 use crate::cluster::history::RecordedHistory;
 use crate::cluster::{Cluster, RunObserver};
 use crate::kernel::antithesis;
@@ -10,6 +11,7 @@ use seedfast_boundary::{
     DeviceId, Geometry, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Process,
 };
 use seedfast_harness::judges::{LogJudge, LogLine};
+use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{Damage, Formatted, Nanos, Progress, Scene, Schedule, Seen, Violation};
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -52,6 +54,7 @@ pub(crate) struct ProgramScene {
     settle: Nanos,
     end: Instant,
     damage: DamageQuota,
+    watch: ClusterWatch,
 }
 
 impl ProgramScene {
@@ -85,6 +88,7 @@ impl ProgramScene {
             settle: cluster.settle_time(),
             end: Instant::from_nanos(schedule.end),
             damage,
+            watch: ClusterWatch::new(cluster, schedule),
         }
     }
 
@@ -94,6 +98,7 @@ impl ProgramScene {
         for (kernel, unbooted) in self.kernels.iter().zip(&of_seed.kernels) {
             kernel.borrow_mut().adopt(&unbooted.borrow());
         }
+        self.watch.adopt(of_seed.watch);
         (self.state, self.end) = (of_seed.state, of_seed.end);
     }
 
@@ -177,6 +182,10 @@ impl Scene for ProgramScene {
             leave_nodes();
             observer(seen)?;
         }
+        if seen.kind == ObservationKind::LOG {
+            let node = usize::from(seen.node.0);
+            self.watch.line(seen, &self.state.names[node], &self.kernels[node])?;
+        }
         let is_unjudged = self.judge.is_none() && seen.bytes.starts_with(kernel::NOTICE.as_bytes());
         if is_unjudged || !matches!(seen.kind, VIOLATION | ANTITHESIS | ObservationKind::LOG) {
             return Ok(());
@@ -186,7 +195,11 @@ impl Scene for ProgramScene {
             Err(Violation { invariant: invariant.into(), what: format!("{name}: {what}") })
         };
         match seen.kind {
-            VIOLATION => text.split_once('\n').map_or(Ok(()), |(invariant, what)| violation(invariant, what)),
+            VIOLATION => text.split_once('\n').map_or(Ok(()), |(invariant, what)| {
+                let output =
+                    if invariant == "crash" { self.watch.output_of_test(seen.node.0) } else { String::new() };
+                violation(invariant, &format!("{what}{output}"))
+            }),
             ANTITHESIS => {
                 let Some(assertion) = antithesis::parse(seen.bytes) else { return Ok(()) };
                 self.state
@@ -226,6 +239,7 @@ impl Scene for ProgramScene {
             return self.judge_readiness();
         }
         let locks = self.judge_locks();
+        self.watch.find_unflushed(&self.kernels);
         self.history.judge(&self.state.names)?;
         // Shrinking may have cut the run short. The final state was not examined then, and nothing is overdue.
         if let Some((node, _)) = self.state.unfinished.borrow().first() {
@@ -235,10 +249,15 @@ impl Scene for ProgramScene {
             self.judge_readiness()?;
             let (name, waited) =
                 (&self.state.names[usize::from(*node)], std::time::Duration::from_nanos(self.settle));
-            let what = format!("{name}: had not succeeded {waited:?} after all faults had ended");
+            let output = self.watch.output_of_test(*node);
+            let what = format!("{name}: had not succeeded {waited:?} after all faults had ended{output}");
             return Err(Violation { invariant: "clients finish".into(), what });
         }
         self.judge.as_ref().map_or(Ok(()), |judge| judge.finish(self.end)).and(locks)
+    }
+
+    fn evidence(&self, _at: Instant, evidence: &mut Evidence) {
+        self.watch.complete(&self.kernels, &self.state.names, evidence);
     }
 
     fn history(&self) -> String {

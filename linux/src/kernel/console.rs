@@ -1,6 +1,7 @@
 //! What programs print, and what the kernel reports about them. Every line is an observation.
 
 use super::Kernel;
+use super::diagnosis::RuntimeErrors;
 use seedfast_boundary::{ObservationKind, Outbox};
 use std::fmt;
 use std::io::Write;
@@ -50,6 +51,7 @@ pub(super) struct NodeConsole {
     lines: [Vec<u8>; 3],
     /// The bytes of all of the node's programs so far.
     printed: usize,
+    pub(super) errors: RuntimeErrors,
 }
 
 impl NodeConsole {
@@ -60,7 +62,7 @@ impl NodeConsole {
         bytes: &[u8],
         limit: usize,
         out: &mut Outbox,
-        mut on_line: impl FnMut(&[u8]),
+        mut on_line: impl FnMut(&[u8], &mut RuntimeErrors),
     ) {
         let kind = match (console, bytes.split_first()) {
             (_, None) => return,
@@ -86,7 +88,7 @@ impl NodeConsole {
                 {
                     out.observe(ObservationKind::PROBE, |to| to.extend_from_slice(probe.as_bytes()));
                 }
-                on_line(line);
+                on_line(line, &mut self.errors);
                 line.clear();
             }
         }
@@ -94,6 +96,7 @@ impl NodeConsole {
 
     pub(super) fn discard_incomplete_lines(&mut self) {
         self.lines.iter_mut().for_each(Vec::clear);
+        self.errors.discard_latest();
     }
 }
 
@@ -103,7 +106,12 @@ impl Kernel {
         let rules = &self.cluster.supervision;
         let limit = rules.growth.output.unwrap_or(DEFAULT_OUTPUT);
         let mut is_ready = false;
-        let on_line = |line: &[u8]| is_ready |= rules.readiness.is_sign(self.setup.node, line);
+        let on_line = |line: &[u8], errors: &mut RuntimeErrors| {
+            is_ready |= rules.readiness.is_sign(self.setup.node, line);
+            if self.caller.process.space.has_own_runtime() {
+                errors.line(self.caller.process.id(), self.caller.now(), line);
+            }
+        };
         self.console.write(kind, &self.caller.scratch, limit, &mut self.out, on_line);
         if is_ready {
             self.become_ready();

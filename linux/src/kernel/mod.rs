@@ -44,7 +44,9 @@ mod waits;
 pub(crate) use calls::call_name;
 pub(crate) use console::{ANTITHESIS, ANTITHESIS_PATH, NOTICE, VIOLATION};
 pub(crate) use files::WORKING_DIRECTORY;
-pub(crate) use network::{NetworkInterface, NetworkSettings, PortDirectory, describe, node_address};
+pub(crate) use network::{
+    NetworkInterface, NetworkSettings, NetworkUse, PortDirectory, describe, node_address,
+};
 pub(crate) use readiness::{ReadySign, RunReadiness};
 pub(crate) use settings::{ClusterState, FileSettings, NodeSetup, ProgramRole, SupervisionRules};
 pub(crate) use supervisor::ProgramEvent;
@@ -178,6 +180,15 @@ impl Kernel {
             self.setup.launch.clone_from(&of_seed.setup.launch);
         }
         self.turn.has_stale_points = true;
+    }
+
+    pub(crate) fn network_use(&self) -> &NetworkUse {
+        &self.network.usage
+    }
+
+    /// Returns for how long the program has not used the network, in nanoseconds; 0 if it never has.
+    pub(crate) fn time_since_network_use(&self) -> u64 {
+        self.network.usage.last_at.map_or(0, |last| self.caller.world_time.saturating_sub(last))
     }
 
     /// Takes all later random decisions from other entropy.

@@ -60,7 +60,7 @@ impl Supervisor {
     }
 }
 
-fn crash_cause(signal: i32) -> &'static str {
+pub(super) fn crash_cause(signal: i32) -> &'static str {
     match signal {
         libc::SIGABRT => "the program aborted",
         libc::SIGBUS => "an access to a mapping beyond the end of its file (SIGBUS)",
@@ -304,19 +304,25 @@ impl Kernel {
     }
 
     /// Reports a process of an executable that a fault or an abort ends.
-    pub(super) fn crashed(&mut self, signal: i32) -> CallStop {
-        let name = self
-            .caller
-            .process
-            .space
-            .launch()
-            .arguments
-            .first()
-            .and_then(|path| path.rsplit('/').next())
-            .unwrap_or_default();
-        let what = format!("{} (process {} `{name}`)", crash_cause(signal), self.caller.process.id());
+    pub(super) fn crashed(&mut self, cause: &str) -> CallStop {
+        let what = self.with_process_name(cause);
         self.stop_at(self.caller.process.signals.caller, "crash", &what);
         Ended
+    }
+
+    /// Reports a process that its runtime ends. The place of its last call would only be that of `exit`.
+    pub(super) fn crashed_in_runtime(&mut self, message: &str) -> CallStop {
+        let what = self.with_process_name(message);
+        self.end_program(false);
+        self.violate("crash", &what);
+        Ended
+    }
+
+    fn with_process_name(&mut self, what: &str) -> String {
+        let id = self.caller.process.id();
+        let path = self.caller.process.space.launch().arguments.first();
+        let name = path.and_then(|path| path.rsplit('/').next()).unwrap_or_default();
+        format!("{what} (process {id} `{name}`)")
     }
 
     pub(super) fn refuse(&mut self, thread: usize, call: &SystemCall, what: &str) {

@@ -21,7 +21,7 @@ use toml::de::DeTable;
 use values::{Mistake, ParseResult, TomlEntry};
 
 /// The keys of the whole file, in the order in which they apply.
-const KEYS: [&str; 25] = [
+const KEYS: [&str; 28] = [
     "faults",
     "without",
     "faults_for",
@@ -36,6 +36,8 @@ const KEYS: [&str; 25] = [
     "root_certificates",
     "strict_loopback",
     "allow_panics",
+    "strict",
+    "allow_warnings",
     "spin_limit",
     "max_descriptors",
     "max_threads",
@@ -46,6 +48,7 @@ const KEYS: [&str; 25] = [
     "server",
     "client",
     "after_heal",
+    "test",
     "judges",
 ];
 
@@ -132,10 +135,14 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
         "faults_for" => cluster.faults_for(entry.duration()?),
         "warm_up" => cluster.warm_up(entry.duration()?),
         "settle" => cluster.settle(entry.duration()?),
-        "boot_once" | "strict_loopback" | "allow_panics" if !entry.is_on()? => cluster,
+        "boot_once" | "strict_loopback" | "allow_panics" | "strict" if !entry.is_on()? => cluster,
         "boot_once" => cluster.boot_once(),
         "strict_loopback" => cluster.strict_loopback(),
         "allow_panics" => cluster.allow_panics(),
+        "strict" => cluster.strict(),
+        "allow_warnings" => {
+            elements.try_fold(cluster, |cluster, warning| Ok(cluster.allow_warning(kept(warning.text()?))))?
+        }
         "file_system" => cluster.file_system(entry.choice(&FILE_SYSTEMS)?),
         "disk_size" => cluster.disk_size(entry.size()? as u64),
         "max_file_data" => cluster.max_file_data(entry.size()? as u64),
@@ -162,7 +169,7 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
         "max_output" => cluster.max_output(entry.size()?),
         "numbers" => entry.entries("{ ORDERS = [1, 50] }")?.into_iter().try_fold(cluster, number)?,
         "server" => programs::add_all(cluster, entry, ProgramRole::Server, source)?,
-        "client" => programs::add_all(cluster, entry, ProgramRole::Client, source)?,
+        "client" | "test" => programs::add_all(cluster, entry, ProgramRole::Client, source)?,
         "after_heal" => programs::add_all(cluster, entry, ProgramRole::AfterHeal, source)?,
         "judges" => entry.entries("[judges]")?.into_iter().try_fold(cluster, judges::add)?,
         _ => return Err(entry.unknown(&KEYS)),

@@ -1,4 +1,4 @@
-//! The tables `[server.NAME]`, `[client.NAME]` and `[after_heal.NAME]`.
+//! The tables `[server.NAME]`, `[client.NAME]`, `[test.NAME]` and `[after_heal.NAME]`.
 
 use super::commands::ParsedCommand;
 use super::values::{ParseResult, TomlEntry, in_order};
@@ -27,6 +27,13 @@ fn keys(role: ProgramRole) -> &'static [&'static str] {
     }
 }
 
+fn add_test(cluster: Cluster, test: TomlEntry<'_>, source: &mut ScenarioSource) -> ParseResult<Cluster> {
+    let is_after_heal = test.get("after_heal").map_or(Ok(false), TomlEntry::is_on)?;
+    let role = if is_after_heal { ProgramRole::AfterHeal } else { ProgramRole::Client };
+    test.fields("[test.NAME]", &[keys(role), &["after_heal"]].concat())?;
+    Ok(add(cluster, test, role, source)?.once())
+}
+
 /// Adds the programs of one role.
 pub(super) fn add_all(
     mut cluster: Cluster,
@@ -41,8 +48,12 @@ pub(super) fn add_all(
         if !program.value.is_table() {
             return Err(table.needs(&format!("the name of the program in its header: {example}")));
         }
-        program.fields(&example, keys(role))?;
-        cluster = add(cluster, program, role, source)?;
+        cluster = if table.key == "test" {
+            add_test(cluster, program, source)?
+        } else {
+            program.fields(&example, keys(role))?;
+            add(cluster, program, role, source)?
+        };
         for server in program.get("after").into_iter().flat_map(TomlEntry::elements) {
             cluster = cluster.starts_after(server.choice(&names)?);
         }

@@ -6,7 +6,7 @@ use crate::kernel::console::ConsoleKind;
 use libc::{S_IFCHR, S_IFIFO, S_IFSOCK};
 
 impl ObjectTable {
-    fn kind_of(&self, id: ObjectId) -> Option<&ObjectKind> {
+    pub(in crate::kernel) fn kind_of(&self, id: ObjectId) -> Option<&ObjectKind> {
         self.peek(id).map(|object| &object.kind)
     }
 

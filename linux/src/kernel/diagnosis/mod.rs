@@ -10,12 +10,15 @@ mod locks;
 mod mutexes;
 mod narration;
 pub(crate) mod place;
+mod runtimes;
 mod snapshot;
 mod stacks;
+mod unflushed;
 
 pub(crate) use hangs::hang_causes;
 pub(crate) use limits::GrowthLimits;
 pub(crate) use locks::{LockAddress, LockWatch};
+pub(crate) use runtimes::{RuntimeErrors, is_io_error};
 
 use super::descriptors::ObjectId;
 use super::{CallResult, CallStop, Kernel, NOTICE, PROCESS_ID, SystemCall, VIOLATION, pseudo};

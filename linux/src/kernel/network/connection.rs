@@ -239,6 +239,7 @@ impl SocketCall<'_> {
         connection.configure(&self.network.sockets[slot].options);
         self.network.sockets[slot].connection = Some(connection);
         self.network.connections.insert(key, slot);
+        self.network.usage.has_contact |= !key.is_opener && key.host() != self.network.node;
         self.flush(slot);
     }
 
@@ -272,6 +273,10 @@ impl SocketCall<'_> {
         if socket.is_read_shut && pipe.closed && !chunk.payload.is_empty() && pipe.has_new_bytes(&chunk) {
             // No program will read these bytes, and the peer has to learn that.
             return self.abort_connection(slot, ECONNRESET);
+        }
+        if pipe.opening && key.host() != self.network.node {
+            self.network.usage.has_contact = true;
+            self.network.usage.dialled.extend(socket.peer.map(|peer| (peer.port(), (key.host(), true))));
         }
         if pipe.opening && key.offers_multipath() && kind == FROM_ACCEPTOR {
             socket.options.fall_back_to_tcp();

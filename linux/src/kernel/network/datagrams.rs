@@ -153,6 +153,8 @@ impl SocketCall<'_> {
             datagram.interface = NetworkInterface::Ethernet;
         }
         let is_to_all = is_group(to) && route.interface == NetworkInterface::Ethernet;
+        self.network.usage.last_at = Some(self.caller.now());
+        self.network.usage.has_contact |= route.node != own || is_to_all;
         let skips_own = is_to_all
             && to.is_multicast()
             && self.network.sockets[slot].options.setting(SOL_IP, IP_MULTICAST_LOOP) == 0;

@@ -133,6 +133,19 @@ pub(super) struct NetworkStack {
     /// Counts the streams and the ephemeral ports.
     opened: u64,
     order: DatagramOrder,
+    pub(super) usage: NetworkUse,
+}
+
+/// What the programs of a node have done with the network, for the evidence of a run.
+#[derive(Default)]
+pub(crate) struct NetworkUse {
+    /// The ports of other nodes to which they have tried to connect, with the first such node and whether any accepted.
+    pub(crate) dialled: BTreeMap<u16, (u8, bool)>,
+    /// Whether they have had a connection with another node, or sent a datagram to one.
+    pub(crate) has_contact: bool,
+    pub(crate) has_listened: bool,
+    /// When they last connected, sent a request or read from a stream, by the node's monotonic clock.
+    pub(crate) last_at: Option<u64>,
 }
 
 /// The frames of both interfaces.

@@ -46,6 +46,7 @@ impl SocketCall<'_> {
         }
         let socket = &mut self.network.sockets[slot];
         (socket.options.is_listening, socket.backlog) = (true, backlog);
+        self.network.usage.has_listened = true;
         Ok(())
     }
 
@@ -98,6 +99,7 @@ impl SocketCall<'_> {
     }
 
     fn send_syn(&mut self, slot: SocketSlot, to: SocketAddr) -> CallResult<()> {
+        self.network.usage.last_at = Some(self.caller.now());
         let (route, network) = (self.route(&self.network.sockets[slot], to)?, &mut self.network);
         let mut local = SocketAddr::new(route.source, network.sockets[slot].local.port());
         if network.holds_port(slot) {
@@ -110,6 +112,9 @@ impl SocketCall<'_> {
             local.set_port(network.ephemeral_port(false, |_, _| true).ok_or(Errno(EADDRNOTAVAIL))?);
         }
         network.hold_port(slot, local);
+        if route.node != network.node {
+            network.usage.dialled.entry(to.port()).or_insert((route.node, false));
+        }
         let socket = &mut network.sockets[slot];
         let offer = if socket.options.is_multipath() { MULTIPATH_OFFER } else { 0 };
         let stream = offer | network.opened << 16 | u64::from(local.port());
@@ -208,6 +213,7 @@ impl SocketCall<'_> {
         let connection = socket.open_connection().ok_or(Errno(EPIPE))?;
         if connection.key.is_opener {
             connection.http.written(&self.caller.scratch);
+            self.network.usage.last_at = Some(self.caller.now());
         }
         connection.pipe.write(&mut self.caller.scratch);
         self.flush(slot);
@@ -251,6 +257,7 @@ impl SocketCall<'_> {
         to: &mut ReceivedMessage,
     ) -> CallResult<()> {
         let now = Instant::from_nanos(self.caller.now());
+        self.network.usage.last_at = Some(now.as_nanos());
         let socket = &mut self.network.sockets[slot];
         if flags.has(MSG_OOB) {
             return Err(Errno(EINVAL));

@@ -7,6 +7,7 @@ use crate::kernel::arguments::{Address, Signed, choices, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::process::ProcessAttributes;
 use crate::kernel::signals::SentSignal;
+use crate::kernel::supervisor::crash_cause;
 use crate::kernel::{Awaited, CallResult, CallStop, Kernel, USER_ID};
 use libc::*;
 use std::collections::BTreeSet;
@@ -118,13 +119,20 @@ impl ChildChange {
 impl Kernel {
     /// Ends the current process, and with the first one the whole program.
     pub(in crate::kernel) fn end_process(&mut self, end: ProcessEnd) -> CallStop {
-        if let ProcessEnd::Killed(signal @ (SIGSEGV | SIGBUS | SIGILL | SIGFPE | SIGABRT)) = end
+        if let ProcessEnd::Killed(signal @ (SIGSEGV | SIGBUS | SIGILL | SIGFPE | SIGTRAP | SIGABRT)) = end
             && self.caller.process.space.has_own_runtime()
             && !self.cluster.supervision.allows_panics
             // That is how databases stop when they cannot write their log.
             && !(signal == SIGABRT && self.files.has_met_disk_error())
         {
-            return self.crashed(signal);
+            let message =
+                self.abort_message().map(|message| format!(" after {message:?}")).unwrap_or_default();
+            return self.crashed(&format!("{}{message}", crash_cause(signal)));
+        }
+        if let ProcessEnd::Exited(status @ 1..) = end
+            && let Some(message) = self.fatal_error(status)
+        {
+            return self.crashed_in_runtime(&message);
         }
         match end {
             _ if self.caller.process.id() != FIRST_PROCESS => self.end_child(end),

@@ -1,0 +1,57 @@
+//! What the warnings of a scenario lead to, and the warnings that follow from its faults alone.
+
+use crate::sampler::generic::FaultFamily;
+use seedfast_sim::evidence::{Doubt, Evidence};
+
+/// The subject of the evidence about faults.
+pub const FAULTS: &str = "faults";
+
+/// Which warnings a scenario accepts, and whether the others fail its campaign.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct WarningPolicy {
+    /// Whether a warning fails the campaign.
+    pub is_strict: bool,
+    /// The warnings that are left out, each as `KIND` or `SUBJECT: KIND`.
+    pub allowed: Vec<&'static str>,
+}
+
+impl WarningPolicy {
+    /// Applies the policy to the complete evidence of a run.
+    pub fn apply(&self, evidence: &mut Evidence) {
+        if self.is_strict {
+            evidence.make_strict();
+        }
+        for allowed in &self.allowed {
+            evidence.allow(|subject, kind| match allowed.rsplit_once(':') {
+                Some((own_subject, own_kind)) => own_subject.trim() == subject && own_kind.trim() == kind,
+                None => *allowed == kind,
+            });
+        }
+    }
+}
+
+/// Returns why faults that a scenario asks for can never strike its nodes, of which `servers` are targets.
+pub fn idle_faults(families: &[FaultFamily], nodes: usize, servers: usize) -> Option<Doubt> {
+    // A lone client under the default faults is a test of its threads.
+    let has_defaults = families == FaultFamily::DEFAULT;
+    let needs_target = |family: &FaultFamily| {
+        !matches!(family, FaultFamily::Messages | FaultFamily::Clocks | FaultFamily::SlowDisks)
+    };
+    let needs_link = |family: &FaultFamily| matches!(family, FaultFamily::Messages | FaultFamily::Partitions);
+    if servers == 0 && families.iter().any(needs_target) && (nodes > 1 || !has_defaults) {
+        Some(Doubt::new(
+            "no program is a server, so that none crashes, pauses or is cut off",
+            "make the program under test a server, or leave these faults out",
+        ))
+    } else if servers < 3 && families.contains(&FaultFamily::DiskDamage) {
+        Some(Doubt::new(
+            "`disk_damage` never strikes, because it needs a minority of at least three servers",
+            "run three instances, or leave that family out",
+        ))
+    } else if nodes == 1 && !families.is_empty() && families.iter().all(needs_link) {
+        Some(Doubt::new("they strike only links, and a single node has none", "add a node, or other faults"))
+    } else {
+        None
+    }
+}

@@ -1,0 +1,237 @@
+//! What a run shows about its programs and its faults, beside what the judges examined (`docs/simulating/evidence.md`).
+
+mod output;
+mod program;
+mod runners;
+
+use crate::cluster::plan::nanos;
+use crate::cluster::{Cluster, ProgramSpec};
+use crate::kernel::{Kernel, NOTICE, ProgramRole};
+use crate::platform::in_kernel;
+use program::ProgramWatch;
+use seedfast_campaign::duration::human;
+use seedfast_harness::warnings::{FAULTS, WarningPolicy, idle_faults};
+use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::{Fault, Nanos, Schedule, Seen, Violation};
+use std::cell::RefCell;
+use std::process::Termination;
+use std::rc::Rc;
+
+/// Clients are too short if, in most seeds, they work for less than one part in this number of the time of the faults.
+/// Half of all faults are drawn early, so that a third of them still strike such a part.
+const SHORTEST_WORK: u64 = 50;
+
+impl Cluster {
+    /// Makes a campaign fail if it ends with a warning, such as that of a judge that matched no line.
+    pub fn strict(mut self) -> Self {
+        self.warnings.is_strict = true;
+        self.changed()
+    }
+
+    /// Leaves out the warnings of a kind, such as `"short-clients"`, or only that of one subject, as in
+    /// `"server api: exception"`.
+    pub fn allow_warning(mut self, warning: &'static str) -> Self {
+        self.warnings.allowed.push(warning);
+        self.changed()
+    }
+
+    /// Adds a client that runs [`once`](Self::once), under the faults.
+    pub fn test<T: Termination>(
+        self,
+        name: &'static str,
+        main: impl Fn() -> T + Copy + Send + Sync + 'static,
+    ) -> Self {
+        self.clients(name, 1, main).once()
+    }
+
+    /// Like [`test`](Self::test), for an [executable](Self::executables) such as `pytest`.
+    pub fn test_executable(self, name: &'static str, program: impl Into<String>) -> Self {
+        self.client_executables(name, 1, program).once()
+    }
+
+    /// Makes the client that was added last a test, which is not restarted. If it fails, or if its runner reports that
+    /// no test ran, the violation has its name and its output.
+    ///
+    /// # Panics
+    /// If no program was added yet, or the last one is a server.
+    #[track_caller]
+    pub fn once(mut self) -> Self {
+        assert!(
+            self.last().role != ProgramRole::Server,
+            "call `once` after a client, because servers are restarted"
+        );
+        self.last().runs_once = true;
+        self.changed()
+    }
+
+    fn idle_faults(&self) -> Option<Doubt> {
+        if self.times.faults.is_zero() && !self.families.is_empty() {
+            return Some(Doubt::new("they end when they begin", "raise `faults_for`"));
+        }
+        let is_server = |(program, _): &(&ProgramSpec, u8)| program.role == ProgramRole::Server;
+        idle_faults(&self.families, self.nodes().count(), self.nodes().filter(is_server).count())
+    }
+}
+
+/// When the faults of a run strike.
+struct FaultTimes {
+    /// The times of the faults that were drawn for an instant.
+    drawn: Vec<Nanos>,
+    /// The time of the first fault of any kind.
+    first: Nanos,
+    /// The length of the time in which faults strike.
+    window: Nanos,
+}
+
+impl FaultTimes {
+    fn new(cluster: &Cluster, schedule: &Schedule) -> Self {
+        let warm_up = nanos(cluster.times.warm_up);
+        let faults = schedule.faults.iter().filter(|timed| timed.fault != Fault::Heal);
+        // What begins exactly with the clients is the environment of the whole run. Commands accompany crashes, or are
+        // the deviations of an exploration.
+        let drawn = faults
+            .clone()
+            .filter(|timed| timed.at > warm_up && !matches!(timed.fault, Fault::Control { .. }));
+        FaultTimes {
+            drawn: drawn.map(|timed| timed.at).collect(),
+            first: faults.map(|timed| timed.at).min().unwrap_or(Nanos::MAX),
+            window: nanos(cluster.times.faults),
+        }
+    }
+}
+
+/// Follows the programs of one run.
+pub(crate) struct ClusterWatch {
+    nodes: Vec<ProgramWatch>,
+    faults: FaultTimes,
+    idle_faults: Option<Doubt>,
+    /// Whether judges or observers read the lines.
+    has_readers: bool,
+    has_audits: bool,
+    /// Whether another scenario has the clients, the faults and the rules for failures.
+    has_outer: bool,
+    policy: WarningPolicy,
+}
+
+impl ClusterWatch {
+    pub(crate) fn new(cluster: &Cluster, schedule: &Schedule) -> Self {
+        ClusterWatch {
+            nodes: cluster
+                .nodes()
+                .map(|(program, _)| ProgramWatch::new(program, cluster.allows_panics))
+                .collect(),
+            faults: FaultTimes::new(cluster, schedule),
+            idle_faults: cluster.idle_faults(),
+            has_readers: !cluster.judges.is_empty() || !cluster.observers.is_empty(),
+            has_audits: !cluster.crashes.audits.is_empty(),
+            has_outer: cluster.outer.is_some(),
+            policy: cluster.warnings.clone(),
+        }
+    }
+
+    /// Continues a boot with the faults of a seed.
+    pub(crate) fn adopt(&mut self, of_seed: ClusterWatch) {
+        self.faults = of_seed.faults;
+    }
+
+    /// Follows a line of a program or of its kernel.
+    pub(crate) fn line(
+        &mut self,
+        seen: Seen<'_>,
+        host: &str,
+        kernel: &RefCell<Kernel>,
+    ) -> Result<(), Violation> {
+        let node = &mut self.nodes[usize::from(seen.node.0)];
+        let at = seen.at.as_nanos();
+        let text = String::from_utf8_lossy(seen.bytes);
+        let Some(notice) = text.strip_prefix(NOTICE) else {
+            node.line(at, &text);
+            return Ok(());
+        };
+        if node.is_done(notice)
+            && let Some(work) = &mut node.work
+        {
+            // A client that only sleeps after its last request is not at work.
+            work.end = at.saturating_sub(kernel.borrow().time_since_network_use()).max(work.start);
+        }
+        node.notice(at, notice, at < self.faults.first)
+            .map_err(|failure| Violation { what: format!("{host}: {}", failure.what), ..failure })
+    }
+
+    /// Formats the output of a node for the end of a violation, if it is a test.
+    pub(crate) fn output_of_test(&self, node: u8) -> String {
+        let node = &self.nodes[usize::from(node)];
+        if node.program.runs_once { node.output.excerpt() } else { String::new() }
+    }
+
+    /// Looks for the lines that servers have kept from the judges, when the run ends.
+    pub(crate) fn find_unflushed(&mut self, kernels: &[Rc<RefCell<Kernel>>]) {
+        for ((node, kernel), number) in self.nodes.iter_mut().zip(kernels).zip(0..) {
+            if self.has_readers && node.program.is_executable {
+                node.unflushed = in_kernel(number, || kernel.borrow_mut().unflushed_line());
+            }
+        }
+    }
+
+    /// Completes the evidence of the judges, and removes the warnings that the cluster allows.
+    pub(crate) fn complete(
+        &self,
+        kernels: &[Rc<RefCell<Kernel>>],
+        hosts: &[String],
+        evidence: &mut Evidence,
+    ) {
+        if !self.has_outer {
+            self.report(kernels, hosts, evidence);
+        }
+        self.policy.apply(evidence);
+    }
+
+    fn report(&self, kernels: &[Rc<RefCell<Kernel>>], hosts: &[String], evidence: &mut Evidence) {
+        let is_judged = self.has_readers || self.has_audits || !evidence.is_empty();
+        let nodes = || self.nodes.iter().zip(kernels.iter().map(|kernel| kernel.borrow()));
+        let has_listener =
+            nodes().any(|(node, kernel)| !node.is_client() && kernel.network_use().has_listened);
+        for (node, kernel) in nodes() {
+            let subject = evidence.of(&node.subject());
+            node.report(kernel.runtime_errors(), subject);
+            node.report_connections(kernel.network_use(), has_listener, hosts, subject);
+        }
+        // Servers may load each other, but then something has to judge them. A function can do that with its assertions.
+        let is_load = |node: &ProgramWatch| node.is_client() || is_judged || !node.program.is_executable;
+        if has_listener {
+            let has_load = nodes().any(|(node, kernel)| {
+                let network = kernel.network_use();
+                node.program.runs_once || (is_load(node) && network.last_at.is_some())
+            });
+            evidence.of("clients").expect("no-requests", has_load, || {
+                Doubt::new("none sent anything to a server", "add a client or a test that uses the servers")
+            });
+        }
+        self.report_faults(evidence);
+    }
+
+    fn report_faults(&self, evidence: &mut Evidence) {
+        let FaultTimes { drawn, window, .. } = &self.faults;
+        let subject = evidence.of(FAULTS).count("drawn", drawn.len() as u64);
+        if let Some(doubt) = &self.idle_faults {
+            subject.warn("idle-faults", doubt.clone());
+        }
+        let clients = self.nodes.iter().filter(|node| node.program.role == ProgramRole::Client);
+        let work = clients.filter_map(|node| node.work.as_ref());
+        let Some(longest) = work.clone().map(|work| work.end - work.start).max() else { return };
+        if drawn.is_empty() {
+            return;
+        }
+        let met = drawn.iter().filter(|at| work.clone().any(|work| work.contains(at)));
+        subject.count("met a client at work", met.count() as u64);
+        // The time decides and not that share, which a few seeds with a stalled client would dominate.
+        let is_short = longest < window / SHORTEST_WORK;
+        subject.weigh("short-clients", u64::from(is_short), u64::from(!is_short), || {
+            let [longest, window] = [longest, *window].map(|time| human(time.into()));
+            Doubt::new(
+                format!("few met a client at work, because the clients were done after {longest} of the {window} of faults"),
+                "let the clients work for longer, or lower `faults_for`",
+            )
+        });
+    }
+}

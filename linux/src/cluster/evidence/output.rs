@@ -1,0 +1,86 @@
+//! The last lines of a program, and the part of them that explains its failure.
+
+use super::runners::begins_failure;
+use crate::kernel::diagnosis::is_io_error;
+
+/// The number of bytes that are kept at least: of a test, and of another program.
+const TEST_BYTES: usize = 256 << 10;
+const OTHER_BYTES: usize = 4 << 10;
+/// The number of bytes of a line that are kept.
+const LONGEST_LINE: usize = 300;
+/// The number of lines that are shown before the first failed test, from it on, and at the end.
+const LINES_BEFORE: usize = 6;
+const LINES_AFTER: usize = 14;
+const LAST_LINES: usize = 12;
+
+/// The end of what a program has printed since its last start.
+#[derive(Default)]
+pub(super) struct OutputTail {
+    text: String,
+    /// True time of the last line, in nanoseconds.
+    pub(super) last_at: u64,
+}
+
+fn is_assertion(line: &str) -> bool {
+    let line = line.to_ascii_lowercase();
+    ["assertionerror", "assertionfailederror", "assertion failed", "assertion `left"]
+        .iter()
+        .any(|mark| line.contains(mark))
+}
+
+impl OutputTail {
+    pub(super) fn push(&mut self, at: u64, line: &str, is_test: bool) {
+        if line.is_empty() {
+            return;
+        }
+        let kept = if is_test { TEST_BYTES } else { OTHER_BYTES };
+        if self.text.len() > 2 * kept {
+            let cut = self.text[..self.text.floor_char_boundary(kept)].rfind('\n');
+            self.text.drain(..cut.map_or(0, |end| end + 1));
+        }
+        self.text.push_str(&line[..line.floor_char_boundary(LONGEST_LINE)]);
+        self.text.push('\n');
+        self.last_at = at;
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.text.clear();
+    }
+
+    pub(super) fn last_line(&self) -> Option<&str> {
+        self.text.lines().next_back()
+    }
+
+    /// Returns the line of a failed assertion, unless it or a later one names an error of the network or a disk.
+    pub(super) fn failed_assertion(&self) -> Option<&str> {
+        // Frames of a stack are indented, and may be in a function such as `listOnTimeout`.
+        let is_error = |line: &str| !line.starts_with([' ', '\t']) && is_io_error(line);
+        self.text
+            .lines()
+            .rev()
+            .take_while(|line| !is_error(line))
+            .find(|line| is_assertion(line))
+            .map(str::trim)
+    }
+
+    /// Formats the first failed test and the last lines, to follow the first line of a violation.
+    pub(super) fn excerpt(&self) -> String {
+        let lines = Vec::from_iter(self.text.lines());
+        if lines.is_empty() {
+            return ", and printed nothing".to_owned();
+        }
+        let last = lines.len().saturating_sub(LAST_LINES);
+        let failure = lines.iter().position(|line| begins_failure(line)).unwrap_or(last);
+        let around = failure.saturating_sub(LINES_BEFORE)..failure + LINES_AFTER;
+        let is_shown = |index: usize| around.contains(&index) || index >= last;
+        let mut text = "; its output:".to_owned();
+        for (index, line) in lines.iter().enumerate().filter(|(index, _)| is_shown(*index)) {
+            if index > 0 && !is_shown(index - 1) {
+                text += "\n    | ..";
+            }
+            text += "\n    | ";
+            text += line;
+        }
+        text
+    }
+}

@@ -1,0 +1,333 @@
+//! Follows the program of one node through its lines: how it ends, and whether it has done any work.
+
+use super::output::OutputTail;
+use super::runners::RunnerResults;
+use crate::cluster::ProgramSpec;
+use crate::kernel::diagnosis::{RuntimeErrors, is_io_error};
+use crate::kernel::{NetworkUse, ProgramRole};
+use crate::platform::ProgramMain;
+use seedfast_harness::sampler::MILLI;
+use seedfast_sim::evidence::{Doubt, SubjectEvidence};
+use seedfast_sim::{Nanos, Violation};
+use std::ops::Range;
+
+/// Maximum time from a line about an error to the exit that it explains.
+const EXPLAINS_FOR: Nanos = 50 * MILLI;
+/// The ends of a program that `timeout` or a broken connection has stopped.
+const ENDS_BY_FAULTS: [&str; 3] = ["exited with status 124", "exited with status 141", "killed by signal 13"];
+const SUCCESS: &str = "exited with status 0";
+
+/// What the description of a cluster says about a program.
+#[derive(Clone, Copy)]
+pub(super) struct WatchedProgram {
+    pub(super) name: &'static str,
+    pub(super) role: ProgramRole,
+    pub(super) runs_once: bool,
+    pub(super) is_executable: bool,
+    allows_panics: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ProgramPhase {
+    Setup,
+    Main,
+    Audit,
+}
+
+/// The failures of a program, each as its end and its last line.
+#[derive(Default)]
+struct FailedExits {
+    count: u64,
+    first: Option<String>,
+    /// The first that no fault explains.
+    unexplained: Option<String>,
+    /// The last result of the setup.
+    setup: Option<Result<(), String>>,
+}
+
+/// The responses of plain HTTP that a program has read.
+#[derive(Default)]
+struct HttpResults {
+    successes: u64,
+    errors: u64,
+    first_error: Option<String>,
+}
+
+pub(super) struct ProgramWatch {
+    pub(super) program: WatchedProgram,
+    phase: ProgramPhase,
+    lines: u64,
+    pub(super) output: OutputTail,
+    /// The true times of its first start and of the end of its work.
+    pub(super) work: Option<Range<Nanos>>,
+    failures: FailedExits,
+    runner: RunnerResults,
+    http: HttpResults,
+    /// The first line about a command that does not exist.
+    missing: Option<String>,
+    pub(super) unflushed: Option<String>,
+}
+
+/// Whether a shell, `timeout`, `env` or Python reports that it cannot start a command.
+fn is_missing_command(line: &str) -> bool {
+    // Dash prints `sh: 3: curl: not found`.
+    let is_of_shell = || {
+        line.split(": ").nth(1).is_some_and(|place| place.trim_start_matches("line ").parse::<u32>().is_ok())
+    };
+    let starts = ["failed to run command", "can't open file", "env: "];
+    line.ends_with(": command not found")
+        || (line.ends_with(": not found") && is_of_shell())
+        || (line.ends_with("No such file or directory") && starts.iter().any(|text| line.contains(text)))
+}
+
+impl ProgramWatch {
+    pub(super) fn new(spec: &ProgramSpec, allows_panics: bool) -> Self {
+        let is_executable = matches!(spec.main, ProgramMain::Executable(_));
+        ProgramWatch {
+            program: WatchedProgram {
+                name: spec.name,
+                role: spec.role,
+                runs_once: spec.runs_once,
+                is_executable,
+                allows_panics,
+            },
+            phase: ProgramPhase::Main,
+            lines: 0,
+            output: OutputTail::default(),
+            work: None,
+            failures: FailedExits::default(),
+            runner: RunnerResults::default(),
+            http: HttpResults::default(),
+            missing: None,
+            unflushed: None,
+        }
+    }
+
+    pub(super) fn is_client(&self) -> bool {
+        matches!(self.program.role, ProgramRole::Client | ProgramRole::AfterHeal)
+    }
+
+    pub(super) fn subject(&self) -> String {
+        let role = match self.program.role {
+            ProgramRole::Server => "server ",
+            _ if !self.is_client() => "",
+            _ if self.program.runs_once => "test ",
+            _ => "client ",
+        };
+        [role, self.program.name].concat()
+    }
+
+    pub(super) fn line(&mut self, at: Nanos, line: &str) {
+        self.lines += 1;
+        self.output.push(at, line, self.program.runs_once);
+        if self.program.is_executable {
+            if self.missing.is_none() && is_missing_command(line) {
+                self.missing = Some(line.to_owned());
+            }
+            if self.program.role != ProgramRole::Server {
+                self.runner.line(line);
+            }
+        }
+    }
+
+    /// Follows a notice of the kernel. `is_calm` says whether no fault has struck yet.
+    pub(super) fn notice(&mut self, at: Nanos, notice: &str, is_calm: bool) -> Result<(), Violation> {
+        match notice.split_once(' ').unwrap_or((notice, "")) {
+            ("http", response) if response.starts_with(['4', '5']) => {
+                self.http.errors += 1;
+                self.http.first_error.get_or_insert_with(|| response.to_owned());
+            }
+            ("http", _) => self.http.successes += 1,
+            ("started", purpose) => {
+                self.output.clear();
+                if self.phase != ProgramPhase::Audit {
+                    self.phase = if purpose.is_empty() { ProgramPhase::Main } else { ProgramPhase::Setup };
+                }
+                self.work.get_or_insert(at..Nanos::MAX);
+            }
+            ("stopped", _) => self.phase = ProgramPhase::Audit,
+            // Faults kill only servers.
+            ("killed", _) if self.program.role == ProgramRole::Server => {}
+            ("exited" | "killed", _) => return self.end(at, notice, is_calm),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Whether a notice reports that the work of a client is done.
+    pub(super) fn is_done(&self, notice: &str) -> bool {
+        notice == SUCCESS && self.phase == ProgramPhase::Main
+    }
+
+    fn end(&mut self, at: Nanos, end: &str, is_calm: bool) -> Result<(), Violation> {
+        let WatchedProgram { name, role, runs_once, is_executable, allows_panics } = self.program;
+        let violation = |invariant: &str, what: &str| {
+            Err(Violation {
+                invariant: invariant.to_owned(),
+                what: format!("{what}{}", self.output.excerpt()),
+            })
+        };
+        let described = || match self.output.last_line() {
+            Some(line) => format!("{end} after {line:?}"),
+            None => format!("{end}, and printed nothing"),
+        };
+        if self.phase == ProgramPhase::Setup {
+            self.failures.setup = Some(if end == SUCCESS { Ok(()) } else { Err(described()) });
+            return Ok(());
+        }
+        if runs_once && self.runner.ran_nothing() {
+            return violation(name, &format!("ran no test, and {end}"));
+        }
+        if end == SUCCESS {
+            return Ok(());
+        }
+        if runs_once {
+            return violation(name, end);
+        }
+        // A program that runs after the heal may assert what only becomes true in a later attempt.
+        if role == ProgramRole::Client
+            && is_executable
+            && !allows_panics
+            && let Some(line) = self.output.failed_assertion()
+        {
+            return violation("assertion", &format!("{end} after {line:?}"));
+        }
+        self.failures.count += 1;
+        self.failures.first.get_or_insert_with(described);
+        let is_server = role == ProgramRole::Server && self.phase == ProgramPhase::Main;
+        let is_explained = (is_server && !is_calm)
+            || ENDS_BY_FAULTS.contains(&end)
+            || (at - self.output.last_at <= EXPLAINS_FOR && self.output.last_line().is_some_and(is_io_error));
+        if !is_explained && !allows_panics {
+            self.failures.unexplained.get_or_insert_with(described);
+        }
+        Ok(())
+    }
+
+    pub(super) fn report(&self, errors: &RuntimeErrors, to: &mut SubjectEvidence) {
+        to.count("lines", self.lines);
+        for (label, number) in [
+            (
+                "passed runs",
+                u64::from(
+                    self.program.runs_once && self.work.as_ref().is_some_and(|work| work.end < Nanos::MAX),
+                ),
+            ),
+            ("passed tests", self.runner.passed),
+            ("failed exits", self.failures.count),
+            ("uncaught exceptions", errors.uncaught),
+            ("HTTP successes", self.http.successes),
+            ("HTTP errors", self.http.errors),
+        ] {
+            if number > 0 {
+                to.count(label, number);
+            }
+        }
+        if let Some(failure) = &self.failures.first {
+            to.quote(failure);
+        }
+        self.report_failures(errors, to);
+        if let Some(result) = &self.failures.setup {
+            to.expect("failed-setup", result.is_ok(), || {
+                Doubt::new("its setup never succeeded", "correct the setup; the program starts without it")
+                    .with_example(result.as_ref().err().map_or("", String::as_str))
+            });
+        }
+        if self.is_client() && !self.program.runs_once && self.http.successes + self.http.errors > 0 {
+            to.expect("http-errors", self.http.successes > 0, || {
+                Doubt::new(
+                    "every response of HTTP was an error",
+                    "check the path, the method and the server's log",
+                )
+                .with_example(self.http.first_error.as_deref().unwrap_or_default())
+            });
+        }
+    }
+
+    fn report_failures(&self, errors: &RuntimeErrors, to: &mut SubjectEvidence) {
+        let mut warn = |kind, example: Option<&String>, what: &str, remedy: &str| {
+            if let Some(example) = example {
+                to.warn(kind, Doubt::new(what, remedy).with_example(example));
+            }
+        };
+        // A test may provoke exceptions, and its runner has judged them.
+        let expects_exceptions = self.program.allows_panics || self.runner.summary.is_some();
+        let exception =
+            errors.first_uncaught.as_ref().or(errors.first_mistake.as_ref()).filter(|_| !expects_exceptions);
+        let what = match errors.first_uncaught {
+            Some(_) => "an uncaught exception ended a process",
+            None => "printed an exception that points to a mistake",
+        };
+        warn("exception", exception, what, "correct or handle it; a judge `never` makes it a violation");
+        warn(
+            "failed-exit",
+            self.failures
+                .unexplained
+                .as_ref()
+                .filter(|_| exception.is_none() && self.runner.failure.is_none()),
+            "failed without a fault to explain it, and was started again",
+            match self.program.role {
+                ProgramRole::Server => "replay that seed with --verbose --kind log, and correct the cause",
+                _ => "make it a test if its failure is a finding, or else let it retry by itself",
+            },
+        );
+        warn(
+            "hidden-failure",
+            self.runner.failure.as_ref(),
+            "a test failed, but the program succeeded in the end",
+            "run it as a test that ends with the status of its runner, without a pipe or a later command",
+        );
+        warn(
+            "no-tests",
+            self.runner.summary.as_ref().filter(|_| self.runner.ran_nothing()),
+            "its runner ran no test",
+            "add the tests to its files, and check the runner's filter",
+        );
+        warn(
+            "missing-command",
+            self.missing.as_ref(),
+            "a command was not found",
+            "install it, or add it to `files`, `machine_paths` or `PATH`",
+        );
+        warn(
+            "buffered",
+            self.unflushed.as_ref(),
+            "the run ended with lines in its buffer, which no judge has read",
+            "flush each line, or start it with `stdbuf -oL`",
+        );
+    }
+
+    /// Reports whether the program has reached the others. `has_listener` says whether any server has listened.
+    pub(super) fn report_connections(
+        &self,
+        network: &NetworkUse,
+        has_listener: bool,
+        hosts: &[String],
+        to: &mut SubjectEvidence,
+    ) {
+        const KIND: &str = "no-connection";
+        let is_meant_to =
+            self.is_client() && has_listener && (self.program.runs_once || network.last_at.is_some());
+        if let Some((port, (node, _))) = network.dialled.iter().find(|(_, (_, has_connected))| !has_connected)
+        {
+            to.expect(KIND, false, || {
+                let host = hosts.get(usize::from(*node)).map_or("an address outside the cluster", String::as_str);
+                Doubt::new(
+                    format!("no connection to port {port} of {host} succeeded"),
+                    "check the port, and that the server is ready, stays in the foreground and listens on 0.0.0.0",
+                )
+            });
+        } else if is_meant_to && !network.has_contact {
+            to.expect(KIND, false, || {
+                Doubt::new(
+                    "never reached another node",
+                    "give it the name of a server as its host, not localhost",
+                )
+            });
+        } else {
+            // A program that connects only after a fault may find the fault still there in each of those few seeds.
+            let weight = if network.dialled.is_empty() { 1 } else { u64::MAX };
+            to.weigh(KIND, 0, weight, || unreachable!("nothing weighs for the doubt"));
+        }
+    }
+}
