@@ -103,6 +103,7 @@ class Page {
       ` ${broken ? broken.what : `${head.events.toLocaleString('en')} events, ${clock(this.run.end, 1e6)} simulated`}`);
     if (this.run.leftOut) verdict.append(` (the first ${this.run.leftOut} events are left out)`);
     id('broke').hidden = !broken;
+    if (broken) drawCycle(this.run, id('cycle'), broken.what, (k) => this.select(k));
     id('help').append(element('h2', {}, 'Keys'), element('dl', {}, ...KEYS.flatMap(([key, what]) => [element('dt', {}, key), element('dd', {}, what)])),
       element('button', { type: 'button', onclick: () => this.help(false) }, 'Close'));
   }

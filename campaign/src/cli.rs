@@ -23,6 +23,7 @@ pub use crate::commands::{DEFAULT_DIRECTORY, DEFAULT_DURATION, banner, progress}
 pub use crate::play::level::{Level, LevelGoal};
 pub use crate::text::Console;
 
+use crate::commands::check::{CheckArgs, check};
 use crate::commands::{FixedArgs, Merge, RunArgs, Shrink, WhyArgs, merge, run, shrink};
 use crate::explore::{self, options::ExploreArgs};
 use crate::options::{ReplayArgs, Show};
@@ -68,6 +69,8 @@ enum CliCommand<E: Extension> {
     Why(WhyArgs),
     /// Check that a failure is gone: by its bundle, variations of it, and fresh seeds
     Fixed(FixedArgs),
+    /// Check a history of client operations, from Seedfast or from Jepsen, against a model
+    Check(CheckArgs),
     #[command(flatten)]
     More(E),
     /// List the scenarios
@@ -205,6 +208,7 @@ pub fn run_extended<E: Extension>(
         CliCommand::Play(options) => play(scenarios, E::levels(), &options, console),
         CliCommand::Why(options) => why::why(scenarios, &options, console),
         CliCommand::Fixed(options) => fixed::fixed(scenarios, &options, console),
+        CliCommand::Check(options) => check(&options, console),
         CliCommand::Scenarios { json } => scenarios::list(scenarios, json, console),
     });
     result.unwrap_or_else(|problem| {

@@ -21,7 +21,7 @@ pub struct ReplayArgs {
     /// Write the trace's canonical bytes; `xxh128sum` of the file is the trace's hash
     #[cfg_attr(feature = "cli", arg(long, value_name = "FILE"))]
     pub trace: Option<PathBuf>,
-    /// Write the clients' history, one JSON object a line, in Jepsen's shape
+    /// Write the clients' history, one JSON object a line, in Jepsen's shape; to FILE.edn, as Elle reads it
     #[cfg_attr(feature = "cli", arg(long, value_name = "FILE"))]
     pub history: Option<PathBuf>,
     /// Write the protocol's trace, one JSON object a line

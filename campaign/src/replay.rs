@@ -20,6 +20,7 @@ use crate::seeds;
 use crate::text::{Console, Paint, abbreviated, count};
 use crate::user_error::UserError;
 use seedfast_boundary::{Instant, NodeId};
+use seedfast_harness::checkers::json_lines_to_edn;
 use seedfast_sim::trace::{Memory, NoTrace};
 use seedfast_sim::{Broken, Outcome, Plan, RunOutput, RunRequest, Scenario, Violation, World};
 use std::fmt::Write as _;
@@ -96,7 +97,12 @@ pub(crate) fn replay(
         console.print(&report::stuck(&stuck, paint, again))?;
         return Ok(1);
     };
-    let replayed = replayed?;
+    let mut replayed = replayed?;
+    if options.history.as_deref().and_then(Path::extension).is_some_and(|extension| extension == "edn") {
+        replayed.history = json_lines_to_edn(&replayed.history).map_err(|why| {
+            UserError::new(format!("the history cannot be written as EDN: {why}; use another extension"))
+        })?;
+    }
 
     for (path, bytes) in [
         (&options.trace, replayed.trace.as_slice()),

@@ -1,6 +1,8 @@
-//! The commands `run`, `merge` and `shrink`, and the options that both the command line and a test fill in.
+//! The commands `run`, `merge`, `shrink` and `check`, and the options that both the command line and a test fill in.
 
 mod annotate;
+#[cfg(feature = "cli")]
+pub(crate) mod check;
 mod ci;
 mod json;
 mod junit;

@@ -25,7 +25,8 @@ pub(crate) const DIAGRAM_SCRIPTS: [&str; 11] = [
 ];
 
 /// The scripts of the rest of the page.
-const SCRIPTS: [&str; 4] = [
+const SCRIPTS: [&str; 5] = [
+    include_str!("../../assets/cycle.js"),
     include_str!("../../assets/pick.js"),
     include_str!("../../assets/minimap.js"),
     include_str!("../../assets/panel.js"),

@@ -24,6 +24,7 @@ mod sets;
 mod streams;
 #[cfg(test)]
 mod tests;
+mod transactions;
 
 pub use analysis::{Analysis, Anomaly};
 pub use datum::Datum;
@@ -32,6 +33,7 @@ pub use history::{
 };
 pub use jepsen::{HistoryFile, JepsenEntry, json_lines_to_edn};
 pub use model::{ConsistencyModel, HistoryKind};
+pub use transactions::generate_transactions;
 
 use object::{KeyHistory, has_keys_in_values, with_keys_extracted};
 
@@ -43,6 +45,8 @@ pub struct CheckSettings {
     pub total_amount: Option<i64>,
     /// Whether a bank's balances may be negative.
     pub allow_negative_balances: bool,
+    /// Whether a transaction may read a value that none wrote. Such reads are then only counted.
+    pub allow_unwritten_values: bool,
 }
 
 /// Checks a history against a model, with the default settings.
@@ -74,7 +78,11 @@ pub fn check_with(
     };
     let kind = model.kind();
     if kind == HistoryKind::Transactions {
-        analysis.undecided = Some(format!("there is no checker for {model}"));
+        // Plain reads and writes count as transactions of one step.
+        let has_tuples = HistoryKind::of(history) != Some(kind) && has_keys_in_values(history);
+        let extracted = has_tuples.then(|| with_keys_extracted(history));
+        transactions::check(extracted.as_ref().unwrap_or(history), model, settings, &mut analysis)?;
+        analysis.unchecked.take_if(|_| !analysis.anomalies.is_empty());
         return Ok(analysis);
     }
     check_functions(history, model)?;

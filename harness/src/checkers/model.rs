@@ -51,6 +51,20 @@ pub enum ConsistencyModel {
     Serializable,
     /// Transactions appear to execute one at a time, in an order that respects real time.
     StrictSerializable,
+    /// As `read-uncommitted`, and transactions respect the order within each process.
+    StrongSessionReadUncommitted,
+    /// As `read-committed`, and transactions respect the order within each process.
+    StrongSessionReadCommitted,
+    /// As `snapshot-isolation`, and transactions respect the order within each process.
+    StrongSessionSnapshotIsolation,
+    /// As `serializable`, and transactions respect the order within each process.
+    StrongSessionSerializable,
+    /// As `read-uncommitted`, and transactions respect real time.
+    StrongReadUncommitted,
+    /// As `read-committed`, and transactions respect real time.
+    StrongReadCommitted,
+    /// As `snapshot-isolation`, and transactions respect real time.
+    StrongSnapshotIsolation,
     /// Transactions over lists are strictly serializable.
     ListAppend,
     /// Transactions over registers are strictly serializable.
@@ -83,6 +97,13 @@ impl ConsistencyModel {
         Self::RepeatableRead,
         Self::Serializable,
         Self::StrictSerializable,
+        Self::StrongSessionReadUncommitted,
+        Self::StrongSessionReadCommitted,
+        Self::StrongSessionSnapshotIsolation,
+        Self::StrongSessionSerializable,
+        Self::StrongReadUncommitted,
+        Self::StrongReadCommitted,
+        Self::StrongSnapshotIsolation,
         Self::ListAppend,
         Self::RwRegister,
         Self::LongFork,
@@ -128,6 +149,13 @@ impl ConsistencyModel {
             Self::RepeatableRead => "repeatable-read",
             Self::Serializable => "serializable",
             Self::StrictSerializable => "strict-serializable",
+            Self::StrongSessionReadUncommitted => "strong-session-read-uncommitted",
+            Self::StrongSessionReadCommitted => "strong-session-read-committed",
+            Self::StrongSessionSnapshotIsolation => "strong-session-snapshot-isolation",
+            Self::StrongSessionSerializable => "strong-session-serializable",
+            Self::StrongReadUncommitted => "strong-read-uncommitted",
+            Self::StrongReadCommitted => "strong-read-committed",
+            Self::StrongSnapshotIsolation => "strong-snapshot-isolation",
             Self::ListAppend => "list-append",
             Self::RwRegister => "rw-register",
             Self::LongFork => "long-fork",

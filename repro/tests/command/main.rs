@@ -2,6 +2,7 @@
 
 mod binary;
 mod browser;
+mod check;
 mod ci;
 #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod cluster_file;

@@ -152,3 +152,17 @@ fn a_page_with_fifty_thousand_events_opens_and_responds() {
     assert!(seen["farDrawn"]["arrows"].as_u64() > Some(100), "{seen:#}");
     assert!(seen["closeDrawn"]["moments"].as_u64() > Some(20), "{seen:#}");
 }
+
+#[test]
+fn a_cycle_of_transactions_is_drawn_from_its_explanation() {
+    let scratch = Scratch::new("show-cycle");
+    let history = scratch.put("skew.jsonl", crate::check::example("json"));
+    let report = seedfast_over(&[], &["check", &history, "--json"]).exits(1).json();
+    let look = format!(
+        "drawCycle(window.seedfast.run, document.getElementById('cycle'), {}, () => {{}});
+         return [...document.querySelectorAll('#cycle:not([hidden]) b')].map((label) => label.textContent).join();",
+        report["anomalies"][0]["what"]
+    );
+    let Some(labels) = opened(&scratch, &picture(&scratch, "broken", 3), &look) else { return };
+    assert_eq!(labels, "T1,rw,T2,rw");
+}
