@@ -4,7 +4,7 @@ pub use seedfast_boundary::wal::{Wal, WalError, WalEvent};
 pub use seedfast_boundary::{
     Buffer, BufferMut, DeviceId, Duration, Input, NodeId, Now, Outbox, PeerSet, Process, Start, TimerId,
 };
-pub use seedfast_harness::judges::{Judged, LogLine, RunLog};
+pub use seedfast_harness::judges::{Judged, KeyScope, LineRule, LineSelector, LogLine, RunLog};
 pub use seedfast_harness::process_cluster::{ProcessCluster, ProcessSetup};
 pub use seedfast_harness::sampler::generic::FaultFamily;
 pub use seedfast_sim::scope::DeviationKind;

@@ -14,6 +14,8 @@ pub mod history;
 pub mod inert;
 pub mod judges;
 pub mod linearizable;
+#[doc(hidden)]
+pub mod printed;
 pub mod process_cluster;
 pub mod sampler;
 #[doc(hidden)]

@@ -217,6 +217,7 @@ impl Scene for ProcessClusterScene {
     }
 
     fn evidence(&self, _at: Instant, evidence: &mut Evidence) {
+        self.judge.evidence(evidence);
         if let Some(doubt) = &self.idle_faults {
             evidence.of(FAULTS).warn("idle-faults", doubt.clone());
         }

@@ -125,7 +125,8 @@ pub mod prelude {
     pub use seedfast_boundary::ObservationKind;
     #[cfg(not(feature = "full"))]
     pub use seedfast_campaign as seedfast;
-    pub use seedfast_harness::judges::{Judged, LogLine, RunLog};
+    pub use seedfast_harness::checkers::{CheckSettings, ConsistencyModel, Datum};
+    pub use seedfast_harness::judges::{Judged, KeyScope, LineRule, LineSelector, LogLine, RunLog};
     pub use seedfast_harness::sampler::generic::FaultFamily;
     pub use seedfast_sim::{Scenario, Seen, Violation};
     pub use std::time::Duration;

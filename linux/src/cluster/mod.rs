@@ -1,5 +1,6 @@
 //! The description of a cluster: its programs, their settings, the faults and the judges.
 
+mod assertions;
 pub(crate) mod boot;
 pub(crate) mod calendar;
 pub(crate) mod certificates;
@@ -12,9 +13,10 @@ pub(crate) mod executables;
 pub(crate) mod explain;
 #[cfg(feature = "cluster-file")]
 pub mod file;
-pub(crate) mod history;
 pub(crate) mod libraries;
 pub(crate) mod limits;
+mod line_judges;
+mod models;
 mod network;
 pub(crate) mod nodes_of;
 pub(crate) mod plan;
@@ -100,6 +102,7 @@ pub struct Cluster {
     /// Whether thread switches are among the faults.
     pub(crate) preempts: bool,
     pub(crate) judges: Judges,
+    models: Vec<seedfast_harness::printed::ModelJudge>,
     warnings: WarningPolicy,
     pub(crate) observers: Vec<Box<dyn Fn() -> RunObserver + Send + Sync>>,
     pub(crate) network: crate::kernel::NetworkSettings,
@@ -144,6 +147,7 @@ impl Cluster {
             families: FaultFamily::DEFAULT.to_vec(),
             preempts: true,
             judges: Judges::default(),
+            models: Vec::new(),
             warnings: WarningPolicy::default(),
             observers: Vec::new(),
             network: Default::default(),

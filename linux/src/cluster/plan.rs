@@ -8,7 +8,8 @@ use crate::cluster::scene::ProgramScene;
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::settings::switches::{PREEMPT, SwitchPlan};
 use crate::kernel::{
-    ANTITHESIS_PATH, ClusterState, FileSettings, NodeSetup, ProgramRole, SupervisionRules, WORKING_DIRECTORY,
+    ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, ClusterState, FileSettings, NodeSetup, ProgramRole,
+    SupervisionRules, WORKING_DIRECTORY,
 };
 use crate::platform::{FileContents, Launch, ProgramMain};
 use seedfast_harness::sampler::generic::{FaultFamily, FaultMix};
@@ -128,6 +129,7 @@ impl Cluster {
             false => bytes.clone(),
         };
         let mut environment = BTreeMap::from([
+            ("ANTITHESIS_OUTPUT_DIR", ANTITHESIS_DIRECTORY.to_owned()),
             ("ANTITHESIS_SDK_LOCAL_OUTPUT", ANTITHESIS_PATH.to_owned()),
             ("HOME", WORKING_DIRECTORY.to_owned()),
             ("HOSTNAME", host.clone()),

@@ -2,15 +2,14 @@
 
 use crate::cluster::damage::DamageQuota;
 use crate::cluster::evidence::ClusterWatch;
-use crate::cluster::history::RecordedHistory;
+use crate::cluster::line_judges::LineJudges;
 use crate::cluster::{Cluster, RunObserver};
-use crate::kernel::antithesis;
 use crate::kernel::{self, ANTITHESIS, ClusterState, Kernel, NodeSetup, ProgramRole, VIOLATION};
 use crate::platform::{in_kernel, job_status, leave_nodes};
 use seedfast_boundary::{
     DeviceId, Geometry, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Process,
 };
-use seedfast_harness::judges::{LogJudge, LogLine};
+use seedfast_harness::judges::LogJudge;
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{Damage, Formatted, Nanos, Progress, Scene, Schedule, Seen, Violation};
 use std::cell::RefCell;
@@ -43,10 +42,8 @@ impl Process for KernelIncarnation {
 pub(crate) struct ProgramScene {
     pub(crate) kernels: Vec<Rc<RefCell<Kernel>>>,
     pub(crate) state: Rc<ClusterState>,
-    /// `None` if the cluster has no judges, so that no line has to be kept.
-    judge: Option<LogJudge>,
+    lines: LineJudges,
     observers: Vec<RunObserver>,
-    history: RecordedHistory,
     has_clients: bool,
     /// Whether all servers run. Shrinking removes some, and progress cannot be required then.
     is_complete: bool,
@@ -79,11 +76,9 @@ impl ProgramScene {
             has_clients,
             is_complete,
             kernels,
+            lines: LineJudges::new(cluster, &state.names),
             state,
-            judge: (!cluster.judges.is_empty() && !cluster.times.ends_when_ready)
-                .then(|| LogJudge::new(&cluster.judges)),
             observers: cluster.observers.iter().map(|create| create()).collect(),
-            history: RecordedHistory::default(),
             healed: None,
             settle: cluster.settle_time(),
             end: Instant::from_nanos(schedule.end),
@@ -131,11 +126,6 @@ impl ProgramScene {
         }
         Ok(())
     }
-
-    /// Returns the judge, with the statics loaded that its closures expect.
-    fn judge(&mut self) -> Option<&mut LogJudge> {
-        self.judge.as_mut().inspect(|_| leave_nodes())
-    }
 }
 
 impl Scene for ProgramScene {
@@ -173,7 +163,7 @@ impl Scene for ProgramScene {
         self.state.is_healed.set(true);
         if self.is_complete {
             self.healed = Some(at);
-            self.judge().into_iter().for_each(|judge| judge.healed(at));
+            self.lines.loaded_rules().into_iter().for_each(|judge| judge.healed(at));
         }
     }
 
@@ -186,36 +176,17 @@ impl Scene for ProgramScene {
             let node = usize::from(seen.node.0);
             self.watch.line(seen, &self.state.names[node], &self.kernels[node])?;
         }
-        let is_unjudged = self.judge.is_none() && seen.bytes.starts_with(kernel::NOTICE.as_bytes());
-        if is_unjudged || !matches!(seen.kind, VIOLATION | ANTITHESIS | ObservationKind::LOG) {
-            return Ok(());
-        }
-        let (text, name) = (String::from_utf8_lossy(seen.bytes), &self.state.names[usize::from(seen.node.0)]);
-        let violation = |invariant: &str, what: &str| {
-            Err(Violation { invariant: invariant.into(), what: format!("{name}: {what}") })
-        };
         match seen.kind {
-            VIOLATION => text.split_once('\n').map_or(Ok(()), |(invariant, what)| {
+            ANTITHESIS | ObservationKind::LOG => self.lines.line(seen, &self.state),
+            VIOLATION
+                if let Some((invariant, what)) = String::from_utf8_lossy(seen.bytes).split_once('\n') =>
+            {
+                let name = &self.state.names[usize::from(seen.node.0)];
                 let output =
                     if invariant == "crash" { self.watch.output_of_test(seen.node.0) } else { String::new() };
-                violation(invariant, &format!("{what}{output}"))
-            }),
-            ANTITHESIS => {
-                let Some(assertion) = antithesis::parse(seen.bytes) else { return Ok(()) };
-                self.state
-                    .findings
-                    .declared
-                    .borrow_mut()
-                    .extend(assertion.has_to_be_reached().then(|| assertion.message.clone()));
-                assertion.failure().map_or(Ok(()), |what| violation(&assertion.message, &what))
+                Err(Violation { invariant: invariant.into(), what: format!("{name}: {what}{output}") })
             }
-            _ => {
-                self.history.line(seen.at, seen.node, &text).or_else(|what| violation("history", &what))?;
-                let (Seen { at, node, incarnation, .. }, name) = (seen, name.clone());
-                self.judge().map_or(Ok(()), |judge| {
-                    judge.line(LogLine { at, node, name, incarnation, text: text.into() })
-                })
-            }
+            _ => Ok(()),
         }
     }
 
@@ -225,7 +196,7 @@ impl Scene for ProgramScene {
         {
             return Progress::Done;
         }
-        let is_waiting = self.judge.as_ref().is_some_and(LogJudge::is_waiting);
+        let is_waiting = self.lines.rules.as_ref().is_some_and(LogJudge::is_waiting);
         if self.has_clients && self.state.unfinished.borrow().is_empty() && !is_waiting {
             Progress::Done
         } else {
@@ -240,7 +211,7 @@ impl Scene for ProgramScene {
         }
         let locks = self.judge_locks();
         self.watch.find_unflushed(&self.kernels);
-        self.history.judge(&self.state.names)?;
+        self.lines.history.judge()?;
         // Shrinking may have cut the run short. The final state was not examined then, and nothing is overdue.
         if let Some((node, _)) = self.state.unfinished.borrow().first() {
             if self.healed.is_none_or(|healed| self.end.since(healed).as_nanos() < self.settle) {
@@ -253,14 +224,15 @@ impl Scene for ProgramScene {
             let what = format!("{name}: had not succeeded {waited:?} after all faults had ended{output}");
             return Err(Violation { invariant: "clients finish".into(), what });
         }
-        self.judge.as_ref().map_or(Ok(()), |judge| judge.finish(self.end)).and(locks)
+        self.lines.rules.as_ref().map_or(Ok(()), |judge| judge.finish(self.end)).and(locks)
     }
 
     fn evidence(&self, _at: Instant, evidence: &mut Evidence) {
+        self.lines.evidence(&self.state, evidence);
         self.watch.complete(&self.kernels, &self.state.names, evidence);
     }
 
     fn history(&self) -> String {
-        self.history.json_lines()
+        self.lines.history.json_lines()
     }
 }

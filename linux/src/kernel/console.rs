@@ -13,8 +13,11 @@ pub(crate) const NOTICE: &str = "[seedfast] ";
 pub(crate) const VIOLATION: ObservationKind = ObservationKind(252);
 /// A line of JSON that the Antithesis SDK wrote.
 pub(crate) const ANTITHESIS: ObservationKind = ObservationKind(251);
-/// The file to which that SDK is configured to write.
+/// The file to which that SDK is configured to write. The SDKs expect a regular file of their own, and discard all
+/// assertions if they cannot truncate it (Go) or change its mode (C++), so this device allows that.
 pub(crate) const ANTITHESIS_PATH: &str = "/dev/antithesis";
+/// The directory in which scripts find that file as `sdk.jsonl`.
+pub(crate) const ANTITHESIS_DIRECTORY: &str = "/run/antithesis";
 /// The file to which a program writes observations of its own: one with each write, its kind in the first byte.
 pub(super) const OBSERVATIONS_PATH: &str = "/dev/observations";
 /// The length from which an incomplete line is logged, so that memory is bounded.
@@ -83,10 +86,10 @@ impl NodeConsole {
             if piece.ends_with(b"\n") || line.len() >= LONGEST_LINE {
                 self.printed += SHORTEST_LINE.saturating_sub(line.len());
                 out.observe(kind, |to| without_colours(line.trim_ascii_end(), to));
-                if kind == ANTITHESIS
-                    && let Some(probe) = crate::kernel::antithesis::probe(line)
-                {
-                    out.observe(ObservationKind::PROBE, |to| to.extend_from_slice(probe.as_bytes()));
+                if kind == ANTITHESIS {
+                    for probe in crate::kernel::antithesis::probes(line) {
+                        out.observe(ObservationKind::PROBE, |to| to.extend_from_slice(probe.as_bytes()));
+                    }
                 }
                 on_line(line, &mut self.errors);
                 line.clear();
@@ -128,7 +131,7 @@ impl Kernel {
 
     /// Logs the incomplete last lines of a program that ends.
     pub(super) fn flush_console(&mut self) {
-        for console in [ConsoleKind::Output, ConsoleKind::Errors] {
+        for console in [ConsoleKind::Output, ConsoleKind::Errors, ConsoleKind::Antithesis] {
             if !self.console.lines[console as usize].is_empty() {
                 self.caller.scratch.clear();
                 self.caller.scratch.push(b'\n');

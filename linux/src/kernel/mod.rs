@@ -42,7 +42,7 @@ mod unix;
 mod waits;
 
 pub(crate) use calls::call_name;
-pub(crate) use console::{ANTITHESIS, ANTITHESIS_PATH, NOTICE, VIOLATION};
+pub(crate) use console::{ANTITHESIS, ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, NOTICE, VIOLATION};
 pub(crate) use files::WORKING_DIRECTORY;
 pub(crate) use network::{
     NetworkInterface, NetworkSettings, NetworkUse, PortDirectory, describe, node_address,

@@ -1,70 +1,125 @@
-//! The table `[judges]`: the judges of [`Judged`], with a marker in the place of each closure.
+//! The table `[judges]`: rules over lines, and models for the history.
 
 use super::values::{ParseResult, TomlEntry};
 use crate::Cluster;
 use seedfast_campaign::names::kept;
-use seedfast_harness::judges::{Judged, LogLine, RunLog};
+use seedfast_harness::checkers::{CheckSettings, ConsistencyModel};
+use seedfast_harness::judges::{Judged, KeyScope, LineRule, LineSelector};
 
 const EXAMPLE: &str = "{ never = \"ERROR\" }";
-const KEYS: [&str; 10] =
-    ["never", "unique", "agree", "at_end", "eventually", "within", "every", "has", "follows", "in"];
-
-/// Selects the lines that contain a text.
-#[derive(Clone, Copy)]
-struct LineMarker {
-    text: &'static str,
-    /// The program whose lines count, if not all do.
-    program: Option<&'static str>,
-}
-
-impl LineMarker {
-    /// Returns the rest of a line that is selected.
-    fn key(self, line: &LogLine) -> Option<&str> {
-        let program = line.name.rsplit_once('-').map(|(program, _)| program);
-        line.after(self.text).filter(|_| self.program.is_none() || self.program == program).map(str::trim)
-    }
-
-    fn is_among(self, lines: &[LogLine]) -> bool {
-        lines.iter().any(|line| self.key(line).is_some())
-    }
-
-    /// Whether the key of the last line, if it has one, was that of an `earlier` line.
-    fn follows(self, earlier: LineMarker, log: &RunLog) -> bool {
-        let Some((last, before)) = log.lines().split_last() else { return true };
-        self.key(last).is_none_or(|key| before.iter().rev().any(|line| earlier.key(line) == Some(key)))
-    }
-}
+/// The keys of a judge. Those that make up a rule come in the order in which it is matched.
+const KEYS: [&str; 13] = [
+    "never",
+    "unique",
+    "agree",
+    "never_decreases",
+    "at_end",
+    "eventually",
+    "within",
+    "every",
+    "has",
+    "follows",
+    "model",
+    "in",
+    "per",
+];
+const MODEL_KEYS: [&str; 4] = ["model", "in", "total_amount", "allow_negative_balances"];
+const SELECTOR_KEYS: [&str; 5] = ["text", "pattern", "field", "value", "in"];
+const SCOPES: [(&str, KeyScope); 3] =
+    [("cluster", KeyScope::Cluster), ("node", KeyScope::Node), ("start", KeyScope::Start)];
 
 pub(super) fn add(cluster: Cluster, judge: TomlEntry<'_>) -> ParseResult<Cluster> {
+    if let Some(model) = judge.get("model") {
+        return add_model(cluster, judge, model);
+    }
+    if let Some(part) = ["pattern", "field", "value"].into_iter().find_map(|key| judge.get(key)) {
+        let example =
+            "unique = { pattern = 'order (\\d+)' } or unique = { text = \"charged\", field = \"order\" }";
+        return Err(part.mistake(format!("`{}` belongs inside its rule, as in {example}", part.key)));
+    }
     let mut fields = judge.fields(EXAMPLE, &KEYS)?;
-    fields.retain(|field| field.key != "in");
+    fields.retain(|field| !matches!(field.key, "in" | "per"));
     fields.sort_by_key(|field| KEYS.iter().position(|key| *key == field.key));
-    let programs = Vec::from_iter(cluster.programs.iter().map(|program| (program.name, program.name)));
-    let program = judge.get("in").map(|program| program.choice(&programs)).transpose()?;
     let malformed = || {
         judge.needs(
-            "one rule: never, unique, agree, at_end, eventually with within, or every with has or follows",
+            "one rule: never, unique, agree, never_decreases, at_end, eventually with within, every with has or follows, or model",
         )
     };
-    let marker = LineMarker { text: kept(fields.first().ok_or_else(malformed)?.text()?), program };
-    let second = || fields[1].text().map(|text| LineMarker { text: kept(text), program: None });
-    let name = kept(judge.key);
-    Ok(match Vec::from_iter(fields.iter().map(|field| field.key))[..] {
-        ["never"] => cluster.never(name, move |line| marker.key(line).is_some()),
-        ["unique"] => cluster.unique(name, move |line| marker.key(line)),
-        ["agree"] => cluster.agree(name, move |line| marker.key(line)),
-        ["at_end"] => cluster.at_end(name, move |log| marker.is_among(log.lines())),
-        ["eventually", "within"] => cluster
-            .eventually(name, move |log| marker.is_among(log.since_heal()))
-            .within(fields[1].duration()?),
-        ["every", "has"] => {
-            let counterpart = second()?;
-            cluster.matched(name, move |line| marker.key(line), move |line| counterpart.key(line))
+    let mut first = selector(&cluster, *fields.first().ok_or_else(malformed)?)?;
+    first = programs(&cluster, judge)?.into_iter().fold(first, LineSelector::in_program);
+    if let Some(scope) = judge.get("per") {
+        if matches!(fields[0].key, "never" | "at_end" | "eventually") {
+            return Err(scope.mistake(format!("`{}` compares no keys; remove `per`", fields[0].key)));
         }
-        ["every", "follows"] => {
-            let earlier = second()?;
-            cluster.always(name, move |log| marker.follows(earlier, log))
-        }
+        first = first.per(scope.choice(&SCOPES)?);
+    }
+    let rule = match Vec::from_iter(fields.iter().map(|field| field.key))[..] {
+        ["never"] => LineRule::Never(first),
+        ["unique"] => LineRule::Unique(first),
+        ["agree"] => LineRule::Agree(first),
+        ["never_decreases"] => LineRule::NeverDecreases(first),
+        ["at_end"] => LineRule::AtEnd(first),
+        ["eventually", "within"] => LineRule::Eventually(first, fields[1].duration()?),
+        ["every", "has"] => LineRule::Has(first, selector(&cluster, fields[1])?),
+        ["every", "follows"] => LineRule::Follows(first, selector(&cluster, fields[1])?),
         _ => return Err(malformed()),
-    })
+    };
+    Ok(cluster.line_rule(kept(judge.key), rule))
+}
+
+/// Returns the programs that the key `in` of a table names.
+fn programs(cluster: &Cluster, table: TomlEntry<'_>) -> ParseResult<Vec<&'static str>> {
+    let names = Vec::from_iter(cluster.programs.iter().map(|program| (program.name, program.name)));
+    table.get("in").into_iter().flat_map(TomlEntry::elements).map(|program| program.choice(&names)).collect()
+}
+
+fn selector(cluster: &Cluster, entry: TomlEntry<'_>) -> ParseResult<LineSelector> {
+    if !entry.value.is_table() {
+        return entry.text().map(LineSelector::text);
+    }
+    entry.fields("", &SELECTOR_KEYS)?;
+    let fields = entry.get("field").map(TomlEntry::elements).unwrap_or_default();
+    let mut selector = match (entry.get("text"), entry.get("pattern")) {
+        (Some(text), None) => LineSelector::text(text.text()?),
+        (None, Some(pattern)) if pattern.text()?.contains('\u{8}') => {
+            return Err(pattern.needs("single quotes, because \\b in double quotes is a backspace"));
+        }
+        (None, Some(pattern)) => {
+            LineSelector::pattern(pattern.text()?).map_err(|why| pattern.mistake(why))?
+        }
+        (None, None) if !fields.is_empty() || entry.get("value").is_some() => LineSelector::text(""),
+        (None, None) => return Err(entry.needs("a `text`, a `pattern` or a `field`")),
+        (Some(_), Some(_)) => return Err(entry.needs("either `text` or `pattern`")),
+    };
+    for field in fields {
+        selector = selector.field(field.text()?);
+    }
+    if let Some(value) = entry.get("value") {
+        // `{ field = "level", value = "error" }` reads like a comparison, and would silently select nothing.
+        if !matches!(entry.key, "agree" | "never_decreases") {
+            return Err(value.mistake("`value` names the field that `agree` or `never_decreases` compares; select lines with `text` or `pattern`"));
+        }
+        selector = selector.value(value.text()?);
+    }
+    Ok(programs(cluster, entry)?.into_iter().fold(selector, LineSelector::in_program))
+}
+
+fn add_model(cluster: Cluster, judge: TomlEntry<'_>, model: TomlEntry<'_>) -> ParseResult<Cluster> {
+    let models = Vec::from_iter(ConsistencyModel::ALL.iter().map(|model| (model.name(), *model)));
+    let model = model.text()?.parse().or_else(|_| model.choice(&models))?;
+    let mut settings = CheckSettings::default();
+    for field in judge.fields(EXAMPLE, &MODEL_KEYS)? {
+        match field.key {
+            "model" | "in" => {}
+            _ if model != ConsistencyModel::Bank => return Err(field.needs("the model \"bank\"")),
+            "total_amount" => settings.total_amount = Some(field.number(0..=i64::MAX as u64)? as i64),
+            _ => settings.allow_negative_balances = field.is_on()?,
+        }
+    }
+    let name = kept(judge.key);
+    let cluster = match &programs(&cluster, judge)?[..] {
+        [] => cluster.model(name, model),
+        programs => programs.iter().fold(cluster, |cluster, program| cluster.model_in(name, model, program)),
+    };
+    Ok(cluster.model_settings(settings))
 }

@@ -5,6 +5,7 @@ use super::{ObjectId, ObjectKind};
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{CallArgument, Dependent, Fd, Unsigned, choices, flags};
 use crate::kernel::calls::calls;
+use crate::kernel::console::ConsoleKind;
 use crate::kernel::files::FileRequest;
 use crate::kernel::network::SocketRequest;
 use crate::kernel::terminals::TerminalRequest;
@@ -217,6 +218,8 @@ impl Kernel {
                 return self.terminals().control(end, request, argument).map(|()| 0);
             }
             (ObjectKind::Console(_), FIONREAD) => 0,
+            // The SDK for C++ never flushes. It takes a terminal for glibc and musl to write each line at once.
+            (ObjectKind::Console(ConsoleKind::Antithesis), TCGETS | TCGETS2 | TIOCGWINSZ) => 0,
             (ObjectKind::Watcher(watcher), FIONREAD) => watcher.unread() as i32,
             (ObjectKind::File(_), FIONREAD | FIOQSIZE) => {
                 return self.with_files(|call| call.file_request(id, request, argument));

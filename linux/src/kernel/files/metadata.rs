@@ -204,6 +204,7 @@ impl FileCall<'_> {
         match self.files.inode(id).file_type() {
             S_IFREG => self.files.inode(id).check_access(W_OK)?,
             S_IFDIR => return Err(Errno(EISDIR)),
+            _ if self.files.takes_assertions(ResolvedFile::Inode(id)) => return Ok(0),
             _ => return Err(Errno(EINVAL)),
         }
         self.truncate_inode(id, length).map(|()| 0)

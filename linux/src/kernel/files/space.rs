@@ -116,6 +116,7 @@ impl FileCall<'_> {
             Ok((inode, flags)) if matches!(flags & O_ACCMODE, O_WRONLY | O_RDWR) => {
                 self.truncate_inode(inode, length).map(|()| 0)
             }
+            _ if self.files.takes_assertions(self.files.file_of(self.caller.object_id(fd)?)) => Ok(0),
             _ => Err(Errno(EINVAL)),
         }
     }

@@ -72,7 +72,10 @@ impl FileCall<'_> {
     }
 
     pub(in crate::kernel) fn sync(&mut self, id: ObjectId, is_data_only: bool) -> CallResult {
-        let inode = self.open_inode(id)?.inode;
+        let inode = match self.open_inode(id).map(|open| open.inode) {
+            Err(_) if self.files.takes_assertions(self.files.file_of(id)) => return Ok(0),
+            inode => inode?,
+        };
         self.wait_for_sync(Some(inode), WHOLE_FILE, is_data_only)?;
         self.report_sync_error(id)
     }

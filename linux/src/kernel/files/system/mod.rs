@@ -13,7 +13,7 @@ use super::paths::ResolvedFile;
 use super::{FileCall, InodeId, NodeFiles, WORKING_DIRECTORY};
 use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
-use crate::kernel::console::{ANTITHESIS_PATH, ConsoleKind, OBSERVATIONS_PATH};
+use crate::kernel::console::{ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, ConsoleKind, OBSERVATIONS_PATH};
 use crate::kernel::descriptors::{ObjectId, ObjectKind};
 use crate::kernel::machine::RELEASE;
 use crate::kernel::processes::ProcessTable;
@@ -191,6 +191,8 @@ const TREE: &[(&str, InodeKind)] = &[
     ("/sys/fs/cgroup/cgroup.controllers", text("cpu memory\n")),
     ("/sys/fs/cgroup/cpu.max", text("max 100000\n")),
     ("/sys/fs/cgroup/memory.max", text("max\n")),
+    (ANTITHESIS_DIRECTORY, Directory),
+    ("/run/antithesis/sdk.jsonl", link(ANTITHESIS_PATH)),
 ];
 
 impl NodeFiles {
@@ -214,10 +216,17 @@ impl NodeFiles {
         };
         let mut inode = Inode::new(kind, mount, permissions, self.formatted_at);
         inode.is_unpopulated = matches!(inode.kind, Directory) && id < TREE.len();
-        if !(inode.is_unpopulated && mount == Mount::Disk) {
+        let is_own = (inode.is_unpopulated && mount == Mount::Disk) || path == ANTITHESIS_PATH;
+        if !is_own {
             inode.owner = 0;
         }
         self.inodes.insert(id, inode);
+    }
+
+    /// Whether this is the device at [`ANTITHESIS_PATH`].
+    pub(super) fn takes_assertions(&self, file: ResolvedFile) -> bool {
+        let kind = file.inode().map(|id| &self.inode(id).kind);
+        matches!(kind, Some(Device(CharacterDevice::Console(ConsoleKind::Antithesis))))
     }
 
     /// Creates an inode under a number whose former use may still be open.

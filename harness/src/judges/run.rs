@@ -1,0 +1,254 @@
+//! Applies the judges to the lines of one run.
+
+use super::numbers::PrintedNumber;
+use super::selector::SelectedLine;
+use super::{AskedMarkers, Judges, KeyScope, LineRule, LogLine, LogPredicate, LogRule, NOTICE, RunLog};
+use seedfast_boundary::{Incarnation, Instant, NodeId};
+use seedfast_sim::Violation;
+use seedfast_sim::evidence::Evidence;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// A key, after the number of its [`KeyScope`].
+type ScopedKey = (usize, String);
+
+/// What one judge has seen. Lines are given by their numbers in the log.
+#[derive(Default)]
+pub(super) struct RuleState {
+    /// The first line with each key.
+    pub(super) first: BTreeMap<ScopedKey, usize>,
+    /// The keys of the second selector.
+    counterparts: BTreeSet<ScopedKey>,
+    /// The latest number of each key, and its line.
+    latest: BTreeMap<ScopedKey, (PrintedNumber, usize)>,
+    pub(super) matched: u64,
+    /// The number of lines that were compared with an earlier one.
+    pub(super) compared: u64,
+    /// The first line that should have had a number.
+    pub(super) without_number: Option<usize>,
+    /// The markers that the predicate last passed to [`RunLog::values`].
+    pub(super) markers: AskedMarkers,
+    /// Whether the condition of liveness was met.
+    is_met: bool,
+}
+
+impl RuleState {
+    fn evaluate(&self, holds: &LogPredicate, log: &RunLog) -> bool {
+        let result = holds(log);
+        *self.markers.lock() = std::mem::take(&mut log.markers.lock());
+        result
+    }
+
+    /// Judges the last line of the log, and returns what is wrong with it.
+    fn line(&mut self, rule: &LineRule, log: &RunLog, scope: usize) -> Option<String> {
+        let line = log.lines.last()?;
+        let wrong =
+            rule.selector().select(line).and_then(|selected| self.selected(rule, log, scope, selected));
+        if let LineRule::Has(_, second) | LineRule::Follows(_, second) = rule {
+            self.counterparts.extend(second.select(line).map(|selected| (scope, whole_key(selected))));
+        }
+        wrong
+    }
+
+    fn selected(
+        &mut self,
+        rule: &LineRule,
+        log: &RunLog,
+        scope: usize,
+        selected: SelectedLine<'_>,
+    ) -> Option<String> {
+        let number = log.lines.len() - 1;
+        let line = &log.lines[number];
+        let after = |earlier: usize| format!("{}, and then {}", log.lines[earlier].logged(), line.logged());
+        self.matched += 1;
+        self.is_met = log.before_heal.is_some();
+        match rule {
+            LineRule::AtEnd(_) | LineRule::Eventually(..) => None,
+            LineRule::Never(_) => Some(line.logged()),
+            LineRule::Unique(_) | LineRule::Has(..) => {
+                let first = *self.first.entry((scope, whole_key(selected))).or_insert(number);
+                (first != number && matches!(rule, LineRule::Unique(_))).then(|| after(first))
+            }
+            LineRule::Follows(..) => (!self.counterparts.contains(&(scope, whole_key(selected))))
+                .then(|| format!("{}, and no earlier line matches it", line.logged())),
+            LineRule::Agree(selector) => {
+                let first = *self.first.entry((scope, selected.key.into_owned())).or_insert(number);
+                self.compared += u64::from(first != number);
+                let agrees = match selected.value {
+                    Some(value) => selector.select(&log.lines[first])?.value == Some(value),
+                    None => log.lines[first].text == line.text,
+                };
+                (!agrees).then(|| after(first))
+            }
+            LineRule::NeverDecreases(_) => {
+                let Some(value) = PrintedNumber::parse(selected.value.unwrap_or(&selected.key)) else {
+                    self.without_number.get_or_insert(number);
+                    return None;
+                };
+                let key =
+                    (scope, if selected.value.is_some() { selected.key.into_owned() } else { String::new() });
+                let higher =
+                    self.latest.get(&key).filter(|(latest, _)| *latest > value).map(|(_, line)| *line);
+                self.compared += u64::from(self.latest.insert(key, (value, number)).is_some());
+                higher.map(after)
+            }
+        }
+    }
+
+    /// Describes the keys that have no counterpart.
+    fn unmatched(&self, log: &RunLog) -> Option<String> {
+        let unmatched = self.first.iter().filter(|(key, _)| !self.counterparts.contains(*key));
+        let lines = Vec::from_iter(unmatched.map(|(_, line)| *line));
+        let what = format!("{}, and no line of the run matches it", log.lines[*lines.iter().min()?].logged());
+        Some(match lines.len() {
+            1 => what,
+            count => format!("{what}; {count} of {} keys have no match", self.first.len()),
+        })
+    }
+}
+
+/// Returns the key for a rule that compares no values, to which a value is one more part of the key.
+fn whole_key(SelectedLine { key, value }: SelectedLine<'_>) -> String {
+    match value {
+        Some(value) if key.is_empty() => value.to_owned(),
+        Some(value) => format!("{key}\n{value}"),
+        None => key.into_owned(),
+    }
+}
+
+fn verdict(name: &str, wrong: Option<String>) -> Result<(), Violation> {
+    wrong.map_or(Ok(()), |what| Err(Violation { invariant: name.to_owned(), what }))
+}
+
+/// Applies [`Judges`] to one run.
+pub struct LogJudge {
+    rules: Vec<(&'static str, LogRule, RuleState)>,
+    log: RunLog,
+    /// The incarnation of each node, and the first line since its program started.
+    starts: BTreeMap<NodeId, (Incarnation, usize)>,
+    healed: Option<Instant>,
+}
+
+impl LogJudge {
+    /// Starts to judge a run.
+    pub fn new(judges: &Judges) -> Self {
+        let rules = judges.0.iter().map(|(name, rule)| (*name, rule.clone(), RuleState::default())).collect();
+        LogJudge { rules, log: RunLog::default(), starts: BTreeMap::new(), healed: None }
+    }
+
+    /// Judges the next line.
+    ///
+    /// # Errors
+    /// The first judge that it violates, or whose deadline passed before it.
+    pub fn line(&mut self, line: LogLine) -> Result<(), Violation> {
+        self.check_deadlines(line.at)?;
+        let number = self.log.lines.len();
+        self.log.lines.push(line);
+        let line = &self.log.lines[number];
+        for (name, rule, state) in &mut self.rules {
+            let wrong = match rule {
+                LogRule::Always(holds) => {
+                    (!state.evaluate(holds, &self.log)).then(|| format!("false after {}", line.logged()))
+                }
+                LogRule::Lines(rule) => {
+                    let scope = match rule.scope() {
+                        KeyScope::Cluster => 0,
+                        KeyScope::Node => line.node.0.into(),
+                        KeyScope::Start => {
+                            let start = self.starts.entry(line.node).or_insert((line.incarnation, number));
+                            if start.0 != line.incarnation
+                                || line.text.strip_prefix(NOTICE) == Some("started")
+                            {
+                                *start = (line.incarnation, number);
+                            }
+                            start.1
+                        }
+                    };
+                    state.line(rule, &self.log, scope)
+                }
+                LogRule::AtEnd(_) | LogRule::Eventually(..) => None,
+            };
+            verdict(name, wrong)?;
+        }
+        self.evaluate_liveness();
+        Ok(())
+    }
+
+    /// Notes that all faults have ended.
+    pub fn healed(&mut self, at: Instant) {
+        self.healed = Some(at);
+        self.log.before_heal = Some(self.log.lines.len());
+        self.evaluate_liveness();
+    }
+
+    /// Whether a condition of liveness is not met yet, so that the run has to continue.
+    pub fn is_waiting(&self) -> bool {
+        self.deadlines().next().is_some()
+    }
+
+    /// Judges the end of a run. `end` is that of the schedule: an idle world stops earlier, but no line follows then.
+    ///
+    /// # Errors
+    /// The first judge that is violated.
+    pub fn finish(&self, end: Instant) -> Result<(), Violation> {
+        self.check_deadlines(end)?;
+        let unless = |holds: bool| (!holds).then(|| "false at the end of the run".to_owned());
+        for (name, rule, state) in &self.rules {
+            let wrong = match rule {
+                LogRule::AtEnd(holds) => unless(state.evaluate(holds, &self.log)),
+                LogRule::Lines(rule) if matches!(**rule, LineRule::AtEnd(_)) => unless(state.matched > 0),
+                LogRule::Lines(rule) if matches!(**rule, LineRule::Has(..)) => state.unmatched(&self.log),
+                _ => None,
+            };
+            verdict(name, wrong)?;
+        }
+        Ok(())
+    }
+
+    /// Reports what each judge examined, and what makes its pass doubtful. It calls no function of a judge.
+    pub fn evidence(&self, evidence: &mut Evidence) {
+        for (name, rule, state) in &self.rules {
+            super::doubts::report(rule, state, &self.log.lines, evidence.of(name));
+        }
+    }
+
+    /// Doubts each `never` that watches all programs, if one of these servers printed nothing although others did.
+    #[doc(hidden)]
+    pub fn expect_output_of(&self, servers: &[&str], evidence: &mut Evidence) {
+        for (name, rule, _) in &self.rules {
+            if let LogRule::Lines(rule) = rule
+                && let LineRule::Never(selector) = &**rule
+            {
+                super::doubts::report_silent(name, selector, servers, &self.log.lines, evidence);
+            }
+        }
+    }
+
+    fn evaluate_liveness(&mut self) {
+        for (_, rule, state) in &mut self.rules {
+            if let LogRule::Eventually(holds, _) = rule
+                && self.healed.is_some()
+                && !state.is_met
+            {
+                state.is_met = state.evaluate(holds, &self.log);
+            }
+        }
+    }
+
+    /// Returns the conditions of liveness that are not met yet.
+    fn deadlines(&self) -> impl Iterator<Item = (&'static str, Duration)> {
+        let open = self.rules.iter().filter(|(_, _, state)| !state.is_met);
+        open.filter_map(|(name, rule, _)| Some((*name, rule.deadline()?)))
+    }
+
+    fn check_deadlines(&self, now: Instant) -> Result<(), Violation> {
+        let Some(healed) = self.healed else { return Ok(()) };
+        let waited = Duration::from_nanos(now.since(healed).as_nanos());
+        self.deadlines().try_for_each(|(name, within)| {
+            verdict(
+                name,
+                (waited > within).then(|| format!("still false {within:?} after all faults had ended")),
+            )
+        })
+    }
+}

@@ -1,0 +1,131 @@
+//! The history that programs print, and its judges (`docs/simulating/judges.md`).
+//!
+//! A line passes through `envelope`, which removes what a logger has added, `words` or the reader of JSON, and
+//! `assemble`, which pairs the entries for a [checker](crate::checkers).
+
+mod assemble;
+mod envelope;
+#[cfg(test)]
+mod tests;
+mod verdict;
+mod words;
+
+use crate::checkers::{CheckSettings, ConsistencyModel};
+use assemble::AssembledHistory;
+use envelope::Marking;
+use seedfast_boundary::{Instant, NodeId};
+use seedfast_sim::Violation;
+use seedfast_sim::evidence::Evidence;
+
+/// The beginning of a plain entry.
+pub const MARKER: &str = "[history] ";
+
+/// A judge that checks the history against a model.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ModelJudge {
+    /// The name of the invariant.
+    pub name: &'static str,
+    /// The model.
+    pub model: ConsistencyModel,
+    /// What the model needs beside the history.
+    pub settings: CheckSettings,
+    /// The programs whose operations it judges; all if there is none.
+    pub programs: Vec<&'static str>,
+}
+
+impl ModelJudge {
+    /// Creates a judge of all programs.
+    pub fn new(name: &'static str, model: ConsistencyModel) -> Self {
+        ModelJudge { name, model, settings: CheckSettings::default(), programs: Vec::new() }
+    }
+}
+
+/// A line that may be an entry.
+struct HistoryLine {
+    at: u64,
+    node: u8,
+    marking: Marking,
+    text: Box<str>,
+    /// What follows the marker, unless the line is plain.
+    unwrapped: Option<Box<str>>,
+}
+
+impl HistoryLine {
+    fn entry(&self) -> &str {
+        self.unwrapped.as_deref().unwrap_or_else(|| self.text[MARKER.len()..].trim())
+    }
+
+    fn verb(&self) -> &str {
+        words::split_word(words::split_word(self.entry()).1).0
+    }
+}
+
+/// The entries that the programs of one run have printed.
+pub struct PrintedHistory {
+    /// The host name and the program of each node.
+    nodes: Vec<(String, &'static str)>,
+    judges: Vec<ModelJudge>,
+    /// Whether a program of the user judges the history, which may then be of a kind that no checker knows.
+    has_own_judge: bool,
+    lines: Vec<HistoryLine>,
+    evidence: Evidence,
+}
+
+impl PrintedHistory {
+    /// Starts a run of nodes with these host names and programs.
+    pub fn new(nodes: Vec<(String, &'static str)>, judges: Vec<ModelJudge>, has_own_judge: bool) -> Self {
+        PrintedHistory { nodes, judges, has_own_judge, lines: Vec::new(), evidence: Evidence::default() }
+    }
+
+    /// Takes a line that a node logged, and ignores it unless it may belong to the history.
+    pub fn line(&mut self, at: Instant, node: NodeId, text: &str) {
+        let Some((marking, entry)) = envelope::open(text) else { return };
+        let unwrapped = (marking != Marking::Plain).then(|| entry.into());
+        self.lines.push(HistoryLine {
+            at: at.as_nanos(),
+            node: node.0,
+            marking,
+            text: text.into(),
+            unwrapped,
+        });
+    }
+
+    /// Applies each judge. Operations that none of them selects are checked against the usual model of their kind.
+    ///
+    /// # Errors
+    /// The first judge that is violated, or `history` for a line that begins with the marker and is no entry.
+    pub fn judge(&mut self) -> Result<(), Violation> {
+        let mut evidence = Evidence::default();
+        let named = self.judges.iter().try_for_each(|judge| self.apply(judge, evidence.of(judge.name)));
+        let result = named.and_then(|()| self.apply_default(&mut evidence));
+        self.evidence = evidence;
+        result
+    }
+
+    /// Reports what [`judge`](Self::judge) has examined.
+    pub fn evidence(&self, evidence: &mut Evidence) {
+        evidence.merge(&self.evidence);
+    }
+
+    /// Exports all operations.
+    pub fn json_lines(&self) -> String {
+        self.assemble(&|_| true).history.json_lines()
+    }
+
+    fn selects(&self, judge: &ModelJudge, node: u8) -> bool {
+        judge.programs.is_empty() || judge.programs.contains(&self.nodes[usize::from(node)].1)
+    }
+
+    fn model_of(&self, node: u8) -> Option<ConsistencyModel> {
+        self.judges.iter().find(|judge| self.selects(judge, node)).map(|judge| judge.model)
+    }
+
+    fn assemble(&self, is_wanted: &dyn Fn(&HistoryLine) -> bool) -> AssembledHistory<'_> {
+        let lines = Vec::from_iter(self.lines.iter().filter(|line| is_wanted(line)));
+        let is_expected = self.has_own_judge || !self.judges.is_empty();
+        let mut assembled = assemble::assemble(&lines, is_expected, &|node| self.model_of(node));
+        assembled.history.node_names = self.nodes.iter().map(|(name, _)| name.clone()).collect();
+        assembled
+    }
+}

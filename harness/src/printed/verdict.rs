@@ -1,0 +1,203 @@
+//! Checks a printed history, and turns the result into a violation or evidence.
+
+use super::assemble::AssembledHistory;
+use super::envelope::Marking;
+use super::{HistoryLine, ModelJudge, PrintedHistory};
+use crate::checkers::{Analysis, ClientHistory, ClientOperation, ConsistencyModel, HistoryKind, check_with};
+use crate::judges::quoted;
+use seedfast_sim::Violation;
+use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence};
+
+/// The invariant that a malformed history violates, and the subject of a history without a named judge.
+const HISTORY: &str = "history";
+
+impl PrintedHistory {
+    pub(super) fn apply(&self, judge: &ModelJudge, evidence: &mut SubjectEvidence) -> Result<(), Violation> {
+        let assembled = self.assemble(&|line| self.selects(judge, line.node));
+        self.report_unread(&assembled, evidence)?;
+        self.check(&assembled, judge, evidence)
+    }
+
+    pub(super) fn apply_default(&self, evidence: &mut Evidence) -> Result<(), Violation> {
+        if self.lines.is_empty() {
+            return Ok(());
+        }
+        let is_unjudged = |line: &HistoryLine| self.model_of(line.node).is_none();
+        let assembled = self.assemble(&is_unjudged);
+        if assembled.sources.is_empty() && assembled.unread.is_empty() {
+            return Ok(());
+        }
+        let evidence = evidence.of(HISTORY);
+        self.report_unread(&assembled, evidence)?;
+        let Err(violation) = self.check_by_kind(&assembled, evidence) else { return Ok(()) };
+        let is_plain = |line: &HistoryLine| line.marking == Marking::Plain;
+        let is_understood = assembled.unread.is_empty() && violation.invariant != HISTORY;
+        if is_understood || assembled.sources.iter().all(|line| is_plain(line)) {
+            return Err(violation);
+        }
+        // No judge asked for the lines of a logger, and one that was not understood may be the missing write. So a
+        // correct program fails only by its plain lines.
+        let doubt = Doubt::new(
+            "is illegal as far as its lines were understood",
+            "correct the lines, and run it again",
+        );
+        evidence.warn("incomplete-history", doubt.with_example(&violation.what));
+        let plain = self.assemble(&|line| is_unjudged(line) && is_plain(line));
+        self.check_by_kind(&plain, &mut SubjectEvidence::default())
+    }
+
+    fn check_by_kind(
+        &self,
+        assembled: &AssembledHistory<'_>,
+        evidence: &mut SubjectEvidence,
+    ) -> Result<(), Violation> {
+        let history = &assembled.history;
+        let kind = assembled
+            .key_numbers
+            .as_ref()
+            .map(|_| HistoryKind::Register)
+            .or_else(|| HistoryKind::of(history));
+        if history.operations().is_empty() {
+            return Ok(());
+        }
+        if self.has_own_judge && kind != Some(HistoryKind::Register) {
+            for operation in history.operations() {
+                evidence.count(operation.outcome.name(), 1);
+            }
+            expect_results(history, evidence);
+            return Ok(());
+        }
+        evidence.expect("no-model", kind.is_some(), || {
+            Doubt::new("its operations do not show which model applies", "add a judge with a `model`")
+        });
+        let Some(model) = kind.map(HistoryKind::default_model) else { return Ok(()) };
+        self.check(assembled, &ModelJudge::new(model.name(), model), evidence).map_err(|mut violation| {
+            if model != ConsistencyModel::Linearizable {
+                append(&mut violation, &format!("no judge names a `model`, so {model} was assumed"));
+            }
+            violation
+        })
+    }
+
+    fn report_unread(
+        &self,
+        assembled: &AssembledHistory<'_>,
+        evidence: &mut SubjectEvidence,
+    ) -> Result<(), Violation> {
+        if let Some((line, why)) = assembled.unread.iter().find(|(line, _)| line.marking == Marking::Plain) {
+            let what = format!("{}: {why}: {}", self.host(line), quoted(&line.text));
+            return Err(Violation { invariant: HISTORY.into(), what });
+        }
+        if let Some((line, why)) = assembled.unread.first() {
+            let doubt = Doubt::new(
+                format!("a line of {} is nearly an entry, and was not judged", self.host(line)),
+                why,
+            );
+            evidence.count("unread lines", assembled.unread.len() as u64);
+            evidence.warn("unread-line", doubt.with_example(&line.text));
+        }
+        Ok(())
+    }
+
+    fn check(
+        &self,
+        assembled: &AssembledHistory<'_>,
+        judge: &ModelJudge,
+        evidence: &mut SubjectEvidence,
+    ) -> Result<(), Violation> {
+        let history = &assembled.history;
+        let analysis = check_with(history, judge.model, &judge.settings)
+            .map_err(|malformed| Violation { invariant: HISTORY.into(), what: malformed.what })?;
+        for (label, number) in &analysis.counts {
+            evidence.count(label, *number);
+        }
+        let Some(mut violation) = analysis.violation() else {
+            if expect_results(history, evidence) {
+                expect_substance(history, &analysis, evidence);
+            }
+            return Ok(());
+        };
+        if let Some(anomaly) = analysis.anomalies.first() {
+            violation.invariant = judge.name.into();
+            let last = anomaly.operations.last().map(|last| &history.operations()[*last as usize]);
+            if let Some(last) = last.filter(|_| judge.model == ConsistencyModel::Linearizable) {
+                self.name_line(assembled, last, &mut violation);
+            }
+        }
+        if let Some((line, why)) = assembled.unread.first() {
+            append(
+                &mut violation,
+                &format!("the cause may be that {} was not read ({why})", quoted(&line.text)),
+            );
+        }
+        let is_instant =
+            |one: &&ClientOperation| one.completed.is_some_and(|end| end.time == one.invoked.time);
+        if history.operations().iter().filter(is_instant).count() * 2 > history.operations().len() {
+            append(&mut violation, "most operations took no time, so check that the clients flush each line");
+        }
+        Err(violation)
+    }
+
+    /// Names the printed key, and the line with which the history has ceased to be linearizable.
+    fn name_line(&self, assembled: &AssembledHistory<'_>, last: &ClientOperation, violation: &mut Violation) {
+        let key = last.key.as_text().unwrap_or_default();
+        let number = key.rsplit('-').next().and_then(|number| number.parse::<usize>().ok());
+        if let Some((name, _)) = assembled.key_numbers.iter().flatten().find(|(_, own)| Some(**own) == number)
+        {
+            violation.what =
+                violation.what.replace(&format!("key {}", last.key), &format!("{key} ({name:?})"));
+        }
+        let line = assembled.sources[last.completed.unwrap_or(last.invoked).index as usize];
+        append(
+            violation,
+            &format!("the history was legal until {} logged {}", self.host(line), quoted(&line.text)),
+        );
+    }
+
+    fn host(&self, line: &HistoryLine) -> &str {
+        &self.nodes[usize::from(line.node)].0
+    }
+}
+
+/// Adds a remark. The lines of a cycle stay as they are, because the picture is drawn from them.
+fn append(violation: &mut Violation, remark: &str) {
+    violation.what += if violation.what.contains('\n') { "\n" } else { "; " };
+    violation.what += remark;
+}
+
+/// Expects that some operation succeeds, and returns whether one did.
+fn expect_results(history: &ClientHistory, evidence: &mut SubjectEvidence) -> bool {
+    let has_results = history.operations().iter().any(ClientOperation::is_ok);
+    evidence.expect("no-operations", has_results, || match history.operations().first() {
+        None => Doubt::new(
+            "no operation was recorded",
+            "check that the clients print `[history]` lines, and that `in` names them",
+        ),
+        Some(first) => {
+            let doubt = Doubt::new(
+                "no operation succeeded",
+                "check the address and the port that the clients use, and that they report `ok`",
+            );
+            first.error.iter().fold(doubt, |doubt, error| doubt.with_example(error))
+        }
+    });
+    has_results
+}
+
+/// Expects operations that could have contradicted each other.
+fn expect_substance(history: &ClientHistory, analysis: &Analysis, evidence: &mut SubjectEvidence) {
+    evidence.expect("unchecked", analysis.unchecked.is_none(), || {
+        let why = analysis.unchecked.as_deref().unwrap_or_default();
+        let (what, remedy) = why.split_once(": ").unwrap_or((why, "let the clients read what they write"));
+        Doubt::new(what, remedy)
+    });
+    let is_read =
+        |operation: &&ClientOperation| operation.is_ok() && matches!(&*operation.f, "read" | "get" | "list");
+    let mut reads = history.operations().iter().filter(is_read).peekable();
+    if analysis.unchecked.is_none() && reads.peek().is_some() {
+        let has_values = reads.any(|read| !read.result.is_null() && read.result.as_list() != Some(&[]));
+        evidence.expect("empty-reads", has_values, || {
+            Doubt::new("every read was empty", "check that the clients read the keys that they write")
+        });
+    }
+}

@@ -1,0 +1,59 @@
+//! Judges the assertions of the Antithesis SDKs in one run.
+
+use crate::kernel::{ClusterState, antithesis};
+use seedfast_sim::Violation;
+use seedfast_sim::evidence::{Doubt, Evidence};
+use std::collections::BTreeSet;
+
+const SUBJECT: &str = "Antithesis";
+
+#[derive(Default)]
+pub(crate) struct AssertionJudge {
+    /// The number of evaluations that were reported. An SDK reports only the first of each result.
+    evaluated: u64,
+    were_true: BTreeSet<String>,
+    /// The first line that may have been an assertion.
+    unread: Option<String>,
+}
+
+impl AssertionJudge {
+    pub(crate) fn line(&mut self, host: &str, line: &str, state: &ClusterState) -> Result<(), Violation> {
+        for assertion in antithesis::parse(line.as_bytes()) {
+            let Some(assertion) = assertion else {
+                self.unread.get_or_insert_with(|| line.to_owned());
+                continue;
+            };
+            self.evaluated += u64::from(assertion.is_evaluated);
+            if let Some(what) = assertion.failure {
+                return Err(Violation { invariant: assertion.message, what: format!("{host}: {what}") });
+            }
+            if assertion.has_to_be_reached {
+                state.findings.declared.borrow_mut().insert(assertion.message.clone());
+            }
+            if assertion.is_true {
+                self.were_true.insert(assertion.message);
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn evidence(&self, state: &ClusterState, evidence: &mut Evidence) {
+        if self.evaluated > 0 {
+            evidence.of(SUBJECT).count("assertions", self.evaluated);
+        }
+        if let Some(line) = &self.unread {
+            let remedy =
+                "write each as one line of JSON with `assert_type`, `message`, `hit` and `condition`";
+            let doubt = Doubt::new("an assertion could not be read, or the SDK reported an error", remedy);
+            evidence.of(SUBJECT).warn("unread-line", doubt.with_example(line));
+        }
+        for message in state.findings.declared.borrow().iter() {
+            evidence.of(message).expect("never-true", self.were_true.contains(message), || {
+                Doubt::new(
+                    "this assertion was true in no seed",
+                    "run more seeds, or extend the workload so that it is reached",
+                )
+            });
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! The judges that read what the programs of one run print.
+
+use crate::cluster::Cluster;
+use crate::cluster::assertions::AssertionJudge;
+use crate::kernel::{ANTITHESIS, ClusterState, NOTICE, ProgramRole};
+use crate::platform::leave_nodes;
+use seedfast_harness::judges::{LogJudge, LogLine};
+use seedfast_harness::printed::PrintedHistory;
+use seedfast_sim::evidence::Evidence;
+use seedfast_sim::{Seen, Violation};
+
+pub(crate) struct LineJudges {
+    /// `None` if the cluster has no rules, so that no line has to be kept.
+    pub(crate) rules: Option<LogJudge>,
+    pub(crate) history: PrintedHistory,
+    assertions: AssertionJudge,
+    servers: Vec<&'static str>,
+}
+
+impl LineJudges {
+    pub(crate) fn new(cluster: &Cluster, names: &[String]) -> Self {
+        let has_rules = !cluster.judges.is_empty() && !cluster.times.ends_when_ready;
+        let servers = cluster.programs.iter().filter(|program| program.role == ProgramRole::Server);
+        LineJudges {
+            rules: has_rules.then(|| LogJudge::new(&cluster.judges)),
+            history: cluster.printed_history(names),
+            assertions: AssertionJudge::default(),
+            servers: servers.map(|server| server.name).collect(),
+        }
+    }
+
+    /// Returns the rules, with the statics loaded that their closures expect.
+    pub(crate) fn loaded_rules(&mut self) -> Option<&mut LogJudge> {
+        self.rules.as_mut().inspect(|_| leave_nodes())
+    }
+
+    /// Judges a line of a program, of its kernel, or of an Antithesis SDK.
+    pub(crate) fn line(&mut self, seen: Seen<'_>, state: &ClusterState) -> Result<(), Violation> {
+        let Seen { at, node, incarnation, .. } = seen;
+        if self.rules.is_none() && seen.bytes.starts_with(NOTICE.as_bytes()) {
+            return Ok(());
+        }
+        let text = String::from_utf8_lossy(seen.bytes);
+        let name = &state.names[usize::from(node.0)];
+        if seen.kind == ANTITHESIS {
+            return self.assertions.line(name, &text, state);
+        }
+        self.history.line(at, node, &text);
+        let Some(rules) = self.loaded_rules() else { return Ok(()) };
+        rules.line(LogLine { at, node, name: name.clone(), incarnation, text: text.into() })
+    }
+
+    pub(crate) fn evidence(&self, state: &ClusterState, evidence: &mut Evidence) {
+        if let Some(rules) = &self.rules {
+            rules.evidence(evidence);
+            rules.expect_output_of(&self.servers, evidence);
+        }
+        self.history.evidence(evidence);
+        self.assertions.evidence(state, evidence);
+    }
+}
