@@ -31,6 +31,9 @@ pub(crate) struct CheckArgs {
     /// Let a bank's balances be negative
     #[arg(long)]
     allow_negative_balances: bool,
+    /// Exit with 2 if there is a warning
+    #[arg(long)]
+    strict: bool,
     /// Print one JSON object
     #[arg(long)]
     json: bool,
@@ -90,7 +93,7 @@ pub(crate) fn check(options: &CheckArgs, console: &mut Console<'_>) -> Result<u8
     let refuse = |why| UserError::new(format!("{name}: {why}"));
     let file = options.read().map_err(refuse)?;
     let analysis = options.analyse(&file.history).map_err(refuse)?;
-    let report = CheckReport { name, file, analysis };
+    let report = CheckReport { name, file, analysis, is_strict: options.strict };
     if options.json {
         console.print_json(&format!("{:#}\n", report.json()))?;
     } else {
@@ -103,6 +106,7 @@ struct CheckReport {
     name: String,
     file: HistoryFile,
     analysis: Analysis,
+    is_strict: bool,
 }
 
 impl CheckReport {
@@ -111,8 +115,20 @@ impl CheckReport {
         match (&self.analysis.undecided, &self.analysis.unchecked) {
             _ if !self.analysis.anomalies.is_empty() => ("broken", 1, None),
             (Some(why), _) => ("undecided", 1, Some(why)),
-            (None, Some(why)) => ("unchecked", 2, Some(why)),
-            (None, None) => ("held", 0, None),
+            (None, Some(why)) if !self.only_warns_if_unchecked() => ("unchecked", 2, Some(why)),
+            _ if self.is_strict && !self.warnings().is_empty() => {
+                ("unchecked", 2, Some("--strict allows no warning"))
+            }
+            _ => ("held", 0, None),
+        }
+    }
+
+    /// A counter without reads and a bank without transfers are valid for elle-cli, whose verdicts this command shares.
+    fn only_warns_if_unchecked(&self) -> bool {
+        match self.analysis.model {
+            ConsistencyModel::Counter => self.analysis.count("ok") > 0,
+            ConsistencyModel::Bank => self.analysis.count("reads") > 0,
+            _ => false,
         }
     }
 
@@ -120,13 +136,17 @@ impl CheckReport {
         self.analysis.anomalies.iter().any(|anomaly| anomaly.name == name)
     }
 
-    fn warnings(&self) -> Vec<&'static str> {
-        let mut warnings = Vec::new();
+    fn warnings(&self) -> Vec<&str> {
+        let mut warnings =
+            Vec::from_iter(self.analysis.unchecked.as_deref().filter(|_| self.only_warns_if_unchecked()));
         if self.file.lacks_invocations {
             warnings.push("the history has no invocations, so real time was not checked: record them");
         }
         if self.analysis.count("garbage-read") > 0 && !self.is_forbidden("garbage-read") {
-            warnings.push("a read returned a value that no transaction wrote, which rw-register accepts as Elle does: name an isolation level as the --model to forbid it");
+            warnings.push(
+                "a read returned a value that no transaction wrote, which rw-register accepts as \
+                Elle does: name an isolation level as the --model to forbid it",
+            );
         }
         warnings
     }

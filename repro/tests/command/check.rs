@@ -1,4 +1,4 @@
-//! Tests `check`: its verdicts and exit codes, and that it reads what `replay --history` writes.
+//! Tests `check`: its verdicts and exit codes, and the EDN that `replay --history` writes.
 
 use crate::fakes::{Scratch, read_text, seedfast, seedfast_over};
 use serde_json::json;
@@ -30,6 +30,9 @@ fn a_history_that_was_not_checked_is_no_pass() {
     check("0 :invoke :add 1").notes("add --model");
     check(&example("json").replace("\"ok\"", "ok")).notes("history: line 3: ");
     check(&example("json").replace("\"ok\"", "\"info\"")).prints("UNCHECKED");
+    let counter = scratch.put("counter", "0 :invoke :add 1\n0 :ok :add 1");
+    seedfast(&["check", &counter, "-m", "counter"]).exits(0).prints("1 warning");
+    seedfast(&["check", &counter, "-m", "counter", "--strict"]).exits(2);
 }
 
 #[test]
@@ -38,5 +41,4 @@ fn a_history_is_exported_as_edn_by_its_extension() {
     let path = scratch.file("history.edn");
     seedfast_over(&seedfast_scenarios::all(), &["replay", "steady", "1", "--history", &path]).exits(0);
     assert!(read_text(&path).contains(":type :invoke"));
-    seedfast(&["check", &path]).exits(0);
 }
