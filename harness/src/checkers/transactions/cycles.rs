@@ -63,7 +63,7 @@ pub(super) fn name(cycle: &[DependencyEdge]) -> &'static str {
 }
 
 /// Searches over *states*: twice the number of a node, plus one if anti-dependencies are barred.
-pub(super) struct CycleSearch {
+pub(super) struct CycleFinder {
     graph: DependencyGraph,
     /// The place of each transaction's first edge, and then the number of edges.
     starts: Vec<usize>,
@@ -79,14 +79,14 @@ pub(super) struct CycleSearch {
     work: usize,
 }
 
-impl CycleSearch {
+impl CycleFinder {
     pub(super) fn new(mut graph: DependencyGraph) -> Self {
         graph.edges.sort_by_key(|edge| edge.from);
         let transactions = graph.transactions as usize;
         let mut starts = vec![0; transactions + 1];
         graph.edges.iter().for_each(|edge| starts[edge.from as usize + 1] += 1);
         (0..transactions).for_each(|node| starts[node + 1] += starts[node]);
-        let mut search = CycleSearch {
+        let mut search = CycleFinder {
             starts,
             class: CycleClass::G2,
             basis: Basis::FreshReads,

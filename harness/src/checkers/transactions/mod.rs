@@ -21,7 +21,7 @@ mod tests;
 pub use generate::generate_transactions;
 
 use super::{Analysis, CheckSettings, ClientHistory, ConsistencyModel, MalformedHistory};
-use cycles::{CycleClass, CycleSearch};
+use cycles::{CycleClass, CycleFinder};
 use graph::{Basis, Dependency, DependencyGraph, DependencyKind};
 use keys::KeyAccesses;
 use std::collections::BTreeMap;
@@ -287,7 +287,7 @@ impl TransactionChecker<'_> {
 
     fn check_cycles(self, keys: &[KeyAccesses<'_>]) {
         let TransactionChecker { history, isolation, analysis, graph, .. } = self;
-        let mut search = CycleSearch::new(graph);
+        let mut search = CycleFinder::new(graph);
         let mut report = |analysis: &mut Analysis, class, basis| {
             for cycle in search.find(class, basis) {
                 let transactions: Vec<u32> = cycle.iter().map(|edge| edge.from).collect();
