@@ -4,6 +4,7 @@
 //! - [`judges`] are rules of one line each over what nodes log
 //! - [`history`] records the operations of clients, and [`linearizable`] checks them
 //! - [`checkers`] check histories of any values against the standard models of a database test
+//! - [`workloads`] draws the operations of clients
 //! - [`process_cluster`] combines these into a scenario for any [`Process`](seedfast_boundary::Process)
 #![forbid(unsafe_code)]
 
@@ -20,3 +21,4 @@ pub mod process_cluster;
 pub mod sampler;
 #[doc(hidden)]
 pub mod warnings;
+pub mod workloads;

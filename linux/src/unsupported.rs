@@ -25,6 +25,7 @@ mod settings {
     use crate::{Cluster, FileSystem};
     use seedfast_harness::checkers::{CheckSettings, ConsistencyModel};
     use seedfast_harness::sampler::generic::FaultFamily;
+    use seedfast_harness::workloads::ReadyWorkload;
     use seedfast_sim::{Scenario, Seen, Violation};
     use std::ops::RangeInclusive;
     use std::path::{Path, PathBuf};

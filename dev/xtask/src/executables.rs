@@ -30,16 +30,20 @@ struct ClusterExample {
     install: fn() -> TaskResult,
 }
 
-const EXAMPLES: [ClusterExample; 9] = [
+const EXAMPLES: [ClusterExample; 13] = [
     ClusterExample { name: "redis/always", breaks: None, install: redis },
     ClusterExample { name: "redis/everysec", breaks: Some(LOST), install: redis },
+    ClusterExample { name: "redis/set", breaks: Some("set-full"), install: redis },
     ClusterExample { name: "redis/sentinel", breaks: Some(LOST), install: redis },
     ClusterExample { name: "etcd/three", breaks: None, install: etcd },
+    ClusterExample { name: "etcd/registers", breaks: None, install: etcd },
     ClusterExample { name: "etcd/single", breaks: None, install: etcd },
     ClusterExample { name: "etcd/single-3.4.16", breaks: Some("linearizable"), install: old_etcd },
     ClusterExample { name: "seedfast-kv/cluster", breaks: None, install: kv },
     ClusterExample { name: "postgres/retry", breaks: Some("no order is charged twice"), install: payments },
     ClusterExample { name: "postgres/idempotent", breaks: None, install: payments },
+    ClusterExample { name: "postgres/serializable", breaks: None, install: psycopg },
+    ClusterExample { name: "postgres/repeatable-read", breaks: Some("repeatable-read"), install: psycopg },
 ];
 
 pub(crate) fn run(args: &ExecutablesArgs) -> TaskResult {
@@ -57,14 +61,14 @@ pub(crate) fn run(args: &ExecutablesArgs) -> TaskResult {
     })
 }
 
-/// Compares the two policies of Redis for syncs, with a few fixed seeds.
+/// Compares the two policies of Redis for syncs, and runs a ready workload, with a few fixed seeds.
 pub(crate) fn in_ci() -> TaskResult {
     if let Err(why) = redis() {
         ci::leave_out(format!("the example with Redis: {why}"));
         return Ok(());
     }
     let binary = build(Flavour::USUAL)?;
-    EXAMPLES[..2].iter().try_for_each(|example| example.check(&binary, 0, 10))
+    EXAMPLES[..3].iter().try_for_each(|example| example.check(&binary, 0, 10))
 }
 
 impl ClusterExample {
@@ -163,6 +167,11 @@ fn old_etcd() -> TaskResult {
 fn kv() -> TaskResult {
     shell::run(shell::cargo().args(["build", "--quiet", "--locked", "--release", "-p", "seedfast-server"]))?;
     redis().and_then(|()| provide(&shell::target().join("release/seedfast-kv"), "seedfast-kv"))
+}
+
+fn psycopg() -> TaskResult {
+    postgres()?;
+    package("/usr/lib/python3/dist-packages/psycopg2", "python3-psycopg2", None)
 }
 
 fn payments() -> TaskResult {

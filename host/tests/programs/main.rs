@@ -23,6 +23,7 @@ mod sys_processor;
 mod threads;
 mod tools;
 mod why;
+mod workloads;
 
 use seedfast::text::Console;
 use seedfast_host::prelude::*;

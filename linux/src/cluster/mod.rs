@@ -23,6 +23,7 @@ pub(crate) mod plan;
 pub(crate) mod readiness;
 pub(crate) mod scene;
 pub(crate) mod switches;
+mod workloads;
 
 use crate::cluster::nodes_of::OuterScenario;
 use crate::kernel::{ProgramRole, ReadySign};
@@ -30,8 +31,9 @@ use crate::platform::{FileContents, ProgramMain};
 use seedfast_harness::judges::{Judged, Judges};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::warnings::WarningPolicy;
+use seedfast_harness::workloads::ReadyWorkload;
 use seedfast_sim::{Scenario, Seen, Violation};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::process::Termination;
 use std::sync::{Arc, Mutex};
@@ -115,6 +117,8 @@ pub struct Cluster {
     pub(crate) syncs_names: bool,
     pub(crate) crashes: crate::cluster::crashes::CrashSettings,
     disks: disks::DiskSettings,
+    /// The workloads, by the names of their adapters.
+    workloads: BTreeMap<&'static str, ReadyWorkload>,
     /// The `sometimes` assertions that runs have declared. Jobs recognise their cluster by this allocation.
     pub(crate) declared: Arc<Mutex<BTreeSet<&'static str>>>,
     pub(crate) spins: crate::job::spins::KnownSpins,
@@ -168,6 +172,7 @@ impl Cluster {
             syncs_names: false,
             crashes: Default::default(),
             disks: Default::default(),
+            workloads: BTreeMap::new(),
             declared: Arc::default(),
             spins: Default::default(),
         }

@@ -34,7 +34,7 @@ pub(crate) fn nanos(time: Duration) -> Nanos {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX).min(1 << 60)
 }
 
-fn instances_key(program: &ProgramSpec) -> String {
+pub(super) fn instances_key(program: &ProgramSpec) -> String {
     format!("instances.{}", program.name)
 }
 
@@ -43,7 +43,13 @@ impl Cluster {
     pub(crate) fn settle_time(&self) -> Nanos {
         let has_clients = self.programs.iter().any(|program| program.role != ProgramRole::Server);
         let usual = Duration::from_secs(if has_clients || !self.crashes.audits.is_empty() { 60 } else { 10 });
-        nanos(self.times.settle.unwrap_or(usual).max(self.judges.longest_wait() + Duration::from_millis(1)))
+        nanos(
+            self.times
+                .settle
+                .unwrap_or(usual)
+                .saturating_add(self.workload_wait())
+                .max(self.judges.longest_wait() + Duration::from_millis(1)),
+        )
     }
 
     /// Returns every number of the workload with its range.
@@ -53,6 +59,7 @@ impl Cluster {
             own.into_iter().chain(self.numbers.iter().cloned()).map(|(name, range)| (name.to_owned(), range));
         named
             .chain(self.programs.iter().map(|program| (instances_key(program), 1..=program.instances.into())))
+            .chain(self.workload_numbers().map(|(name, most)| (name, 1..=most)))
             .collect()
     }
 
@@ -85,6 +92,7 @@ impl Cluster {
         self.check_names()?;
         self.check_order()?;
         self.check_disks()?;
+        self.check_workloads()?;
         let nodes = self.nodes().count();
         if usize::from(plan.schedule.nodes) != nodes || (plan.schedule.clients != 0 && self.outer.is_none()) {
             return Err(format!(
@@ -180,6 +188,7 @@ impl Cluster {
         NodeSetup {
             node,
             role: program.role,
+            driver: None,
             disk: self.disks.setup(program, plan),
             audit: audit
                 .map(|main| launch_of(main, program.audit_arguments.as_ref().unwrap_or(&program.arguments))),
@@ -201,7 +210,7 @@ impl Cluster {
         seed: u64,
     ) -> Result<(Box<dyn Scene>, Rc<ClusterState>), String> {
         let Some(outer) = &self.outer else {
-            let programs = self.program_scene(plan)?;
+            let programs = self.program_scene(plan, seed)?;
             let state = programs.state.clone();
             return Ok((Box::new(programs), state));
         };
@@ -211,18 +220,23 @@ impl Cluster {
         let ranges = self.ranges();
         let (own, other) = plan.workload.clone().into_iter().partition(|(name, _)| ranges.contains_key(name));
         let with = |workload| Plan { workload, schedule: plan.schedule.clone() };
-        let (programs, scene) = (self.program_scene(&with(own))?, outer.scenario.scene(&with(other), seed)?);
+        let (programs, scene) =
+            (self.program_scene(&with(own), seed)?, outer.scenario.scene(&with(other), seed)?);
         let state = programs.state.clone();
         Ok((Box::new(ProgramsAsNodes::new(programs, scene, outer.device)), state))
     }
 
-    pub(crate) fn program_scene(&self, plan: &Plan) -> Result<ProgramScene, String> {
+    pub(crate) fn program_scene(&self, plan: &Plan, seed: u64) -> Result<ProgramScene, String> {
         self.check(plan)?;
         let nodes = self
             .nodes()
             .zip(0..)
             .map(|((program, instance), node)| self.node_setup(plan, node, program, instance));
-        let nodes = Vec::from_iter(nodes);
+        let mut nodes = Vec::from_iter(nodes);
+        let adapters = self.adapters(plan, seed);
+        for adapter in &adapters {
+            nodes[adapter.node].driver = Some(adapter.clone());
+        }
         let state = ClusterState {
             names: self.node_names(),
             files: FileSettings {
@@ -248,7 +262,7 @@ impl Cluster {
             switches: SwitchPlan::of(plan)?,
             ..ClusterState::default()
         };
-        Ok(ProgramScene::new(self, state, nodes, &plan.schedule))
+        Ok(ProgramScene::new(self, state, nodes, adapters, &plan.schedule))
     }
 }
 
@@ -297,6 +311,7 @@ impl Scenario for Cluster {
         ]);
         workload
             .extend(self.programs.iter().map(|program| (instances_key(program), program.instances.into())));
+        workload.extend(self.workload_numbers());
         for (name, range) in self.numbers.iter().filter(|(_, range)| !range.is_empty()) {
             let span = (range.end() - range.start()).min(u64::MAX - 1);
             workload.insert((*name).to_owned(), range.start() + draws.of(name).between(0, span));

@@ -48,7 +48,7 @@ impl Cluster {
     }
 
     /// Boots the servers once without faults, and extends the [warm-up](Self::warm_up) to the time that they need to be
-    /// ready. Call it last. It does nothing if no server has a sign of readiness.
+    /// ready. Call it last. It does nothing if no server has a sign of readiness, and there is no workload.
     ///
     /// # Errors
     /// If the cluster cannot run, or a server is not ready after two simulated minutes. The text ends with the last
@@ -92,7 +92,12 @@ impl Cluster {
             _ => None,
         }));
         let last = lines[lines.len().saturating_sub(LAST_LINES)..].join("\n    ");
-        Err(format!("the servers do not start, even without faults; {what}. Its last lines:\n    {last}"))
+        let program = node.and_then(|node| self.nodes().nth(node));
+        let failure = match program.is_some_and(|(program, _)| self.workloads.contains_key(program.name)) {
+            true => "an adapter does not work",
+            false => "the servers do not start",
+        };
+        Err(format!("{failure}, even without faults; {what}. Its last lines:\n    {last}"))
     }
 
     /// Checks that each program waits only for servers that can become ready.
@@ -103,8 +108,9 @@ impl Cluster {
                 if next == *name {
                     return Err(format!("`{name}` waits for itself: remove one step of the order of starts"));
                 }
-                let server =
-                    self.programs.iter().find(|server| server.name == next && server.ready.is_some());
+                let server = self.programs.iter().find(|server| {
+                    server.name == next && server.role == ProgramRole::Server && server.ready.is_some()
+                });
                 let server = server
                     .ok_or_else(|| format!("`{name}` starts after `{next}`: state when that is ready"))?;
                 if !seen.contains(&next) {
@@ -122,12 +128,19 @@ impl Cluster {
             let wanted = present.filter(|((server, _), _)| server.ready.is_some() && is_wanted(server.name));
             wanted.map(|(_, setup)| NodeId(setup.node)).collect()
         };
-        let awaited_by = |program: &ProgramSpec| {
-            servers(&|server| program.role != ProgramRole::Server || program.starts_after.contains(&server))
+        let awaited_by = |((program, _), setup): ((&ProgramSpec, u8), &NodeSetup)| {
+            let awaited = servers(&|server| {
+                program.role != ProgramRole::Server || program.starts_after.contains(&server)
+            });
+            // Adapters start one after the other, so that their setups do not race.
+            let later = nodes[setup.node.into()..]
+                .iter()
+                .filter(|other| setup.driver.is_some() && other.driver.is_some());
+            later.fold(awaited, |awaited, other| awaited.without(NodeId(other.node)))
         };
         RunReadiness {
             signs: self.nodes().map(|(program, _)| program.ready.clone()).collect(),
-            awaited: self.nodes().map(|(program, _)| awaited_by(program)).collect(),
+            awaited: self.nodes().zip(nodes).map(awaited_by).collect(),
             pending: servers(&|_| true).into(),
             ends_the_run: self.times.ends_when_ready,
         }

@@ -3,6 +3,7 @@
 use crate::cluster::damage::DamageQuota;
 use crate::cluster::evidence::ClusterWatch;
 use crate::cluster::line_judges::LineJudges;
+use crate::cluster::workloads::AdapterDriver;
 use crate::cluster::{Cluster, RunObserver};
 use crate::kernel::{self, ANTITHESIS, ClusterState, Kernel, NodeSetup, ProgramRole, VIOLATION};
 use crate::platform::{in_kernel, job_status, leave_nodes};
@@ -51,6 +52,7 @@ pub(crate) struct ProgramScene {
     settle: Nanos,
     end: Instant,
     damage: DamageQuota,
+    adapters: Vec<Rc<AdapterDriver>>,
     watch: ClusterWatch,
 }
 
@@ -59,6 +61,7 @@ impl ProgramScene {
         cluster: &Cluster,
         state: ClusterState,
         nodes: Vec<NodeSetup>,
+        adapters: Vec<Rc<AdapterDriver>>,
         schedule: &Schedule,
     ) -> Self {
         let damage = DamageQuota::new(cluster, &nodes, schedule.disk.atlas);
@@ -83,6 +86,7 @@ impl ProgramScene {
             settle: cluster.settle_time(),
             end: Instant::from_nanos(schedule.end),
             damage,
+            adapters,
             watch: ClusterWatch::new(cluster, schedule),
         }
     }
@@ -90,6 +94,7 @@ impl ProgramScene {
     /// Continues a boot with the settings and the clients of a scene that has not begun.
     pub(crate) fn adopt(&mut self, of_seed: ProgramScene) {
         of_seed.state.take_progress(&self.state);
+        self.adapters.iter().zip(&of_seed.adapters).for_each(|(adapter, of_seed)| adapter.adopt(of_seed));
         for (kernel, unbooted) in self.kernels.iter().zip(&of_seed.kernels) {
             kernel.borrow_mut().adopt(&unbooted.borrow());
         }
@@ -113,8 +118,9 @@ impl ProgramScene {
         deadlock.map_or(Ok(()), |what| Err(Violation { invariant: "deadlock".into(), what }))
     }
 
-    /// Names a server that has never been ready, although it did not wait for another.
+    /// Names a server that has never been ready, although it did not wait for another, or an adapter that is stuck.
     fn judge_readiness(&self) -> Result<(), Violation> {
+        self.adapters.iter().try_for_each(|adapter| adapter.judge_overdue(&self.state.names))?;
         let readiness = &self.state.supervision.readiness;
         for (name, node) in self.state.names.iter().zip(0..) {
             if let Some(sign) = readiness.missing_sign(node).filter(|_| !readiness.holds_back(node)) {
@@ -229,6 +235,7 @@ impl Scene for ProgramScene {
 
     fn evidence(&self, _at: Instant, evidence: &mut Evidence) {
         self.lines.evidence(&self.state, evidence);
+        self.adapters.iter().for_each(|adapter| adapter.evidence(evidence));
         self.watch.complete(&self.kernels, &self.state.names, evidence);
     }
 

@@ -2,6 +2,7 @@
 
 use super::messages::{DiagnosisRequest, JobMessage, JobRequest, JobResponse, JobStream, receive, send};
 use crate::cluster::Cluster;
+use crate::cluster::boot::BOOT_SEED;
 use crate::cluster::explain;
 use crate::cluster::limits;
 use crate::cluster::scene::ProgramScene;
@@ -106,13 +107,14 @@ impl Cluster {
         sys_coverage::take();
         let mut world = World::new();
         let mut sink = JobSink::new(stream, &JobRequest { wants_trace: true, ..JobRequest::default() });
-        let mut scene = match is_ready.and_then(|()| refusing_on_panic(|| self.program_scene(boot))) {
-            Ok(scene) => scene,
-            Err(why) => {
-                sink.send(&JobMessage::Booted);
-                return self.serve(stream, &Err(why));
-            }
-        };
+        let mut scene =
+            match is_ready.and_then(|()| refusing_on_panic(|| self.program_scene(boot, BOOT_SEED))) {
+                Ok(scene) => scene,
+                Err(why) => {
+                    sink.send(&JobMessage::Booted);
+                    return self.serve(stream, &Err(why));
+                }
+            };
         self.run_boot(&mut world, boot, u64::MAX, &mut scene, &mut sink);
         leave_nodes();
         sink.send(&JobMessage::Booted);
@@ -195,12 +197,12 @@ impl Cluster {
             let kernels = self.configure(request, hindsight, &state);
             return Ok((scene, state, kernels));
         };
-        let of_seed = refusing_on_panic(|| self.program_scene(&request.plan))?;
+        let of_seed = refusing_on_panic(|| self.program_scene(&request.plan, request.seed))?;
         self.configure(request, hindsight, &of_seed.state);
         let mut scene = match booted {
             Some(scene) => scene,
             None => {
-                let mut scene = self.program_scene(&boot)?;
+                let mut scene = self.program_scene(&boot, BOOT_SEED)?;
                 self.configure(request, hindsight, &scene.state);
                 // The boot is the same under every crash model.
                 scene.state.files.crash_rules.set(self.crash_rules(self.crashes.file_system));

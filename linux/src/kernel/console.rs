@@ -1,7 +1,8 @@
 //! What programs print, and what the kernel reports about them. Every line is an observation.
 
-use super::Kernel;
+use super::descriptors::pipes::InputPipe;
 use super::diagnosis::RuntimeErrors;
+use super::{Kernel, ProgramDriver};
 use seedfast_boundary::{ObservationKind, Outbox};
 use std::fmt;
 use std::io::Write;
@@ -54,6 +55,8 @@ pub(super) struct NodeConsole {
     lines: [Vec<u8>; 3],
     /// The bytes of all of the node's programs so far.
     printed: usize,
+    /// The standard input of the latest program that had a driver.
+    pub(super) input: Option<InputPipe>,
     pub(super) errors: RuntimeErrors,
 }
 
@@ -65,6 +68,7 @@ impl NodeConsole {
         bytes: &[u8],
         limit: usize,
         out: &mut Outbox,
+        driver: Option<&dyn ProgramDriver>,
         mut on_line: impl FnMut(&[u8], &mut RuntimeErrors),
     ) {
         let kind = match (console, bytes.split_first()) {
@@ -85,7 +89,9 @@ impl NodeConsole {
             line.extend_from_slice(piece);
             if piece.ends_with(b"\n") || line.len() >= LONGEST_LINE {
                 self.printed += SHORTEST_LINE.saturating_sub(line.len());
-                out.observe(kind, |to| without_colours(line.trim_ascii_end(), to));
+                if !driver.is_some_and(|driver| driver.take_line(line)) {
+                    out.observe(kind, |to| without_colours(line.trim_ascii_end(), to));
+                }
                 if kind == ANTITHESIS {
                     for probe in crate::kernel::antithesis::probes(line) {
                         out.observe(ObservationKind::PROBE, |to| to.extend_from_slice(probe.as_bytes()));
@@ -115,7 +121,12 @@ impl Kernel {
                 errors.line(self.caller.process.id(), self.caller.now(), line);
             }
         };
-        self.console.write(kind, &self.caller.scratch, limit, &mut self.out, on_line);
+        let driver = self
+            .setup
+            .driver
+            .as_deref()
+            .filter(|_| kind == ConsoleKind::Output && !self.supervisor.is_preparing);
+        self.console.write(kind, &self.caller.scratch, limit, &mut self.out, driver, on_line);
         if is_ready {
             self.become_ready();
         }

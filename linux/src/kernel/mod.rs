@@ -18,6 +18,7 @@ mod console;
 mod crash_points;
 mod descriptors;
 pub(crate) mod diagnosis;
+mod driven;
 pub(crate) mod file_system;
 mod files;
 mod invariants;
@@ -43,6 +44,7 @@ mod waits;
 
 pub(crate) use calls::call_name;
 pub(crate) use console::{ANTITHESIS, ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, NOTICE, VIOLATION};
+pub(crate) use driven::{DrivenProgram, ProgramDriver, WORKLOAD_END};
 pub(crate) use files::WORKING_DIRECTORY;
 pub(crate) use network::{
     NetworkInterface, NetworkSettings, NetworkUse, PortDirectory, describe, node_address,
@@ -247,10 +249,12 @@ impl Kernel {
         // It does not matter here whether a signal ends the program.
         let _ = self.expire_timers();
         self.supervise();
+        self.step_driver();
         self.objects.wakeups.request_round();
         self.run_threads();
         let has_first = self.switch_to(processes::FIRST_PROCESS);
         seedfast_boundary::invariant!("processes", has_first, "the first process ends only with its program");
+        self.step_driver();
         self.check_ready_port();
         self.drive_disk();
         self.set_timer();

@@ -10,6 +10,8 @@ use std::fmt;
 pub(crate) enum ReadySign {
     Line(String),
     Port(u16),
+    /// The driver of an adapter reports it.
+    Driver,
 }
 
 impl fmt::Display for ReadySign {
@@ -17,6 +19,7 @@ impl fmt::Display for ReadySign {
         match self {
             ReadySign::Line(text) => write!(to, "printed {text:?}"),
             ReadySign::Port(port) => write!(to, "listened on port {port}"),
+            ReadySign::Driver => write!(to, "completed its setup"),
         }
     }
 }

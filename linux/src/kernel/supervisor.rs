@@ -41,7 +41,9 @@ pub(super) struct Supervisor {
     has_prepared: bool,
     /// Whether an executable that should serve has ended by itself, with success.
     pub(super) has_server_quit: bool,
-    start_at: Option<u64>,
+    pub(super) start_at: Option<u64>,
+    /// When the driver of the program needs a turn.
+    pub(super) drive_at: Option<u64>,
     /// When a program that was asked to terminate is killed.
     pub(super) kill_at: Option<u64>,
     /// The crash that awaits the running program, and the one for its next start.
@@ -56,7 +58,11 @@ pub(super) struct Supervisor {
 
 impl Supervisor {
     pub(super) fn deadline(&self) -> Option<u64> {
-        self.start_at.or(self.kill_at).into_iter().chain(self.audit_at).min()
+        self.start_at.or(self.kill_at).into_iter().chain(self.audit_at).chain(self.drive_at).min()
+    }
+
+    pub(super) fn is_starting(&self) -> bool {
+        self.start_at.is_some() || self.is_preparing
     }
 }
 
@@ -89,7 +95,8 @@ impl Kernel {
             (1, _) => self.cluster.supervision.warm_up,
             _ => self.cluster.supervision.restart_delay,
         };
-        self.supervisor.start_at = self.setup.launch.is_some().then_some(self.caller.now() + delay);
+        let starts = self.setup.launch.is_some() && self.setup.driver.is_none();
+        self.supervisor.start_at = starts.then_some(self.caller.now() + delay);
     }
 
     /// Discards what a loss of power destroys.
@@ -226,6 +233,8 @@ impl Kernel {
         } else if was_preparing {
             // A preparation that was killed just before its end may fail from then on, although its work is done.
             (self.supervisor.start_at, self.supervisor.has_prepared) = (Some(self.caller.now()), true);
+        } else if self.setup.driver.is_some() {
+            // Its driver decides whether it starts again.
         } else if status != 0
             && !was_asked
             && (self.cluster.is_healed.get() || self.cluster.supervision.readiness.ends_the_run)
@@ -259,11 +268,12 @@ impl Kernel {
         }
     }
 
-    fn end_program(&mut self, restarts: bool) {
+    pub(super) fn end_program(&mut self, restarts: bool) {
         self.flush_console();
         self.with_files(|call| call.release_files());
         self.close_all();
         self.discard_processes();
+        let restarts = restarts && self.setup.driver.is_none();
         let start_at = restarts.then_some(self.caller.now() + self.cluster.supervision.restart_delay);
         self.supervisor = Supervisor {
             start_at,

@@ -4,7 +4,7 @@ use super::output::OutputTail;
 use super::runners::RunnerResults;
 use crate::cluster::ProgramSpec;
 use crate::kernel::diagnosis::{RuntimeErrors, is_io_error};
-use crate::kernel::{NetworkUse, ProgramRole};
+use crate::kernel::{NetworkUse, ProgramRole, ReadySign, WORKLOAD_END};
 use crate::platform::ProgramMain;
 use seedfast_harness::sampler::MILLI;
 use seedfast_sim::evidence::{Doubt, SubjectEvidence};
@@ -22,6 +22,7 @@ const SUCCESS: &str = "exited with status 0";
 pub(super) struct WatchedProgram {
     pub(super) name: &'static str,
     pub(super) role: ProgramRole,
+    is_adapter: bool,
     pub(super) runs_once: bool,
     pub(super) is_executable: bool,
     allows_panics: bool,
@@ -88,6 +89,7 @@ impl ProgramWatch {
                 name: spec.name,
                 role: spec.role,
                 runs_once: spec.runs_once,
+                is_adapter: matches!(spec.ready, Some(ReadySign::Driver)),
                 is_executable,
                 allows_panics,
             },
@@ -112,6 +114,7 @@ impl ProgramWatch {
             ProgramRole::Server => "server ",
             _ if !self.is_client() => "",
             _ if self.program.runs_once => "test ",
+            _ if self.program.is_adapter => "workload ",
             _ => "client ",
         };
         [role, self.program.name].concat()
@@ -145,7 +148,7 @@ impl ProgramWatch {
                 }
                 self.work.get_or_insert(at..Nanos::MAX);
             }
-            ("stopped", _) => self.phase = ProgramPhase::Audit,
+            ("stopped", _) if !self.program.is_adapter => self.phase = ProgramPhase::Audit,
             // Faults kill only servers.
             ("killed", _) if self.program.role == ProgramRole::Server => {}
             ("exited" | "killed", _) => return self.end(at, notice, is_calm),
@@ -156,11 +159,14 @@ impl ProgramWatch {
 
     /// Whether a notice reports that the work of a client is done.
     pub(super) fn is_done(&self, notice: &str) -> bool {
+        if self.program.is_adapter {
+            return notice.ends_with(WORKLOAD_END);
+        }
         notice == SUCCESS && self.phase == ProgramPhase::Main
     }
 
     fn end(&mut self, at: Nanos, end: &str, is_calm: bool) -> Result<(), Violation> {
-        let WatchedProgram { name, role, runs_once, is_executable, allows_panics } = self.program;
+        let WatchedProgram { name, role, runs_once, is_executable, allows_panics, .. } = self.program;
         let violation = |invariant: &str, what: &str| {
             Err(Violation {
                 invariant: invariant.to_owned(),
@@ -268,6 +274,9 @@ impl ProgramWatch {
             "failed without a fault to explain it, and was started again",
             match self.program.role {
                 ProgramRole::Server => "replay that seed with --verbose --kind log, and correct the cause",
+                _ if self.program.is_adapter => {
+                    "print the error as a result, or exit with status 0 to be restarted"
+                }
                 _ => "make it a test if its failure is a finding, or else let it retry by itself",
             },
         );

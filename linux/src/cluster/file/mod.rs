@@ -5,6 +5,7 @@ mod commands;
 mod judges;
 mod programs;
 mod values;
+mod workloads;
 
 use crate::Cluster;
 use crate::FileSystem;
@@ -21,7 +22,7 @@ use toml::de::DeTable;
 use values::{Mistake, ParseResult, TomlEntry};
 
 /// The keys of the whole file, in the order in which they apply.
-const KEYS: [&str; 28] = [
+const KEYS: [&str; 29] = [
     "faults",
     "without",
     "faults_for",
@@ -47,6 +48,7 @@ const KEYS: [&str; 28] = [
     "numbers",
     "server",
     "client",
+    "workload",
     "after_heal",
     "test",
     "judges",
@@ -170,6 +172,7 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
         "numbers" => entry.entries("{ ORDERS = [1, 50] }")?.into_iter().try_fold(cluster, number)?,
         "server" => programs::add_all(cluster, entry, ProgramRole::Server, source)?,
         "client" | "test" => programs::add_all(cluster, entry, ProgramRole::Client, source)?,
+        "workload" => workloads::add_all(cluster, entry, source)?,
         "after_heal" => programs::add_all(cluster, entry, ProgramRole::AfterHeal, source)?,
         "judges" => entry.entries("[judges]")?.into_iter().try_fold(cluster, judges::add)?,
         _ => return Err(entry.unknown(&KEYS)),

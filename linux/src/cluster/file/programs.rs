@@ -8,7 +8,7 @@ use seedfast_campaign::names::kept;
 use seedfast_campaign::scenario_files::{ScenarioSource, decode};
 use std::path::Path;
 
-fn keys(role: ProgramRole) -> &'static [&'static str] {
+pub(super) fn keys(role: ProgramRole) -> &'static [&'static str] {
     match role {
         ProgramRole::Server => &[
             "command",
@@ -62,7 +62,7 @@ pub(super) fn add_all(
     Ok(cluster)
 }
 
-fn add(
+pub(super) fn add(
     cluster: Cluster,
     program: TomlEntry<'_>,
     role: ProgramRole,

@@ -15,7 +15,10 @@ pub(super) struct Mistake {
 pub(super) type ParseResult<T> = Result<T, Mistake>;
 
 /// Words of Compose, Kubernetes and the builder, with ours.
-const SYNONYMS: [(&str, &str); 15] = [
+const SYNONYMS: [(&str, &str); 18] = [
+    ("adapter", "command"),
+    ("clients", "instances"),
+    ("type", "kind"),
     ("services", "server"),
     ("service", "server"),
     ("programs", "server"),

@@ -8,12 +8,14 @@ use seedfast_boundary::requires;
 
 impl Kernel {
     pub(in crate::kernel) fn open_console(&mut self) {
-        for (kind, mode) in [
-            (ObjectKind::Null, O_RDONLY),
-            (ObjectKind::Console(ConsoleKind::Output), O_WRONLY),
-            (ObjectKind::Console(ConsoleKind::Errors), O_WRONLY),
-        ] {
-            self.objects.open(&mut self.caller, kind, mode).expect("a new program has free descriptors");
+        const FREE: &str = "a new program has free descriptors";
+        if self.setup.driver.is_some() && !self.supervisor.is_preparing {
+            self.console.input = Some(self.objects.open_input_pipe(&mut self.caller).expect(FREE));
+        } else {
+            self.objects.open(&mut self.caller, ObjectKind::Null, O_RDONLY).expect(FREE);
+        }
+        for console in [ConsoleKind::Output, ConsoleKind::Errors] {
+            self.objects.open(&mut self.caller, ObjectKind::Console(console), O_WRONLY).expect(FREE);
         }
     }
 

@@ -103,7 +103,32 @@ impl PipeEnd {
     }
 }
 
+/// A pipe to which the kernel writes.
+pub(in crate::kernel) struct InputPipe(SharedPipe);
+
+impl InputPipe {
+    pub(in crate::kernel) fn is_empty(&self) -> bool {
+        self.0.borrow().pages.is_empty()
+    }
+
+    /// Writes at most a page to the empty pipe.
+    pub(in crate::kernel) fn write(&self, objects: &mut ObjectTable, bytes: Vec<u8>) {
+        let mut pipe = self.0.borrow_mut();
+        pipe.pages.push_back(PipePage { bytes, read: 0, is_packet: false });
+        pipe.readers.ends.iter().for_each(|end| objects.wake(*end, READABLE));
+    }
+}
+
 impl ObjectTable {
+    /// Opens the reading end of a pipe whose writing end has no descriptor, and stays open until the program ends.
+    pub(super) fn open_input_pipe(&mut self, caller: &mut Caller) -> CallResult<InputPipe> {
+        let pipe = self.new_pipe(None);
+        let reader = self.create_end(caller, &pipe, O_RDONLY);
+        self.create_end(caller, &pipe, O_WRONLY);
+        self.add_descriptor(caller, reader, 0, false)?;
+        Ok(InputPipe(pipe))
+    }
+
     fn pipe_end(&self, id: ObjectId) -> CallResult<&PipeEnd> {
         match self.peek(id).map(|object| &object.kind) {
             Some(ObjectKind::Pipe(end)) => Ok(end),

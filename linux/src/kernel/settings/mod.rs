@@ -48,6 +48,8 @@ pub(crate) struct NodeSetup {
     /// The paths and contents of the files that exist from the beginning.
     pub(crate) files: Vec<(String, Arc<FileContents>)>,
     pub(crate) disk: DiskSetup,
+    /// What starts, feeds and stops the program, if the supervisor does not.
+    pub(crate) driver: Option<Rc<dyn super::ProgramDriver>>,
 }
 
 /// The disk of a node. Amounts are in bytes.

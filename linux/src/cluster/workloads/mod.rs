@@ -1,0 +1,109 @@
+//! Ready workloads: clients that are only adapters, whose operations the seed draws (`docs/simulating/workloads.md`).
+
+mod adapter;
+mod output;
+mod run;
+
+pub(crate) use adapter::AdapterDriver;
+
+use crate::cluster::plan::{instances_key, nanos};
+use crate::cluster::{Cluster, ProgramSpec};
+use crate::kernel::{ProgramRole, ReadySign};
+use run::WorkloadRun;
+use seedfast_harness::printed::ModelJudge;
+use seedfast_harness::sampler::Draws;
+use seedfast_harness::workloads::{OperationSource, ReadyWorkload};
+use seedfast_sim::Plan;
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// Returns the names of two numbers of a plan: how many operations are drawn, and how many of the last of those are kept.
+/// By lowering them, shrinking removes operations from both ends.
+fn operations_keys(program: &ProgramSpec) -> [String; 2] {
+    ["drawn", "kept"].map(|which| format!("operations-{which}.{}", program.name))
+}
+
+impl Cluster {
+    /// Makes the client that was added last the adapter of a workload, whose history is judged by the workload's model.
+    ///
+    /// An adapter reads each operation as a line of JSON, such as `{"f":"read","key":0,"value":null}`, and prints its
+    /// result as one, such as `{"type":"ok","value":7}`. `docs/simulating/workloads.md` lists them.
+    ///
+    /// # Panics
+    /// If the program that was added last is not a client, or has a workload already.
+    #[track_caller]
+    pub fn workload(mut self, workload: ReadyWorkload) -> Self {
+        let program = self.last();
+        assert_eq!(program.role, ProgramRole::Client, "only a client can be the adapter of a workload");
+
+        program.ready = Some(ReadySign::Driver);
+        let name = program.name;
+        assert!(self.workloads.insert(name, workload).is_none(), "add another client for another workload");
+        let mut judge = ModelJudge::new(workload.model.name(), workload.model);
+        judge.programs.push(name);
+        judge.settings = workload.check_settings();
+        self.models.push(judge);
+        self.changed()
+    }
+
+    fn workloads(&self) -> impl Iterator<Item = (&ProgramSpec, ReadyWorkload)> {
+        self.programs.iter().filter_map(|program| Some((program, *self.workloads.get(program.name)?)))
+    }
+
+    /// Returns the numbers that workloads add to a plan, with the values that they have before shrinking.
+    pub(crate) fn workload_numbers(&self) -> impl Iterator<Item = (String, u64)> {
+        self.workloads()
+            .flat_map(|(program, workload)| operations_keys(program).map(|key| (key, workload.operations)))
+    }
+
+    /// Returns the time after the heal that the workloads may spend waiting before their final reads.
+    pub(crate) fn workload_wait(&self) -> Duration {
+        let waits =
+            self.workloads().map(|(_, workload)| workload.final_read_after.saturating_add(workload.timeout));
+        waits.max().unwrap_or_default()
+    }
+
+    pub(crate) fn check_workloads(&self) -> Result<(), String> {
+        if self.outer.is_some() && !self.workloads.is_empty() {
+            return Err("`workload` cannot be combined with `as_nodes_of`: remove one of them".into());
+        }
+        self.workloads().try_for_each(|(program, workload)| {
+            workload.check().map_err(|why| format!("the workload of `{}`: {why}", program.name))
+        })
+    }
+
+    /// Returns the driver of each adapter that a plan has.
+    pub(crate) fn adapters(&self, plan: &Plan, seed: u64) -> Vec<Rc<AdapterDriver>> {
+        let mut adapters = Vec::new();
+        for (program, workload) in self.workloads() {
+            let clients = plan.workload[&instances_key(program)] as usize;
+            let [drawn, kept] = operations_keys(program).map(|key| plan.workload[&key] as usize);
+            let window = nanos(self.times.faults);
+            let draws = Draws::new(&format!("workload {}", program.name), seed);
+            let run = Rc::new(RefCell::new(WorkloadRun {
+                name: program.name,
+                workload,
+                source: OperationSource::new(
+                    workload,
+                    &draws,
+                    clients,
+                    window,
+                    drawn.saturating_sub(kept)..drawn,
+                ),
+                clients,
+                prepared: 0,
+                finished: 0,
+                warm_up: nanos(self.times.warm_up),
+                window,
+                cutoff: window + self.settle_time().saturating_sub(nanos(self.workload_wait())) / 4,
+                tally: Default::default(),
+            }));
+            let first = self.nodes().take_while(|(other, _)| other.name != program.name).count();
+            adapters.extend(
+                (0..clients).map(|client| Rc::new(AdapterDriver::new(first + client, client, run.clone()))),
+            );
+        }
+        adapters
+    }
+}

@@ -1,0 +1,64 @@
+//! What the adapters of one workload share during a run, and the evidence about them.
+
+use seedfast_harness::workloads::{OperationSource, ReadyWorkload};
+use seedfast_sim::Nanos;
+use seedfast_sim::evidence::{Doubt, Evidence};
+use std::collections::BTreeMap;
+
+pub(super) struct WorkloadRun {
+    pub(super) name: &'static str,
+    pub(super) workload: ReadyWorkload,
+    pub(super) source: OperationSource,
+    pub(super) clients: usize,
+    /// Number of adapters whose `setup` has succeeded.
+    pub(super) prepared: usize,
+    /// Number of adapters that have ended for good.
+    pub(super) finished: usize,
+    pub(super) warm_up: Nanos,
+    /// The time over which the operations are spread.
+    pub(super) window: Nanos,
+    /// The time of the workload from which late operations are discarded, so that the final read has most of `settle`.
+    pub(super) cutoff: Nanos,
+    pub(super) tally: WorkloadTally,
+}
+
+#[derive(Default)]
+pub(super) struct WorkloadTally {
+    /// For each function of the drawn operations, its number of successes and the first reason of a failure.
+    pub(super) functions: BTreeMap<&'static str, (u64, Option<String>)>,
+    pub(super) invoked: u64,
+    pub(super) discarded: u64,
+    pub(super) timeouts: u64,
+    /// Number of operations of the final read that have succeeded.
+    pub(super) final_reads: u64,
+    /// The first line of a standard output that was no result.
+    pub(super) stray_line: Option<String>,
+}
+
+impl WorkloadRun {
+    pub(super) fn evidence(&self, evidence: &mut Evidence) {
+        let tally = &self.tally;
+        let subject = evidence.of(&format!("workload {}", self.name));
+        subject.count("operations", tally.invoked).count("timeouts", tally.timeouts);
+        subject.count("complete final reads", self.source.final_read().is_none().into());
+        subject.weigh("operations-discarded", tally.discarded, tally.invoked, || {
+            Doubt::new(
+                "most operations were not invoked in time",
+                "lower `operations`, or raise `faults_for`",
+            )
+        });
+        if let Some(line) = &tally.stray_line {
+            let doubt = Doubt::new(
+                "the adapter printed a line that is no result",
+                "print each result as one line of JSON with a \"type\", and all else to standard error",
+            );
+            subject.warn("stray-output", doubt.with_example(line));
+        }
+        for (f, (successes, failure)) in &tally.functions {
+            subject.expect(&format!("no-successful-{f}"), *successes > 0, || {
+                Doubt::new(format!("no `{f}` succeeded"), "correct that operation in the adapter")
+                    .with_example(failure.as_deref().unwrap_or_default())
+            });
+        }
+    }
+}
