@@ -64,12 +64,13 @@ const SERVICES: &str = "example-services";
 
 /// Each benchmark with its name for `--only`, which is the first part of its figures' names. Figures of other systems
 /// and of the machine have other first parts.
-const BENCHES: [(&str, BenchKind); 16] = [
+const BENCHES: [(&str, BenchKind); 17] = [
     ("host", BenchKind::Example(SERVICES, "bench")),
     ("world", BenchKind::Example("seedfast-sim", "raw")),
     ("core", BenchKind::Example("seedfast-core", "throughput")),
     ("standard", BenchKind::Example("seedfast-scenarios", "standard")),
     ("journal", BenchKind::Example("seedfast-scenarios", "journal")),
+    ("histories", BenchKind::Example("seedfast-harness", "histories")),
     (ALLOCATIONS, BenchKind::Example("seedfast-server", "allocations")),
     ("kv", BenchKind::Service),
     (start::FIGURES, BenchKind::Start),
@@ -184,6 +185,6 @@ mod tests {
     #[test]
     fn long_benchmarks_run_only_if_they_are_named() {
         let counts = ["", "kv", "kv.record", "kv.allocations", "first-build", "first-build.run", "absent"];
-        assert_eq!(counts.map(|only| super::chosen(only).len()), [8, 2, 1, 1, 3, 1, 0]);
+        assert_eq!(counts.map(|only| super::chosen(only).len()), [9, 2, 1, 1, 3, 1, 0]);
     }
 }
