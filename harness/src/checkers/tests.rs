@@ -147,6 +147,10 @@ fn a_violation_names_the_operations_of_the_first_conflict() {
         analyse("linearizable", "write 0; write 1; write 2; 1: read > 1; write 3; read > 0; read > 9");
     assert_eq!(analysis.anomalies[0].operations, [1, 2, 3]);
     assert_eq!(
+        analyse("linearizable", "append 1; append 2; read > [2,1]").anomalies[0].operations,
+        [0, 1, 2]
+    );
+    assert_eq!(
         analysis.violation().unwrap().what,
         "stale: the history is not linearizable: read -> 1 (process 1, line 4) continues from the state of write 1 \
          (process 0, line 2), although write 2 (process 0, line 3) came between them"
@@ -166,7 +170,8 @@ fn all_anomalies_are_counted_and_a_few_are_explained() {
 
 #[test]
 fn a_bank_follows_its_settings() {
-    let settings = CheckSettings { total_amount: Some(10), allow_negative_balances: true };
+    let settings =
+        CheckSettings { total_amount: Some(10), allow_negative_balances: true, ..CheckSettings::default() };
     let analysis =
         check_with(&story("read > [4,5]; read > [11,-1]"), "bank".parse().unwrap(), &settings).unwrap();
     assert_eq!(Vec::from_iter(analysis.anomalies.iter().map(|anomaly| &anomaly.operations[..])), [[0]]);

@@ -6,6 +6,7 @@
 //! 3. [`search`] decides the rest, which is NP-complete, within a budget.
 
 mod lowering;
+mod renaming;
 mod search;
 mod sequences;
 mod versions;
@@ -143,8 +144,8 @@ impl RegisterHistory {
 
     /// Returns the conflict of the shortest prefix that has one, because later ones are often its consequences. `guess`
     /// is the entry with which that prefix probably ends. `conflict` is that of the whole history, unless only the
-    /// search refuted it.
-    fn first_conflict(&self, guess: u32, conflict: Option<RegisterConflict>) -> RegisterConflict {
+    /// search refuted it. Also returns the operation that completes last in the prefix.
+    fn first_conflict(&self, guess: u32, conflict: Option<RegisterConflict>) -> (RegisterConflict, u32) {
         let mut ends: Vec<(u32, u32)> = self
             .steps
             .iter()
@@ -172,7 +173,7 @@ impl RegisterHistory {
             };
             high = middle;
         }
-        conflict
+        (conflict, ends[high].1)
     }
 }
 
@@ -195,7 +196,7 @@ pub(super) fn check(
         Datum::Null => "the history".to_owned(),
         key => format!("key {}", key.brief()),
     };
-    let conflict = match register.decide(NEVER, &mut register.budget()) {
+    let (conflict, last) = match register.decide(NEVER, &mut register.budget()) {
         Ok(SearchEnd::Linearizable) => return Ok(()),
         Ok(SearchEnd::OverBudget) => {
             analysis.undecided.get_or_insert_with(|| {
@@ -210,7 +211,11 @@ pub(super) fn check(
         }
     };
     let mut operations = conflict.operations();
-    let (name, why) = explain(object, &register, conflict, &mut operations);
+    let (name, mut why) = explain(object, &register, conflict, &mut operations);
+    if !operations.contains(&last) {
+        operations.push(last);
+        why += &format!("; this follows from {}", object.describe(last));
+    }
     // Those in doubt come first, so that the last one is that whose completion made the history illegal.
     operations.sort_unstable_by_key(|number| (object.returned(*number).wrapping_add(1), *number));
     operations.dedup();
@@ -218,7 +223,7 @@ pub(super) fn check(
     Ok(())
 }
 
-/// Returns the name and the sentence of a conflict, and adds the further operations that the sentence names.
+/// Returns the name and the sentence of a conflict, and adjusts `operations` to those that the sentence names.
 fn explain(
     object: &KeyHistory<'_>,
     register: &RegisterHistory,
@@ -273,18 +278,29 @@ fn explain(
             "reordered",
             format!("{} began after {}, but the observed values put it first", show(later), show(earlier)),
         ),
-        RegisterConflict::Stale { source, other: [first, second], reader } => {
-            let other = if first == second || source.is_none() {
-                show(second)
-            } else {
-                format!("the write behind both {} and {}", show(second), show(first))
+        RegisterConflict::Stale { source: None, other: [_, other], reader } => {
+            *operations = vec![other, reader];
+            ("stale", format!("{} began after {}, but does not reflect it", show(reader), show(other)))
+        }
+        RegisterConflict::Stale { source: Some(source), other, reader } => {
+            let is_between = |other: &u32| {
+                object.returned(source) < object.invoked(*other)
+                    && object.returned(*other) < object.invoked(reader)
+            };
+            let other = match other.into_iter().rfind(is_between) {
+                Some(other) => {
+                    *operations = vec![source, other, reader];
+                    show(other)
+                }
+                None if other[0] == other[1] => show(other[0]),
+                None => format!("the write behind both {} and {}", show(other[1]), show(other[0])),
             };
             (
                 "stale",
                 format!(
                     "{} continues from {}, although {other} came between them",
                     show(reader),
-                    state(source)
+                    state(Some(source))
                 ),
             )
         }

@@ -9,6 +9,7 @@
 //!   spent the rest.
 
 use super::RegisterAction::{Append, Clear, Differs, Read, Swap, Write};
+use super::renaming::rename;
 use super::{EMPTY, NEVER, RegisterAction, RegisterHistory, RegisterStep, UNOBSERVED};
 use seedfast_sim::draw::KeyedDraws;
 use std::collections::BTreeMap;
@@ -170,6 +171,8 @@ impl RemainingSteps {
 
 struct OrderSearch<'a> {
     appends: &'a BTreeMap<(u32, u32), u32>,
+    /// Whether a step requires only that the value differs from some other.
+    has_mismatches: bool,
     remaining: RemainingSteps,
     /// Sorted by action.
     pools: Vec<DoubtPool>,
@@ -209,30 +212,6 @@ pub(super) fn run(register: &RegisterHistory, steps: Vec<RegisterStep>, budget: 
     }
 }
 
-/// Replaces the values that no step observes by [`UNOBSERVED`].
-fn merge_unobserved(register: &RegisterHistory, steps: &mut [RegisterStep]) {
-    let mut merged = vec![UNOBSERVED; register.values];
-    merged[EMPTY as usize] = EMPTY;
-    let mut suffixes = Vec::new();
-    for &(before, suffix) in register.appends.keys() {
-        merged[before as usize] = before;
-        suffixes.push(suffix);
-    }
-    suffixes.sort_unstable();
-    for step in &*steps {
-        if let Read(value) | Differs(value) | Swap(value, _) = step.action {
-            merged[value as usize] = value;
-        }
-    }
-    for step in steps {
-        match &mut step.action {
-            Write(value) | Swap(_, value) => *value = merged[*value as usize],
-            Append(suffix) if suffixes.binary_search(suffix).is_err() => step.action = Write(UNOBSERVED),
-            _ => {}
-        }
-    }
-}
-
 /// Adds to a shortage that at least `used` steps of a pool are used.
 fn require(shortage: &mut PoolShortage, pool: u32, used: u32) {
     match shortage.binary_search_by_key(&pool, |(pool, _)| *pool) {
@@ -244,7 +223,7 @@ fn require(shortage: &mut PoolShortage, pool: u32, used: u32) {
 
 impl<'a> OrderSearch<'a> {
     fn new(register: &'a RegisterHistory, mut steps: Vec<RegisterStep>) -> Self {
-        merge_unobserved(register, &mut steps);
+        let values = rename(register, &mut steps);
         let mut in_doubt = BTreeMap::<RegisterAction, Vec<u32>>::new();
         let mut suffixes = Vec::new();
         steps.retain(|step| {
@@ -258,7 +237,7 @@ impl<'a> OrderSearch<'a> {
         });
         suffixes.sort_unstable();
         // These values always count as restorable, so that only a shortage makes a dead end depend on the pools.
-        let mut supply = vec![0; register.values];
+        let mut supply = vec![0; values];
         let appended =
             register.appends.iter().filter(|((_, suffix), _)| suffixes.binary_search(suffix).is_ok());
         for value in
@@ -276,6 +255,7 @@ impl<'a> OrderSearch<'a> {
         blind_pools.sort_unstable();
         OrderSearch {
             appends: &register.appends,
+            has_mismatches: steps.iter().any(|step| matches!(step.action, Differs(_) | Clear)),
             remaining: RemainingSteps::new(steps, supply),
             pools,
             blind_pools,
@@ -439,14 +419,15 @@ impl<'a> OrderSearch<'a> {
         if self.path.iter().rev().take(speculative + 1).any(|frame| frame.value == value) {
             return false;
         }
-        let mut is_needed = !self.swaps_of(value).is_empty() || !self.appends.is_empty();
+        let mut is_needed = !self.swaps_of(value).is_empty()
+            || self.appends.range((value, 0)..(value + 1, 0)).next().is_some();
         for (_, step) in self.remaining.pending() {
             if step.action == action {
                 return false;
             }
             is_needed |= match step.action {
                 Read(needed) | Swap(needed, _) => needed == value,
-                Differs(_) | Clear | Append(_) => true,
+                Differs(_) | Clear | Append(_) => self.has_mismatches,
                 Write(_) => false,
             };
         }
