@@ -2,14 +2,14 @@
 
 /**
  * Returns the moment at which a transaction completed, or began if it never did; -1 if the picture lacks it.
- * @param {{moments: Int32Array, lane: ArrayLike<number>, at: ArrayLike<number>}} run
+ * @param {{head: {names: string[]}, moments: Int32Array, lane: ArrayLike<number>, at: ArrayLike<number>}} run
  * @param {string} place Such as `client-0, 1.204000 s to 1.311000 s`.
  * @returns {number}
  */
 function momentOfTransaction(run, place) {
   const [, name, seconds] = place.match(/^([^,]+),.* ([\d.]+) s$/) ?? [];
   const micros = Math.round(Number(seconds) * 1e6);
-  return run.moments.findLastIndex((record) => Math.floor(run.at[record] / 1e3) === micros && laneName(run, run.lane[record]) === name);
+  return run.moments.findLastIndex((record) => Math.floor(run.at[record] / 1e3) === micros && run.head.names[run.lane[record]] === name);
 }
 
 /**

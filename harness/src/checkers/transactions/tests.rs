@@ -56,6 +56,7 @@ fn each_anomaly_is_forbidden_from_its_level_on() {
         ("rx wx1, rx wx2", "lost-update", 2),
         ("ax1 ay1, rx1 ry", "G-single", 2),
         ("ax1, ay1, rx1 ry, rx ry1", "G-nonadjacent", 2),
+        ("ax1, rx1 ry, rx ry1, ay1", "G-nonadjacent", 2),
         ("wx1 wy1, wx2 wy2, rx1 ry2", "cyclic-versions", 2),
         ("rx ay1, ry ax1", "G2-item", 3),
         ("wx1, +wx2, +rx1", "G-single-process", 4),
@@ -83,6 +84,13 @@ fn each_anomaly_is_forbidden_from_its_level_on() {
     }
     assert_eq!(analyse("rx1 ry, rx1 ry1, rx ry1", "long-fork").unwrap().count("long-fork"), 1);
     assert_eq!(analyse("rx1 ry, rx1 ry1, rx ry", "long-fork").unwrap().violation(), None);
+}
+
+#[test]
+fn a_dirty_read_does_not_prove_a_commit() {
+    let story = "?ax1 ay1, ax2 ay2, rx12 ry21";
+    assert_eq!(analyse(story, "read-uncommitted").unwrap().violation(), None);
+    assert_eq!(analyse(story, "read-committed").unwrap().anomalies[0].name, "G0");
 }
 
 #[test]
