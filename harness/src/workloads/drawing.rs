@@ -36,23 +36,25 @@ pub(super) struct OperationDraws {
 
 impl OperationDraws {
     pub(super) fn new(workload: ReadyWorkload, window: Nanos, mut draw: Draw) -> Self {
-        let (keys, writes_per_key) = match workload.kind {
+        let (keys, writes_per_key, bursts): (&[u64], &[u64], &[u64]) = match workload.kind {
+            // In a long burst, transactions begin while others are half done, which cycles of three need.
             WorkloadKind::ListAppend | WorkloadKind::RwRegister => {
-                (draw.one_of(&[2, 3, 5, 8]), draw.one_of(&[2, 4, 8, 32]))
+                (&[2, 2, 3, 3, 6], &[3, 4, 5, 6, 8, 24], &[30, 100, 200])
             }
-            _ => (draw.between(1, 3), draw.one_of(&[8, 32])),
+            // Of a long burst of attempts on a lock, all but one would fail.
+            WorkloadKind::FencedLock => (&[1], &[1], &[2, 3, 5]),
+            _ => (&[1, 2, 3], &[8, 32], &[5, 15, 40]),
         };
-        // Of a long burst of attempts on a lock, all but one would fail.
-        let bursts = if workload.kind == WorkloadKind::FencedLock { [2, 3, 5] } else { [5, 15, 40] };
+        let keys = draw.one_of(keys);
         OperationDraws {
             workload,
             window,
-            read_percent: draw.one_of(&[30, 50, 50, 60]),
-            longest_burst: draw.one_of(&bursts).min(workload.operations / 5).max(2),
+            read_percent: draw.one_of(&[35, 50, 50, 60]),
+            longest_burst: draw.one_of(bursts).min(workload.operations / 5).max(2),
             burst: 0..0,
             drawn: 0,
             keys: (0..keys).map(|key| (key, 0)).collect(),
-            writes_per_key,
+            writes_per_key: draw.one_of(writes_per_key),
             unused_key: keys,
             last_value: 0,
             draw,
@@ -76,7 +78,9 @@ impl OperationDraws {
     }
 
     fn transaction(&mut self, write: &str) -> WorkloadRequest {
-        let length = self.draw.between(1, self.workload.max_transaction_length);
+        // A single step takes part in few anomalies.
+        let longest = self.workload.max_transaction_length;
+        let length = if self.draw.percent(5) { 1 } else { self.draw.between(longest.min(2), longest) };
         let steps = (0..length).map(|_| {
             let is_read = self.draw.percent(self.read_percent);
             let (f, value) = if is_read { ("r", Datum::Null) } else { (write, self.value()) };

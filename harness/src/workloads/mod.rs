@@ -125,9 +125,15 @@ impl ReadyWorkload {
         ReadyWorkload {
             kind,
             model: kind.models()[0],
-            operations: 200,
+            // The anomalies of transactions need rare interleavings, and those of the other kinds mostly a fault.
+            operations: if matches!(kind, WorkloadKind::ListAppend | WorkloadKind::RwRegister) {
+                1_000
+            } else {
+                200
+            },
             max_transaction_length: 4,
-            timeout: Duration::from_secs(1),
+            // Many servers and drivers wait for one second, for example before they look for a deadlock.
+            timeout: Duration::from_secs(2),
             final_read_after: Duration::from_secs(1),
         }
     }
@@ -137,7 +143,7 @@ impl ReadyWorkload {
         ReadyWorkload { model, ..self }
     }
 
-    /// Sets the number of operations, which are spread over the time of the faults; 200 by default.
+    /// Sets the number of operations, which are spread over the time of the faults; by default 200, or 1,000 transactions.
     pub fn operations(self, operations: u64) -> Self {
         ReadyWorkload { operations, ..self }
     }
@@ -147,7 +153,7 @@ impl ReadyWorkload {
         ReadyWorkload { max_transaction_length, ..self }
     }
 
-    /// Sets the time after which an operation is in doubt, and its adapter is restarted; 1 s by default.
+    /// Sets the time after which an operation is in doubt, and its adapter is restarted; 2 s by default.
     pub fn timeout(self, timeout: Duration) -> Self {
         ReadyWorkload { timeout, ..self }
     }

@@ -2,10 +2,11 @@
 
 use crate::cluster::boot::BOOT_SEED;
 use crate::cluster::{Cluster, ProgramSpec};
-use crate::kernel::{NodeSetup, ProgramRole, ReadySign, RunReadiness};
+use crate::kernel::{NOTICE, NodeSetup, ProgramRole, ReadySign, RunReadiness};
 use seedfast_boundary::{NodeId, ObservationKind, PeerSet};
 use seedfast_sim::trace::{Actor, EventKind, Memory, NoTrace, TraceReader};
 use seedfast_sim::{PlanExecutor, RunRequest, Scenario};
+use std::borrow::Cow;
 use std::time::Duration;
 
 /// The simulated time in which all servers have to become ready.
@@ -91,13 +92,22 @@ impl Cluster {
             }
             _ => None,
         }));
-        let last = lines[lines.len().saturating_sub(LAST_LINES)..].join("\n    ");
-        let program = node.and_then(|node| self.nodes().nth(node));
-        let failure = match program.is_some_and(|(program, _)| self.workloads.contains_key(program.name)) {
-            true => "an adapter does not work",
-            false => "the servers do not start",
+        let last = |lines: &[Cow<'_, str>]| {
+            format!(
+                ". Its last lines:\n    {}",
+                lines[lines.len().saturating_sub(LAST_LINES)..].join("\n    ")
+            )
         };
-        Err(format!("{failure}, even without faults; {what}. Its last lines:\n    {last}"))
+        let program = node.and_then(|node| self.nodes().nth(node));
+        if program.is_some_and(|(program, _)| self.workloads.contains_key(program.name)) {
+            // Every attempt prints the same, and the sentence has what the notices report.
+            let attempt = lines.rsplit(|line| line.starts_with(NOTICE)).find(|lines| !lines.is_empty());
+            return Err(format!(
+                "an adapter does not work, even without faults; {what}{}",
+                attempt.map(last).unwrap_or_default()
+            ));
+        }
+        Err(format!("the servers do not start, even without faults; {what}{}", last(&lines)))
     }
 
     /// Checks that each program waits only for servers that can become ready.

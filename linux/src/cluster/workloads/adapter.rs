@@ -300,26 +300,27 @@ impl AdapterStep<'_, '_> {
     fn fail(&mut self, request: &WorkloadRequest, result: &AdapterResult) -> Nanos {
         let earlier = self.state.failures;
         self.state.failures += 1;
+        // The adapter may be one that never reconnects. A dozen failures with their pauses take about three seconds.
+        let most = if self.state.phase == AdapterPhase::Operations { 12 } else { 2 };
+        if self.state.failures.is_multiple_of(most) {
+            self.program.stop("after repeated failures");
+            self.output.take();
+        }
         if self.state.phase == AdapterPhase::Operations {
             self.run.tally.functions.entry(request.f).or_default().1.get_or_insert_with(|| result.reason());
             return match (self.program.is_running(), result.outcome, earlier) {
                 (false, ..) => BACKOFF << earlier.min(3),
-                // Conflicts are normal. But an adapter whose server is down must not use up the operations of the others.
+                // Conflicts are normal. But an adapter whose server is down must not use up the operations.
                 (true, CompletionType::Fail, 0..3) => 0,
-                _ => (self.run.window / self.run.workload.operations)
-                    .saturating_mul(self.run.clients as u64)
-                    .min(SECOND),
+                (true, CompletionType::Fail, _) => MILLI << (2 * (earlier - 3)).min(9),
+                _ => (8 * MILLI) << earlier.min(6),
             };
         }
         self.state.last_failure = Some(result.reason());
         if self.state.phase == AdapterPhase::Setup {
             self.program.notice(format_args!("`setup` did not succeed: {}", result.reason()));
         }
-        if earlier > 0 {
-            // The adapter may be one that never reconnects.
-            self.program.stop("for another attempt");
-            self.output.take();
-        }
+
         BACKOFF << earlier.min(if self.state.phase == AdapterPhase::Setup { 9 } else { 6 })
     }
 

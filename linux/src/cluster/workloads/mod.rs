@@ -95,7 +95,6 @@ impl Cluster {
                 prepared: 0,
                 finished: 0,
                 warm_up: nanos(self.times.warm_up),
-                window,
                 cutoff: window + self.settle_time().saturating_sub(nanos(self.workload_wait())) / 4,
                 tally: Default::default(),
             }));

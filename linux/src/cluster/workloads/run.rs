@@ -15,8 +15,7 @@ pub(super) struct WorkloadRun {
     /// Number of adapters that have ended for good.
     pub(super) finished: usize,
     pub(super) warm_up: Nanos,
-    /// The time over which the operations are spread.
-    pub(super) window: Nanos,
+
     /// The time of the workload from which late operations are discarded, so that the final read has most of `settle`.
     pub(super) cutoff: Nanos,
     pub(super) tally: WorkloadTally,
