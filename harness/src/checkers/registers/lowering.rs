@@ -1,7 +1,7 @@
 //! Turns the operations of a key into steps over numbered values.
 
 use super::RegisterAction::{Append, Clear, Differs, Read, Swap, Write};
-use super::search::SearchEnd;
+use super::search::OrderVerdict;
 use super::sequences::SequenceNumbers;
 use super::{EMPTY, NEVER, RegisterAction, RegisterHistory, RegisterStep, UNOBSERVED};
 use crate::checkers::object::{DatumNumbers, KeyHistory};
@@ -155,8 +155,8 @@ pub(crate) fn check_calls(calls: &[TimedCall<RegisterCall>]) -> Finding {
         appends: BTreeMap::new(),
     };
     match register.decide(NEVER, &mut register.budget()) {
-        Ok(SearchEnd::Linearizable) => Finding::Linearizable,
-        Ok(SearchEnd::OverBudget) => Finding::Undecided,
-        Ok(SearchEnd::Stuck(_)) | Err(_) => Finding::NotLinearizable,
+        Ok(OrderVerdict::Linearizable) => Finding::Linearizable,
+        Ok(OrderVerdict::OverBudget) => Finding::Undecided,
+        Ok(OrderVerdict::Stuck(_)) | Err(_) => Finding::NotLinearizable,
     }
 }

@@ -15,7 +15,7 @@ pub(crate) use lowering::check_calls;
 
 use super::object::KeyHistory;
 use super::{Analysis, ConsistencyModel, Datum, MalformedHistory};
-use search::SearchEnd;
+use search::OrderVerdict;
 use std::collections::BTreeMap;
 
 /// The value of a register that was never written, or was deleted.
@@ -129,7 +129,7 @@ impl RegisterHistory {
     }
 
     /// Decides the history up to and including the entry `end`.
-    fn decide(&self, end: u32, budget: &mut u64) -> Result<SearchEnd, RegisterConflict> {
+    fn decide(&self, end: u32, budget: &mut u64) -> Result<OrderVerdict, RegisterConflict> {
         let mut steps = self.steps[..self.steps.partition_point(|step| step.invoked < end)].to_vec();
         steps.retain_mut(|step| {
             if step.returned > end {
@@ -139,7 +139,7 @@ impl RegisterHistory {
             step.returned != NEVER || !step.action.is_read_only()
         });
         let is_decided = versions::check(self, &mut steps)?;
-        Ok(if is_decided { SearchEnd::Linearizable } else { search::run(self, steps, budget) })
+        Ok(if is_decided { OrderVerdict::Linearizable } else { search::run(self, steps, budget) })
     }
 
     /// Returns the conflict of the shortest prefix that has one, because later ones are often its consequences. `guess`
@@ -165,8 +165,8 @@ impl RegisterHistory {
             let (end, last) = ends[middle];
             conflict = match self.decide(end, &mut budget) {
                 Err(conflict) => conflict,
-                Ok(SearchEnd::Stuck(_)) => RegisterConflict::NoOrder { last },
-                Ok(SearchEnd::Linearizable | SearchEnd::OverBudget) => {
+                Ok(OrderVerdict::Stuck(_)) => RegisterConflict::NoOrder { last },
+                Ok(OrderVerdict::Linearizable | OrderVerdict::OverBudget) => {
                     low = middle + 1;
                     continue;
                 }
@@ -197,14 +197,14 @@ pub(super) fn check(
         key => format!("key {}", key.brief()),
     };
     let (conflict, last) = match register.decide(NEVER, &mut register.budget()) {
-        Ok(SearchEnd::Linearizable) => return Ok(()),
-        Ok(SearchEnd::OverBudget) => {
+        Ok(OrderVerdict::Linearizable) => return Ok(()),
+        Ok(OrderVerdict::OverBudget) => {
             analysis.undecided.get_or_insert_with(|| {
                 format!("it is unknown whether {} is linearizable, because the search exceeded its budget: write each value only once, or use more keys", subject())
             });
             return Ok(());
         }
-        Ok(SearchEnd::Stuck(entry)) => register.first_conflict(entry, None),
+        Ok(OrderVerdict::Stuck(entry)) => register.first_conflict(entry, None),
         Err(conflict) => {
             let ends = conflict.operations().into_iter().map(|number| object.returned(number));
             register.first_conflict(ends.filter(|end| *end != NEVER).max().unwrap_or(NEVER), Some(conflict))

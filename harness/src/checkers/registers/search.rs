@@ -18,7 +18,7 @@ use std::ops::Range;
 /// Approximate bound of the bytes that dead ends occupy. When it is reached they are discarded, which costs only time.
 const DEAD_END_BYTES: usize = 256 << 20;
 
-pub(super) enum SearchEnd {
+pub(super) enum OrderVerdict {
     Linearizable,
     /// There is no order. Some order explains everything before this entry.
     Stuck(u32),
@@ -189,9 +189,9 @@ struct OrderSearch<'a> {
     spent: u64,
 }
 
-pub(super) fn run(register: &RegisterHistory, steps: Vec<RegisterStep>, budget: &mut u64) -> SearchEnd {
+pub(super) fn run(register: &RegisterHistory, steps: Vec<RegisterStep>, budget: &mut u64) -> OrderVerdict {
     if *budget == 0 {
-        return SearchEnd::OverBudget;
+        return OrderVerdict::OverBudget;
     }
     let mut search = OrderSearch::new(register, steps);
     let mut is_complete = search.enter(EMPTY, None);
@@ -204,11 +204,11 @@ pub(super) fn run(register: &RegisterHistory, steps: Vec<RegisterStep>, budget: 
     }
     *budget = budget.saturating_sub(search.spent);
     if is_complete {
-        SearchEnd::Linearizable
+        OrderVerdict::Linearizable
     } else if search.path.is_empty() {
-        SearchEnd::Stuck(search.furthest)
+        OrderVerdict::Stuck(search.furthest)
     } else {
-        SearchEnd::OverBudget
+        OrderVerdict::OverBudget
     }
 }
 
