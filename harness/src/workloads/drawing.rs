@@ -7,6 +7,8 @@ use seedfast_sim::Nanos;
 
 /// The number of times that a whole set is read on average, at most. More would make a history grow quadratically.
 const MOST_SET_READS: u64 = 40;
+/// The probability that a step of a transaction is made to differ from the one before it.
+const MIXED_PERCENT: u64 = 75;
 
 /// An operation, without the arguments that depend on earlier results.
 pub(super) struct DrawnOperation {
@@ -39,7 +41,7 @@ impl OperationDraws {
         let (keys, writes_per_key, bursts): (&[u64], &[u64], &[u64]) = match workload.kind {
             // In a long burst, transactions begin while others are half done, which cycles of three need.
             WorkloadKind::ListAppend | WorkloadKind::RwRegister => {
-                (&[2, 2, 3, 3, 6], &[3, 4, 5, 6, 8, 24], &[30, 100, 200])
+                (&[2, 2, 2, 3, 3, 6], &[4, 5, 6, 7, 8, 24], &[30, 100, 200])
             }
             // Of a long burst of attempts on a lock, all but one would fail.
             WorkloadKind::FencedLock => (&[1], &[1], &[2, 3, 5]),
@@ -66,9 +68,12 @@ impl OperationDraws {
         self.last_value.into()
     }
 
-    /// Draws a key. Keys are replaced after some writes: lists stay short, and inserts race as well as updates.
-    fn key(&mut self, is_read: bool) -> u64 {
-        let place = self.draw.between(0, self.keys.len() as u64 - 1) as usize;
+    fn any_place(&mut self) -> usize {
+        self.draw.between(0, self.keys.len() as u64 - 1) as usize
+    }
+
+    /// Uses a key. Keys are replaced after some writes: lists stay short, and inserts race as well as updates.
+    fn key(&mut self, place: usize, is_read: bool) -> u64 {
         if !is_read && self.keys[place].1 == self.writes_per_key {
             self.keys[place] = (self.unused_key, 0);
             self.unused_key += 1;
@@ -81,10 +86,17 @@ impl OperationDraws {
         // A single step takes part in few anomalies.
         let longest = self.workload.max_transaction_length;
         let length = if self.draw.percent(5) { 1 } else { self.draw.between(longest.min(2), longest) };
-        let steps = (0..length).map(|_| {
-            let is_read = self.draw.percent(self.read_percent);
+        let mut place = self.any_place();
+        let mut is_read = false;
+        let steps = (0..length).map(|step| {
+            // Most cycles need transactions that read one key and write another, so those are drawn more often.
+            let is_opposite = step == 1 && self.draw.percent(MIXED_PERCENT);
+            is_read = if is_opposite { !is_read } else { self.draw.percent(self.read_percent) };
+            let drawn = self.any_place();
+            let moves_on = drawn == place && self.draw.percent(MIXED_PERCENT);
+            place = (drawn + usize::from(moves_on)) % self.keys.len();
             let (f, value) = if is_read { ("r", Datum::Null) } else { (write, self.value()) };
-            Datum::list([f.into(), self.key(is_read).into(), value])
+            Datum::list([f.into(), self.key(place, is_read).into(), value])
         });
         WorkloadRequest::new("txn", Datum::list(steps))
     }
@@ -120,8 +132,9 @@ impl OperationDraws {
             WorkloadKind::Bank => return self.transfer(),
             WorkloadKind::Stream => ("send", self.value()),
         };
+        let place = self.any_place();
         let has_key = matches!(self.workload.kind, WorkloadKind::Register | WorkloadKind::CasRegister);
-        WorkloadRequest { f, key: has_key.then(|| self.key(is_read)), value }
+        WorkloadRequest { f, key: has_key.then(|| self.key(place, is_read)), value }
     }
 }
 

@@ -45,6 +45,10 @@ pub struct OperationSource {
     final_reads: VecDeque<WorkloadRequest>,
     /// The records that the final read of a stream has received so far.
     records: Vec<Datum>,
+    /// The values that committed transactions have written to each key.
+    committed: BTreeMap<Datum, Vec<Datum>>,
+    /// Those that the final read lacks, each after its key.
+    lost: Vec<(Datum, Datum)>,
 }
 
 impl OperationSource {
@@ -69,6 +73,8 @@ impl OperationSource {
             salt: draw.between(0, u64::MAX),
             jitter: draw.one_of(&[50 * MICRO, 500 * MICRO, 2 * MILLI]),
             records: Vec::new(),
+            committed: BTreeMap::new(),
+            lost: Vec::new(),
         }
     }
 
@@ -112,10 +118,15 @@ impl OperationSource {
             (_, Some(key), Datum::Int(_)) => _ = self.latest.insert(key, result.clone()),
             ("cas", Some(key), Datum::List(values)) => _ = self.latest.insert(key, values[1].clone()),
             ("poll", ..) => session.offset = last_offset(result).unwrap_or(&request.value).clone(),
+            ("txn", ..) => {
+                for [_, key, value] in steps(result).filter(|[f, ..]| f.as_text() != Some("r")) {
+                    self.committed.entry(key.clone()).or_default().push(value.clone());
+                }
+            }
             ("acquire", ..) => {
                 let due = now + session.hold;
-                let steps = ["write", "release"].map(|f| (due, WorkloadRequest::new(f, result.clone())));
-                session.while_holding = steps.into();
+                let requests = ["write", "release"].map(|f| (due, WorkloadRequest::new(f, result.clone())));
+                session.while_holding = requests.into();
             }
             _ => {}
         }
@@ -157,10 +168,34 @@ impl OperationSource {
                     Datum::list(self.records.drain(..)),
                 ));
             }
+            (WorkloadKind::ListAppend | WorkloadKind::RwRegister, _) => {
+                for [_, key, read] in steps(result) {
+                    let is_lost =
+                        |value: &Datum| read.as_list().map_or(read.is_null(), |list| !list.contains(value));
+                    let lost = self.committed.remove(key).into_iter().flatten().filter(is_lost);
+                    self.lost.extend(lost.map(|value| (key.clone(), value)));
+                }
+                self.final_reads.pop_front();
+            }
             _ => _ = self.final_reads.pop_front(),
         }
         None
     }
+
+    /// Describes the committed writes that the final read lacks. An isolation level without real time permits that, since it
+    /// may order the final read before them.
+    pub fn lost_writes(&self) -> Option<String> {
+        let (key, value) = self.lost.first()?;
+        Some(format!(
+            "the final read of key {key} lacks {value}, which a committed transaction wrote ({} lost in all)",
+            self.lost.len()
+        ))
+    }
+}
+
+/// Returns the function, the key and the value of each step of a transaction.
+fn steps(transaction: &Datum) -> impl Iterator<Item = &[Datum; 3]> {
+    transaction.as_list().into_iter().flatten().filter_map(|step| step.as_list()?.first_chunk())
 }
 
 fn last_offset(records: &Datum) -> Option<&Datum> {
@@ -179,8 +214,9 @@ fn final_reads(workload: ReadyWorkload, operations: &VecDeque<DrawnOperation>) -
                 .collect();
         }
         WorkloadKind::ListAppend | WorkloadKind::RwRegister => {
-            let steps = requests.filter_map(|request| request.value.as_list()).flatten();
-            let keys = BTreeSet::from_iter(steps.filter_map(|step| step.as_list()?.get(1)));
+            let keys = BTreeSet::from_iter(
+                requests.flat_map(|request| steps(&request.value)).map(|[_, key, _]| key),
+            );
             let reads = Vec::from_iter(
                 keys.into_iter().map(|key| Datum::list(["r".into(), key.clone(), Datum::Null])),
             );

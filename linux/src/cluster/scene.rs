@@ -218,6 +218,7 @@ impl Scene for ProgramScene {
         let locks = self.judge_locks();
         self.watch.find_unflushed(&self.kernels);
         self.lines.history.judge()?;
+        self.adapters.iter().try_for_each(|adapter| adapter.judge_durability())?;
         // Shrinking may have cut the run short. The final state was not examined then, and nothing is overdue.
         if let Some((node, _)) = self.state.unfinished.borrow().first() {
             if self.healed.is_none_or(|healed| self.end.since(healed).as_nanos() < self.settle) {

@@ -105,6 +105,12 @@ impl AdapterDriver {
         }
     }
 
+    pub(crate) fn judge_durability(&self) -> Result<(), Violation> {
+        let run = self.run.borrow();
+        let Some(loss) = run.source.lost_writes() else { return Ok(()) };
+        Err(Violation { invariant: "durability".into(), what: format!("{}: {loss}", run.name) })
+    }
+
     /// Judges a run whose time is up: it fails if the setup or the final read has been attempted in vain.
     pub(crate) fn judge_overdue(&self, names: &[String]) -> Result<(), Violation> {
         let state = self.state.borrow();
