@@ -3,9 +3,9 @@
 //! That happens after the run, because the meaning of a line can depend on later ones: they show which fields a logger
 //! adds, whether the line is a copy, and whether a read returns one value or several.
 
-use super::HistoryLine;
 use super::envelope::{self, Marking};
 use super::words::{self, ResultForm, split_word};
+use super::{HistoryLine, MARKER};
 use crate::checkers::{ClientHistory, CompletionType, ConsistencyModel, Datum, EntrySource, JepsenEntry};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,6 +38,7 @@ struct PrintingProcess {
 #[derive(Default)]
 struct NodeHabits<'a> {
     added_fields: BTreeSet<String>,
+    has_plain_lines: bool,
     has_wrapped_lines: bool,
     /// Its plain entries, if it also has others that may be copies of them.
     plain: BTreeSet<&'a str>,
@@ -80,6 +81,9 @@ pub(super) fn assemble<'a>(
                 Err("begin it with `[history]`, or add a judge with a `model`".to_owned())
             }
             _ if is_json => assembler.json(line, entry),
+            Marking::Wrapped if entry.contains(MARKER) => {
+                Err("print each entry on a line of its own".to_owned())
+            }
             _ => assembler.words(line, entry, node.model),
         };
         if let Err(why) = result {
@@ -94,7 +98,9 @@ impl NodeHabits<'_> {
     fn is_meant(&self, line: &HistoryLine) -> bool {
         let resembles = || envelope::resembles_entry(line.entry());
         match line.marking {
-            Marking::Plain | Marking::Missing => true,
+            Marking::Plain => true,
+            // Beside marked entries, it is a copy that was printed for debugging.
+            Marking::Missing => !self.has_plain_lines && !self.has_wrapped_lines,
             Marking::Wrapped => self.has_results || resembles(),
             Marking::Misspelt | Marking::Unbracketed => self.has_results && resembles(),
         }
@@ -113,6 +119,7 @@ impl<'a> HistoryAssembler<'a> {
             let node = nodes
                 .entry(line.node)
                 .or_insert_with(|| NodeHabits { model: model(line.node), ..NodeHabits::default() });
+            node.has_plain_lines |= line.marking == Marking::Plain;
             node.has_wrapped_lines |= line.marking == Marking::Wrapped;
             node.has_results = node.has_results || line.verb() == "ok" || line.entry().contains("\"ok\"");
             if node.added_fields.len() < MOST_FIELDS {

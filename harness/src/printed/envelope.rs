@@ -31,6 +31,15 @@ pub(super) fn resembles_entry(text: &str) -> bool {
     is_json(text) || text.split_whitespace().take(3).any(|word| is_verb(&word.to_ascii_lowercase()))
 }
 
+/// Returns where a second entry begins in a plain line. Python's `print` writes the line break separately, so that the
+/// entries of two threads can share a line.
+pub(super) fn end_of_first_entry(line: &str) -> Option<usize> {
+    let entries = line.strip_prefix(MARKER)?;
+    let mut starts = entries.match_indices('[').map(|(at, _)| at);
+    let first = &entries[..starts.find(|at| entries[*at..].starts_with(MARKER))?];
+    (!is_json(first) || first.ends_with('}')).then_some(MARKER.len() + first.len())
+}
+
 /// Returns what follows the marker, if the line has one.
 pub(super) fn open(line: &str) -> Option<(Marking, Cow<'_, str>)> {
     if let Some(entry) = line.strip_prefix(MARKER) {
@@ -90,6 +99,9 @@ fn find_marker(line: &str) -> Option<(Marking, usize, usize)> {
         let (word, after) = rest.split_at(rest.bytes().take_while(u8::is_ascii_alphabetic).count());
         let end = start + word.len() + 2;
         if after.starts_with(']') && word.eq_ignore_ascii_case(WORD) {
+            if found.is_some_and(|(_, _, earlier)| resembles_entry(line[earlier..start].trim_start())) {
+                break;
+            }
             found = Some((Marking::Wrapped, start, end));
         } else if after.starts_with(']') && found.is_none() && is_misspelt(word) {
             found = Some((Marking::Misspelt, start, end));

@@ -79,7 +79,15 @@ impl PrintedHistory {
     }
 
     /// Takes a line that a node logged, and ignores it unless it may belong to the history.
-    pub fn line(&mut self, at: Instant, node: NodeId, text: &str) {
+    pub fn line(&mut self, at: Instant, node: NodeId, mut text: &str) {
+        while let Some(end) = envelope::end_of_first_entry(text) {
+            self.push(at, node, &text[..end]);
+            text = &text[end..];
+        }
+        self.push(at, node, text);
+    }
+
+    fn push(&mut self, at: Instant, node: NodeId, text: &str) {
         let Some((marking, entry)) = envelope::open(text) else { return };
         let unwrapped = (marking != Marking::Plain).then(|| entry.into());
         self.lines.push(HistoryLine {

@@ -117,6 +117,8 @@ fn what_is_not_understood_is_reported_and_prose_is_not() {
         (PLAIN, "a write 1 x|a ok", "unchecked"),
         (PLAIN, "a write 1 x|a read - x|a ok 1", "unchecked"),
         (PLAIN, "a add 1|a ok", "no-model"),
+        (PLAIN, "a write 1 x[history] b read - x|a ok[history] b ok 1", ""),
+        ("I [history] @", "a write 1 xI [history] b read - x", "unread-line"),
     ] {
         assert_eq!(verdict("", form, entries), expected, "{entries}");
     }
@@ -136,5 +138,15 @@ fn plain_lines_keep_their_keys_and_their_export() {
     assert!(
         export.contains(r#""process":1,"type":"ok","f":"read","key":"register-0","value":7"#),
         "{export}"
+    );
+}
+
+#[test]
+fn a_violation_names_the_first_illegal_line() {
+    let entries = "a append 1 x|a ok|a append 2 x|a ok|b list - x|b ok 2 1|c list - x|c ok 2 1";
+    let what = printed("", PLAIN, entries).judge().unwrap_err().what;
+    assert!(
+        what.contains(r#"list-0 ("x") is not"#) && what.ends_with(r#"logged "[history] b ok 2 1""#),
+        "{what}"
     );
 }

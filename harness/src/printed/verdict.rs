@@ -3,10 +3,13 @@
 use super::assemble::AssembledHistory;
 use super::envelope::Marking;
 use super::{HistoryLine, ModelJudge, PrintedHistory};
-use crate::checkers::{Analysis, ClientHistory, ClientOperation, ConsistencyModel, HistoryKind, check_with};
+use crate::checkers::{
+    Analysis, ClientHistory, ClientOperation, ConsistencyModel, Datum, HistoryKind, check, check_with,
+};
 use crate::judges::quoted;
 use seedfast_sim::Violation;
 use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence};
+use std::collections::BTreeMap;
 
 /// The invariant that a malformed history violates, and the subject of a history without a named judge.
 const HISTORY: &str = "history";
@@ -147,7 +150,7 @@ impl PrintedHistory {
             violation.what =
                 violation.what.replace(&format!("key {}", last.key), &format!("{key} ({name:?})"));
         }
-        let line = assembled.sources[last.completed.unwrap_or(last.invoked).index as usize];
+        let line = assembled.sources[first_illegal(&assembled.history, &last.key)];
         append(
             violation,
             &format!("the history was legal until {} logged {}", self.host(line), quoted(&line.text)),
@@ -157,6 +160,33 @@ impl PrintedHistory {
     fn host(&self, line: &HistoryLine) -> &str {
         &self.nodes[usize::from(line.node)].0
     }
+}
+
+/// Returns the index of the entry with which the operations on a key cease to be linearizable. An anomaly does not show
+/// that, because it may consist of early writes whose order only a later read reveals.
+fn first_illegal(history: &ClientHistory, key: &Datum) -> usize {
+    let entries =
+        Vec::from_iter(history.entries().enumerate().filter(|(_, (operation, _))| operation.key == *key));
+    let holds_through = |last: usize| {
+        let mut prefix = ClientHistory::default();
+        let mut pending = BTreeMap::new();
+        for (_, (operation, _)) in entries.iter().take_while(|(index, _)| *index <= last) {
+            let ClientOperation { process, f, argument, result, invoked, .. } = operation;
+            if let Some(number) = pending.remove(&invoked.index) {
+                prefix.complete(0, invoked.source, number, operation.outcome, result.clone());
+                operation.error.iter().for_each(|error| prefix.set_error(number, error));
+            } else {
+                pending.insert(
+                    invoked.index,
+                    prefix.invoke(0, invoked.source, *process, f, key.clone(), argument.clone()),
+                );
+            }
+        }
+        check(&prefix, ConsistencyModel::Linearizable)
+            .ok()
+            .is_none_or(|analysis| analysis.anomalies.is_empty())
+    };
+    entries[entries[..entries.len() - 1].partition_point(|(index, _)| holds_through(*index))].0
 }
 
 /// Adds a remark. The lines of a cycle stay as they are, because the picture is drawn from them.

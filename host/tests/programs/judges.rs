@@ -107,3 +107,61 @@ fn a_cluster_that_is_changed_after_a_run_has_its_new_settings_and_judges() {
     assert_eq!(run(&cluster, 1).printed(), ["true"]);
     assert!(run(&cluster.never("new", |line| line.contains("true")), 1).failure().starts_with("new: "));
 }
+
+#[test]
+fn a_model_judges_the_recorded_operations_of_its_program() {
+    fn counts() {
+        record::operation("add", Datum::Null, 5).ok(Datum::Null);
+        record::operation("add", Datum::Null, 1).failed();
+        record::operation("read", Datum::Null, Datum::Null).ok(4 + std::env::args().count() as u64);
+    }
+    let swaps = || record::cas("x", None, seedfast_host::instance() as u64).ok();
+    let cluster = |swappers| {
+        calm().clients("b", swappers, swaps).clients("a", 1, counts).model_in(
+            "sum",
+            ConsistencyModel::Counter,
+            "a",
+        )
+    };
+    assert!(run(&cluster(1), 1).broken.is_none());
+    assert!(run(&cluster(1).args(["one more"]), 1).failure().starts_with("sum: "));
+    assert!(run(&cluster(2), 1).failure().starts_with("linearizable: "));
+}
+
+#[test]
+fn a_judge_program_runs_after_all_others() {
+    fn judge() -> Result<(), String> {
+        Err(io::stdin().lines().map_while(Result::ok).filter(|line| !line.starts_with('[')).collect())
+    }
+    let cluster = || calm().judge_program("all", judge).programs("a", 1, || (sleep(15_000), println!("a")).1);
+    assert!(run(&cluster(), 1).failure().ends_with(r#"Error: "a""#));
+    let audited = cluster().audit_disk(|| println!("c")).after_heal("b", || println!("b"));
+    assert!(run(&audited, 1).failure().ends_with(r#"Error: "bc""#));
+    assert!(run(&cluster().clients("slow", 1, || sleep(999_000)), 1).failure().contains("slow-0: had not"));
+}
+
+#[test]
+fn antithesis_assertions_are_read_as_each_sdk_writes_them() {
+    fn main() -> io::Result<()> {
+        use std::io::IsTerminal;
+        let mut file = std::fs::File::create(std::env::var("ANTITHESIS_OUTPUT_DIR").unwrap() + "/sdk.jsonl")?;
+        file.set_len(0)?;
+        file.set_permissions(file.metadata()?.permissions())?;
+        assert!(file.is_terminal());
+        let fields = std::env::args().nth(1).unwrap();
+        write!(file, r#"{{"other":1}}{{"antithesis_assert":{{"message":"claim","assert_type":{fields}}}}}"#)?;
+        file.sync_all()
+    }
+    for (fields, fails) in [
+        (r#""always","display_type":"Own","hit":true,"condition":false"#, true),
+        (r#""always","hit":true,"condition":[],"details":{"\" nan \\":-nan}"#, true),
+        (r#""always","hit":true,"condition":[0]"#, false),
+        (r#""always","hit":false,"condition":false"#, false),
+        (r#""reachability","hit":true,"must_hit":false,"condition":true,"location":{}"#, true),
+        (r#""reachability","hit":true,"must_hit":true,"condition":true"#, false),
+    ] {
+        let ran = run(&calm().clients("a", 1, main).args([fields]), 1);
+        assert_eq!(ran.broken.is_some(), fails, "{fields}");
+        assert!(!fails || ran.failure().starts_with("claim: "));
+    }
+}

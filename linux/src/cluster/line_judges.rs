@@ -2,6 +2,8 @@
 
 use crate::cluster::Cluster;
 use crate::cluster::assertions::AssertionJudge;
+use crate::cluster::judge_programs::RunTranscript;
+use crate::kernel::judging::JUDGE_IS_DUE;
 use crate::kernel::{ANTITHESIS, ClusterState, NOTICE, ProgramRole};
 use crate::platform::leave_nodes;
 use seedfast_harness::judges::{LogJudge, LogLine};
@@ -14,6 +16,8 @@ pub(crate) struct LineJudges {
     pub(crate) rules: Option<LogJudge>,
     pub(crate) history: PrintedHistory,
     assertions: AssertionJudge,
+    /// `None` if no program is a judge.
+    transcript: Option<RunTranscript>,
     servers: Vec<&'static str>,
 }
 
@@ -25,6 +29,7 @@ impl LineJudges {
             rules: has_rules.then(|| LogJudge::new(&cluster.judges)),
             history: cluster.printed_history(names),
             assertions: AssertionJudge::default(),
+            transcript: cluster.has_judge_programs().then(|| RunTranscript::new(cluster)),
             servers: servers.map(|server| server.name).collect(),
         }
     }
@@ -37,13 +42,24 @@ impl LineJudges {
     /// Judges a line of a program, of its kernel, or of an Antithesis SDK.
     pub(crate) fn line(&mut self, seen: Seen<'_>, state: &ClusterState) -> Result<(), Violation> {
         let Seen { at, node, incarnation, .. } = seen;
-        if self.rules.is_none() && seen.bytes.starts_with(NOTICE.as_bytes()) {
+        let is_notice = seen.bytes.starts_with(NOTICE.as_bytes());
+        if is_notice && self.rules.is_none() && self.transcript.is_none() {
             return Ok(());
         }
         let text = String::from_utf8_lossy(seen.bytes);
         let name = &state.names[usize::from(node.0)];
         if seen.kind == ANTITHESIS {
             return self.assertions.line(name, &text, state);
+        }
+        if let Some(transcript) = &mut self.transcript {
+            // A judge may quote what it has read, so no other judge gets its lines.
+            if transcript.is_judge(node.0) {
+                if text.strip_prefix(NOTICE) == Some(JUDGE_IS_DUE) {
+                    state.supervision.judge_input.files.get_or_init(|| transcript.deliver(&self.history));
+                }
+                return Ok(());
+            }
+            transcript.push(seen, name, &text, is_notice);
         }
         self.history.line(at, node, &text);
         let Some(rules) = self.loaded_rules() else { return Ok(()) };
@@ -54,6 +70,9 @@ impl LineJudges {
         if let Some(rules) = &self.rules {
             rules.evidence(evidence);
             rules.expect_output_of(&self.servers, evidence);
+        }
+        if let Some(transcript) = &self.transcript {
+            transcript.evidence(evidence);
         }
         self.history.evidence(evidence);
         self.assertions.evidence(state, evidence);

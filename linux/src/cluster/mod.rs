@@ -13,6 +13,7 @@ pub(crate) mod executables;
 pub(crate) mod explain;
 #[cfg(feature = "cluster-file")]
 pub mod file;
+mod judge_programs;
 pub(crate) mod libraries;
 pub(crate) mod limits;
 mod line_judges;

@@ -35,6 +35,6 @@ impl Cluster {
     /// Returns the empty history of a run whose nodes have these names.
     pub(crate) fn printed_history(&self, names: &[String]) -> PrintedHistory {
         let nodes = names.iter().cloned().zip(self.nodes().map(|(program, _)| program.name));
-        PrintedHistory::new(nodes.collect(), self.models.clone(), false)
+        PrintedHistory::new(nodes.collect(), self.models.clone(), self.has_judge_programs())
     }
 }

@@ -6,6 +6,7 @@ use crate::cluster::executables::USUAL_PATH;
 use crate::cluster::nodes_of::ProgramsAsNodes;
 use crate::cluster::scene::ProgramScene;
 use crate::cluster::{Cluster, ProgramSpec};
+use crate::kernel::judging::{JUDGE_PATHS, JudgeInput};
 use crate::kernel::settings::switches::{PREEMPT, SwitchPlan};
 use crate::kernel::{
     ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, ClusterState, FileSettings, NodeSetup, ProgramRole,
@@ -29,6 +30,8 @@ const SPLIT: &str = "split-percent";
 /// Whether recent data can reach the disk without a sync; 0 stands for never. Stored plans have a delay here.
 const WRITE_BACK: &str = "write-back-micros";
 const MOST_NODES: usize = 64;
+/// The time that a run gains for its judge programs, if they start only when it would have ended.
+const JUDGE_TIME: Nanos = 60_000 * MILLI;
 
 pub(crate) fn nanos(time: Duration) -> Nanos {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX).min(1 << 60)
@@ -39,17 +42,23 @@ pub(super) fn instances_key(program: &ProgramSpec) -> String {
 }
 
 impl Cluster {
+    /// Whether some program has to end, other than a judge.
+    fn has_clients(&self) -> bool {
+        let mut roles = self.programs.iter().map(|program| program.role);
+        roles.any(|role| matches!(role, ProgramRole::Client | ProgramRole::AfterHeal))
+            || !self.crashes.audits.is_empty()
+    }
+
+    /// Returns the time that servers and clients have after the heal.
+    fn recovery_time(&self) -> Nanos {
+        let usual = Duration::from_secs(if self.has_clients() { 60 } else { 10 });
+        let settle = self.times.settle.unwrap_or(usual).saturating_add(self.workload_wait());
+        nanos(settle.max(self.judges.longest_wait() + Duration::from_millis(1)))
+    }
+
     /// Returns the time from the heal to the end of a run.
     pub(crate) fn settle_time(&self) -> Nanos {
-        let has_clients = self.programs.iter().any(|program| program.role != ProgramRole::Server);
-        let usual = Duration::from_secs(if has_clients || !self.crashes.audits.is_empty() { 60 } else { 10 });
-        nanos(
-            self.times
-                .settle
-                .unwrap_or(usual)
-                .saturating_add(self.workload_wait())
-                .max(self.judges.longest_wait() + Duration::from_millis(1)),
-        )
+        self.recovery_time() + if self.has_judge_programs() && !self.has_clients() { JUDGE_TIME } else { 0 }
     }
 
     /// Returns every number of the workload with its range.
@@ -144,6 +153,10 @@ impl Cluster {
             (INSTANCE, instance.to_string()),
             ("TZ", "UTC0".to_owned()),
         ]);
+        if program.role == ProgramRole::Judge {
+            let [_, lines, history] = JUDGE_PATHS.map(str::to_owned);
+            environment.extend([("SEEDFAST_LINES", lines), ("SEEDFAST_HISTORY", history)]);
+        }
         // Judges take the time of a line for the time of what it reports.
         environment.extend(is_executable.then(|| ("PYTHONUNBUFFERED", "1".to_owned())));
         environment.extend(self.numbers.iter().map(|(name, _)| (*name, plan.workload[*name].to_string())));
@@ -249,6 +262,7 @@ impl Cluster {
             },
             supervision: SupervisionRules {
                 readiness: self.readiness(&nodes),
+                judge_input: JudgeInput::after(if self.has_clients() { 0 } else { self.recovery_time() }),
                 warm_up: nanos(self.times.warm_up),
                 restart_delay: plan.workload[RESTART] * MILLI,
                 allows_panics: self.allows_panics,

@@ -69,6 +69,8 @@ impl ProgramScene {
             (node.role != ProgramRole::Server && node.launch.is_some()) || node.audit.is_some()
         });
         state.unfinished.replace(clients.map(|node| (node.node, node.role)).collect());
+        // The first is blamed if the run ends early, and judges only wait for the others.
+        state.unfinished.borrow_mut().sort_by_key(|(_, role)| *role == ProgramRole::Judge);
         let state = Rc::new(state);
         let has_clients = !state.unfinished.borrow().is_empty();
         let is_complete = nodes.iter().all(|node| node.role != ProgramRole::Server || node.launch.is_some());

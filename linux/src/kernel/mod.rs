@@ -22,6 +22,7 @@ mod driven;
 pub(crate) mod file_system;
 mod files;
 mod invariants;
+pub(crate) mod judging;
 mod machine;
 mod memory;
 mod netlink;

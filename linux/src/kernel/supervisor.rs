@@ -1,6 +1,7 @@
 //! Starts a node's program, restarts it as systemd or Kubernetes would, and reports what ends it.
 
 use super::CallStop::{self, Ended};
+use super::judging::JUDGE_IS_DUE;
 use super::settings::crashes::{AimedCrash, LAST_POINT};
 use super::{CallResult, Kernel, ProgramRole, SystemCall, pseudo};
 
@@ -12,6 +13,8 @@ const MILLI: u64 = 1_000_000;
 const POLL: u64 = 250 * MILLI;
 /// The same for one that waits until servers are ready.
 const READINESS_POLL: u64 = 10 * MILLI;
+/// The same for a judge that waits for the other programs after the heal.
+const JUDGE_POLL: u64 = 50 * MILLI;
 /// The time from SIGTERM to SIGKILL.
 const GRACE: u64 = 2_000 * MILLI;
 /// The number of failures after the heal from which a program counts as unable to run.
@@ -124,8 +127,16 @@ impl Kernel {
         }
         let clients_run =
             self.cluster.unfinished.borrow().iter().any(|(_, role)| *role == ProgramRole::Client);
+        let is_judge = self.setup.role == ProgramRole::Judge;
         if self.setup.role == ProgramRole::AfterHeal && (clients_run || !self.cluster.is_healed.get()) {
             self.supervisor.start_at = Some(now + POLL);
+        } else if is_judge && !self.is_judge_due() {
+            // What is left of the run may be short.
+            self.supervisor.start_at =
+                Some(now + if self.cluster.is_healed.get() { JUDGE_POLL } else { POLL });
+        } else if is_judge && self.cluster.supervision.judge_input.files.get().is_none() {
+            self.notice(format_args!("{JUDGE_IS_DUE}"));
+            self.supervisor.start_at = Some(now + MILLI);
         } else if self.cluster.supervision.readiness.holds_back(self.setup.node) {
             self.supervisor.start_at = Some(now + READINESS_POLL);
         } else if let Some(launch) = self.setup.launch.clone() {
@@ -137,6 +148,9 @@ impl Kernel {
             self.start_main_thread(preparation.unwrap_or(launch));
 
             self.open_console();
+            if is_judge {
+                self.open_judge_input();
+            }
             let purpose = if self.supervisor.is_preparing { " for its setup" } else { "" };
             self.notice(format_args!("started{purpose}"));
         }
@@ -144,8 +158,12 @@ impl Kernel {
 
     /// Replaces a server with its audit, if the faults and all clients have ended.
     fn poll_audit(&mut self, now: u64) {
-        let clients_run =
-            self.cluster.unfinished.borrow().iter().any(|(_, role)| *role != ProgramRole::Server);
+        let clients_run = self
+            .cluster
+            .unfinished
+            .borrow()
+            .iter()
+            .any(|(_, role)| matches!(role, ProgramRole::Client | ProgramRole::AfterHeal));
         if clients_run || !self.cluster.is_healed.get() {
             self.supervisor.audit_at = Some(now + POLL);
             return;

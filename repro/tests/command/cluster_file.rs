@@ -17,16 +17,16 @@ ready = { line = "serving" }
 "#;
 const STORE: &str = "#!/bin/sh\n[ -s id ] || { echo 7 >id; echo created id; }\necho serving\nexec sleep 99\n";
 
-fn in_directory(scratch: &Scratch, line: &str) -> Ran {
+pub(crate) fn in_directory(scratch: &Scratch, line: &str) -> Ran {
     ended(seedfast(&Vec::from_iter(line.split(' '))).current_dir(scratch.path()).output())
 }
 
-fn one_seed(scratch: &Scratch, text: impl AsRef<[u8]>) -> Ran {
+pub(crate) fn one_seed(scratch: &Scratch, text: impl AsRef<[u8]>) -> Ran {
     scratch.put("c.toml", text);
     in_directory(scratch, "replay c.toml 0 --verbose --kind log")
 }
 
-fn lossy(name: &str) -> Scratch {
+pub(crate) fn lossy(name: &str) -> Scratch {
     let scratch = Scratch::new(name);
     scratch.put("c.toml", LOSSY);
     scratch.put("store.sh", STORE);

@@ -9,6 +9,8 @@ mod cluster_file;
 mod explore;
 mod fakes;
 mod former;
+#[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+mod judges;
 mod kinds;
 #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod machine;

@@ -122,7 +122,9 @@ impl ClusterWatch {
                 .collect(),
             faults: FaultTimes::new(cluster, schedule),
             idle_faults: cluster.idle_faults(),
-            has_readers: !cluster.judges.is_empty() || !cluster.observers.is_empty(),
+            has_readers: !cluster.judges.is_empty()
+                || !cluster.observers.is_empty()
+                || cluster.has_judge_programs(),
             has_audits: !cluster.crashes.audits.is_empty(),
             has_outer: cluster.outer.is_some(),
             policy: cluster.warnings.clone(),

@@ -32,6 +32,9 @@ pub(super) fn add(cluster: Cluster, judge: TomlEntry<'_>) -> ParseResult<Cluster
     if let Some(model) = judge.get("model") {
         return add_model(cluster, judge, model);
     }
+    if let Some(command) = judge.get("command") {
+        return Err(command.mistake("a judge with a `command` is a program; give it a table [judge.NAME]"));
+    }
     if let Some(part) = ["pattern", "field", "value"].into_iter().find_map(|key| judge.get(key)) {
         let example =
             "unique = { pattern = 'order (\\d+)' } or unique = { text = \"charged\", field = \"order\" }";

@@ -22,7 +22,7 @@ use toml::de::DeTable;
 use values::{Mistake, ParseResult, TomlEntry};
 
 /// The keys of the whole file, in the order in which they apply.
-const KEYS: [&str; 29] = [
+const KEYS: [&str; 30] = [
     "faults",
     "without",
     "faults_for",
@@ -52,6 +52,7 @@ const KEYS: [&str; 29] = [
     "after_heal",
     "test",
     "judges",
+    "judge",
 ];
 
 /// The names of the families of faults. Thread switches are no [`FaultFamily`].
@@ -174,6 +175,7 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
         "client" | "test" => programs::add_all(cluster, entry, ProgramRole::Client, source)?,
         "workload" => workloads::add_all(cluster, entry, source)?,
         "after_heal" => programs::add_all(cluster, entry, ProgramRole::AfterHeal, source)?,
+        "judge" => programs::add_all(cluster, entry, ProgramRole::Judge, source)?,
         "judges" => entry.entries("[judges]")?.into_iter().try_fold(cluster, judges::add)?,
         _ => return Err(entry.unknown(&KEYS)),
     })

@@ -1,4 +1,4 @@
-//! The tables `[server.NAME]`, `[client.NAME]`, `[test.NAME]` and `[after_heal.NAME]`.
+//! The tables `[server.NAME]`, `[client.NAME]`, `[test.NAME]`, `[after_heal.NAME]` and `[judge.NAME]`.
 
 use super::commands::ParsedCommand;
 use super::values::{ParseResult, TomlEntry, in_order};
@@ -23,7 +23,9 @@ pub(super) fn keys(role: ProgramRole) -> &'static [&'static str] {
             "audit",
         ],
         ProgramRole::Client => &["command", "instances", "env", "files", "templates", "disk_size", "setup"],
-        ProgramRole::AfterHeal => &["command", "env", "files", "templates", "disk_size", "setup"],
+        ProgramRole::AfterHeal | ProgramRole::Judge => {
+            &["command", "env", "files", "templates", "disk_size", "setup"]
+        }
     }
 }
 
@@ -45,6 +47,9 @@ pub(super) fn add_all(
     let programs = table.entries(&example)?;
     let names = Vec::from_iter(programs.iter().map(|program| (program.key, kept(program.key))));
     for program in programs {
+        if role == ProgramRole::Judge && program.value.is_table() && program.get("command").is_none() {
+            return Err(program.needs("a `command`; rules and models belong under [judges]"));
+        }
         if !program.value.is_table() {
             return Err(table.needs(&format!("the name of the program in its header: {example}")));
         }
@@ -78,6 +83,7 @@ pub(super) fn add(
     let mut cluster = match role {
         ProgramRole::Server => cluster.executables(name, instances, executable),
         ProgramRole::Client => cluster.client_executables(name, instances, executable),
+        ProgramRole::Judge => cluster.judge_executable(name, executable),
         ProgramRole::AfterHeal => cluster.after_heal_executable(name, executable),
     };
     cluster = command.install(cluster).args(&command.words[1..]);

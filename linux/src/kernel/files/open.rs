@@ -141,7 +141,7 @@ impl FileCall<'_> {
         Ok(())
     }
 
-    pub(super) fn open_descriptor(&mut self, inode: InodeId, flags: i32) -> CallResult {
+    pub(in crate::kernel) fn open_descriptor(&mut self, inode: InodeId, flags: i32) -> CallResult {
         let fd = match self.files.inode(inode).kind {
             InodeKind::Fifo if flags & O_PATH == 0 => self.objects.open_fifo(self.caller, inode, flags)?,
             InodeKind::Device(device) if flags & O_PATH == 0 => self.open_device(device, flags)?,

@@ -31,6 +31,8 @@ pub(crate) enum ProgramRole {
     Server,
     Client,
     AfterHeal,
+    /// It starts after all others, and reads what they have printed.
+    Judge,
 }
 
 /// What a node runs.
@@ -102,6 +104,7 @@ pub(crate) struct SupervisionRules {
     /// The time for which clients let the servers start, in nanoseconds.
     pub(crate) warm_up: u64,
     pub(crate) readiness: super::RunReadiness,
+    pub(crate) judge_input: super::judging::JudgeInput,
     /// The time from the end of a program to its restart, in nanoseconds.
     pub(crate) restart_delay: u64,
     pub(crate) allows_panics: bool,

@@ -257,6 +257,19 @@ impl NodeFiles {
         }
     }
 
+    /// Puts a file into `/dev/shm` while the node runs, unless it is there.
+    pub(in crate::kernel) fn install_in_memory(&mut self, path: &str, contents: &[u8]) -> InodeId {
+        let name = path.strip_prefix("/dev/shm/").expect("only this directory is in memory").as_bytes();
+        self.plant_tree();
+        self.names.get(ROOT, b"dev").into_iter().for_each(|devices| self.populate(devices));
+        self.names.get(SHARED_MEMORY, name).unwrap_or_else(|| {
+            let inode = self.add_inode(Inode::new(InodeKind::File, Mount::Memory, 0o444, self.formatted_at));
+            self.names.install((SHARED_MEMORY, name.to_vec()), inode);
+            self.store.generate(inode, contents);
+            inode
+        })
+    }
+
     /// Puts a file of the test under an absolute path, and creates the directories that lead to it.
     pub(super) fn install(&mut self, path: &str, contents: &Arc<FileContents>) {
         self.plant_tree();
