@@ -85,7 +85,11 @@ pub(crate) fn table(title: &str, evidence: &Evidence, noun: &str, paint: Paint) 
 }
 
 fn counts(name: &str, subject: &SubjectEvidence) -> String {
-    let parts = subject.counts().iter().map(|(label, number)| format!("{} {label}", grouped(*number)));
+    let parts = subject.counts().iter().map(|(label, number)| match label.strip_suffix('s') {
+        Some(stem) if *number == 1 && stem.ends_with("sse") => format!("1 {}", stem.trim_end_matches('e')),
+        Some(stem) if *number == 1 && !stem.ends_with('s') && !stem.ends_with("ie") => format!("1 {stem}"),
+        _ => format!("{} {label}", grouped(*number)),
+    });
     let text = Vec::from_iter(parts).join(", ");
     match Vec::from_iter(subject.counts().values())[..] {
         [drawn, met] if name == FAULTS && *drawn > 0 => format!("{text} ({})", percent(*met, *drawn)),

@@ -101,6 +101,9 @@ impl ClusterExample {
         if broken != expected {
             return failed(format!("that campaign broke {broken:?}, and should break {expected:?}"));
         }
+        if !summary["warnings"][0].is_null() {
+            return failed(format!("that campaign has warnings: {}", summary["warnings"]));
+        }
         let verdict = self
             .breaks
             .map_or("all hold".to_owned(), |name| format!("{} break `{name}`", summary["failures"]));

@@ -17,8 +17,8 @@ use std::cell::RefCell;
 use std::process::Termination;
 use std::rc::Rc;
 
-/// Clients are too short if, in most seeds, they work for less than one part in this number of the time of the faults.
-/// Half of all faults are drawn early, so that a third of them still strike such a part.
+/// Clients are too short if, in over a third of the seeds, they work for less than one part in this number of the time
+/// of the faults. Half of all faults are drawn early, so that about a quarter still strike such a part.
 const SHORTEST_WORK: u64 = 50;
 
 impl Cluster {
@@ -228,7 +228,7 @@ impl ClusterWatch {
         subject.count("met a client at work", met.count() as u64);
         // The time decides and not that share, which a few seeds with a stalled client would dominate.
         let is_short = longest < window / SHORTEST_WORK;
-        subject.weigh("short-clients", u64::from(is_short), u64::from(!is_short), || {
+        subject.weigh("short-clients", 2 * u64::from(is_short), u64::from(!is_short), || {
             let [longest, window] = [longest, *window].map(|time| human(time.into()));
             Doubt::new(
                 format!("few met a client at work, because the clients were done after {longest} of the {window} of faults"),

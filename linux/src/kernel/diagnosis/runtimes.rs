@@ -100,6 +100,11 @@ impl RuntimeErrors {
         {
             self.note_mistake(line);
         }
+        // Python also prints the exceptions that were handled on the way to the last one.
+        if line.starts_with("During handling of the above") || line.starts_with("The above exception was") {
+            let handled = self.latest.as_ref().map(|error| &error.message);
+            self.first_mistake.take_if(|mistake| handled.is_some_and(|handled| handled.ends_with(&*mistake)));
+        }
         if self.continue_latest(process, now, line) {
             return;
         }

@@ -174,6 +174,8 @@ impl SocketCall<'_> {
 
     pub(super) fn receive_datagram(&mut self, from: u8, frame: &[u8]) {
         let Some((number, datagram)) = Datagram::decode(frame) else { return };
+        self.network.usage.last_at = Some(self.caller.now());
+        self.network.usage.has_contact |= from != self.network.node;
         let (now, order) = (self.caller.now(), &mut self.network.order);
         if !self.cluster.network.reorders
             && order.is_early(from, number)

@@ -141,10 +141,10 @@ pub(super) struct NetworkStack {
 pub(crate) struct NetworkUse {
     /// The ports of other nodes to which they have tried to connect, with the first such node and whether any accepted.
     pub(crate) dialled: BTreeMap<u16, (u8, bool)>,
-    /// Whether they have had a connection with another node, or sent a datagram to one.
+    /// Whether they have had a connection with another node, or exchanged a datagram with one.
     pub(crate) has_contact: bool,
     pub(crate) has_listened: bool,
-    /// When they last connected, sent a request or read from a stream, by the node's monotonic clock.
+    /// When they last connected, sent a request or received anything, by the node's monotonic clock.
     pub(crate) last_at: Option<u64>,
 }
 

@@ -1,0 +1,95 @@
+//! What a pass shows, and the tests that check nothing. The shell prints what runtimes and test runners print.
+
+use crate::cluster_file::in_directory;
+use crate::fakes::{Scratch, read_text};
+
+const RUN: &str = "run c.toml --jobs 1 --rerun 0 --no-shrink";
+
+/// Returns the invariant that a cluster breaks, or else the kinds of its warnings.
+fn result(scratch: &Scratch, text: &str) -> String {
+    scratch.put("c.toml", text);
+    let json = in_directory(scratch, &format!("{RUN} --seeds 0..1 --json")).json();
+    let kinds = json["warnings"].as_array().unwrap().iter().map(|warning| &warning["kind"]);
+    let names = kinds.chain([&json["failed"][0]["invariant"]]).filter_map(|name| name.as_str());
+    Vec::from_iter(names).join(" ")
+}
+
+#[test]
+fn a_first_failure_is_judged_by_its_role_and_its_last_lines() {
+    const STACK: &str = r"\n\ngoroutine 1 [running]:";
+    const TRACE: &str = r"Traceback (most recent call last):\n  File a\n";
+    let scratch = Scratch::new("evidence-failures");
+    for (role, output, status, expected) in [
+        ("server", &*format!("panic: out of range{STACK}"), 2, "crash"),
+        ("server", &format!("panic: connection refused{STACK}"), 2, "exception"),
+        ("server", "fatal error: no configuration", 2, "failed-exit"),
+        ("server", r"thread 'main' panicked at connection.rs:1:2:\nno entry", 101, "crash"),
+        ("server", &format!("{TRACE}OSError: odd"), 1, "exception"),
+        ("server", &format!("{TRACE}KeyError: 1"), 0, "exception"),
+        ("server", &format!(r"{TRACE}KeyError: 1\nDuring handling of the above exception"), 0, ""),
+        ("client", "AssertionError: lost", 1, "assertion"),
+        ("client", "lost", 1, "failed-exit"),
+        ("client", "Connection refused", 1, ""),
+        ("test", "Connection refused", 1, "it"),
+        ("test", "=== 2 passed, 1 skipped in 0.01s ===", 0, ""),
+        ("test", "2 skipped in 0.01s", 0, "it"),
+        ("test", r"?   \ta\t[no test files]\nok  \tb\t0.1s", 0, ""),
+        ("test", r"testing: warning: no tests to run\nPASS", 0, "it"),
+        ("test", r"# pass 1\n# fail 1", 0, "hidden-failure"),
+    ] {
+        let command = format!("[ -e seen ] && exit; : >seen; printf \"{output}\\n\"; exit {status}");
+        let text = format!("faults = []\n{role}.it.command = '''{command}'''");
+        assert_eq!(result(&scratch, &text), expected, "{text}");
+    }
+}
+
+#[test]
+fn a_cluster_that_does_not_test_what_it_says_has_a_warning() {
+    let scratch = Scratch::new("evidence-kinds");
+    for (faults, client, expected) in [
+        ("pauses", "'sleep 9'", ""),
+        ("pauses", "'true'", "short-clients"),
+        ("disk_damage", "'sleep 9'", "idle-faults"),
+        ("pauses", "'absent; sleep 9'", "missing-command"),
+        ("pauses", "'sleep 9'\nclient.c.setup = 'false'", "failed-setup"),
+        ("pauses", "['bash', '-c', 'sleep 9; echo >/dev/tcp/s/80; true']", "no-connection"),
+        ("pauses", "'true'\nallow_warnings = ['faults: short-clients']", ""),
+    ] {
+        let text =
+            format!("faults = ['{faults}']\nserver.s.command = 'sleep 99'\nclient.c.command = {client}");
+        assert_eq!(result(&scratch, &text), expected, "{text}");
+    }
+}
+
+#[test]
+fn evidence_adds_up_over_shards_and_strict_makes_its_warnings_fail() {
+    let scratch = Scratch::new("evidence-sums");
+    let text = "faults = []\nnumbers.N = [1, 999]\nclient.c.command = '[ -e seen ] || { : >seen; echo lost $N; exit 3; }'";
+    scratch.put("c.toml", text);
+    let run = |flags: &str| in_directory(&scratch, &format!("{RUN} --seeds 1..5 {flags}"));
+    run("--junit j.xml")
+        .exits(0)
+        .prints("4 failed exits")
+        .prints("HELD  4 seeds, no invariant broken; 1 warning: client c");
+    assert!(read_text(scratch.file("j.xml")).contains("<property name=\"warning\""));
+    run("--strict --junit j.xml").exits(1).prints("DOUBTFUL  4 seeds");
+    assert!(read_text(scratch.file("j.xml")).contains("<failure message=\"client c"));
+
+    scratch.put("c.toml", format!("strict = true\n{text}"));
+    let whole = in_directory(&scratch, "run c.toml --seeds 1..5 --jobs 2 --json --out whole --rerun 0")
+        .exits(1)
+        .json();
+    run("--shard 1/2 --out parts/1").exits(1);
+    run("--shard 2/2 --out parts/2").exits(1);
+    for again in [in_directory(&scratch, "merge parts --json"), run("--json --out whole --resume")] {
+        let again = again.exits(1).json();
+        assert_eq!((&again["evidence"], &again["warnings"]), (&whole["evidence"], &whole["warnings"]));
+    }
+    assert_eq!(whole["warnings"][0]["seed"], 1);
+}
+
+#[test]
+fn a_stored_campaign_keeps_its_warnings() {
+    let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/campaigns/evidence");
+    crate::fakes::seedfast(&["merge", stored]).exits(1).prints("2 failed exits").prints("DOUBTFUL");
+}
