@@ -28,6 +28,8 @@ fn a_first_failure_is_judged_by_its_role_and_its_last_lines() {
         ("server", &format!("{TRACE}KeyError: 1"), 0, "exception"),
         ("server", &format!(r"{TRACE}KeyError: 1\nDuring handling of the above exception"), 0, ""),
         ("client", "AssertionError: lost", 1, "assertion"),
+        ("client", "AssertionError: timeout", 1, "failed-exit"),
+        ("test", "test result: good", 0, ""),
         ("client", "lost", 1, "failed-exit"),
         ("client", "Connection refused", 1, ""),
         ("test", "Connection refused", 1, "it"),

@@ -51,6 +51,11 @@ impl OutputTail {
         self.text.lines().next_back()
     }
 
+    /// Whether the last line reports an error of the network or a disk, and no assertion.
+    pub(super) fn ends_in_io_error(&self) -> bool {
+        self.last_line().is_some_and(|line| is_io_error(line) && !is_assertion(line))
+    }
+
     /// Returns the line of a failed assertion, unless it or a later one names an error of the network or a disk.
     pub(super) fn failed_assertion(&self) -> Option<&str> {
         // Frames of a stack are indented, and may be in a function such as `listOnTimeout`.

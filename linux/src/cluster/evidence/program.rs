@@ -3,7 +3,7 @@
 use super::output::OutputTail;
 use super::runners::RunnerResults;
 use crate::cluster::ProgramSpec;
-use crate::kernel::diagnosis::{RuntimeErrors, is_io_error};
+use crate::kernel::diagnosis::RuntimeErrors;
 use crate::kernel::{NetworkUse, ProgramRole, ReadySign, WORKLOAD_END};
 use crate::platform::ProgramMain;
 use seedfast_harness::sampler::MILLI;
@@ -203,7 +203,7 @@ impl ProgramWatch {
         let is_server = role == ProgramRole::Server && self.phase == ProgramPhase::Main;
         let is_explained = (is_server && !is_calm)
             || ENDS_BY_FAULTS.contains(&end)
-            || (at - self.output.last_at <= EXPLAINS_FOR && self.output.last_line().is_some_and(is_io_error));
+            || (at - self.output.last_at <= EXPLAINS_FOR && self.output.ends_in_io_error());
         if !is_explained && !allows_panics {
             self.failures.unexplained.get_or_insert_with(described);
         }

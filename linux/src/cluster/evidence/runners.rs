@@ -108,7 +108,10 @@ fn of_others(line: &str) -> Option<(u64, u64)> {
     let before = |marker| number_before(line, marker).unwrap_or(0);
     let after = |marker| number_after(line, marker).unwrap_or(0);
     let is_counted = line.starts_with(|first: char| first.is_ascii_digit());
-    if begins(&["test result: ", "Tests:  ", "Tests  "])
+    let has_results = || {
+        [" passed", " failed", " skipped", " total"].iter().any(|word| number_before(line, word).is_some())
+    };
+    if (begins(&["test result: ", "Tests:  ", "Tests  "]) && has_results())
         || ((is_counted || begins(&["no tests"])) && is_of_pytest(line))
     {
         // Cargo, Jest, Vitest and pytest.

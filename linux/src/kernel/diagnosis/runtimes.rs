@@ -16,17 +16,21 @@ const LONGEST_SHUTDOWN: u64 = 1_000_000_000;
 const LONGEST_MESSAGE: usize = 400;
 
 /// Parts of the messages for the errors that faults cause, in lower case and without spaces.
-const IO_ERRORS: &str = "connect refused econn reset brokenpipe epipe timeout timedout deadline elapsed unreachable \
-    noroute unavailable wouldblock unexpectedeof :eof hangup closed incomplete input/output nospace enospc storagefull \
-    startingup shuttingdown interrupt";
+const IO_ERRORS: &str = "connect refused econn resetby brokenpipe epipe timeout timedout deadline elapsed unreachable \
+    noroute unavailable wouldblock unexpectedeof :eof hangup socketclosed input/output nospace enospc storagefull \
+    incompletemessage incompleteread startingup shuttingdown interrupt";
 /// The exceptions that stand for a mistake in the program even if a framework has caught them.
 const MISTAKES: &str = "AssertionError AttributeError IndexError KeyError NameError RangeError RecursionError \
     ReferenceError RuntimeError TypeError UnboundLocalError ValueError ZeroDivisionError ArithmeticException \
     ArrayIndexOutOfBoundsException ClassCastException ConcurrentModificationException IndexOutOfBoundsException \
     NullPointerException NullReferenceException OutOfMemoryError StackOverflowError";
 /// The beginnings of the lines after which a runtime gives up.
-const FATAL_ERRORS: [&str; 8] = [
+const FATAL_ERRORS: [&str; 12] = [
     "panic: runtime error:",
+    "panic: assignment to entry in nil map",
+    "panic: interface conversion:",
+    "panic: send on closed channel",
+    "panic: close of closed channel",
     "Fatal Python error:",
     "# A fatal error has been detected by the Java Runtime Environment",
     "# There is insufficient memory for the Java Runtime Environment",
