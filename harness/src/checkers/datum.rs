@@ -135,10 +135,10 @@ impl fmt::Display for Datum {
                 f.write_char('{')?;
                 for (place, (key, value)) in entries.iter().enumerate() {
                     f.write_str(comma(place))?;
-                    // The keys of JSON are strings.
+                    // The keys of JSON are strings. Escapes would double with each map that is the key of another.
                     match key {
                         Datum::Text(text) => quote(text, f)?,
-                        _ => quote(&key.to_string(), f)?,
+                        _ => quote(&key.to_string().replace(['"', '\\'], "'"), f)?,
                     }
                     write!(f, ":{value}")?;
                 }

@@ -53,6 +53,7 @@ fn malformed_text_is_refused_with_its_line() {
         ("[{:type :ok :process 1}", "without its `]`"),
         (&format!("{{\"value\":{}", "[".repeat(100_000)), "nested"),
         (&format!("{{:value {}", "#a ".repeat(100_000)), "nested"),
+        (&format!("{{:type {}1{}}}", "{".repeat(60), " 1}".repeat(60)), "write invoke"),
         (&"#_".repeat(100_000), "nested"),
     ] {
         let error = read(&format!("{{:type :invoke :process 1 :f :read :index 5}}\n{second}")).unwrap_err();
