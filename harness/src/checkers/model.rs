@@ -231,7 +231,13 @@ impl HistoryKind {
             return Some(Self::Transactions);
         }
         let is_lock = has(&["acquire", "release"]);
-        let has_tokens = is_lock && result("acquire").is_some_and(|token| token.as_int().is_some());
+        // A completion that only repeats its argument has no token.
+        let has_tokens = is_lock
+            && result("acquire").is_some_and(|token| token.as_int().is_some())
+            && history
+                .operations
+                .iter()
+                .any(|call| &*call.f == "acquire" && call.is_ok() && call.result != call.argument);
         let added = if has(&["add"]) { result("read") } else { None };
         let signs = [
             (Self::Register, !is_lock && has(&["write", "cas", "delete", "get", "put", "append", "list"])),

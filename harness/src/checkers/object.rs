@@ -217,7 +217,8 @@ pub(super) fn has_keys_in_values(history: &ClientHistory) -> bool {
         let (Datum::Null, Some([key, argument])) = (&operation.key, operation.argument.as_list()) else {
             return false;
         };
-        if operation.is_ok() && !matches!(operation.result.as_list(), Some([same, _]) if same == key) {
+        let has_result = operation.is_ok() && !operation.result.is_null();
+        if has_result && !matches!(operation.result.as_list(), Some([same, _]) if same == key) {
             return false;
         }
         is_certain |= argument.is_null()

@@ -61,6 +61,7 @@ const STORIES: &str = r#"
     linearizable | write 1; write 1 > info; write 2; read > 1; write 2; read > 1 | no-order
     linearizable | write [7,1] > [7,1]; write [8,2] > [8,2]; read [7,null] > [7,1] | valid
     linearizable | write [7,1] > [7,1]; write [8,2] > [8,2]; read > [7,1] | stale
+    linearizable | write [7,1]; write [8,2]; read [7,null] > [7,1] | valid
     linearizable | append 1; read > [1,1] | duplicated
     linearizable | append 1; append 2; read > [2,1] | reordered
     linearizable | &append 1; &append 2; read > [1]; read > [2,1] | diverged
@@ -184,6 +185,7 @@ fn a_kind_is_recognised_only_if_it_is_unambiguous() {
         ("add [7,1] > [7,1]; read [7,null] > [7,1]", Some(HistoryKind::Counter)),
         ("acquire > 1; write 1", Some(HistoryKind::FencedLock)),
         (r#"read [["r",1,null]]"#, Some(HistoryKind::Transactions)),
+        ("acquire 1 > 1; release 1 > 1", Some(HistoryKind::Mutex)),
         ("add 1", None),
         ("write 1; enqueue 1", None),
     ] {
