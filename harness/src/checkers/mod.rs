@@ -37,6 +37,9 @@ pub use transactions::generate_transactions;
 
 use object::{KeyHistory, has_keys_in_values, with_keys_extracted};
 
+/// Number of unread elements from which it is no accident that they outnumber the others.
+const MANY_UNREAD: u64 = 20;
+
 /// What a history does not state about its workload.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -100,7 +103,7 @@ pub fn check_with(
             HistoryKind::Transactions => unreachable!("transactions are not divided by key"),
         }?;
     }
-    let unchecked = why_unchecked(kind, &analysis).map(String::from).or(analysis.unchecked.take());
+    let unchecked = why_unchecked(kind, settings, &analysis).map(String::from).or(analysis.unchecked.take());
     analysis.unchecked = unchecked.filter(|_| analysis.anomalies.is_empty());
     Ok(analysis)
 }
@@ -122,9 +125,10 @@ fn check_functions(history: &ClientHistory, model: ConsistencyModel) -> Result<(
 }
 
 /// Returns why the history could hardly have violated the model.
-fn why_unchecked(kind: HistoryKind, analysis: &Analysis) -> Option<&'static str> {
+fn why_unchecked(kind: HistoryKind, settings: &CheckSettings, analysis: &Analysis) -> Option<&'static str> {
     use HistoryKind::{Bank, Counter, FencedLock, Mutex, Queue, Register, Set, Stream, UniqueIds};
     let lacks = |name| analysis.count(name) == 0;
+    let examined = analysis.count("elements") + analysis.count("delivered");
     Some(match kind {
         _ if lacks("ok") => "no operation succeeded: check that the clients reach the service",
         Register | Set | Counter | Bank if lacks("reads") => {
@@ -138,6 +142,12 @@ fn why_unchecked(kind: HistoryKind, analysis: &Analysis) -> Option<&'static str>
         }
         Queue | Stream if lacks("delivered") => {
             "nothing was delivered: check the producers, and end with a `drain`"
+        }
+        Set | Queue | Stream if analysis.count("unread") > examined.max(MANY_UNREAD) => {
+            "the loss of most elements would not be noticed: read or drain every key after the faults"
+        }
+        Bank if analysis.count("reads") < 2 && settings.total_amount.is_none() => {
+            "the only read was compared with nothing: state the total amount, or read more often"
         }
         Mutex | FencedLock if analysis.count("acquired") < 2 => {
             "the lock was acquired at most once: release it, and let several clients compete"

@@ -23,7 +23,10 @@ pub(super) fn check(
 ) -> Result<(), MalformedHistory> {
     let mut added = Insertions::new(object, "add")?;
     let reads = collect_reads(object, model, &mut added, analysis)?;
-    let Some(last) = reads.last() else { return Ok(()) };
+    let Some(last) = reads.last() else {
+        analysis.add("unread", object.successes(&["add"]).len());
+        return Ok(());
+    };
     let earlier = |first: Option<u32>, second: u32| {
         first.filter(|first| object.returned(*first) < object.returned(second)).or(Some(second))
     };

@@ -110,6 +110,7 @@ const STORIES: &str = r#"
     unique-ids | generate > 1; generate > 2; generate > 1 | duplicated
     bank | read > {"a":5,"b":5}; transfer; read > [10,0] | valid
     bank | read > [5,5]; read > [4,5]; read > [11,-1]; read > [10,null] | wrong-total negative-value nil-balance
+    bank | transfer; read > [4,5] | unchecked
     bank | read > [5,5]; transfer > fail | unchecked
     stream | send 1; send 2; poll > [["9-0",1]]; drain "9-0" > [["10-0",2]] | valid
     stream | send 1; send 2; poll > [[0,1]]; drain 0 > [] | lost
@@ -203,5 +204,14 @@ fn the_typed_history_keeps_its_mismatches_and_large_values() {
         typed.end(4, cas, OperationEnd::NotSwapped);
         let analysis = check(&ClientHistory::from(&typed), "linearizable".parse().unwrap()).unwrap();
         assert_eq!(analysis.violation().is_none(), is_valid);
+    }
+}
+
+#[test]
+fn an_early_read_does_not_replace_the_final_one() {
+    for (model, f, read) in [("set", "add", "read > [0]"), ("stream", "send", "poll > [[0,0]]")] {
+        let later = String::from_iter((1..30).map(|element| format!("; {f} {element}")));
+        assert_eq!(analyse(model, &format!("{f} 0; {read}; {f} 1")).unchecked, None);
+        assert!(analyse(model, &format!("{f} 0; {read}{later}")).unchecked.is_some());
     }
 }
