@@ -4,7 +4,7 @@ use crate::files;
 use crate::text::{Console, Paint, abbreviated, count, grouped};
 use crate::user_error::UserError;
 use seedfast_harness::checkers::{
-    Analysis, CheckSettings, ClientHistory, ConsistencyModel, EntrySource, HistoryFile, HistoryKind,
+    Analysis, CheckSettings, ClientHistory, ConsistencyModel, Datum, EntrySource, HistoryFile, HistoryKind,
     check_with,
 };
 use serde_json::{Value, json};
@@ -31,6 +31,9 @@ pub(crate) struct CheckArgs {
     /// Let a bank's balances be negative
     #[arg(long)]
     allow_negative_balances: bool,
+    /// What each register holds before its first write [default: null]
+    #[arg(long, value_name = "JSON", allow_negative_numbers = true, value_parser = str::parse::<Datum>)]
+    initial_value: Option<Datum>,
     /// Exit with 2 if there is a warning
     #[arg(long)]
     strict: bool,
@@ -74,7 +77,11 @@ impl CheckArgs {
                 )
             })?,
         };
+        if self.initial_value.is_some() && model.kind() != HistoryKind::Register {
+            return Err(format!("the model {model} has no initial value: leave out --initial-value"));
+        }
         let mut settings = CheckSettings::default();
+        settings.initial_value = self.initial_value.clone().unwrap_or_default();
         settings.total_amount = self.total_amount;
         settings.allow_negative_balances = self.allow_negative_balances;
         // Elle's checker of this name accepts them, and histories that were made for it rely on that.

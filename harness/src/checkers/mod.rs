@@ -50,6 +50,8 @@ pub struct CheckSettings {
     pub allow_negative_balances: bool,
     /// Whether a transaction may read a value that none wrote. Such reads are then only counted.
     pub allow_unwritten_values: bool,
+    /// What each register holds before its first write. It does not apply to transactions.
+    pub initial_value: Datum,
 }
 
 /// Checks a history against a model, with the default settings.
@@ -92,7 +94,9 @@ pub fn check_with(
     let extracted = has_keys_in_values(history).then(|| with_keys_extracted(history));
     for object in &KeyHistory::split(extracted.as_ref().unwrap_or(history)) {
         match kind {
-            HistoryKind::Register | HistoryKind::Mutex => registers::check(object, model, &mut analysis),
+            HistoryKind::Register | HistoryKind::Mutex => {
+                registers::check(object, model, &settings.initial_value, &mut analysis)
+            }
             HistoryKind::FencedLock => numbers::fenced_lock(object, &mut analysis),
             HistoryKind::Set => sets::check(object, model, &mut analysis),
             HistoryKind::Queue => queues::check(object, model, &mut analysis),

@@ -215,3 +215,17 @@ fn an_early_read_does_not_replace_the_final_one() {
         assert!(analyse(model, &format!("{f} 0; {read}{later}")).unchecked.is_some());
     }
 }
+
+#[test]
+fn a_register_can_have_an_initial_value() {
+    let settings = CheckSettings { initial_value: 0.into(), ..CheckSettings::default() };
+    for (text, anomalies) in [
+        ("read > 0; cas [0,1]; write 0; read > 0", Some(0)),
+        ("write 1; read > 0", Some(1)),
+        ("read; write 1", Some(1)),
+        ("delete", None),
+    ] {
+        let analysis = check_with(&story(text), "linearizable".parse().unwrap(), &settings);
+        assert_eq!(analysis.ok().map(|analysis| analysis.anomalies.len()), anomalies, "{text}");
+    }
+}

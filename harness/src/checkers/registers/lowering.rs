@@ -47,20 +47,31 @@ fn observed(operation: &ClientOperation) -> Option<&Datum> {
     }
 }
 
-pub(super) fn lower<'a>(object: &KeyHistory<'a>) -> Result<RegisterHistory, MalformedHistory> {
+pub(super) fn lower<'a>(
+    object: &KeyHistory<'a>,
+    initial: &Datum,
+) -> Result<RegisterHistory, MalformedHistory> {
     let history = object.history;
+    // The initial value takes the number of the empty register, which these two need for themselves.
+    if !initial.is_null()
+        && let Some(&number) = object.calls(&["append", "delete"]).first()
+    {
+        return Err(
+            history.malformed(number, "its key must start empty: record the initial value as a write")
+        );
+    }
     let any =
         |test: &dyn Fn(&ClientOperation) -> bool| object.operations().any(|(_, operation)| test(operation));
     let is_sequence = history.functions.contains("append") && any(&|operation| &*operation.f == "append");
     let is_list = is_sequence && any(&|operation| matches!(observed(operation), Some(Datum::List(_))));
     // Many stores return an empty string or list for a key that does not exist.
-    let is_empty_absent = !any(&|operation| written(operation).is_some_and(is_empty));
+    let is_empty_absent = initial.is_null() && !any(&|operation| written(operation).is_some_and(is_empty));
     let mut sequences = is_sequence.then(|| SequenceNumbers::new(is_list));
     let mut plain = DatumNumbers::default();
     let mut steps = Vec::new();
     for (number, operation) in object.operations() {
         let mut value = |value: &'a Datum| match &mut sequences {
-            _ if value.is_null() || (is_empty_absent && is_empty(value)) => Ok(EMPTY),
+            _ if value == initial || (is_empty_absent && is_empty(value)) => Ok(EMPTY),
             Some(sequences) => sequences.value(value).ok_or_else(|| {
                 history.malformed(number, "the value must be a list, as in the other reads of this key")
             }),

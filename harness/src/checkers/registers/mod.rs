@@ -180,9 +180,10 @@ impl RegisterHistory {
 pub(super) fn check(
     object: &KeyHistory<'_>,
     model: ConsistencyModel,
+    initial: &Datum,
     analysis: &mut Analysis,
 ) -> Result<(), MalformedHistory> {
-    let register = lowering::lower(object)?;
+    let register = lowering::lower(object, initial)?;
     let completed = register.steps.iter().filter(|step| step.returned != NEVER).map(|step| step.action);
     let observes =
         |action: &RegisterAction| !matches!(action, RegisterAction::Write(_) | RegisterAction::Append(_));
