@@ -109,6 +109,18 @@ pub(crate) fn check(options: &CheckArgs, console: &mut Console<'_>) -> Result<u8
     Ok(report.verdict().1)
 }
 
+/// Returns whether the times put one operation wholly before another, and the order of the entries wholly after it.
+/// Smaller disagreements are normal, because a client reads its clock before it records an entry.
+fn contradicts_its_times(history: &ClientHistory) -> bool {
+    let mut latest = 0;
+    history.entries().any(|(operation, is_completion)| {
+        if is_completion {
+            latest = operation.invoked.time.max(latest);
+        }
+        !is_completion && operation.completed.is_some_and(|end| (1..latest).contains(&end.time))
+    })
+}
+
 struct CheckReport {
     name: String,
     file: HistoryFile,
@@ -148,6 +160,11 @@ impl CheckReport {
             Vec::from_iter(self.analysis.unchecked.as_deref().filter(|_| self.only_warns_if_unchecked()));
         if self.file.lacks_invocations {
             warnings.push("the history has no invocations, so real time was not checked: record them");
+        }
+        if contradicts_its_times(&self.file.history) {
+            warnings.push(
+                "the order of the entries counts as real time, but their `time` contradicts it: sort them",
+            );
         }
         if self.analysis.count("garbage-read") > 0 && !self.is_forbidden("garbage-read") {
             warnings.push(

@@ -42,3 +42,12 @@ fn a_history_is_exported_as_edn_by_its_extension() {
     seedfast_over(&seedfast_scenarios::all(), &["replay", "steady", "1", "--history", &path]).exits(0);
     assert!(read_text(&path).contains(":type :invoke"));
 }
+
+#[test]
+fn the_concatenated_logs_of_two_clients_get_a_warning() {
+    let scratch = Scratch::new("check-unsorted");
+    let write = "{:type :invoke :f :write :value 1 :time 3} {:type :ok :f :write :time 4}";
+    let read = "{:type :invoke :f :read :time 1} {:type :ok :f :read :time 2}";
+    seedfast(&["check", &scratch.put("unsorted", format!("{write}{read}"))]).exits(1).prints("sort them");
+    seedfast(&["check", &scratch.put("sorted", format!("{read}{write}")), "--strict"]).exits(0);
+}
