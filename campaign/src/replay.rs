@@ -98,7 +98,10 @@ pub(crate) fn replay(
         return Ok(1);
     };
     let mut replayed = replayed?;
-    if options.history.as_deref().and_then(Path::extension).is_some_and(|extension| extension == "edn") {
+    let extension = options.history.as_deref().and_then(Path::extension).unwrap_or_default();
+    if extension == "json" && !replayed.history.is_empty() {
+        console.note("note: the history has one JSON object a line, which elle-cli does not read: for that, end the name in .edn\n");
+    } else if extension == "edn" {
         replayed.history = json_lines_to_edn(&replayed.history).map_err(|why| {
             UserError::new(format!("the history cannot be written as EDN: {why}; use another extension"))
         })?;
