@@ -227,3 +227,19 @@ fn an_exploration_finds_the_power_loss() {
         .exits(1)
         .prints("created once");
 }
+
+#[test]
+fn a_workload_is_judged_through_its_adapter() {
+    const IDS: &str = r#"faults = []
+[workload.ids]
+kind = "unique-ids"
+operations = 10
+command = """n=0; while read -r line; do n=$((n + 1)); echo '{"type":"ok","value":"{host}-'$n'"}'; done"""
+"#;
+    let scratch = Scratch::new("file-workload");
+    one_seed(&scratch, IDS).exits(0).prints("ids-4");
+    one_seed(&scratch, IDS.replace("{host}", "")).exits(1).prints("unique-ids");
+    one_seed(&scratch, IDS.replace("operations = 10", "model = \"set\""))
+        .exits(2)
+        .notes("line 4: `set` cannot");
+}
