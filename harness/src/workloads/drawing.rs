@@ -48,10 +48,12 @@ impl OperationDraws {
             _ => (&[1, 2, 3], &[8, 32], &[5, 15, 40]),
         };
         let keys = draw.one_of(keys);
+        // A queue that is mostly empty has little to lose.
+        let reads = if workload.kind == WorkloadKind::Queue { [0, 15, 35, 55] } else { [35, 50, 50, 60] };
         OperationDraws {
             workload,
             window,
-            read_percent: draw.one_of(&[35, 50, 50, 60]),
+            read_percent: draw.one_of(&reads),
             longest_burst: draw.one_of(bursts).min(workload.operations / 5).max(2),
             burst: 0..0,
             drawn: 0,
@@ -121,7 +123,8 @@ impl OperationDraws {
             WorkloadKind::RwRegister => return self.transaction("w"),
             WorkloadKind::UniqueIds => ("generate", Datum::Null),
             WorkloadKind::FencedLock => ("acquire", Datum::Null),
-            WorkloadKind::Queue if is_read => ("dequeue", Datum::Null),
+            // The value is for the `enqueue` that may take its place.
+            WorkloadKind::Queue if is_read => ("dequeue", self.value()),
             WorkloadKind::Stream if is_read => ("poll", Datum::Null),
             _ if is_read => ("read", Datum::Null),
             WorkloadKind::CasRegister if self.draw.percent(60) => ("cas", self.value()),

@@ -27,6 +27,8 @@ struct SourceSession {
     offset: Datum,
     /// The [`DrawnOperation::hold`] of its latest operation.
     hold: Nanos,
+    /// Whether an operation of any client has been in doubt since its own last success.
+    may_be_cut_off: bool,
     /// What it still does with the lock that it holds, each from a time on.
     while_holding: VecDeque<(Nanos, WorkloadRequest)>,
 }
@@ -105,6 +107,9 @@ impl OperationSource {
             ("cas", Some(expected)) => request.value = Datum::list([expected.clone(), request.value]),
             // Few databases compare with an absent value in the same way as with a present one.
             ("cas", None) => request.f = "write",
+            // Each `dequeue` in doubt excuses a lost element, so those of an outage would hide what it has taken.
+            ("dequeue", _) if session.may_be_cut_off => request.f = "enqueue",
+            ("dequeue", _) => request.value = Datum::Null,
             ("poll", _) => request.value = session.offset.clone(),
             _ => {}
         }
@@ -114,6 +119,7 @@ impl OperationSource {
     /// Takes the [result](WorkloadRequest::result) of an operation that has succeeded.
     pub fn succeeded(&mut self, client: usize, now: Nanos, request: &WorkloadRequest, result: &Datum) {
         let session = &mut self.sessions[client];
+        session.may_be_cut_off = false;
         match (request.f, request.key, result) {
             (_, Some(key), Datum::Int(_)) => _ = self.latest.insert(key, result.clone()),
             ("cas", Some(key), Datum::List(values)) => _ = self.latest.insert(key, values[1].clone()),
@@ -130,6 +136,11 @@ impl OperationSource {
             }
             _ => {}
         }
+    }
+
+    /// Notes that an operation is in doubt.
+    pub fn doubted(&mut self) {
+        self.sessions.iter_mut().for_each(|session| session.may_be_cut_off = true);
     }
 
     /// Notes that a client has lost its state, and with it any lock.

@@ -249,6 +249,7 @@ impl AdapterStep<'_, '_> {
             self.record(result.outcome.name(), request, &result.value, result.error.as_deref());
             if result.outcome == CompletionType::Info {
                 self.state.process += self.run.clients;
+                self.run.source.doubted();
             }
         }
         let pause = match result.outcome {
