@@ -307,19 +307,22 @@ impl AdapterStep<'_, '_> {
     fn fail(&mut self, request: &WorkloadRequest, result: &AdapterResult) -> Nanos {
         let earlier = self.state.failures;
         self.state.failures += 1;
-        // The adapter may be one that never reconnects. A dozen failures with their pauses take about three seconds.
-        let most = if self.state.phase == AdapterPhase::Operations { 12 } else { 2 };
+        // Under contention most transactions abort. Pauses after that would leave too few of them concurrent.
+        let is_conflict = result.outcome == CompletionType::Fail && matches!(request.f, "txn" | "transfer");
+        let normal = if is_conflict { 20 } else { 3 };
+        // The adapter may be one that never reconnects. Nine more failures with their pauses take a few seconds.
+        let most = if self.state.phase == AdapterPhase::Operations { normal + 9 } else { 2 };
         if self.state.failures.is_multiple_of(most) {
             self.program.stop("after repeated failures");
             self.output.take();
         }
         if self.state.phase == AdapterPhase::Operations {
             self.run.tally.functions.entry(request.f).or_default().1.get_or_insert_with(|| result.reason());
-            return match (self.program.is_running(), result.outcome, earlier) {
-                (false, ..) => BACKOFF << earlier.min(3),
-                // Conflicts are normal. But an adapter whose server is down must not use up the operations.
-                (true, CompletionType::Fail, 0..3) => 0,
-                (true, CompletionType::Fail, _) => MILLI << (2 * (earlier - 3)).min(9),
+            return match (self.program.is_running(), result.outcome) {
+                (false, _) => BACKOFF << earlier.min(3),
+                (true, CompletionType::Fail) if earlier < normal => 0,
+                // An adapter whose server is down must not use up the operations.
+                (true, CompletionType::Fail) => MILLI << (2 * (earlier - normal)).min(9),
                 _ => (8 * MILLI) << earlier.min(6),
             };
         }
