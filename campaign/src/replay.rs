@@ -2,6 +2,7 @@
 
 use crate::bundle::{self, Bundle, SavedVerdict, ScenarioInputs};
 use crate::events::{self, Descriptions, Filter, LEGEND};
+use crate::evidence;
 use crate::execute;
 use crate::executor;
 use crate::explain::{self, debugger};
@@ -19,6 +20,7 @@ use crate::seeds;
 use crate::text::{Console, Paint, abbreviated, count};
 use crate::user_error::UserError;
 use seedfast_boundary::{Instant, NodeId};
+use seedfast_harness::checkers::json_lines_to_edn;
 use seedfast_sim::trace::{Memory, NoTrace};
 use seedfast_sim::{Broken, Outcome, Plan, RunOutput, RunRequest, Scenario, Violation, World};
 use std::fmt::Write as _;
@@ -95,7 +97,15 @@ pub(crate) fn replay(
         console.print(&report::stuck(&stuck, paint, again))?;
         return Ok(1);
     };
-    let replayed = replayed?;
+    let mut replayed = replayed?;
+    let extension = options.history.as_deref().and_then(Path::extension).unwrap_or_default();
+    if extension == "json" && !replayed.history.is_empty() {
+        console.note("note: the history has one JSON object a line, which elle-cli does not read: for that, end the name in .edn\n");
+    } else if extension == "edn" {
+        replayed.history = json_lines_to_edn(&replayed.history).map_err(|why| {
+            UserError::new(format!("the history cannot be written as EDN: {why}; use another extension"))
+        })?;
+    }
 
     for (path, bytes) in [
         (&options.trace, replayed.trace.as_slice()),
@@ -333,6 +343,9 @@ fn summary(case: &ReplayTarget, options: &ReplayArgs, replayed: &Replayed, paint
         }
         None => {
             let _ = writeln!(text, "{}  {}, seed {seed}{cut}\n", paint.good("HELD"), scenario.name());
+            if !replayed.is_cut {
+                text += &evidence::of_run(scenario.name(), *seed, outcome.evidence.clone(), paint);
+            }
         }
     }
     let simulated = seedfast_boundary::Duration::from_nanos(outcome.sim_nanos);

@@ -3,14 +3,22 @@
 //! - [`sampler`] draws plans from seeds: the environment, and faults by family
 //! - [`judges`] are rules of one line each over what nodes log
 //! - [`history`] records the operations of clients, and [`linearizable`] checks them
+//! - [`checkers`] check histories of any values against the standard models of a database test
+//! - [`workloads`] draws the operations of clients
 //! - [`process_cluster`] combines these into a scenario for any [`Process`](seedfast_boundary::Process)
 #![forbid(unsafe_code)]
 
+pub mod checkers;
 mod compat;
 pub mod history;
 #[doc(hidden)]
 pub mod inert;
 pub mod judges;
 pub mod linearizable;
+#[doc(hidden)]
+pub mod printed;
 pub mod process_cluster;
 pub mod sampler;
+#[doc(hidden)]
+pub mod warnings;
+pub mod workloads;

@@ -1,5 +1,6 @@
 //! The description of a cluster: its programs, their settings, the faults and the judges.
 
+mod assertions;
 pub(crate) mod boot;
 pub(crate) mod calendar;
 pub(crate) mod certificates;
@@ -7,27 +8,33 @@ pub(crate) mod crash_points;
 pub(crate) mod crashes;
 mod damage;
 mod disks;
+mod evidence;
 pub(crate) mod executables;
 pub(crate) mod explain;
 #[cfg(feature = "cluster-file")]
 pub mod file;
-pub(crate) mod history;
+mod judge_programs;
 pub(crate) mod libraries;
 pub(crate) mod limits;
+mod line_judges;
+mod models;
 mod network;
 pub(crate) mod nodes_of;
 pub(crate) mod plan;
 pub(crate) mod readiness;
 pub(crate) mod scene;
 pub(crate) mod switches;
+mod workloads;
 
 use crate::cluster::nodes_of::OuterScenario;
 use crate::kernel::{ProgramRole, ReadySign};
 use crate::platform::{FileContents, ProgramMain};
 use seedfast_harness::judges::{Judged, Judges};
 use seedfast_harness::sampler::generic::FaultFamily;
+use seedfast_harness::warnings::WarningPolicy;
+use seedfast_harness::workloads::ReadyWorkload;
 use seedfast_sim::{Scenario, Seen, Violation};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::process::Termination;
 use std::sync::{Arc, Mutex};
@@ -52,6 +59,8 @@ pub(crate) struct ProgramSpec {
     pub(crate) templates: Vec<String>,
     pub(crate) ready: Option<ReadySign>,
     pub(crate) starts_after: Vec<&'static str>,
+    /// Whether its first failure is a violation.
+    pub(crate) runs_once: bool,
 }
 
 /// What prepares the disk of a program.
@@ -96,6 +105,8 @@ pub struct Cluster {
     /// Whether thread switches are among the faults.
     pub(crate) preempts: bool,
     pub(crate) judges: Judges,
+    models: Vec<seedfast_harness::printed::ModelJudge>,
+    warnings: WarningPolicy,
     pub(crate) observers: Vec<Box<dyn Fn() -> RunObserver + Send + Sync>>,
     pub(crate) network: crate::kernel::NetworkSettings,
     pub(crate) outer: Option<OuterScenario>,
@@ -107,6 +118,8 @@ pub struct Cluster {
     pub(crate) syncs_names: bool,
     pub(crate) crashes: crate::cluster::crashes::CrashSettings,
     disks: disks::DiskSettings,
+    /// The workloads, by the names of their adapters.
+    workloads: BTreeMap<&'static str, ReadyWorkload>,
     /// The `sometimes` assertions that runs have declared. Jobs recognise their cluster by this allocation.
     pub(crate) declared: Arc<Mutex<BTreeSet<&'static str>>>,
     pub(crate) spins: crate::job::spins::KnownSpins,
@@ -139,6 +152,8 @@ impl Cluster {
             families: FaultFamily::DEFAULT.to_vec(),
             preempts: true,
             judges: Judges::default(),
+            models: Vec::new(),
+            warnings: WarningPolicy::default(),
             observers: Vec::new(),
             network: Default::default(),
             outer: None,
@@ -158,6 +173,7 @@ impl Cluster {
             syncs_names: false,
             crashes: Default::default(),
             disks: Default::default(),
+            workloads: BTreeMap::new(),
             declared: Arc::default(),
             spins: Default::default(),
         }
@@ -224,6 +240,7 @@ impl Cluster {
             templates: Vec::new(),
             ready: None,
             starts_after: Vec::new(),
+            runs_once: false,
         });
         self.changed()
     }

@@ -6,9 +6,11 @@ use crate::cluster::executables::USUAL_PATH;
 use crate::cluster::nodes_of::ProgramsAsNodes;
 use crate::cluster::scene::ProgramScene;
 use crate::cluster::{Cluster, ProgramSpec};
+use crate::kernel::judging::{JUDGE_PATHS, JudgeInput};
 use crate::kernel::settings::switches::{PREEMPT, SwitchPlan};
 use crate::kernel::{
-    ANTITHESIS_PATH, ClusterState, FileSettings, NodeSetup, ProgramRole, SupervisionRules, WORKING_DIRECTORY,
+    ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, ClusterState, FileSettings, NodeSetup, ProgramRole,
+    SupervisionRules, WORKING_DIRECTORY,
 };
 use crate::platform::{FileContents, Launch, ProgramMain};
 use seedfast_harness::sampler::generic::{FaultFamily, FaultMix};
@@ -28,21 +30,35 @@ const SPLIT: &str = "split-percent";
 /// Whether recent data can reach the disk without a sync; 0 stands for never. Stored plans have a delay here.
 const WRITE_BACK: &str = "write-back-micros";
 const MOST_NODES: usize = 64;
+/// The time that a run gains for its judge programs, if they start only when it would have ended.
+const JUDGE_TIME: Nanos = 60_000 * MILLI;
 
 pub(crate) fn nanos(time: Duration) -> Nanos {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX).min(1 << 60)
 }
 
-fn instances_key(program: &ProgramSpec) -> String {
+pub(super) fn instances_key(program: &ProgramSpec) -> String {
     format!("instances.{}", program.name)
 }
 
 impl Cluster {
+    /// Whether some program has to end, other than a judge.
+    fn has_clients(&self) -> bool {
+        let mut roles = self.programs.iter().map(|program| program.role);
+        roles.any(|role| matches!(role, ProgramRole::Client | ProgramRole::AfterHeal))
+            || !self.crashes.audits.is_empty()
+    }
+
+    /// Returns the time that servers and clients have after the heal.
+    fn recovery_time(&self) -> Nanos {
+        let usual = Duration::from_secs(if self.has_clients() { 60 } else { 10 });
+        let settle = self.times.settle.unwrap_or(usual).saturating_add(self.workload_wait());
+        nanos(settle.max(self.judges.longest_wait() + Duration::from_millis(1)))
+    }
+
     /// Returns the time from the heal to the end of a run.
     pub(crate) fn settle_time(&self) -> Nanos {
-        let has_clients = self.programs.iter().any(|program| program.role != ProgramRole::Server);
-        let usual = Duration::from_secs(if has_clients || !self.crashes.audits.is_empty() { 60 } else { 10 });
-        nanos(self.times.settle.unwrap_or(usual).max(self.judges.longest_wait() + Duration::from_millis(1)))
+        self.recovery_time() + if self.has_judge_programs() && !self.has_clients() { JUDGE_TIME } else { 0 }
     }
 
     /// Returns every number of the workload with its range.
@@ -52,6 +68,7 @@ impl Cluster {
             own.into_iter().chain(self.numbers.iter().cloned()).map(|(name, range)| (name.to_owned(), range));
         named
             .chain(self.programs.iter().map(|program| (instances_key(program), 1..=program.instances.into())))
+            .chain(self.workload_numbers().map(|(name, most)| (name, 1..=most)))
             .collect()
     }
 
@@ -84,6 +101,7 @@ impl Cluster {
         self.check_names()?;
         self.check_order()?;
         self.check_disks()?;
+        self.check_workloads()?;
         let nodes = self.nodes().count();
         if usize::from(plan.schedule.nodes) != nodes || (plan.schedule.clients != 0 && self.outer.is_none()) {
             return Err(format!(
@@ -128,12 +146,17 @@ impl Cluster {
             false => bytes.clone(),
         };
         let mut environment = BTreeMap::from([
+            ("ANTITHESIS_OUTPUT_DIR", ANTITHESIS_DIRECTORY.to_owned()),
             ("ANTITHESIS_SDK_LOCAL_OUTPUT", ANTITHESIS_PATH.to_owned()),
             ("HOME", WORKING_DIRECTORY.to_owned()),
             ("HOSTNAME", host.clone()),
             (INSTANCE, instance.to_string()),
             ("TZ", "UTC0".to_owned()),
         ]);
+        if program.role == ProgramRole::Judge {
+            let [_, lines, history] = JUDGE_PATHS.map(str::to_owned);
+            environment.extend([("SEEDFAST_LINES", lines), ("SEEDFAST_HISTORY", history)]);
+        }
         // Judges take the time of a line for the time of what it reports.
         environment.extend(is_executable.then(|| ("PYTHONUNBUFFERED", "1".to_owned())));
         environment.extend(self.numbers.iter().map(|(name, _)| (*name, plan.workload[*name].to_string())));
@@ -178,6 +201,7 @@ impl Cluster {
         NodeSetup {
             node,
             role: program.role,
+            driver: None,
             disk: self.disks.setup(program, plan),
             audit: audit
                 .map(|main| launch_of(main, program.audit_arguments.as_ref().unwrap_or(&program.arguments))),
@@ -199,7 +223,7 @@ impl Cluster {
         seed: u64,
     ) -> Result<(Box<dyn Scene>, Rc<ClusterState>), String> {
         let Some(outer) = &self.outer else {
-            let programs = self.program_scene(plan)?;
+            let programs = self.program_scene(plan, seed)?;
             let state = programs.state.clone();
             return Ok((Box::new(programs), state));
         };
@@ -209,18 +233,23 @@ impl Cluster {
         let ranges = self.ranges();
         let (own, other) = plan.workload.clone().into_iter().partition(|(name, _)| ranges.contains_key(name));
         let with = |workload| Plan { workload, schedule: plan.schedule.clone() };
-        let (programs, scene) = (self.program_scene(&with(own))?, outer.scenario.scene(&with(other), seed)?);
+        let (programs, scene) =
+            (self.program_scene(&with(own), seed)?, outer.scenario.scene(&with(other), seed)?);
         let state = programs.state.clone();
         Ok((Box::new(ProgramsAsNodes::new(programs, scene, outer.device)), state))
     }
 
-    pub(crate) fn program_scene(&self, plan: &Plan) -> Result<ProgramScene, String> {
+    pub(crate) fn program_scene(&self, plan: &Plan, seed: u64) -> Result<ProgramScene, String> {
         self.check(plan)?;
         let nodes = self
             .nodes()
             .zip(0..)
             .map(|((program, instance), node)| self.node_setup(plan, node, program, instance));
-        let nodes = Vec::from_iter(nodes);
+        let mut nodes = Vec::from_iter(nodes);
+        let adapters = self.adapters(plan, seed);
+        for adapter in &adapters {
+            nodes[adapter.node].driver = Some(adapter.clone());
+        }
         let state = ClusterState {
             names: self.node_names(),
             files: FileSettings {
@@ -233,6 +262,7 @@ impl Cluster {
             },
             supervision: SupervisionRules {
                 readiness: self.readiness(&nodes),
+                judge_input: JudgeInput::after(if self.has_clients() { 0 } else { self.recovery_time() }),
                 warm_up: nanos(self.times.warm_up),
                 restart_delay: plan.workload[RESTART] * MILLI,
                 allows_panics: self.allows_panics,
@@ -246,7 +276,7 @@ impl Cluster {
             switches: SwitchPlan::of(plan)?,
             ..ClusterState::default()
         };
-        Ok(ProgramScene::new(self, state, nodes, &plan.schedule))
+        Ok(ProgramScene::new(self, state, nodes, adapters, &plan.schedule))
     }
 }
 
@@ -295,6 +325,7 @@ impl Scenario for Cluster {
         ]);
         workload
             .extend(self.programs.iter().map(|program| (instances_key(program), program.instances.into())));
+        workload.extend(self.workload_numbers());
         for (name, range) in self.numbers.iter().filter(|(_, range)| !range.is_empty()) {
             let span = (range.end() - range.start()).min(u64::MAX - 1);
             workload.insert((*name).to_owned(), range.start() + draws.of(name).between(0, span));

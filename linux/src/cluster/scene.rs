@@ -1,15 +1,17 @@
 //! One run of a cluster: a kernel as the process of each node, and the judges of what the programs log.
 
 use crate::cluster::damage::DamageQuota;
-use crate::cluster::history::RecordedHistory;
+use crate::cluster::evidence::ClusterWatch;
+use crate::cluster::line_judges::LineJudges;
+use crate::cluster::workloads::AdapterDriver;
 use crate::cluster::{Cluster, RunObserver};
-use crate::kernel::antithesis;
 use crate::kernel::{self, ANTITHESIS, ClusterState, Kernel, NodeSetup, ProgramRole, VIOLATION};
 use crate::platform::{in_kernel, job_status, leave_nodes};
 use seedfast_boundary::{
     DeviceId, Geometry, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Process,
 };
-use seedfast_harness::judges::{LogJudge, LogLine};
+use seedfast_harness::judges::LogJudge;
+use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{Damage, Formatted, Nanos, Progress, Scene, Schedule, Seen, Violation};
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -41,10 +43,8 @@ impl Process for KernelIncarnation {
 pub(crate) struct ProgramScene {
     pub(crate) kernels: Vec<Rc<RefCell<Kernel>>>,
     pub(crate) state: Rc<ClusterState>,
-    /// `None` if the cluster has no judges, so that no line has to be kept.
-    judge: Option<LogJudge>,
+    lines: LineJudges,
     observers: Vec<RunObserver>,
-    history: RecordedHistory,
     has_clients: bool,
     /// Whether all servers run. Shrinking removes some, and progress cannot be required then.
     is_complete: bool,
@@ -52,6 +52,8 @@ pub(crate) struct ProgramScene {
     settle: Nanos,
     end: Instant,
     damage: DamageQuota,
+    adapters: Vec<Rc<AdapterDriver>>,
+    watch: ClusterWatch,
 }
 
 impl ProgramScene {
@@ -59,6 +61,7 @@ impl ProgramScene {
         cluster: &Cluster,
         state: ClusterState,
         nodes: Vec<NodeSetup>,
+        adapters: Vec<Rc<AdapterDriver>>,
         schedule: &Schedule,
     ) -> Self {
         let damage = DamageQuota::new(cluster, &nodes, schedule.disk.atlas);
@@ -66,6 +69,8 @@ impl ProgramScene {
             (node.role != ProgramRole::Server && node.launch.is_some()) || node.audit.is_some()
         });
         state.unfinished.replace(clients.map(|node| (node.node, node.role)).collect());
+        // The first is blamed if the run ends early, and judges only wait for the others.
+        state.unfinished.borrow_mut().sort_by_key(|(_, role)| *role == ProgramRole::Judge);
         let state = Rc::new(state);
         let has_clients = !state.unfinished.borrow().is_empty();
         let is_complete = nodes.iter().all(|node| node.role != ProgramRole::Server || node.launch.is_some());
@@ -76,24 +81,26 @@ impl ProgramScene {
             has_clients,
             is_complete,
             kernels,
+            lines: LineJudges::new(cluster, &state.names),
             state,
-            judge: (!cluster.judges.is_empty() && !cluster.times.ends_when_ready)
-                .then(|| LogJudge::new(&cluster.judges)),
             observers: cluster.observers.iter().map(|create| create()).collect(),
-            history: RecordedHistory::default(),
             healed: None,
             settle: cluster.settle_time(),
             end: Instant::from_nanos(schedule.end),
             damage,
+            adapters,
+            watch: ClusterWatch::new(cluster, schedule),
         }
     }
 
     /// Continues a boot with the settings and the clients of a scene that has not begun.
     pub(crate) fn adopt(&mut self, of_seed: ProgramScene) {
         of_seed.state.take_progress(&self.state);
+        self.adapters.iter().zip(&of_seed.adapters).for_each(|(adapter, of_seed)| adapter.adopt(of_seed));
         for (kernel, unbooted) in self.kernels.iter().zip(&of_seed.kernels) {
             kernel.borrow_mut().adopt(&unbooted.borrow());
         }
+        self.watch.adopt(of_seed.watch);
         (self.state, self.end) = (of_seed.state, of_seed.end);
     }
 
@@ -113,8 +120,9 @@ impl ProgramScene {
         deadlock.map_or(Ok(()), |what| Err(Violation { invariant: "deadlock".into(), what }))
     }
 
-    /// Names a server that has never been ready, although it did not wait for another.
+    /// Names a server that has never been ready, although it did not wait for another, or an adapter that is stuck.
     fn judge_readiness(&self) -> Result<(), Violation> {
+        self.adapters.iter().try_for_each(|adapter| adapter.judge_overdue(&self.state.names))?;
         let readiness = &self.state.supervision.readiness;
         for (name, node) in self.state.names.iter().zip(0..) {
             if let Some(sign) = readiness.missing_sign(node).filter(|_| !readiness.holds_back(node)) {
@@ -125,11 +133,6 @@ impl ProgramScene {
             }
         }
         Ok(())
-    }
-
-    /// Returns the judge, with the statics loaded that its closures expect.
-    fn judge(&mut self) -> Option<&mut LogJudge> {
-        self.judge.as_mut().inspect(|_| leave_nodes())
     }
 }
 
@@ -168,7 +171,7 @@ impl Scene for ProgramScene {
         self.state.is_healed.set(true);
         if self.is_complete {
             self.healed = Some(at);
-            self.judge().into_iter().for_each(|judge| judge.healed(at));
+            self.lines.loaded_rules().into_iter().for_each(|judge| judge.healed(at));
         }
     }
 
@@ -177,32 +180,21 @@ impl Scene for ProgramScene {
             leave_nodes();
             observer(seen)?;
         }
-        let is_unjudged = self.judge.is_none() && seen.bytes.starts_with(kernel::NOTICE.as_bytes());
-        if is_unjudged || !matches!(seen.kind, VIOLATION | ANTITHESIS | ObservationKind::LOG) {
-            return Ok(());
+        if seen.kind == ObservationKind::LOG {
+            let node = usize::from(seen.node.0);
+            self.watch.line(seen, &self.state.names[node], &self.kernels[node])?;
         }
-        let (text, name) = (String::from_utf8_lossy(seen.bytes), &self.state.names[usize::from(seen.node.0)]);
-        let violation = |invariant: &str, what: &str| {
-            Err(Violation { invariant: invariant.into(), what: format!("{name}: {what}") })
-        };
         match seen.kind {
-            VIOLATION => text.split_once('\n').map_or(Ok(()), |(invariant, what)| violation(invariant, what)),
-            ANTITHESIS => {
-                let Some(assertion) = antithesis::parse(seen.bytes) else { return Ok(()) };
-                self.state
-                    .findings
-                    .declared
-                    .borrow_mut()
-                    .extend(assertion.has_to_be_reached().then(|| assertion.message.clone()));
-                assertion.failure().map_or(Ok(()), |what| violation(&assertion.message, &what))
+            ANTITHESIS | ObservationKind::LOG => self.lines.line(seen, &self.state),
+            VIOLATION
+                if let Some((invariant, what)) = String::from_utf8_lossy(seen.bytes).split_once('\n') =>
+            {
+                let name = &self.state.names[usize::from(seen.node.0)];
+                let output =
+                    if invariant == "crash" { self.watch.output_of_test(seen.node.0) } else { String::new() };
+                Err(Violation { invariant: invariant.into(), what: format!("{name}: {what}{output}") })
             }
-            _ => {
-                self.history.line(seen.at, seen.node, &text).or_else(|what| violation("history", &what))?;
-                let (Seen { at, node, incarnation, .. }, name) = (seen, name.clone());
-                self.judge().map_or(Ok(()), |judge| {
-                    judge.line(LogLine { at, node, name, incarnation, text: text.into() })
-                })
-            }
+            _ => Ok(()),
         }
     }
 
@@ -212,7 +204,7 @@ impl Scene for ProgramScene {
         {
             return Progress::Done;
         }
-        let is_waiting = self.judge.as_ref().is_some_and(LogJudge::is_waiting);
+        let is_waiting = self.lines.rules.as_ref().is_some_and(LogJudge::is_waiting);
         if self.has_clients && self.state.unfinished.borrow().is_empty() && !is_waiting {
             Progress::Done
         } else {
@@ -226,7 +218,9 @@ impl Scene for ProgramScene {
             return self.judge_readiness();
         }
         let locks = self.judge_locks();
-        self.history.judge(&self.state.names)?;
+        self.watch.find_unflushed(&self.kernels);
+        self.lines.history.judge()?;
+        self.adapters.iter().try_for_each(|adapter| adapter.judge_durability())?;
         // Shrinking may have cut the run short. The final state was not examined then, and nothing is overdue.
         if let Some((node, _)) = self.state.unfinished.borrow().first() {
             if self.healed.is_none_or(|healed| self.end.since(healed).as_nanos() < self.settle) {
@@ -235,13 +229,20 @@ impl Scene for ProgramScene {
             self.judge_readiness()?;
             let (name, waited) =
                 (&self.state.names[usize::from(*node)], std::time::Duration::from_nanos(self.settle));
-            let what = format!("{name}: had not succeeded {waited:?} after all faults had ended");
+            let output = self.watch.output_of_test(*node);
+            let what = format!("{name}: had not succeeded {waited:?} after all faults had ended{output}");
             return Err(Violation { invariant: "clients finish".into(), what });
         }
-        self.judge.as_ref().map_or(Ok(()), |judge| judge.finish(self.end)).and(locks)
+        self.lines.rules.as_ref().map_or(Ok(()), |judge| judge.finish(self.end)).and(locks)
+    }
+
+    fn evidence(&self, _at: Instant, evidence: &mut Evidence) {
+        self.lines.evidence(&self.state, evidence);
+        self.adapters.iter().for_each(|adapter| adapter.evidence(evidence));
+        self.watch.complete(&self.kernels, &self.state.names, evidence);
     }
 
     fn history(&self) -> String {
-        self.history.json_lines()
+        self.lines.history.json_lines()
     }
 }

@@ -1,6 +1,8 @@
 //! What programs print, and what the kernel reports about them. Every line is an observation.
 
-use super::Kernel;
+use super::descriptors::pipes::InputPipe;
+use super::diagnosis::RuntimeErrors;
+use super::{Kernel, ProgramDriver};
 use seedfast_boundary::{ObservationKind, Outbox};
 use std::fmt;
 use std::io::Write;
@@ -12,8 +14,11 @@ pub(crate) const NOTICE: &str = "[seedfast] ";
 pub(crate) const VIOLATION: ObservationKind = ObservationKind(252);
 /// A line of JSON that the Antithesis SDK wrote.
 pub(crate) const ANTITHESIS: ObservationKind = ObservationKind(251);
-/// The file to which that SDK is configured to write.
+/// The file to which that SDK is configured to write. The SDKs expect a regular file of their own, and discard all
+/// assertions if they cannot truncate it (Go) or change its mode (C++), so this device allows that.
 pub(crate) const ANTITHESIS_PATH: &str = "/dev/antithesis";
+/// The directory in which scripts find that file as `sdk.jsonl`.
+pub(crate) const ANTITHESIS_DIRECTORY: &str = "/run/antithesis";
 /// The file to which a program writes observations of its own: one with each write, its kind in the first byte.
 pub(super) const OBSERVATIONS_PATH: &str = "/dev/observations";
 /// The length from which an incomplete line is logged, so that memory is bounded.
@@ -50,6 +55,9 @@ pub(super) struct NodeConsole {
     lines: [Vec<u8>; 3],
     /// The bytes of all of the node's programs so far.
     printed: usize,
+    /// The standard input of the latest program that had a driver.
+    pub(super) input: Option<InputPipe>,
+    pub(super) errors: RuntimeErrors,
 }
 
 impl NodeConsole {
@@ -60,7 +68,8 @@ impl NodeConsole {
         bytes: &[u8],
         limit: usize,
         out: &mut Outbox,
-        mut on_line: impl FnMut(&[u8]),
+        driver: Option<&dyn ProgramDriver>,
+        mut on_line: impl FnMut(&[u8], &mut RuntimeErrors),
     ) {
         let kind = match (console, bytes.split_first()) {
             (_, None) => return,
@@ -80,13 +89,15 @@ impl NodeConsole {
             line.extend_from_slice(piece);
             if piece.ends_with(b"\n") || line.len() >= LONGEST_LINE {
                 self.printed += SHORTEST_LINE.saturating_sub(line.len());
-                out.observe(kind, |to| without_colours(line.trim_ascii_end(), to));
-                if kind == ANTITHESIS
-                    && let Some(probe) = crate::kernel::antithesis::probe(line)
-                {
-                    out.observe(ObservationKind::PROBE, |to| to.extend_from_slice(probe.as_bytes()));
+                if !driver.is_some_and(|driver| driver.take_line(line)) {
+                    out.observe(kind, |to| without_colours(line.trim_ascii_end(), to));
                 }
-                on_line(line);
+                if kind == ANTITHESIS {
+                    for probe in crate::kernel::antithesis::probes(line) {
+                        out.observe(ObservationKind::PROBE, |to| to.extend_from_slice(probe.as_bytes()));
+                    }
+                }
+                on_line(line, &mut self.errors);
                 line.clear();
             }
         }
@@ -94,6 +105,7 @@ impl NodeConsole {
 
     pub(super) fn discard_incomplete_lines(&mut self) {
         self.lines.iter_mut().for_each(Vec::clear);
+        self.errors.discard_latest();
     }
 }
 
@@ -103,8 +115,18 @@ impl Kernel {
         let rules = &self.cluster.supervision;
         let limit = rules.growth.output.unwrap_or(DEFAULT_OUTPUT);
         let mut is_ready = false;
-        let on_line = |line: &[u8]| is_ready |= rules.readiness.is_sign(self.setup.node, line);
-        self.console.write(kind, &self.caller.scratch, limit, &mut self.out, on_line);
+        let on_line = |line: &[u8], errors: &mut RuntimeErrors| {
+            is_ready |= rules.readiness.is_sign(self.setup.node, line);
+            if self.caller.process.space.has_own_runtime() {
+                errors.line(self.caller.process.id(), self.caller.now(), line);
+            }
+        };
+        let driver = self
+            .setup
+            .driver
+            .as_deref()
+            .filter(|_| kind == ConsoleKind::Output && !self.supervisor.is_preparing);
+        self.console.write(kind, &self.caller.scratch, limit, &mut self.out, driver, on_line);
         if is_ready {
             self.become_ready();
         }
@@ -120,7 +142,7 @@ impl Kernel {
 
     /// Logs the incomplete last lines of a program that ends.
     pub(super) fn flush_console(&mut self) {
-        for console in [ConsoleKind::Output, ConsoleKind::Errors] {
+        for console in [ConsoleKind::Output, ConsoleKind::Errors, ConsoleKind::Antithesis] {
             if !self.console.lines[console as usize].is_empty() {
                 self.caller.scratch.clear();
                 self.caller.scratch.push(b'\n');

@@ -18,9 +18,11 @@ mod console;
 mod crash_points;
 mod descriptors;
 pub(crate) mod diagnosis;
+mod driven;
 pub(crate) mod file_system;
 mod files;
 mod invariants;
+pub(crate) mod judging;
 mod machine;
 mod memory;
 mod netlink;
@@ -42,9 +44,12 @@ mod unix;
 mod waits;
 
 pub(crate) use calls::call_name;
-pub(crate) use console::{ANTITHESIS, ANTITHESIS_PATH, NOTICE, VIOLATION};
+pub(crate) use console::{ANTITHESIS, ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, NOTICE, VIOLATION};
+pub(crate) use driven::{DrivenProgram, ProgramDriver, WORKLOAD_END};
 pub(crate) use files::WORKING_DIRECTORY;
-pub(crate) use network::{NetworkInterface, NetworkSettings, PortDirectory, describe, node_address};
+pub(crate) use network::{
+    NetworkInterface, NetworkSettings, NetworkUse, PortDirectory, describe, node_address,
+};
 pub(crate) use readiness::{ReadySign, RunReadiness};
 pub(crate) use settings::{ClusterState, FileSettings, NodeSetup, ProgramRole, SupervisionRules};
 pub(crate) use supervisor::ProgramEvent;
@@ -180,6 +185,15 @@ impl Kernel {
         self.turn.has_stale_points = true;
     }
 
+    pub(crate) fn network_use(&self) -> &NetworkUse {
+        &self.network.usage
+    }
+
+    /// Returns for how long the program has not used the network, in nanoseconds; 0 if it never has.
+    pub(crate) fn time_since_network_use(&self) -> u64 {
+        self.network.usage.last_at.map_or(0, |last| self.caller.world_time.saturating_sub(last))
+    }
+
     /// Takes all later random decisions from other entropy.
     pub(crate) fn redraw(&mut self, entropy: &[u8; 32]) {
         // The seed that equals that of the boot has the entropy of the start, whose draws it must not repeat.
@@ -236,10 +250,12 @@ impl Kernel {
         // It does not matter here whether a signal ends the program.
         let _ = self.expire_timers();
         self.supervise();
+        self.step_driver();
         self.objects.wakeups.request_round();
         self.run_threads();
         let has_first = self.switch_to(processes::FIRST_PROCESS);
         seedfast_boundary::invariant!("processes", has_first, "the first process ends only with its program");
+        self.step_driver();
         self.check_ready_port();
         self.drive_disk();
         self.set_timer();

@@ -1,6 +1,7 @@
 //! Starts a node's program, restarts it as systemd or Kubernetes would, and reports what ends it.
 
 use super::CallStop::{self, Ended};
+use super::judging::JUDGE_IS_DUE;
 use super::settings::crashes::{AimedCrash, LAST_POINT};
 use super::{CallResult, Kernel, ProgramRole, SystemCall, pseudo};
 
@@ -12,6 +13,8 @@ const MILLI: u64 = 1_000_000;
 const POLL: u64 = 250 * MILLI;
 /// The same for one that waits until servers are ready.
 const READINESS_POLL: u64 = 10 * MILLI;
+/// The same for a judge that waits for the other programs after the heal.
+const JUDGE_POLL: u64 = 50 * MILLI;
 /// The time from SIGTERM to SIGKILL.
 const GRACE: u64 = 2_000 * MILLI;
 /// The number of failures after the heal from which a program counts as unable to run.
@@ -41,7 +44,9 @@ pub(super) struct Supervisor {
     has_prepared: bool,
     /// Whether an executable that should serve has ended by itself, with success.
     pub(super) has_server_quit: bool,
-    start_at: Option<u64>,
+    pub(super) start_at: Option<u64>,
+    /// When the driver of the program needs a turn.
+    pub(super) drive_at: Option<u64>,
     /// When a program that was asked to terminate is killed.
     pub(super) kill_at: Option<u64>,
     /// The crash that awaits the running program, and the one for its next start.
@@ -56,11 +61,15 @@ pub(super) struct Supervisor {
 
 impl Supervisor {
     pub(super) fn deadline(&self) -> Option<u64> {
-        self.start_at.or(self.kill_at).into_iter().chain(self.audit_at).min()
+        self.start_at.or(self.kill_at).into_iter().chain(self.audit_at).chain(self.drive_at).min()
+    }
+
+    pub(super) fn is_starting(&self) -> bool {
+        self.start_at.is_some() || self.is_preparing
     }
 }
 
-fn crash_cause(signal: i32) -> &'static str {
+pub(super) fn crash_cause(signal: i32) -> &'static str {
     match signal {
         libc::SIGABRT => "the program aborted",
         libc::SIGBUS => "an access to a mapping beyond the end of its file (SIGBUS)",
@@ -89,7 +98,8 @@ impl Kernel {
             (1, _) => self.cluster.supervision.warm_up,
             _ => self.cluster.supervision.restart_delay,
         };
-        self.supervisor.start_at = self.setup.launch.is_some().then_some(self.caller.now() + delay);
+        let starts = self.setup.launch.is_some() && self.setup.driver.is_none();
+        self.supervisor.start_at = starts.then_some(self.caller.now() + delay);
     }
 
     /// Discards what a loss of power destroys.
@@ -117,8 +127,16 @@ impl Kernel {
         }
         let clients_run =
             self.cluster.unfinished.borrow().iter().any(|(_, role)| *role == ProgramRole::Client);
+        let is_judge = self.setup.role == ProgramRole::Judge;
         if self.setup.role == ProgramRole::AfterHeal && (clients_run || !self.cluster.is_healed.get()) {
             self.supervisor.start_at = Some(now + POLL);
+        } else if is_judge && !self.is_judge_due() {
+            // What is left of the run may be short.
+            self.supervisor.start_at =
+                Some(now + if self.cluster.is_healed.get() { JUDGE_POLL } else { POLL });
+        } else if is_judge && self.cluster.supervision.judge_input.files.get().is_none() {
+            self.notice(format_args!("{JUDGE_IS_DUE}"));
+            self.supervisor.start_at = Some(now + MILLI);
         } else if self.cluster.supervision.readiness.holds_back(self.setup.node) {
             self.supervisor.start_at = Some(now + READINESS_POLL);
         } else if let Some(launch) = self.setup.launch.clone() {
@@ -130,6 +148,9 @@ impl Kernel {
             self.start_main_thread(preparation.unwrap_or(launch));
 
             self.open_console();
+            if is_judge {
+                self.open_judge_input();
+            }
             let purpose = if self.supervisor.is_preparing { " for its setup" } else { "" };
             self.notice(format_args!("started{purpose}"));
         }
@@ -137,8 +158,12 @@ impl Kernel {
 
     /// Replaces a server with its audit, if the faults and all clients have ended.
     fn poll_audit(&mut self, now: u64) {
-        let clients_run =
-            self.cluster.unfinished.borrow().iter().any(|(_, role)| *role != ProgramRole::Server);
+        let clients_run = self
+            .cluster
+            .unfinished
+            .borrow()
+            .iter()
+            .any(|(_, role)| matches!(role, ProgramRole::Client | ProgramRole::AfterHeal));
         if clients_run || !self.cluster.is_healed.get() {
             self.supervisor.audit_at = Some(now + POLL);
             return;
@@ -226,6 +251,8 @@ impl Kernel {
         } else if was_preparing {
             // A preparation that was killed just before its end may fail from then on, although its work is done.
             (self.supervisor.start_at, self.supervisor.has_prepared) = (Some(self.caller.now()), true);
+        } else if self.setup.driver.is_some() {
+            // Its driver decides whether it starts again.
         } else if status != 0
             && !was_asked
             && (self.cluster.is_healed.get() || self.cluster.supervision.readiness.ends_the_run)
@@ -259,11 +286,12 @@ impl Kernel {
         }
     }
 
-    fn end_program(&mut self, restarts: bool) {
+    pub(super) fn end_program(&mut self, restarts: bool) {
         self.flush_console();
         self.with_files(|call| call.release_files());
         self.close_all();
         self.discard_processes();
+        let restarts = restarts && self.setup.driver.is_none();
         let start_at = restarts.then_some(self.caller.now() + self.cluster.supervision.restart_delay);
         self.supervisor = Supervisor {
             start_at,
@@ -304,19 +332,25 @@ impl Kernel {
     }
 
     /// Reports a process of an executable that a fault or an abort ends.
-    pub(super) fn crashed(&mut self, signal: i32) -> CallStop {
-        let name = self
-            .caller
-            .process
-            .space
-            .launch()
-            .arguments
-            .first()
-            .and_then(|path| path.rsplit('/').next())
-            .unwrap_or_default();
-        let what = format!("{} (process {} `{name}`)", crash_cause(signal), self.caller.process.id());
+    pub(super) fn crashed(&mut self, cause: &str) -> CallStop {
+        let what = self.with_process_name(cause);
         self.stop_at(self.caller.process.signals.caller, "crash", &what);
         Ended
+    }
+
+    /// Reports a process that its runtime ends. The place of its last call would only be that of `exit`.
+    pub(super) fn crashed_in_runtime(&mut self, message: &str) -> CallStop {
+        let what = self.with_process_name(message);
+        self.end_program(false);
+        self.violate("crash", &what);
+        Ended
+    }
+
+    fn with_process_name(&mut self, what: &str) -> String {
+        let id = self.caller.process.id();
+        let path = self.caller.process.space.launch().arguments.first();
+        let name = path.and_then(|path| path.rsplit('/').next()).unwrap_or_default();
+        format!("{what} (process {id} `{name}`)")
     }
 
     pub(super) fn refuse(&mut self, thread: usize, call: &SystemCall, what: &str) {

@@ -17,16 +17,16 @@ ready = { line = "serving" }
 "#;
 const STORE: &str = "#!/bin/sh\n[ -s id ] || { echo 7 >id; echo created id; }\necho serving\nexec sleep 99\n";
 
-fn in_directory(scratch: &Scratch, line: &str) -> Ran {
+pub(crate) fn in_directory(scratch: &Scratch, line: &str) -> Ran {
     ended(seedfast(&Vec::from_iter(line.split(' '))).current_dir(scratch.path()).output())
 }
 
-fn one_seed(scratch: &Scratch, text: impl AsRef<[u8]>) -> Ran {
+pub(crate) fn one_seed(scratch: &Scratch, text: impl AsRef<[u8]>) -> Ran {
     scratch.put("c.toml", text);
     in_directory(scratch, "replay c.toml 0 --verbose --kind log")
 }
 
-fn lossy(name: &str) -> Scratch {
+pub(crate) fn lossy(name: &str) -> Scratch {
     let scratch = Scratch::new(name);
     scratch.put("c.toml", LOSSY);
     scratch.put("store.sh", STORE);
@@ -226,4 +226,20 @@ fn an_exploration_finds_the_power_loss() {
     in_directory(&scratch, "explore c.toml --deviations power --jobs 1 --no-shrink")
         .exits(1)
         .prints("created once");
+}
+
+#[test]
+fn a_workload_is_judged_through_its_adapter() {
+    const IDS: &str = r#"faults = []
+[workload.ids]
+kind = "unique-ids"
+operations = 10
+command = """n=0; while read -r line; do n=$((n + 1)); echo '{"type":"ok","value":"{host}-'$n'"}'; done"""
+"#;
+    let scratch = Scratch::new("file-workload");
+    one_seed(&scratch, IDS).exits(0).prints("ids-4");
+    one_seed(&scratch, IDS.replace("{host}", "")).exits(1).prints("unique-ids");
+    one_seed(&scratch, IDS.replace("operations = 10", "model = \"set\""))
+        .exits(2)
+        .notes("line 4: `set` cannot");
 }

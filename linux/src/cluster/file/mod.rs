@@ -5,6 +5,7 @@ mod commands;
 mod judges;
 mod programs;
 mod values;
+mod workloads;
 
 use crate::Cluster;
 use crate::FileSystem;
@@ -21,7 +22,7 @@ use toml::de::DeTable;
 use values::{Mistake, ParseResult, TomlEntry};
 
 /// The keys of the whole file, in the order in which they apply.
-const KEYS: [&str; 25] = [
+const KEYS: [&str; 30] = [
     "faults",
     "without",
     "faults_for",
@@ -36,6 +37,8 @@ const KEYS: [&str; 25] = [
     "root_certificates",
     "strict_loopback",
     "allow_panics",
+    "strict",
+    "allow_warnings",
     "spin_limit",
     "max_descriptors",
     "max_threads",
@@ -45,8 +48,11 @@ const KEYS: [&str; 25] = [
     "numbers",
     "server",
     "client",
+    "workload",
     "after_heal",
+    "test",
     "judges",
+    "judge",
 ];
 
 /// The names of the families of faults. Thread switches are no [`FaultFamily`].
@@ -132,10 +138,14 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
         "faults_for" => cluster.faults_for(entry.duration()?),
         "warm_up" => cluster.warm_up(entry.duration()?),
         "settle" => cluster.settle(entry.duration()?),
-        "boot_once" | "strict_loopback" | "allow_panics" if !entry.is_on()? => cluster,
+        "boot_once" | "strict_loopback" | "allow_panics" | "strict" if !entry.is_on()? => cluster,
         "boot_once" => cluster.boot_once(),
         "strict_loopback" => cluster.strict_loopback(),
         "allow_panics" => cluster.allow_panics(),
+        "strict" => cluster.strict(),
+        "allow_warnings" => {
+            elements.try_fold(cluster, |cluster, warning| Ok(cluster.allow_warning(kept(warning.text()?))))?
+        }
         "file_system" => cluster.file_system(entry.choice(&FILE_SYSTEMS)?),
         "disk_size" => cluster.disk_size(entry.size()? as u64),
         "max_file_data" => cluster.max_file_data(entry.size()? as u64),
@@ -162,8 +172,10 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
         "max_output" => cluster.max_output(entry.size()?),
         "numbers" => entry.entries("{ ORDERS = [1, 50] }")?.into_iter().try_fold(cluster, number)?,
         "server" => programs::add_all(cluster, entry, ProgramRole::Server, source)?,
-        "client" => programs::add_all(cluster, entry, ProgramRole::Client, source)?,
+        "client" | "test" => programs::add_all(cluster, entry, ProgramRole::Client, source)?,
+        "workload" => workloads::add_all(cluster, entry, source)?,
         "after_heal" => programs::add_all(cluster, entry, ProgramRole::AfterHeal, source)?,
+        "judge" => programs::add_all(cluster, entry, ProgramRole::Judge, source)?,
         "judges" => entry.entries("[judges]")?.into_iter().try_fold(cluster, judges::add)?,
         _ => return Err(entry.unknown(&KEYS)),
     })

@@ -1,4 +1,4 @@
-//! The tables `[server.NAME]`, `[client.NAME]` and `[after_heal.NAME]`.
+//! The tables `[server.NAME]`, `[client.NAME]`, `[test.NAME]`, `[after_heal.NAME]` and `[judge.NAME]`.
 
 use super::commands::ParsedCommand;
 use super::values::{ParseResult, TomlEntry, in_order};
@@ -8,7 +8,7 @@ use seedfast_campaign::names::kept;
 use seedfast_campaign::scenario_files::{ScenarioSource, decode};
 use std::path::Path;
 
-fn keys(role: ProgramRole) -> &'static [&'static str] {
+pub(super) fn keys(role: ProgramRole) -> &'static [&'static str] {
     match role {
         ProgramRole::Server => &[
             "command",
@@ -23,8 +23,17 @@ fn keys(role: ProgramRole) -> &'static [&'static str] {
             "audit",
         ],
         ProgramRole::Client => &["command", "instances", "env", "files", "templates", "disk_size", "setup"],
-        ProgramRole::AfterHeal => &["command", "env", "files", "templates", "disk_size", "setup"],
+        ProgramRole::AfterHeal | ProgramRole::Judge => {
+            &["command", "env", "files", "templates", "disk_size", "setup"]
+        }
     }
+}
+
+fn add_test(cluster: Cluster, test: TomlEntry<'_>, source: &mut ScenarioSource) -> ParseResult<Cluster> {
+    let is_after_heal = test.get("after_heal").map_or(Ok(false), TomlEntry::is_on)?;
+    let role = if is_after_heal { ProgramRole::AfterHeal } else { ProgramRole::Client };
+    test.fields("[test.NAME]", &[keys(role), &["after_heal"]].concat())?;
+    Ok(add(cluster, test, role, source)?.once())
 }
 
 /// Adds the programs of one role.
@@ -38,11 +47,18 @@ pub(super) fn add_all(
     let programs = table.entries(&example)?;
     let names = Vec::from_iter(programs.iter().map(|program| (program.key, kept(program.key))));
     for program in programs {
+        if role == ProgramRole::Judge && program.value.is_table() && program.get("command").is_none() {
+            return Err(program.needs("a `command`; rules and models belong under [judges]"));
+        }
         if !program.value.is_table() {
             return Err(table.needs(&format!("the name of the program in its header: {example}")));
         }
-        program.fields(&example, keys(role))?;
-        cluster = add(cluster, program, role, source)?;
+        cluster = if table.key == "test" {
+            add_test(cluster, program, source)?
+        } else {
+            program.fields(&example, keys(role))?;
+            add(cluster, program, role, source)?
+        };
         for server in program.get("after").into_iter().flat_map(TomlEntry::elements) {
             cluster = cluster.starts_after(server.choice(&names)?);
         }
@@ -51,7 +67,7 @@ pub(super) fn add_all(
     Ok(cluster)
 }
 
-fn add(
+pub(super) fn add(
     cluster: Cluster,
     program: TomlEntry<'_>,
     role: ProgramRole,
@@ -67,6 +83,7 @@ fn add(
     let mut cluster = match role {
         ProgramRole::Server => cluster.executables(name, instances, executable),
         ProgramRole::Client => cluster.client_executables(name, instances, executable),
+        ProgramRole::Judge => cluster.judge_executable(name, executable),
         ProgramRole::AfterHeal => cluster.after_heal_executable(name, executable),
     };
     cluster = command.install(cluster).args(&command.words[1..]);

@@ -31,6 +31,8 @@ pub(crate) enum ProgramRole {
     Server,
     Client,
     AfterHeal,
+    /// It starts after all others, and reads what they have printed.
+    Judge,
 }
 
 /// What a node runs.
@@ -48,6 +50,8 @@ pub(crate) struct NodeSetup {
     /// The paths and contents of the files that exist from the beginning.
     pub(crate) files: Vec<(String, Arc<FileContents>)>,
     pub(crate) disk: DiskSetup,
+    /// What starts, feeds and stops the program, if the supervisor does not.
+    pub(crate) driver: Option<Rc<dyn super::ProgramDriver>>,
 }
 
 /// The disk of a node. Amounts are in bytes.
@@ -100,6 +104,7 @@ pub(crate) struct SupervisionRules {
     /// The time for which clients let the servers start, in nanoseconds.
     pub(crate) warm_up: u64,
     pub(crate) readiness: super::RunReadiness,
+    pub(crate) judge_input: super::judging::JudgeInput,
     /// The time from the end of a program to its restart, in nanoseconds.
     pub(crate) restart_delay: u64,
     pub(crate) allows_panics: bool,
