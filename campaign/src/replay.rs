@@ -99,7 +99,10 @@ pub(crate) fn replay(
     };
     let mut replayed = replayed?;
     let extension = options.history.as_deref().and_then(Path::extension).unwrap_or_default();
-    if extension == "json" && !replayed.history.is_empty() {
+    // elle-cli reads JSON only as an array. Other histories keep the lines that earlier releases wrote.
+    if extension == "json" && replayed.history.contains(r#""f":"txn""#) {
+        replayed.history = format!("[{}]\n", replayed.history.trim_end().replace('\n', ",\n"));
+    } else if extension == "json" && !replayed.history.is_empty() {
         console.note("note: the history has one JSON object a line, which elle-cli does not read: for that, end the name in .edn\n");
     } else if extension == "edn" {
         replayed.history = json_lines_to_edn(&replayed.history).map_err(|why| {

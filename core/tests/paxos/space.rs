@@ -45,6 +45,7 @@ fn promise(cluster: &mut TestCluster, ballot: Ballot, from: u64) -> Vec<Entry> {
     promise.votes
 }
 
+/// I46.
 #[test]
 fn the_first_open_slot_has_room_and_no_vote_is_lost_after_any_votes_elections_and_crashes() {
     // The first two are the smallest rings of their segments that meet the inequality.
