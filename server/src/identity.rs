@@ -150,6 +150,13 @@ impl DirectoryIdentity {
         if self.legacy && self.version == FIRST_VERSION { NEWEST_VERSION } else { self.version }
     }
 
+    /// Whether `restore --found` made this directory. The only sign is the digest that it appends to the name.
+    pub(crate) fn is_restored(&self) -> bool {
+        let is_digest = |text: &str| text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let parts = self.name.as_deref().and_then(|name| name.rsplit_once('-'));
+        self.origin == DeviceOrigin::Founding && !self.joined && parts.is_some_and(|(_, end)| is_digest(end))
+    }
+
     fn id_of(&self, members: &Cluster) -> ClusterId {
         match self.legacy {
             true => members.legacy_id(self.name.as_deref(), self.size),

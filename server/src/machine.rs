@@ -17,6 +17,8 @@ pub(crate) struct ServedMachine {
     /// `None` for the store, whose data directories and cluster IDs name no machine.
     pub(crate) name: Option<&'static str>,
     initial: Arc<dyn Fn(u64) -> BoxedMachine + Send + Sync>,
+    /// See [`DirectoryIdentity::is_restored`].
+    pub(crate) is_restored: bool,
 }
 
 impl ServedMachine {
@@ -24,6 +26,7 @@ impl ServedMachine {
         ServedMachine {
             name: None,
             initial: Arc::new(|size| BoxedMachine::new(Store::with_limits(limits(size)))),
+            is_restored: false,
         }
     }
 
@@ -31,20 +34,23 @@ impl ServedMachine {
         name: &'static str,
         initial: impl Fn() -> BoxedMachine + Send + Sync + 'static,
     ) -> Self {
-        ServedMachine { name: Some(name), initial: Arc::new(move |_| initial()) }
+        ServedMachine { name: Some(name), initial: Arc::new(move |_| initial()), is_restored: false }
     }
 
     /// Returns the machine that applies the log of a data directory or backup: it has the rules of that cluster, and the
     /// limits of its size on a journal of any size.
     pub(crate) fn for_cluster(&self, identity: &DirectoryIdentity) -> Self {
-        self.with_rules(identity.legacy, identity.size)
+        ServedMachine {
+            is_restored: identity.is_restored(),
+            ..self.with_rules(identity.legacy, identity.size)
+        }
     }
 
     /// Like [`for_cluster`](Self::for_cluster), for a journal without an identity file.
     pub(crate) fn with_rules(&self, is_legacy: bool, size: u64) -> Self {
         let create = if is_legacy { Store::legacy } else { Store::with_limits };
         let initial = Arc::new(move |_| BoxedMachine::new(create(limits(size))));
-        if self.name.is_some() { self.clone() } else { ServedMachine { name: None, initial } }
+        if self.name.is_some() { self.clone() } else { ServedMachine { name: None, initial, ..*self } }
     }
 
     pub(crate) fn program(&self) -> &'static str {

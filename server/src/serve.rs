@@ -258,7 +258,8 @@ async fn node(
             ..config(identity.size, group, founders)
         };
         let replica = Replica::new(config.clone(), machine.for_cluster(&identity).initial(identity.size));
-        let replica = replica.map_err(|why| ExitError::usage(why.to_string()))?;
+        let mut replica = replica.map_err(|why| ExitError::usage(why.to_string()))?;
+        replica.set_restored(identity.is_restored());
         let shared = SharedReplica::new(group, replica, service.clone(), roster.clone());
         let record = options.record.of_group(group, identity.groups);
         processes.push(RecordedReplica::begin(

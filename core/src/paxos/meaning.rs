@@ -30,6 +30,8 @@ pub(crate) struct CommandGate {
     pub(crate) version: u8,
     /// For each version that is not in force yet, the first slot with a command that needs it.
     refused: [Option<Slot>; NEWEST_VERSION as usize + 1],
+    /// Whether the snapshot that the state began with may have lost its settings.
+    pub(crate) may_lack_settings: bool,
     /// Why the state must not be used any more.
     halt: Option<HaltReason>,
 }
@@ -38,7 +40,7 @@ impl CommandGate {
     /// Creates the gate of a state with these settings.
     pub(crate) fn new(settings: Option<&GroupSettings>) -> Self {
         let version = settings.map_or(FIRST_VERSION, |settings| settings.version);
-        CommandGate { version, refused: [None; _], halt: None }
+        CommandGate { version, refused: [None; _], may_lack_settings: false, halt: None }
     }
 
     /// Applies or refuses a command of `slot`, and appends the reply.
@@ -83,6 +85,21 @@ impl CommandGate {
             return Err(HaltReason::AmbiguousCommand(slot));
         }
         self.halt.take().map_or(Ok(()), Err)
+    }
+
+    /// Checks that the state may be used after all slots that are known to be decided, which include a restored history.
+    ///
+    /// # Errors
+    /// A command was refused that the cluster which was backed up may have executed.
+    #[inline]
+    pub(crate) fn check_history(&self) -> Result<(), HaltReason> {
+        if self.may_lack_settings
+            && self.version == FIRST_VERSION
+            && let Some(slot) = self.first_refused()
+        {
+            return Err(HaltReason::AmbiguousCommand(slot));
+        }
+        Ok(())
     }
 
     /// The first slot with a refused command that is not settled.

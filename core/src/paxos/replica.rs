@@ -127,6 +127,12 @@ impl<M: ChunkedMachine> Replica<M> {
         self.has_quota = false;
     }
 
+    /// States, before the start, whether the journal was filled from the backups of another cluster. A snapshot of an
+    /// earlier release may then lack that cluster's version, and the replica halts at a command that depends on it.
+    pub fn set_restored(&mut self, is_restored: bool) {
+        self.service.definition.is_restored = is_restored;
+    }
+
     /// Returns how much of its quota the state uses, or `None` if the replica does not run or has no quota. A journal
     /// without snapshot areas has none.
     pub fn quota(&self) -> Option<QuotaStatus> {

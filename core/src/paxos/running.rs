@@ -437,7 +437,7 @@ impl Running {
                 self.take_snapshot(service, now, out);
             }
         }
-        Ok(())
+        service.definition.gate.check_history()
     }
 
     /// Starts a snapshot of the current state if one is due.

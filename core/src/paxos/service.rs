@@ -82,6 +82,8 @@ pub(crate) struct GroupDefinition {
     /// See [`SnapshotHeader::inherited`].
     inherited: Option<GroupSettings>,
     pub(crate) gate: CommandGate,
+    /// Whether the journal began with the history of another cluster.
+    pub(crate) is_restored: bool,
 }
 
 pub(crate) struct Service<M> {
@@ -121,6 +123,7 @@ impl<M: ChunkedMachine> Service<M> {
                 settings: None,
                 inherited: None,
                 gate: CommandGate::new(None),
+                is_restored: false,
             },
             spare: Vec::new(),
             reply: Vec::new(),
@@ -162,6 +165,8 @@ impl<M: ChunkedMachine> Service<M> {
         self.definition.settings.clone_from(&head.settings);
         self.definition.inherited.clone_from(&head.inherited);
         self.definition.gate = CommandGate::new(head.settings.as_ref().or(head.inherited.as_ref()));
+        // Releases up to 0.1.2 left inherited settings out. A table that is not migrated shows that there were none.
+        self.definition.gate.may_lack_settings = self.definition.is_restored && !self.sessions.is_legacy();
     }
 
     /// The version of the group as of the applied slots.

@@ -91,8 +91,9 @@ impl<M: JournalSource + BlockingDevice> OfflineReplica<M> {
         config.batch_bytes =
             config.batch_bytes.min(metadata.layout.segment.saturating_sub(SPARE).max(1) as u32);
         config.log_bytes = config.log_bytes.max(config.batch_bytes.into());
-        let replica =
+        let mut replica =
             Replica::new(config, machine.initial(metadata.capacity)).map_err(|why| why.to_string())?;
+        replica.set_restored(machine.is_restored);
         let start = core::Start {
             incarnation: Incarnation(1),
             entropy: [0; 32],

@@ -27,7 +27,7 @@ impl Sessions {
     }
 
     /// Whether the table has the rules and the layout of release 0.1.0.
-    pub(super) fn is_legacy(&self) -> bool {
+    pub(crate) fn is_legacy(&self) -> bool {
         matches!(self.origin, TableOrigin::Legacy { .. })
     }
 

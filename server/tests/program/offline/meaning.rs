@@ -1,12 +1,13 @@
 //! Logs with commands of later versions, as earlier releases wrote them, and replicas whose states differ.
 
-use super::unknown::{ONCE, batch};
+use super::unknown::{ONCE, batch, snapshot, written_to};
 use crate::common::{Cluster, ask, assert_contains, command, contents, encoded, wait_until};
 use seedfast_core::Geometry;
 use seedfast_core::checksum::xxh3_64;
 use seedfast_core::codec::Write;
 use seedfast_core::journal::{ExpectedOwner, Identity, RecordKind, survey};
-use seedfast_kv::Command;
+use seedfast_core::machine::ChunkedMachine;
+use seedfast_kv::{Command, Store};
 use seedfast_server::launcher::http_get;
 use seedfast_testkit::device::MemoryDevice;
 use seedfast_testkit::journal::JournalHost;
@@ -108,6 +109,26 @@ fn a_command_that_an_earlier_release_may_have_executed_stops_every_tool() {
         );
     }
     assert!(contents(data.as_ref()) == before);
+}
+
+#[test]
+fn a_restored_history_stops_the_replica_if_its_snapshot_lacks_the_version() {
+    let mut store = Vec::new();
+    Store::new().snapshot(&mut store);
+    let session = [&1_u32.to_le_bytes()[..], &1_u64.to_le_bytes(), &[0; 12]].concat();
+    let named = |name: &str| {
+        let cluster = Cluster::formatted_with(1, &["--name", name]);
+        written_to(
+            cluster,
+            &snapshot(1, &session, &store),
+            &batch(ONCE, &encoded(&Command::Flush), &[]),
+            true,
+        )
+    };
+    command("verify {}", &[&named("original").nodes[0].data]).ended(0);
+    let restored = named("again-0123456789abcdef");
+    command("verify {}", &[&restored.nodes[0].data]).ended(1).with("slot 1 has a command");
+    command("serve --data {}", &[&restored.nodes[0].data]).ended(2).with("slot 1 has a command");
 }
 
 /// I15.

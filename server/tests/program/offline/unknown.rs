@@ -13,7 +13,11 @@ use std::fs;
 
 /// Returns a formatted replica whose journal has a snapshot with these bytes, if any, and an undecided vote for `value`.
 fn written(snapshot: &[u8], value: &[u8]) -> Cluster {
-    let cluster = Cluster::formatted(1);
+    written_to(Cluster::formatted(1), snapshot, value, false)
+}
+
+/// Like [`written`], for a replica that is formatted already and a value that may be decided.
+pub(super) fn written_to(cluster: Cluster, snapshot: &[u8], value: &[u8], is_decided: bool) -> Cluster {
     let path = cluster.directory.path("1/journal");
     let bytes = fs::read(&path).expect("it was formatted");
     let geometry = Geometry::disk(bytes.len() as u64);
@@ -37,7 +41,7 @@ fn written(snapshot: &[u8], value: &[u8]) -> Cluster {
         host.settle(&mut journal);
     }
     journal.append(RecordKind::Vote, slot, 0x101, 0, &[&xxh3_64(value).to_le_bytes(), value], &mut host.out);
-    journal.commit(slot, false, &mut host.out).expect("there is room");
+    journal.commit(slot + u64::from(is_decided), false, &mut host.out).expect("there is room");
     host.settle(&mut journal);
     journal.rest(&mut host.out);
     host.settle(&mut journal);
@@ -56,7 +60,7 @@ pub(super) fn batch(verb: u8, command: &[u8], rest: &[u8]) -> Vec<u8> {
 }
 
 /// Returns a snapshot below slot 1 with this version and session, followed by the bytes of the store.
-fn snapshot(version: u8, session: &[u8], store: &[u8]) -> Vec<u8> {
+pub(super) fn snapshot(version: u8, session: &[u8], store: &[u8]) -> Vec<u8> {
     let mut bytes = vec![version];
     bytes.u64(1);
     bytes.u64(0);
