@@ -160,6 +160,12 @@ impl InspectedJournal {
         // A value has no version of its own, so only the snapshot or the settings prove a later format.
         report.recognised &= !start.has_unknown_format();
         report.problems.extend(unknown);
+        report.notes.extend(start.refused.map(|slot| {
+            format!(
+                "slot {slot} has a command of a later version, which stays refused: if release 0.1.2 has served from this \
+                 log, it has executed the command, so take a snapshot with that release first (docs/operating/formats.md)"
+            )
+        }));
         match &start.halted {
             Some(why) => report.problems.push(format!("a replica that starts from it ends at once: {why}")),
             None if !start.ready => {

@@ -205,6 +205,9 @@ pub(crate) struct StartReport {
     /// The version of the group.
     #[serde(skip)]
     pub(crate) version: u8,
+    /// The first slot with a command that this version lacks.
+    #[serde(skip)]
+    pub(crate) refused: Option<u64>,
     /// The number of keys in the store.
     pub(crate) keys: usize,
     /// The digest of the state as 16 hexadecimal digits.

@@ -34,6 +34,7 @@ pub(crate) fn start(source: &dyn JournalSource, metadata: &Metadata, machine: &S
             snapshot: status.snapshot.0,
             amnesiac: status.amnesiac,
             version: replica.replica.version(),
+            refused: replica.replica.first_refused_slot().map(|slot| slot.0),
             keys: replica.store(Store::len),
             digest: format!("{:016x}", status.digest),
         })

@@ -66,6 +66,7 @@ fn is_restored_with(cluster: &Cluster, keys: &str) {
 fn a_refused_flush_stays_refused_after_the_upgrade_and_in_backups() {
     let mut cluster = Cluster::formatted_with(1, &["--compatible", "2"]);
     log(&cluster, 0, &[(SET, Some(2)), (Command::Flush, None)]);
+    command("verify {}", &[&cluster.nodes[0].data]).ended(0).with("slot 1 has a command of a later version");
     cluster.serve(0);
     cluster.wait_for_log(0, "stays refused");
     cluster.ask(&["SET", "before", "v"]);
