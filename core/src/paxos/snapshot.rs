@@ -315,6 +315,7 @@ impl SnapshotReader {
 #[cfg(test)]
 mod tests {
     use super::super::batch::BatchCommand;
+    use super::super::service::Service;
     use super::*;
     use crate::client::Verb;
     use crate::machine::{Buffered, StateMachine};
@@ -372,6 +373,35 @@ mod tests {
                 return (whole, writing.name());
             }
         }
+    }
+
+    /// Releases 0.1.1 and 0.1.2 read these bytes too.
+    #[test]
+    fn settings_keep_their_bytes_in_the_log_and_in_the_snapshot_of_a_restored_cluster() {
+        let fields = [3, 8, 0, 0, 0, 4, 0, 0, 0, 0, 4, 0, 0, 1, 0, 0, 0, 9];
+        let released = [&7_u128.to_le_bytes()[..], &fields].concat();
+        let logged = [&released[..], &[1]].concat();
+        let strict = GroupSettings {
+            cluster: ClusterId(7),
+            version: 3,
+            sessions: [8, 4, 1 << 10],
+            machine: alloc::vec![9].into(),
+            is_strict: true,
+        };
+        assert_eq!(strict.encode(), logged);
+        assert_eq!(GroupSettings::decode(&logged), Ok(strict.clone()));
+        assert_eq!(
+            GroupSettings::decode(&released),
+            Ok(GroupSettings { is_strict: false, ..strict.clone() })
+        );
+
+        let mut service = Service::new(Buffered::new(Tape::default()), Sessions::new(8, 4, 1 << 10));
+        service.adopt(strict, ClusterId(8));
+        let head = SnapshotHeader { digest: 0, ..service.head() };
+        let (bytes, _) = written(&mut service.machine, &mut service.sessions, head.clone(), 200);
+        let header = [&[3][..], &[0; 24], &[38, 0, 0, 0, 34, 0, 0, 0], &released].concat();
+        assert_eq!(bytes[..header.len()], header);
+        assert_eq!(SnapshotHeader::decode(&header, ClusterId(8)), Ok(head));
     }
 
     proptest! {
