@@ -23,6 +23,8 @@ pub const BUILD: &str = concat!(
 const MACHINE: &str = "kv";
 /// The name of a [legacy](Store::legacy) store in recordings.
 pub const LEGACY_MACHINE: &str = "legacy kv";
+/// The end of a machine's name in the recording of a replica whose [quota is disabled](Replica::disable_quota).
+pub const WITHOUT_QUOTA: &str = " without quota";
 
 /// The releases whose builds have the same version, and may not know their commit: the hash of their
 /// sources, and their name.
@@ -46,12 +48,17 @@ pub fn header(config: &Config, limits: Limits, start: &Start, began: WallTime) -
     }
 }
 
+/// Returns the name of the state machine of a recording.
+pub fn machine_of(header: &RecordingHeader) -> &str {
+    header.machine.trim_end_matches(WITHOUT_QUOTA)
+}
+
 /// Creates the state machine of a recording.
 ///
 /// # Errors
 /// The reason why this build cannot create it, in one sentence.
 pub fn store(header: &RecordingHeader) -> Result<Store, String> {
-    if ![MACHINE, LEGACY_MACHINE].contains(&header.machine.as_str()) {
+    if ![MACHINE, LEGACY_MACHINE].contains(&machine_of(header)) {
         let machine = &header.machine;
         return Err(format!(
             "it feeds a state machine called `{machine}`, and this build has `{MACHINE}` alone"
@@ -60,7 +67,7 @@ pub fn store(header: &RecordingHeader) -> Result<Store, String> {
     let limits = Limits::decode(&header.limits).map_err(|_| {
         format!("the limits of its state machine are not those of a `{MACHINE}` of this build")
     })?;
-    Ok(if header.machine == LEGACY_MACHINE { Store::legacy(limits) } else { Store::with_limits(limits) })
+    Ok(if machine_of(header) == LEGACY_MACHINE { Store::legacy(limits) } else { Store::with_limits(limits) })
 }
 
 /// Creates the replica of a recording with the state machine `machine`, before its start.
@@ -68,8 +75,12 @@ pub fn store(header: &RecordingHeader) -> Result<Store, String> {
 /// # Errors
 /// As [`store`].
 pub fn replica_of<M: ChunkedMachine>(header: &RecordingHeader, machine: M) -> Result<Replica<M>, String> {
-    Replica::new(header.config.clone(), machine)
-        .map_err(|why| format!("its replica's settings make no sense here: {why}"))
+    let mut replica = Replica::new(header.config.clone(), machine)
+        .map_err(|why| format!("its replica's settings make no sense here: {why}"))?;
+    if header.machine.ends_with(WITHOUT_QUOTA) {
+        replica.disable_quota();
+    }
+    Ok(replica)
 }
 
 /// Creates the replica of a recording, before its start.

@@ -189,7 +189,7 @@ fn one(
             recorded::commit_of(&header.build)
         ))?;
     }
-    let replayed = if header.machine == REDACTED {
+    let replayed = if header.machine.starts_with(REDACTED) {
         redact::replica(&header)
             .map(|replica| replay_with(path, reading, replica, selection, reporter, paint))
     } else {
@@ -260,7 +260,9 @@ fn stuck(path: &Path, number: u64, patience: std::time::Duration, paint: Paint) 
         if turns == number {
             let turn = ReplayedTurn { number, now, input, outputs: Vec::new() };
             let line = match (redact::replica(&header), recorded::replica(&header)) {
-                (Ok(replica), _) if header.machine == REDACTED => formatter.format_turn(&turn, &replica, &[]),
+                (Ok(replica), _) if header.machine.starts_with(REDACTED) => {
+                    formatter.format_turn(&turn, &replica, &[])
+                }
                 (_, Ok(replica)) => formatter.format_turn(&turn, &replica, &[]),
                 _ => String::new(),
             };
@@ -282,7 +284,7 @@ fn about(header: &RecordingHeader) -> String {
     let cluster = header.cluster.0;
     let mut text = format!("  replica      {node} of cluster {cluster:032x}, incarnation {incarnation}\n");
     let _ = writeln!(text, "  recorded by  {build}");
-    if header.machine == REDACTED {
+    if header.machine.starts_with(REDACTED) {
         let what = "the protocol is replayed; the data of clients is replaced";
         let _ = writeln!(text, "  redacted     {what}");
     }
@@ -387,7 +389,7 @@ impl<M: ChunkedMachine> RecordingReplay<'_, M> {
             let _ = writeln!(text, "{}", self.last(&[]));
         }
         text.push_str(&about(header));
-        let is_redacted = header.machine == REDACTED;
+        let is_redacted = header.machine.starts_with(REDACTED);
         let time = match (&self.formatter, self.replay.turn()) {
             (Some(formatter), Some(turn)) => formatter.since(turn),
             _ => Duration::ZERO,

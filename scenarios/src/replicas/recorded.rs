@@ -1,7 +1,9 @@
 //! Recordings: replays those of replicas on real machines, with the same store as in the scenarios, and records
 //! simulated replicas.
 
-pub use seedfast_kv::recorded::{BUILD, commit_of, header, replica, replica_of, same_sources, store};
+pub use seedfast_kv::recorded::{
+    BUILD, commit_of, header, machine_of, replica, replica_of, same_sources, store,
+};
 pub use seedfast_kv::{Limits, Store};
 
 use seedfast_core::paxos::Config;
@@ -20,9 +22,11 @@ type Growing = Rc<RefCell<Vec<u8>>>;
 pub struct Recordings(Rc<RefCell<Vec<Growing>>>);
 
 impl Recordings {
-    /// Begins the recording of an incarnation.
+    /// Begins the recording of an incarnation with the default limits and without a quota, as in `full-stack`.
     pub fn record(&self, config: &Config, start: &Start) -> Recorder<InMemory> {
-        self.begin(&header(config, Limits::DEFAULT, start, WallTime(0)))
+        let mut header = header(config, Limits::DEFAULT, start, WallTime(0));
+        header.machine += seedfast_kv::recorded::WITHOUT_QUOTA;
+        self.begin(&header)
     }
 
     /// Begins a recording with the given header.

@@ -118,7 +118,7 @@ fn walk<P: Process>(
     let problem = |why: String| UserError::new(format!("{} cannot be redacted: {why}", path.display()));
     let failed = |why: Unreadable<io::Error>| problem(why.to_string());
     let mut reading = files::open(path).map_err(failed)?;
-    if reading.header().machine == MACHINE {
+    if reading.header().machine.starts_with(MACHINE) {
         return Err(problem("it is redacted already".into()));
     }
     let mut replay = Replay::new(make(reading.header()).map_err(problem)?);
@@ -327,7 +327,8 @@ fn record(
         Rc::new(RefCell::new(OutputFile { file: BufWriter::new(file), number: 0, failed: None }));
     output_file.borrow_mut().put(&MAGIC);
     let mut header = files::open(from).map_err(|why| problem(&why.to_string()))?.header().clone();
-    (header.machine, header.limits) = (MACHINE.into(), settings);
+    header.machine = header.machine.replacen(recorded::machine_of(&header), MACHINE, 1);
+    header.limits = settings;
     let replica = replica(&header).map_err(|why| problem(&why))?;
     let mut twin = Twin {
         replica,
