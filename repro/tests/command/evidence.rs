@@ -37,6 +37,13 @@ fn a_first_failure_is_judged_by_its_role_and_its_last_lines() {
         ("test", "2 skipped in 0.01s", 0, "it"),
         ("test", r"?   \ta\t[no test files]\nok  \tb\t0.1s", 0, ""),
         ("test", r"testing: warning: no tests to run\nPASS", 0, "it"),
+        ("test", r"0 errors in 1.00s\n2 errors in 100 requests", 0, ""),
+        ("test", "1 xpassed in 0.01s", 0, ""),
+        ("test", "      Tests  no tests", 0, "it"),
+        ("test", "[INFO] No tests to run.", 0, "it"),
+        ("test", r"[INFO] No tests to run.\n[INFO] Tests run: 1, Failures: 0, Time elapsed: 1 s", 0, ""),
+        ("test", r"Test Suites: 1 failed, 1 passed\nTests:       1 passed, 1 total", 0, "hidden-failure"),
+        ("test", r"FAIL\tshop [build failed]", 0, "hidden-failure"),
         ("test", r"# pass 1\n# fail 1", 0, "hidden-failure"),
     ] {
         let command = format!("[ -e seen ] && exit; : >seen; printf \"{output}\\n\"; exit {status}");

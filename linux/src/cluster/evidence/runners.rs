@@ -30,15 +30,21 @@ fn number_before(line: &str, marker: &str) -> Option<u64> {
 
 /// Whether a line is the summary of pytest: `2 passed, 1 skipped in 0.01s`.
 fn is_of_pytest(line: &str) -> bool {
-    const RESULTS: [&str; 8] =
-        ["passed", "failed", "skipped", "deselected", "xfailed", "xpassed", "warning", "error"];
+    const RESULTS: [&str; 9] =
+        ["passed", "failed", "skipped", "deselected", "xfailed", "xpassed", "warning", "error", "rerun"];
     let is_result = |part: &str| {
         part.split_once(' ').is_some_and(|(number, word)| {
-            number.parse::<u64>().is_ok() && RESULTS.contains(&word.trim_end_matches('s'))
+            number.parse::<u64>().is_ok_and(|number| number > 0)
+                && RESULTS.contains(&word.trim_end_matches('s'))
         })
     };
+    // Scripts print similar lines, such as `2 errors in 100 requests`.
+    let is_time = |time: &str| {
+        let seconds = time.split_once('s').and_then(|(seconds, _)| seconds.trim_end().split_once('.'));
+        seconds.is_some_and(|(whole, hundredths)| whole.parse::<u64>().is_ok() && hundredths.len() == 2)
+    };
     line.split_once(" in ").is_some_and(|(results, time)| {
-        leading_number(time).is_some() && (results == "no tests ran" || results.split(", ").all(is_result))
+        is_time(time) && (results == "no tests ran" || results.split(", ").all(is_result))
     })
 }
 
@@ -77,6 +83,7 @@ impl RunnerResults {
             _ if line.ends_with("[no test files]") || line.ends_with("[no tests to run]") => {
                 return Some((0, 0));
             }
+            _ if line.starts_with("FAIL\t") && line.ends_with(" failed]") => return Some((0, 1)),
             ("PASS", "") => {
                 self.has_uncounted |= !std::mem::take(&mut self.is_go_counted);
                 return None;
@@ -109,29 +116,44 @@ fn of_others(line: &str) -> Option<(u64, u64)> {
     let after = |marker| number_after(line, marker).unwrap_or(0);
     let is_counted = line.starts_with(|first: char| first.is_ascii_digit());
     let has_results = || {
-        [" passed", " failed", " skipped", " total"].iter().any(|word| number_before(line, word).is_some())
+        [" passed", " failed", " skipped", " todo", " total"]
+            .iter()
+            .any(|word| number_before(line, word).is_some())
     };
     if (begins(&["test result: ", "Tests:  ", "Tests  "]) && has_results())
         || ((is_counted || begins(&["no tests"])) && is_of_pytest(line))
     {
         // Cargo, Jest, Vitest and pytest.
-        Some((before(" passed").saturating_add(before(" xfailed")), before(" failed").max(before(" error"))))
+        let passed = [" passed", " xfailed", " xpassed"].into_iter().map(before).fold(0, u64::saturating_add);
+        Some((passed, before(" failed").max(before(" error"))))
+    } else if begins(&["Test Suites: ", "Test Files  "]) {
+        // Jest and Vitest count no test of a file that they cannot load.
+        Some((0, number_before(line, " failed")?))
     } else if begins(&["# pass ", "ℹ pass "]) {
         Some((number_after(line, "pass ")?, 0))
     } else if begins(&["# fail ", "ℹ fail "]) {
         Some((0, number_after(line, "fail ").filter(|failed| *failed > 0)?))
     } else if begins(&["Tests run: ", "[INFO] Tests run: ", "[WARNING] Tests run: ", "[ERROR] Tests run: "]) {
-        // Maven also prints such a line for each class, with its time.
+        // Maven also prints such a line for each class, with its name after its time.
         let failed = after("Failures: ").saturating_add(after("Errors: "));
         let passed = after("run: ").saturating_sub(failed).saturating_sub(after("Skipped: "));
-        (!line.contains("Time elapsed")).then_some((passed, failed))
+        let is_of_class = line.contains(" in ") || line.contains(" sec");
+        (!is_of_class).then_some((passed, failed))
     } else if is_counted
         && line.split_once(' ').is_some_and(|(_, rest)| rest.starts_with("passing (") || rest == "failing")
     {
         // Mocha.
         Some((before(" passing"), before(" failing")))
     } else {
-        begins(&["No tests found", "No test files found", "0 examples, 0 failures", "OK (0 tests)"])
-            .then_some((0, 0))
+        begins(&[
+            "No tests found",
+            "No test files found",
+            "Tests  no tests",
+            "[INFO] No tests to run.",
+            "[INFO] Tests are skipped.",
+            "0 examples, 0 failures",
+            "OK (0 tests)",
+        ])
+        .then_some((0, 0))
     }
 }
