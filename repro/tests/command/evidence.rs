@@ -44,6 +44,7 @@ fn a_first_failure_is_judged_by_its_role_and_its_last_lines() {
         ("test", r"[INFO] No tests to run.\n[INFO] Tests run: 1, Failures: 0, Time elapsed: 1 s", 0, ""),
         ("test", r"Test Suites: 1 failed, 1 passed\nTests:       1 passed, 1 total", 0, "hidden-failure"),
         ("test", r"FAIL\tshop [build failed]", 0, "hidden-failure"),
+        ("client", r"timed out\nAssertionError", 1, "exception"),
         ("test", r"# pass 1\n# fail 1", 0, "hidden-failure"),
     ] {
         let command = format!("[ -e seen ] && exit; : >seen; printf \"{output}\\n\"; exit {status}");

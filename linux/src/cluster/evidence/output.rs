@@ -13,10 +13,15 @@ const LINES_BEFORE: usize = 6;
 const LINES_AFTER: usize = 14;
 const LAST_LINES: usize = 12;
 
+/// Maximum time between two lines of one report, in nanoseconds.
+const LONGEST_GAP: u64 = 10_000_000;
+
 /// The end of what a program has printed since its last start.
 #[derive(Default)]
 pub(super) struct OutputTail {
     text: String,
+    /// The number of lines since the last pause.
+    recent: usize,
     /// True time of the last line, in nanoseconds.
     pub(super) last_at: u64,
 }
@@ -40,6 +45,7 @@ impl OutputTail {
         }
         self.text.push_str(&line[..line.floor_char_boundary(LONGEST_LINE)]);
         self.text.push('\n');
+        self.recent = if at - self.last_at <= LONGEST_GAP { self.recent + 1 } else { 1 };
         self.last_at = at;
     }
 
@@ -56,10 +62,13 @@ impl OutputTail {
         self.last_line().is_some_and(|line| is_io_error(line) && !is_assertion(line))
     }
 
-    /// Returns the line of a failed assertion, unless it or a later one names an error of the network or a disk.
+    /// Returns the line of a failed assertion, unless an error of the network or a disk is named with it or later.
     pub(super) fn failed_assertion(&self) -> Option<&str> {
         // Frames of a stack are indented, and may be in a function such as `listOnTimeout`.
         let is_error = |line: &str| !line.starts_with([' ', '\t']) && is_io_error(line);
+        if self.text.lines().rev().take(self.recent).any(is_error) {
+            return None;
+        }
         self.text
             .lines()
             .rev()

@@ -52,6 +52,8 @@ struct HttpResults {
     successes: u64,
     errors: u64,
     first_error: Option<String>,
+    /// Whether the last response since the program's start had a status from 500 on.
+    is_server_failing: bool,
 }
 
 pub(super) struct ProgramWatch {
@@ -138,11 +140,16 @@ impl ProgramWatch {
         match notice.split_once(' ').unwrap_or((notice, "")) {
             ("http", response) if response.starts_with(['4', '5']) => {
                 self.http.errors += 1;
+                self.http.is_server_failing = response.starts_with('5');
                 self.http.first_error.get_or_insert_with(|| response.to_owned());
             }
-            ("http", _) => self.http.successes += 1,
+            ("http", _) => {
+                self.http.successes += 1;
+                self.http.is_server_failing = false;
+            }
             ("started", purpose) => {
                 self.output.clear();
+                self.http.is_server_failing = false;
                 if self.phase != ProgramPhase::Audit {
                     self.phase = if purpose.is_empty() { ProgramPhase::Main } else { ProgramPhase::Setup };
                 }
@@ -190,10 +197,13 @@ impl ProgramWatch {
         if runs_once {
             return violation(name, end);
         }
+        // A client may assert that a request succeeds, and rely on its restart if a fault prevents that.
+        let has_met_fault = ENDS_BY_FAULTS.contains(&end) || (self.http.is_server_failing && !is_calm);
         // A program that runs after the heal may assert what only becomes true in a later attempt.
         if role == ProgramRole::Client
             && is_executable
             && !allows_panics
+            && !has_met_fault
             && let Some(line) = self.output.failed_assertion()
         {
             return violation("assertion", &format!("{end} after {line:?}"));
@@ -202,7 +212,7 @@ impl ProgramWatch {
         self.failures.first.get_or_insert_with(described);
         let is_server = role == ProgramRole::Server && self.phase == ProgramPhase::Main;
         let is_explained = (is_server && !is_calm)
-            || ENDS_BY_FAULTS.contains(&end)
+            || has_met_fault
             || (at - self.output.last_at <= EXPLAINS_FOR && self.output.ends_in_io_error());
         if !is_explained && !allows_panics {
             self.failures.unexplained.get_or_insert_with(described);
