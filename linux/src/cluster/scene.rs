@@ -150,7 +150,11 @@ impl Scene for ProgramScene {
     }
 
     fn may_damage(&self, damage: &Damage<'_>) -> bool {
-        self.damage.admit(damage.node)
+        let is_admitted = self.damage.admit(damage.node);
+        if is_admitted {
+            self.kernel(damage.node).borrow_mut().note_damage();
+        }
+        is_admitted
     }
 
     fn redraw(&mut self, node: NodeId, entropy: &[u8; 32]) {

@@ -111,6 +111,7 @@ impl Kernel {
     /// Replaces a disk that was lost, and returns the contents of the new one.
     pub(crate) fn lose_disk(&mut self) -> Formatted {
         self.setup.preparation = self.setup.preparation_after_loss.take().or(self.setup.preparation.take());
+        self.note_damage();
         self.format()
     }
 

@@ -45,6 +45,14 @@ fn a_first_failure_is_judged_by_its_role_and_its_last_lines() {
         ("test", r"Test Suites: 1 failed, 1 passed\nTests:       1 passed, 1 total", 0, "hidden-failure"),
         ("test", r"FAIL\tshop [build failed]", 0, "hidden-failure"),
         ("client", r"timed out\nAssertionError", 1, "exception"),
+        (
+            "server",
+            r"thread 'a' panicked at a:\nBrokenPipe\nthread 'b' panicked at b:\nAny",
+            101,
+            "exception",
+        ),
+        ("server", "NameError: name 'timeout' is not defined", 0, "exception"),
+        ("client", "TypeError: fetch failed", 0, ""),
         ("test", r"# pass 1\n# fail 1", 0, "hidden-failure"),
     ] {
         let command = format!("[ -e seen ] && exit; : >seen; printf \"{output}\\n\"; exit {status}");

@@ -18,7 +18,17 @@ const LONGEST_MESSAGE: usize = 400;
 /// Parts of the messages for the errors that faults cause, in lower case and without spaces.
 const IO_ERRORS: &str = "connect refused econn resetby brokenpipe epipe timeout timedout deadline elapsed unreachable \
     noroute unavailable wouldblock unexpectedeof :eof hangup socketclosed input/output nospace enospc storagefull \
-    incompletemessage incompleteread startingup shuttingdown interrupt";
+    incompletemessage incompleteread startingup shuttingdown interrupt fetchfailed emptyreply eofexception \
+    closedchannel serverclosed contextcanceled nosuchhost alreadyinuse";
+/// The exceptions whose messages quote names in the program, which may be `connection` or `timeout`.
+const NAMING_ERRORS: [&str; 6] = [
+    "AttributeError",
+    "KeyError",
+    "NameError",
+    "NullPointerException",
+    "ReferenceError",
+    "UnboundLocalError",
+];
 /// The exceptions that stand for a mistake in the program even if a framework has caught them.
 const MISTAKES: &str = "AssertionError AttributeError IndexError KeyError NameError RangeError RecursionError \
     ReferenceError RuntimeError TypeError UnboundLocalError ValueError ZeroDivisionError ArithmeticException \
@@ -47,6 +57,7 @@ const JAVA_ERRORS: [&str; 3] =
 pub(crate) fn is_io_error(message: &str) -> bool {
     let plain = message.to_ascii_lowercase().replace(' ', "");
     IO_ERRORS.split(' ').any(|part| plain.contains(part))
+        && !NAMING_ERRORS.iter().any(|class| message.contains(class))
 }
 
 /// What an error means if its process fails.
@@ -73,6 +84,10 @@ struct RuntimeError {
 #[derive(Default)]
 pub(crate) struct RuntimeErrors {
     latest: Option<RuntimeError>,
+    /// The process of which a thread has panicked over an I/O error. `join` and poisoned locks pass that panic on.
+    failing_process: Option<i32>,
+    /// Whether the node's disk has been damaged or lost, which no call reports.
+    has_damage: bool,
     /// The number of processes that an exception has ended.
     pub(crate) uncaught: u64,
     /// The first of those exceptions that no error of the disk preceded.
@@ -165,6 +180,9 @@ impl RuntimeErrors {
             } else {
                 // It has ended a thread, so nothing has handled it.
                 error.message = format!("{} {line}", error.message);
+                if is_io_error(line) {
+                    self.failing_process = Some(process);
+                }
                 let message = error.message.clone();
                 self.note_mistake(&message);
             }
@@ -194,6 +212,7 @@ impl RuntimeErrors {
     /// Discards the error of a program that has ended, because its next start has the same process ids.
     pub(in crate::kernel) fn discard_latest(&mut self) {
         self.latest = None;
+        self.failing_process = None;
     }
 }
 
@@ -223,7 +242,7 @@ impl Kernel {
 
     /// Notes that the current process exits with a failure. Returns the message of its runtime if that is a crash.
     pub(in crate::kernel) fn fatal_error(&mut self, status: i32) -> Option<String> {
-        let RuntimeError { kind, message, .. } = self.take_runtime_error()?;
+        let RuntimeError { kind, message, process, .. } = self.take_runtime_error()?;
         // A panic is how many programs stop when they cannot write their log.
         let is_excused = self.files.has_met_disk_error();
         let is_crash = match kind {
@@ -234,6 +253,8 @@ impl Kernel {
                 status == expected
                     && self.setup.role == ProgramRole::Server
                     && !is_excused
+                    && !self.console.errors.has_damage
+                    && self.console.errors.failing_process != Some(process)
                     && !is_io_error(without_place(&message))
             }
             // Python reports a module that it cannot read during its start as fatal.
@@ -249,6 +270,11 @@ impl Kernel {
             errors.first_uncaught.get_or_insert(message);
         }
         None
+    }
+
+    /// Notes that stored data may be wrong or missing, so that a correct server may panic when it finds that.
+    pub(crate) fn note_damage(&mut self) {
+        self.console.errors.has_damage = true;
     }
 
     pub(crate) fn runtime_errors(&self) -> &RuntimeErrors {
