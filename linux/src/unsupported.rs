@@ -23,7 +23,7 @@ pub struct Cluster {
 #[allow(missing_docs, unused_mut, unused_variables, reason = "`build.rs` copies only the signatures")]
 mod settings {
     use crate::{Cluster, FileSystem};
-    use seedfast_harness::checkers::{CheckSettings, ConsistencyModel};
+    use seedfast_harness::checkers::{CheckSettings, ConsistencyModel, Datum};
     use seedfast_harness::sampler::generic::FaultFamily;
     use seedfast_harness::workloads::ReadyWorkload;
     use seedfast_sim::{Scenario, Seen, Violation};

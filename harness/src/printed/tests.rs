@@ -150,3 +150,11 @@ fn a_violation_names_the_first_illegal_line() {
         "{what}"
     );
 }
+
+#[test]
+fn a_read_of_the_initial_value_is_not_the_illegal_line() {
+    let mut history = printed("kv", PLAIN, "a read|a ok 0|b write 1|b ok|c read|c ok 0");
+    history.judges[0].settings.initial_value = 0.into();
+    let what = history.judge().unwrap_err().what;
+    assert!(what.ends_with(r#"logged "[history] c ok 0""#), "{what}");
+}

@@ -4,7 +4,7 @@ use super::assemble::AssembledHistory;
 use super::envelope::Marking;
 use super::{HistoryLine, ModelJudge, PrintedHistory};
 use crate::checkers::{
-    Analysis, ClientHistory, ClientOperation, ConsistencyModel, Datum, HistoryKind, check, check_with,
+    Analysis, CheckSettings, ClientHistory, ClientOperation, ConsistencyModel, Datum, HistoryKind, check_with,
 };
 use crate::judges::quoted;
 use seedfast_sim::Violation;
@@ -124,7 +124,7 @@ impl PrintedHistory {
             violation.invariant = judge.name.into();
             let last = anomaly.operations.last().map(|last| &history.operations()[*last as usize]);
             if let Some(last) = last.filter(|_| judge.model == ConsistencyModel::Linearizable) {
-                self.name_line(assembled, last, &mut violation);
+                self.name_line(assembled, last, &judge.settings, &mut violation);
             }
         }
         if let Some((line, why)) = assembled.unread.first() {
@@ -142,7 +142,13 @@ impl PrintedHistory {
     }
 
     /// Names the printed key, and the line with which the history has ceased to be linearizable.
-    fn name_line(&self, assembled: &AssembledHistory<'_>, last: &ClientOperation, violation: &mut Violation) {
+    fn name_line(
+        &self,
+        assembled: &AssembledHistory<'_>,
+        last: &ClientOperation,
+        settings: &CheckSettings,
+        violation: &mut Violation,
+    ) {
         let key = last.key.as_text().unwrap_or_default();
         let number = key.rsplit('-').next().and_then(|number| number.parse::<usize>().ok());
         if let Some((name, _)) = assembled.key_numbers.iter().flatten().find(|(_, own)| Some(**own) == number)
@@ -150,7 +156,7 @@ impl PrintedHistory {
             violation.what =
                 violation.what.replace(&format!("key {}", last.key), &format!("{key} ({name:?})"));
         }
-        let line = assembled.sources[first_illegal(&assembled.history, &last.key)];
+        let line = assembled.sources[first_illegal(&assembled.history, &last.key, settings)];
         append(
             violation,
             &format!("the history was legal until {} logged {}", self.host(line), quoted(&line.text)),
@@ -164,7 +170,7 @@ impl PrintedHistory {
 
 /// Returns the index of the entry with which the operations on a key cease to be linearizable. An anomaly does not show
 /// that, because it may consist of early writes whose order only a later read reveals.
-fn first_illegal(history: &ClientHistory, key: &Datum) -> usize {
+fn first_illegal(history: &ClientHistory, key: &Datum, settings: &CheckSettings) -> usize {
     let entries =
         Vec::from_iter(history.entries().enumerate().filter(|(_, (operation, _))| operation.key == *key));
     let holds_through = |last: usize| {
@@ -182,7 +188,7 @@ fn first_illegal(history: &ClientHistory, key: &Datum) -> usize {
                 );
             }
         }
-        check(&prefix, ConsistencyModel::Linearizable)
+        check_with(&prefix, ConsistencyModel::Linearizable, settings)
             .ok()
             .is_none_or(|analysis| analysis.anomalies.is_empty())
     };

@@ -1,7 +1,7 @@
 //! The judges that check the history of a cluster against a model.
 
 use crate::cluster::Cluster;
-use seedfast_harness::checkers::{CheckSettings, ConsistencyModel};
+use seedfast_harness::checkers::{CheckSettings, ConsistencyModel, Datum, HistoryKind};
 use seedfast_harness::printed::{ModelJudge, PrintedHistory};
 
 impl Cluster {
@@ -29,6 +29,18 @@ impl Cluster {
     #[track_caller]
     pub fn model_settings(mut self, settings: CheckSettings) -> Self {
         self.models.last_mut().expect("add a model before its settings").settings = settings;
+        self.changed()
+    }
+
+    /// Sets what each register holds before its first write, for the model that was added last.
+    ///
+    /// # Panics
+    /// If that is not a model of registers.
+    #[track_caller]
+    pub fn initial_value(mut self, value: impl Into<Datum>) -> Self {
+        let judge = self.models.last_mut().filter(|judge| judge.model.kind() == HistoryKind::Register);
+        judge.expect("add the model `Linearizable` before its initial value").settings.initial_value =
+            value.into();
         self.changed()
     }
 

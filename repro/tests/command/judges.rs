@@ -15,6 +15,7 @@ fn patterns_fields_and_models_accept_and_reject() {
         (r"unique.pattern = 'id (\d) '", "id 1 at 5|id ", "2 at 5", "1 at 6"),
         ("agree = { field = ['k'], value = 'v', in = 'a' }", "k=1 v=2 t=3|k=1 t=4 v=", "2", "3"),
         ("never_decreases = 'term ', per = 'start'", "term 9|term ", "10", "8"),
+        ("model = 'kv', initial_value = -1", "I [history] r read|I [history] r ok ", "-1", "-"),
         ("model = 'bank', total_amount = 9, in = ['a']", "I [history] r read|I [history] r ok 4 ", "5", "4"),
     ] {
         for (end, code) in [(good, 0), (bad, 1)] {
@@ -27,6 +28,7 @@ fn patterns_fields_and_models_accept_and_reject() {
         ("unique = 'a', field = 'b'", "inside its rule"),
         ("never = { field = 'level', value = 'error' }", "select lines with"),
         ("model = 'serialisable'", "did you mean `serializable`"),
+        ("model = 'set', initial_value = 0", "needs the model"),
         ("command = 'true'", "[judge.NAME]"),
     ] {
         one_seed(&scratch, printing("", &format!("judges.j = {{ {rule} }}")))

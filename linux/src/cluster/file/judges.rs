@@ -3,7 +3,7 @@
 use super::values::{ParseResult, TomlEntry};
 use crate::Cluster;
 use seedfast_campaign::names::kept;
-use seedfast_harness::checkers::{CheckSettings, ConsistencyModel};
+use seedfast_harness::checkers::{CheckSettings, ConsistencyModel, Datum, HistoryKind};
 use seedfast_harness::judges::{Judged, KeyScope, LineRule, LineSelector};
 
 const EXAMPLE: &str = "{ never = \"ERROR\" }";
@@ -23,7 +23,7 @@ const KEYS: [&str; 13] = [
     "in",
     "per",
 ];
-const MODEL_KEYS: [&str; 4] = ["model", "in", "total_amount", "allow_negative_balances"];
+const MODEL_KEYS: [&str; 5] = ["model", "in", "initial_value", "total_amount", "allow_negative_balances"];
 const SELECTOR_KEYS: [&str; 5] = ["text", "pattern", "field", "value", "in"];
 const SCOPES: [(&str, KeyScope); 3] =
     [("cluster", KeyScope::Cluster), ("node", KeyScope::Node), ("start", KeyScope::Start)];
@@ -107,13 +107,25 @@ fn selector(cluster: &Cluster, entry: TomlEntry<'_>) -> ParseResult<LineSelector
     Ok(programs(cluster, entry)?.into_iter().fold(selector, LineSelector::in_program))
 }
 
+fn datum(entry: TomlEntry<'_>) -> ParseResult<Datum> {
+    let value = match entry.value.as_str() {
+        Some(text) => Some(text.into()),
+        None => entry.word().ok().and_then(|word| word.parse().ok()),
+    };
+    value.ok_or_else(|| entry.needs("a decimal number, true, false or a text in quotes"))
+}
+
 fn add_model(cluster: Cluster, judge: TomlEntry<'_>, model: TomlEntry<'_>) -> ParseResult<Cluster> {
     let models = Vec::from_iter(ConsistencyModel::ALL.iter().map(|model| (model.name(), *model)));
-    let model = model.text()?.parse().or_else(|_| model.choice(&models))?;
+    let model: ConsistencyModel = model.text()?.parse().or_else(|_| model.choice(&models))?;
     let mut settings = CheckSettings::default();
     for field in judge.fields(EXAMPLE, &MODEL_KEYS)? {
         match field.key {
             "model" | "in" => {}
+            "initial_value" if model.kind() == HistoryKind::Register => {
+                settings.initial_value = datum(field)?
+            }
+            "initial_value" => return Err(field.needs("the model \"linearizable\"")),
             _ if model != ConsistencyModel::Bank => return Err(field.needs("the model \"bank\"")),
             "total_amount" => settings.total_amount = Some(field.number(0..=i64::MAX as u64)? as i64),
             _ => settings.allow_negative_balances = field.is_on()?,
