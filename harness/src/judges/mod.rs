@@ -4,7 +4,7 @@
 //! The name of a judge is the name of the invariant in reports.
 
 mod doubts;
-mod fields;
+pub(crate) mod fields;
 mod numbers;
 mod run;
 mod selector;

@@ -72,7 +72,7 @@ pub(super) fn assemble<'a>(
         let entry = line.entry();
         let is_json = envelope::is_json(entry);
         let ends = node.added_fields.iter().filter(|_| !is_json).filter_map(|field| entry.find(field));
-        let entry = entry[..ends.min().unwrap_or(entry.len())].trim_end();
+        let entry = ends.min().map_or(entry, |end| entry[..end].trim_end_matches([' ', '\t', ',', '|']));
         let result = match line.marking {
             _ if !node.is_meant(line) => continue,
             Marking::Wrapped if node.plain.contains(entry) => continue,
@@ -183,6 +183,12 @@ impl<'a> HistoryAssembler<'a> {
         let is_numbered = self.assembled.key_numbers.is_some();
         let Some(outcome) = words::completion(verb) else {
             let (argument, name) = words::invocation(verb, rest)?;
+            // If reads print the same placeholder, any store would pass.
+            if !argument.is_null() && words::is_placeholder(split_word(rest).0) {
+                return Err(
+                    "the value is the name of a variable, so check the quotes and the format".to_owned()
+                );
+            }
             let key = self.key(verb, name);
             if is_numbered && verb == "append" && !self.appended.insert((key.clone(), argument.clone())) {
                 return Err("each element may be appended only once".to_owned());

@@ -1,11 +1,17 @@
 //! Finds the entry of a history in what a logger has put around it.
 
 use super::MARKER;
-use super::words::{completion, is_function};
+use super::words::{completion, is_function, is_placeholder, split_word};
 use crate::checkers::Datum;
+use crate::judges::fields;
 use std::borrow::Cow;
 
 const WORD: &str = "history";
+/// What a logger that is named `history` prints between that name and the message.
+const LABELS: [&str; 9] = ["-", "|", ":", "INFO", "INFO:", "[INFO]", "[info]", "DEBUG", "[DEBUG]"];
+/// The fields in which structured loggers print their name, and their message.
+const NAME_FIELDS: [&str; 4] = ["logger", "logger_name", "name", "target"];
+const MESSAGE_FIELDS: [&str; 3] = ["msg", "message", "event"];
 
 /// How a line shows that it belongs to the history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +34,32 @@ pub(super) fn is_json(entry: &str) -> bool {
 /// Whether a text has enough of an entry to be meant as one.
 pub(super) fn resembles_entry(text: &str) -> bool {
     let is_verb = |word: &str| is_function(word) || completion(word).is_some();
-    is_json(text) || text.split_whitespace().take(3).any(|word| is_verb(&word.to_ascii_lowercase()))
+    let mut words = text.split_whitespace().take(3).filter_map(|word| word.split(['"', '\\', ',']).next());
+    is_json(text) || words.any(|word| is_verb(&word.to_ascii_lowercase()))
+}
+
+fn without_labels(text: &str) -> &str {
+    let mut text = text.trim_start_matches([':', ' ', '\t']);
+    while let (first, rest) = split_word(text)
+        && LABELS.contains(&first)
+    {
+        text = rest;
+    }
+    text
+}
+
+/// Returns the message of a structured logger that is named `history`, unless the line has the marker too.
+fn message_of_named_logger(line: &str) -> Option<(Marking, Cow<'_, str>)> {
+    if !line.contains(WORD)
+        || line.contains(MARKER.trim_end())
+        || !NAME_FIELDS.iter().any(|name| fields::find(line, name) == Some(WORD))
+    {
+        return None;
+    }
+    let message = MESSAGE_FIELDS.iter().find_map(|name| fields::find(line, name))?;
+    let message: Datum = format!("\"{message}\"").parse().ok()?;
+    let entry = message.as_text().filter(|text| resembles_entry(text))?;
+    Some((Marking::Unbracketed, entry.trim().to_owned().into()))
 }
 
 /// Returns where a second entry begins in a plain line. Python's `print` writes the line break separately, so that the
@@ -49,7 +80,7 @@ pub(super) fn open(line: &str) -> Option<(Marking, Cow<'_, str>)> {
     if line.starts_with("+ ") || line.starts_with("++") || line.starts_with(crate::judges::NOTICE) {
         return None;
     }
-    let found = behind_marker(line);
+    let found = message_of_named_logger(line).or_else(|| behind_marker(line));
     if found.as_ref().is_some_and(|(_, entry)| !entry.is_empty()) {
         return found;
     }
@@ -75,13 +106,17 @@ fn behind_marker(line: &str) -> Option<(Marking, Cow<'_, str>)> {
             .map(|(marking, entry)| (marking, entry.into_owned()))?;
         return Some((marking, entry.into()));
     }
-    let mut entry = line[end..].trim_start_matches([':', ' ', '\t']);
+    let mut entry = without_labels(&line[end..]);
     if prefix.ends_with('\'') {
         entry = entry.split('\'').next()?;
     }
     // Some loggers separate the message from its fields by a tab.
-    let message = entry.split('\t').next().filter(|message| message.contains(' '));
-    Some((marking, message.unwrap_or(entry).trim().into()))
+    let parts = entry.split_once('\t').filter(|(message, rest)| {
+        message.contains(' ') && (is_json(rest) || split_word(rest).0.contains('='))
+    });
+    // Monolog ends each line with its context and its extra data.
+    let message = parts.map_or(entry.strip_suffix(" [] []").unwrap_or(entry), |(message, _)| message);
+    Some((marking, message.trim().into()))
 }
 
 /// Removes the colours that reached the console as escapes within a string.
@@ -99,7 +134,9 @@ fn find_marker(line: &str) -> Option<(Marking, usize, usize)> {
         let (word, after) = rest.split_at(rest.bytes().take_while(u8::is_ascii_alphabetic).count());
         let end = start + word.len() + 2;
         if after.starts_with(']') && word.eq_ignore_ascii_case(WORD) {
-            if found.is_some_and(|(_, _, earlier)| resembles_entry(line[earlier..start].trim_start())) {
+            // Some loggers print the template of a message too, before or after the message.
+            let between = found.map(|(_, _, earlier)| without_labels(&line[earlier..start]));
+            if between.is_some_and(|text| resembles_entry(text) && !is_placeholder(split_word(text).0)) {
                 break;
             }
             found = Some((Marking::Wrapped, start, end));
@@ -154,9 +191,10 @@ pub(super) fn added_field(marking: Marking, entry: &str) -> Option<String> {
             return Some(format!(" {}", word.split_inclusive(':').next()?));
         }
         let (name, value) = word.split_once('=')?;
-        let is_name = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-.".contains(&byte));
+        let bare = if is_completion { name } else { name.trim_start_matches(['[', '{', '(']) };
+        let is_name = bare.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-.".contains(&byte));
         // To cut off a result would turn a read into one of nothing.
-        let is_result = ["v", "val", "value", "values", "result", "got"].contains(&name);
+        let is_result = ["v", "val", "value", "values", "result", "got"].contains(&bare);
         (is_name && !is_result && !matches!(value, "" | "=")).then(|| format!(" {name}="))
     })
 }

@@ -42,6 +42,14 @@ pub(super) fn completion(word: &str) -> Option<CompletionType> {
     }
 }
 
+/// Whether a word is a variable that was not expanded, such as `{value}`, `$n` or `%d`.
+pub(super) fn is_placeholder(word: &str) -> bool {
+    let name = word.trim_start_matches(['$', '%', '{']);
+    let is_name = !name.starts_with(char::is_numeric)
+        && name.trim_end_matches('}').bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+    is_name && !matches!(name, "" | "}") && name.len() < word.len()
+}
+
 /// Returns the first word and the rest.
 pub(super) fn split_word(text: &str) -> (&str, &str) {
     text.split_once([' ', '\t']).map_or((text, ""), |(word, rest)| (word, rest.trim_start()))
