@@ -40,11 +40,26 @@ pub(super) fn report(rule: &LogRule, state: &RuleState, lines: &[LogLine], evide
         let what = "its key includes a time or further fields, so that equal keys look different";
         let doubt = Doubt::new(what, "select the key with a `pattern` or a `field`");
         evidence.warn("long-key", doubt.with_example(&lines[line].text));
+    } else if let LineRule::Has(first, second) = &**rule
+        && state.matched > 0
+    {
+        let has_compared = !state.first.values().all(|line| is_own_counterpart(first, second, &lines[*line]));
+        evidence.expect("no-comparison", has_compared, || {
+            Doubt::new("each line was its own match", "give `has` a text that the lines of `every` lack")
+        });
     } else if state.matched > 0 && matches!(**rule, LineRule::Agree(_) | LineRule::NeverDecreases(_)) {
         evidence.count("comparisons", state.compared).expect("no-comparison", state.compared > 0, || {
             Doubt::new("never had two lines to compare", "check that a key occurs more than once in a run")
         });
     }
+}
+
+/// Whether both selectors take the same part of a line as its key.
+fn is_own_counterpart(first: &LineSelector, second: &LineSelector, line: &LogLine) -> bool {
+    let key = |selector: &LineSelector| selector.select(line).map(|selected| selected.key);
+    matches!((&first.matcher, &second.matcher), (LineMatcher::Text(..), LineMatcher::Text(..)))
+        && first.key_fields == second.key_fields
+        && key(first) == key(second)
 }
 
 /// Whether a line shows what a program did. That it started and ended shows nothing.
@@ -113,10 +128,13 @@ fn report_never(selector: &LineSelector, lines: &[LogLine], evidence: &mut Subje
 fn slip(selector: &LineSelector, line: &LogLine, tries_cases: bool) -> Option<&'static str> {
     let LineMatcher::Text(text, pattern) = &selector.matcher else { return None };
     let mut parts = line.text.as_bytes().windows(text.len().max(1));
+    let compact = |json: &str| json.replace("\": ", "\":");
     let remedy = if pattern.as_ref().is_some_and(|pattern| pattern.is_match(&line.text)) {
         "a text is literal, so write { pattern = '..' } for a regular expression"
     } else if tries_cases && parts.any(|part| part.eq_ignore_ascii_case(text.as_bytes())) {
         "correct the upper and lower case of its text, or state it exactly with { pattern = '..' }"
+    } else if text.contains("\":") && compact(&line.text).contains(&compact(text)) {
+        "write the space after each colon as the line has it"
     } else {
         return None;
     };

@@ -123,7 +123,7 @@ fn a_violation_counts_the_lost_keys_and_cuts_a_long_line() {
 
 #[test]
 fn a_judge_with_a_slip_warns_and_a_sound_one_does_not() {
-    use LineRule::{Agree, Never, NeverDecreases, Unique};
+    use LineRule::{Agree, Has, Never, NeverDecreases, Unique};
     let text = LineSelector::text;
     let subset = || Judges::default().at_end("a", |log| log.values("got ").is_subset(&log.values("put ")));
     for (judges, lines, expected) in [
@@ -142,6 +142,9 @@ fn a_judge_with_a_slip_warns_and_a_sound_one_does_not() {
         (only(Never(text("ERROR"))), "[seedfast] started", "no-output"),
         (only(Never(text("ERROR|FATAL"))), "FATAL", "near-match"),
         (only(Never(text("bad sum"))), "Bad sum", "near-match"),
+        (only(Never(text(r#""ok":false"#))), r#"{"ok": false}"#, "near-match"),
+        (only(Has(text("got").field("id"), text("").field("id"))), "got id=1", "no-comparison"),
+        (only(Has(text("got id "), text("put id "))), "got id 1|put id 1", ""),
         (subset(), "put 1|got 1", ""),
         (subset(), "put 1|get 2", "no-match"),
     ] {
