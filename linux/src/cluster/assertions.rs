@@ -1,6 +1,7 @@
 //! Judges the assertions of the Antithesis SDKs in one run.
 
-use crate::kernel::{ClusterState, antithesis};
+use crate::cluster::Cluster;
+use crate::kernel::{ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, ClusterState, antithesis};
 use seedfast_sim::Violation;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use std::collections::BTreeSet;
@@ -14,9 +15,23 @@ pub(crate) struct AssertionJudge {
     were_true: BTreeSet<String>,
     /// The first line that may have been an assertion.
     unread: Option<String>,
+    /// A program whose environment sends its assertions elsewhere, and the variable that does.
+    redirected: Option<(&'static str, String)>,
 }
 
 impl AssertionJudge {
+    pub(crate) fn new(cluster: &Cluster) -> Self {
+        let redirected = cluster.programs.iter().find_map(|program| {
+            let (name, _) = program.environment.iter().find(|(name, value)| {
+                matches!(name.as_str(), "ANTITHESIS_OUTPUT_DIR" | "ANTITHESIS_SDK_LOCAL_OUTPUT")
+                    && !matches!(value.as_str(), "" | ANTITHESIS_PATH)
+                    && !value.starts_with(ANTITHESIS_DIRECTORY)
+            })?;
+            Some((program.name, name.clone()))
+        });
+        AssertionJudge { redirected, ..AssertionJudge::default() }
+    }
+
     pub(crate) fn line(&mut self, host: &str, line: &str, state: &ClusterState) -> Result<(), Violation> {
         for assertion in antithesis::parse(line.as_bytes()) {
             let Some(assertion) = assertion else {
@@ -40,6 +55,13 @@ impl AssertionJudge {
     pub(crate) fn evidence(&self, state: &ClusterState, evidence: &mut Evidence) {
         if self.evaluated > 0 {
             evidence.of(SUBJECT).count("assertions", self.evaluated);
+        }
+        if let Some((program, variable)) = &self.redirected {
+            let doubt = Doubt::new(
+                format!("{program} has its own {variable}, and assertions that go there are not judged"),
+                "remove the variable from its `env`",
+            );
+            evidence.of(SUBJECT).warn("redirected-assertions", doubt);
         }
         if let Some(line) = &self.unread {
             let remedy =

@@ -28,7 +28,7 @@ impl LineJudges {
         LineJudges {
             rules: has_rules.then(|| LogJudge::new(&cluster.judges)),
             history: cluster.printed_history(names),
-            assertions: AssertionJudge::default(),
+            assertions: AssertionJudge::new(cluster),
             transcript: cluster.has_judge_programs().then(|| RunTranscript::new(cluster)),
             servers: servers.map(|server| server.name).collect(),
         }

@@ -161,6 +161,8 @@ impl Cluster {
         environment.extend(is_executable.then(|| ("PYTHONUNBUFFERED", "1".to_owned())));
         environment.extend(self.numbers.iter().map(|(name, _)| (*name, plan.workload[*name].to_string())));
         environment.extend(program.environment.iter().map(|(name, value)| (name.as_str(), expand(value))));
+        // Some programs behave differently whenever this variable exists, so a test has to be able to remove it.
+        environment.retain(|name, value| *name != "ANTITHESIS_OUTPUT_DIR" || !value.is_empty());
         let launch_of = |main: &ProgramMain, arguments: &Vec<String>| {
             let (mut main, mut name, mut path) = (main.clone(), program.name.to_owned(), None);
             if let ProgramMain::Executable(given) = &mut main {

@@ -39,6 +39,17 @@ fn patterns_fields_and_models_accept_and_reject() {
 }
 
 #[test]
+fn the_directory_for_assertions_can_be_removed_but_not_moved_silently() {
+    let scratch = Scratch::new("judges-assertions");
+    let client = "faults = []\n[client.a]\ncommand = 'echo is ${ANTITHESIS_OUTPUT_DIR-unset}'";
+    one_seed(&scratch, format!("{client}\nenv.ANTITHESIS_OUTPUT_DIR = ''")).exits(0).prints("is unset");
+    scratch.put("c.toml", format!("{client}\nenv.ANTITHESIS_OUTPUT_DIR = '/tmp'"));
+    in_directory(&scratch, "run c.toml --seeds 0..1 --jobs 1 --json")
+        .exits(0)
+        .prints("redirected-assertions");
+}
+
+#[test]
 fn a_command_gets_the_run_and_passes_only_by_its_status() {
     let scratch = Scratch::new("judges-command");
     let judged = |command: &str| {
