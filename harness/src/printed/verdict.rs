@@ -123,7 +123,7 @@ impl PrintedHistory {
         if let Some(anomaly) = analysis.anomalies.first() {
             violation.invariant = judge.name.into();
             let last = anomaly.operations.last().map(|last| &history.operations()[*last as usize]);
-            if let Some(last) = last.filter(|_| judge.model == ConsistencyModel::Linearizable) {
+            if let Some(last) = last.filter(|_| judge.model.kind() == HistoryKind::Register) {
                 self.name_line(assembled, last, &judge.settings, &mut violation);
             }
         }
