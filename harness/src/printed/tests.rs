@@ -37,6 +37,16 @@ fn a_stale_read_is_found_behind_every_logger() {
         "INFO:history:[history] @",
         "12:00:0# [main] é [History]: @",
         "[history]@",
+        "12:00 - history - INFO - @",
+        "[12:00] [history] [info] @",
+        "12:00 [history] INFO [history] @",
+        r#"{"logger":"history","msg":"@"}"#,
+        r#"logger=history msg="@""#,
+        r#"{"Message":"[history] @","State":{"{OriginalFormat}":"[history] {Id} ok"}}"#,
+        r#"{"MessageTemplate":"[history] {Id} ok {V}","RenderedMessage":"[history] @"}"#,
+        "app.INFO: [history] @ [] []",
+        "INFO [history] @ {n=#}",
+        "INFO [history] @, n=#",
         "history: @",
         "[history] @ ts=# service=shop",
         r#"{"level":30,"msg":"\u001b[32m[history]\u001b[0m @\n","time":#}"#,
@@ -102,6 +112,8 @@ fn what_is_not_understood_is_reported_and_prose_is_not() {
         "a ok",
         "a write x 1",
         "a wirte 1 x",
+        "a write {v} x|a ok|a read - x|a ok {v}",
+        "a write %d x|a ok|a read - x|a ok %d",
         "a read - x|a ok value=1",
         "a read - x|a ok LOADING",
         "{\"f\":",
@@ -109,6 +121,8 @@ fn what_is_not_understood_is_reported_and_prose_is_not() {
         assert_eq!(verdict("", PLAIN, entries), "history", "{entries}");
     }
     for (form, entries, expected) in [
+        ("I [history] @", "a write 1 x|a ok|a read - x|a ok\t1", ""),
+        ("@", "12:00 [history] INFO started", ""),
         ("[histroy] @", "a write 1 x|a ok", "unread-line"),
         ("INFO [history] @", "write x=1", "unread-line"),
         ("INFO [history] @", "a wirte 1 x|a ok|a read - x|a ok 1", "incomplete-history unread-line"),
@@ -149,4 +163,12 @@ fn a_violation_names_the_first_illegal_line() {
         what.contains(r#"list-0 ("x") is not"#) && what.ends_with(r#"logged "[history] b ok 2 1""#),
         "{what}"
     );
+}
+
+#[test]
+fn a_read_of_the_initial_value_is_not_the_illegal_line() {
+    let mut history = printed("kv", PLAIN, "a read|a ok 0|b write 1|b ok|c read|c ok 0");
+    history.judges[0].settings.initial_value = 0.into();
+    let what = history.judge().unwrap_err().what;
+    assert!(what.ends_with(r#"logged "[history] c ok 0""#), "{what}");
 }

@@ -15,6 +15,7 @@ fn patterns_fields_and_models_accept_and_reject() {
         (r"unique.pattern = 'id (\d) '", "id 1 at 5|id ", "2 at 5", "1 at 6"),
         ("agree = { field = ['k'], value = 'v', in = 'a' }", "k=1 v=2 t=3|k=1 t=4 v=", "2", "3"),
         ("never_decreases = 'term ', per = 'start'", "term 9|term ", "10", "8"),
+        ("model = 'kv', initial_value = -1", "I [history] r read|I [history] r ok ", "-1", "-"),
         ("model = 'bank', total_amount = 9, in = ['a']", "I [history] r read|I [history] r ok 4 ", "5", "4"),
     ] {
         for (end, code) in [(good, 0), (bad, 1)] {
@@ -27,6 +28,7 @@ fn patterns_fields_and_models_accept_and_reject() {
         ("unique = 'a', field = 'b'", "inside its rule"),
         ("never = { field = 'level', value = 'error' }", "select lines with"),
         ("model = 'serialisable'", "did you mean `serializable`"),
+        ("model = 'set', initial_value = 0", "needs the model"),
         ("command = 'true'", "[judge.NAME]"),
     ] {
         one_seed(&scratch, printing("", &format!("judges.j = {{ {rule} }}")))
@@ -34,6 +36,17 @@ fn patterns_fields_and_models_accept_and_reject() {
             .notes("line 3")
             .notes(advice);
     }
+}
+
+#[test]
+fn the_directory_for_assertions_can_be_removed_but_not_moved_silently() {
+    let scratch = Scratch::new("judges-assertions");
+    let client = "faults = []\n[client.a]\ncommand = 'echo is ${ANTITHESIS_OUTPUT_DIR-unset}'";
+    one_seed(&scratch, format!("{client}\nenv.ANTITHESIS_OUTPUT_DIR = ''")).exits(0).prints("is unset");
+    scratch.put("c.toml", format!("{client}\nenv.ANTITHESIS_OUTPUT_DIR = '/tmp'"));
+    in_directory(&scratch, "run c.toml --seeds 0..1 --jobs 1 --json")
+        .exits(0)
+        .prints("redirected-assertions");
 }
 
 #[test]
