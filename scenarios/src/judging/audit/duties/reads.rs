@@ -30,7 +30,7 @@ impl LeaderReadDuties {
                     require!(
                         "I43",
                         "needless-wait",
-                        is_outdated || !waits,
+                        is_outdated || !waits || !turn.has_caught_up(),
                         "a read waits for a time that changes nothing"
                     );
                     require!(
@@ -40,7 +40,7 @@ impl LeaderReadDuties {
                         "a read whose reply has changed with time does not wait for a slot"
                     );
                     self.waiting.push_back((
-                        if waits { term.next.next() } else { index },
+                        if waits { term.next.max(index).next() } else { index },
                         (round > 0).then_some(term.round),
                     ));
                     require!(
