@@ -75,6 +75,8 @@ pub(crate) struct Quota {
     /// Whether only snapshots show the size of the state.
     needs_snapshots: bool,
     measured: StateMeasurement,
+    /// The length of the machine's part of the last snapshot that was installed.
+    installed_len: u64,
     /// The bytes of the commands that were applied to the measured state.
     pub(crate) unmeasured: u64,
     /// Number of consecutive snapshots that did not fit.
@@ -148,6 +150,13 @@ impl Quota {
         let is_alarming =
             self.capacity > 0 && (self.misfits > 0 || (self.needs_snapshots && is_near && rate > 0));
         self.measured = StateMeasurement { len, is_alarming, interval, rate };
+    }
+
+    /// Records that a snapshot has replaced the state, and the length of the machine's part.
+    pub(crate) fn note_installed(&mut self, len: u64, sessions: &Sessions) {
+        self.installed_len = len;
+        self.unmeasured = 0;
+        self.measure(Some(len), 0, sessions);
     }
 
     /// Whether the state may have used half of the room that its last snapshot showed.
@@ -236,6 +245,13 @@ impl Quota {
         self.measured.rate.saturating_mul((COMMAND_HEADER + command.len()) as u64)
     }
 
+    /// How far presumed removals may take the state beyond the quota. A stored state that is further already could never
+    /// shrink, so it gets a quarter of the room that is left.
+    fn grace(&self, sessions: &Sessions) -> u64 {
+        let left = self.capacity.saturating_sub(self.installed_len + sessions.estimated_len());
+        (self.installed_len + left / 4).saturating_sub(self.limit(sessions)).max(self.capacity / 16)
+    }
+
     /// Reserves the growth of a command until its slot is applied.
     #[inline(always)]
     pub(crate) fn reserve(&mut self, slot: Slot, growth: u64) {
@@ -288,7 +304,7 @@ impl Quota {
         };
         // A presumed removal may use a part of the reserve, and is the only hope of a state that does not fit.
         let is_presumed = known.is_none() && is_short;
-        let grace = if is_presumed { self.capacity / 16 } else { 0 };
+        let grace = if is_presumed { self.grace(&service.sessions) } else { 0 };
         let growth = known.unwrap_or(command.len() as u64);
         let is_harmless = growth == 0 && reply == 0 && known.is_some();
         let is_last_hope = is_presumed && self.misfits > 0 && !is_filled(3);

@@ -190,6 +190,18 @@ fn a_chunked_machine_that_reports_nothing_is_measured_and_shrinks_by_a_short_com
 }
 
 #[test]
+fn a_stored_state_between_its_quota_and_its_area_can_still_shrink() {
+    let mut group = SmallGroup::<ChunkedPile>::new();
+    group.fill(|_| vec![b'x'; 2_000]);
+    assert!(group.admits(b"20000"));
+    let quotas = group.quotas();
+    let is_between = |quota: &QuotaStatus| quota.used > quota.limit + LAYOUT.area / 16 && !quota.is_oversized;
+    assert!(quotas.iter().all(is_between), "{quotas:?}");
+    (0..3).for_each(|node| group.0.restart_with(node, |_| ()));
+    group.recovers(false, &[b'x'; 2_000], b"clear");
+}
+
+#[test]
 fn a_state_that_outgrows_its_area_in_one_step_can_still_shrink() {
     fn outgrow<M: ChunkedMachine + Default>() {
         let mut group = SmallGroup::<M>::new();

@@ -258,8 +258,7 @@ impl Snapshots {
             head.slot
         );
         service.installed(&head);
-        self.quota.unmeasured = 0;
-        self.quota.measure(Some(machine_len), 0, &service.sessions);
+        self.quota.note_installed(machine_len, &service.sessions);
         let acceptor = &mut paxos.acceptor;
         acceptor.has_state = true;
         // If this node leads later, its batches must have later timestamps than those in the snapshot.
