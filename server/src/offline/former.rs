@@ -26,7 +26,7 @@ use std::path::Path;
 /// Name of the journal of the former size. The file is unlinked as soon as it is open.
 pub(crate) const TEMPORARY: &str = "journal.former";
 
-/// The advice if the history does not fit the temporary journal, whose size does not depend on `--size`.
+/// The advice if the history does not fit the temporary journal.
 const ALONE: &str = "restore from one backup, which may lack the last writes";
 
 /// Replaces `history`, which is of the cluster of `source`, by one snapshot of its final state, for journals of `size`
