@@ -1,7 +1,7 @@
 //! The checkers of sums and tokens: counters, banks, unique identifiers and fenced locks.
 
 use super::object::{DatumNumbers, KeyHistory};
-use super::{Analysis, CheckSettings, CompletionType, Datum, MalformedHistory};
+use super::{Analysis, CheckSettings, CompletionType, Datum, EntrySource, MalformedHistory};
 use std::collections::BTreeMap;
 
 /// Running sums of the additions, by the index of an entry.
@@ -161,6 +161,11 @@ pub(super) fn fenced_lock(object: &KeyHistory<'_>, analysis: &mut Analysis) -> R
         }
     }
     let is_same_client = |first, second| {
+        // A fault retires the processes of all clients, so only their nodes distinguish them afterwards.
+        let sources = [first, second].map(|number| object.get(number).invoked.source);
+        if matches!(sources, [EntrySource::Node(one), EntrySource::Node(other)] if one != other) {
+            return false;
+        }
         let [first, second] = [first, second].map(|number| object.get(number).process);
         first == second || retirements.get(&first).is_some_and(|retired| *retired < beginnings[&second])
     };

@@ -229,3 +229,20 @@ fn a_register_can_have_an_initial_value() {
         assert_eq!(analysis.ok().map(|analysis| analysis.anomalies.len()), anomalies, "{text}");
     }
 }
+
+#[test]
+fn only_the_node_of_its_holder_may_get_a_token_again() {
+    for (last_node, anomalies) in [(0, 0), (1, 1)] {
+        let mut history = ClientHistory::default();
+        for (node, process, f, outcome) in [
+            (0, 0, "acquire", CompletionType::Ok),
+            (0, 0, "release", CompletionType::Info),
+            (last_node, 1, "acquire", CompletionType::Ok),
+        ] {
+            let source = EntrySource::Node(node);
+            let number = history.invoke(0, source, process, f, Datum::Null, Datum::Null);
+            history.complete(0, source, number, outcome, Datum::Int(1));
+        }
+        assert_eq!(check(&history, "fenced-lock".parse().unwrap()).unwrap().anomalies.len(), anomalies);
+    }
+}
