@@ -189,6 +189,14 @@ impl ReadyWorkload {
         Ok(())
     }
 
+    /// Returns the time after the faults that it may spend waiting, even for a database that has recovered.
+    #[doc(hidden)]
+    pub fn longest_wait(&self) -> Duration {
+        let is_drained = matches!(self.kind, WorkloadKind::Queue | WorkloadKind::Stream);
+        let waits = if is_drained { 1 + source::EMPTY_RESULTS } else { 1 };
+        self.final_read_after.saturating_add(self.timeout).saturating_mul(waits)
+    }
+
     /// Returns what the checker needs beside the history.
     pub fn check_settings(&self) -> CheckSettings {
         let total_amount = (self.kind == WorkloadKind::Bank).then_some((ACCOUNTS * FIRST_BALANCE) as i64);

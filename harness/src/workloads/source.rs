@@ -9,6 +9,10 @@ use seedfast_sim::Nanos;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
+/// The number of empty results in a row that end a queue or a stream. One is no proof: a consumer that has just
+/// subscribed receives nothing at first, and a broker needs time to take back what it had sent to a restarted one.
+pub(super) const EMPTY_RESULTS: u32 = 3;
+
 /// What an idle client does next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NextOperation {
@@ -45,6 +49,8 @@ pub struct OperationSource {
     /// The time within which the clients begin a burst.
     jitter: Nanos,
     final_reads: VecDeque<WorkloadRequest>,
+    /// The number of empty results in a row in the final read of a queue or a stream.
+    empty_results: u32,
     /// The records that the final read of a stream has received so far.
     records: Vec<Datum>,
     /// The values that committed transactions have written to each key.
@@ -74,6 +80,7 @@ impl OperationSource {
             latest: BTreeMap::new(),
             salt: draw.between(0, u64::MAX),
             jitter: draw.one_of(&[50 * MICRO, 500 * MICRO, 2 * MILLI]),
+            empty_results: 0,
             records: Vec::new(),
             committed: BTreeMap::new(),
             lost: Vec::new(),
@@ -140,6 +147,7 @@ impl OperationSource {
 
     /// Notes that an operation is in doubt.
     pub fn doubted(&mut self) {
+        self.empty_results = 0;
         self.sessions.iter_mut().for_each(|session| session.may_be_cut_off = true);
     }
 
@@ -166,11 +174,15 @@ impl OperationSource {
     /// Takes the result of that operation. At the end of a queue or a stream, it returns a `drain` and its result for the
     /// history. An adapter gets no `drain`, because one in doubt would excuse the loss of every element.
     pub fn final_read_succeeded(&mut self, result: &Datum) -> Option<(WorkloadRequest, Datum)> {
+        let empty_results = std::mem::take(&mut self.empty_results) + 1;
         match (self.kind, last_offset(result)) {
             (WorkloadKind::Queue, _) if !result.is_null() => {}
             (WorkloadKind::Stream, Some(offset)) => {
                 self.final_reads[0].value = offset.clone();
                 self.records.extend_from_slice(result.as_list()?);
+            }
+            (WorkloadKind::Queue | WorkloadKind::Stream, _) if empty_results < EMPTY_RESULTS => {
+                self.empty_results = empty_results;
             }
             (WorkloadKind::Queue | WorkloadKind::Stream, _) => {
                 self.final_reads.clear();
@@ -191,6 +203,11 @@ impl OperationSource {
             _ => _ = self.final_reads.pop_front(),
         }
         None
+    }
+
+    /// Whether another empty result would end the final read, so that its client should wait before it asks.
+    pub fn is_nearly_drained(&self) -> bool {
+        self.empty_results + 1 == EMPTY_RESULTS
     }
 
     /// Describes the committed writes that the final read lacks. An isolation level without real time permits that, since it
@@ -243,4 +260,25 @@ fn final_reads(workload: ReadyWorkload, operations: &VecDeque<DrawnOperation>) -
         WorkloadKind::Stream => "poll",
     };
     [WorkloadRequest::new(f, Datum::Null)].into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Datum, Draws, MILLI, OperationSource, ReadyWorkload, WorkloadKind};
+
+    #[test]
+    fn only_three_empty_results_in_a_row_end_the_final_read() {
+        for (kind, empty, full) in
+            [(WorkloadKind::Queue, "null", "7"), (WorkloadKind::Stream, "[]", "[[1,7]]")]
+        {
+            let mut source =
+                OperationSource::new(ReadyWorkload::new(kind), &Draws::new("", 0), 1, MILLI, 0..1);
+            let [empty, full]: [Datum; 2] = [empty, full].map(|text| text.parse().unwrap());
+            for result in [&empty, &empty, &full, &empty, &empty] {
+                assert_eq!(source.final_read_succeeded(result), None);
+            }
+            assert!(source.is_nearly_drained());
+            assert!(source.final_read_succeeded(&empty).is_some());
+        }
+    }
 }

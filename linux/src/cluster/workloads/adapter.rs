@@ -255,7 +255,11 @@ impl AdapterStep<'_, '_> {
         let pause = match result.outcome {
             CompletionType::Ok => {
                 self.succeed(request, &result.value);
-                0
+                if self.run.source.is_nearly_drained() {
+                    nanos(self.run.workload.final_read_after)
+                } else {
+                    0
+                }
             }
             _ => self.fail(request, result),
         };

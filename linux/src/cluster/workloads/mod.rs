@@ -57,11 +57,9 @@ impl Cluster {
             .flat_map(|(program, workload)| operations_keys(program).map(|key| (key, workload.operations)))
     }
 
-    /// Returns the time after the heal that the workloads may spend waiting before their final reads.
+    /// Returns the time after the heal that the workloads may spend waiting.
     pub(crate) fn workload_wait(&self) -> Duration {
-        let waits =
-            self.workloads().map(|(_, workload)| workload.final_read_after.saturating_add(workload.timeout));
-        waits.max().unwrap_or_default()
+        self.workloads().map(|(_, workload)| workload.longest_wait()).max().unwrap_or_default()
     }
 
     pub(crate) fn check_workloads(&self) -> Result<(), String> {
