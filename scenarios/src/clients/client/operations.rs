@@ -86,8 +86,8 @@ impl PlannedOperation {
         // An element has a number and a length besides its padding.
         let element = workload.padding as usize + 32;
         let list = (workload.commands as usize + 1) * element;
-        // Any other client may have filled a small store.
-        let may_be_full = limits.total < Limits::DEFAULT.total || list > limits.total;
+        // Any other client may have filled a small store. RESP reports the quota as a full store too.
+        let may_be_full = limits.total < Limits::DEFAULT.total || list > limits.total || workload.has_quota();
         self.key.to_string().len() > limits.key
             || match self.function {
                 Function::Read => list > limits.reply,
