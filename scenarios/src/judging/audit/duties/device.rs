@@ -18,6 +18,10 @@ pub(super) struct DeviceDuties {
     has_failed: bool,
     /// The slot of a peer's snapshot that no record mentions yet.
     installed: Option<u64>,
+    /// Whether a record has stated that slot as decided all the same.
+    lacks_note: bool,
+    /// The decided prefix after the previous turn.
+    decided: Slot,
 }
 
 impl DeviceDuties {
@@ -38,14 +42,12 @@ impl DeviceDuties {
                 );
             }
         }
-        if turn.ends_burst() && self.in_flight.is_empty() {
-            require!(
-                "I22",
-                "install-recorded",
-                self.installed.is_none(),
-                "no record shows that a peer's snapshot was installed"
-            );
-        }
+        require!(
+            "I22",
+            "install-recorded",
+            !self.lacks_note,
+            "a record relies on a peer's snapshot, and no note shows that it was installed"
+        );
         if matches!(turn.input, Input::Timer { .. }) && self.in_flight.is_empty() {
             require!(
                 "I28",
@@ -61,8 +63,13 @@ impl DeviceDuties {
         if turn.messages.observed.iter().any(|observed| matches!(observed, Observation::Restart { .. })) {
             self.synced_prefix = turn.after.decided;
         }
-        if turn.has_probe("snapshot-installed") {
+        if turn.has_probe("snapshot-installed") && self.decided < turn.after.snapshot {
             self.installed = Some(turn.after.snapshot.0);
+        }
+        self.decided = turn.after.decided;
+        // The copies of a rewrite count only with a later checkpoint.
+        if turn.has_probe("log-rewritten") {
+            self.installed = None;
         }
         if let Input::Completed { op, result } = turn.input {
             for (_, prefix) in self.in_flight.extract_if(.., |(other, _)| other == op) {
@@ -91,7 +98,8 @@ impl DeviceDuties {
         let mut prefix = 0;
         while let Ok(header) = Header::peek(bytes) {
             prefix = header.decided.max(prefix);
-            self.installed.take_if(|slot| header.kind == RecordKind::Note as u8 && header.slot == *slot);
+            self.installed.take_if(|slot| header.kind == RecordKind::Note as u8 && header.slot >= *slot);
+            self.lacks_note |= self.installed.is_some_and(|slot| header.decided >= slot);
             bytes = bytes.get(header.padded() as usize..).unwrap_or_default();
         }
         Slot(prefix)
