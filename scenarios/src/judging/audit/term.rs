@@ -154,7 +154,10 @@ impl TermAudit {
     }
 
     pub(super) fn judge_end(&self, turn: &AuditedTurn<'_, impl ChunkedMachine>) -> Verdict {
-        let is_needless = turn.is_timer(Timer::Heartbeat) && !self.tenure.may_resign(turn, &self.record);
+        // Another node may have the space for which inherited values wait.
+        let is_needless = turn.is_timer(Timer::Heartbeat)
+            && self.record.inherited.is_some()
+            && !self.tenure.may_resign(turn, &self.record);
         require!(
             "I29",
             "resignation-cause",

@@ -20,8 +20,6 @@ pub(super) struct DeviceDuties {
     installed: Option<u64>,
     /// Whether a record has stated that slot as decided all the same.
     lacks_note: bool,
-    /// The decided prefix after the previous turn.
-    decided: Slot,
 }
 
 impl DeviceDuties {
@@ -63,10 +61,10 @@ impl DeviceDuties {
         if turn.messages.observed.iter().any(|observed| matches!(observed, Observation::Restart { .. })) {
             self.synced_prefix = turn.after.decided;
         }
-        if turn.has_probe("snapshot-installed") && self.decided < turn.after.snapshot {
+        if turn.has_probe("snapshot-installed") && turn.before.decided < turn.after.snapshot {
             self.installed = Some(turn.after.snapshot.0);
         }
-        self.decided = turn.after.decided;
+
         // The copies of a rewrite count only with a later checkpoint.
         if turn.has_probe("log-rewritten") {
             self.installed = None;
