@@ -1,27 +1,18 @@
-//! A bank as a replicated state machine. Its commands are `transfer FROM TO AMOUNT`, `note TEXT` and `shred`, which
-//! removes the notes. Its query is `balance ACCOUNT`.
+//! A bank as a replicated state machine. Its command is `transfer FROM TO AMOUNT`, and its query `balance ACCOUNT`.
+
+pub mod notebook;
 
 use seedfast_core::WallTime;
-use seedfast_core::checksum::xxh3_64;
 use seedfast_core::codec::{Malformed, Reader, Write};
 use seedfast_core::machine::StateMachine;
 use seedfast_core::random::mix;
 
-/// The balances of eight accounts, and the notes, which only the quota limits.
-pub struct Bank(pub [u64; 8], pub Vec<u8>);
+/// The balances of eight accounts.
+pub struct Bank(pub [u64; 8]);
 
 impl Bank {
     /// The initial state.
-    pub const OPENING: Bank = Bank([100; 8], Vec::new());
-
-    fn execute(&mut self, command: &[u8]) -> Option<&'static str> {
-        match command.strip_prefix(b"note ") {
-            Some(text) => self.1.extend(text),
-            None if command == b"shred" => self.1.clear(),
-            None => return self.transfer(command),
-        }
-        Some("ok")
-    }
+    pub const OPENING: Bank = Bank([100; 8]);
 
     fn transfer(&mut self, command: &[u8]) -> Option<&'static str> {
         let [from, to, amount] = arguments("transfer ", command)?;
@@ -41,7 +32,7 @@ fn arguments<const N: usize>(verb: &str, request: &[u8]) -> Option<[usize; N]> {
 
 impl StateMachine for Bank {
     fn apply(&mut self, _: WallTime, command: &[u8], reply: &mut Vec<u8>) {
-        reply.extend(self.execute(command).unwrap_or("invalid").bytes());
+        reply.extend(self.transfer(command).unwrap_or("invalid").bytes());
     }
 
     fn query(&self, query: &[u8], reply: &mut Vec<u8>) {
@@ -51,7 +42,6 @@ impl StateMachine for Bank {
 
     fn snapshot(&self, bytes: &mut Vec<u8>) {
         self.0.iter().for_each(|balance| bytes.u64(*balance));
-        bytes.extend(&self.1);
     }
 
     fn restore(bytes: &[u8]) -> Result<Self, Malformed> {
@@ -59,20 +49,10 @@ impl StateMachine for Bank {
         for balance in &mut bank.0 {
             *balance = fields.u64()?;
         }
-        bank.1 = fields.bytes(fields.remaining())?.to_vec();
-        Ok(bank)
+        fields.end().map(|()| bank)
     }
 
     fn digest(&self) -> u64 {
-        let notes = if self.1.is_empty() { 0 } else { xxh3_64(&self.1) };
-        self.0.iter().fold(notes, |digest, balance| mix(digest ^ balance))
-    }
-
-    fn snapshot_len(&self) -> Option<u64> {
-        Some((size_of_val(&self.0) + self.1.len()) as u64)
-    }
-
-    fn growth(&self, command: &[u8]) -> Option<u64> {
-        Some(command.strip_prefix(b"note ").map_or(0, |text| text.len() as u64))
+        self.0.iter().fold(0, |digest, balance| mix(digest ^ balance))
     }
 }

@@ -15,9 +15,7 @@ fn replica(entry: &str) -> Option<(NodeId, String)> {
 fn main() -> ExitCode {
     let mut arguments = std::env::args().skip(1);
     let Some(replicas) = arguments.next().and_then(|list| list.split(',').map(replica).collect()) else {
-        eprintln!(
-            "usage: teller 1=HOST:PORT,2=HOST:PORT,... (transfer FROM TO AMOUNT | note TEXT | shred | balance ACCOUNT)"
-        );
+        eprintln!("usage: teller 1=HOST:PORT,2=HOST:PORT,... (transfer FROM TO AMOUNT | balance ACCOUNT)");
         return ExitCode::from(2);
     };
     let (mut client, request) = (Client::new(replicas), arguments.collect::<Vec<_>>().join(" "));

@@ -14,20 +14,12 @@ fn transfer(random: &mut Random) -> String {
     format!("transfer {} {} {}", random.below(8), random.below(8), random.below(120))
 }
 
-fn command(random: &mut Random) -> String {
-    match random.below(16) {
-        0 => "note audited".into(),
-        1 => "shred".into(),
-        _ => transfer(random),
-    }
-}
-
 fn balance(random: &mut Random) -> String {
     format!("balance {}", random.below(8))
 }
 
 fn bank() -> Replicated<Bank> {
-    Replicated::new("bank", || Bank::OPENING, command, balance)
+    Replicated::new("bank", || Bank::OPENING, transfer, balance)
         .invariant("money is conserved", |bank| bank.0.iter().sum::<u64>() == 800)
 }
 

@@ -1,6 +1,6 @@
 //! Bugs in a state machine, and the judge that reports each.
 
-use crate::{balance, command, short_torture, transfer};
+use crate::{balance, short_torture, transfer};
 use example_bank::Bank;
 use seedfast::Replicated;
 use seedfast_core::WallTime;
@@ -15,7 +15,7 @@ const REPLY_HAS_A_GLOBAL_COUNTER: u8 = 2;
 const TRANSFER_TO_SELF_CREATES_MONEY: u8 = 3;
 const RESTORE_REFUSES_AN_EMPTY_ACCOUNT: u8 = 4;
 const PANICS_ON_AN_INVALID_COMMAND: u8 = 5;
-const GROWTH_OMITS_NOTES: u8 = 6;
+const LENGTH_IS_UNDERSTATED: u8 = 6;
 
 /// A bank with one bug, and a count of its commands.
 struct Buggy<const BUG: u8>(Bank, u64);
@@ -41,7 +41,7 @@ impl<const BUG: u8> StateMachine for Buggy<BUG> {
     }
 
     fn snapshot(&self, bytes: &mut Vec<u8>) {
-        let mut saved = Bank(self.0.0, self.0.1.clone());
+        let mut saved = Bank(self.0.0);
         if BUG == SNAPSHOT_OMITS_AN_ACCOUNT {
             saved.0[7] = Bank::OPENING.0[7];
         }
@@ -60,13 +60,13 @@ impl<const BUG: u8> StateMachine for Buggy<BUG> {
         self.0.digest()
     }
 
-    fn growth(&self, command: &[u8]) -> Option<u64> {
-        if BUG == GROWTH_OMITS_NOTES { Some(0) } else { self.0.growth(command) }
+    fn snapshot_len(&self) -> Option<u64> {
+        (BUG == LENGTH_IS_UNDERSTATED).then_some(8)
     }
 }
 
 fn buggy<const BUG: u8>() -> Replicated<Buggy<BUG>> {
-    Replicated::new("buggy", || Buggy(Bank::OPENING, 0), command, balance)
+    Replicated::new("buggy", || Buggy(Bank::OPENING, 0), transfer, balance)
         .invariant("money is conserved", |buggy| buggy.0.0.iter().sum::<u64>() == 800)
 }
 
@@ -101,9 +101,9 @@ fn a_snapshot_that_cannot_be_restored_is_caught() {
 }
 
 #[test]
-#[should_panic(expected = "by `growth`")]
-fn an_understated_growth_is_caught() {
-    seedfast::check(buggy::<GROWTH_OMITS_NOTES>()).run();
+#[should_panic(expected = "I48")]
+fn an_understated_length_is_caught() {
+    seedfast::check(buggy::<LENGTH_IS_UNDERSTATED>()).run();
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn a_story_checks_the_invariants() {
 fn the_torture_detects_replies_that_differ_from_the_machine() {
     seedfast_testkit::needs_io_uring!();
     let settings = short_torture("differs", 0);
-    let richer = Replicated::new("richer", || Bank([101; 8], Vec::new()), transfer, balance);
+    let richer = Replicated::new("richer", || Bank([101; 8]), transfer, balance);
     let result = seedfast_torture::machine(&settings, env!("CARGO_BIN_EXE_bank"), &richer);
     assert!(matches!(&result, Err(TortureError::Failed(why)) if why.starts_with("I14")), "{result:?}");
     std::fs::remove_dir_all(settings.out).expect("the evidence was kept");

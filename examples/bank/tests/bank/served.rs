@@ -35,7 +35,11 @@ struct Served(Child, u16);
 
 impl Served {
     fn start(directory: &Path, data: &str, port: u16) -> Self {
-        let mut serve = Command::new(env!("CARGO_BIN_EXE_bank"));
+        Self::of(env!("CARGO_BIN_EXE_bank"), directory, data, port)
+    }
+
+    fn of(program: &str, directory: &Path, data: &str, port: u16) -> Self {
+        let mut serve = Command::new(program);
         serve.args(["serve", "--with-parent", "--data", data, "--native", &format!("127.0.0.1:{port}")]);
         serve.current_dir(directory).stdin(Stdio::piped()).stderr(Stdio::null());
         Served(serve.spawn().expect("it starts"), port)
@@ -69,7 +73,7 @@ fn resp(port: u16, command: &str) -> String {
 }
 
 #[test]
-fn a_bank_is_filled_to_its_quota_and_restored_into_a_larger_journal() {
+fn a_bank_is_formatted_served_backed_up_and_restored() {
     seedfast_testkit::needs_io_uring!();
     let (here, [peers, clients, native]) = (empty("served"), ports());
     let member = format!("--id 1 --cluster 1=127.0.0.1:{peers}/{clients}");
@@ -80,13 +84,8 @@ fn a_bank_is_filled_to_its_quota_and_restored_into_a_larger_journal() {
     for command in ["SET a b", "DBSIZE", "MULTI"] {
         assert!(resp(clients, command).starts_with("-ERR this server has no key-value store"), "{command}");
     }
-    let note = format!("note {}", "x".repeat(120_000));
-    let refusal = (0..50).find_map(|_| served.attempt(&note).err()).expect("notes reach the quota");
-    assert!(refusal.contains("no room"), "{refusal}");
-    assert_eq!(served.call("transfer 2 3 1"), "ok", "a transfer adds nothing");
     let status = bank(&here, &format!("status --server 127.0.0.1:{clients}")).expect("it reports its status");
     assert!(status.contains(r#""machine": "bank""#), "{status}");
-    assert!(status.contains("of its quota"), "{status}");
     drop(served);
 
     let served = Served::start(&here, "first", native);
@@ -99,10 +98,7 @@ fn a_bank_is_filled_to_its_quota_and_restored_into_a_larger_journal() {
     // For another size the log is condensed into a snapshot, which only the bank can write.
     bank(&here, &format!("restore saved {member} --found again --size 32MiB --data second"))
         .expect("it is restored");
-    let served = Served::start(&here, "second", native);
-    assert_eq!(served.call("balance 0"), "70");
-    assert_eq!(served.call(&note), "ok");
-    drop(served);
+    assert_eq!(Served::start(&here, "second", native).call("balance 0"), "70");
     std::fs::remove_dir_all(here).expect("the data can be removed");
 }
 
@@ -120,5 +116,32 @@ fn what_needs_the_store_is_refused() {
     bank(&here, format).expect("it is formatted");
     refused("serve --data data", "--native is missing");
     refused("serve --data data --record recordings", "--record needs the key-value store");
+    std::fs::remove_dir_all(here).expect("the data can be removed");
+}
+
+#[test]
+fn a_notebook_is_filled_to_its_quota_and_restored_into_a_larger_journal() {
+    seedfast_testkit::needs_io_uring!();
+    let (program, here, [peers, clients, native]) = (env!("CARGO_BIN_EXE_notebook"), empty("quota"), ports());
+    let notebook = |words: &str| run(program, &here, words);
+    let member = format!("--id 1 --cluster 1=127.0.0.1:{peers}/{clients}");
+    notebook(&format!("format {member} --size 16MiB --data first")).expect("it is formatted");
+    let served = Served::of(program, &here, "first", native);
+    let note = format!("note {}", "x".repeat(120_000));
+    let refusal = (0..50).find_map(|_| served.attempt(&note).err()).expect("notes reach the quota");
+    assert!(refusal.contains("no room"), "{refusal}");
+    let length = served.call("balance");
+    let status = notebook(&format!("status --server 127.0.0.1:{clients}")).expect("it reports its status");
+    assert!(status.contains("of its quota"), "{status}");
+    drop(served);
+
+    // The kernel releases the journal of a killed process a moment after its end.
+    assert!((0..500).any(|_| notebook("backup first --to saved").is_ok()));
+    notebook(&format!("restore saved {member} --found again --size 32MiB --data second"))
+        .expect("it is restored");
+    let served = Served::of(program, &here, "second", native);
+    assert_eq!(served.call("balance"), length);
+    assert_eq!(served.call(&note), "ok");
+    drop(served);
     std::fs::remove_dir_all(here).expect("the data can be removed");
 }
