@@ -97,7 +97,7 @@ fn a_long_trace_stays_whole_and_long_lines_are_abbreviated() {
     let text = "max_output = '1GiB'\njudges.good.never = 'bad'
         client.a.command = 'for n in $(seq 10); do dd if=/dev/zero bs=1M count=8 >>/dev/observations; done; echo whole; printf bad%099999d 0'";
     let ran = run(&cluster("machine-long", text), "replay c.toml 0").exits(1);
-    assert!(ran.prints("logs: whole").prints(" bytes ..]").out.len() < 30_000);
+    assert!(ran.prints("logs: whole").prints(" more bytes").out.len() < 30_000);
     let key = run(&cluster("machine-key", &format!("{} = 1", "k".repeat(99_999))), ONE_SEED).exits(2);
     assert!(key.notes("unknown key").err.len() < 1_000);
 }

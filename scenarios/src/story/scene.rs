@@ -335,7 +335,7 @@ impl Scene for StoryScene {
             return Err(broken);
         }
         let by = By { at: seen.at, node: seen.node, incarnation: seen.incarnation };
-        if seen.kind == VERSION_DECIDED {
+        if matches!(seen.kind, VERSION_DECIDED | seedfast_core::ObservationKind::LOG) {
             return Ok(());
         }
         let Ok(Some(step)) = ProtocolStep::decode(seen.kind, seen.bytes) else {
