@@ -65,6 +65,8 @@ impl Kernel {
         thread: usize,
         HandlerEntry { action, mask, result, sent }: HandlerEntry,
     ) -> CallResult<()> {
+        // The program gets this result from the frame, after its handler.
+        self.files.note_result(result);
         let mut context = self.caller.process.space.executable().context(thread).clone();
         match (std::mem::take(&mut context.is_in_call), result) {
             // The register still holds the number of the call.
