@@ -246,11 +246,6 @@ impl World {
     /// which applies to complete runs only. The world must be reset before it is used again.
     pub fn stop(&mut self, scene: &mut dyn Scene, trace: &mut dyn TraceSink) -> Outcome {
         self.cx.status.end();
-        let mut evidence = Evidence::default();
-        // A run whose warnings are lost must not pass. An earlier violation remains the verdict.
-        if let Err(panic) = crate::panics::catch(|| scene.evidence(self.cx.instant(), &mut evidence)) {
-            self.cx.violate(self.cx.status.violation_of(&panic));
-        }
         let (invariant, what) = match self.cx.status.broken() {
             Some(broken) => (broken.violation.invariant.as_str(), broken.violation.what.as_str()),
             None => ("", ""),
@@ -262,6 +257,12 @@ impl World {
         let mut effects = self.cx.effects.seen();
         for (name, count) in crate::panics::catch(|| scene.effects()).unwrap_or_default() {
             *effects.entry(name).or_default() += count;
+        }
+        let mut evidence = Evidence::default();
+        // A run whose warnings are lost must not pass. This has to follow the flush, at which the sink of a simulated
+        // program restores the statics that `catch` needs.
+        if let Err(panic) = crate::panics::catch(|| scene.evidence(self.cx.instant(), &mut evidence)) {
+            self.cx.violate(self.cx.status.violation_of(&panic));
         }
         Outcome {
             broken: self.broken().cloned(),
