@@ -35,7 +35,13 @@ impl Store {
 
     /// Returns an upper bound of what a command adds to the entries now.
     pub(super) fn growth_by(&self, command: &[u8]) -> usize {
+        self.growth_of_part(command, false)
+    }
+
+    fn growth_of_part(&self, command: &[u8], in_transaction: bool) -> usize {
         let stored = |key: &[u8], length: usize| match self.table.get(key) {
+            // The entry may be removed first, which leaves a record of the removal.
+            Some(old) if in_transaction => (length + REMOVAL).saturating_sub(old.size()),
             Some(old) => length.saturating_sub(old.size()),
             None => OVERHEAD + key.len() + length,
         };
@@ -48,7 +54,7 @@ impl Store {
             Ok(Command::IncrementBy { key, .. }) => stored(key, DIGITS),
             Ok(Command::Expire { expiry, .. }) => deadline(expiry),
             Ok(Command::Transaction { commands, .. }) => {
-                commands.iter().map(|part| self.growth_by(part)).sum()
+                commands.iter().map(|part| self.growth_of_part(part, true)).sum()
             }
             Ok(Command::Delete { .. } | Command::Take { .. } | Command::Flush) | Err(_) => 0,
             Ok(other) if other.is_read_only() => 0,
