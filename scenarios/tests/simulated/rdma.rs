@@ -27,6 +27,8 @@ fn counted(persistent: u64) -> Counted {
     let numbers =
         [("commands", 1_000), ("regions", 7), ("persistent-regions", persistent), ("region-kib", 256)];
     plan.workload.extend(numbers.map(|(name, value)| (name.into(), value)));
+    // The offers of a follower are a part of its journal, which on a server is far larger than the region.
+    plan.workload.insert("journal-kib".into(), 4_096);
     let (mut scene, mut trace) = (STEADY.scene(&plan, 1).expect("the plan is valid"), Memory::default());
     assert_eq!(World::new().run(1, &plan.schedule, &mut *scene, &mut trace).broken, None);
     let mut counted = Counted::default();

@@ -46,7 +46,7 @@ pub(crate) fn small_server_loses_its_leader(sketch: &mut Sketch, draw: &mut Draw
     // The store refuses most appends, which keeps snapshots short. They pass through the log all the same.
     workload.store_total = 4 * workload.padding;
     workload.registers = 0;
-    workload.read_percent = 0;
+    workload.read_percent = 15;
     workload.commands = 100;
     workload.think_micros = 80_000 * u64::from(sketch.workers);
     sketch.heal = 4 * SECOND;
@@ -74,7 +74,7 @@ pub(crate) fn elections_without_decisions(sketch: &mut Sketch, draw: &mut Draw) 
     // A snapshot is due every few slots, so the state stays small.
     workload.store_total = workload.store_total.min(16 << 10);
     workload.piece_bytes = 64 << 10;
-    let (at, lasts) = (draw.between(SECOND, 3 * SECOND), draw.between(2 * SECOND, 4 * SECOND));
+    let (at, lasts) = (draw.between(600 * MILLI, SECOND), draw.between(2 * SECOND, 3 * SECOND));
     sketch.fault(at, Fault::Starve { message: kind::ACCEPTED.0, to: None, lasts });
     for at in (at..at + lasts).step_by(500 * MILLI as usize) {
         let restart_after = Some(10 * MILLI);
