@@ -284,7 +284,10 @@ impl Scene for StoryScene {
             .machine
             .as_ref()
             .map_or_else(|| BoxedMachine::new(Store::new()), |(machine, _)| machine.initial());
-        Box::new(Replica::new(config, machine).expect("the story's configuration is valid"))
+        let mut replica = Replica::new(config, machine).expect("the story's configuration is valid");
+        // The log holds a whole story, whose state need not fit the tiny snapshot areas.
+        replica.disable_quota();
+        Box::new(replica)
     }
 
     fn devices(&mut self, node: NodeId) -> Formatted {
