@@ -74,7 +74,8 @@ pub(crate) fn elections_without_decisions(sketch: &mut Sketch, draw: &mut Draw) 
     // A snapshot is due every few slots, so the state stays small.
     workload.store_total = workload.store_total.min(16 << 10);
     workload.piece_bytes = 64 << 10;
-    let (at, lasts) = (draw.between(600 * MILLI, SECOND), draw.between(2 * SECOND, 3 * SECOND));
+    // Earlier, it would stop the writes that every run is to tear.
+    let (at, lasts) = (draw.between(4_200, 4_400) * MILLI, draw.between(2 * SECOND, 3 * SECOND));
     sketch.fault(at, Fault::Starve { message: kind::ACCEPTED.0, to: None, lasts });
     for at in (at..at + lasts).step_by(500 * MILLI as usize) {
         let restart_after = Some(10 * MILLI);
