@@ -98,6 +98,8 @@ fn with_faults(mut sketch: Sketch, draws: &Draws) -> Sketch {
     media::torn_everywhere(&mut sketch, &mut draw, &(300 * MILLI..350 * MILLI));
     let times = draw.between(2, 4);
     media::torn_writes(&mut sketch, &mut draw, &(3_400 * MILLI..4_000 * MILLI), times);
+    // Other faults may have stopped all writes until then.
+    media::torn_writes(&mut sketch, &mut draw, &(5_800 * MILLI..6_200 * MILLI), 2);
 
     // The other families of faults may overlap with the ones above.
     let when = 500 * MILLI..sketch.heal - 400 * MILLI;
