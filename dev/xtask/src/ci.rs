@@ -38,8 +38,9 @@ const STEPS: &[CiStep] = &[
     ("torture", torture::short),
     ("guest and power cuts", guest::short),
     ("runs against the specification", || task("traces")),
-    ("tests", tests),
     ("Debian unstable", crate::roots::in_ci),
+    // These come last: they leave bundles among the sources, after which cargo links the release build again.
+    ("tests", tests),
 ];
 
 /// Tasks that only compute. They run beside the steps, in the time in which those wait or use one processor.
