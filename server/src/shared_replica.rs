@@ -100,6 +100,20 @@ impl SharedReplica {
         }
     }
 
+    /// Halts if this replica has refused a command that `peer` executes. Their states would differ, and release 0.1.2
+    /// compares no digests. `newest` is the version of groups that the last frame of `peer` states.
+    pub(crate) fn check_peer(&self, peer: NodeId, newest: u8, out: &mut Outbox) {
+        let Some(slot) = self.get().first_refused_slot() else { return };
+        // Release 0.1.2 is the only one that has version 3 of groups and lacks version 3 of the transport.
+        if newest == 3 && self.0.roster.mesh.transport_version(peer) == Some(2) {
+            out.halt(&format!(
+                "slot {slot} has a command that was refused, and that replica {} executes because it runs release 0.1.2: \
+                 start 0.1.2 here too, take a snapshot on every replica (SEEDFAST SNAPSHOT), then start this one again",
+                peer.0
+            ));
+        }
+    }
+
     /// Measures how far the replica is behind, once it has read its journal.
     fn update_lag(&self, now: Now) -> Option<ReplicaProgress> {
         let progress = self.get().progress(now.monotonic)?;

@@ -10,16 +10,18 @@
 //! or until there are any, no leader of those releases has served under the later version, and the command stays
 //! refused. Otherwise one has, from a state that has the command's effect unless a snapshot had covered it.
 //!
-//! Release 0.1.2 also executed a command of the first kind when it started from such a log. A journal shows
-//! [that an earlier release did so](EarlierReplays), but not which one.
+//! Release 0.1.2 also executed a command of the first kind, when it started from such a log or got the command from a
+//! peer. A journal [shows](EarlierReplays) that an earlier release restarted, or that another leader accepted commands
+//! afterwards, but not which release that was. The server also stops if a peer still runs 0.1.2.
 
 use super::Slot;
 use super::acceptor::Acceptor;
-use super::batch::largest_payload;
+use super::batch::{BatchCommands, largest_payload};
 use super::config::Config;
 use super::ended::HaltReason;
 use super::leader::Leader;
 use super::service::Service;
+use super::storage::ID;
 use super::versions::{FIRST_VERSION, GroupSettings, NEWEST_VERSION};
 use crate::client::{Request, Status, Verb};
 use crate::journal::{Record, RecordKind};
@@ -35,24 +37,48 @@ pub(crate) fn strict_incarnation(lowest: u32) -> u32 {
     if lowest < 1 << 31 { lowest.next_multiple_of(1_000) } else { lowest }
 }
 
-/// Finds the slots that were in a journal when a release up to 0.1.2 last started from it.
+/// Finds the slots that release 0.1.2 may have executed, with an effect on what clients wrote afterwards.
 #[derive(Default)]
 pub(crate) struct EarlierReplays {
     incarnation: u32,
     logged_below: Slot,
-    pub(crate) below: Slot,
+    /// The end of the log when an earlier release last started from it.
+    restarted_at: Slot,
+    /// The slots without commands, among which is the first one of every leader.
+    barriers: Vec<Slot>,
+    last_command: Slot,
 }
 
 impl EarlierReplays {
     /// Takes the next record of the journal.
     pub(crate) fn note(&mut self, record: &Record<'_>) {
         let is_restart = core::mem::replace(&mut self.incarnation, record.incarnation) != record.incarnation;
-        if is_restart && strict_incarnation(record.incarnation) != record.incarnation {
-            self.below = self.logged_below;
+        let is_earlier_release = strict_incarnation(record.incarnation) != record.incarnation;
+        if is_restart && is_earlier_release {
+            self.restarted_at = self.logged_below;
         }
-        if matches!(record.kind, RecordKind::Vote | RecordKind::Learned) {
-            self.logged_below = self.logged_below.max(Slot(record.slot).next());
+        if !matches!(record.kind, RecordKind::Vote | RecordKind::Learned) {
+            return;
         }
+        let slot = Slot(record.slot);
+        self.logged_below = self.logged_below.max(slot.next());
+        // A founder that has never been restarted runs the release that founded the cluster. If that were 0.1.2, no
+        // leader would have refused a command after logging it.
+        let is_founding_run = record.incarnation == 1 && record.epoch == 0;
+        if is_earlier_release && !is_founding_run {
+            match BatchCommands::of(record.payload.get(ID..).unwrap_or_default()).map(|mut all| all.next()) {
+                Ok(None) => self.barriers.push(slot),
+                Ok(Some(_)) => self.last_command = self.last_command.max(slot),
+                // A repeated vote only names its value.
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// Returns the slot below which they lie.
+    pub(crate) fn below(&self) -> Slot {
+        let served = self.barriers.iter().copied().filter(|barrier| *barrier < self.last_command);
+        served.fold(self.restarted_at, Slot::max)
     }
 }
 
@@ -103,7 +129,7 @@ impl CommandGate {
         }
     }
 
-    /// Checks that the state may be used after a slot. An earlier release has `replayed` the log up to some slot.
+    /// Checks that the state may be used after a slot. An earlier release may have `replayed` the log up to some slot.
     ///
     /// # Errors
     /// Why it may not.

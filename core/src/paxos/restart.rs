@@ -114,7 +114,7 @@ impl Restart {
         match step {
             RecoveryStatus::Ignored | RecoveryStatus::More => Ok(false),
             RecoveryStatus::Recovered => {
-                service.definition.replayed = self.replays.below;
+                service.definition.replayed = self.replays.below();
                 Ok(true)
             }
             RecoveryStatus::Refused(refusal) => Err(HaltReason::Refused(refusal)),

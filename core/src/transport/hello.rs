@@ -9,6 +9,8 @@
 //!
 //! Since version 2, [`Journals`](super::Journals) follow immediately in both directions. Version 1 is refused: its
 //! nodes do not identify their journal, so a reformatted one would go undetected.
+//!
+//! Version 3 has the same bytes. It states that the sender keeps refused commands refused, as releases do since 0.1.3.
 
 use super::Refused;
 use crate::checksum::xxh3_64_with_seed;
@@ -19,7 +21,7 @@ use alloc::vec::Vec;
 /// Length of a hello in bytes.
 pub const HELLO: usize = 48;
 /// The newest version of the transport that this build supports.
-pub const VERSION: u16 = 2;
+pub const VERSION: u16 = 3;
 /// The oldest version of the transport that this build supports.
 pub const OLDEST: u16 = 2;
 
@@ -128,7 +130,7 @@ mod tests {
     fn a_hello_is_decoded_unchanged_and_its_layout_is_pinned() {
         let bytes = bytes(&hello());
         assert_eq!(bytes.len(), HELLO);
-        assert_eq!(bytes[..16], *b"SEEDFAST\x02\x00\x02\x00\x01\x02\x00\x00");
+        assert_eq!(bytes[..16], *b"SEEDFAST\x03\x00\x02\x00\x01\x02\x00\x00");
         assert_eq!(bytes[16..24], [4, 3, 2, 1, 0, 0, 0, 0]);
         assert_eq!(bytes[32..40], [0, 0, 16, 0, 0, 0, 0, 0]);
         assert_eq!(Hello::decode(&bytes), Ok(hello()));
@@ -155,8 +157,8 @@ mod tests {
             (Hello { cluster: ClusterId(9), ..theirs }, Refused::Cluster(ClusterId(9))),
             (Hello { to: NodeId(7), ..theirs }, Refused::Node { expected: NodeId(1), found: NodeId(7) }),
             (Hello { from: NodeId(7), ..theirs }, Refused::Node { expected: NodeId(2), found: NodeId(7) }),
-            (Hello { versions: (9, 5), ..theirs }, Refused::Version { theirs: (5, 9), ours: (2, 2) }),
-            (Hello { versions: (1, 1), ..theirs }, Refused::Version { theirs: (1, 1), ours: (2, 2) }),
+            (Hello { versions: (9, 5), ..theirs }, Refused::Version { theirs: (5, 9), ours: (2, 3) }),
+            (Hello { versions: (1, 1), ..theirs }, Refused::Version { theirs: (1, 1), ours: (2, 3) }),
         ];
         for (theirs, why) in cases {
             assert_eq!(mine.agree(&theirs), Err(why));
@@ -169,5 +171,6 @@ mod tests {
         let theirs = Hello { from: mine.to, to: mine.from, versions: (VERSION + 1, OLDEST), ..mine };
         assert_eq!(mine.agree(&theirs), Ok(VERSION));
         assert_eq!(theirs.agree(&mine), Ok(VERSION));
+        assert_eq!(mine.agree(&Hello { versions: (2, 2), ..theirs }), Ok(2));
     }
 }

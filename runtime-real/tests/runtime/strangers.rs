@@ -95,8 +95,8 @@ fn a_connection_that_is_not_from_a_peer_is_refused_with_the_right_reason() {
             Refused::Node { expected: NodeId(0), found: NodeId(9) },
         ),
         (encoded(&Hello { from: NodeId(8), ..hello() }), Refused::NotAMember(NodeId(8))),
-        (encoded(&Hello { versions: (9, 7), ..hello() }), Refused::Version { theirs: (7, 9), ours: (2, 2) }),
-        (encoded(&Hello { versions: (1, 1), ..hello() }), Refused::Version { theirs: (1, 1), ours: (2, 2) }),
+        (encoded(&Hello { versions: (9, 7), ..hello() }), Refused::Version { theirs: (7, 9), ours: (2, 3) }),
+        (encoded(&Hello { versions: (1, 1), ..hello() }), Refused::Version { theirs: (1, 1), ours: (2, 3) }),
         (torn, Refused::Damaged),
         ([encoded(&hello()), damaged].concat(), Refused::Damaged),
         (

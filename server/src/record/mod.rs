@@ -19,6 +19,7 @@ pub(crate) use renew::again;
 use renew::{Renewal, is_again, is_worth};
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::Config;
+use seedfast_core::paxos::wire::newest_of;
 use seedfast_core::process::Room;
 use seedfast_core::recording::{Recorder, RecordingEnd};
 use seedfast_core::runtime::drive::{DriveEnd, Tap};
@@ -164,8 +165,8 @@ impl RecordedReplica {
     }
 }
 
-impl Process for RecordedReplica {
-    fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
+impl RecordedReplica {
+    fn recorded_turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
         let (is_last, earlier) = (matches!(input, Input::EndOfBurst), out.outputs().len());
         self.recorder.iter_mut().for_each(|recorder| recorder.input(now, &input));
         self.shared.turn(now, input, out);
@@ -182,6 +183,20 @@ impl Process for RecordedReplica {
                 self.over = true;
                 self.full.set(is_worth(end, self.shared.began()));
             }
+        }
+    }
+}
+
+impl Process for RecordedReplica {
+    fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        let sender = match &input {
+            Input::Receive { from, frame, .. } => Some((*from, newest_of(frame))),
+            _ => None,
+        };
+        self.recorded_turn(now, input, out);
+        // This is not recorded, because a replay has no transport.
+        if let Some((peer, newest)) = sender {
+            self.shared.check_peer(peer, newest, out);
         }
     }
 

@@ -77,7 +77,7 @@ async fn handshake<R: Runtime>(
         let _ = before(shared, deadline, poll_fn(|cx| stream.poll_flush(cx))).await;
         return Some(Err(why));
     }
-    let older = shared.state.borrow_mut().assign_peer(id, from);
+    let older = shared.state.borrow_mut().assign_peer(id, from, theirs.versions.0);
     older.into_iter().for_each(Task::cancel);
     Some(Ok(from))
 }

@@ -152,6 +152,11 @@ impl<R: Runtime> MeshView<R> {
         self.0.state.borrow().peer(node)?.contact.announced.clone()
     }
 
+    /// The newest version of the transport that a peer stated on its last stream to this node.
+    pub fn transport_version(&self, node: NodeId) -> Option<u16> {
+        self.0.state.borrow().peer(node)?.contact.version
+    }
+
     /// The nodes that have reported another journal for this node.
     pub fn objectors(&self) -> PeerSet {
         self.0.state.borrow().objectors

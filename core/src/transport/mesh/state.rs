@@ -74,6 +74,8 @@ pub(super) struct PeerContact {
     pub(super) is_reached: bool,
     /// Whether the peer last connected with a replacement journal.
     pub(super) is_replacement: bool,
+    /// The newest version of the transport that the peer stated on its last stream.
+    pub(super) version: Option<u16>,
 }
 
 /// The state of the stream to a peer.
@@ -203,13 +205,14 @@ impl<R: Runtime> MeshState<R> {
 
     /// Assigns the stream `id` to this peer and removes the peer's earlier incoming streams. Returns the tasks to
     /// cancel.
-    pub(super) fn assign_peer(&mut self, id: u64, from: NodeId) -> Vec<R::Task> {
+    pub(super) fn assign_peer(&mut self, id: u64, from: NodeId, version: u16) -> Vec<R::Task> {
         let older = self.remove_arrivals(|arrival| arrival.from == Some(from) && arrival.id != id);
         if let Some(arrival) = self.arrival(id) {
             arrival.from = Some(from);
         }
         if let Some(peer) = self.peer_mut(from) {
             peer.admitted = true;
+            peer.contact.version = Some(version);
             if let Some(sender) = peer.sender.take() {
                 sender.wake();
             }

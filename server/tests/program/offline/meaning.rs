@@ -2,16 +2,21 @@
 
 use super::unknown::{ONCE, batch, snapshot, written_to};
 use crate::common::{Cluster, ask, assert_contains, command, contents, encoded, wait_until};
-use seedfast_core::Geometry;
 use seedfast_core::checksum::xxh3_64;
 use seedfast_core::codec::Write;
-use seedfast_core::journal::{ExpectedOwner, Identity, RecordKind, survey};
+use seedfast_core::journal::{DeviceOrigin, ExpectedOwner, Identity, RecordKind, survey};
 use seedfast_core::machine::ChunkedMachine;
+use seedfast_core::paxos::wire::{Address, Message, PreVote};
+use seedfast_core::paxos::{Ballot, Slot};
+use seedfast_core::transport::{Hello, JournalId, Journals, Seal};
+use seedfast_core::{Geometry, NodeId, Outbox};
 use seedfast_kv::{Command, Store};
 use seedfast_server::launcher::http_get;
 use seedfast_testkit::device::MemoryDevice;
 use seedfast_testkit::journal::JournalHost;
 use std::fs;
+use std::io::Write as _;
+use std::net::TcpStream;
 
 const SET: Command<'_> = Command::set(b"k", b"v");
 
@@ -23,32 +28,44 @@ fn log(cluster: &Cluster, index: usize, slots: &[(Command<'_>, Option<u8>)]) {
 
 /// Does the same from the slot `first` on, as another run of an earlier release.
 fn log_from(first: u64, cluster: &Cluster, index: usize, slots: &[(Command<'_>, Option<u8>)]) {
-    let path = format!("{}/journal", cluster.nodes[index].data);
-    let bytes = fs::read(&path).expect("it was formatted");
-    let geometry = Geometry::disk(bytes.len() as u64);
-    let Identity { cluster, group, node, .. } =
-        survey::metadata(&bytes, &[], &geometry).expect("a journal").identity;
-    let mut host = JournalHost::new(MemoryDevice { bytes, ..MemoryDevice::blank(geometry) });
-    let mut journal = host.recover_as(ExpectedOwner { cluster, group, node }).expect("it is new").journal;
-    for (slot, (command, version)) in (first..).zip(slots) {
+    let id = identity(cluster, index).cluster;
+    let value = |(command, version): &(Command<'_>, Option<u8>)| {
         let mut settings = Vec::new();
         if let Some(version) = version {
-            settings.u128(cluster.0);
+            settings.u128(id.0);
             settings.u8(*version);
             [1_024, 64, 1 << 20].into_iter().for_each(|limit| settings.u32(limit));
             settings.block(&[]);
         }
-        let value = batch(ONCE, &encoded(command), &settings);
+        batch(ONCE, &encoded(command), &settings)
+    };
+    log_values(first, cluster, index, &slots.iter().map(value).collect::<Vec<_>>());
+}
+
+fn identity(cluster: &Cluster, index: usize) -> Identity {
+    let bytes = fs::read(format!("{}/journal", cluster.nodes[index].data)).expect("it was formatted");
+    survey::metadata(&bytes, &[], &Geometry::disk(bytes.len() as u64)).expect("a journal").identity
+}
+
+/// Writes encoded values from the slot `first` on, as one run of an earlier release.
+fn log_values(first: u64, cluster: &Cluster, index: usize, values: &[Vec<u8>]) {
+    let path = format!("{}/journal", cluster.nodes[index].data);
+    let bytes = fs::read(&path).expect("it was formatted");
+    let geometry = Geometry::disk(bytes.len() as u64);
+    let Identity { cluster, group, node, .. } = identity(cluster, index);
+    let mut host = JournalHost::new(MemoryDevice { bytes, ..MemoryDevice::blank(geometry) });
+    let mut journal = host.recover_as(ExpectedOwner { cluster, group, node }).expect("it is new").journal;
+    for (slot, value) in (first..).zip(values) {
         journal.append(
             RecordKind::Vote,
             slot,
             0x101,
             0,
-            &[&xxh3_64(&value).to_le_bytes(), &value],
+            &[&xxh3_64(value).to_le_bytes(), value],
             &mut host.out,
         );
     }
-    journal.commit(first + slots.len() as u64, false, &mut host.out).expect("there is room");
+    journal.commit(first + values.len() as u64, false, &mut host.out).expect("there is room");
     host.settle(&mut journal);
     journal.rest(&mut host.out);
     host.settle(&mut journal);
@@ -109,6 +126,57 @@ fn a_command_that_an_earlier_release_may_have_executed_stops_every_tool() {
     log(&restarted, 0, &[(SET, Some(2)), (Command::Flush, None)]);
     log_from(2, &restarted, 0, &[(SET, None)]);
     is_stopped_by_slot_1(&restarted);
+}
+
+/// A follower may have run 0.1.2 when it got the flush, and then have led.
+#[test]
+fn a_refused_flush_is_ambiguous_once_a_later_leader_has_accepted_a_command() {
+    let [flush, set] = [Command::Flush, SET].map(|command| batch(ONCE, &encoded(&command), &[]));
+    // The first slot of a leader has a time and no commands.
+    let barrier = vec![0; 12];
+    let after_a_restart = |values: [&Vec<u8>; 3]| {
+        let cluster = Cluster::formatted_with(1, &["--compatible", "2"]);
+        log(&cluster, 0, &[(SET, Some(2))]);
+        log_values(1, &cluster, 0, &values.map(Vec::clone));
+        cluster
+    };
+    is_stopped_by_slot_1(&after_a_restart([&flush, &barrier, &set]));
+    for values in [[&flush, &set, &barrier], [&barrier, &flush, &set]] {
+        command("verify {}", &[&after_a_restart(values).nodes[0].data]).ended(0).with("of a later version");
+    }
+    let never_restarted = Cluster::formatted_with(1, &["--compatible", "2"]);
+    log_values(0, &never_restarted, 0, &[set.clone(), flush, barrier, set]);
+    command("verify {}", &[&never_restarted.nodes[0].data]).ended(0).with("of a later version");
+}
+
+/// Connects to replica 1 as replica `from` with the newest versions of a release, and sends one frame.
+fn connect_as(cluster: &Cluster, from: NodeId, transport: u16, newest: u8) -> TcpStream {
+    let Identity { cluster: id, group, node, .. } = identity(cluster, 0);
+    let mut bytes = Vec::new();
+    Hello { versions: (transport, 2), ..Hello::new(id, from, node, 1 << 20) }.encode(&mut bytes);
+    let own = JournalId { serial: 7, origin: DeviceOrigin::Founding };
+    Journals { own, recorded: None, is_removed: false }.encode(&mut bytes);
+    let message = Message::PreVote(PreVote { ballot: Ballot(0x200 | u64::from(from.0)), decided: Slot(2) });
+    let address = Address { cluster: id, group, epoch: 0 };
+    let frame = message.encode_as(&address, from, newest, &mut Outbox::new(false));
+    Seal::new(id, from).encode(message.kind(), group, &frame, &mut bytes);
+    let mut stream = TcpStream::connect(("127.0.0.1", cluster.nodes[0].peers)).expect("it listens");
+    stream.write_all(&bytes).expect("it reads");
+    stream
+}
+
+#[test]
+fn a_replica_that_refused_a_flush_stops_beside_a_peer_that_executes_it() {
+    let mut cluster = Cluster::formatted_with(4, &["--compatible", "2"]);
+    log(&cluster, 0, &[(SET, Some(2)), (Command::Flush, None)]);
+    cluster.serve(0);
+    cluster.wait_for_log(0, "stays refused");
+    // Release 0.1.1 and this one refuse the flush too.
+    let _agreeing = [connect_as(&cluster, NodeId(2), 2, 2), connect_as(&cluster, NodeId(3), 3, 3)];
+    wait_until("two peers", || cluster.info(0).contains("peers_connected:2"));
+    let _executing = connect_as(&cluster, NodeId(4), 2, 3);
+    cluster.wait_for_log(0, "slot 1 has a command that was refused, and that replica 4 executes");
+    assert_eq!(cluster.exit_code(0), Some(3));
 }
 
 #[track_caller]
