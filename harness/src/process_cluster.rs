@@ -9,6 +9,7 @@ use crate::warnings::{FAULTS, WarningPolicy, idle_faults};
 use seedfast_boundary::{Geometry, Incarnation, Instant, NodeId, ObservationKind, PeerSet, Process};
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::scope::ExplorationScope;
+use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::strike::PlannedStrike;
 use seedfast_sim::{Formatted, Plan, Scenario, Scene, Schedule, Seen, Violation};
 use std::collections::BTreeMap;
@@ -176,7 +177,7 @@ impl Scenario for ProcessCluster {
         let workload = self.settings.iter().map(|(name, range)| {
             ((*name).to_owned(), draws.of(&format!("setting {name}")).between(*range.start(), *range.end()))
         });
-        Plan { workload: workload.chain([(OWN_DRAWS.to_owned(), 1)]).collect(), schedule }
+        Plan { workload: workload.chain([(OWN_DRAWS.to_owned(), 1)]).collect_map(), schedule }
     }
 
     fn exploration_scope(&self, seed: u64) -> ExplorationScope {
@@ -187,7 +188,7 @@ impl Scenario for ProcessCluster {
 
     fn calm(&self) -> BTreeMap<String, u64> {
         let settings = self.settings.iter().map(|(name, range)| ((*name).to_owned(), *range.start()));
-        settings.chain([(OWN_DRAWS.to_owned(), 1)]).collect()
+        settings.chain([(OWN_DRAWS.to_owned(), 1)]).collect_map()
     }
 
     fn scene(&self, plan: &Plan, _seed: u64) -> Result<Box<dyn Scene>, String> {

@@ -1,24 +1,62 @@
-//! A sort for code in which no run spends its time.
+//! Sorting for code in which no run spends its time.
 //!
-//! The standard library's is compiled anew for each closure, to about 5 KB of optimised code. Sorts are the largest
-//! generic code in the command.
+//! The standard library's sort is compiled anew for each closure, to about 5 KB of optimised code, and so for each
+//! `collect` into a `BTreeMap` or `BTreeSet`. Sorts are the largest generic code in the command.
 
 use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Sorts with code that all callers share.
 pub trait SharedSort<T> {
-    /// Gives the order of `sort_by_key`: items with equal keys keep theirs.
-    fn shared_sort_by_key<K: Ord>(&mut self, key: impl Fn(&T) -> K);
+    /// Gives the order of `sort_by`: equal items keep theirs.
+    fn shared_sort_by(&mut self, compare: impl Fn(&T, &T) -> Ordering);
+
+    /// Gives the order of `sort_by_key`.
+    fn shared_sort_by_key<K: Ord>(&mut self, key: impl Fn(&T) -> K) {
+        self.shared_sort_by(|left, right| key(left).cmp(&key(right)));
+    }
+
+    /// Gives the order of `sort`.
+    fn shared_sort(&mut self)
+    where
+        T: Ord,
+    {
+        self.shared_sort_by(T::cmp);
+    }
 }
 
 impl<T> SharedSort<T> for [T] {
-    fn shared_sort_by_key<K: Ord>(&mut self, key: impl Fn(&T) -> K) {
-        let swaps = sorting_swaps(self.len(), &|left, right| key(&self[left]).cmp(&key(&self[right])));
-        for (left, right) in swaps {
+    fn shared_sort_by(&mut self, compare: impl Fn(&T, &T) -> Ordering) {
+        for (left, right) in sorting_swaps(self.len(), &|left, right| compare(&self[left], &self[right])) {
             self.swap(left, right);
         }
     }
 }
+
+/// Collects into a tree by inserting, which needs no sort. The result is that of `collect`.
+pub trait CollectTree: Iterator + Sized {
+    /// Collects the items into a set.
+    fn collect_set(self) -> BTreeSet<Self::Item>
+    where
+        Self::Item: Ord,
+    {
+        let mut set = BTreeSet::new();
+        set.extend(self);
+        set
+    }
+
+    /// Collects the pairs into a map. Of equal keys, the last one has its value stored.
+    fn collect_map<K: Ord, V>(self) -> BTreeMap<K, V>
+    where
+        Self: Iterator<Item = (K, V)>,
+    {
+        let mut map = BTreeMap::new();
+        map.extend(self);
+        map
+    }
+}
+
+impl<I: Iterator> CollectTree for I {}
 
 /// Returns the swaps that sort `length` items, which `compare` gets by their indices.
 #[inline(never)]
@@ -41,7 +79,14 @@ fn sorting_swaps(length: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> V
 
 #[cfg(test)]
 mod tests {
-    use super::SharedSort;
+    use super::{CollectTree, SharedSort};
+
+    #[test]
+    fn trees_equal_those_of_collect() {
+        let pairs = [(2, 'a'), (1, 'b'), (2, 'c'), (1, 'b')].into_iter();
+        assert_eq!(pairs.clone().collect_map(), pairs.clone().collect());
+        assert_eq!(pairs.clone().collect_set(), pairs.collect());
+    }
 
     #[test]
     fn every_short_list_gets_the_order_of_the_standard_sort() {

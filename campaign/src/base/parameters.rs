@@ -3,6 +3,7 @@
 
 use crate::base::text::shell_word;
 use crate::base::user_error::UserError;
+use seedfast_sim::sorting::CollectTree;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
@@ -49,7 +50,7 @@ fn assignment(text: &str) -> Result<(String, String), &'static str> {
 /// Splits the name of a scenario into the path of its file and the values.
 pub(crate) fn split(name: &str) -> (&str, BTreeMap<&str, &str>) {
     let mut parts = name.split(FLAG);
-    (parts.next().unwrap_or(name), parts.filter_map(|part| part.split_once('=')).collect())
+    (parts.next().unwrap_or(name), parts.filter_map(|part| part.split_once('=')).collect_map())
 }
 
 pub(crate) fn join(path: &str, values: &BTreeMap<&str, &str>) -> String {
@@ -59,7 +60,7 @@ pub(crate) fn join(path: &str, values: &BTreeMap<&str, &str>) -> String {
 /// Returns a name with its parameters, but without their values.
 pub(crate) fn redacted(name: &str) -> String {
     let (path, values) = split(name);
-    join(path, &values.into_keys().map(|name| (name, REDACTED)).collect())
+    join(path, &values.into_keys().map(|name| (name, REDACTED)).collect_map())
 }
 
 /// Fails if a value is missing because it was [`redacted`].

@@ -1,5 +1,6 @@
 //! The values of secrets and `.env` files that this process has read, which no bundle or report may contain.
 
+use seedfast_sim::sorting::SharedSort;
 use serde::ser::Error;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
@@ -119,7 +120,7 @@ pub(crate) fn mask(text: &str) -> String {
         // Paths and other settings often begin as an innocent text does.
         places.extend(pieces(text, value, *secrecy == Secrecy::Credential && !value.starts_with('/')));
     }
-    places.sort_by_key(|place| place.start);
+    places.shared_sort_by_key(|place| place.start);
     let mut masked = String::new();
     let mut reached = 0;
     for place in places {

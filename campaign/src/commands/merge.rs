@@ -123,7 +123,7 @@ fn add_reports(merged: &mut Merged, console: &mut Console<'_>) {
             unreached.map(|(name, meaning)| Probe { name: names::kept(name), meaning: names::kept(meaning) }),
         );
     }
-    findings.unreached.sort_unstable();
+    findings.unreached.shared_sort();
     findings.unreached.dedup();
 }
 
@@ -137,7 +137,7 @@ fn parts(directories: &[PathBuf]) -> Result<Vec<CampaignPart>, UserError> {
         }
         let mut below: Vec<PathBuf> =
             fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
-        below.sort();
+        below.shared_sort();
         let before = parts.len();
         for directory in below {
             if let Some(kept) = SavedCampaign::read(&directory)? {
@@ -152,7 +152,7 @@ fn parts(directories: &[PathBuf]) -> Result<Vec<CampaignPart>, UserError> {
             )));
         }
     }
-    parts.sort_by(|a, b| key(&a.kept).cmp(&key(&b.kept)).then_with(|| a.directory.cmp(&b.directory)));
+    parts.shared_sort_by(|a, b| key(&a.kept).cmp(&key(&b.kept)).then_with(|| a.directory.cmp(&b.directory)));
     Ok(parts)
 }
 

@@ -120,6 +120,7 @@ impl Sums {
 /// Serialises signatures as a list, because each of them contains its own key.
 mod listed {
     use super::{Signature, Signatures};
+    use seedfast_sim::sorting::CollectTree;
     use serde::{Deserialize, Deserializer, Serializer};
 
     pub(super) fn serialize<S: Serializer>(signatures: &Signatures, to: S) -> Result<S::Ok, S::Error> {
@@ -129,7 +130,7 @@ mod listed {
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Signatures, D::Error> {
         let list = Vec::<Signature>::deserialize(from)?;
         let keyed = list.into_iter().map(|one| (one.quickest.key(), one));
-        Ok(keyed.collect())
+        Ok(keyed.collect_map())
     }
 }
 
@@ -186,7 +187,7 @@ impl Findings {
     pub fn with_unreached(mut self, scenarios: &[&'static dyn Scenario]) -> Self {
         let mut missing: Vec<_> = scenarios.iter().flat_map(|scenario| scenario.probes()).collect();
         missing.retain(|probe| !self.total.probes.contains_key(probe.name));
-        missing.sort_unstable();
+        missing.shared_sort();
         missing.dedup();
         self.unreached = missing;
         self

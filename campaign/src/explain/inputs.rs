@@ -4,6 +4,7 @@
 use super::seconds;
 use crate::run::events;
 use seedfast_sim::Scenario;
+use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::trace::EventKind;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -48,7 +49,7 @@ pub(crate) fn check(scenario: &dyn Scenario, directory: &Path) -> Option<String>
     let inputs = Some(scenario.executor()?.inputs()).filter(|inputs| !inputs.is_empty())?;
     let built = std::env::current_exe().and_then(|path| path.metadata()?.modified()).ok()?;
     let record: InputRecord =
-        (built, inputs.into_iter().map(|(name, bytes)| (name, XxHash3_128::oneshot(&bytes))).collect());
+        (built, inputs.into_iter().map(|(name, bytes)| (name, XxHash3_128::oneshot(&bytes))).collect_map());
     let path = directory.join("inputs.json");
     let former =
         std::fs::read(&path).ok().and_then(|bytes| serde_json::from_slice::<InputRecord>(&bytes).ok());

@@ -76,6 +76,6 @@ pub(super) fn waiting(explanation: &Explanation, most: usize) -> Vec<String> {
             lines.push((order, format!("{}: {}{others}{summary}", node.name, heading(thread))));
         }
     }
-    lines.sort();
+    lines.shared_sort();
     at_most(lines.into_iter().map(|(_, line)| line).collect(), most)
 }

@@ -7,6 +7,7 @@ use crate::options::commands::CampaignOptions;
 use crate::options::words::FromWords;
 use crate::options::{moment, nanoseconds, number};
 use seedfast_sim::scope::{DeviationKind, ExplorationScope};
+use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::{Fault, Nanos, Scenario};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -98,7 +99,7 @@ impl ExploreArgs {
         let bounds = ExplorationBounds {
             bound: self.bound,
             seed: self.seed,
-            deviations: kinds.iter().copied().collect(),
+            deviations: kinds.iter().copied().collect_set(),
             from: nanos(self.from, scope.window.start),
             until: nanos(self.until, scope.window.end),
             ends_when_idle: scope.ends_when_idle,

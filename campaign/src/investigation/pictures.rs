@@ -12,6 +12,7 @@ use crate::show::{self, Drawing};
 use crate::store::bundle::Bundle;
 use crate::store::scenarios;
 use seedfast_sim::Scenario;
+use seedfast_sim::sorting::CollectTree;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -62,7 +63,7 @@ impl Illustrator<'_> {
             };
             (failure.bundle.plan_hash.clone(), drawing)
         });
-        CampaignPictures { failures: failures.collect(), sample: wants_sample.then(|| self.sample()) }
+        CampaignPictures { failures: failures.collect_map(), sample: wants_sample.then(|| self.sample()) }
     }
 
     fn failure(&self, failure: &FailedSeed, found: &Investigations) -> Result<Drawing, UserError> {

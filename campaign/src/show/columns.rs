@@ -4,6 +4,7 @@
 use super::messages::Class;
 use super::picture::Picture;
 use super::record::WORLD;
+use seedfast_sim::sorting::CollectTree;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, HashMap};
 
@@ -60,7 +61,7 @@ pub(crate) fn encode(picture: &Picture, head: &Value) -> Value {
     });
     let kinds = kinds(picture);
     let classes: BTreeMap<Class, usize> =
-        kinds.keys().zip(0..).map(|(class, place)| (*class, place)).collect();
+        kinds.keys().zip(0..).map(|(class, place)| (*class, place)).collect_map();
     let all = &picture.messages;
     let due = |copy: usize| -> Vec<i64> {
         // Nanoseconds after the send; -1 if the message never arrives.

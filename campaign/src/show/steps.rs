@@ -5,6 +5,7 @@
 //! of observation, so the step of each kind is first derived from groups with equally many observations and lines. An
 //! observation without a matching step is shown unchanged.
 
+use seedfast_sim::sorting::CollectTree;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
@@ -54,7 +55,7 @@ pub(crate) fn explain(lines: &str, seen: &[RawObservation]) -> BTreeMap<u32, Exp
         };
         groups.iter().filter(|group| fits(*group)).count()
     };
-    let kinds: BTreeSet<u8> = seen.iter().map(|one| one.kind).collect();
+    let kinds: BTreeSet<u8> = seen.iter().map(|one| one.kind).collect_set();
     let silent = core::iter::once(None).chain(kinds.into_iter().map(Some)).max_by_key(|kind| lengths(*kind));
     let silent = silent.flatten();
     let mut known: HashMap<u8, String> = HashMap::new();

@@ -12,7 +12,7 @@ use crate::base::text::clipped;
 use crate::explain::faults::FaultCourse;
 use crate::explain::seconds;
 use seedfast_sim::Nanos;
-use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::sorting::{CollectTree, SharedSort};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of characters of a row's text.
@@ -88,7 +88,7 @@ impl Drawing {
         let picture = &self.picture;
         let sent = picture.messages.chunk_by(|one, next| one.sent == next.sent);
         let sent = sent.filter(|copies| copies[0].kind != Class::Close);
-        let sent = BTreeMap::from_iter(sent.map(|copies| (copies[0].sent as usize, copies)));
+        let sent = sent.map(|copies| (copies[0].sent as usize, copies)).collect_map();
         let mut rows = Vec::new();
         for (number, record) in picture.records.iter().enumerate() {
             let plain = |text: String, weight| ProtocolRow { text, weight, ..ProtocolRow::default() };
@@ -190,7 +190,7 @@ impl Drawing {
         let triggers = self.triggers(what);
         let mut lanes = triggers.iter().map(|head| records[*head as usize].lane);
         let last_node = lanes.find(|lane| *lane < self.picture.nodes).map(|lane| self.lane_name(lane));
-        let named = BTreeSet::from_iter(words(what).chain(last_node.as_deref()));
+        let named = words(what).chain(last_node.as_deref()).collect_set();
         let mut rows = self.rows();
         for row in &mut rows {
             row.is_principal = named.contains(row.who.as_str());
@@ -237,7 +237,7 @@ fn has_digit(word: &str) -> bool {
 }
 
 fn relevance(rows: &[ProtocolRow], what: &str) -> Vec<f64> {
-    let named = BTreeSet::from_iter(words(what));
+    let named = words(what).collect_set();
     let slot = slots(what).map(|(first, _)| first);
     let mut mentions = BTreeMap::<&str, BTreeSet<usize>>::new();
     for (index, row) in rows.iter().enumerate() {
@@ -278,7 +278,7 @@ fn relevance(rows: &[ProtocolRow], what: &str) -> Vec<f64> {
 
 fn select(rows: &[ProtocolRow], scores: Vec<f64>, most: usize) -> BTreeSet<usize> {
     let mut candidates = Vec::from_iter(scores.into_iter().zip(0..));
-    candidates.sort_by(|one, other| other.0.total_cmp(&one.0));
+    candidates.shared_sort_by(|one, other| other.0.total_cmp(&one.0));
     // Each selection passes over all candidates, and a long run has tens of thousands.
     candidates.truncate(50 * most);
 

@@ -1,5 +1,6 @@
 //! Generates plans with fewer nodes and fewer clients.
 
+use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{Fault, Plan, Schedule};
 
 /// The largest cluster for which the removal of every pair of nodes is tried.
@@ -56,7 +57,7 @@ pub(crate) fn without_clients(plan: &Plan) -> Vec<Plan> {
     let Schedule { nodes, clients, .. } = plan.schedule;
     let mut counts = vec![0, 1, 2, clients / 2, clients.saturating_sub(1)];
     counts.retain(|fewer| *fewer < clients);
-    counts.sort_unstable();
+    counts.shared_sort();
     counts.dedup();
     let smaller = |fewer| {
         let mut plan = plan.clone();

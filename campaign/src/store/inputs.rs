@@ -3,6 +3,7 @@
 use crate::store::machine::MachineRecord;
 use crate::store::scenario_files;
 use seedfast_sim::Scenario;
+use seedfast_sim::sorting::CollectTree;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
@@ -60,7 +61,7 @@ impl ScenarioInputs {
             .images
             .iter()
             .map(|(name, digest)| (format!("the image {name}"), digest.replace("sha256:", "")));
-        self.sources.clone().into_iter().chain(self.code.clone()).chain(images).collect()
+        self.sources.clone().into_iter().chain(self.code.clone()).chain(images).collect_map()
     }
 
     /// Names each file in which these saved inputs differ from those of the scenario.
@@ -80,7 +81,7 @@ impl ScenarioInputs {
 
 /// Names each file that is not the same on both sides.
 pub(crate) fn differences(there: &FileHashes, here: &FileHashes) -> Vec<String> {
-    let paths: BTreeSet<&String> = there.keys().chain(here.keys()).collect();
+    let paths: BTreeSet<&String> = there.keys().chain(here.keys()).collect_set();
     let describe = |path: &String| {
         let [there, here] = [there, here].map(|side| side.get(path).map_or("absent", String::as_str));
         (there != here).then(|| format!("{path} {there:.12} there, {here:.12} here"))

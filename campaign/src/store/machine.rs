@@ -4,6 +4,7 @@ use crate::base::text::count;
 use crate::run::executor::MachineReads;
 use crate::store::inputs::{hash, hash_of_file};
 use seedfast_sim::PlanExecutor;
+use seedfast_sim::sorting::{CollectTree, SharedSort};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -36,7 +37,7 @@ impl MachineRecord {
     /// Describes what was read as it is on this machine.
     pub(crate) fn of(executor: &dyn PlanExecutor, reads: &MachineReads) -> Self {
         let table = |paths: &BTreeSet<String>, describer: PathDescriber| {
-            paths.iter().map(|path| (path.clone(), describe(executor, path, describer))).collect()
+            paths.iter().map(|path| (path.clone(), describe(executor, path, describer))).collect_map()
         };
         MachineRecord {
             processor: processor(),
@@ -77,7 +78,7 @@ fn listing(path: &Path) -> Option<String> {
         Vec::from_iter(path.read_dir().ok()?.flatten().map(|entry| entry.file_name().into_encoded_bytes()));
     // Nodes do not see it.
     names.retain(|name| name != b"seedfast-failures");
-    names.sort();
+    names.shared_sort();
     Some(format!("{} ({:.DIGITS$})", count(names.len() as u64, "name"), hash(&names.join(&0))))
 }
 

@@ -4,6 +4,7 @@
 //! needs. Bisection would therefore go astray. Instead a step function is fitted to all samples, by penalised maximum
 //! likelihood, and the next samples are taken where it rises.
 
+use seedfast_sim::sorting::SharedSort;
 use std::collections::BTreeMap;
 
 /// The log-likelihood that a step has to gain. Noise seldom gains as much.
@@ -81,7 +82,7 @@ impl FailureCurve {
             rises.push(Rise { from, to, likeliest: (positions[step - 1], positions[step]), before, after });
         }
         let height = |rise: &Rise| rise.after.probability() - rise.before.probability();
-        rises.sort_by(|a, b| height(b).total_cmp(&height(a)));
+        rises.shared_sort_by(|a, b| height(b).total_cmp(&height(a)));
         rises.truncate(MOST_RISES);
         rises
     }

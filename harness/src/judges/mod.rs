@@ -15,6 +15,7 @@ pub use run::LogJudge;
 pub use selector::{KeyScope, LineRule, LineSelector};
 
 use seedfast_boundary::{Incarnation, Instant, NodeId};
+use seedfast_sim::sorting::CollectTree;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -112,7 +113,7 @@ impl RunLog {
 
     /// Returns the texts behind `marker` in all lines that contain it.
     pub fn values(&self, marker: &str) -> BTreeSet<&str> {
-        let values: BTreeSet<&str> = self.lines.iter().filter_map(|line| line.after(marker)).collect();
+        let values: BTreeSet<&str> = self.lines.iter().filter_map(|line| line.after(marker)).collect_set();
         self.markers.lock().push((marker.to_owned(), !values.is_empty()));
         values
     }

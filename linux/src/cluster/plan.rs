@@ -17,6 +17,7 @@ use crate::platform::{FileContents, Launch, ProgramMain};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{Draws, MILLI};
 use seedfast_sim::scope::ExplorationScope;
+use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::{Nanos, Plan, PlanExecutor, Probe, Scenario, Scene};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -79,7 +80,7 @@ impl Cluster {
             .chain(self.programs.iter().map(|program| (instances_key(program), 1..=program.instances.into())))
             .chain(self.workload_numbers().map(|(name, most)| (name, 1..=most)))
             .chain((openings > 0).then(|| (OPENING.to_owned(), 0..=openings)))
-            .collect()
+            .collect_map()
     }
 
     /// Checks the names of the programs, and the number of their instances.
@@ -374,7 +375,7 @@ impl Scenario for Cluster {
 
     fn calm(&self) -> BTreeMap<String, u64> {
         let mut calm: BTreeMap<_, _> =
-            self.ranges().into_iter().map(|(name, range)| (name, *range.start())).collect();
+            self.ranges().into_iter().map(|(name, range)| (name, *range.start())).collect_map();
         calm.insert(RESTART.to_owned(), 100);
         calm.extend(self.outer.iter().flat_map(|outer| outer.scenario.calm()));
         calm

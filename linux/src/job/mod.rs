@@ -21,6 +21,7 @@ use seedfast_boundary::Instant;
 use seedfast_campaign::{CoreFiles, executor};
 use seedfast_sim::draw::Branch;
 use seedfast_sim::explanation::{Explanation, ExplanationRequest};
+use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::trace::{NoTrace, TraceSink};
 use seedfast_sim::{Broken, Outcome, Plan, PlanExecutor, RunOutput, RunRequest, Violation};
 use std::sync::PoisonError;
@@ -75,7 +76,7 @@ impl Cluster {
                 .effects
                 .iter()
                 .map(|(name, count)| (seedfast_campaign::names::kept(name), *count))
-                .collect(),
+                .collect_map(),
             probes: response.probes,
             evidence: response.evidence,
         };

@@ -20,6 +20,7 @@ use crate::platform::sys_status::{OrExhausted, abandon_after_panic, job_status};
 use seedfast_boundary::Instant;
 use seedfast_campaign::execute::refusing_on_panic;
 use seedfast_campaign::executor::MachineReads;
+use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::trace::TraceSink;
 use seedfast_sim::{Broken, Plan, RunOutput, RunRequest, Scene, World};
 use std::cell::RefCell;
@@ -286,7 +287,7 @@ impl Cluster {
             }),
             trace_hash: outcome.trace_hash,
             counts: [outcome.trace_bytes, outcome.events, outcome.delivered, outcome.sim_nanos],
-            effects: outcome.effects.into_iter().map(|(name, count)| (name.to_owned(), count)).collect(),
+            effects: outcome.effects.into_iter().map(|(name, count)| (name.to_owned(), count)).collect_map(),
             probes: outcome.probes,
             evidence: outcome.evidence,
             losses_beyond_ext4: state.findings.losses_beyond_ext4.take(),

@@ -9,6 +9,7 @@ pub(crate) use sentences::EndpointNames;
 use crate::base::duration::approximate;
 use crate::run::events;
 use seedfast_sim::deviation::Deviation;
+use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::strike::{FileFault, PlannedStrike, StrikeEffect};
 use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
 use seedfast_sim::{Fault, Loss, Nanos, Schedule, Timed};
@@ -144,8 +145,7 @@ fn supersede(earlier: &mut [StruckFault], next: &StruckFault) {
 /// Returns the faults that struck in a run, in their order.
 pub(crate) fn struck(schedule: &Schedule, trace: &[u8], names: &EndpointNames) -> Vec<StruckFault> {
     // An executor may take faults out of the plan, so the numbers in the trace are not always those of the plan.
-    let planned =
-        BTreeMap::from_iter(schedule.faults.iter().map(|timed| (timed.fault.to_string(), &timed.fault)));
+    let planned = schedule.faults.iter().map(|timed| (timed.fault.to_string(), &timed.fault)).collect_map();
     let strikes = Vec::from_iter(schedule.faults.iter().filter_map(|timed| PlannedStrike::of(&timed.fault)));
     let mut all: Vec<StruckFault> = Vec::new();
     let mut armed = BTreeMap::new();

@@ -24,6 +24,7 @@ use super::{HEADING_LINES, at_most, section};
 use relevance::Relevance;
 use rows::StoryRows;
 use seedfast_sim::explanation::Explanation;
+use seedfast_sim::sorting::{CollectTree, SharedSort};
 use std::collections::BTreeSet;
 use steps::RunSteps;
 
@@ -97,7 +98,7 @@ impl<'a> FailureStory<'a> {
         let mut context = 0;
         for left in (1..=CANDIDATES).rev() {
             candidates.retain(|(score, _)| *score >= relevance::LEAST);
-            candidates.sort_by(|(one, _), (other, _)| other.total_cmp(one));
+            candidates.shared_sort_by(|(one, _), (other, _)| other.total_cmp(one));
             candidates.truncate(left);
             if candidates.is_empty() || (self.relevance.is_followed && context >= CONTEXT_STEPS) {
                 break;
@@ -105,7 +106,7 @@ impl<'a> FailureStory<'a> {
             let (score, episode) = candidates.remove(0);
             let mut members = episode.clone();
             members.retain(|step| !steps[*step].is_minor || of_steps[*step] >= relevance::CLOSE);
-            members.sort_by(|one, other| of_steps[*other].total_cmp(&of_steps[*one]));
+            members.shared_sort_by(|one, other| of_steps[*other].total_cmp(&of_steps[*one]));
             let sizes = &EPISODE_STEPS[..if score >= relevance::CLOSE { 2 } else { 1 }];
             let mut extended =
                 sizes.iter().map(|size| shown.iter().chain(members.iter().take(*size)).copied().collect());
@@ -113,7 +114,7 @@ impl<'a> FailureStory<'a> {
                 context += if score < relevance::CLOSE { extended.len() - shown.len() } else { 0 };
                 shown = extended;
             }
-            let shapes = BTreeSet::from_iter(episode.iter().map(|step| steps[*step].shape));
+            let shapes = episode.iter().map(|step| steps[*step].shape).collect_set();
             let texts = |episode: &[usize]| {
                 Vec::from_iter(episode.iter().map(|step| (&steps[*step].text, steps[*step].reply())))
             };

@@ -6,8 +6,8 @@ use super::words::{shape, time, without_timestamp};
 use crate::explain::wire::{WireProtocol, printable};
 use seedfast_harness::judges::quoted;
 use seedfast_sim::explanation::{ActionKind, Explanation, ProgramAction};
-use seedfast_sim::sorting::SharedSort;
-use std::collections::{BTreeMap, BTreeSet};
+use seedfast_sim::sorting::{CollectTree, SharedSort};
+use std::collections::BTreeMap;
 
 /// The time in nanoseconds within which one thing follows another at once.
 pub(super) const PROMPT: u64 = 20_000_000;
@@ -196,7 +196,7 @@ impl<'a> RunSteps<'a> {
     fn add_lines(&mut self, actions: &[(StoryMoment, &'a ProgramAction)], booted: usize, what: &str) {
         let is_line = |(_, action): &&(StoryMoment, &ProgramAction)| action.kind == ActionKind::Log;
         let banner =
-            BTreeSet::from_iter(actions[..booted].iter().filter(is_line).map(|(_, line)| shape(&line.text)));
+            actions[..booted].iter().filter(is_line).map(|(_, line)| shape(&line.text)).collect_set();
         let mut of_threads = BTreeMap::<_, Vec<_>>::new();
         for &(moment, line) in actions.iter().filter(is_line) {
             let host = self.host(line.node);
@@ -209,8 +209,7 @@ impl<'a> RunSteps<'a> {
             }
             of_threads.entry(&line.thread).or_default().push((moment, line));
         }
-        let quoted =
-            BTreeSet::from_iter(self.steps.iter().filter(|step| step.is_quoted).map(|step| step.moment));
+        let quoted = self.steps.iter().filter(|step| step.is_quoted).map(|step| step.moment).collect_set();
         for lines in of_threads.values() {
             for entry in errors::entries(&Vec::from_iter(lines.iter().map(|(_, line)| &*line.text))) {
                 let (moment, line) = lines[entry.line];
@@ -246,7 +245,7 @@ impl<'a> RunSteps<'a> {
     /// Adds the changes of files, and the reads of those files.
     fn add_calls(&mut self, actions: &[(StoryMoment, &'a ProgramAction)]) {
         let changes = actions.iter().filter(|(_, action)| action.kind == ActionKind::FileChange);
-        let changed = BTreeSet::from_iter(changes.flat_map(|(_, change)| names_in(change)));
+        let changed = changes.flat_map(|(_, change)| names_in(change)).collect_set();
         let mut previous = "";
         for &(moment, call) in actions
             .iter()
@@ -361,8 +360,7 @@ impl<'a> RunSteps<'a> {
     /// Joins the calls that one line of code makes on files, as long as nothing else happens on their node.
     fn join_calls(&mut self) {
         let exchanges = self.steps.iter().filter_map(|step| step.exchange.as_ref());
-        let replies =
-            BTreeSet::from_iter(exchanges.map(|exchange| (Some(exchange.nodes[1]), exchange.served())));
+        let replies = exchanges.map(|exchange| (Some(exchange.nodes[1]), exchange.served())).collect_set();
         let mut latest = BTreeMap::<Option<u8>, usize>::new();
         for step in std::mem::take(&mut self.steps) {
             let ProgramAction { node, thread, places, .. } = step.action;
@@ -419,19 +417,19 @@ impl<'a> RunSteps<'a> {
             .iter()
             .filter_map(|step| step.exchange.as_ref())
             .filter(|one| one.protocol == WireProtocol::Database && one.reply.is_some());
-        let databases = BTreeSet::from_iter(queries.map(|query| Some(query.nodes[1])));
+        let databases = queries.map(|query| Some(query.nodes[1])).collect_set();
         let starts = self
             .explanation
             .actions
             .iter()
             .filter(|action| action.kind == ActionKind::Lifecycle && action.text == "started");
-        let starts = BTreeSet::from_iter(starts.map(|start| (start.node, start.at)));
+        let starts = starts.map(|start| (start.node, start.at)).collect_set();
         let mut shapes = BTreeMap::new();
         for index in 0..self.steps.len() {
             let program =
                 self.host(self.steps[index].action.node).trim_end_matches(|c: char| c.is_ascii_digit());
             let step = &mut self.steps[index];
-            let calls = BTreeSet::from_iter(step.calls.iter().map(|call| (verb(call), shape(&call.object))));
+            let calls = step.calls.iter().map(|call| (verb(call), shape(&call.object))).collect_set();
             let text = if calls.is_empty() { shape(&step.text) } else { String::new() };
             let place = if step.is_error() { step.remark.clone() } else { String::new() };
             let next = shapes.len();

@@ -6,6 +6,7 @@ use crate::Cluster;
 use seedfast_campaign::names::kept;
 use seedfast_harness::checkers::{CheckSettings, ConsistencyModel, Datum, HistoryKind};
 use seedfast_harness::judges::{Judged, KeyScope, LineRule, LineSelector};
+use seedfast_sim::sorting::SharedSort;
 
 const EXAMPLE: &str = "{ never = \"ERROR\" }";
 const SCOPES: [(&str, KeyScope); 3] =
@@ -27,7 +28,7 @@ pub(super) fn add(cluster: Cluster, judge: TomlEntry<'_>) -> ParseResult<Cluster
     let keys = keys_of("check");
     let mut fields = judge.fields(EXAMPLE, &keys)?;
     fields.retain(|field| !matches!(field.key, "in" | "per"));
-    fields.sort_by_key(|field| keys.iter().position(|key| *key == field.key));
+    fields.shared_sort_by_key(|field| keys.iter().position(|key| *key == field.key));
     let malformed = || {
         judge.needs(
             "one rule: never, unique, agree, never_decreases, at_end, eventually with within, every with has or follows, or model",

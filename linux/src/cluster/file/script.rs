@@ -8,7 +8,7 @@ use super::values::{ParseResult, TomlEntry, suggestion};
 use crate::Cluster;
 use crate::cluster::plan::nanos;
 use seedfast_harness::sampler::environment::calm_disk;
-use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::sorting::{CollectTree, SharedSort};
 use seedfast_sim::strike::{OperatorAction, PlannedStrike, StrikeEffect};
 use seedfast_sim::{Fault, Nanos, Network, Plan, Scenario, Schedule, Timed};
 use serde_json::{Map, Value, json};
@@ -93,7 +93,7 @@ impl FixedScript {
         let end = self.end.map_or(plan.schedule.end, |end| end.in_run(cluster));
         plan.schedule = Schedule { end, faults, ..self.surroundings.clone() };
         if let Some(numbers) = &self.numbers {
-            plan.workload = usual_numbers(cluster).into_iter().chain(numbers.clone()).collect();
+            plan.workload = usual_numbers(cluster).into_iter().chain(numbers.clone()).collect_map();
         }
     }
 }

@@ -6,6 +6,7 @@ use super::{InternetSocket, NetworkInterface, NetworkStack};
 use crate::kernel::descriptors::ObjectId;
 use crate::kernel::sockets::SocketOptions;
 use libc::{AF_INET, SO_BINDTOIFINDEX, SOL_SOCKET};
+use seedfast_sim::sorting::SharedSort;
 use std::net::{IpAddr, SocketAddr};
 
 /// One socket. Both addresses have its domain.
@@ -123,7 +124,7 @@ impl NetworkStack {
         all.retain(|one| {
             one.local.is_ipv4() == (domain == AF_INET) && (is_udp || one.state != TcpState::Closed)
         });
-        all.sort_by_key(|one| one.state != TcpState::Listen);
+        all.shared_sort_by_key(|one| one.state != TcpState::Listen);
         all
     }
 

@@ -10,7 +10,7 @@ use crate::kernel::signals::SentSignal;
 use crate::kernel::supervisor::crash_cause;
 use crate::kernel::{Awaited, CallResult, CallStop, Kernel};
 use libc::*;
-use std::collections::BTreeSet;
+use seedfast_sim::sorting::CollectTree;
 
 flags! {
     struct WaitOptions {
@@ -166,7 +166,7 @@ impl ProcessFamily<'_> {
     fn leave(&mut self, end: ProcessEnd) {
         let ids = self.caller.process.attributes.ids;
         let stopped = self.members().filter(|process| process.attributes.is_stopped);
-        let mut stopped_groups = BTreeSet::from_iter(stopped.map(|process| process.attributes.ids.group));
+        let mut stopped_groups = stopped.map(|process| process.attributes.ids.group).collect_set();
         stopped_groups.retain(|group| !self.is_orphaned(*group));
         let adopter = self.adopter(ids.parent);
         for orphan in self.live_processes().into_iter().filter(|other| other.parent == ids.own) {

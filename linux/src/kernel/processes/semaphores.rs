@@ -11,6 +11,7 @@ use crate::kernel::threads::ThreadState;
 use crate::kernel::{Awaited, CallPhase, CallResult, Kernel};
 use crate::platform::{PlainData, sys_plain};
 use libc::*;
+use seedfast_sim::sorting::SharedSort;
 use std::collections::BTreeMap;
 
 /// The defaults of `SEMMSL`, `SEMMNI`, `SEMOPM` and `SEMVMX`.
@@ -228,7 +229,8 @@ impl SemaphoreCalls<'_> {
         loop {
             let SemaphoreTable { sets, waiters, .. } = &mut *self.table;
             // Those that only wait for zeros go first, since the others would end that state.
-            waiters.sort_by_key(|waiter| waiter.operations.iter().any(|operation| operation.sem_op != 0));
+            waiters
+                .shared_sort_by_key(|waiter| waiter.operations.iter().any(|operation| operation.sem_op != 0));
             let completed = waiters.iter_mut().enumerate().find_map(|(index, waiter)| {
                 Some((index, sets.get_mut(&waiter.set).map_or(Some(EIDRM), |set| waiter.attempt(set, now))?))
             });

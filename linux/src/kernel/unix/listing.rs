@@ -4,7 +4,7 @@ use super::{SocketFile, UnixName};
 use crate::kernel::descriptors::{ObjectId, ObjectKind, ObjectTable};
 use crate::kernel::network::TcpState;
 use crate::kernel::sockets::SocketOptions;
-use std::collections::{BTreeMap, BTreeSet};
+use seedfast_sim::sorting::CollectTree;
 
 /// One socket. An inode is 0 before `accept` and after `close`.
 pub(in crate::kernel) struct ListedUnixSocket<'a> {
@@ -24,13 +24,14 @@ pub(in crate::kernel) struct ListedUnixSocket<'a> {
 }
 
 pub(in crate::kernel) fn list_unix_sockets(objects: &ObjectTable) -> Vec<ListedUnixSocket<'_>> {
-    let sockets =
-        BTreeMap::from_iter((0..objects.next_id()).filter_map(|id| match &objects.peek(id)?.kind {
+    let sockets = (0..objects.next_id())
+        .filter_map(|id| match &objects.peek(id)?.kind {
             ObjectKind::Unix(socket) => Some((id, socket)),
             _ => None,
-        }));
-    let pending = BTreeSet::from_iter(sockets.values().flat_map(|socket| &socket.pending));
-    let peers = BTreeSet::from_iter(sockets.values().filter_map(|socket| socket.peer));
+        })
+        .collect_map();
+    let pending = sockets.values().flat_map(|socket| &socket.pending).collect_set();
+    let peers = sockets.values().filter_map(|socket| socket.peer).collect_set();
     let inode = |id| {
         let is_open = sockets.contains_key(&id) && !pending.contains(&id);
         if is_open { objects.object_inode_number(id) as u32 } else { 0 }

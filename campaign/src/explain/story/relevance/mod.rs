@@ -12,6 +12,7 @@ use super::values::{SoughtValue, ValueIndex};
 use super::violation::{message, operations};
 use super::words::{has_digit, is_small_number, words};
 use seedfast_sim::explanation::ActionKind;
+use seedfast_sim::sorting::SharedSort;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
@@ -95,7 +96,7 @@ impl<'a> StepRating<'a> {
             self.episodes.iter().map(Vec::as_slice).filter(|episode| self.score_of(episode) >= CLOSE),
         );
         leading.retain(|episode| !self.steps[episode[0]].is_fault());
-        leading.sort_by(|one, other| self.score_of(other).total_cmp(&self.score_of(one)));
+        leading.shared_sort_by(|one, other| self.score_of(other).total_cmp(&self.score_of(one)));
         leading.truncate(3 * ANCHORS);
         leading
     }

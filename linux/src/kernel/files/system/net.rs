@@ -7,6 +7,7 @@ use crate::kernel::netlink::netlink_sockets;
 use crate::kernel::network::{ListedSocket, TcpState};
 use crate::kernel::unix::list_unix_sockets;
 use libc::{AF_INET, AF_INET6};
+use seedfast_sim::sorting::SharedSort;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 const POINTER: &str = "0000000000000000";
@@ -188,7 +189,7 @@ pub(super) fn ipv6_routes(_: &mut FileCall<'_>) -> String {
 fn memberships(call: &FileCall<'_>, interface: NetworkInterface, all_hosts: IpAddr) -> Vec<(IpAddr, usize)> {
     let mut groups = Vec::from_iter(call.node.network.groups(interface).chain([all_hosts]));
     groups.retain(|group| group.is_ipv4() == all_hosts.is_ipv4());
-    groups.sort_unstable();
+    groups.shared_sort();
     groups.chunk_by(PartialEq::eq).rev().map(|members| (members[0], members.len())).collect()
 }
 

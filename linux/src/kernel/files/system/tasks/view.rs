@@ -8,6 +8,7 @@ use crate::kernel::process::ProcessAttributes;
 use crate::kernel::processes::{NodeProcess, ProcessIds, ProcessTable, SUPERVISOR, ZombieProcess};
 use crate::kernel::terminals::TerminalTable;
 use crate::kernel::threads::{ThreadRecord, ThreadState};
+use seedfast_sim::sorting::SharedSort;
 
 #[derive(Clone, Copy)]
 pub(in crate::kernel::files::system) struct NodeTasks<'a> {
@@ -62,7 +63,7 @@ impl<'a> NodeTasks<'a> {
     /// Returns the ids of all processes, the oldest first.
     pub(super) fn process_ids(self) -> impl Iterator<Item = ProcessIds> {
         let mut ids = Vec::from_iter(self.all().map(|task| task.ids));
-        ids.sort_unstable_by_key(|ids| ids.own);
+        ids.shared_sort_by_key(|ids| ids.own);
         ids.into_iter()
     }
 
