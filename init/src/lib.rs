@@ -30,6 +30,7 @@ const JUDGES: &str = r#"
 # Crashes, deadlocks and failed tests are always judged. Add what the printed lines have to satisfy:
 # [judges]
 # "no order is charged twice" = { unique = "charged order " }
+# A database or a queue is best tested by a [workload.NAME]: see "Ready workloads" in the manual.
 "#;
 
 /// A cluster file in the making.

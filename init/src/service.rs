@@ -8,6 +8,8 @@ const REDIS: &str = r#"
 command = "redis-server --protected-mode no --appendonly yes --appendfsync always"
 ready = { port = 6379 }
 "#;
+const FILE_SYSTEM_FOR_REDIS: &str =
+    "\nfile_system = \"xfs\"  # on posix and ext4, a power loss finds bugs of Redis itself";
 const POSTGRES: &str = r#"
 [server.db]
 aliases = ["postgres"]
@@ -58,6 +60,7 @@ impl ProjectProgram {
         }
         if mentions(&self.source, "import redis|from redis|redis.|redis:|redis\"|redis'|go-redis") {
             draft.need("redis-server", "redis-server");
+            draft.text.insert_str(0, FILE_SYSTEM_FOR_REDIS);
             draft.text += REDIS;
             databases.push(("redis", "env.REDIS_URL = \"redis://redis:6379\"\n"));
         }

@@ -134,11 +134,10 @@ impl BuildIdentity {
         let changes =
             if self.dirty == Some(true) { " with uncommitted changes (sources " } else { " (sources " };
         let (commit, sources, contracts) = (&self.commit, &self.sources, on_or_off(self.contracts));
-        let whose = if self.is_ours() { "" } else { "seedfast " };
         let executable = self.executable.as_ref().filter(|_| !self.is_ours());
         let executable = executable
             .map_or_else(String::new, |executable| format!("; {} is executable {executable}", self.program));
-        Some(format!("{whose}commit {commit}{changes}{sources}), contracts {contracts}{executable}"))
+        Some(format!("seedfast commit {commit}{changes}{sources}), contracts {contracts}{executable}"))
     }
 }
 
@@ -244,7 +243,7 @@ mod tests {
             ..BuildIdentity::current().clone()
         };
         assert_eq!(ours.origin(), ("a".repeat(40).as_str(), "commit"));
-        assert!(ours.checkout().is_some_and(|line| line.starts_with("commit aaa")));
+        assert!(ours.checkout().is_some_and(|line| line.starts_with("seedfast commit aaa")));
         let executable = Some("0123456789abcdef".to_owned());
         let theirs = BuildIdentity { program: "mine".to_owned(), executable, ..ours };
         assert_eq!(theirs.origin(), ("0123456789abcdef", "executable"));

@@ -299,7 +299,7 @@ pub(crate) fn fixed(
     }
     let paint = console.paint();
     let what = abbreviated(what);
-    let mut text = format!("  the failure  {}  {what}\n{}", paint.bold(invariant), evidence.text());
+    let mut text = format!("  old failure  {}  {what}\n{}", paint.bold(invariant), evidence.text());
     if let Some((what, path)) = found {
         let what = abbreviated(&what);
         let replay = ReplayHint::File(&path).command(scenario.name(), bundle.seed);

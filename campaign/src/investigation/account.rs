@@ -114,8 +114,9 @@ impl RunAccount<'_> {
         if shrunk.is_whole || number == 0 {
             format!("it takes {faults} (shrunk{from}; all that follows is of the shrunk run)")
         } else {
+            let doubt = if number > 1 { ", and fewer may do" } else { "" };
             format!(
-                "{faults} struck, and fewer may do (shrunk{from} until the time was up; all that follows is of that run)"
+                "{faults} struck{doubt} (shrunk{from} until the time was up; all that follows is of that run)"
             )
         }
     }

@@ -43,7 +43,7 @@ pub(crate) struct CampaignOptions {
     /// Number of runs in parallel [default: one for each processor]
     #[arg(long, short, value_name = "N", value_parser = jobs)]
     pub(crate) jobs: Option<u16>,
-    /// Start no run after this time
+    /// Start no run after this time; shrinking a failure comes on top
     #[arg(long = "for", value_name = "TIME", value_parser = nanoseconds)]
     pub(crate) limit: Option<Duration>,
     /// Run only the I-th of N parts of the runs, counted from 1; `auto` reads both from Slurm, Kubernetes or CI,
@@ -65,7 +65,7 @@ pub(crate) struct CampaignOptions {
     /// Continue after a failure instead of stopping at the lowest seed or schedule that failed
     #[arg(long)]
     pub(crate) keep_going: bool,
-    /// Do not shrink the first failure of each kind afterwards (30 s each at most, 90 s in all)
+    /// Do not shrink the first failure of each kind afterwards, which takes 30 s each, and up to 120 s for slow programs
     #[arg(long)]
     pub(crate) no_shrink: bool,
     /// Percentage of runs that are repeated and compared byte for byte; unless 0, the first of each scenario is too

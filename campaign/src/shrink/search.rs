@@ -197,7 +197,8 @@ impl<'a> Search<'a> {
                     other
                 })
             });
-        let (faults, nodes, at) = (case.plan.schedule.faults.len(), case.plan.schedule.nodes, seen.at);
+        let faults = case.plan.schedule.faults.iter().filter(|timed| timed.fault != Fault::Heal).count();
+        let (nodes, at) = (case.plan.schedule.nodes, seen.at);
         let deadline = lab.deadline;
         let left =
             || deadline.map_or(Duration::ZERO, |deadline| deadline.saturating_duration_since(Instant::now()));

@@ -15,7 +15,7 @@ mod watch;
 
 use crate::cluster::Cluster;
 use crate::cluster::switches;
-use crate::kernel::file_system::stricter_than_ext4;
+use crate::kernel::file_system::remark_on_ext4;
 use messages::{DiagnosisRequest, JobRequest, JobResponse};
 use seedfast_boundary::Instant;
 use seedfast_campaign::{CoreFiles, executor};
@@ -54,7 +54,7 @@ impl Cluster {
         {
             let on_ext4 = JobRequest { is_on_ext4: true, wants_trace: false, until: None, ..request };
             if self.run_in_job(&on_ext4, &mut NoTrace)?.broken.is_none() {
-                *what += &stricter_than_ext4(&response.losses_beyond_ext4);
+                remark_on_ext4(what, &response.losses_beyond_ext4);
             }
         }
         let declared = response.declared.iter().map(|name| seedfast_campaign::names::kept(name));

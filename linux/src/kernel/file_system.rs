@@ -83,13 +83,28 @@ impl CrashRules {
     }
 }
 
-/// Returns what is added to a failure that does not occur on ext4, given the losses that ext4 rules out.
-pub(crate) fn stricter_than_ext4(losses: &[String]) -> String {
-    const SHOWN: usize = 3;
-    let more =
-        if losses.len() > SHOWN { format!(" and {} more", losses.len() - SHOWN) } else { String::new() };
-    let shown = losses[..losses.len().min(SHOWN)].join("), (");
-    format!(
-        "; this run holds with `file_system(FileSystem::Ext4)`, which rules out what a power loss did here: ({shown}){more}"
-    )
+/// Adds a remark to a failure that does not occur on ext4, given the losses that ext4 rules out.
+pub(crate) fn remark_on_ext4(what: &mut String, losses: &[String]) {
+    let Some((first, others)) = losses.split_first() else { return };
+    let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+    // After quoted output, the remark must not look like the end of the program's last line.
+    let separator = if what.contains('\n') { "\n    " } else { "; " };
+    *what += &format!(
+        "{separator}a power loss did this: ({first}){more}. The run holds with `file_system = \"ext4\"` \
+         (in Rust, `FileSystem::Ext4`), but other seeds may fail there too"
+    );
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_remark_on_ext4_names_the_first_loss_apart_from_quoted_output() {
+        let remarked = |what: &str| {
+            let mut what = what.to_owned();
+            super::remark_on_ext4(&mut what, &["undid a".to_owned(), "undid b".to_owned()]);
+            what
+        };
+        assert!(remarked("lost").starts_with("lost; a power loss did this: (undid a) and 1 more."));
+        assert!(remarked("its output:\n| bye").contains("bye\n    a power loss"));
+    }
 }

@@ -76,6 +76,7 @@ impl<'a> FailureStory<'a> {
         let legend = [
             ("..", "`..`: after an omission"),
             (" (a) ", "(a): one connection"),
+            (" [#", "[#1]: a thread"),
             (" => ", "`=>`: the reply"),
             (" < ", "`<`: called from"),
         ];

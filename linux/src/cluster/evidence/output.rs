@@ -57,6 +57,11 @@ impl OutputTail {
         self.text.lines().next_back()
     }
 
+    /// The last line that is not indented, as the frames are that Java and Node print after an error's message.
+    pub(super) fn last_message(&self) -> Option<&str> {
+        self.text.lines().rfind(|line| !line.starts_with([' ', '\t'])).or(self.last_line())
+    }
+
     /// Whether the last line reports an error of the network or a disk, and no assertion.
     pub(super) fn ends_in_io_error(&self) -> bool {
         self.last_line().is_some_and(|line| is_io_error(line) && !is_assertion(line))

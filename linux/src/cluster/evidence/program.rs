@@ -185,7 +185,7 @@ impl ProgramWatch {
                 what: format!("{what}{}", self.output.excerpt()),
             })
         };
-        let described = || match self.output.last_line() {
+        let described = || match self.output.last_message() {
             Some(line) => format!("{end} after {line:?}"),
             None => format!("{end}, and printed nothing"),
         };

@@ -71,9 +71,18 @@ pub(super) fn native_frame(object: &str, function: &str, source: Option<(&str, u
     let (mut owner, mut frame) = source_frame(function, source);
     if begins_with_any(object, RUNTIME_OBJECTS) {
         owner = FrameOwner::Runtime;
-    } else if begins_with_any(object, "python libpython libjvm") {
+    } else if object == "node" || begins_with_any(object, "python libpython libjvm libnode libuv libruby") {
         owner = FrameOwner::Dependency;
     }
     frame.is_own = owner == FrameOwner::User;
     (owner, frame)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_sources_of_an_interpreter_are_not_those_of_the_user() {
+        let is_own = |object| super::native_frame(object, "write", Some(("uv/stream.c", 664))).1.is_own;
+        assert_eq!(["node", "libuv.so.1", "node_server"].map(is_own), [false, false, true]);
+    }
 }
