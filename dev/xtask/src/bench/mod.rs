@@ -34,7 +34,7 @@ pub(crate) struct BenchArgs {
     #[arg(long, value_name = "FILE")]
     other_binary: Option<String>,
     /// The commit with which `first-build` compares this tree
-    #[arg(long, value_name = "COMMIT", default_value = "29cd609")]
+    #[arg(long, value_name = "COMMIT", default_value = "057c2a2")]
     against: String,
     /// Print the figures as one JSON object
     #[arg(long)]
@@ -106,10 +106,7 @@ pub(crate) fn run(args: &BenchArgs) -> TaskResult {
     }
     let mut printed = Map::new();
     for kind in chosen {
-        let (usual_runs, against) = match kind {
-            BenchKind::FirstBuild(_) => (1, format!(" --against {}", args.against)),
-            _ => (5, String::new()),
-        };
+        let usual_runs = if matches!(kind, BenchKind::FirstBuild(_)) { 1 } else { 5 };
         let (runs, mut figures) = (args.runs.unwrap_or(usual_runs), Figures::default());
         match kind {
             BenchKind::Example(package, name) => example(package, name, runs, &mut figures),
@@ -120,7 +117,7 @@ pub(crate) fn run(args: &BenchArgs) -> TaskResult {
         }?;
         // After each benchmark, so that the failure of a later one does not discard its figures.
         if args.write_docs {
-            page::write(&figures, &format!("--runs {runs}{against}"))?;
+            page::write(&figures, &format!("--runs {runs}"))?;
         }
         printed.extend(figures.medians(|name| names.contains(&only) || name.starts_with(only)));
     }
