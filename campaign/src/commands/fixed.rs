@@ -117,6 +117,9 @@ impl FixTrials<'_, '_> {
             let line = self.meter.show_text(self.began.elapsed(), format!("{name}: {done} of {runs}"));
             self.console.note(&line.unwrap_or_default());
         }
+        if done < runs && self.same.is_none() {
+            self.console.note(&format!("{name}: the time allowed {done} of {runs}\n"));
+        }
         Ok(counts)
     }
 }
@@ -159,8 +162,13 @@ impl FixEvidence {
             );
             (2, "UNDECIDED", reason)
         } else if fresh.held < self.needed {
-            let remedy =
-                if fresh.refused > 0 { "the scenario refused seeds" } else { "--for allows more time" };
+            let remedy = match self.rate {
+                _ if fresh.refused > 0 => "the scenario refused seeds",
+                Some(FailureRate { failed: 1, .. }) => {
+                    "--for allows more time, and fewer suffice after a campaign of the old code with --keep-going"
+                }
+                _ => "--for allows more time",
+            };
             let known = match fresh.held {
                 0 => String::new(),
                 _ => format!(" (so under {bound:.2} % of seeds fail, with {confidence} % confidence)"),

@@ -28,6 +28,7 @@ use seedfast_sim::explanation::{Explanation, ExplanationRequest};
 use seedfast_sim::trace::Memory;
 use seedfast_sim::{RunRequest, Scenario, TraceSink, World};
 use std::time::Duration;
+pub(crate) use story::summary;
 
 /// A diagnostic replay may take this many times as long as a seed, because it boots again and records every call.
 pub(crate) const DIAGNOSIS_SLOWDOWN: u32 = 4;

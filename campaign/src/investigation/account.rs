@@ -95,7 +95,7 @@ impl RunAccount<'_> {
             rows.push(format!("{label:10}  {line}"));
         }
         if let Some(Shrunk { seen, .. }) = self.shrunk {
-            let what = seen.what.split_once("; its output:").map_or(seen.what.as_str(), |(end, _)| end);
+            let what = explain::summary(&seen.what);
             let how =
                 if seen.what == self.what { " in the same way".to_owned() } else { format!(": {what}") };
             rows.extend(folded(&format!("{:>10}  it breaks{how}", seconds(seen.at)), SHRUNK_VIOLATION_LINES));

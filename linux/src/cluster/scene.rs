@@ -304,7 +304,7 @@ impl Scene for ProgramScene {
             self.judge_readiness()?;
             let (name, waited) =
                 (&self.state.names[usize::from(*node)], std::time::Duration::from_nanos(self.settle));
-            let output = self.watch.output_of_test(*node);
+            let output = self.watch.restart_of(*node) + &self.watch.output_of_test(*node);
             let what = format!("{name}: had not succeeded {waited:?} after all faults had ended{output}");
             return Err(Violation { invariant: "clients finish".into(), what });
         }

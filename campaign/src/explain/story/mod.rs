@@ -18,6 +18,8 @@ mod steps;
 mod tests;
 mod values;
 mod violation;
+
+pub(crate) use violation::summary;
 mod words;
 
 use super::{HEADING_LINES, at_most, section};

@@ -43,6 +43,7 @@ fn plain_entry(entry: &str) -> String {
     };
     rest.strip_suffix('}')
         .unwrap_or(rest)
+        .replace("\\\"", "'")
         .replace('"', "")
         .replace(",f:", " ")
         .replace(",key:", " key ")

@@ -16,16 +16,28 @@ pub(super) fn operations(what: &str) -> Vec<(&str, RangeInclusive<u64>)> {
     places.filter_map(|(host, times)| Some((host, span(times)?))).collect()
 }
 
+fn is_about_assertion(line: &str) -> bool {
+    let lower = line.to_ascii_lowercase();
+    ["assert", "expect", "error", "| e ", "want", "left", "right", "_test.go"]
+        .iter()
+        .any(|sign| lower.contains(sign))
+}
+
+/// Shortens a violation that quotes a test's output to one line, with the message of its assertion.
+pub(crate) fn summary(what: &str) -> String {
+    let (first, output) = what.split_once("; its output:").unwrap_or((what, ""));
+    // Frames and the fields of an error are indented.
+    let quoted = output.lines().filter(|line| is_about_assertion(line));
+    let message = quoted
+        .filter_map(|line| line.trim_start().strip_prefix("| "))
+        .rfind(|line| !line.starts_with([' ', '\t']));
+    message.map_or_else(|| first.to_owned(), |message| format!("{first}: {message}"))
+}
+
 /// Returns the part of a violation that can have values: of a test's output, the lines about its assertion.
 pub(super) fn message(what: &str) -> Vec<&str> {
     let (first, output) = what.split_once("; its output:").unwrap_or((what, ""));
-    let is_about_assertion = |line: &&str| {
-        let lower = line.to_ascii_lowercase();
-        ["assert", "expect", "error", "| e ", "want", "left", "right", "_test.go"]
-            .iter()
-            .any(|sign| lower.contains(sign))
-    };
-    let mut lines = Vec::from_iter(output.lines().filter(is_about_assertion));
+    let mut lines = Vec::from_iter(output.lines().filter(|line| is_about_assertion(line)));
     if lines.is_empty() {
         lines.extend(output.lines().next_back());
     }
@@ -40,4 +52,16 @@ pub(super) fn message(what: &str) -> Vec<&str> {
         found.extend(parts.flat_map(|part| part.split(' ')).filter(|part| !is_place(part)).flat_map(words));
     }
     found
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_summary_has_the_message_of_the_assertion() {
+        let output =
+            ["node:assert:125", "AssertionError: 1 is not 2", "  code: 'ERR_ASSERTION'", "Node.js v20"];
+        let what = format!("a-0: exited; its output:\n    | {}", output.join("\n    | "));
+        assert_eq!(super::summary(&what), "a-0: exited: AssertionError: 1 is not 2");
+        assert_eq!(super::summary("an error"), "an error");
+    }
 }

@@ -171,6 +171,15 @@ impl ClusterWatch {
         if node.program.runs_once { node.output.excerpt() } else { String::new() }
     }
 
+    /// Formats the failure after which an executable was started again, for the end of a violation.
+    pub(crate) fn restart_of(&self, node: u8) -> String {
+        let node = &self.nodes[usize::from(node)];
+        let failure = node.first_failure().filter(|_| node.program.is_executable && !node.program.runs_once);
+        failure.map_or_else(String::new, |failure| {
+            format!("; it {failure}, and was started again, unlike a [test]")
+        })
+    }
+
     /// Looks for the lines that servers have kept from the judges, when the run ends.
     pub(crate) fn find_unflushed(&mut self, kernels: &[Rc<RefCell<Kernel>>]) {
         for ((node, kernel), number) in self.nodes.iter_mut().zip(kernels).zip(0..) {

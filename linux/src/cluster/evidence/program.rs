@@ -225,6 +225,11 @@ impl ProgramWatch {
         Ok(())
     }
 
+    /// Describes the first exit with a failure.
+    pub(super) fn first_failure(&self) -> Option<&str> {
+        self.failures.first.as_deref()
+    }
+
     pub(super) fn report(&self, errors: &RuntimeErrors, to: &mut SubjectEvidence) {
         to.count("lines", self.lines);
         for (label, number) in [
