@@ -307,6 +307,8 @@ impl Cluster {
                 judge_input: JudgeInput::after(if self.has_clients() { 0 } else { self.recovery_time() }),
                 warm_up: nanos(self.times.warm_up),
                 restart_delay: plan.workload[RESTART] * MILLI,
+                // No longer than a drawn delay, and short enough for a crash loop to show before the run ends.
+                longest_backoff: (1_000 * MILLI).min(self.recovery_time() / 8),
                 allows_panics: self.allows_panics,
                 checks_wakeups: std::env::var_os("SEEDFAST_CHECK_WAKEUPS").is_some(),
                 allows_crash_loops: self.outer.is_some(),

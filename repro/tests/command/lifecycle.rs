@@ -99,6 +99,18 @@ fn a_boot_fails_with_the_check_or_the_step_that_has_failed() {
 }
 
 #[test]
+fn a_server_that_fails_at_once_is_slowed_down_and_still_a_crash_loop() {
+    let scratch = Scratch::new("backoff");
+    let looping = |settle| {
+        let script = "script.numbers.restart-millis = 10";
+        log(&scratch, &format!("settle = '{settle}'\n{script}\nserver.s.command = 'exit 1'"))
+    };
+    let text = looping("10s");
+    assert!(text.matches("] started").count() < 12 && text.contains("crash loop"), "{text}");
+    assert!(looping("200ms").contains("crash loop"));
+}
+
+#[test]
 fn the_restart_policy_decides_about_a_server_that_ends_by_itself() {
     let scratch = Scratch::new("restarts");
     for (policy, end, starts) in [

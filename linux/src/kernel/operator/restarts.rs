@@ -11,6 +11,8 @@ const FIRST_DELAY: u64 = 100 * MILLI;
 const LONGEST_DELAY: u64 = 32 * FIRST_DELAY;
 /// The time for which a program has to run so that the delay begins anew.
 const STABLE_AFTER: u64 = 10_000 * MILLI;
+/// Without a policy, a server that fails within this time after its start is slowed down.
+const FAILS_AT_ONCE: u64 = 100 * MILLI;
 
 #[derive(Clone, Copy)]
 pub(crate) struct SupervisionPolicy {
@@ -61,6 +63,18 @@ impl Kernel {
         }
     }
 
+    /// Waits ten times as long each time that a server fails at once again. Many exit while their database recovers. At
+    /// the shortest drawn delay, that would count as a crash loop after 50 ms, and each start costs real time.
+    fn back_off(&mut self) {
+        let now = self.caller.now();
+        let (drawn, longest) =
+            (self.cluster.supervision.restart_delay, self.cluster.supervision.longest_backoff);
+        let history = &mut self.operator.restarts;
+        let is_at_once = now < history.started_at + FAILS_AT_ONCE;
+        history.delay = if is_at_once { (history.delay * 10).min(longest).max(drawn) } else { 0 };
+        self.supervisor.start_at = self.supervisor.start_at.map(|at| at.max(now + history.delay));
+    }
+
     /// Corrects the supervisor's usual decision about a program that has ended by itself, in the way that `end` says.
     pub(in crate::kernel) fn apply_restart_policy(&mut self, has_failed: bool, end: &str) {
         let is_calm_boot = self.cluster.supervision.readiness.ends_the_run;
@@ -73,6 +87,9 @@ impl Kernel {
             // A fault may be the cause, if the boot differs between seeds.
             (ProgramRole::OneShot, Some(_)) if !is_calm_boot => RestartPolicy::OnFailure,
             (_, Some(policy)) => policy,
+            (ProgramRole::Server, None) if has_failed => {
+                return self.back_off();
+            }
             (_, None) => return,
         };
         let now = self.caller.now();

@@ -138,6 +138,8 @@ pub(crate) struct SupervisionRules {
     pub(crate) judge_input: super::judging::JudgeInput,
     /// The time from the end of a program to its restart, in nanoseconds.
     pub(crate) restart_delay: u64,
+    /// The time to which that delay grows while a server keeps failing at once.
+    pub(crate) longest_backoff: u64,
     pub(crate) allows_panics: bool,
     /// Whether every waiting call is attempted at the end of each turn, to find the wake-ups that the model loses.
     pub(crate) checks_wakeups: bool,
