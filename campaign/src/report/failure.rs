@@ -61,6 +61,11 @@ fn next_steps(conclusion: &Conclusion, signature: &Signature, paint: Paint) -> V
             None => hint.on_bundle("fixed", failure.seed, path),
         };
         steps.push(("after a fix", fixed));
+        // One failure says little about the rate, and the seeds of a cluster file are slow.
+        if signature.seeds == 1 && failure.scenario.contains(".toml") {
+            let advice = "run more seeds with --keep-going; a second failure makes `fixed` much shorter";
+            steps.push(("before it", advice.to_owned()));
+        }
     }
     steps.extend(bundle.map(|path| ("its bundle", path.display().to_string())));
     let quickest = &signature.quickest;

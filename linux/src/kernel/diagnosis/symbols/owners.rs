@@ -71,7 +71,10 @@ pub(super) fn native_frame(object: &str, function: &str, source: Option<(&str, u
     let (mut owner, mut frame) = source_frame(function, source);
     if begins_with_any(object, RUNTIME_OBJECTS) {
         owner = FrameOwner::Runtime;
-    } else if object == "node" || begins_with_any(object, "python libpython libjvm libnode libuv libruby") {
+    } else if object == "node"
+        || object.contains(".cpython-")
+        || begins_with_any(object, "python libpython libjvm libnode libuv libruby")
+    {
         owner = FrameOwner::Dependency;
     }
     frame.is_own = owner == FrameOwner::User;
