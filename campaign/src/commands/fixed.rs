@@ -9,7 +9,7 @@ use crate::base::text::{Console, Paint, abbreviated, count, grouped};
 use crate::base::user_error::UserError;
 use crate::base::{files, seeds};
 use crate::options::commands::{DEFAULT_DIRECTORY, FixedArgs};
-use crate::report::evidence::{ScenarioWarning, clause};
+use crate::report::evidence::{ScenarioWarning, clause, paragraphs};
 use crate::run::executor::with_reads;
 use crate::run::pool::RunPool;
 use crate::run::pool::processors;
@@ -279,7 +279,8 @@ pub(crate) fn fixed(
     let warnings = ScenarioWarning::all_of(scenario.name(), &evidence.stages[2].examined);
     let (code, verdict, reason) = match evidence.verdict() {
         (0, _, reason) if warnings.iter().any(|warning| warning.is_strict) => {
-            (2, "UNDECIDED", reason + &clause(&warnings))
+            let remedy = "; a strict test needs it corrected, or named in `allow_warnings`";
+            (2, "UNDECIDED", reason + &clause(&warnings) + remedy)
         }
         (0, verdict, reason) => (0, verdict, reason + &clause(&warnings)),
         other => other,
@@ -312,6 +313,9 @@ pub(crate) fn fixed(
         let what = abbreviated(&what);
         let replay = ReplayHint::File(&path).command(scenario.name(), bundle.seed);
         let _ = writeln!(text, "  found        {what}\n  replay it    {}", paint.bold(&replay));
+    }
+    if code == 2 && !warnings.is_empty() {
+        let _ = writeln!(text, "\n{}", paragraphs(&warnings, "seed", paint).trim_end());
     }
     let style = if code == 0 { Paint::good } else { Paint::bad };
     console.print(&format!("{text}\n{}  {reason}\n", style(paint, verdict)))?;

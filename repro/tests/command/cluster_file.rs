@@ -220,6 +220,20 @@ fn gdb_shows_the_stack_of_an_executable() {
 }
 
 #[test]
+fn fixed_explains_the_warning_that_keeps_a_strict_test_undecided() {
+    const FILE: &str =
+        "strict = true\nfaults = []\nclient.a.command = 'echo bad'\njudges.quiet.never = 'bad'";
+    let scratch = Scratch::new("file-fixed-warning");
+    scratch.put("c.toml", FILE);
+    in_directory(&scratch, "run c.toml --seeds 0..1 --no-shrink --out o").exits(1);
+    scratch.put("c.toml", FILE.replace("echo bad", "true"));
+    in_directory(&scratch, "fixed o/c-0.repro --jobs 1 --variations 0 --rate 9/10")
+        .exits(2)
+        .prints("WARNING")
+        .prints("`allow_warnings`");
+}
+
+#[test]
 fn an_exploration_finds_the_power_loss() {
     let scratch = lossy("file-explore");
     scratch.put("store.sh", STORE.replace("exec", "sleep 0.2; echo late >other; exec"));
