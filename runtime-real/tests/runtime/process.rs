@@ -16,6 +16,8 @@ use seedfast_core::storage::{Completion, Durability, Step};
 use seedfast_core::time::{Duration, Now};
 use seedfast_runtime_real::{Options, RealRuntime, run};
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
 
 const CLUSTER: ClusterId = ClusterId(3);
 const NODES: u8 = 3;
@@ -24,12 +26,14 @@ const WORDS: u32 = 200;
 const WORD: Kind = Kind(1);
 const ACKNOWLEDGED: Kind = Kind(2);
 const RETRY: TimerId = TimerId(1);
+const GIVE_UP: TimerId = TimerId(2);
 
-/// Sends its words one after the other, and repeats each until both other nodes have acknowledged it. When its own
-/// words are acknowledged and those of the others are durable here, it keeps running for a moment, so that the others
-/// receive its last acknowledgements, and halts.
+/// Sends its words one after the other, and repeats each until both other nodes have acknowledged it.
 #[derive(Default)]
 struct Sender {
+    /// Number of nodes whose words are all acknowledged. No message could tell a node that it may halt, because a halt
+    /// can lose the last frames, as a crash does.
+    finished: Arc<AtomicU8>,
     start: Option<Start>,
     word: u32,
     acknowledged: PeerSet,
@@ -57,11 +61,6 @@ impl Sender {
         out.send(missing, WORD, GroupId(0), frame);
         out.timer(RETRY, Some(now.monotonic + Duration::from_millis(20)));
     }
-
-    fn is_done(&self) -> bool {
-        let all = |node| self.durable.get(&node) == Some(&WORDS);
-        self.word > WORDS && self.others().iter().all(all)
-    }
 }
 
 impl Process for Sender {
@@ -72,6 +71,7 @@ impl Process for Sender {
             Input::Start(start) => {
                 self.start = Some(start);
                 self.word = 1;
+                out.timer(GIVE_UP, Some(now.monotonic + Duration::from_secs(120)));
                 self.send_word(now, out);
             }
             Input::Receive { from, kind: WORD, frame, .. } => {
@@ -109,10 +109,15 @@ impl Process for Sender {
                     self.acknowledged = PeerSet::EMPTY;
                     if self.word <= WORDS {
                         self.send_word(now, out);
+                    } else {
+                        self.finished.fetch_add(1, Ordering::Relaxed);
                     }
                 }
             }
-            Input::Timer { id: RETRY } if self.is_done() => out.halt("all words are acknowledged"),
+            Input::Timer { id: GIVE_UP } => out.halt("the words are not acknowledged in time"),
+            Input::Timer { .. } if self.finished.load(Ordering::Relaxed) == NODES => {
+                out.halt("all words are acknowledged");
+            }
             Input::Timer { .. } if self.word <= WORDS => self.send_word(now, out),
             Input::Timer { .. } => out.timer(RETRY, Some(now.monotonic + Duration::from_millis(100))),
             Input::EndOfBurst => self.bursts += 1,
@@ -121,14 +126,18 @@ impl Process for Sender {
     }
 }
 
-async fn run_node(runtime: RealRuntime, membership: Membership, device: String) -> (DriveEnd, u32) {
+async fn run_node(
+    runtime: RealRuntime,
+    membership: Membership,
+    device: String,
+    mut process: Sender,
+) -> (DriveEnd, u32) {
     let device = runtime.device(&device).await.expect("it was made");
     let node = membership.me;
     let endpoint = runtime.endpoint(membership).await.expect("a free address");
     let (devices, clients, stop) = (vec![device], Clients::new(1), Stop::default());
     let start = start(&runtime, CLUSTER, node, &endpoint, &devices);
     let mut ports = Ports { endpoint, devices, clients, stop };
-    let mut process = Sender::default();
     let ended = drive(&runtime, &mut process, start, &mut ports, &mut ()).await;
     (ended, process.bursts)
 }
@@ -140,14 +149,17 @@ fn three_nodes_replicate_all_their_words_to_each_other() {
     let capacity = u64::from(NODES) * u64::from(WORDS) * 4096;
     let files: Vec<_> =
         members.iter().map(|(node, _)| Temporary::device(&format!("sender-{node}"), capacity)).collect();
+    let finished = Arc::new(AtomicU8::new(0));
     let threads: Vec<_> = members
         .iter()
         .zip(&files)
         .map(|((me, _), file)| {
             let (members, device, me) = (members.clone(), file.name(), *me);
+            let process = Sender { finished: finished.clone(), ..Sender::default() };
             std::thread::spawn(move || {
                 let membership = Membership { cluster: CLUSTER, me, members };
-                run(Options::new(), move |runtime| run_node(runtime, membership, device)).expect("io_uring")
+                run(Options::new(), move |runtime| run_node(runtime, membership, device, process))
+                    .expect("io_uring")
             })
         })
         .collect();
