@@ -55,6 +55,9 @@ pub(crate) struct Explore {
     /// Maximum number of nested crashes, each during the recovery from the one before it; up to 4
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u32).range(0..=4))]
     pub(crate) depth: u32,
+    /// Save a violation as it was found, without shrinking it
+    #[arg(long)]
+    pub(crate) no_shrink: bool,
     /// Print one JSON object
     #[arg(long)]
     pub(crate) json: bool,
@@ -130,10 +133,13 @@ pub(crate) fn explore(options: &Explore, console: &mut Console<'_>) -> Result<u8
     }
     let mut found = run(&setting, console)?;
     if let Some(case) = &found.case {
-        console.note("  found a violation; shrinking it\n");
-        let images = found.total.images;
-        let shrunk =
-            panics::quietly(|| shrink::shrink(case, setting.limits, images)).map_err(UserError::new)?;
+        let shrunk = if options.no_shrink {
+            case.clone()
+        } else {
+            console.note("  found a violation; shrinking it\n");
+            let images = found.total.images;
+            panics::quietly(|| shrink::shrink(case, setting.limits, images)).map_err(UserError::new)?
+        };
         let replayed = panics::quietly(|| shrunk.replay(setting.limits)).map_err(UserError::new)?;
         if replayed.is_none() {
             console.note(

@@ -97,12 +97,10 @@ pub(crate) fn violation(found: &Exploration, paint: Paint) -> String {
         first.sequence.name,
         count(found.total.images, "image")
     );
-    let _ = writeln!(
-        text,
-        "  shrunk to {} from {}",
-        count(case.sequence.ops.len() as u64, "operation"),
-        first.sequence.ops.len()
-    );
+    let (before, after) = (first.sequence.ops.len(), case.sequence.ops.len());
+    if after < before {
+        let _ = writeln!(text, "  shrunk to {} from {before}", count(after as u64, "operation"));
+    }
     text.push_str(&operations(case, paint));
     let _ = writeln!(
         text,

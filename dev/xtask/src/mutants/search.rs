@@ -209,7 +209,7 @@ impl<'a> MutantSearch<'a> {
         let mut command = shell::command("sh");
         command.args(["-c", "ulimit -v \"$0\" 2>/dev/null; exec \"$@\"", MEMORY]).arg(&binary.path);
         match scenario {
-            EXPLORER => command.args(["explore", "journal"]),
+            EXPLORER => command.args(["explore", "journal", "--no-shrink"]),
             "" => command.args(["run", "--no-shrink", "--rerun", "0"]),
             name => command.args(["run", name, "--no-shrink", "--rerun", "0"]),
         };
