@@ -9,9 +9,6 @@ use std::process::{Child, Command};
 use std::sync::Mutex;
 use std::time::Instant;
 
-/// Number of seeds of the campaign in each CI run.
-const CAMPAIGN: u64 = 5_000;
-
 /// The crates that only this repository uses.
 const UNPUBLISHED: [&str; 6] =
     ["xtask", "seedfast-guest", "seedfast-testkit", "seedfast-conformance", "example-bank", "example-craq"];
@@ -22,7 +19,7 @@ type CiStep = (&'static str, fn() -> TaskResult);
 /// The step that begins in idle time, because linking uses only one processor.
 const RELEASE_BUILDS: &str = "release builds";
 
-/// The steps: cheap checks first.
+/// The steps: cheap checks first. They use only the build of the tests.
 const STEPS: &[CiStep] = &[
     ("format", format),
     ("JavaScript", javascript::run),
@@ -34,22 +31,26 @@ const STEPS: &[CiStep] = &[
     ("released interfaces", || task("interface")),
     ("tests", tests),
     ("torture", torture::short),
-    (RELEASE_BUILDS, build_release),
     ("golden hashes", || task("golden")),
-    ("determinism", || task("determinism")),
-    ("campaign", campaign),
+    ("campaign", || campaign(Flavour::DEBUG, 1_000)),
     ("executables", crate::executables::in_ci),
-    ("every schedule with two deviations", || task("explore")),
-    ("README", crate::newcomer::readme::in_ci),
-    ("tutorial", crate::newcomer::tutorial::in_ci),
     ("book", crate::book::in_ci),
     ("Debian unstable", crate::roots::in_ci),
     ("Compose", crate::compose::in_ci),
 ];
 
-/// The steps that `--all` adds. They are apart because a first run on two cores has only 45 minutes.
-const HEAVY_STEPS: &[CiStep] =
-    &[("guest and power cuts", guest::short), ("runs against the specification", || task("traces"))];
+/// The steps that `--all` adds. They are apart because a first run on two cores has only 45 minutes, of which the
+/// release builds alone would take more than ten.
+const HEAVY_STEPS: &[CiStep] = &[
+    (RELEASE_BUILDS, build_release),
+    ("determinism", || task("determinism")),
+    ("campaign of the release build", || campaign(Flavour::USUAL, 5_000)),
+    ("every schedule with two deviations", || task("explore")),
+    ("README", crate::newcomer::readme::in_ci),
+    ("tutorial", crate::newcomer::tutorial::in_ci),
+    ("guest and power cuts", guest::short),
+    ("runs against the specification", || task("traces")),
+];
 
 /// Tasks that only compute. They run beside the steps, in the time in which those wait or use one processor.
 const IN_IDLE_TIME: [&str; 2] = ["spec --quick --changed", "examples --changed"];
@@ -67,14 +68,14 @@ pub(crate) fn leave_out(what_and_why: String) {
 
 /// Runs the `chosen` steps, or all, until one fails. What was left out and the counts of the tests end the output.
 pub(crate) fn run(chosen: &[usize], all: bool) -> TaskResult {
-    if let Some(number) = chosen.iter().find(|number| !(1..=STEPS.len()).contains(number)) {
-        return cannot(format!("there is no step {number}; choose from 1 to {}", STEPS.len()));
-    }
     let mut list = STEPS.to_vec();
-    if all {
+    if all || !chosen.is_empty() {
         list.extend(HEAVY_STEPS);
-    } else if chosen.is_empty() {
+    } else {
         HEAVY_STEPS.iter().for_each(|(name, _)| leave_out(format!("{name}: add --all")));
+    }
+    if let Some(number) = chosen.iter().find(|number| !(1..=list.len()).contains(number)) {
+        return cannot(format!("there is no step {number}; choose from 1 to {}", list.len()));
     }
     let result = steps(&list, chosen);
     for what in LEFT_OUT.lock().expect("no holder of the lock panics").iter() {
@@ -227,15 +228,15 @@ fn packages() -> TaskResult {
 
 /// Runs seeds that are derived from the sources. Every change of the code gets new ones, and a rebase or a merge of the
 /// same code keeps them, so that CI gives the verdict that the developer saw.
-fn campaign() -> TaskResult {
-    let binary = build(Flavour::USUAL)?;
+fn campaign(flavour: Flavour, count: u64) -> TaskResult {
+    let binary = build(flavour)?;
     let build = &binary.run(&["--seeds", "0..1"])?["build"];
     let sources = build["sources"].as_str().and_then(|hash| u64::from_str_radix(hash, 16).ok());
     let Some(sources) = sources else {
         return cannot(format!("the build names no hash of its sources: {build}"));
     };
     let first = sources % 1_000_000 * 1_000_000;
-    let seeds = format!("{first}..{}", first + CAMPAIGN);
+    let seeds = format!("{first}..{}", first + count);
     println!("--seeds {seeds}");
     let summary = binary.run(&["--seeds", &seeds])?;
     let figures = ["seeds", "failures", "events", "rerun_checked", "rerun_mismatches", "trace_hash_sum"];

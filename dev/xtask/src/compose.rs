@@ -21,7 +21,7 @@ pub(crate) fn run(args: &ComposeArgs) -> TaskResult {
 
 pub(crate) fn in_ci() -> TaskResult {
     match tools() {
-        Ok(mirror) => build_images(&mirror).and_then(|()| check(&build(Flavour::USUAL)?.path)),
+        Ok(mirror) => build_images(&mirror).and_then(|()| check(&build(Flavour::DEBUG)?.path)),
         Err(why) => {
             ci::leave_out(format!("the example with a Compose file: {why}"));
             Ok(())

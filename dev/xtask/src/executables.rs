@@ -67,7 +67,7 @@ pub(crate) fn in_ci() -> TaskResult {
         ci::leave_out(format!("the example with Redis: {why}"));
         return Ok(());
     }
-    let binary = build(Flavour::USUAL)?;
+    let binary = build(Flavour::DEBUG)?;
     EXAMPLES[..3].iter().try_for_each(|example| example.check(&binary, 0, 10))
 }
 

@@ -22,7 +22,7 @@ pub(crate) struct GoldenArgs {
 
 /// Compares with the files in `dev/xtask/golden/`, or writes them.
 pub(crate) fn run(args: &GoldenArgs) -> TaskResult {
-    let binary = build(Flavour::USUAL)?;
+    let binary = build(Flavour::DEBUG)?;
     let (toys, others): (Vec<_>, Vec<_>) =
         binary.scenarios()?.into_iter().partition(|name| name.starts_with("toy"));
     let each = SEEDS.div_ceil(others.len().max(1));

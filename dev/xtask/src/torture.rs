@@ -100,7 +100,8 @@ pub(crate) fn run(args: &TortureArgs) -> TaskResult {
     let mut settings = settings(args)?;
     let binary = server_binary(&args.server, &settings.out)?;
     if args.replay && settings.replayer.is_none() {
-        settings.replayer = Some(campaign::build(Flavour::USUAL)?.path);
+        let flavour = if args.server.release { Flavour::USUAL } else { Flavour::DEBUG };
+        settings.replayer = Some(campaign::build(flavour)?.path);
     }
     if let Some(kills) = args.mode.failover {
         return seedfast_torture::failover(&settings, &binary, kills);

@@ -70,7 +70,7 @@ pub(crate) fn in_ci() -> TaskResult {
 /// Returns a directory with `seedfast` and the [`HOST_TESTS`], as the other steps of CI build them.
 fn build_binaries() -> TaskResult<PathBuf> {
     let directory = shell::target().join("xtask/roots");
-    shell::copy(&build(Flavour::USUAL)?.path, &directory.join("seedfast"))?;
+    shell::copy(&build(Flavour::DEBUG)?.path, &directory.join("seedfast"))?;
     let messages = shell::text(shell::test_build().arg("--message-format=json-render-diagnostics"))?;
     let artifacts: Vec<Value> = messages.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
     for (name, _) in HOST_TESTS {
