@@ -55,7 +55,7 @@ enum DevelopmentTask {
     Ci {
         /// Run only the steps with these numbers, and no task beside them
         steps: Vec<usize>,
-        /// Also run the heavy steps: the guest with its power cuts, and runs against the specification
+        /// Also run the heavy steps: the release builds and their checks, the guest, and the specification
         #[arg(long, conflicts_with = "steps")]
         all: bool,
     },
