@@ -157,6 +157,7 @@ settings! {
     copy_bytes = 0, "copy-bytes", 0..=16_384, before 0, "The space for each metadata copy of the journal in bytes, a power of two; 0: the minimum.";
     segment_kib = 0, "segment-kib", 0..=65_536, before 0, "The size of a journal segment in KiB; 0: 16, or 8 in a small journal.";
     area_percent = 100, "area-percent", 1..=100, before 100, "The size of a snapshot area, as a percentage of the maximum size of the state.";
+    sizeless = 0, "sizeless", 0..=2, before 0, "1: the store does not report its size to the quota; 2: nor can a command be tried on a copy of it.";
 
     node_numbers = 0, "node-numbers", 0..=65_535, before 0, "0: replicas are numbered from 0; otherwise the seed from which their numbers, up to 63, are drawn.";
     uncounted = 0, "uncounted", 0..=1, before 0, "1: every incarnation of a replica starts as number 1, as on a machine.";

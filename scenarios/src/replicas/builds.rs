@@ -2,6 +2,7 @@
 //! or one without leases.
 
 use super::old_build::OldBuild;
+use super::sizeless::SizelessStore;
 use crate::judging::audit::Audited;
 use crate::paxos_scene::store_limits;
 use crate::replicated::TestedMachine;
@@ -60,7 +61,12 @@ impl Builds {
             (config.sessions, config.session_window, config.session_bytes) = (1, 1, 1);
             limits = Limits { value: 1, total: 1, ..limits };
         }
-        current_build(config, initial_store(workload, limits), workload)
+        let store = initial_store(workload, limits);
+        if workload.sizeless > 0 {
+            let store = SizelessStore { store, has_copies: workload.sizeless == 1 };
+            return current_build(config, BoxedMachine::new(store), workload);
+        }
+        current_build(config, store, workload)
     }
 }
 

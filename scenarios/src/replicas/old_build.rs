@@ -6,8 +6,7 @@
 use crate::judging::audit::Audited;
 use crate::workload::Workload;
 use seedfast_core::client::{Request, Response, Status, Verb};
-use seedfast_core::codec::Malformed;
-use seedfast_core::machine::{Chunk, ChunkedMachine};
+use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::observe::{HaltCause, Observation};
 use seedfast_core::paxos::wire::{Address, Message, kind};
 use seedfast_core::paxos::{Config, FIRST_VERSION};
@@ -177,18 +176,6 @@ impl ChunkedMachine for OldStore {
         self.store.query(query, reply);
     }
 
-    fn advance(&mut self, time: WallTime) {
-        self.store.advance(time);
-    }
-
-    fn is_outdated(&self, now: WallTime, query: Option<&[u8]>) -> bool {
-        self.store.is_outdated(now, query)
-    }
-
-    fn reply_size(&self, command: &[u8]) -> usize {
-        self.store.reply_size(command)
-    }
-
     fn snapshot_len(&self) -> Option<u64> {
         self.store.snapshot_len()
     }
@@ -201,53 +188,7 @@ impl ChunkedMachine for OldStore {
         self.store.growth(command)
     }
 
-    fn settings(&self) -> Vec<u8> {
-        self.store.settings()
-    }
-
-    fn configure(&mut self, settings: &[u8]) {
-        self.store.configure(settings);
-    }
-
-    fn is_legacy(&self) -> bool {
-        self.store.is_legacy()
-    }
-
-    fn migrate(&mut self) {
-        self.store.migrate();
-    }
-
-    fn digest(&self) -> u64 {
-        self.store.digest()
-    }
-
-    fn freeze(&mut self) {
-        self.store.freeze();
-    }
-
-    fn chunk(&mut self, most: usize, bytes: &mut Vec<u8>) -> Chunk {
-        self.store.chunk(most, bytes)
-    }
-
-    fn thaw(&mut self) {
-        self.store.thaw();
-    }
-
-    fn restore_begin(&mut self) {
-        self.store.restore_begin();
-    }
-
-    fn restore_chunk(&mut self, bytes: &[u8]) -> Result<(), Malformed> {
-        self.store.restore_chunk(bytes)
-    }
-
-    fn restore_check(&self) -> Result<(), Malformed> {
-        self.store.restore_check()
-    }
-
-    fn restore_end(&mut self) -> Result<(), Malformed> {
-        self.store.restore_end()
-    }
+    super::forward_state_to!(store);
 }
 
 #[cfg(test)]

@@ -164,15 +164,17 @@ fn a_vote_that_a_rewrite_copies_has_not_left_the_region_too_early() {
 #[test]
 fn plans_with_small_areas_reach_the_quota() {
     let mut world = World::new();
-    for scenario in [&EVERYTHING, &SNAPSHOTS] {
-        let seeds = (0..2_000).filter(|seed| scenario.plan(*seed).workload["area-percent"] < 100);
+    for (scenario, sizeless) in [(&EVERYTHING, 0), (&SNAPSHOTS, 0), (&EVERYTHING, 1), (&SNAPSHOTS, 2)] {
+        let is_wanted =
+            |plan: Plan| plan.workload["area-percent"] < 100 && plan.workload["sizeless"] == sizeless;
+        let seeds = (0..2_000).filter(|seed| is_wanted(scenario.plan(*seed)));
         let mut reached = 0;
         for seed in seeds.take(12) {
             let outcome = run(&mut world, scenario, seed);
             assert_eq!(outcome.broken, None, "{} {seed}", scenario.name());
             reached += usize::from(outcome.probes.contains_key("over-quota"));
         }
-        assert!(reached >= 4, "{}: {reached} of 12", scenario.name());
+        assert!(reached >= 4, "{}, sizeless {sizeless}: {reached} of 12", scenario.name());
     }
 }
 

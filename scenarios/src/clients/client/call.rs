@@ -5,12 +5,14 @@ use super::operations::{PlannedOperation, ReadMode};
 use crate::history::{Key, OperationIndex};
 use crate::replicas::old_build::{UNKNOWN_COMMAND, lacks_command};
 use crate::workload::Workload;
-use seedfast_core::client::{Request, Response, Status, Verb};
+use seedfast_core::client::{NEAR_QUOTA, Request, Response, Status, Verb};
 use seedfast_core::paxos::observe::CommandSeen;
 use seedfast_core::{Instant, NodeId, SessionId};
 use seedfast_kv::Command;
 use seedfast_sim::{ClientOutbox, ClientOutput};
 
+/// The length in bytes up to which the manual promises that a command of unknown effect is admitted at the quota.
+const SHORT_REMOVAL: usize = 64;
 /// Sequence numbers of requests for a session begin here, far above those of commands; each client has a range of its
 /// own.
 const OPENINGS: u64 = 1 << 32;
@@ -130,10 +132,14 @@ impl Call {
         matches!(self.verb, Verb::Command | Verb::Once)
     }
 
-    /// Whether the request has to be admitted at the quota: a query, a removal, or the opening of a session.
-    pub(super) fn needs_no_room(&self) -> bool {
-        !self.is_command()
-            || matches!(Command::decode(&self.payload), Ok(Command::Delete { .. } | Command::Flush))
+    /// Whether the quota must not give this `refusal`: it admits queries, new sessions and removals.
+    pub(super) fn is_exempt_from(&self, refusal: &[u8], workload: &Workload) -> bool {
+        let is_removal =
+            matches!(Command::decode(&self.payload), Ok(Command::Delete { .. } | Command::Flush));
+        // Without sizes, a removal may have to wait for a measurement. Without copies too, it has to be short.
+        let is_excused = (workload.sizeless > 0 && refusal == NEAR_QUOTA)
+            || (workload.sizeless == 2 && self.payload.len() > SHORT_REMOVAL);
+        !refusal.is_empty() && (!self.is_command() || (is_removal && !is_excused))
     }
 
     pub(super) fn command(&self) -> CommandSeen {

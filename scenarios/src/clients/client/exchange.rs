@@ -189,7 +189,7 @@ impl WorkloadClient {
             }
             Status::Done if call.staleness.is_some() => self.done_anywhere(index, &response, turn),
             Status::Done => self.done(index, &response, turn),
-            Status::Overloaded if !response.payload.is_empty() && call.needs_no_room() => {
+            Status::Overloaded if call.is_exempt_from(response.payload, &self.workload) => {
                 self.violated(
                     "I48",
                     turn.ledger,

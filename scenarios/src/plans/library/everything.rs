@@ -226,6 +226,10 @@ fn stray(sketch: &mut Sketch, draw: &mut Draw) {
 
 /// Draws bounds and counters: a server's values, and edge cases.
 fn bounds(sketch: &mut Sketch, draws: &Draws) {
+    let mut draw = draws.of("sizeless");
+    if draw.percent(2) {
+        bounds::sizeless(sketch, &mut draw, 1_500);
+    }
     bounds::replica(sketch, &mut draws.of("bounds"));
     bounds::store(sketch, &mut draws.of("store"));
     let mut draw = draws.of("sizes");

@@ -190,6 +190,8 @@ fn snapshots(seed: u64) -> Plan {
     let mut draw = draws.of("small areas");
     if draw.percent(20) {
         bounds::small_areas(&mut sketch, &mut draw);
+    } else if draw.percent(10) {
+        bounds::sizeless(&mut sketch, &mut draw, 900);
     }
     let when = when(&sketch);
     // One node is absent for so long that the others have truncated the log entries that it lacks.

@@ -110,6 +110,14 @@ pub fn small_areas(sketch: &mut Sketch, draw: &mut Draw) {
     }
 }
 
+/// Makes the store reach its quota without reporting its size. Appends have at least `padding` bytes, because the area
+/// is larger than other small ones.
+pub(crate) fn sizeless(sketch: &mut Sketch, draw: &mut Draw, padding: u64) {
+    sketch.workload.sizeless = draw.between(1, 2);
+    sketch.workload.padding = sketch.workload.padding.max(padding);
+    small_areas(sketch, draw);
+}
+
 /// Makes each sync take longer than an election timeout, for the whole run.
 pub fn slow_syncs(sketch: &mut Sketch, draw: &mut Draw) {
     sketch.disk.sync_min = draw.between(SLOW_SYNC / MILLI, 900) * MILLI;

@@ -17,6 +17,8 @@ pub use crate::compat::names::paxos_scene::*;
 
 /// Size of a journal segment, in bytes. A small journal has segments of half this size.
 const SEGMENT: u64 = 16 << 10;
+/// An area that holds more than the 64 KiB from which on the quota takes snapshots to measure a state.
+const LEAST_MEASURED_AREA: u64 = 80 << 10;
 
 /// The write unit of the journal on a disk with the workload's sectors, in bytes.
 fn unit_of(workload: &Workload) -> u64 {
@@ -50,6 +52,7 @@ fn state_of(workload: &Workload) -> u64 {
 pub(crate) fn least_area_percent(workload: &Workload) -> u64 {
     let longest = if workload.large_percent > 0 { segment_of(workload) } else { workload.padding };
     let least = 12 * longest + 400 * workload.sessions + 6 * workload.expiring_bytes();
+    let least = if workload.sizeless > 0 { least.max(LEAST_MEASURED_AREA) } else { least };
     (100 * least).div_ceil(state_of(workload)).min(100)
 }
 
