@@ -161,6 +161,14 @@ fn a_vote_that_a_rewrite_copies_has_not_left_the_region_too_early() {
     assert!(outcome.probes.contains_key("log-rewritten"));
 }
 
+/// Small commands never pause in this seed, so 95 % of the responses are `near quota`.
+#[test]
+fn a_full_store_that_reports_no_size_is_not_taken_for_overloaded() {
+    let outcome = run(&mut World::new(), &EVERYTHING, 22_485_893_016_339);
+    assert_eq!(outcome.broken, None);
+    assert!(outcome.probes.contains_key("over-quota"));
+}
+
 #[test]
 fn plans_with_small_areas_reach_the_quota() {
     let mut world = World::new();

@@ -2,7 +2,7 @@
 //! connection is closed, within the bound. Only a limited share of the requests is refused as overload.
 
 use super::{Verdict, broken};
-use seedfast_core::client::{OVER_QUOTA, Response, Status};
+use seedfast_core::client::{NEAR_QUOTA, OVER_QUOTA, Response, Status};
 use seedfast_core::{Duration, Instant, NodeId, SessionId};
 use seedfast_sim::{ClientId, ClientInput, ClientOutput};
 
@@ -25,6 +25,9 @@ pub struct Answers {
     bound: Duration,
     /// The maximum percentage of refusals among the responses.
     most_refused: u64,
+    /// Whether a full state is refused as `near quota` too. A leader that has to measure it cannot tell for certain while
+    /// small commands go on, because any of them may have made room.
+    pub(crate) is_state_measured: bool,
     healed: bool,
     /// The requests without a response, in the order in which they were sent.
     open: Vec<OpenRequest>,
@@ -36,7 +39,15 @@ impl Answers {
     /// Creates the oracle. A response may take up to `bound`, and up to `most_refused` percent of the responses may be
     /// refusals.
     pub fn new(bound: Duration, most_refused: u64) -> Self {
-        Answers { bound, most_refused, healed: false, open: Vec::new(), answered: 0, refused: 0 }
+        Answers {
+            bound,
+            most_refused,
+            is_state_measured: false,
+            healed: false,
+            open: Vec::new(),
+            answered: 0,
+            refused: 0,
+        }
     }
 
     /// Records that faults have ended: every request sent from now on must get a response.
@@ -78,8 +89,9 @@ impl Answers {
                     self.open.remove(place);
                 }
                 self.answered += u64::from(response.status != Status::NotLeader);
-                self.refused +=
-                    u64::from(response.status == Status::Overloaded && response.payload != OVER_QUOTA);
+                let is_full = response.payload == OVER_QUOTA
+                    || (self.is_state_measured && response.payload == NEAR_QUOTA);
+                self.refused += u64::from(response.status == Status::Overloaded && !is_full);
             }
             ClientInput::Closed { node, .. } => self.closed(client, *node),
             _ => {}

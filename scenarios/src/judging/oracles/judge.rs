@@ -16,6 +16,7 @@ use super::stranded::Stranded;
 use super::validity::Validity;
 use super::{By, Oracle, ProtocolStep, Verdict, broken};
 use crate::deadlines::Deadlines;
+use crate::workload::Workload;
 use seedfast_core::paxos::observe::CommandSeen;
 use seedfast_core::{Incarnation, Instant, NodeId, PeerSet};
 use seedfast_sim::schedule::{Fault, Impairment, Schedule, Target};
@@ -300,6 +301,11 @@ impl Judge {
     /// Configures the judge for clients behind byte streams: the response time of single requests is not judged.
     pub fn clients_are_behind_streams(&mut self) {
         self.service.answers = None;
+    }
+
+    /// Configures the judge for the size of the state, which the leader has to measure if `workload` hides it.
+    pub(crate) fn plan_quota(&mut self, workload: &Workload) {
+        self.service.answers.iter_mut().for_each(|answers| answers.is_state_measured = workload.sizeless > 0);
     }
 
     /// Configures the judge for damage on any number of nodes: no quorum may be left, so no response is required.
