@@ -33,6 +33,9 @@ pub struct Answers {
     open: Vec<OpenRequest>,
     answered: u64,
     refused: u64,
+    /// How many of the refusals said `near quota`. They are excused only if the state has been found full.
+    near_quota: u64,
+    was_full: bool,
 }
 
 impl Answers {
@@ -47,6 +50,8 @@ impl Answers {
             open: Vec::new(),
             answered: 0,
             refused: 0,
+            near_quota: 0,
+            was_full: false,
         }
     }
 
@@ -58,7 +63,7 @@ impl Answers {
     /// Restarts the bound at `at` for all open requests, because a fault or an impairment began or ended.
     pub fn disturbed(&mut self, at: Instant) {
         self.open.iter_mut().for_each(|request| request.at = at);
-        (self.answered, self.refused) = (0, 0);
+        (self.answered, self.refused, self.near_quota) = (0, 0, 0);
     }
 
     /// Records an output of a client.
@@ -89,9 +94,11 @@ impl Answers {
                     self.open.remove(place);
                 }
                 self.answered += u64::from(response.status != Status::NotLeader);
-                let is_full = response.payload == OVER_QUOTA
-                    || (self.is_state_measured && response.payload == NEAR_QUOTA);
-                self.refused += u64::from(response.status == Status::Overloaded && !is_full);
+                if response.status == Status::Overloaded {
+                    self.was_full |= response.payload == OVER_QUOTA;
+                    self.refused += u64::from(response.payload != OVER_QUOTA);
+                    self.near_quota += u64::from(response.payload == NEAR_QUOTA);
+                }
             }
             ClientInput::Closed { node, .. } => self.closed(client, *node),
             _ => {}
@@ -120,7 +127,8 @@ impl Answers {
     /// # Errors
     /// I31 if it exceeds the limit.
     pub fn finish(&self) -> Verdict {
-        let (refused, answered) = (self.refused, self.answered);
+        let excused = if self.is_state_measured && self.was_full { self.near_quota } else { 0 };
+        let (refused, answered) = (self.refused - excused, self.answered);
         if answered < ENOUGH || refused * 100 <= answered * self.most_refused {
             return Ok(());
         }
@@ -187,6 +195,25 @@ mod tests {
             assert!(answers.look(second(8)).is_err());
             close(&mut answers);
             assert_eq!(answers.look(second(8)), Ok(()));
+        }
+    }
+
+    #[test]
+    fn near_quota_is_excused_only_for_a_measured_state_that_was_found_full() {
+        for (is_measured, last, holds) in
+            [(true, OVER_QUOTA, true), (true, NEAR_QUOTA, false), (false, OVER_QUOTA, false)]
+        {
+            let mut answers = healed();
+            answers.is_state_measured = is_measured;
+            for sequence in 0..400 {
+                ask(&mut answers, 1, 5, sequence);
+                let (payload, mut bytes) = (if sequence < 399 { NEAR_QUOTA } else { last }, Vec::new());
+                let (status, session) = (Status::Overloaded, SessionId(5));
+                Response { status, leader: None, session, sequence, payload }.encode(&mut bytes);
+                let (connection, bytes) = (ConnectionId(1), Buffer::from(bytes));
+                answers.received(CLIENT, &ClientInput::Response { connection, node: NODE, bytes });
+            }
+            assert_eq!(answers.finish().is_ok(), holds);
         }
     }
 
