@@ -5,7 +5,7 @@
 //! depend on the size of any device, and the sizes here may be estimates.
 
 use super::acceptor::Acceptor;
-use super::batch::{COMMAND_HEADER, commands_of, largest_payload};
+use super::batch::{BatchCommands, COMMAND_HEADER, commands_of, largest_payload};
 use super::leader::Leader;
 use super::log::Log;
 use super::service::Service;
@@ -23,6 +23,8 @@ use alloc::collections::VecDeque;
 const PENDING_WEIGHT: u64 = 4;
 /// A command of unknown effect is presumed to remove something if it has at most this many bytes.
 const SHORT_COMMAND: usize = 64;
+/// A smaller area is meant for a state that does not grow. To measure it would take a snapshot at every slot.
+const TINY_AREA: u64 = 64 << 10;
 /// The time in nanoseconds that a trial is charged for each byte of the state.
 const TRIAL_NANOS: u64 = 20;
 /// How far trials may run ahead of the time that they are charged. Short commands get twice as much, so that a flood of
@@ -61,10 +63,16 @@ struct StateMeasurement {
     rate: u64,
 }
 
-/// Returns the bytes of commands after which a small state is measured. A tiny area is meant for a state that does not
-/// grow, and would cause a snapshot at every slot.
+/// Returns the bytes of commands after which a small state is measured.
 fn first_interval(capacity: u64) -> u64 {
-    if capacity < 64 << 10 { u64::MAX } else { capacity / 4 }
+    if capacity < TINY_AREA { u64::MAX } else { capacity / 4 }
+}
+
+fn has_long_command(batch: &[u8]) -> bool {
+    let mut commands = BatchCommands::of(batch).into_iter().flatten().map_while(Result::ok);
+    commands.any(|command| {
+        matches!(command.verb, Verb::Command | Verb::Once) && command.payload.len() > SHORT_COMMAND
+    })
 }
 
 /// The size of the state, and the growth that was admitted.
@@ -75,10 +83,15 @@ pub(crate) struct Quota {
     /// Whether only snapshots show the size of the state.
     needs_snapshots: bool,
     measured: StateMeasurement,
-    /// The length of the machine's part of the last snapshot that was installed.
-    installed_len: u64,
+    /// The length of the machine's part before presumed removals added to it: in the last snapshot that was installed,
+    /// or that was the first to cover a long command.
+    base_len: u64,
     /// The bytes of the commands that were applied to the measured state.
     pub(crate) unmeasured: u64,
+    /// How many of them reach to the end of the last long command.
+    unmeasured_to_long: u64,
+    /// Whether a request was refused that the next snapshot may let in.
+    pub(crate) is_waiting: bool,
     /// Number of consecutive snapshots that did not fit.
     pub(crate) misfits: u32,
     /// The growth of each slot that is not applied, its sum, and the term of this node that both belong to.
@@ -119,11 +132,14 @@ impl Quota {
         (self.capacity > 0).then_some(QuotaStatus { used, limit, is_oversized: self.misfits > 0 })
     }
 
-    /// Records that the slot before `applied` was applied, whose value has `bytes` bytes.
+    /// Records that the slot before `applied` was applied, whose value is `batch`.
     #[inline]
-    pub(crate) fn note_applied(&mut self, applied: Slot, bytes: usize) {
-        if bytes > COMMAND_HEADER {
-            self.unmeasured += bytes as u64;
+    pub(crate) fn note_applied(&mut self, applied: Slot, batch: &[u8]) {
+        if batch.len() > COMMAND_HEADER {
+            self.unmeasured += batch.len() as u64;
+        }
+        if self.needs_snapshots && has_long_command(batch) {
+            self.unmeasured_to_long = self.unmeasured;
         }
         while let Some((_, growth)) = self.pending.pop_front_if(|(slot, _)| *slot < applied) {
             self.pending_bytes -= growth;
@@ -135,6 +151,11 @@ impl Quota {
     pub(crate) fn measure(&mut self, len: Option<u64>, covered: u64, sessions: &Sessions) {
         self.misfits = if len.is_some() { 0 } else { self.misfits + 1 };
         self.unmeasured -= covered;
+        self.is_waiting = false;
+        if let Some(len) = len.filter(|_| self.unmeasured_to_long > 0) {
+            self.base_len = len;
+        }
+        self.unmeasured_to_long = self.unmeasured_to_long.saturating_sub(covered);
         let len = len.unwrap_or(self.capacity);
         let limit = self.limit(sessions);
         let seen = if covered > 0 { len.saturating_sub(self.measured.len).div_ceil(covered) } else { 0 };
@@ -154,8 +175,8 @@ impl Quota {
 
     /// Records that a snapshot has replaced the state, and the length of the machine's part.
     pub(crate) fn note_installed(&mut self, len: u64, sessions: &Sessions) {
-        self.installed_len = len;
-        self.unmeasured = 0;
+        self.base_len = len;
+        (self.unmeasured, self.unmeasured_to_long) = (0, 0);
         self.measure(Some(len), 0, sessions);
     }
 
@@ -202,6 +223,7 @@ impl Snapshots {
         let result = self.quota.decide(request, service, turn.now, is_filled);
         turn.out.sometimes(result == Err(OVER_QUOTA), "over-quota");
         if result.is_err() && self.quota.is_uncertain() {
+            self.quota.is_waiting = true;
             self.request_newest(service.applied());
         }
         result
@@ -217,8 +239,7 @@ impl Quota {
         let room = (self.capacity - self.capacity / 16).saturating_sub(service.sessions.max_len());
         let is_bounded = || match service.machine.max_snapshot_len() {
             Some(most) => most <= room,
-            // Nothing would be charged to a state that was small in its last snapshot.
-            None => self.needs_snapshots && self.measured.rate == 0,
+            None => self.needs_snapshots && self.measured.rate == 0 && self.capacity < TINY_AREA,
         };
         self.capacity > 0 && (self.misfits > 0 || !is_bounded())
     }
@@ -242,14 +263,29 @@ impl Quota {
     }
 
     fn estimate(&self, command: &[u8]) -> u64 {
-        self.measured.rate.saturating_mul((COMMAND_HEADER + command.len()) as u64)
+        self.growth_by((COMMAND_HEADER + command.len()) as u64)
     }
 
-    /// How far presumed removals may take the state beyond the quota. A stored state that is further already could never
-    /// shrink, so it gets a quarter of the room that is left.
+    /// Returns how much the state may have grown since it was measured.
+    fn drift(&self) -> u64 {
+        self.growth_by(self.unmeasured)
+    }
+
+    /// Estimates what `bytes` of the log add to the state.
+    fn growth_by(&self, bytes: u64) -> u64 {
+        match self.measured.rate {
+            // A small state may begin to grow. That is the less likely, the longer it has stayed as it is.
+            0 => bytes / (self.measured.interval / self.capacity.div_ceil(4)).max(1),
+            rate => bytes.saturating_mul(rate),
+        }
+    }
+
+    /// How far presumed removals may take the state beyond the quota. A state may be further without them: if it was
+    /// stored so, if long commands added more than was estimated, or if a smaller area became known. It could never
+    /// shrink then, so it gets a quarter of the room that is left.
     fn grace(&self, sessions: &Sessions) -> u64 {
-        let left = self.capacity.saturating_sub(self.installed_len + sessions.estimated_len());
-        (self.installed_len + left / 4).saturating_sub(self.limit(sessions)).max(self.capacity / 16)
+        let left = self.capacity.saturating_sub(self.base_len + sessions.estimated_len());
+        (self.base_len + left / 4).saturating_sub(self.limit(sessions)).max(self.capacity / 16)
     }
 
     /// Reserves the growth of a command until its slot is applied.
@@ -272,7 +308,7 @@ impl Quota {
         let Some((table, growth)) = large else { return Ok(0) };
         let reported = service.machine.snapshot_len();
         let machine = reported.unwrap_or(self.measured.len);
-        let drift = if reported.is_some() { 0 } else { self.unmeasured.saturating_mul(self.measured.rate) };
+        let drift = if reported.is_some() { 0 } else { self.drift() };
         match (self.capacity - self.capacity / 32).checked_sub(machine.saturating_add(table + growth)) {
             // With its weight, one long command in flight would keep sessions out of a half empty area.
             Some(room) if room >= drift.saturating_add(self.pending_bytes) => Ok(growth),
@@ -303,16 +339,18 @@ impl Quota {
         let reply = if stores_reply { machine.reply_size(command) as u64 } else { 0 };
         let reported = machine.snapshot_len().filter(|_| self.misfits == 0);
         let len = reported.unwrap_or(self.measured.len);
-        let drift = if reported.is_some() { 0 } else { self.unmeasured.saturating_mul(self.measured.rate) };
+        let drift = if reported.is_some() { 0 } else { self.drift() };
         let expected = drift.saturating_add(len).saturating_add(PENDING_WEIGHT * self.pending_bytes);
         let limit = self.limit(&service.sessions);
         let fits = |len: u64, growth: u64| len.saturating_add(growth).saturating_add(reply) <= limit;
 
         let estimate = self.estimate(command);
+        // A small state takes a command of any length, but it counts against those that follow.
+        let needed = if self.measured.rate == 0 { 0 } else { estimate };
         let is_short = command.len() <= SHORT_COMMAND;
         let known = match machine.growth(command) {
             Some(growth) => Some(growth),
-            None if fits(expected, estimate) => return Ok(estimate + reply),
+            None if fits(expected, needed) => return Ok(estimate + reply),
             None if self.tried_until > now.monotonic + TRIAL_BURST.times(1 + u64::from(is_short)) => {
                 return Err(NEAR_QUOTA);
             }
@@ -324,7 +362,7 @@ impl Quota {
         // A presumed removal may use a part of the reserve, and is the only hope of a state that does not fit.
         let is_presumed = known.is_none() && is_short;
         let grace = if is_presumed { self.grace(&service.sessions) } else { 0 };
-        let growth = known.unwrap_or(command.len() as u64);
+        let growth = known.unwrap_or(needed.min(command.len() as u64));
         let is_harmless = growth == 0 && reply == 0 && known.is_some();
         let is_last_hope = is_presumed && self.misfits > 0 && !is_filled(3);
         if is_harmless || is_last_hope || fits(expected.saturating_sub(grace), growth) {

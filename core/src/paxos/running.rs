@@ -433,7 +433,7 @@ impl Running {
             );
             // This is checked after every slot and not after the last one. Otherwise replicas that apply different
             // numbers of slots in a turn would take their snapshots at different slots (I32).
-            if self.snapshots.note_applied(&self.paxos, &self.storage, service.applied(), value.bytes.len()) {
+            if self.snapshots.note_applied(&self.paxos, &self.storage, service.applied(), &value.bytes) {
                 self.take_snapshot(service, now, out);
             }
         }

@@ -83,6 +83,8 @@ impl PendingReply {
 pub(crate) struct SnapshotTime {
     begun: Option<Instant>,
     last: Duration,
+    /// Whether the quota refuses requests until the snapshot has measured the state.
+    pub(crate) is_awaited: bool,
 }
 
 impl SnapshotTime {

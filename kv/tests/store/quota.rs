@@ -146,6 +146,16 @@ fn commands_in_flight_count() {
 }
 
 #[test]
+fn commands_in_flight_count_before_the_first_measurement() {
+    let mut group = SmallGroup::<ChunkedPile>::new();
+    let leader = group.0.elect();
+    (0..5).for_each(|_| group.0.request(leader, Verb::Once, SessionId::NONE, 1, &[b'x'; 8_000]));
+    group.0.run(Duration::from_millis(10));
+    let refusals = group.0.responses.iter().map(|frame| Response::decode(frame).expect("it is valid"));
+    assert_eq!(refusals.filter(|response| response.payload == NEAR_QUOTA).count(), 2);
+}
+
+#[test]
 fn replies_that_sessions_keep_count() {
     let mut group = SmallGroup::<Store>::new();
     assert!(group.admits(&set(0)));
@@ -218,6 +228,19 @@ fn a_stored_state_between_its_quota_and_its_area_can_still_shrink() {
     assert!(quotas.iter().all(is_between), "{quotas:?}");
     (0..3).for_each(|node| group.0.restart_with(node, |_| ()));
     group.recovers(false, &[b'x'; 2_000], b"clear");
+}
+
+#[test]
+fn short_commands_have_room_of_their_own_after_a_long_one_has_passed_the_quota() {
+    let mut group = SmallGroup::<ChunkedPile>::new();
+    assert!((0..3).all(|_| group.admits(&[b'x'; 8_000])));
+    assert!(group.admits(format!("{:08000}", 76_000).as_bytes()));
+    let before = group.quotas()[0];
+    assert!(before.used > before.limit + LAYOUT.area / 16, "{before:?}");
+    // Short commands that add something do not extend their own room.
+    assert!(group.fill(|_| vec![b'x'; 64]) > 0);
+    let after = group.quotas()[0];
+    assert!(after.used - before.used <= (LAYOUT.area - before.used) / 4, "{after:?}");
 }
 
 #[test]

@@ -155,6 +155,26 @@ fn a_damaged_snapshot_is_replaced_while_the_state_is_at_its_quota() {
 }
 
 #[test]
+fn a_store_that_reports_no_size_serves_and_fits_near_its_quota() {
+    let plans = [
+        // A replica whose device hangs never finishes its transfer, while the leader needs a snapshot to measure (I27).
+        (5_555_326, include_str!("../plans/everything-5555326.json")),
+        // The leader's own device takes seconds for each such snapshot (I19).
+        (8_812_024, include_str!("../plans/everything-8812024.json")),
+        // Sessions keep long replies before the state is measured for the first time (I48).
+        (5_555_846, include_str!("../plans/everything-5555846.json")),
+        // The commands in flight to an empty store exceed the area (I48).
+        (9_916_725, include_str!("../plans/everything-9916725.json")),
+        // A removal comes after long commands have left the state beyond the quota (I48).
+        (5_551_067, include_str!("../plans/everything-5551067.json")),
+    ];
+    for (seed, plan) in plans {
+        let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+        assert_eq!(run_plan(&mut World::new(), &EVERYTHING, &plan, seed).broken, None, "{seed}");
+    }
+}
+
+#[test]
 fn a_vote_that_a_rewrite_copies_has_not_left_the_region_too_early() {
     let outcome = run(&mut World::new(), &EVERYTHING, 81_436_478_001_386);
     assert_eq!(outcome.broken, None);

@@ -15,12 +15,13 @@ use crate::time::{Duration, Instant};
 /// `election_max`. The time doubles with each such transfer.
 const RETRY_DELAY: u64 = 8;
 
-/// Returns how long a leader's snapshot has taken, if it is waiting for it to get room and that is long enough to look for
+/// Returns how long a leader's snapshot has taken, if it refuses commands until it ends and that is long enough to look for
 /// a successor. A device can keep up with single votes and still be far too slow for the many pieces of a snapshot.
 fn slow_snapshot(acceptor: &Acceptor, turn: &Turn<'_>) -> Option<Duration> {
     let (storage, config) = (turn.storage, &acceptor.config);
     let taken = storage.snapshot_time.current(turn.now)?;
-    (taken >= config.election_max.times(3) && storage.is_full(acceptor.log.bytes(), config)).then_some(taken)
+    let refuses = || storage.snapshot_time.is_awaited || storage.is_full(acceptor.log.bytes(), config);
+    (taken >= config.election_max.times(3) && refuses()).then_some(taken)
 }
 
 /// The progress of a transfer of leadership.

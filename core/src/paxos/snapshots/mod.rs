@@ -205,6 +205,7 @@ impl Snapshots {
             _ => false,
         };
         turn.storage.snapshot_time.note(turn.now, is_writing);
+        turn.storage.snapshot_time.is_awaited = self.quota.is_waiting;
         // The task comes first, because it may have made a snapshot durable: what that snapshot covers is then
         // discarded in the same turn.
         self.release_segments(paxos, turn);

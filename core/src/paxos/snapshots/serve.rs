@@ -18,10 +18,10 @@ use core::ops::Range;
 
 /// How long a snapshot is kept for a peer after the last request or piece, in multiples of the retransmission interval.
 const KEPT: u64 = 8;
-/// How long a snapshot that a peer is fetching is kept although the log is full and a new snapshot would free space.
+/// How long a snapshot that a peer is fetching is kept although a new one is [urgent](Snapshots::is_urgent).
 /// Clients may be refused meanwhile. The time in which the new snapshot is written is a part of it.
 const WAIT: Duration = Duration::from_secs(2);
-/// After a transfer that exceeded [`WAIT`], a full log does not wait for any transfer for this time.
+/// After a transfer that exceeded [`WAIT`], an urgent snapshot does not wait for any transfer for this time.
 const NO_WAIT_PERIOD: Duration = Duration::from_secs(60);
 
 /// The range of the snapshot that a peer requested.
@@ -43,26 +43,26 @@ pub(super) struct Serving {
     behind: PeerSet,
     /// When one of them last sent a request or was sent a piece.
     last: Option<Instant>,
-    /// Since when a full log has been waiting for a transfer to complete.
+    /// Since when an urgent snapshot has been waiting for a transfer to complete.
     waits: Option<Instant>,
-    /// The log does not wait for transfers before this time.
+    /// It does not wait for transfers before this time.
     no_wait_until: Option<Instant>,
     /// How long it took to write this replica's last snapshot.
     pub(super) write_time: Duration,
 }
 
 impl Serving {
-    /// Whether a peer is fetching the snapshot. While this holds, a new snapshot replaces it only if the log is nearly
-    /// full ([`Snapshots::is_due`]).
+    /// Whether a peer is fetching the snapshot. While this holds, a new snapshot replaces it only if that is urgent
+    /// ([`Snapshots::is_due`]).
     pub(super) fn is_busy(&self, now: Now, retransmit: Duration) -> bool {
         self.last.is_some_and(|last| now.monotonic < last + retransmit.times(KEPT))
     }
 
-    /// Records whether the log is full. The wait for a transfer is limited, or a replica that fetches too slowly
-    /// would block all writes. There is a wait at all because otherwise a replica that is slightly too slow would
+    /// Records whether a new snapshot is urgent. The wait for a transfer is limited, or a replica that fetches too
+    /// slowly would block all writes. There is a wait at all because otherwise a replica that is slightly too slow would
     /// start over with each new snapshot and never complete.
-    fn note_filled(&mut self, is_filled: bool, now: Now, retransmit: Duration) {
-        if !is_filled || !self.may_wait(now) || !self.is_busy(now, retransmit) {
+    fn note_urgency(&mut self, is_urgent: bool, now: Now, retransmit: Duration) {
+        if !is_urgent || !self.may_wait(now) || !self.is_busy(now, retransmit) {
             self.waits = None;
         } else if *self.waits.get_or_insert(now.monotonic) + WAIT <= now.monotonic {
             (self.waits, self.no_wait_until) = (None, Some(now.monotonic + NO_WAIT_PERIOD));
@@ -73,14 +73,14 @@ impl Serving {
         !self.behind.is_empty() && self.no_wait_until.is_none_or(|until| until <= now.monotonic)
     }
 
-    /// Whether the snapshot that a full log needs is put off for a transfer. The current snapshot is served until the
+    /// Whether an urgent snapshot is put off for a transfer. The current snapshot is served until the
     /// next one is written, so writing starts early enough to end with the wait. Clients would otherwise be refused
     /// for the sum of both times.
     pub(super) fn defers_snapshot(&self, now: Now) -> bool {
         self.may_wait(now) && self.waits.is_none_or(|since| now.monotonic + self.write_time < since + WAIT)
     }
 
-    /// Whether no peer waits for a piece, and the log waits for no peer.
+    /// Whether no peer waits for a piece, and no snapshot waits for a peer.
     pub(super) fn is_idle(&self) -> bool {
         self.asked.is_empty() && self.waits.is_none()
     }
@@ -171,9 +171,8 @@ impl Snapshots {
 
     /// Starts to read the next piece that a peer requested.
     pub(super) fn serve(&mut self, paxos: &Paxos, turn: &mut StorageTurn<'_>) {
-        let (config, bytes) = (&paxos.acceptor.config, paxos.acceptor.log.bytes());
-        let is_filled = turn.storage.is_filled(3, bytes, config);
-        self.serving.note_filled(is_filled, turn.now, config.retransmit);
+        let is_urgent = self.is_urgent(paxos, turn.storage);
+        self.serving.note_urgency(is_urgent, turn.now, paxos.acceptor.config.retransmit);
         // One piece is read at a time, so that the memory for transfers does not grow with the number of peers (I18).
         let (Some(held), None) = (&self.held, self.serving.reading) else { return };
         // The metadata may refer to a newer snapshot by now, or the snapshot may be read back at the moment.

@@ -59,7 +59,6 @@ impl Snapshots {
     pub(crate) fn is_due(&self, paxos: &Paxos, turn: &StorageTurn<'_>, applied: Slot) -> bool {
         let (acceptor, storage) = (&paxos.acceptor, &turn.storage);
         let config = &acceptor.config;
-        let is_filled = |quarters| storage.is_filled(quarters, acceptor.log.bytes(), config);
         // A snapshot that cannot be read any more may be replaced by another one of the same slot.
         let renewed = self.wanted.is_some() && self.held.is_none();
         let newer = applied > self.durable || (renewed && applied > Slot(0));
@@ -68,12 +67,18 @@ impl Snapshots {
         if !acceptor.has_state || !newer || backs_off || !matches!(self.work, SnapshotTask::Idle) {
             return false;
         }
-        // A peer is fetching the current snapshot: keep it while the log has room, and for a limited time after that.
+        // A peer is fetching the current snapshot: keep it while clients can do without a new one, and for a limited
+        // time after that.
         let is_fetched = self.held.is_some() && self.serving.is_busy(turn.now, config.retransmit);
-        if is_fetched && (self.serving.defers_snapshot(turn.now) || !is_filled(3)) {
+        if is_fetched && (self.serving.defers_snapshot(turn.now) || !self.is_urgent(paxos, storage)) {
             return false;
         }
         remeasures || self.is_needed(paxos, storage, applied)
+    }
+
+    /// Whether clients are refused without a new snapshot: the log is nearly full, or the quota needs a measurement.
+    pub(super) fn is_urgent(&self, paxos: &Paxos, storage: &Storage) -> bool {
+        self.quota.is_waiting || storage.is_filled(3, paxos.acceptor.log.bytes(), &paxos.acceptor.config)
     }
 
     /// Whether there is a reason for a snapshot of the applied state, even if it has to wait.
@@ -94,17 +99,17 @@ impl Snapshots {
             || self.quota.needs_measurement()
     }
 
-    /// Records that the slot before `applied` was applied, whose value has `bytes` bytes. Returns whether there is a
+    /// Records that the slot before `applied` was applied, whose value is `batch`. Returns whether there is a
     /// reason for a snapshot now.
     pub(crate) fn note_applied(
         &mut self,
         paxos: &Paxos,
         storage: &Storage,
         applied: Slot,
-        bytes: usize,
+        batch: &[u8],
     ) -> bool {
-        self.applied_bytes += bytes as u64;
-        self.quota.note_applied(applied, bytes);
+        self.applied_bytes += batch.len() as u64;
+        self.quota.note_applied(applied, batch);
         let is_needed = self.is_needed(paxos, storage, applied);
         self.is_settled &= !is_needed && !self.quota.is_outdated();
         is_needed
