@@ -75,6 +75,16 @@ fn has_long_command(batch: &[u8]) -> bool {
     })
 }
 
+/// The growth that is reserved for commands which are not applied yet.
+#[derive(Default)]
+struct PendingGrowth {
+    slots: VecDeque<(Slot, u64)>,
+    /// The sum of `slots`.
+    bytes: u64,
+    /// The term of this node that they belong to.
+    term: Ballot,
+}
+
 /// The size of the state, and the growth that was admitted.
 #[derive(Default)]
 pub(crate) struct Quota {
@@ -94,10 +104,7 @@ pub(crate) struct Quota {
     pub(crate) is_waiting: bool,
     /// Number of consecutive snapshots that did not fit.
     pub(crate) misfits: u32,
-    /// The growth of each slot that is not applied, its sum, and the term of this node that both belong to.
-    pending: VecDeque<(Slot, u64)>,
-    pending_bytes: u64,
-    term: Ballot,
+    pending: PendingGrowth,
     /// The time up to which trials were charged.
     tried_until: Instant,
     /// When an [outdated](Self::is_outdated) measurement is repeated.
@@ -141,8 +148,8 @@ impl Quota {
         if self.needs_snapshots && has_long_command(batch) {
             self.unmeasured_to_long = self.unmeasured;
         }
-        while let Some((_, growth)) = self.pending.pop_front_if(|(slot, _)| *slot < applied) {
-            self.pending_bytes -= growth;
+        while let Some((_, growth)) = self.pending.slots.pop_front_if(|(slot, _)| *slot < applied) {
+            self.pending.bytes -= growth;
         }
     }
 
@@ -246,11 +253,11 @@ impl Quota {
 
     /// Counts the values that a new leader took over, unless that was done in this term.
     fn enter_term<M: ChunkedMachine>(&mut self, leader: &Leader, log: &Log, service: &Service<M>) {
-        if core::mem::replace(&mut self.term, leader.ballot) == leader.ballot {
+        if core::mem::replace(&mut self.pending.term, leader.ballot) == leader.ballot {
             return;
         }
-        self.pending.clear();
-        self.pending_bytes = 0;
+        self.pending.slots.clear();
+        self.pending.bytes = 0;
         let proposed = log
             .range(service.applied(), leader.next())
             .map(|cell| cell.chosen.as_ref().unwrap_or(&cell.vote));
@@ -293,8 +300,8 @@ impl Quota {
     pub(crate) fn reserve(&mut self, slot: Slot, growth: u64) {
         if growth > 0 {
             let growth = growth.min(self.capacity);
-            self.pending.push_back((slot, growth));
-            self.pending_bytes += growth;
+            self.pending.slots.push_back((slot, growth));
+            self.pending.bytes += growth;
         }
     }
 
@@ -311,7 +318,7 @@ impl Quota {
         let drift = if reported.is_some() { 0 } else { self.drift() };
         match (self.capacity - self.capacity / 32).checked_sub(machine.saturating_add(table + growth)) {
             // With its weight, one long command in flight would keep sessions out of a half empty area.
-            Some(room) if room >= drift.saturating_add(self.pending_bytes) => Ok(growth),
+            Some(room) if room >= drift.saturating_add(self.pending.bytes) => Ok(growth),
             Some(_) => Err(NEAR_QUOTA),
             None => Err(OVER_QUOTA),
         }
@@ -340,7 +347,7 @@ impl Quota {
         let reported = machine.snapshot_len().filter(|_| self.misfits == 0);
         let len = reported.unwrap_or(self.measured.len);
         let drift = if reported.is_some() { 0 } else { self.drift() };
-        let expected = drift.saturating_add(len).saturating_add(PENDING_WEIGHT * self.pending_bytes);
+        let expected = drift.saturating_add(len).saturating_add(PENDING_WEIGHT * self.pending.bytes);
         let limit = self.limit(&service.sessions);
         let fits = |len: u64, growth: u64| len.saturating_add(growth).saturating_add(reply) <= limit;
 
