@@ -156,6 +156,15 @@ fn commands_in_flight_count_before_the_first_measurement() {
 }
 
 #[test]
+fn commands_count_while_a_slow_leader_measures() {
+    let mut group = SmallGroup::<ChunkedPile>::new();
+    (group.0.slow, group.0.write_time) = (Some(group.0.elect()), Duration::from_millis(30));
+    group.fill(|_| vec![b'x'; 4_000]);
+    let quotas = group.quotas();
+    assert!(quotas.iter().all(|quota| quota.used <= quota.limit + 4_000), "{quotas:?}");
+}
+
+#[test]
 fn replies_that_sessions_keep_count() {
     let mut group = SmallGroup::<Store>::new();
     assert!(group.admits(&set(0)));
