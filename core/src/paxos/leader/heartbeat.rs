@@ -12,6 +12,13 @@ use crate::paxos::turn::Turn;
 use crate::paxos::wire::{Heartbeat, Message};
 use crate::time::{Duration, Now};
 
+/// A new leader does not know yet how long the others take to vote. Its own device, which has just written the promise,
+/// is the best estimate. Otherwise, if every write takes longer than the timeout, each leader would step down before its
+/// first votes arrive.
+fn own_write_time(acceptor: &Acceptor, turn: &Turn<'_>) -> Duration {
+    turn.storage.usual().min(acceptor.config.election_max.times(1 << MAX_DOUBLINGS))
+}
+
 /// Heartbeats.
 impl Leader {
     /// Starts the next heartbeat round, or returns why this node should not lead any longer.
@@ -67,16 +74,12 @@ impl Leader {
     /// confirmed without the device, so a peer with a hanging device keeps this leader in office but does not vote.
     /// Voters that this leader cannot reach may form a quorum with another one. If all voters respond, another leader
     /// would have to wait for the same devices.
-    ///
-    /// A new leader does not know yet how long the others take to vote. Its own device, which has just written the
-    /// promise, is the best estimate. Otherwise, if every write takes longer than the timeout, each leader would step
-    /// down before its first votes arrive.
     fn lacks_votes(&mut self, acceptor: &Acceptor, turn: &Turn<'_>) -> bool {
         let (now, decided, timeout) = (turn.now, acceptor.log.decided(), acceptor.config.election_max);
         if self.open_slot() <= decided || self.progress.0 != decided {
             self.progress = (decided, now.monotonic);
         }
-        let own = turn.storage.usual().min(timeout.times(1 << MAX_DOUBLINGS));
+        let own = own_write_time(acceptor, turn);
         // A voter without room needs four syncs for a snapshot, after the write in flight and before that of its vote.
         let threshold = timeout.times(4).max(self.device.usual().max(own).times(8));
         // A journal that an earlier release has filled may never have room for an inherited value.
@@ -92,7 +95,11 @@ impl Leader {
             return false;
         }
         let is_full = turn.storage.is_full(acceptor.log.bytes(), config);
-        let threshold = config.election_max.times(2).max(self.device.usual().times(4));
+        let patience = match self.device.usual() {
+            Duration::ZERO => own_write_time(acceptor, turn).times(8),
+            usual => usual.times(4),
+        };
+        let threshold = config.election_max.times(2).max(patience);
         // Without room nothing is proposed, so no late vote would reveal that the device hangs.
         (is_full && turn.storage.is_stalled(turn.now, threshold))
             || self.device.is_too_slow(turn.now, is_full, config)
