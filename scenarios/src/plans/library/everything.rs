@@ -89,7 +89,8 @@ fn with_faults(mut sketch: Sketch, draws: &Draws) -> Sketch {
     faults::leader_crash(&mut sketch, &mut draws.of("leader crash"), &(900 * MILLI..1_500 * MILLI));
     faults::isolation_and_crash(&mut sketch, &mut draws.of("isolation"), &(2_800 * MILLI..3_400 * MILLI));
     if draws.of("second isolation?").percent(97) {
-        faults::isolation(&mut sketch, &mut draws.of("second isolation"), &(4_600 * MILLI..5_200 * MILLI));
+        // During the first one, the two together would leave no quorum to elect a successor.
+        faults::isolation(&mut sketch, &mut draws.of("second isolation"), &(5_400 * MILLI..6_000 * MILLI));
     }
 
     // Writes are torn in every run: power fails while slow writes are in flight.
@@ -100,6 +101,11 @@ fn with_faults(mut sketch: Sketch, draws: &Draws) -> Sketch {
     media::torn_writes(&mut sketch, &mut draw, &(3_400 * MILLI..4_000 * MILLI), times);
     // Other faults may have stopped all writes until then.
     media::torn_writes(&mut sketch, &mut draw, &(5_800 * MILLI..6_200 * MILLI), 2);
+    // In a large sector, most tears hit only the padding after a record.
+    if sketch.workload.sector > 0 && sketch.workload.nvm == 0 {
+        media::torn_everywhere(&mut sketch, &mut draw, &(2_400 * MILLI..2_600 * MILLI));
+        media::torn_everywhere(&mut sketch, &mut draw, &(4_000 * MILLI..4_200 * MILLI));
+    }
 
     // The other families of faults may overlap with the ones above.
     let when = 500 * MILLI..sketch.heal - 400 * MILLI;
