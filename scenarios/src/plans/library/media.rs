@@ -192,6 +192,10 @@ fn snapshots(seed: u64) -> Plan {
         bounds::small_areas(&mut sketch, &mut draw);
     } else if draw.percent(10) {
         bounds::sizeless(&mut sketch, &mut draw, 900);
+        // Clients that never pause add more than the quota's reserve while one snapshot measures the state.
+        if draw.percent(50) {
+            (sketch.workload.pipeline, sketch.workload.think_micros) = (8, 0);
+        }
     }
     let when = when(&sketch);
     // One node is absent for so long that the others have truncated the log entries that it lacks.
