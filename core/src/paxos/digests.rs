@@ -4,9 +4,9 @@
 //! passed that slot yet. It compares when it gets there, and reports the result. The sessions are left out, because
 //! builds with equal states may word their replies differently.
 
-use super::Slot;
 use super::acceptor::Acceptor;
-use super::wire::DigestFrame;
+use super::wire::{DigestFrame, DigestPurpose};
+use super::{Ballot, Slot};
 use crate::id::{NodeId, PeerSet};
 use crate::machine::ChunkedMachine;
 use crate::outbox::Outbox;
@@ -25,6 +25,8 @@ pub(crate) struct DigestCheck {
     pub(crate) differing: PeerSet,
     /// The longest snapshot that each replica can store, as far as it is known. The quota needs the smallest.
     pub(crate) areas: BTreeMap<NodeId, u64>,
+    /// The last ballot to whose owner this replica's area was reported.
+    reported: Ballot,
 }
 
 impl DigestCheck {
@@ -37,6 +39,23 @@ impl DigestCheck {
             .iter()
             .filter_map(|node| Some((node, *self.areas.get(&node)?)));
         known.min_by_key(|(_, capacity)| *capacity).unwrap_or((acceptor.me, 0))
+    }
+
+    fn own_area(&self, acceptor: &Acceptor) -> (NodeId, u64) {
+        (acceptor.me, self.areas.get(&acceptor.me).copied().unwrap_or(0))
+    }
+
+    /// Reports this replica's area to `from` if it owns a new ballot. Its clients could fill a small area before the
+    /// first comparison.
+    #[inline]
+    pub(crate) fn report_area(&mut self, acceptor: &Acceptor, from: NodeId, out: &mut Outbox) {
+        let ballot = acceptor.highest_seen;
+        if ballot != self.reported && ballot.node() == from && acceptor.has_state {
+            self.reported = ballot;
+            let (address, sender, area) = (acceptor.address(), acceptor.me, self.own_area(acceptor));
+            DigestFrame { address, sender, slot: Slot(0), digest: 0, purpose: DigestPurpose::Area, area }
+                .send(PeerSet::one(from), out);
+        }
     }
 
     /// Counts a heartbeat of this replica, whose machine has applied the slots below `slot`.
@@ -56,7 +75,7 @@ impl DigestCheck {
                 sender,
                 slot,
                 digest: machine.digest(),
-                differs: None,
+                purpose: DigestPurpose::Compare,
                 area: self.smallest_area(acceptor),
             }
             .send(peers, out);
@@ -76,11 +95,14 @@ impl DigestCheck {
         {
             self.areas.insert(node, capacity);
         }
-        match frame.differs {
-            Some(true) => self.differing = self.differing.with(from),
-            Some(false) => self.differing = self.differing.without(from),
+        match frame.purpose {
+            DigestPurpose::Different => self.differing = self.differing.with(from),
+            DigestPurpose::Equal => self.differing = self.differing.without(from),
             // A follower that always lags would never reach the slot of the newest digest.
-            None => self.pending = self.pending.filter(|pending| pending.sender == from).or(Some(frame)),
+            DigestPurpose::Compare => {
+                self.pending = self.pending.filter(|pending| pending.sender == from).or(Some(frame));
+            }
+            DigestPurpose::Area => {}
         }
     }
 
@@ -100,8 +122,8 @@ impl DigestCheck {
             // A follower is compared only with its leader, so its other results would never be renewed.
             self.differing = if differs { leader } else { PeerSet::EMPTY };
             out.sometimes(true, "digests-compared");
-            let area = (acceptor.me, self.areas.get(&acceptor.me).copied().unwrap_or(0));
-            DigestFrame { sender: acceptor.me, digest, area, differs: Some(differs), ..theirs }
+            let purpose = if differs { DigestPurpose::Different } else { DigestPurpose::Equal };
+            DigestFrame { sender: acceptor.me, digest, area: self.own_area(acceptor), purpose, ..theirs }
                 .send(leader, out);
         }
     }

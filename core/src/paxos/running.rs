@@ -228,6 +228,7 @@ fn receive(
                 snapshots.note_catch_up(paxos, turn.now, from, request);
             }
             turn.step(|turn| paxos.on_message(turn, from, message));
+            paxos.digests.report_area(&paxos.acceptor, from, turn.out);
         }
         Err(FrameError::Epoch) => turn.step(|turn| paxos.on_other_epoch(turn, from, epoch_of(frame))),
         // A refused frame gets no reply. Peers treat it like a lost one, and repeat what is still needed.

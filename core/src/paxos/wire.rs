@@ -14,7 +14,7 @@ mod fields;
 mod messages;
 
 pub use describe::describe;
-pub use digest::DigestFrame;
+pub use digest::{DigestFrame, DigestPurpose};
 pub(crate) use entries::Filling;
 pub use entries::{Entry, least_frame_limit};
 pub use messages::{

@@ -201,7 +201,7 @@ fn the_smallest_area_of_the_members_sets_the_quota() {
         let layout = Options { area: LAYOUT.area / 4, ..LAYOUT };
         group.0.nodes[small].device =
             MemoryDevice::formatted(&founding(CLUSTER, GROUP, NodeId(small as u8)), DEVICE, &layout);
-        group.quotas();
+        // This takes less time than replicas wait for the first comparison of their digests.
         let stored = group.fill(set);
         assert!(u64::from(stored) * 2_000 < layout.area, "{stored}");
         group.recovers(false, &set(stored), FLUSH);

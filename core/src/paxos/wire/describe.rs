@@ -3,9 +3,9 @@
 use super::entries::Entry;
 use super::fields::BodyReader;
 use super::{
-    Accept, Accepted, CatchUp, DigestFrame, Fetch, HEADER, Heartbeat, HeartbeatReply, Learn, LeaseGrant,
-    LeaseRelease, Message, Nominate, PreVote, PreVoteReply, Prepare, Promise, ReadIndex, RegionBroken,
-    RegionOffer, Reject, SlowSnapshot, SnapshotOffer, SnapshotPiece, TakeOver, Volunteer,
+    Accept, Accepted, CatchUp, DigestFrame, DigestPurpose, Fetch, HEADER, Heartbeat, HeartbeatReply, Learn,
+    LeaseGrant, LeaseRelease, Message, Nominate, PreVote, PreVoteReply, Prepare, Promise, ReadIndex,
+    RegionBroken, RegionOffer, Reject, SlowSnapshot, SnapshotOffer, SnapshotPiece, TakeOver, Volunteer,
 };
 use crate::buffer::Buffer;
 use crate::codec::Reader;
@@ -104,8 +104,11 @@ impl fmt::Display for Message {
 /// Formats the message in a frame for people, or returns `None` if it cannot be decoded. Checksum, cluster and group
 /// are not checked. Traces therefore also explain frames that a replica refuses.
 pub fn describe(as_kind: Kind, frame: &[u8]) -> Option<alloc::string::String> {
-    if let Ok(DigestFrame { slot, digest, .. }) = DigestFrame::decode(frame) {
-        return Some(alloc::format!("digest slot={slot} state={digest:016x}"));
+    if let Ok(DigestFrame { slot, digest, purpose, area: (_, bytes), .. }) = DigestFrame::decode(frame) {
+        return Some(match purpose {
+            DigestPurpose::Area => alloc::format!("digest area={bytes}"),
+            _ => alloc::format!("digest slot={slot} state={digest:016x}"),
+        });
     }
     if frame.len() < HEADER || frame[9] != as_kind.0 {
         return None;

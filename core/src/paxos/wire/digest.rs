@@ -9,7 +9,21 @@ use crate::outbox::Outbox;
 use crate::paxos::{NEWEST_VERSION, Slot};
 use crate::{Buffer, Output};
 
-/// The usual header, then `slot u64 | digest u64 | 0 from a leader, 1 if equal, 2 if different | node u8 | capacity u64`.
+/// Why a [`DigestFrame`] is sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DigestPurpose {
+    /// A leader asks its followers to compare.
+    Compare = 0,
+    /// A follower has the same digest as its leader.
+    Equal = 1,
+    /// A follower has another digest than its leader.
+    Different = 2,
+    /// A replica reports its area to the owner of a new ballot. Slot and digest are 0.
+    Area = 3,
+}
+
+/// The usual header, then `slot u64 | digest u64 | purpose u8 | node u8 | capacity u64`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DigestFrame {
@@ -21,8 +35,8 @@ pub struct DigestFrame {
     pub slot: Slot,
     /// The digest of the state machine.
     pub digest: u64,
-    /// In the reply to a leader, whether the two digests differ.
-    pub differs: Option<bool>,
+    /// What the receiver is to do with it.
+    pub purpose: DigestPurpose,
     /// A member and the longest snapshot that it can store, or 0 without an area. A leader names the member with the
     /// smallest area, and a follower itself.
     pub area: (NodeId, u64),
@@ -43,7 +57,7 @@ impl DigestFrame {
         bytes.u32(self.address.epoch);
         bytes.u64(self.slot.0);
         bytes.u64(self.digest);
-        bytes.u8(self.differs.map_or(0, |differs| 1 + u8::from(differs)));
+        bytes.u8(self.purpose as u8);
         bytes.u8(self.area.0.0);
         bytes.u64(self.area.1);
         let (checksum, checked) = bytes.split_at_mut(8);
@@ -64,9 +78,15 @@ impl DigestFrame {
         let group = GroupId(fields.u32()?);
         let address = Address { group, cluster: ClusterId(fields.u128()?), epoch: fields.u32()? };
         let (slot, digest) = (Slot(fields.u64()?), fields.u64()?);
-        let differs = fields.u8()?.checked_sub(1).map(|result| result > 0);
+        let purpose = match fields.u8()? {
+            0 => DigestPurpose::Compare,
+            1 => DigestPurpose::Equal,
+            2 => DigestPurpose::Different,
+            3 => DigestPurpose::Area,
+            _ => return Err(Malformed),
+        };
         let area = (NodeId(fields.u8()?), fields.u64()?);
-        fields.end().map(|()| DigestFrame { address, sender, slot, digest, differs, area })
+        fields.end().map(|()| DigestFrame { address, sender, slot, digest, purpose, area })
     }
 
     pub(crate) fn send(&self, to: PeerSet, out: &mut Outbox) {

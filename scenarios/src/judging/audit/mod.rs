@@ -55,7 +55,7 @@ use seedfast_core::client::{Request, Response};
 use seedfast_core::machine::{ChunkedMachine, CommandSupport};
 use seedfast_core::paxos::observe::Observation;
 use seedfast_core::paxos::timer::Timer;
-use seedfast_core::paxos::wire::{Address, DigestFrame, HEADER, Message, kind, newest_of};
+use seedfast_core::paxos::wire::{Address, DigestFrame, DigestPurpose, HEADER, Message, kind, newest_of};
 use seedfast_core::paxos::{Config, Members, Replica, ReplicaStatus, Slot};
 use seedfast_core::process::Room;
 use seedfast_core::{
@@ -233,7 +233,8 @@ impl RoleAudits {
         for output in outputs {
             match output {
                 Output::Send { kind: DigestFrame::KIND, frame, .. } => {
-                    let is_calm = DigestFrame::decode(frame).is_ok_and(|sent| sent.differs != Some(true));
+                    let is_calm =
+                        DigestFrame::decode(frame).is_ok_and(|sent| sent.purpose != DigestPurpose::Different);
                     require!(
                         "I15",
                         "digest-alarm",
