@@ -94,12 +94,12 @@ pub(crate) struct Quota {
     needs_snapshots: bool,
     measured: StateMeasurement,
     /// The length of the machine's part before presumed removals added to it: in the last snapshot that was installed,
-    /// or that was the first to cover a long command.
+    /// or that was the first to cover a long command or the time before a smaller area, or in a shorter one since.
     base_len: u64,
     /// The bytes of the commands that were applied to the measured state.
     pub(crate) unmeasured: u64,
-    /// How many of them reach to the end of the last long command.
-    unmeasured_to_long: u64,
+    /// How many of them count towards `base_len`.
+    unmeasured_in_base: u64,
     /// Whether a request was refused that the next snapshot may let in.
     pub(crate) is_waiting: bool,
     /// Number of consecutive snapshots that did not fit.
@@ -121,6 +121,9 @@ impl Quota {
     /// Adopts the capacity of the smallest area in the group.
     pub(crate) fn resize(&mut self, capacity: u64) {
         if self.capacity > 0 && self.capacity != capacity {
+            if capacity < self.capacity {
+                (self.base_len, self.unmeasured_in_base) = (self.measured.len, self.unmeasured);
+            }
             self.capacity = capacity;
             self.measured.interval = 0;
         }
@@ -146,7 +149,7 @@ impl Quota {
             self.unmeasured += batch.len() as u64;
         }
         if self.needs_snapshots && has_long_command(batch) {
-            self.unmeasured_to_long = self.unmeasured;
+            self.unmeasured_in_base = self.unmeasured;
         }
         while let Some((_, growth)) = self.pending.slots.pop_front_if(|(slot, _)| *slot < applied) {
             self.pending.bytes -= growth;
@@ -159,10 +162,10 @@ impl Quota {
         self.misfits = if len.is_some() { 0 } else { self.misfits + 1 };
         self.unmeasured -= covered;
         self.is_waiting = false;
-        if let Some(len) = len.filter(|_| self.unmeasured_to_long > 0) {
+        if let Some(len) = len.filter(|len| self.unmeasured_in_base > 0 || *len < self.base_len) {
             self.base_len = len;
         }
-        self.unmeasured_to_long = self.unmeasured_to_long.saturating_sub(covered);
+        self.unmeasured_in_base = self.unmeasured_in_base.saturating_sub(covered);
         let len = len.unwrap_or(self.capacity);
         let limit = self.limit(sessions);
         let seen = if covered > 0 { len.saturating_sub(self.measured.len).div_ceil(covered) } else { 0 };
@@ -183,7 +186,7 @@ impl Quota {
     /// Records that a snapshot has replaced the state, and the length of the machine's part.
     pub(crate) fn note_installed(&mut self, len: u64, sessions: &Sessions) {
         self.base_len = len;
-        (self.unmeasured, self.unmeasured_to_long) = (0, 0);
+        (self.unmeasured, self.unmeasured_in_base) = (0, 0);
         self.measure(Some(len), 0, sessions);
     }
 
@@ -289,10 +292,13 @@ impl Quota {
 
     /// How far presumed removals may take the state beyond the quota. A state may be further without them: if it was
     /// stored so, if long commands added more than was estimated, or if a smaller area became known. It could never
-    /// shrink then, so it gets a quarter of the room that is left.
+    /// shrink then, so it gets a quarter of the room that is left. If that holds no command, the state is too large
+    /// for a member already, and gets the usual grace on top of its length.
     fn grace(&self, sessions: &Sessions) -> u64 {
         let left = self.capacity.saturating_sub(self.base_len + sessions.estimated_len());
-        (self.base_len + left / 4).saturating_sub(self.limit(sessions)).max(self.capacity / 16)
+        let usual = self.capacity / 16;
+        let room = if left / 4 < SHORT_COMMAND as u64 { usual } else { left / 4 };
+        (self.base_len + room).saturating_sub(self.limit(sessions)).max(usual)
     }
 
     /// Reserves the growth of a command until its slot is applied.

@@ -240,6 +240,27 @@ fn a_stored_state_between_its_quota_and_its_area_can_still_shrink() {
 }
 
 #[test]
+fn a_state_can_shrink_after_a_smaller_area_has_become_known() {
+    let layout = Options { area: 80 << 10, ..LAYOUT };
+    // The state is between the new quota and the new area, or beyond both.
+    for percent in [85, 105] {
+        let mut group = SmallGroup::<ChunkedPile>::new();
+        group.0.nodes[2].device =
+            MemoryDevice::formatted(&founding(CLUSTER, GROUP, NodeId(2)), DEVICE, &layout);
+        group.0.nodes[2].cut = true;
+        assert!((0..layout.area * percent / 100 / 64).all(|_| group.admits(&[b'x'; 64])));
+        group.0.nodes[2].cut = false;
+        group.quotas();
+        assert!(!group.admits(&[b'x'; 65]), "{percent}");
+        assert!(group.admits(b"clear"), "{percent}");
+        // The room that the removal got is gone with the large state.
+        group.fill(|_| vec![b'x'; 64]);
+        let quotas = group.quotas();
+        assert!(quotas.iter().all(|quota| quota.used < layout.area && !quota.is_oversized), "{quotas:?}");
+    }
+}
+
+#[test]
 fn short_commands_have_room_of_their_own_after_a_long_one_has_passed_the_quota() {
     let mut group = SmallGroup::<ChunkedPile>::new();
     assert!((0..3).all(|_| group.admits(&[b'x'; 8_000])));
