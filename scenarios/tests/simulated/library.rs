@@ -159,6 +159,9 @@ fn a_damaged_snapshot_is_replaced_while_the_state_is_at_its_quota() {
 fn a_store_that_reports_no_size_serves_and_fits_near_its_quota() {
     let plans = [
         // A replica whose device hangs never finishes its transfer, while the leader needs a snapshot to measure (I27).
+        // One seed of this plan in about seventeen gets there.
+        (2, include_str!("../plans/everything-5555326.json")),
+        (13, include_str!("../plans/everything-5555326.json")),
         (5_555_326, include_str!("../plans/everything-5555326.json")),
         // The leader's own device takes seconds for each such snapshot (I19).
         (8_812_024, include_str!("../plans/everything-8812024.json")),
@@ -182,10 +185,12 @@ fn a_vote_that_a_rewrite_copies_has_not_left_the_region_too_early() {
     assert!(outcome.probes.contains_key("log-rewritten"));
 }
 
-/// Small commands never pause in this seed, so 95 % of the responses are `near quota`.
+/// Small commands never pause in this plan, so over 90 % of the responses are `near quota`.
 #[test]
 fn a_full_store_that_reports_no_size_is_not_taken_for_overloaded() {
-    let outcome = run(&mut World::new(), &EVERYTHING, 22_485_893_016_339);
+    let plan = include_str!("../plans/everything-22485893016339.json");
+    let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+    let outcome = run_plan(&mut World::new(), &EVERYTHING, &plan, 22_485_893_016_339);
     assert_eq!(outcome.broken, None);
     assert!(outcome.probes.contains_key("over-quota"));
 }
