@@ -1,4 +1,4 @@
-//! Planned changes of the leader: on an operator's request, away from a node that is drained or too slow to make room, or
+//! Planned changes of the leader: on an operator's request, away from a node that is drained or too slow at snapshots, or
 //! to a node with a higher priority. This is the successor's side; `leader/transfer.rs` has that of the leader.
 //!
 //! ```text
@@ -92,7 +92,7 @@ impl Paxos {
         }
     }
 
-    /// Processes the nomination of a leader that cannot make room. Only a node that would do better replies.
+    /// Processes the nomination of a leader whose clients wait for its snapshot. Only a node that would do better replies.
     pub(crate) fn on_slow_snapshot(&mut self, turn: &mut Turn<'_>, slow: SlowSnapshot) {
         let is_faster = turn.storage.snapshot_time.longest(turn.now).as_nanos() <= slow.nanos / FASTER;
         if is_faster && !turn.storage.is_full(self.acceptor.log.bytes(), &self.acceptor.config) {

@@ -37,7 +37,10 @@ const PROTOCOL: &[(&str, &str)] = &[
     ("leader-stepped-down", "A leader stepped down."),
     ("leader-with-narrow-links", "A leader stepped down because its links carry too little."),
     ("leader-with-slow-device", "A leader stepped down because of its own device."),
-    ("leader-with-slow-snapshot", "A leader whose snapshot took too long to make room found a successor."),
+    (
+        "leader-with-slow-snapshot",
+        "A leader whose clients waited too long for its snapshot found a successor.",
+    ),
     ("leader-without-quorum", "A leader that reached no quorum stepped down."),
     ("leader-without-votes", "A leader that received no quorum of votes stepped down."),
     ("learner-promoted", "A leader began to make a learner a voter."),

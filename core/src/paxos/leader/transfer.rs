@@ -122,7 +122,7 @@ impl Leader {
     }
 
     /// Repeats the last message of a transfer, gives the transfer up, or starts one because this node is drained or
-    /// cannot make room. This is called with every heartbeat.
+    /// keeps clients waiting for a snapshot. This is called with every heartbeat.
     pub(crate) fn continue_transfer(
         &mut self,
         acceptor: &Acceptor,

@@ -248,7 +248,7 @@ pub struct Nominate {
     pub ballot: Ballot,
 }
 
-/// A nomination by a leader that has no room for commands until its snapshot is written. It is meant only for followers
+/// A nomination by a leader that refuses commands until its snapshot is written. It is meant only for followers
 /// that write snapshots much faster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
