@@ -19,6 +19,7 @@ const HEARTBEATS: u8 = 20;
 #[derive(Default)]
 pub(crate) struct DigestCheck {
     heartbeats: u8,
+    comparisons: usize,
     /// A leader's digest at a slot that this replica has yet to reach.
     pending: Option<DigestFrame>,
     /// The peers whose states differed at the last comparison.
@@ -43,6 +44,15 @@ impl DigestCheck {
 
     fn own_area(&self, acceptor: &Acceptor) -> (NodeId, u64) {
         (acceptor.me, self.areas.get(&acceptor.me).copied().unwrap_or(0))
+    }
+
+    /// Returns the area that the next comparison names. Every other one is the smallest. The rest take turns, so that
+    /// followers learn that a small area has been replaced.
+    fn next_area(&mut self, acceptor: &Acceptor) -> (NodeId, u64) {
+        let number = self.comparisons;
+        self.comparisons = number.wrapping_add(1);
+        let in_turn = self.areas.iter().nth(number / 2 % self.areas.len().max(1)).filter(|_| number % 2 == 1);
+        in_turn.map_or_else(|| self.smallest_area(acceptor), |(node, capacity)| (*node, *capacity))
     }
 
     /// Reports this replica's area to `from` if it owns a new ballot. Its clients could fill a small area before the
@@ -76,7 +86,7 @@ impl DigestCheck {
                 slot,
                 digest: machine.digest(),
                 purpose: DigestPurpose::Compare,
-                area: self.smallest_area(acceptor),
+                area: self.next_area(acceptor),
             }
             .send(peers, out);
         }

@@ -261,6 +261,26 @@ fn a_state_can_shrink_after_a_smaller_area_has_become_known() {
 }
 
 #[test]
+fn followers_forget_a_small_area_that_was_replaced() {
+    for small in 0..3 {
+        let mut group = SmallGroup::<Store>::new();
+        let mut limits = Vec::new();
+        for area in [LAYOUT.area / 2, LAYOUT.area] {
+            let identity = founding(CLUSTER, GROUP, NodeId(small as u8));
+            group.0.crash(small);
+            group.0.nodes[small].device =
+                MemoryDevice::formatted(&identity, DEVICE, &Options { area, ..LAYOUT });
+            group.0.start(small);
+            group.0.run(Duration::from_secs(10));
+            let quotas = group.quotas();
+            assert!(quotas.iter().all(|quota| quota.limit == quotas[0].limit), "{quotas:?}");
+            limits.push(quotas[0].limit);
+        }
+        assert!(limits[0] < limits[1], "{limits:?}");
+    }
+}
+
+#[test]
 fn short_commands_have_room_of_their_own_after_a_long_one_has_passed_the_quota() {
     let mut group = SmallGroup::<ChunkedPile>::new();
     assert!((0..3).all(|_| group.admits(&[b'x'; 8_000])));

@@ -38,7 +38,7 @@ pub struct DigestFrame {
     /// What the receiver is to do with it.
     pub purpose: DigestPurpose,
     /// A member and the longest snapshot that it can store, or 0 without an area. A leader names the member with the
-    /// smallest area, and a follower itself.
+    /// smallest area or one in turn, and a follower itself.
     pub area: (NodeId, u64),
 }
 
