@@ -1,5 +1,5 @@
 //! The quota of the state (I48). Only a snapshot frees the log, so the leader admits no command after which the
-//! snapshot might not fit its area.
+//! snapshot might not fit its area, unless that command may be the only way to shrink the state.
 //!
 //! A refused command is in no log, and a decided one is applied whatever the quota says. The state therefore does not
 //! depend on the size of any device, and the sizes here may be estimates.
@@ -93,13 +93,12 @@ pub(crate) struct Quota {
     /// Whether only snapshots show the size of the state.
     needs_snapshots: bool,
     measured: StateMeasurement,
-    /// The length of the machine's part before presumed removals added to it: in the last snapshot that was installed,
-    /// or that was the first to cover a long command or the time before a smaller area, or in a shorter one since.
-    base_len: u64,
+    /// The length from which the [extra grace](Self::extra_grace) is counted, once a presumed removal has used it.
+    base_len: Option<u64>,
     /// The bytes of the commands that were applied to the measured state.
     pub(crate) unmeasured: u64,
-    /// How many of them count towards `base_len`.
-    unmeasured_in_base: u64,
+    /// How many of them reach to the end of the last long command.
+    unmeasured_to_long: u64,
     /// Whether a request was refused that the next snapshot may let in.
     pub(crate) is_waiting: bool,
     /// Number of consecutive snapshots that did not fit.
@@ -121,9 +120,7 @@ impl Quota {
     /// Adopts the capacity of the smallest area in the group.
     pub(crate) fn resize(&mut self, capacity: u64) {
         if self.capacity > 0 && self.capacity != capacity {
-            if capacity < self.capacity {
-                (self.base_len, self.unmeasured_in_base) = (self.measured.len, self.unmeasured);
-            }
+            self.base_len = None;
             self.capacity = capacity;
             self.measured.interval = 0;
         }
@@ -149,7 +146,7 @@ impl Quota {
             self.unmeasured += batch.len() as u64;
         }
         if self.needs_snapshots && has_long_command(batch) {
-            self.unmeasured_in_base = self.unmeasured;
+            self.unmeasured_to_long = self.unmeasured;
         }
         while let Some((_, growth)) = self.pending.slots.pop_front_if(|(slot, _)| *slot < applied) {
             self.pending.bytes -= growth;
@@ -162,12 +159,11 @@ impl Quota {
         self.misfits = if len.is_some() { 0 } else { self.misfits + 1 };
         self.unmeasured -= covered;
         self.is_waiting = false;
-        if let Some(len) = len.filter(|len| self.unmeasured_in_base > 0 || *len < self.base_len) {
-            self.base_len = len;
-        }
-        self.unmeasured_in_base = self.unmeasured_in_base.saturating_sub(covered);
         let len = len.unwrap_or(self.capacity);
         let limit = self.limit(sessions);
+        // What a long command added must not count against the removals.
+        self.base_len.take_if(|_| len <= limit || self.unmeasured_to_long > 0);
+        self.unmeasured_to_long = self.unmeasured_to_long.saturating_sub(covered);
         let seen = if covered > 0 { len.saturating_sub(self.measured.len).div_ceil(covered) } else { 0 };
         // A machine whose state stays small may take commands that are longer than its area.
         let rate = if len < self.capacity / 16 { 0 } else { seen.max(self.measured.rate / 2).max(1) };
@@ -185,8 +181,7 @@ impl Quota {
 
     /// Records that a snapshot has replaced the state, and the length of the machine's part.
     pub(crate) fn note_installed(&mut self, len: u64, sessions: &Sessions) {
-        self.base_len = len;
-        (self.unmeasured, self.unmeasured_in_base) = (0, 0);
+        (self.base_len, self.unmeasured, self.unmeasured_to_long) = (None, 0, 0);
         self.measure(Some(len), 0, sessions);
     }
 
@@ -290,15 +285,18 @@ impl Quota {
         }
     }
 
-    /// How far presumed removals may take the state beyond the quota. A state may be further without them: if it was
-    /// stored so, if long commands added more than was estimated, or if a smaller area became known. It could never
-    /// shrink then, so it gets a quarter of the room that is left. If that holds no command, the state is too large
-    /// for a member already, and gets the usual grace on top of its length.
-    fn grace(&self, sessions: &Sessions) -> u64 {
-        let left = self.capacity.saturating_sub(self.base_len + sessions.estimated_len());
-        let usual = self.capacity / 16;
-        let room = if left / 4 < SHORT_COMMAND as u64 { usual } else { left / 4 };
-        (self.base_len + room).saturating_sub(self.limit(sessions)).max(usual)
+    /// How far presumed removals may take the state beyond the quota.
+    fn grace(&self) -> u64 {
+        self.capacity / 16
+    }
+
+    /// The grace of a state that was found beyond the usual one, with the length `base`. Whatever took it there, it
+    /// could never shrink otherwise. It gets a quarter of the room that is left. If that holds no command, a snapshot
+    /// that does not fit is the lesser risk, and the usual grace is counted from `base`.
+    fn extra_grace(&self, base: u64, sessions: &Sessions) -> u64 {
+        let quarter = self.capacity.saturating_sub(base).saturating_sub(sessions.snapshot_len()) / 4;
+        let room = if quarter < SHORT_COMMAND as u64 { self.grace() } else { quarter };
+        base.saturating_add(room).saturating_sub(self.limit(sessions)).max(self.grace())
     }
 
     /// Reserves the growth of a command until its slot is applied.
@@ -356,6 +354,7 @@ impl Quota {
         let expected = drift.saturating_add(len).saturating_add(PENDING_WEIGHT * self.pending.bytes);
         let limit = self.limit(&service.sessions);
         let fits = |len: u64, growth: u64| len.saturating_add(growth).saturating_add(reply) <= limit;
+        self.base_len.take_if(|_| len <= limit);
 
         let estimate = self.estimate(command);
         // A small state takes a command of any length, but it counts against those that follow.
@@ -374,11 +373,18 @@ impl Quota {
         };
         // A presumed removal may use a part of the reserve, and is the only hope of a state that does not fit.
         let is_presumed = known.is_none() && is_short;
-        let grace = if is_presumed { self.grace(&service.sessions) } else { 0 };
         let growth = known.unwrap_or(needed.min(command.len() as u64));
+        let is_beyond = is_presumed && self.misfits == 0 && !fits(len.saturating_sub(self.grace()), growth);
+        let base = is_beyond.then(|| len.min(self.base_len.unwrap_or(len)));
+        let grace = match base {
+            Some(base) => self.extra_grace(base, &service.sessions),
+            None if is_presumed => self.grace(),
+            None => 0,
+        };
         let is_harmless = growth == 0 && reply == 0 && known.is_some();
         let is_last_hope = is_presumed && self.misfits > 0 && !is_filled(3);
         if is_harmless || is_last_hope || fits(expected.saturating_sub(grace), growth) {
+            self.base_len = base.or(self.base_len);
             return Ok(known.unwrap_or(estimate).saturating_add(reply));
         }
         let may_fit_soon = self.is_uncertain() || fits(len.saturating_sub(grace), growth);

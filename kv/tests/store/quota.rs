@@ -17,11 +17,15 @@ const DEVICE: Geometry = Geometry::disk(2 << 20);
 const LAYOUT: Options = Options { copy: 512, area: 128 << 10, segment: 64 << 10, segments: 16 };
 const FLUSH: &[u8] = &[22];
 
-/// A [`Pile`] with only the required methods of a chunked machine.
+/// A [`Pile`] with only the required methods of a chunked machine, and `snapshot_len` if it is `SIZED`.
 #[derive(Default)]
-struct ChunkedPile(Buffered<Pile>);
+struct ChunkedPile<const SIZED: bool = false>(Buffered<Pile>);
 
-impl ChunkedMachine for ChunkedPile {
+impl<const SIZED: bool> ChunkedMachine for ChunkedPile<SIZED> {
+    fn snapshot_len(&self) -> Option<u64> {
+        // The digest of a pile is its length.
+        SIZED.then(|| self.digest())
+    }
     fn apply(&mut self, time: WallTime, command: &[u8], reply: &mut Vec<u8>) {
         self.0.apply(time, command, reply);
     }
@@ -242,8 +246,8 @@ fn a_stored_state_between_its_quota_and_its_area_can_still_shrink() {
 #[test]
 fn a_state_can_shrink_after_a_smaller_area_has_become_known() {
     let layout = Options { area: 80 << 10, ..LAYOUT };
-    // The state is between the new quota and the new area, or beyond both.
-    for percent in [85, 105] {
+    // The state is between the new quota and the new area, or beyond both. In the first case the new member leads.
+    for percent in [78, 85, 105] {
         let mut group = SmallGroup::<ChunkedPile>::new();
         group.0.nodes[2].device =
             MemoryDevice::formatted(&founding(CLUSTER, GROUP, NodeId(2)), DEVICE, &layout);
@@ -251,12 +255,49 @@ fn a_state_can_shrink_after_a_smaller_area_has_become_known() {
         assert!((0..layout.area * percent / 100 / 64).all(|_| group.admits(&[b'x'; 64])));
         group.0.nodes[2].cut = false;
         group.quotas();
+        if percent == 78 {
+            (0..2).for_each(|node| {
+                group.0.restart_with(node, |config| config.election_max = config.election_max.times(100))
+            });
+            assert_eq!(group.0.elect(), 2);
+        }
         assert!(!group.admits(&[b'x'; 65]), "{percent}");
         assert!(group.admits(b"clear"), "{percent}");
         // The room that the removal got is gone with the large state.
         group.fill(|_| vec![b'x'; 64]);
         let quotas = group.quotas();
         assert!(quotas.iter().all(|quota| quota.used < layout.area && !quota.is_oversized), "{quotas:?}");
+    }
+}
+
+#[test]
+fn a_state_can_shrink_after_sessions_have_lowered_its_quota() {
+    let mut group = SmallGroup::<ChunkedPile>::new();
+    let limit = group.quotas()[0].limit;
+    assert!((0..limit / 64 - 8).all(|_| group.admits(&[b'x'; 64])));
+    assert!((0..1_000).all(|_| group.call(Verb::OpenSession, SessionId::NONE, &[]).is_some()));
+    let quota = group.quotas()[0];
+    assert!(quota.used > quota.limit + LAYOUT.area / 16, "{quota:?}");
+    assert!(group.admits(b"clear"));
+}
+
+#[test]
+fn idle_sessions_do_not_make_a_state_that_fits_look_too_large() {
+    let mut group = SmallGroup::<ChunkedPile>::new();
+    let limit = group.quotas()[0].limit;
+    assert!((0..(limit + 7_000) / 64).all(|_| group.admits(&[b'x'; 64])));
+    assert!((0..950).all(|_| group.call(Verb::OpenSession, SessionId::NONE, &[]).is_some()));
+    assert!(group.fill(|_| vec![b'x'; 64]) > 0);
+    assert!(group.quotas().iter().all(|quota| !quota.is_oversized));
+}
+
+#[test]
+fn a_machine_that_reports_only_its_length_can_shrink_from_beyond_its_quota() {
+    let mut group = SmallGroup::<ChunkedPile<true>>::new();
+    for length in [100_000, 115_000] {
+        assert!(group.admits(format!("{length:0100}").as_bytes()));
+        assert!(!group.admits(&[b'x'; 65]));
+        assert!(group.admits(b"clear"));
     }
 }
 

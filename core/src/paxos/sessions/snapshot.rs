@@ -78,14 +78,19 @@ impl Sessions {
         self.places.len() as u64 * (SESSION + REPLY) + self.bytes
     }
 
-    /// Returns its size in a snapshot and what a new session would add to that, unless it would evict another.
-    pub(crate) fn len_and_growth(&self) -> Option<(u64, u64)> {
+    /// Returns its size in a snapshot. This visits every session.
+    pub(crate) fn snapshot_len(&self) -> u64 {
         let len_of = |place: &Session| {
             let replies = place.replies.iter().filter(|reply| reply.sequence >= place.acknowledged_below);
             SESSION + replies.count() as u64 * REPLY
         };
+        self.places.iter().map(len_of).sum::<u64>() + self.bytes
+    }
+
+    /// Returns its size in a snapshot and what a new session would add to that, unless it would evict another.
+    pub(crate) fn len_and_growth(&self) -> Option<(u64, u64)> {
         let has_room = self.places.len() < self.most as usize;
-        has_room.then(|| (self.places.iter().map(len_of).sum::<u64>() + self.bytes, SESSION + REPLY))
+        has_room.then(|| (self.snapshot_len(), SESSION + REPLY))
     }
 
     /// Cancels a freeze, if there is one.
