@@ -12,6 +12,9 @@ use alloc::collections::VecDeque;
 
 /// Minimum number of votes from which a leader concludes that its device is slower than others.
 const ENOUGH_VOTES: u32 = 8;
+/// How many syncs a single vote may take on a healthy device. A write with metadata has two, and the vote may have to wait
+/// for another such write.
+const SYNCS_OF_A_VOTE: u64 = 4;
 
 pub(crate) struct DeviceCheck {
     /// The slots for which only this node's vote is missing to a quorum, or was when they were decided, and since when.
@@ -103,7 +106,9 @@ impl DeviceCheck {
         // loses nothing if another leader tries.
         let is_blocked =
             self.had_room + threshold.times(2) <= now.monotonic && self.last_lag >= config.heartbeat;
-        let oldest = self.outpaced.front();
-        is_short || is_blocked || oldest.is_some_and(|(_, since)| self.lag(now, *since) >= threshold)
+        let patience = threshold.max(self.usual.times(SYNCS_OF_A_VOTE));
+        is_short
+            || is_blocked
+            || self.outpaced.front().is_some_and(|(_, since)| *since + patience <= now.monotonic)
     }
 }

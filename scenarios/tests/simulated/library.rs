@@ -145,6 +145,18 @@ fn plans_that_found_bugs_pass() {
     }
 }
 
+/// All devices are equally slow. One vote of the leader waited for two updates of the metadata, and it stepped down (I29).
+#[test]
+fn a_leader_stays_if_its_device_is_as_slow_as_the_others() {
+    let plan = include_str!("../plans/everything-18042382212329.json");
+    let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+    for seed in [1, 172, 18_042_382_212_329] {
+        let outcome = run_plan(&mut World::new(), &EVERYTHING, &plan, seed);
+        assert_eq!(outcome.broken, None, "{seed}");
+        assert!(!outcome.probes.contains_key("leader-with-slow-device"), "{seed}");
+    }
+}
+
 /// In this plan the state outgrew the areas, so that no peer could replace the damaged snapshot of a replica (I19).
 #[test]
 fn a_damaged_snapshot_is_replaced_while_the_state_is_at_its_quota() {
