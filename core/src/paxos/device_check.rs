@@ -26,6 +26,8 @@ pub(crate) struct DeviceCheck {
     /// By how much this leader's last durable vote was late.
     last_lag: Duration,
     shortage: Shortage,
+    /// Since the last decision, at how many more heartbeats an operation of the device was overdue than not.
+    overdue: u64,
 }
 
 /// How often the leader had no room for commands since the last check, and the shortest time by which its votes lagged
@@ -48,6 +50,7 @@ impl DeviceCheck {
             had_room: now.monotonic,
             last_lag: Duration::ZERO,
             shortage: Shortage { since: now.monotonic, ..Shortage::default() },
+            overdue: 0,
         }
     }
 
@@ -80,6 +83,26 @@ impl DeviceCheck {
     fn lag(&self, now: Now, since: Instant) -> Duration {
         let lag = now.monotonic.since(since);
         if lag >= self.usual.times(2) { lag } else { Duration::ZERO }
+    }
+
+    /// Whether proposals have `waited` for `threshold` while this node's device was mostly busy with slow operations.
+    /// Called once for each heartbeat; `is_overdue` states whether there is such an operation.
+    ///
+    /// Voters without room outpace nobody. They may be waiting for a snapshot that this device is too slow to read, and
+    /// under another leader they can decide its slots again from their votes.
+    pub(crate) fn holds_up_voters(
+        &mut self,
+        waited: Duration,
+        is_overdue: bool,
+        threshold: Duration,
+        config: &Config,
+    ) -> bool {
+        self.overdue = match (waited, is_overdue) {
+            (Duration::ZERO, _) => 0,
+            (_, true) => self.overdue + 1,
+            (_, false) => self.overdue.saturating_sub(1),
+        };
+        waited >= threshold && config.heartbeat.times(self.overdue) >= threshold.over(2)
     }
 
     /// Whether the leader should step down. Called once for each heartbeat; `is_full` states whether there is no room

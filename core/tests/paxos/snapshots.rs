@@ -151,44 +151,43 @@ fn a_log_is_kept_while_a_peer_installs_the_snapshot_before_it() {
     assert!(snapshot(&cluster) > name.slot);
 }
 
+/// The other peer's snapshot is older, the same, or newer.
 #[test]
 fn a_snapshot_is_fetched_from_another_peer_if_the_first_one_is_slow() {
-    let options = Options { copy: 512, area: 512 << 10, segment: 1 << 20, segments: 4 };
-    let mut cluster = TestCluster::with_log(3, &options, |_| {});
-    let leader = cluster.elect();
-    let (away, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    cluster.down = Some(away);
     let offer = |slot: u64| {
         let name = SnapshotName { slot: Slot(slot), bytes: 256 << 10, checksum: slot };
         (name, Message::Snapshot(SnapshotOffer { name, digest: 0, decided: Slot(slot) }))
     };
     let fetched = |replies: &[Message]| {
-        replies.iter().find_map(|reply| {
-            if let Message::Fetch(Fetch { name, .. }) = reply { Some(name.slot) } else { None }
+        replies.iter().find_map(|reply| match reply {
+            Message::Fetch(Fetch { name, offset, .. }) => Some((name.slot, *offset)),
+            _ => None,
         })
     };
-    let (old, first) = offer(100);
-    let (_, newer) = offer(200);
-    assert_eq!(fetched(&replies(&mut cluster, away, leader, &first)), Some(Slot(100)));
-    // The leader sends 1 KiB every 100 ms.
-    let mut pieces = 0;
-    loop {
-        let bytes = Buffer::from(vec![0; 1 << 10]);
-        replies(
-            &mut cluster,
-            away,
-            leader,
-            &Message::Piece(SnapshotPiece { name: old, offset: pieces << 10, bytes }),
-        );
-        cluster.settle();
-        cluster.now += Duration::from_millis(100).as_nanos();
-        pieces += 1;
-        if fetched(&replies(&mut cluster, away, other, &newer)) == Some(Slot(200)) {
-            break;
-        }
-        assert!(pieces < 30, "the slow transfer goes on");
+    for slot in [50, 100, 200] {
+        let options = Options { copy: 512, area: 512 << 10, segment: 1 << 20, segments: 4 };
+        let mut cluster = TestCluster::with_log(3, &options, |_| {});
+        let leader = cluster.elect();
+        let (away, other) = ((leader + 1) % 3, (leader + 2) % 3);
+        cluster.down = Some(away);
+        let ((name, first), (_, second)) = (offer(100), offer(slot));
+        assert_eq!(fetched(&replies(&mut cluster, away, leader, &first)), Some((Slot(100), 0)));
+        // The leader sends 1 KiB every 100 ms.
+        let mut pieces = 0;
+        let request = loop {
+            let piece = SnapshotPiece { name, offset: pieces << 10, bytes: Buffer::from(vec![0; 1 << 10]) };
+            replies(&mut cluster, away, leader, &Message::Piece(piece));
+            cluster.settle();
+            cluster.now += Duration::from_millis(100).as_nanos();
+            pieces += 1;
+            if let Some(request) = fetched(&replies(&mut cluster, away, other, &second)) {
+                break request;
+            }
+            assert!(pieces < 30, "the slow transfer goes on despite a snapshot at {slot}");
+        };
+        assert!(pieces >= 20, "the transfer was given up after {pieces} pieces");
+        assert_eq!(request, (Slot(slot), if slot == 100 { pieces << 10 } else { 0 }));
     }
-    assert!(pieces >= 20, "the transfer was given up after {pieces} pieces");
 }
 
 #[test]

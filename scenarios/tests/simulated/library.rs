@@ -157,6 +157,20 @@ fn a_leader_stays_if_its_device_is_as_slow_as_the_others() {
     }
 }
 
+/// Both followers lacked room, and waited for a snapshot that only the leader had, whose device was slow (I27, I31).
+#[test]
+fn followers_do_without_the_snapshot_of_a_leader_whose_device_is_slow_or_hangs() {
+    let plan = include_str!("../plans/everything-87926832034676.json");
+    for impairment in [r#"{"devices-slow":100}"#, r#""devices-hang""#] {
+        let plan = plan.replace(r#"{"devices-slow":100}"#, impairment);
+        let plan: Plan = serde_json::from_str(&plan).expect("the saved plan is complete");
+        for seed in [20, 44, 303, 660, 87_926_832_034_676] {
+            let outcome = run_plan(&mut World::new(), &EVERYTHING, &plan, seed);
+            assert_eq!(outcome.broken, None, "{impairment} {seed}");
+        }
+    }
+}
+
 /// In this plan the state outgrew the areas, so that no peer could replace the damaged snapshot of a replica (I19).
 #[test]
 fn a_damaged_snapshot_is_replaced_while_the_state_is_at_its_quota() {

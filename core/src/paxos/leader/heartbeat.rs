@@ -100,8 +100,11 @@ impl Leader {
             usual => usual.times(4),
         };
         let threshold = config.election_max.times(2).max(patience);
+        let is_overdue = turn.storage.is_stalled(turn.now, patience.max(config.heartbeat).over(2));
+        let waited = turn.now.monotonic.since(self.progress.1);
         // Without room nothing is proposed, so no late vote would reveal that the device hangs.
         (is_full && turn.storage.is_stalled(turn.now, threshold))
+            || self.device.holds_up_voters(waited, is_overdue, threshold, config)
             || self.device.is_too_slow(turn.now, is_full, config)
     }
 

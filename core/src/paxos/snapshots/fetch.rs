@@ -35,8 +35,8 @@ const IGNORE_PERIOD: Duration = Duration::from_secs(10);
 /// and never ends. A transfer begins with less, because a slow link would take seconds for this much, and requests for
 /// bytes that are only late would send all of it again.
 const WINDOW: u64 = 1 << 20;
-/// How long a transfer has at first to show that its source is not slow. After that, a newer snapshot of another peer
-/// is fetched instead.
+/// How long a transfer has at first to show that its source is not slow. After that, another peer's snapshot is
+/// fetched instead.
 const SLOW: Duration = Duration::from_secs(2);
 /// A source that sends at least this many bytes per second is never slow, however long its snapshot takes.
 const SLOW_RATE: u64 = 1 << 20;
@@ -267,6 +267,11 @@ impl Snapshots {
                 if fetching.silent > 0 {
                     fetching.source = offer.from;
                     fetching.request_again();
+                } else if fetching.source != offer.from && fetching.is_slow(now) {
+                    // As below, but the bytes that have arrived are kept.
+                    (fetching.source, fetching.since) = (offer.from, now.monotonic);
+                    fetching.timeout = fetching.timeout.times(2);
+                    fetching.request_again();
                 }
                 SnapshotTask::Fetching(fetching)
             }
@@ -282,10 +287,9 @@ impl Snapshots {
                 SnapshotTask::Fetching(Fetching { silent, ..fetching.replaced(now, offer, fetching.timeout) })
             }
             // Another peer may have a faster device or link. Each time the new transfer gets twice as long, so that one
-            // of them completes even if all peers are slow.
-            SnapshotTask::Fetching(fetching)
-                if !fetching.writing && offer.name.slot > fetching.name.slot && fetching.is_slow(now) =>
-            {
+            // of them completes even if all peers are slow. An older snapshot will do: with it this replica has room to
+            // vote, which a quorum without the slow peer may be waiting for (I27).
+            SnapshotTask::Fetching(fetching) if !fetching.writing && fetching.is_slow(now) => {
                 turn.storage.journal.abandon_snapshot();
                 SnapshotTask::Fetching(fetching.replaced(now, offer, fetching.timeout.times(2)))
             }

@@ -20,6 +20,8 @@ pub(super) struct TenureAudit {
     own_votes: VecDeque<Instant>,
     slowest_vote: Duration,
     last_decision: Instant,
+    /// When a heartbeat last found the leader's device busy with a slow operation.
+    last_delay: Option<Instant>,
     /// The peers that were nominated, or have a higher priority or a faster device.
     successors: PeerSet,
 }
@@ -37,6 +39,9 @@ impl TenureAudit {
             AuditEvent::Sent { message: Message::Heartbeat(heartbeat), .. } if voters.len() > 1 => {
                 self.rounds.push_back((heartbeat.round, now));
                 if turn.is_timer(Timer::Heartbeat) {
+                    if turn.replica.is_stalled(turn.now, turn.config.heartbeat.over(SLACK)) {
+                        self.last_delay = Some(now);
+                    }
                     let reached = responsive(turn, term, turn.config.election_max.times(SLACK));
                     require!(
                         "I42",
@@ -100,7 +105,9 @@ impl TenureAudit {
         let vote = self.slowest_vote.max(now.since(self.own_votes.front().copied().unwrap_or(now)));
 
         let has_slow_links = round > config.heartbeat.over(SLACK) && has_lasted(term.begun);
-        let lacks_votes = has_open_slots && reached.with(turn.me) != voters && has_lasted(self.last_decision);
+        // Voters may be waiting for a snapshot from the leader's device.
+        let has_cause = reached.with(turn.me) != voters || self.last_delay > Some(self.last_decision);
+        let lacks_votes = has_open_slots && has_cause && has_lasted(self.last_decision);
         let has_slow_device = vote >= config.heartbeat.over(SLACK) && has_lasted(term.begun)
             || turn.replica.is_stalled(turn.now, config.election_min);
         let has_rival = voters.len() > 1 && (has_slow_links || lacks_votes || has_slow_device);
