@@ -39,10 +39,11 @@ impl Deadlines {
         let stored = workload.padding + OVERHEAD + workload.expiring_bytes() / workload.commands.max(1);
         let command = piece * stored / u64::from(config.piece_bytes);
         // If a leader's links carry less than the clients send, it has to refuse some too. Refusals are counted from
-        // the end of the last impairment, so only a permanent one excuses them.
+        // the end of the last impairment, so only a permanent one excuses them. Such a leader's slots also stay open for
+        // long, and the window in bytes is only about an eighth of the journal.
         let narrowest = schedule.faults.iter().filter_map(|timed| match timed.fault {
             Fault::Impair { how: Impairment::FarAway { throttle, .. }, lasts: None, .. } => {
-                Some(throttle / workload.groups)
+                Some((throttle / workload.groups).min((workload.journal_kib << 10) / 2))
             }
             _ => None,
         });
@@ -95,5 +96,21 @@ mod tests {
         let crowded = deadlines(|sketch| (sketch.workload.window, sketch.workload.batch_commands) = (1, 1));
         assert_eq!(crowded.refused, 100);
         assert!(far.election == calm.election && far.converged(1_000) > Duration::from_secs(8), "{far:?}");
+    }
+
+    #[test]
+    fn a_small_journal_excuses_refusals_only_if_a_node_stays_far_away() {
+        let refused = |journal_kib, lasts| {
+            let mut sketch = Sketch::calm(3, 6, 100, SECOND);
+            let workload = &mut sketch.workload;
+            (workload.padding, workload.pipeline, workload.journal_kib) = (600, 4, journal_kib);
+            let how = Impairment::FarAway { latency: 100 * MILLI, throttle: 1_000_000 };
+            sketch.impair(SECOND, seedfast_sim::Target::Focus, how, lasts);
+            let (disk, faults) = (sketch.disk, sketch.faults);
+            let schedule = Schedule { clients: 6, disk, faults, ..Schedule::default() };
+            Deadlines::of(&crate::paxos_scene::config(3, &sketch.workload), &schedule, &sketch.workload)
+                .refused
+        };
+        assert_eq!([refused(64, None), refused(128, None), refused(64, Some(SECOND))], [100, 90, 90]);
     }
 }
