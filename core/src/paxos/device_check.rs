@@ -4,6 +4,9 @@
 //! has become slow. Clients notice it nevertheless: the journal fills up, and there is no room for their commands. The
 //! leader therefore compares its own votes with those of the others. If all devices are slow, it stays: the next leader
 //! would have to wait just as long.
+//!
+//! Voters without room cast no votes to compare. If they wait for a snapshot that the leader's device is too slow to read,
+//! it steps down too: under another leader they can decide those slots again from their votes.
 
 use super::Slot;
 use super::config::Config;
@@ -26,7 +29,15 @@ pub(crate) struct DeviceCheck {
     /// By how much this leader's last durable vote was late.
     last_lag: Duration,
     shortage: Shortage,
-    /// Since the last decision, at how many more heartbeats an operation of the device was overdue than not.
+    standstill: Standstill,
+}
+
+/// What has happened since the last decision.
+#[derive(Default)]
+struct Standstill {
+    /// Whether a voter has turned out to need this leader's snapshot.
+    needs_snapshot: bool,
+    /// At how many more heartbeats an operation of the device was overdue than not.
     overdue: u64,
 }
 
@@ -50,7 +61,7 @@ impl DeviceCheck {
             had_room: now.monotonic,
             last_lag: Duration::ZERO,
             shortage: Shortage { since: now.monotonic, ..Shortage::default() },
-            overdue: 0,
+            standstill: Standstill::default(),
         }
     }
 
@@ -85,11 +96,13 @@ impl DeviceCheck {
         if lag >= self.usual.times(2) { lag } else { Duration::ZERO }
     }
 
-    /// Whether proposals have `waited` for `threshold` while this node's device was mostly busy with slow operations.
-    /// Called once for each heartbeat; `is_overdue` states whether there is such an operation.
-    ///
-    /// Voters without room outpace nobody. They may be waiting for a snapshot that this device is too slow to read, and
-    /// under another leader they can decide its slots again from their votes.
+    /// Records that a voter has requested slots which only a snapshot can give it.
+    pub(crate) fn snapshot_needed(&mut self) {
+        self.standstill.needs_snapshot = true;
+    }
+
+    /// Whether proposals have `waited` for `threshold` while a voter needed a snapshot, and this node's device was mostly
+    /// busy with slow operations. Called once for each heartbeat; `is_overdue` states whether there is such an operation.
     pub(crate) fn holds_up_voters(
         &mut self,
         waited: Duration,
@@ -97,12 +110,12 @@ impl DeviceCheck {
         threshold: Duration,
         config: &Config,
     ) -> bool {
-        self.overdue = match (waited, is_overdue) {
-            (Duration::ZERO, _) => 0,
-            (_, true) => self.overdue + 1,
-            (_, false) => self.overdue.saturating_sub(1),
-        };
-        waited >= threshold && config.heartbeat.times(self.overdue) >= threshold.over(2)
+        if waited == Duration::ZERO {
+            self.standstill = Standstill::default();
+        }
+        let Standstill { needs_snapshot, overdue } = &mut self.standstill;
+        *overdue = if is_overdue { *overdue + 1 } else { overdue.saturating_sub(1) };
+        *needs_snapshot && waited >= threshold && config.heartbeat.times(*overdue) >= threshold.over(2)
     }
 
     /// Whether the leader should step down. Called once for each heartbeat; `is_full` states whether there is no room

@@ -279,6 +279,9 @@ impl Paxos {
             // log continues.
             let least = if stateless { slot } else { slot.next() };
             turn.effects.tasks.offer_snapshot = Some((from, least));
+            if let Role::Leader(leader) = &mut self.role {
+                leader.note_snapshot_needed(acceptor, from);
+            }
             return;
         }
         let decided = acceptor.log.decided();

@@ -190,6 +190,36 @@ fn a_snapshot_is_fetched_from_another_peer_if_the_first_one_is_slow() {
     }
 }
 
+/// The replica's own link is slow, so both peers seem to be. The older snapshot is too large for the device at first.
+#[test]
+fn a_transfer_that_is_slow_from_every_peer_settles_on_the_newest_snapshot() {
+    let options = Options { copy: 512, area: 512 << 10, segment: 1 << 20, segments: 4 };
+    let mut cluster = TestCluster::with_log(3, &options, |_| {});
+    let leader = cluster.elect();
+    let (away, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    cluster.down = Some(away);
+    let name = |slot: u64, kib: u64| SnapshotName { slot: Slot(slot), bytes: kib << 10, checksum: slot };
+    let (newer, older) = ((leader, name(100, 480)), (other, name(50, 480)));
+    let (mut sources, mut offset) = (Vec::new(), 0);
+    for step in 0..400 {
+        for (peer, name) in [newer, if step < 50 { (other, name(40, 600)) } else { older }] {
+            let offer = Message::Snapshot(SnapshotOffer { name, digest: 0, decided: Slot(100) });
+            let is_fetched = |reply: &Message| matches!(reply, Message::Fetch(fetch) if fetch.name == name);
+            if replies(&mut cluster, away, peer, &offer).iter().any(is_fetched) {
+                sources.push((peer, name));
+                offset = 0;
+            }
+        }
+        let &(peer, name) = sources.last().expect("a snapshot is fetched");
+        let piece = SnapshotPiece { name, offset, bytes: Buffer::from(vec![0; 1 << 10]) };
+        replies(&mut cluster, away, peer, &Message::Piece(piece));
+        offset += 1 << 10;
+        cluster.settle();
+        cluster.now += Duration::from_millis(100).as_nanos();
+    }
+    assert_eq!(sources, [newer, older, newer]);
+}
+
 #[test]
 fn a_snapshot_that_does_not_fit_the_device_is_not_fetched() {
     let options = Options { copy: 512, area: 512 << 10, segment: 1 << 20, segments: 4 };

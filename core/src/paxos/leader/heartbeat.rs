@@ -3,6 +3,7 @@
 
 use super::{FIRST_ROUND, Leader, MAX_DOUBLINGS, PeerProgress, ReadPoint, Resignation};
 use crate::ensures;
+use crate::id::NodeId;
 use crate::outbox::Outbox;
 use crate::paxos::acceptor::Acceptor;
 use crate::paxos::election::Election;
@@ -34,7 +35,8 @@ impl Leader {
     ) -> Option<Resignation> {
         let config = &acceptor.config;
         // The order matters if several reasons hold: after `Unreachable` only the usual election timeout keeps this
-        // node from campaigning again, and after the others a longer pause (`Election::resigned`).
+        // node from campaigning again, and after the others a longer pause (`Election::resigned`). `lacks_votes` also
+        // updates the progress for the check after it.
         let reason = if 1 + self.responsive(turn.now, config.election_max) < config.voters.majority() {
             Resignation::Unreachable
         } else if self.has_slow_links(acceptor, turn.now, election.slow_link_terms) {
@@ -73,7 +75,7 @@ impl Leader {
     /// Whether proposals have been open for long without a decision while some voter does not respond. Heartbeats are
     /// confirmed without the device, so a peer with a hanging device keeps this leader in office but does not vote.
     /// Voters that this leader cannot reach may form a quorum with another one. If all voters respond, another leader
-    /// would have to wait for the same devices.
+    /// would have to wait for the same devices, except for this one's.
     fn lacks_votes(&mut self, acceptor: &Acceptor, turn: &Turn<'_>) -> bool {
         let (now, decided, timeout) = (turn.now, acceptor.log.decided(), acceptor.config.election_max);
         if self.open_slot() <= decided || self.progress.0 != decided {
@@ -106,6 +108,14 @@ impl Leader {
         (is_full && turn.storage.is_stalled(turn.now, threshold))
             || self.device.holds_up_voters(waited, is_overdue, threshold, config)
             || self.device.is_too_slow(turn.now, is_full, config)
+    }
+
+    /// Records that `peer` needs a snapshot. That matters only if the other voters could form a quorum without this one.
+    pub(crate) fn note_snapshot_needed(&mut self, acceptor: &Acceptor, peer: NodeId) {
+        let voters = acceptor.config.voters;
+        if voters.contains(peer) && voters.len() > voters.majority() {
+            self.device.snapshot_needed();
+        }
     }
 
     /// Sends a heartbeat. It confirms every read that arrived before. It need not wait for the round before it, because

@@ -106,7 +106,7 @@ pub(crate) enum Resignation {
     SlowLinks,
     /// Nothing is decided, and another leader may reach other voters or have more space.
     NoVotes,
-    /// The device is slower than those of the other voters.
+    /// The device is slower than those of the other voters, or too slow for a snapshot that they need.
     SlowDevice,
 }
 

@@ -88,9 +88,9 @@ pub(super) struct Fetching {
     active: Instant,
     /// Number of requests since then that got no response.
     silent: u32,
-    /// When the transfer began.
+    /// When the current half of the transfer began, or was taken up by the current source.
     since: Instant,
-    /// How long it has to show that its source is not slow.
+    /// How long each half has to show that its source is not slow.
     timeout: Duration,
 }
 
@@ -127,12 +127,17 @@ impl Fetching {
     /// Whether the source is so slow that the snapshot of another peer is likely to arrive earlier.
     fn is_slow(&self, now: Now) -> bool {
         let expected = SLOW_RATE * (now.monotonic.since(self.since).as_nanos() / 1_000_000_000);
-        // The second half has its own deadline, because a source can become slow at any time.
-        let halves = if self.arrived() < self.name.bytes / 2 { 1 } else { 2 };
-        let is_late = self.since + self.timeout.times(halves) <= now.monotonic;
+        let is_late = self.since + self.timeout <= now.monotonic;
         // After one long gap between responses, several requests would take many seconds to become overdue.
         let has_stopped = self.silent > 0 && self.responded + self.timeout.over(2) <= now.monotonic;
         has_stopped || (is_late && self.arrived() < expected.min(self.name.bytes))
+    }
+
+    /// Whether the snapshot `name` of another peer is worth starting again. At first an older one will do: it gives this
+    /// replica room to vote, for which a quorum without the slow source may be waiting (I27). If that is slow too, the
+    /// cause is more likely this replica's own link.
+    fn gives_way_to(&self, now: Now, name: SnapshotName) -> bool {
+        !self.writing && self.is_slow(now) && (name.slot > self.name.slot || self.timeout <= SLOW.times(2))
     }
 
     /// Records that the piece was written.
@@ -287,9 +292,11 @@ impl Snapshots {
                 SnapshotTask::Fetching(Fetching { silent, ..fetching.replaced(now, offer, fetching.timeout) })
             }
             // Another peer may have a faster device or link. Each time the new transfer gets twice as long, so that one
-            // of them completes even if all peers are slow. An older snapshot will do: with it this replica has room to
-            // vote, which a quorum without the slow peer may be waiting for (I27).
-            SnapshotTask::Fetching(fetching) if !fetching.writing && fetching.is_slow(now) => {
+            // of them completes even if all peers are slow.
+            SnapshotTask::Fetching(fetching)
+                if fetching.gives_way_to(now, offer.name)
+                    && turn.storage.journal.has_area_for(offer.name.bytes, piece.into()) =>
+            {
                 turn.storage.journal.abandon_snapshot();
                 SnapshotTask::Fetching(fetching.replaced(now, offer, fetching.timeout.times(2)))
             }
@@ -316,6 +323,10 @@ impl Snapshots {
             let before = fetching.arrived();
             fetching.take(offset, bytes);
             fetching.note_response(now.monotonic);
+            // The second half has its own deadline, because a source can become slow at any time.
+            if before < name.bytes / 2 && name.bytes / 2 <= fetching.arrived() {
+                fetching.since = now.monotonic;
+            }
             let arrived = fetching.arrived() - before;
             fetching.window = (fetching.window + arrived).min(WINDOW);
         }

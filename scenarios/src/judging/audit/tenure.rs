@@ -22,6 +22,8 @@ pub(super) struct TenureAudit {
     last_decision: Instant,
     /// When a heartbeat last found the leader's device busy with a slow operation.
     last_delay: Option<Instant>,
+    /// Whether a peer has requested decided values.
+    was_asked: bool,
     /// The peers that were nominated, or have a higher priority or a faster device.
     successors: PeerSet,
 }
@@ -59,6 +61,7 @@ impl TenureAudit {
                     self.rounds.pop_front();
                 }
             }
+            AuditEvent::Received { message: Message::CatchUp(_), .. } => self.was_asked = true,
             AuditEvent::Observed(Observation::Propose { .. }) => self.own_votes.push_back(now),
             AuditEvent::Observed(Observation::Accept { .. }) => {
                 self.slowest_vote =
@@ -106,7 +109,8 @@ impl TenureAudit {
 
         let has_slow_links = round > config.heartbeat.over(SLACK) && has_lasted(term.begun);
         // Voters may be waiting for a snapshot from the leader's device.
-        let has_cause = reached.with(turn.me) != voters || self.last_delay > Some(self.last_decision);
+        let is_awaited = self.was_asked && self.last_delay > Some(self.last_decision);
+        let has_cause = reached.with(turn.me) != voters || is_awaited;
         let lacks_votes = has_open_slots && has_cause && has_lasted(self.last_decision);
         let has_slow_device = vote >= config.heartbeat.over(SLACK) && has_lasted(term.begun)
             || turn.replica.is_stalled(turn.now, config.election_min);

@@ -56,7 +56,7 @@ pub(super) fn silent_source(random: &mut Random) -> CaseVerdict {
     same("whether the next offer is taken", is_taken, seconds > 0 || from != PEER)
 }
 
-/// A source that needs half a minute for a kilobyte is left for a newer snapshot of another peer. A prompt one is not.
+/// A source that needs half a minute for a kilobyte is left for any snapshot of another peer. A prompt one is not.
 pub(super) fn slow_source(random: &mut Random) -> CaseVerdict {
     let bytes = random.pick(&[2 * PIECE, 8 * PIECE]);
     let is_late = random.one_in(2);
@@ -64,12 +64,8 @@ pub(super) fn slow_source(random: &mut Random) -> CaseVerdict {
     lone.now.monotonic += if is_late { Duration::from_secs(30) } else { BEAT };
     let last = SnapshotPiece { name: name(5, 10 * PIECE), offset: bytes - 1, bytes: vec![1].into() };
     lone.deliver(PEER, Message::Piece(last));
-    let slot = random.pick(&[5, 6, 6]);
-    same(
-        "whether the source is replaced",
-        offer(&mut lone, THIRD, name(slot, PIECE)).is_some(),
-        is_late && slot > 5,
-    )
+    let slot = random.pick(&[4, 5, 6]);
+    same("whether the source is replaced", offer(&mut lone, THIRD, name(slot, PIECE)).is_some(), is_late)
 }
 
 /// After a restart, whole pieces are kept if they can be the beginning of the offered snapshot.
