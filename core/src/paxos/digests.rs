@@ -26,6 +26,9 @@ pub(crate) struct DigestCheck {
     pub(crate) differing: PeerSet,
     /// The longest snapshot that each replica can store, as far as it is known. The quota needs the smallest.
     pub(crate) areas: BTreeMap<NodeId, u64>,
+    /// This replica's window in bytes, and those that its peers have reported.
+    pub(crate) window: u64,
+    windows: BTreeMap<NodeId, u64>,
     /// The last ballot to whose owner this replica's area was reported.
     reported: Ballot,
 }
@@ -42,6 +45,12 @@ impl DigestCheck {
         known.min_by_key(|(_, capacity)| *capacity).unwrap_or((acceptor.me, 0))
     }
 
+    /// Returns the smallest window in bytes of the members, as far as they are known.
+    pub(crate) fn smallest_window(&self, acceptor: &Acceptor) -> u64 {
+        let members = acceptor.members.all();
+        members.iter().filter_map(|node| self.windows.get(&node).copied()).fold(self.window, u64::min)
+    }
+
     fn own_area(&self, acceptor: &Acceptor) -> (NodeId, u64) {
         (acceptor.me, self.areas.get(&acceptor.me).copied().unwrap_or(0))
     }
@@ -55,15 +64,16 @@ impl DigestCheck {
         in_turn.map_or_else(|| self.smallest_area(acceptor), |(node, capacity)| (*node, *capacity))
     }
 
-    /// Reports this replica's area to `from` if it owns a new ballot. Its clients could fill a small area before the
-    /// first comparison.
+    /// Reports this replica's area and window to `from` if it owns a new ballot. Its clients could fill a small area
+    /// before the first comparison.
     #[inline]
     pub(crate) fn report_area(&mut self, acceptor: &Acceptor, from: NodeId, out: &mut Outbox) {
         let ballot = acceptor.highest_seen;
         if ballot != self.reported && ballot.node() == from && acceptor.has_state {
             self.reported = ballot;
             let (address, sender, area) = (acceptor.address(), acceptor.me, self.own_area(acceptor));
-            DigestFrame { address, sender, slot: Slot(0), digest: 0, purpose: DigestPurpose::Area, area }
+            let (purpose, window) = (DigestPurpose::Area, self.window);
+            DigestFrame { address, sender, slot: Slot(0), digest: 0, purpose, area, window }
                 .send(PeerSet::one(from), out);
         }
     }
@@ -87,6 +97,7 @@ impl DigestCheck {
                 digest: machine.digest(),
                 purpose: DigestPurpose::Compare,
                 area: self.next_area(acceptor),
+                window: self.window,
             }
             .send(peers, out);
         }
@@ -105,6 +116,7 @@ impl DigestCheck {
         {
             self.areas.insert(node, capacity);
         }
+        self.windows.insert(from, frame.window);
         match frame.purpose {
             DigestPurpose::Different => self.differing = self.differing.with(from),
             DigestPurpose::Equal => self.differing = self.differing.without(from),
@@ -133,8 +145,8 @@ impl DigestCheck {
             self.differing = if differs { leader } else { PeerSet::EMPTY };
             out.sometimes(true, "digests-compared");
             let purpose = if differs { DigestPurpose::Different } else { DigestPurpose::Equal };
-            DigestFrame { sender: acceptor.me, digest, area: self.own_area(acceptor), purpose, ..theirs }
-                .send(leader, out);
+            let (area, window) = (self.own_area(acceptor), self.window);
+            DigestFrame { sender: acceptor.me, digest, purpose, area, window, ..theirs }.send(leader, out);
         }
     }
 }

@@ -80,6 +80,7 @@ impl Running {
             Input::Receive { from, kind: DigestFrame::KIND, frame, .. } => {
                 paxos.digests.receive(&paxos.acceptor, from, &frame);
                 snapshots.quota.resize(paxos.digests.smallest_area(&paxos.acceptor).1);
+                turn.storage.reservation.smallest_window = paxos.digests.smallest_window(&paxos.acceptor);
                 paxos.digests.compare(&paxos.acceptor, &service.machine, service.applied(), turn.out);
             }
             Input::Receive { from, kind, frame, .. } => receive(paxos, snapshots, turn, from, kind, &frame),

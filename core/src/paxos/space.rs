@@ -32,6 +32,9 @@ pub(crate) struct Reservation {
     ahead: u64,
     /// The part of `ahead` that is left to one-sided accepts, which a replica cannot refuse.
     one_sided: u64,
+    /// The smallest [`window`](Self::window) of the members. Followers would refuse what a leader proposes beyond it, until
+    /// those slots are the first open ones, and the group would decide one slot for each retransmission.
+    pub(crate) smallest_window: u64,
 }
 
 /// Returns how many bytes a command leaves free, so that its slot can be completed by another leader.
@@ -67,12 +70,23 @@ impl Reservation {
         let whole_units = |bytes: u64| bytes - bytes % layout.unit;
         let batch = whole_units((config.least_ring_bytes(layout).min(layout.lap()) - layout.segment) / 8);
         let ahead = whole_units((layout.lap() - layout.segment - 6 * batch) / 4);
-        Reservation { batch, ahead, one_sided: if has_region { ahead / 2 } else { 0 } }
+        let one_sided = if has_region { ahead / 2 } else { 0 };
+        Reservation { batch, ahead, one_sided, smallest_window: ahead - one_sided }
+    }
+
+    /// Returns how many bytes the open slots after the first one may take.
+    pub(crate) fn window(&self) -> u64 {
+        self.ahead - self.one_sided
+    }
+
+    /// Returns how many more bytes a leader may propose in the open slots after the first one.
+    pub(crate) fn left_to_propose(&self, log: &Log) -> u64 {
+        self.smallest_window.saturating_sub(log.ahead_bytes())
     }
 
     /// Returns how many more bytes the open slots after the first one may take, or `None` if they take too many.
-    pub(crate) fn left_ahead(&self, log: &Log) -> Option<u64> {
-        (self.ahead - self.one_sided).checked_sub(log.ahead_bytes())
+    fn left_ahead(&self, log: &Log) -> Option<u64> {
+        self.window().checked_sub(log.ahead_bytes())
     }
 
     /// Returns how many bytes the open slots can take after a vote in the first one.

@@ -100,3 +100,22 @@ fn elections_take_no_space_and_reads_go_on_when_no_snapshot_can_free_the_log() {
     }
     assert_eq!(used(cluster), before);
 }
+
+/// The followers would refuse proposals beyond their own windows, until the slots before them are decided.
+#[test]
+fn a_leader_with_a_larger_journal_keeps_to_the_window_of_its_followers() {
+    let (mut small, cluster) = (cluster(16 << 10, 4, 4 << 10), &mut cluster(256 << 10, 4, 4 << 10));
+    let leader = cluster.elect();
+    for follower in (0..3).filter(|id| *id != leader) {
+        std::mem::swap(&mut cluster.nodes[follower], &mut small.nodes[follower]);
+    }
+    // Each message takes a millisecond, and clients keep the window full.
+    for sequence in 0..3_000 {
+        (0..8).for_each(|_| cluster.request(leader, Verb::Once, SessionId::NONE, sequence, &[0; LARGE]));
+        cluster.now += Duration::from_millis(1).as_nanos();
+        cluster.fire_timers();
+        cluster.round();
+    }
+    let done = cluster.statuses().into_iter().filter(|status| *status == Status::Done).count();
+    assert!(done > 1_000, "{done} commands in three seconds");
+}

@@ -154,8 +154,8 @@ impl Leader {
         let max_bytes = self.pace.limit().min(u64::from(config.batch_bytes)) as usize;
         let largest = REQUEST_HEADER + batch::largest_payload(config.batch_bytes);
         let one_batch = REQUEST_HEADER + batch::largest_payload(max_bytes as u32) + Room::EACH;
-        let ahead = storage.reservation.left_ahead(&acceptor.log).unwrap_or(0)
-            / vote_of(Some(config.batch_bytes as usize));
+        let ahead =
+            storage.reservation.left_to_propose(&acceptor.log) / vote_of(Some(config.batch_bytes as usize));
         let batches = self.window_left(acceptor).min(ahead + u64::from(self.next <= acceptor.log.decided()));
         let (requests, bytes, first) = match batches as usize {
             // While the window is full, commands can only join the open batch.
@@ -210,10 +210,12 @@ impl Leader {
             return;
         }
         // The batch waits until earlier slots are decided, or until a snapshot frees space.
-        if !turn.has_room(&acceptor.log, self.next, Some(self.open.len())) {
+        let (slot, decided, bytes) = (self.next, acceptor.log.decided(), Some(self.open.len()));
+        let fits_peers =
+            slot <= decided || vote_of(bytes) <= turn.storage.reservation.left_to_propose(&acceptor.log);
+        if !fits_peers || !turn.has_room(&acceptor.log, slot, bytes) {
             return;
         }
-        let (slot, decided) = (self.next, acceptor.log.decided());
         turn.out.sometimes(slot > decided, "proposals-pipelined");
         turn.out.sometimes(self.open.count() > 1, "batch-of-several");
         requires!(

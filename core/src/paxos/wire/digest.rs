@@ -19,11 +19,11 @@ pub enum DigestPurpose {
     Equal = 1,
     /// A follower has another digest than its leader.
     Different = 2,
-    /// A replica reports its area to the owner of a new ballot. Slot and digest are 0.
+    /// A replica reports its area and its window to the owner of a new ballot. Slot and digest are 0.
     Area = 3,
 }
 
-/// The usual header, then `slot u64 | digest u64 | purpose u8 | node u8 | capacity u64`.
+/// The usual header, then `slot u64 | digest u64 | purpose u8 | node u8 | capacity u64 | window u64`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DigestFrame {
@@ -40,6 +40,8 @@ pub struct DigestFrame {
     /// A member and the longest snapshot that it can store, or 0 without an area. A leader names the member with the
     /// smallest area or one in turn, and a follower itself.
     pub area: (NodeId, u64),
+    /// How many bytes the sender has room for in the open slots after the first one.
+    pub window: u64,
 }
 
 impl DigestFrame {
@@ -60,6 +62,7 @@ impl DigestFrame {
         bytes.u8(self.purpose as u8);
         bytes.u8(self.area.0.0);
         bytes.u64(self.area.1);
+        bytes.u64(self.window);
         let (checksum, checked) = bytes.split_at_mut(8);
         checksum.copy_from_slice(&xxh3_64(checked).to_le_bytes());
         frame.freeze()
@@ -85,8 +88,8 @@ impl DigestFrame {
             3 => DigestPurpose::Area,
             _ => return Err(Malformed),
         };
-        let area = (NodeId(fields.u8()?), fields.u64()?);
-        fields.end().map(|()| DigestFrame { address, sender, slot, digest, purpose, area })
+        let (area, window) = ((NodeId(fields.u8()?), fields.u64()?), fields.u64()?);
+        fields.end().map(|()| DigestFrame { address, sender, slot, digest, purpose, area, window })
     }
 
     pub(crate) fn send(&self, to: PeerSet, out: &mut Outbox) {
