@@ -376,6 +376,7 @@ impl Running {
             }
             StorageTurn { now, storage, effects, out }.step(|turn| paxos.enter(turn, next));
             snapshots.quota.resize(paxos.digests.smallest_area(&paxos.acceptor).1);
+            storage.reservation.smallest_window = paxos.digests.smallest_window(&paxos.acceptor);
         }
         let tasks = core::mem::take(&mut effects.tasks);
         if tasks.free_room {

@@ -88,8 +88,10 @@ pub(super) struct Fetching {
     active: Instant,
     /// Number of requests since then that got no response.
     silent: u32,
-    /// When the current half of the transfer began, or was taken up by the current source.
+    /// When the transfer began.
     since: Instant,
+    /// When its current half is late.
+    due: Instant,
     /// How long each half has to show that its source is not slow.
     timeout: Duration,
 }
@@ -114,6 +116,7 @@ impl Fetching {
             active: Instant::ZERO,
             silent: 0,
             since: now.monotonic,
+            due: now.monotonic + timeout,
             timeout,
         }
     }
@@ -127,14 +130,13 @@ impl Fetching {
     /// Whether the source is so slow that the snapshot of another peer is likely to arrive earlier.
     fn is_slow(&self, now: Now) -> bool {
         let expected = SLOW_RATE * (now.monotonic.since(self.since).as_nanos() / 1_000_000_000);
-        let is_late = self.since + self.timeout <= now.monotonic;
         // After one long gap between responses, several requests would take many seconds to become overdue.
         let has_stopped = self.silent > 0 && self.responded + self.timeout.over(2) <= now.monotonic;
-        has_stopped || (is_late && self.arrived() < expected.min(self.name.bytes))
+        has_stopped || (self.due <= now.monotonic && self.arrived() < expected.min(self.name.bytes))
     }
 
     /// Whether the snapshot `name` of another peer is worth starting again. At first an older one will do: it gives this
-    /// replica room to vote, for which a quorum without the slow source may be waiting (I27). If that is slow too, the
+    /// replica room to vote, for which a quorum without the slow source may be waiting (I27). After two changes, the
     /// cause is more likely this replica's own link.
     fn gives_way_to(&self, now: Now, name: SnapshotName) -> bool {
         !self.writing && self.is_slow(now) && (name.slot > self.name.slot || self.timeout <= SLOW.times(2))
@@ -274,8 +276,8 @@ impl Snapshots {
                     fetching.request_again();
                 } else if fetching.source != offer.from && fetching.is_slow(now) {
                     // As below, but the bytes that have arrived are kept.
-                    (fetching.source, fetching.since) = (offer.from, now.monotonic);
                     fetching.timeout = fetching.timeout.times(2);
+                    (fetching.source, fetching.due) = (offer.from, now.monotonic + fetching.timeout);
                     fetching.request_again();
                 }
                 SnapshotTask::Fetching(fetching)
@@ -325,7 +327,7 @@ impl Snapshots {
             fetching.note_response(now.monotonic);
             // The second half has its own deadline, because a source can become slow at any time.
             if before < name.bytes / 2 && name.bytes / 2 <= fetching.arrived() {
-                fetching.since = now.monotonic;
+                fetching.due = now.monotonic + fetching.timeout;
             }
             let arrived = fetching.arrived() - before;
             fetching.window = (fetching.window + arrived).min(WINDOW);

@@ -104,9 +104,11 @@ impl fmt::Display for Message {
 /// Formats the message in a frame for people, or returns `None` if it cannot be decoded. Checksum, cluster and group
 /// are not checked. Traces therefore also explain frames that a replica refuses.
 pub fn describe(as_kind: Kind, frame: &[u8]) -> Option<alloc::string::String> {
-    if let Ok(DigestFrame { slot, digest, purpose, area: (_, bytes), .. }) = DigestFrame::decode(frame) {
+    if let Ok(DigestFrame { slot, digest, purpose, area: (_, bytes), window, .. }) =
+        DigestFrame::decode(frame)
+    {
         return Some(match purpose {
-            DigestPurpose::Area => alloc::format!("digest area={bytes}"),
+            DigestPurpose::Area => alloc::format!("digest area={bytes} window={window}"),
             _ => alloc::format!("digest slot={slot} state={digest:016x}"),
         });
     }
