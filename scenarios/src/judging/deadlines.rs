@@ -39,23 +39,24 @@ impl Deadlines {
         let stored = workload.padding + OVERHEAD + workload.expiring_bytes() / workload.commands.max(1);
         let command = piece * stored / u64::from(config.piece_bytes);
         // If a leader's links carry less than the clients send, it has to refuse some too. Refusals are counted from
-        // the end of the last impairment, so only a permanent one excuses them. Such a leader's slots also stay open for
-        // long, and the window in bytes is only about an eighth of the journal.
+        // the end of the last impairment, so only a permanent one excuses them.
         let narrowest = schedule.faults.iter().filter_map(|timed| match timed.fault {
             Fault::Impair { how: Impairment::FarAway { throttle, .. }, lasts: None, .. } => {
-                Some((throttle / workload.groups).min((workload.journal_kib << 10) / 2))
+                Some(throttle / workload.groups)
             }
             _ => None,
         });
         // If each slot holds one command, all requests in flight fit into the window and the open batch, and take no
         // more than a quarter of the memory for the log; otherwise even a healthy leader has to refuse some. Other
-        // refusals end when a snapshot has been written.
+        // refusals end when a snapshot has been written. In bytes, the window is always less than a quarter of the
+        // journal, and regions take half of that.
+        let journal = (workload.journal_kib << 10) / if workload.regions > 0 { 2 } else { 1 };
         let in_flight = u64::from(schedule.clients) * workload.pipeline.max(1);
         let size = workload.padding + OVERHEAD;
         let bytes = in_flight * size;
         let fits = in_flight <= workload.window + workload.batch_commands
             && bytes <= workload.window * size + u64::from(config.batch_bytes)
-            && 4 * bytes <= config.log_bytes.min(narrowest.min().unwrap_or(u64::MAX))
+            && 4 * bytes <= config.log_bytes.min(journal).min(narrowest.min().unwrap_or(u64::MAX))
             // A snapshot takes at least four syncs, and a small journal fills in the meantime.
             && write * 10 <= config.election_max.as_nanos();
         Deadlines {
@@ -95,22 +96,12 @@ mod tests {
         assert_eq!((calm.refused, deadlines(|sketch| sketch.workload.window = 1).refused), (90, 90));
         let crowded = deadlines(|sketch| (sketch.workload.window, sketch.workload.batch_commands) = (1, 1));
         assert_eq!(crowded.refused, 100);
-        assert!(far.election == calm.election && far.converged(1_000) > Duration::from_secs(8), "{far:?}");
-    }
-
-    #[test]
-    fn a_small_journal_excuses_refusals_only_if_a_node_stays_far_away() {
-        let refused = |journal_kib, lasts| {
-            let mut sketch = Sketch::calm(3, 6, 100, SECOND);
+        let small = deadlines(|sketch| (sketch.workload.journal_kib, sketch.workload.pipeline) = (64, 4));
+        let halved = deadlines(|sketch| {
             let workload = &mut sketch.workload;
-            (workload.padding, workload.pipeline, workload.journal_kib) = (600, 4, journal_kib);
-            let how = Impairment::FarAway { latency: 100 * MILLI, throttle: 1_000_000 };
-            sketch.impair(SECOND, seedfast_sim::Target::Focus, how, lasts);
-            let (disk, faults) = (sketch.disk, sketch.faults);
-            let schedule = Schedule { clients: 6, disk, faults, ..Schedule::default() };
-            Deadlines::of(&crate::paxos_scene::config(3, &sketch.workload), &schedule, &sketch.workload)
-                .refused
-        };
-        assert_eq!([refused(64, None), refused(128, None), refused(64, Some(SECOND))], [100, 90, 90]);
+            (workload.journal_kib, workload.pipeline, workload.regions) = (64, 4, 1);
+        });
+        assert_eq!((small.refused, halved.refused), (90, 100));
+        assert!(far.election == calm.election && far.converged(1_000) > Duration::from_secs(8), "{far:?}");
     }
 }
