@@ -94,7 +94,7 @@ settings! {
     scan_percent = 0, "scan-percent", 0..=100, before 0, "The percentage of these commands that list keys, in version 3; with RESP clients, of the commands of scripts.";
     large_percent = 0, "large-percent", 0..=100, before 0, "The percentage of these commands that have the maximum length.";
     expiring_keys = 0, "expiring-keys", 0..=4_096, before 0, "The number of keys that a few of these commands set with one deadline.";
-    openings = 0, "openings", 0..=4_096, before 0, "The number of sessions that the first client opens and does not use.";
+    openings = 0, "openings", 0..=4_096, before 0, "The number of sessions that the first client opens and does not use, until faults end.";
     think_micros = 0, "think-micros", 0..=10_000_000, "The longest pause between two operations of a client.";
     attempt_millis = 300, "attempt-millis", 1..=60_000, "The maximum time without a response after which a client tries another node.";
     patience_millis = 3_000, "patience-millis", 1..=600_000, "The maximum time after which a client gives up an operation.";

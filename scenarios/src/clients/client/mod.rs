@@ -330,6 +330,13 @@ impl WorkloadClient {
         if turn.now < self.next {
             return;
         }
+        // Surplus sessions end with the faults. Opened without a pause, they can take every slot of a slow group from the
+        // commands by which its service is judged.
+        if let ClientRole::Worker { until, .. } = self.part
+            && turn.now.as_nanos() + self.workload.after_heal_millis * MILLI >= until
+        {
+            self.spare = 0;
+        }
         while self.spare > 0 && self.calls.len() < OPENINGS_AT_ONCE {
             self.spare -= 1;
             self.open(turn);
