@@ -240,7 +240,8 @@ impl Judge {
         }
         self.note_losses();
         if !self.liveness.is_required(&self.amnesia) {
-            self.service.disturbed(at);
+            // Every bound begins anew, also that of I30: a slot may be known only to a node that is cut off.
+            self.service.healed(at);
             return Ok(());
         }
         let is_excused = |node| self.liveness.is_excused(node, &self.amnesia);
