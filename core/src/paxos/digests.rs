@@ -5,6 +5,8 @@
 //! builds with equal states may word their replies differently.
 
 use super::acceptor::Acceptor;
+use super::quota::Quota;
+use super::space::Reservation;
 use super::wire::{DigestFrame, DigestPurpose};
 use super::{Ballot, Slot};
 use crate::id::{NodeId, PeerSet};
@@ -35,7 +37,7 @@ pub(crate) struct DigestCheck {
 
 impl DigestCheck {
     /// Returns the member with the smallest snapshot area and its capacity, which is 0 if none has an area.
-    pub(crate) fn smallest_area(&self, acceptor: &Acceptor) -> (NodeId, u64) {
+    fn smallest_area(&self, acceptor: &Acceptor) -> (NodeId, u64) {
         let known = acceptor
             .members
             .all()
@@ -45,10 +47,11 @@ impl DigestCheck {
         known.min_by_key(|(_, capacity)| *capacity).unwrap_or((acceptor.me, 0))
     }
 
-    /// Returns the smallest window in bytes of the members, as far as they are known.
-    pub(crate) fn smallest_window(&self, acceptor: &Acceptor) -> u64 {
-        let members = acceptor.members.all();
-        members.iter().filter_map(|node| self.windows.get(&node).copied()).fold(self.window, u64::min)
+    /// Limits this replica to the smallest area and the smallest window of the members, as far as they are known.
+    pub(crate) fn limit(&self, acceptor: &Acceptor, quota: &mut Quota, reservation: &mut Reservation) {
+        quota.resize(self.smallest_area(acceptor).1);
+        let windows = acceptor.members.all().iter().filter_map(|node| self.windows.get(&node).copied());
+        reservation.smallest_window = windows.fold(self.window, u64::min);
     }
 
     fn own_area(&self, acceptor: &Acceptor) -> (NodeId, u64) {

@@ -79,8 +79,7 @@ impl Running {
         match input {
             Input::Receive { from, kind: DigestFrame::KIND, frame, .. } => {
                 paxos.digests.receive(&paxos.acceptor, from, &frame);
-                snapshots.quota.resize(paxos.digests.smallest_area(&paxos.acceptor).1);
-                turn.storage.reservation.smallest_window = paxos.digests.smallest_window(&paxos.acceptor);
+                paxos.digests.limit(&paxos.acceptor, &mut snapshots.quota, &mut turn.storage.reservation);
                 paxos.digests.compare(&paxos.acceptor, &service.machine, service.applied(), turn.out);
             }
             Input::Receive { from, kind, frame, .. } => receive(paxos, snapshots, turn, from, kind, &frame),
@@ -375,8 +374,7 @@ impl Running {
                 storage.begin_epoch(next.epoch);
             }
             StorageTurn { now, storage, effects, out }.step(|turn| paxos.enter(turn, next));
-            snapshots.quota.resize(paxos.digests.smallest_area(&paxos.acceptor).1);
-            storage.reservation.smallest_window = paxos.digests.smallest_window(&paxos.acceptor);
+            paxos.digests.limit(&paxos.acceptor, &mut snapshots.quota, &mut storage.reservation);
         }
         let tasks = core::mem::take(&mut effects.tasks);
         if tasks.free_room {

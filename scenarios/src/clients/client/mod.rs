@@ -21,6 +21,7 @@ pub(crate) mod call;
 pub mod commands;
 mod exchange;
 mod generated;
+mod opening;
 pub mod operations;
 mod own;
 #[cfg(test)]
@@ -116,8 +117,6 @@ pub enum ClientRole {
 /// The id of the only timer, which is set to the earliest deadline.
 const NEXT: u16 = 0;
 const MILLI: u64 = 1_000_000;
-/// Maximum number of requests for sessions in flight while a client opens surplus sessions.
-const OPENINGS_AT_ONCE: usize = 8;
 /// One session in this many is used only for a command that exceeds the session's window.
 const WINDOW_TESTS: u64 = 4;
 /// Maximum distance of a client's sequence numbers from its oldest unanswered command, if the session window permits
@@ -330,17 +329,7 @@ impl WorkloadClient {
         if turn.now < self.next {
             return;
         }
-        // Surplus sessions end with the faults. Opened without a pause, they can take every slot of a slow group from the
-        // commands by which its service is judged.
-        if let ClientRole::Worker { until, .. } = self.part
-            && turn.now.as_nanos() + self.workload.after_heal_millis * MILLI >= until
-        {
-            self.spare = 0;
-        }
-        while self.spare > 0 && self.calls.len() < OPENINGS_AT_ONCE {
-            self.spare -= 1;
-            self.open(turn);
-        }
+        self.open_surplus(turn);
         if !self.may_begin() {
             return;
         }
@@ -360,12 +349,6 @@ impl WorkloadClient {
             self.begin_any(turn);
         }
         self.next = self.after(turn.now, 0, burst * self.workload.think_micros * 1_000);
-    }
-
-    fn open(&mut self, turn: &mut ClientTurn<'_>) {
-        self.opened += 1;
-        self.calls.push(Call::open(self.number, self.opened));
-        self.attempt(self.calls.len() - 1, turn);
     }
 
     /// Draws an operation and begins it.
