@@ -24,6 +24,7 @@ mod leader;
 mod learner;
 mod log;
 mod meaning;
+mod member_limits;
 mod members;
 #[doc(hidden)]
 pub mod observe;
@@ -36,6 +37,7 @@ mod quota;
 mod reconfigure;
 mod region;
 mod replica;
+mod requests;
 mod restart;
 mod running;
 mod service;

@@ -9,6 +9,7 @@ use super::election::{Election, PreCandidate};
 use super::grantor::Grantor;
 use super::leader::Leader;
 use super::learner::Repair;
+use super::member_limits::MemberLimits;
 use super::observe::{Observation, observe};
 use super::region::Region;
 use super::steering::Steering;
@@ -55,6 +56,7 @@ pub(crate) struct Paxos {
     pub(crate) grantor: Grantor,
     pub(crate) versions: Versions,
     pub(crate) digests: DigestCheck,
+    pub(crate) limits: MemberLimits,
     /// The memory for one-sided accepts, if this replica has a second device.
     pub(crate) region: Option<Box<Region>>,
     /// Number of frames that were refused because they belong to another cluster or group.
@@ -81,6 +83,7 @@ impl Paxos {
             grantor,
             versions,
             digests: DigestCheck::default(),
+            limits: MemberLimits::default(),
             region: None,
             foreign_frames: 0,
             catch_up_goal,

@@ -265,10 +265,10 @@ impl<M: ChunkedMachine> Replica<M> {
                         core::mem::replace(&mut self.state, ReplicaState::Created)
                 {
                     let mut running = Box::new(restart.finish(now, &self.config, out)?);
-                    running.paxos.digests.window = running.storage.reservation.window();
+                    running.paxos.limits.window = running.storage.reservation.window();
                     let capacity = running.storage.journal.area_capacity(self.config.piece_bytes.into());
                     if capacity > 0 {
-                        running.paxos.digests.areas.insert(running.paxos.acceptor.me, capacity);
+                        running.paxos.limits.areas.insert(running.paxos.acceptor.me, capacity);
                         if self.has_quota {
                             running.snapshots.quota = Quota::new(capacity, &self.service.machine);
                         }

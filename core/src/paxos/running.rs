@@ -2,20 +2,19 @@
 //! everything that follows from it is done.
 
 use super::Slot;
-use super::batch::{BatchCommand, largest_payload};
 use super::control;
 use super::ended::HaltReason;
-use super::meaning;
 use super::observe::{Observation, observe};
 use super::protocol::{Paxos, Role};
-use super::service::{PendingRead, Service, Waiter};
+use super::requests::request;
+use super::service::{Service, Waiter};
 use super::snapshots::Snapshots;
 use super::storage::Storage;
 use super::timer::Timer;
 use super::turn::{Effects, StorageTurn, Turn};
 use super::wire::{DigestFrame, FrameError, Message, epoch_of};
 use crate::buffer::Buffer;
-use crate::client::{REQUEST_HEADER, Request, Status, Verb};
+use crate::client::Status;
 use crate::id::{Kind, NodeId, OperationId};
 use crate::input::Input;
 use crate::journal::JournalEvent;
@@ -23,7 +22,7 @@ use crate::machine::ChunkedMachine;
 use crate::outbox::Outbox;
 use crate::process::Room;
 use crate::storage::Completion;
-use crate::time::{Duration, Now};
+use crate::time::Now;
 use crate::{ensures, invariant};
 
 /// What a running replica consists of, besides its service. The service is older: the replica owns the caller's state
@@ -78,9 +77,10 @@ impl Running {
         let turn = &mut StorageTurn { now, storage, effects, out };
         match input {
             Input::Receive { from, kind: DigestFrame::KIND, frame, .. } => {
-                paxos.digests.receive(&paxos.acceptor, from, &frame);
-                paxos.digests.limit(&paxos.acceptor, &mut snapshots.quota, &mut turn.storage.reservation);
-                paxos.digests.compare(&paxos.acceptor, &service.machine, service.applied(), turn.out);
+                let Paxos { acceptor, digests, limits, .. } = paxos;
+                digests.receive(acceptor, limits, from, &frame);
+                limits.apply(acceptor, &mut snapshots.quota, &mut turn.storage.reservation);
+                digests.compare(acceptor, limits, &service.machine, service.applied(), turn.out);
             }
             Input::Receive { from, kind, frame, .. } => receive(paxos, snapshots, turn, from, kind, &frame),
             Input::Request { group, connection, session, sequence, bytes } => {
@@ -148,7 +148,7 @@ impl Running {
 fn on_timer(paxos: &mut Paxos, service: &Service<impl ChunkedMachine>, turn: &mut Turn<'_>, timer: Timer) {
     let machine = &service.machine;
     if timer == Timer::Heartbeat {
-        paxos.digests.on_heartbeat(&paxos.acceptor, machine, service.applied(), turn.out);
+        paxos.digests.on_heartbeat(&paxos.acceptor, &mut paxos.limits, machine, service.applied(), turn.out);
     }
     paxos.on_timer(turn, timer);
     if let (Timer::Heartbeat, Role::Leader(leader)) = (timer, &mut paxos.role)
@@ -228,7 +228,7 @@ fn receive(
                 snapshots.note_catch_up(paxos, turn.now, from, request);
             }
             turn.step(|turn| paxos.on_message(turn, from, message));
-            paxos.digests.report_area(&paxos.acceptor, from, turn.out);
+            paxos.limits.report(&paxos.acceptor, from, turn.out);
         }
         Err(FrameError::Epoch) => turn.step(|turn| paxos.on_other_epoch(turn, from, epoch_of(frame))),
         // A refused frame gets no reply. Peers treat it like a lost one, and repeat what is still needed.
@@ -242,91 +242,6 @@ fn receive(
     if let Ok(message @ (Message::Accept(_) | Message::Learn(_))) = decoded {
         paxos.acceptor.entries = message.into_entries();
     }
-}
-
-/// Processes a client's request.
-///
-/// # Errors
-/// The status of a request that is rejected. This attempt had no effect and is in no log, so the client may send the
-/// request again even without a session.
-#[inline(never)]
-fn request<M: ChunkedMachine>(
-    paxos: &mut Paxos,
-    snapshots: &mut Snapshots,
-    service: &mut Service<M>,
-    turn: &mut Turn<'_>,
-    waiter: Waiter,
-    bytes: &Buffer,
-) -> Result<(), Status> {
-    let request = Request::decode(bytes).map_err(|_| Status::Malformed)?;
-    if request.verb == Verb::QueryAnywhere && paxos.leads().is_none() {
-        let (query, staleness) = (bytes.slice(REQUEST_HEADER, bytes.len()), request.acknowledged_below);
-        return service.read_at_follower(paxos, turn.now, waiter, query, Duration::from_nanos(staleness));
-    }
-    let acceptor = &mut paxos.acceptor;
-    // Requests are not forwarded. The response names the leader instead, if it is known.
-    let Role::Leader(leader) = &mut paxos.role else { return Err(Status::NotLeader) };
-    // Under load there would otherwise never be a moment without a request in flight at which to hand over.
-    if leader.is_finishing() {
-        return Err(Status::Overloaded);
-    }
-    let Waiter { session, sequence, .. } = waiter;
-    match request.verb {
-        Verb::Query | Verb::QueryAnywhere => {
-            let query = bytes.slice(REQUEST_HEADER, bytes.len());
-            // The same limit as for commands, because servers also send reads through the log.
-            if query.len() > largest_payload(acceptor.config.batch_bytes) {
-                return Err(Status::Malformed);
-            }
-            if service.reads() >= acceptor.config.waiting as usize {
-                return Err(Status::Overloaded);
-            }
-            // The point is fixed on arrival. Only a heartbeat round that begins later shows that no other leader was
-            // elected before the read arrived (I16), and slots that are decided later need not be applied for it.
-            let mut point = leader.read_point(acceptor, turn);
-            // A new leader's state may lack slots of its predecessor, whose deadlines only its barrier covers.
-            if (leader.lacks_barrier(acceptor) || service.machine.is_outdated(turn.now.wall, Some(&query)))
-                && let Some(slot) = leader.advance_time(acceptor, turn)
-            {
-                turn.out.sometimes(true, "read-waited-for-time");
-                point.index = slot.next();
-            }
-            let staleness = (request.verb == Verb::QueryAnywhere).then_some(Duration::ZERO);
-            service.wait_to_read(PendingRead { waiter, query, point, staleness });
-        }
-        // A reply from the session table needs no proof that this node still leads: the command is decided, and every
-        // replica stores the same reply (I13, I15).
-        Verb::OpenSession | Verb::Command | Verb::QueryInLog | Verb::Once => {
-            // The command was executed and its response lost. Another slot for it would have no effect.
-            if request.verb == Verb::Command
-                && let Some(reply) = service.sessions.reply(session, sequence)
-            {
-                turn.out.sometimes(true, "reply-from-session-table");
-                waiter.respond(Status::Done, Some(acceptor.me), reply, turn.out);
-                return Ok(());
-            }
-            if let Err((status, reply)) = meaning::admit(service, leader, acceptor, &request, turn.out) {
-                waiter.respond(status, Some(acceptor.me), &reply, turn.out);
-                return Ok(());
-            }
-            let admitted = snapshots.admit(leader, acceptor, service, turn, &request);
-            let refuse = |why| waiter.respond(Status::Overloaded, Some(acceptor.me), why, turn.out);
-            let Ok(growth) = admitted.map_err(refuse) else { return Ok(()) };
-            // A copy of a command that is still in flight is proposed as well. In a session only the first copy has an
-            // effect, and the second gets its reply from the table (I13).
-            let command = BatchCommand {
-                session,
-                sequence,
-                acknowledged_below: request.acknowledged_below,
-                verb: request.verb,
-                payload: request.payload,
-            };
-            let slot = leader.submit(acceptor, turn, &command)?;
-            snapshots.quota.reserve(slot, growth);
-            service.wait(slot, waiter);
-        }
-    }
-    Ok(())
 }
 
 /// What follows from an input.
@@ -374,7 +289,7 @@ impl Running {
                 storage.begin_epoch(next.epoch);
             }
             StorageTurn { now, storage, effects, out }.step(|turn| paxos.enter(turn, next));
-            paxos.digests.limit(&paxos.acceptor, &mut snapshots.quota, &mut storage.reservation);
+            paxos.limits.apply(&paxos.acceptor, &mut snapshots.quota, &mut storage.reservation);
         }
         let tasks = core::mem::take(&mut effects.tasks);
         if tasks.free_room {
@@ -426,7 +341,8 @@ impl Running {
                 self.paxos.versions.current = self.paxos.versions.current.max(service.version());
             }
             service.definition.gate.check(&service.machine, &acceptor.config, service.definition.replayed)?;
-            self.paxos.digests.compare(acceptor, &service.machine, service.applied(), out);
+            let limits = &self.paxos.limits;
+            self.paxos.digests.compare(acceptor, limits, &service.machine, service.applied(), out);
             ensures!(
                 "I11",
                 service.applied() <= acceptor.log.decided(),

@@ -1,0 +1,97 @@
+//! A client's request: it is answered at once, waits as a read, or is proposed.
+
+use super::batch::{BatchCommand, largest_payload};
+use super::meaning;
+use super::protocol::{Paxos, Role};
+use super::service::{PendingRead, Service, Waiter};
+use super::snapshots::Snapshots;
+use super::turn::Turn;
+use crate::buffer::Buffer;
+use crate::client::{REQUEST_HEADER, Request, Status, Verb};
+use crate::machine::ChunkedMachine;
+use crate::time::Duration;
+
+/// Processes a client's request.
+///
+/// # Errors
+/// The status of a request that is rejected. This attempt had no effect and is in no log, so the client may send the
+/// request again even without a session.
+#[inline(never)]
+pub(super) fn request<M: ChunkedMachine>(
+    paxos: &mut Paxos,
+    snapshots: &mut Snapshots,
+    service: &mut Service<M>,
+    turn: &mut Turn<'_>,
+    waiter: Waiter,
+    bytes: &Buffer,
+) -> Result<(), Status> {
+    let request = Request::decode(bytes).map_err(|_| Status::Malformed)?;
+    if request.verb == Verb::QueryAnywhere && paxos.leads().is_none() {
+        let (query, staleness) = (bytes.slice(REQUEST_HEADER, bytes.len()), request.acknowledged_below);
+        return service.read_at_follower(paxos, turn.now, waiter, query, Duration::from_nanos(staleness));
+    }
+    let acceptor = &mut paxos.acceptor;
+    // Requests are not forwarded. The response names the leader instead, if it is known.
+    let Role::Leader(leader) = &mut paxos.role else { return Err(Status::NotLeader) };
+    // Under load there would otherwise never be a moment without a request in flight at which to hand over.
+    if leader.is_finishing() {
+        return Err(Status::Overloaded);
+    }
+    let Waiter { session, sequence, .. } = waiter;
+    match request.verb {
+        Verb::Query | Verb::QueryAnywhere => {
+            let query = bytes.slice(REQUEST_HEADER, bytes.len());
+            // The same limit as for commands, because servers also send reads through the log.
+            if query.len() > largest_payload(acceptor.config.batch_bytes) {
+                return Err(Status::Malformed);
+            }
+            if service.reads() >= acceptor.config.waiting as usize {
+                return Err(Status::Overloaded);
+            }
+            // The point is fixed on arrival. Only a heartbeat round that begins later shows that no other leader was
+            // elected before the read arrived (I16), and slots that are decided later need not be applied for it.
+            let mut point = leader.read_point(acceptor, turn);
+            // A new leader's state may lack slots of its predecessor, whose deadlines only its barrier covers.
+            if (leader.lacks_barrier(acceptor) || service.machine.is_outdated(turn.now.wall, Some(&query)))
+                && let Some(slot) = leader.advance_time(acceptor, turn)
+            {
+                turn.out.sometimes(true, "read-waited-for-time");
+                point.index = slot.next();
+            }
+            let staleness = (request.verb == Verb::QueryAnywhere).then_some(Duration::ZERO);
+            service.wait_to_read(PendingRead { waiter, query, point, staleness });
+        }
+        // A reply from the session table needs no proof that this node still leads: the command is decided, and every
+        // replica stores the same reply (I13, I15).
+        Verb::OpenSession | Verb::Command | Verb::QueryInLog | Verb::Once => {
+            // The command was executed and its response lost. Another slot for it would have no effect.
+            if request.verb == Verb::Command
+                && let Some(reply) = service.sessions.reply(session, sequence)
+            {
+                turn.out.sometimes(true, "reply-from-session-table");
+                waiter.respond(Status::Done, Some(acceptor.me), reply, turn.out);
+                return Ok(());
+            }
+            if let Err((status, reply)) = meaning::admit(service, leader, acceptor, &request, turn.out) {
+                waiter.respond(status, Some(acceptor.me), &reply, turn.out);
+                return Ok(());
+            }
+            let admitted = snapshots.admit(leader, acceptor, service, turn, &request);
+            let refuse = |why| waiter.respond(Status::Overloaded, Some(acceptor.me), why, turn.out);
+            let Ok(growth) = admitted.map_err(refuse) else { return Ok(()) };
+            // A copy of a command that is still in flight is proposed as well. In a session only the first copy has an
+            // effect, and the second gets its reply from the table (I13).
+            let command = BatchCommand {
+                session,
+                sequence,
+                acknowledged_below: request.acknowledged_below,
+                verb: request.verb,
+                payload: request.payload,
+            };
+            let slot = leader.submit(acceptor, turn, &command)?;
+            snapshots.quota.reserve(slot, growth);
+            service.wait(slot, waiter);
+        }
+    }
+    Ok(())
+}
