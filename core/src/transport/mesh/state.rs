@@ -60,6 +60,7 @@ pub(super) struct Peer<R: Runtime> {
     incoming: usize,
     pub(super) task: Option<R::Task>,
     pub(super) sender: Option<Waker>,
+    /// The task that reads from the peer, while reading is paused.
     reader: Option<Waker>,
 }
 
@@ -325,10 +326,10 @@ impl<R: Runtime> MeshState<R> {
         result
     }
 
-    /// Ready while more may be read from this peer.
+    /// Ready while more may be read from this peer. Reading pauses above the limit, and resumes at half of it.
     pub(super) fn poll_room(&mut self, cx: &mut Context<'_>, from: NodeId) -> Poll<()> {
         match self.peer_mut(from) {
-            Some(peer) if peer.unread > peer.incoming => {
+            Some(peer) if peer.unread > peer.incoming || peer.reader.is_some() => {
                 peer.reader = Some(cx.waker().clone());
                 Poll::Pending
             }
