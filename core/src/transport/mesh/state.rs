@@ -242,7 +242,11 @@ impl<R: Runtime> MeshState<R> {
             self.objectors = self.objectors.with(by);
         }
         self.inbox.clear();
-        self.peers.iter_mut().flatten().for_each(|peer| peer.outgoing.clear());
+        for peer in self.peers.iter_mut().flatten() {
+            peer.outgoing.clear();
+            peer.unread = 0;
+            peer.reader.take().into_iter().for_each(Waker::wake);
+        }
     }
 
     /// Counts a dropped frame that is longer than `limit`. The process gets no notice of free room later, because a
@@ -350,10 +354,9 @@ impl<R: Runtime> MeshState<R> {
         most: usize,
     ) -> Poll<()> {
         if self.inbox.is_empty() {
-            // A node that retired has discarded the frames that the process had not received.
             invariant!(
                 "I18",
-                self.reformatted.is_some() || self.peers.iter().flatten().all(|peer| peer.unread == 0),
+                self.peers.iter().flatten().all(|peer| peer.unread == 0),
                 "bytes are counted as unread although nothing waits"
             );
             remember(&mut self.driver, cx);
