@@ -316,15 +316,18 @@ impl Snapshots {
         let SnapshotPiece { name, offset, ref bytes } = piece;
         let SnapshotTask::Fetching(fetching) = &mut self.work else { return };
         // A correct peer sends nothing beyond what was requested, and that is bounded by the memory for it (I18).
-        let within = offset + bytes.len() as u64 <= name.bytes.min(fetching.received + WINDOW);
+        let (before, end) = (fetching.arrived(), offset + bytes.len() as u64);
+        let within = end <= name.bytes.min(fetching.received + WINDOW);
         if fetching.name == name && fetching.begun && within {
             // Each peer with an offer was asked since the silence began, and the last one's device may hang (I30).
-            if fetching.silent > 0 {
+            if fetching.silent > 0 && end > before {
                 fetching.source = from;
             }
-            let before = fetching.arrived();
             fetching.take(offset, bytes);
-            fetching.note_response(now.monotonic);
+            // What an earlier source still sends over a slow link must not hide that a request to this one was lost.
+            if from == fetching.source {
+                fetching.note_response(now.monotonic);
+            }
             // The second half has its own deadline, because a source can become slow at any time.
             if before < name.bytes / 2 && name.bytes / 2 <= fetching.arrived() {
                 fetching.due = now.monotonic + fetching.timeout;
