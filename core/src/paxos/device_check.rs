@@ -37,7 +37,7 @@ pub(crate) struct DeviceCheck {
 struct Standstill {
     /// Whether a voter has turned out to need this leader's snapshot.
     needs_snapshot: bool,
-    /// At how many more heartbeats an operation of the device was overdue than not.
+    /// Rises at each heartbeat at which an operation of the device is overdue, and falls at the others, down to zero.
     overdue: u64,
 }
 

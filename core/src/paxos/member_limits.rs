@@ -11,10 +11,10 @@ use crate::id::{NodeId, PeerSet};
 use crate::outbox::Outbox;
 use alloc::collections::BTreeMap;
 
-/// What one replica knows of the members' limits.
+/// This replica's limits, and those that the members have reported.
 #[derive(Default)]
 pub(crate) struct MemberLimits {
-    /// The longest snapshot that each replica can store, as far as it is known.
+    /// The longest snapshot that each replica can store.
     pub(crate) areas: BTreeMap<NodeId, u64>,
     /// This replica's window in bytes, and those that its peers have reported.
     pub(crate) window: u64,

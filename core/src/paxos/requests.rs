@@ -1,4 +1,4 @@
-//! A client's request: it is answered at once, waits as a read, or is proposed.
+//! A client's request: it gets a response at once, waits as a read, or is proposed.
 
 use super::batch::{BatchCommand, largest_payload};
 use super::meaning;
