@@ -7,10 +7,11 @@ use seedfast_core::client::Verb;
 use seedfast_core::journal::{Layout, Options};
 use seedfast_core::paxos::Slot;
 use seedfast_core::paxos::observe::Observation;
+use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::{
     CatchUp, Fetch, Learn, Message, SnapshotName, SnapshotOffer, SnapshotPiece, kind,
 };
-use seedfast_core::{Buffer, Duration, Geometry, Input, NodeId, SessionId};
+use seedfast_core::{Buffer, Duration, Geometry, Input, NodeId, Output, PeerSet, SessionId};
 use seedfast_testkit::cluster::{ADDRESS, TestCluster};
 
 fn installs(lab: &Lab, id: usize) -> usize {
@@ -188,6 +189,37 @@ fn a_snapshot_is_fetched_from_another_peer_if_the_first_one_is_slow() {
         assert!(pieces >= 20, "the transfer was given up after {pieces} pieces");
         assert_eq!(request, (Slot(slot), if slot == 100 { pieces << 10 } else { 0 }));
     }
+}
+
+/// The first source's link is so slow that its pieces still arrive after the other peer has sent the same bytes.
+#[test]
+fn late_pieces_of_an_earlier_source_neither_hide_a_lost_request_nor_take_the_transfer_back() {
+    let options = Options { copy: 512, area: 512 << 10, segment: 1 << 20, segments: 4 };
+    let mut cluster = TestCluster::with_log(3, &options, |_| {});
+    let slow = cluster.elect();
+    let (away, fast) = ((slow + 1) % 3, (slow + 2) % 3);
+    cluster.down = Some(away);
+    let name = SnapshotName { slot: Slot(100), bytes: 256 << 10, checksum: 1 };
+    let offer = Message::Snapshot(SnapshotOffer { name, digest: 0, decided: Slot(100) });
+    let piece = Message::Piece(SnapshotPiece { name, offset: 0, bytes: Buffer::from(vec![0; 1 << 10]) });
+    let is_fetch = |reply: &Message| matches!(reply, Message::Fetch(_));
+    replies(&mut cluster, away, slow, &offer);
+    cluster.now += Duration::from_secs(2).as_nanos();
+    assert!(replies(&mut cluster, away, fast, &offer).iter().any(is_fetch));
+    replies(&mut cluster, away, fast, &piece);
+    // All further requests are lost.
+    cluster.log = Some(Vec::new());
+    for _ in 0..100 {
+        cluster.now += Duration::from_millis(50).as_nanos();
+        cluster.turn(away, Input::Timer { id: Timer::Snapshot.id() });
+        replies(&mut cluster, away, slow, &piece);
+    }
+    let asked = cluster.log.iter().flatten().filter_map(|(_, output)| match output {
+        Output::Send { to, kind: kind::FETCH, .. } => Some(*to),
+        _ => None,
+    });
+    let asked: Vec<_> = asked.collect();
+    assert!(!asked.is_empty() && asked.iter().all(|to| *to == PeerSet::one(NodeId(fast as u8))), "{asked:?}");
 }
 
 /// The replica's own link is slow, so both peers seem to be. The older snapshot is too large for the device at first.

@@ -1,6 +1,7 @@
 //! A replica can always promise, and vote in its first open slot, whatever it has voted for before (I46).
 
 use crate::common::{batch, deliver, restart, sent};
+use crate::members::ask;
 use seedfast_core::client::{Status, Verb};
 use seedfast_core::journal::Options;
 use seedfast_core::paxos::wire::{Accept, Entry, Message, Prepare, kind};
@@ -101,6 +102,17 @@ fn elections_take_no_space_and_reads_go_on_when_no_snapshot_can_free_the_log() {
     assert_eq!(used(cluster), before);
 }
 
+/// Returns how many commands are executed in `millis` if each message takes a millisecond and the window stays full.
+fn executed_under_load(cluster: &mut TestCluster, leader: usize, millis: u64) -> usize {
+    for sequence in 0..millis {
+        (0..8).for_each(|_| cluster.request(leader, Verb::Once, SessionId::NONE, sequence, &[0; LARGE]));
+        cluster.now += Duration::from_millis(1).as_nanos();
+        cluster.fire_timers();
+        cluster.round();
+    }
+    cluster.statuses().into_iter().filter(|status| *status == Status::Done).count()
+}
+
 /// The followers would refuse proposals beyond their own windows, until the slots before them are decided.
 #[test]
 fn a_leader_with_a_larger_journal_keeps_to_the_window_of_its_followers() {
@@ -109,13 +121,22 @@ fn a_leader_with_a_larger_journal_keeps_to_the_window_of_its_followers() {
     for follower in (0..3).filter(|id| *id != leader) {
         std::mem::swap(&mut cluster.nodes[follower], &mut small.nodes[follower]);
     }
-    // Each message takes a millisecond, and clients keep the window full.
-    for sequence in 0..3_000 {
-        (0..8).for_each(|_| cluster.request(leader, Verb::Once, SessionId::NONE, sequence, &[0; LARGE]));
-        cluster.now += Duration::from_millis(1).as_nanos();
-        cluster.fire_timers();
-        cluster.round();
-    }
-    let done = cluster.statuses().into_iter().filter(|status| *status == Status::Done).count();
+    let done = executed_under_load(cluster, leader, 3_000);
     assert!(done > 1_000, "{done} commands in three seconds");
+}
+
+#[test]
+fn the_small_window_of_a_member_ends_with_its_removal() {
+    let (mut small, cluster) = (cluster(16 << 10, 4, 4 << 10), &mut cluster(256 << 10, 4, 4 << 10));
+    let leader = cluster.elect();
+    let follower = (leader + 1) % 3;
+    std::mem::swap(&mut cluster.nodes[follower], &mut small.nodes[follower]);
+    cluster.run(Duration::from_secs(3));
+    let before = executed_under_load(cluster, leader, 200);
+    cluster.run(Duration::from_secs(1));
+    assert_eq!(ask(cluster, leader, &format!("remove {follower}")), Ok(()));
+    cluster.run(Duration::from_secs(1));
+    cluster.responses.clear();
+    let after = executed_under_load(cluster, leader, 200);
+    assert!(before > 0 && after > 2 * before, "{before} commands before, and {after} after");
 }
