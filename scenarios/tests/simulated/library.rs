@@ -130,6 +130,7 @@ fn plans_that_found_bugs_pass() {
         (&EVERYTHING, 85_324_832_030, include_str!("../plans/everything-85324832030.json")),
         (&EVERYTHING, 56_986_460_583_632, include_str!("../plans/everything-56986460583632.json")),
         (&EVERYTHING, 56_986_460_278_260, include_str!("../plans/everything-56986460278260.json")),
+        (&EVERYTHING, 56_986_460_443_063, include_str!("../plans/everything-56986460443063.json")),
         (&FULL_DISK, 29_934_000_213_285, include_str!("../plans/full-disk-29934000213285.json")),
         (&FULL_STACK, 12_767_949_576_766, include_str!("../plans/full-stack-12767949576766.json")),
         (&CONNECTIONS, 104_496_612_660_123, include_str!("../plans/connections-104496612660123.json")),
@@ -139,6 +140,7 @@ fn plans_that_found_bugs_pass() {
         (&NO_GOOD_COPY, 6_974_865_239_428, include_str!("../plans/no-good-copy-6974865239428.json")),
         (&RECONFIGURATION, 20_282_809_113_140, include_str!("../plans/reconfiguration-20282809113140.json")),
         (&PARTIAL_FAILURE, 51, include_str!("../plans/partial-failure-51.json")),
+        (&PARTIAL_FAILURE, 56_986_460_268_887, include_str!("../plans/partial-failure-56986460268887.json")),
         (&SNAPSHOTS, 244, include_str!("../plans/snapshots-244.json")),
         (&SNAPSHOTS, 668, include_str!("../plans/snapshots-668.json")),
         (&NO_GOOD_COPY, 188, include_str!("../plans/no-good-copy-188.json")),
@@ -172,6 +174,7 @@ fn followers_do_without_the_snapshot_of_a_leader_whose_device_is_slow_or_hangs()
         for seed in [20, 44, 303, 660, 87_926_832_034_676] {
             let outcome = run_plan(&mut World::new(), &EVERYTHING, &plan, seed);
             assert_eq!(outcome.broken, None, "{impairment} {seed}");
+            assert!(outcome.probes.contains_key("leader-with-slow-device"), "{impairment} {seed}");
         }
     }
 }

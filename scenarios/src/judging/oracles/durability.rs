@@ -6,6 +6,9 @@
 //! applied or that a peer's snapshot covers. (The node normally reported the snapshot as durable, but a crash may
 //! prevent the report.) Nothing is trimmed above that slot, and a node installs only that snapshot.
 //!
+//! If faults take an update from both copies of the metadata, the device is as it was before that update. The node
+//! may then restart with an older snapshot, and must have every vote from that slot on.
+//!
 //! A node that lost its durable state has nothing left to preserve. I20 ensures that it does not vote.
 
 use super::by_slot::BySlot;
@@ -39,6 +42,8 @@ struct AnnouncedState {
     applied: Slot,
     /// Whether a fault destroyed the node's durable state, and the node has not restarted since.
     struck: bool,
+    /// Whether faults may have taken an update from both copies of the node's metadata.
+    may_be_outdated: bool,
 }
 
 /// The promises, votes and snapshots that each node has announced.
@@ -60,6 +65,11 @@ impl DurableState {
     /// Records that a fault destroyed the durable state of `node`.
     pub fn struck(&mut self, node: NodeId) {
         self.nodes[usize::from(node.0)].struck = true;
+    }
+
+    /// Records that faults may have taken an update from both metadata copies of `node`.
+    pub(super) fn may_lose_metadata_update(&mut self, node: NodeId) {
+        self.nodes[usize::from(node.0)].may_be_outdated = true;
     }
 
     fn accept(&mut self, by: By, vote: VoteSeen) -> Verdict {
@@ -122,6 +132,10 @@ impl DurableState {
     }
 
     fn restart(&mut self, by: By, promised: Ballot, first: Slot, votes: Votes<'_>) -> Verdict {
+        let node = &mut self.nodes[by.index()];
+        if node.may_be_outdated {
+            node.first = node.first.min(first);
+        }
         self.snapshot(by, first)?;
         let node = &mut self.nodes[by.index()];
         if promised < node.floor {
@@ -287,6 +301,22 @@ mod tests {
         breaks(&then(at(0).incarnation(2).restart_from(b(0, 0), 1, &[])));
         breaks(&then(at(0).incarnation(2).restart(b(0, 0), &[])));
         breaks(&then(at(1).incarnation(2).restart_from(b(0, 0), 3, &[])));
+    }
+
+    #[test]
+    fn a_node_with_outdated_metadata_may_restart_with_an_older_snapshot_and_all_its_votes() {
+        let outdated = || {
+            let mut oracle = DurableState::new(1);
+            oracle.may_lose_metadata_update(NodeId(0));
+            oracle
+        };
+        let own = [at(0).accept(0, b(2, 1), 7), at(0).apply(0, 7, 1, &[]), at(0).snapshot(1, 1)];
+        let then = |more: Observed| [&own[..], &[more]].concat();
+        let whole = then(at(0).incarnation(2).restart(b(2, 1), &[(0, b(2, 1), 7)]));
+        assert_holds(&mut outdated(), &whole);
+        assert_breaks(&mut DurableState::new(1), "I22", &whole);
+        assert_breaks(&mut outdated(), "I4", &then(at(0).incarnation(2).restart(b(2, 1), &[])));
+        assert_breaks(&mut outdated(), "I22", &then(at(0).snapshot(0, 1)));
     }
 
     #[test]

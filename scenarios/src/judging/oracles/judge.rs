@@ -299,6 +299,11 @@ impl Judge {
         self.durability.struck(node);
     }
 
+    /// Records that faults may have taken an update from both metadata copies of `node`.
+    pub(crate) fn may_lose_metadata_update(&mut self, node: NodeId) {
+        self.durability.may_lose_metadata_update(node);
+    }
+
     /// Configures the judge for clients behind byte streams: the response time of single requests is not judged.
     pub fn clients_are_behind_streams(&mut self) {
         self.service.answers = None;

@@ -4,7 +4,15 @@ use super::{PaxosScene, device_of, format_of};
 use crate::oracles::{By, ProtocolStep};
 use seedfast_core::journal::Layout;
 use seedfast_core::{DeviceId, NodeId, Range};
-use seedfast_sim::{Damage, Devices, Violation};
+use seedfast_sim::{Damage, DamageKind, Devices, Violation};
+
+/// The damage that the two metadata copies of a device have suffered.
+#[derive(Clone, Copy, Default)]
+pub(super) struct MetadataDamage {
+    struck: [bool; 2],
+    /// Whether a copy lost a write, so that it is whole but outdated.
+    lost_write: bool,
+}
 
 impl PaxosScene {
     /// Leaves out the two checks that read a journal from the device, because a file system lies in between.
@@ -15,6 +23,37 @@ impl PaxosScene {
     fn layout(&self, node: NodeId) -> Layout {
         let geometry = device_of(&self.workload, node);
         Layout::new(&geometry, &format_of(&self.workload)).expect("the journal fits its device")
+    }
+
+    /// Records damage that is about to strike.
+    pub(super) fn note_damage(&self, damage: &Damage<'_>) {
+        self.struck.set(self.struck.get() | 1 << damage.node.0);
+        let (layout, Range { at, length }) = (self.layout(damage.node), damage.range);
+        let hits = |copy| at < layout.metadata(copy) + layout.copy && layout.metadata(copy) < at + length;
+        let is_lost = matches!(damage.kind, DamageKind::Lost | DamageKind::Misdirected);
+        self.metadata[usize::from(damage.node.0)].update(|MetadataDamage { struck: [a, b], lost_write }| {
+            MetadataDamage {
+                struck: [a || hits(0), b || hits(1)],
+                lost_write: lost_write || (is_lost && (hits(0) || hits(1))),
+            }
+        });
+    }
+
+    /// Informs the judge of the damage since the last call.
+    pub(super) fn report_damage(&mut self) {
+        let mut struck = self.struck.take();
+        // Damage can hide what distinguishes a wrong device from a correct one.
+        self.foreign &= !struck;
+        while struck != 0 {
+            let node = NodeId(struck.trailing_zeros() as u8);
+            self.judge.struck(node);
+            // The scene is not asked about read errors that pass, so any of them may hide the other copy.
+            let metadata = self.metadata[usize::from(node.0)].get();
+            if metadata.lost_write && (metadata.struck == [true; 2] || self.has_read_errors) {
+                self.judge.may_lose_metadata_update(node);
+            }
+            struck &= struck - 1;
+        }
     }
 
     /// Whether the damage would affect records whose loss no journal could detect, because nothing else on the device

@@ -103,6 +103,7 @@ pub struct PaxosScene {
     newest: Vec<Option<(u64, u64)>>,
     /// The nodes whose devices were damaged since the judge was last informed, as a bit set.
     struck: Cell<u64>,
+    metadata: Vec<Cell<devices::MetadataDamage>>,
     /// Number of times that each node lost its devices.
     losses: Vec<u32>,
     /// The nodes that were given a device that they have to refuse, as a bit set.
@@ -199,6 +200,7 @@ impl PaxosScene {
             pending: None,
             newest: vec![None; nodes],
             struck: Cell::new(0),
+            metadata: vec![Cell::default(); nodes],
             losses: vec![0; nodes],
             foreign: 0,
             owns_devices: true,
@@ -262,16 +264,6 @@ impl PaxosScene {
         self.seed.is_multiple_of(SAMPLE) && key == Key::List(list)
     }
 
-    fn report_damage(&mut self) {
-        let mut struck = self.struck.take();
-        // Damage can hide what distinguishes a wrong device from a correct one.
-        self.foreign &= !struck;
-        while struck != 0 {
-            self.judge.struck(NodeId(struck.trailing_zeros() as u8));
-            struck &= struck - 1;
-        }
-    }
-
     fn pending(&mut self) -> Result<(), Violation> {
         self.pending.take().map_or(Ok(()), Err)
     }
@@ -304,6 +296,7 @@ impl Scene for PaxosScene {
         self.report_damage();
         self.judge.struck(node);
         self.newest[usize::from(node.0)] = None;
+        self.metadata[usize::from(node.0)].take();
         let times = &mut self.losses[usize::from(node.0)];
         *times += 1;
         let founding = paxos::founding(CLUSTER, self.config.group, self.numbering.number(node));
@@ -325,7 +318,7 @@ impl Scene for PaxosScene {
     fn may_damage(&self, damage: &Damage<'_>) -> bool {
         let may = damage.kind == DamageKind::DeviceLost || (damage.later && !self.is_newest(damage));
         if may {
-            self.struck.set(self.struck.get() | 1 << damage.node.0);
+            self.note_damage(damage);
         }
         may
     }
