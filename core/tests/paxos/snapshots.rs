@@ -219,7 +219,7 @@ fn late_pieces_of_an_earlier_source_neither_hide_a_lost_request_nor_take_the_tra
         _ => None,
     });
     let asked: Vec<_> = asked.collect();
-    assert!(!asked.is_empty() && asked.iter().all(|to| *to == PeerSet::one(NodeId(fast as u8))), "{asked:?}");
+    assert!(asked.len() > 1 && asked.iter().all(|to| *to == PeerSet::one(NodeId(fast as u8))), "{asked:?}");
 }
 
 /// The replica's own link is slow, so both peers seem to be. The older snapshot is too large for the device at first.
