@@ -20,6 +20,12 @@ pub trait SequentialModel {
 
     /// Returns the state after `call`, if the call's result is correct in `state`.
     fn step(&self, state: &Self::State, call: &Self::Call) -> Option<Self::State>;
+
+    /// Whether `call` changes no state, whatever the state is. The search takes such a call as soon as it is legal,
+    /// and need not try the subsets of concurrent ones.
+    fn is_read(&self, _call: &Self::Call) -> bool {
+        false
+    }
 }
 
 /// A call and its interval, as numbers of entries of the history.
@@ -73,6 +79,12 @@ impl RemainingEntries {
         entries
     }
 
+    /// The entries that invoke a call which may come next: those before the first one that ends a call.
+    fn candidates(&self) -> impl Iterator<Item = usize> {
+        std::iter::successors(Some(self.head), |entry| self.next.get(*entry).copied())
+            .take_while(|entry| entry.is_multiple_of(2))
+    }
+
     fn remove(&mut self, entry: usize) {
         let (previous, next) = (self.previous[entry], self.next[entry]);
         if previous == NONE {
@@ -119,10 +131,20 @@ pub fn check<M: SequentialModel>(model: &M, calls: &[TimedCall<M::Call>], mut bu
     let mut visited: BTreeSet<(Vec<u64>, M::State)> = BTreeSet::new();
     let mut taken: Vec<(usize, M::State)> = Vec::new();
     let mut state = model.initial();
-    let mut cursor = entries.head;
+    // A read that is legal now can be moved to the front of any legal order of the rest. So it is tried first, and if
+    // that fails, nothing else is.
+    let is_read = |call: usize| calls[call].returned.is_some() && model.is_read(&calls[call].call);
+    let first_try = |entries: &RemainingEntries, state: &M::State| {
+        let is_legal_read = |call| is_read(call) && model.step(state, &calls[call].call).is_some();
+        entries.candidates().find(|entry| is_legal_read(entry / 2)).unwrap_or(entries.head)
+    };
+    let next_try = |entries: &RemainingEntries, failed: usize| {
+        if is_read(failed) { NONE } else { entries.next[2 * failed] }
+    };
+    let mut cursor = first_try(&entries, &state);
     while remaining > 0 {
         // For every call that has returned, the entry that ends it is still in the list, so the cursor reaches one
-        // before the list ends.
+        // before the list ends. `NONE` is odd like those entries, so it leads back a step too.
         if cursor.is_multiple_of(2) {
             let call = cursor / 2;
             if twins[call].is_some_and(|twin| done[twin / 64] >> (twin % 64) & 1 == 0) {
@@ -142,12 +164,14 @@ pub fn check<M: SequentialModel>(model: &M, calls: &[TimedCall<M::Call>], mut bu
                         entries.remove(2 * call + 1);
                         remaining -= 1;
                     }
-                    cursor = entries.head;
+                    cursor = first_try(&entries, &state);
                     continue;
                 }
                 done[call / 64] &= !(1 << (call % 64));
+                cursor = next_try(&entries, call);
+            } else {
+                cursor = entries.next[cursor];
             }
-            cursor = entries.next[cursor];
         } else {
             let Some((call, before)) = taken.pop() else {
                 return Finding::NotLinearizable;
@@ -159,7 +183,7 @@ pub fn check<M: SequentialModel>(model: &M, calls: &[TimedCall<M::Call>], mut bu
                 remaining += 1;
             }
             entries.restore(2 * call);
-            cursor = entries.next[2 * call];
+            cursor = next_try(&entries, call);
         }
     }
     Finding::Linearizable

@@ -52,6 +52,10 @@ impl SequentialModel for ListModel {
             ListCall::Read(elements) => (elements == state).then(|| state.clone()),
         }
     }
+
+    fn is_read(&self, call: &ListCall) -> bool {
+        matches!(call, ListCall::Read(_))
+    }
 }
 
 /// A call of a register.
@@ -102,6 +106,10 @@ impl SequentialModel for RegisterModel {
                 existed.is_none_or(|existed| existed == state.is_some()).then_some(None)
             }
         }
+    }
+
+    fn is_read(&self, call: &RegisterCall) -> bool {
+        matches!(call, RegisterCall::Read(_))
     }
 }
 

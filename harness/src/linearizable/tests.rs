@@ -145,6 +145,22 @@ fn many_unread_appends_in_doubt_do_not_exhaust_the_search() {
 }
 
 #[test]
+fn many_concurrent_reads_do_not_exhaust_the_search() {
+    let story = |last: &[u64]| {
+        let mut story = Story::default();
+        let append = story.begin(LIST, Function::Append { value: 1 });
+        let reads: Vec<_> = (0..80).map(|_| story.begin(LIST, Function::Read)).collect();
+        for (number, read) in reads.into_iter().enumerate() {
+            story.end(read, OperationEnd::Read(ReadValue::List(if number < 40 { vec![1] } else { vec![] })));
+        }
+        story.end(append, OperationEnd::Appended { length: 1 }).read(last);
+        check(&ListModel::default(), &list_calls(&story.history, LIST), 1_000)
+    };
+    assert_eq!(story(&[1]), Finding::Linearizable);
+    assert_eq!(story(&[]), Finding::NotLinearizable);
+}
+
+#[test]
 fn the_reply_of_another_append_is_refused() {
     Story::default().appended(1, 1).appended(2, 1).read(&[1, 2]).refused();
 }
