@@ -52,6 +52,8 @@ pub(crate) struct Repair {
     timeout: Duration,
     /// When the response is overdue.
     overdue: Instant,
+    /// The decided prefix that a learner has to reach to become a voter, and by when.
+    pub(super) goal: (Slot, Instant),
 }
 
 /// A peer that was asked for values and has not sent any since.
@@ -80,6 +82,7 @@ impl Repair {
             active: Instant::ZERO,
             timeout: config.retransmit,
             overdue: Instant::ZERO,
+            goal: (Slot::END, Instant::ZERO),
         }
     }
 

@@ -2,6 +2,7 @@
 //! state machine nor its clients, and it writes to no journal. Each event is one step, whose effects are left in its
 //! [`Turn`].
 
+use super::Ballot;
 use super::acceptor::Acceptor;
 use super::candidate::Candidate;
 use super::digests::DigestCheck;
@@ -21,7 +22,6 @@ use super::wire::{
     Accept, Accepted, Address, FrameError, Heartbeat, HeartbeatReply, LeaseGrant, Message, epoch_of,
     newest_of,
 };
-use super::{Ballot, Slot};
 use crate::buffer::Buffer;
 use crate::id::{Kind, MAX_NODES, NodeId, PeerSet};
 use crate::requires;
@@ -61,8 +61,6 @@ pub(crate) struct Paxos {
     pub(crate) region: Option<Box<Region>>,
     /// Number of frames that were refused because they belong to another cluster or group.
     pub(crate) foreign_frames: u64,
-    /// The decided prefix that a learner has to reach to become a voter, and by when.
-    pub(crate) catch_up_goal: (Slot, Instant),
 }
 
 impl Paxos {
@@ -71,8 +69,7 @@ impl Paxos {
         let election = Election::new(started, acceptor.promised, entropy);
         let steering = Steering::default();
         let repair = Repair::new(acceptor.log.decided(), &acceptor.config);
-        let (grantor, catch_up_goal) =
-            (Grantor::new(started, &acceptor, entropy), (Slot::END, Instant::ZERO));
+        let grantor = Grantor::new(started, &acceptor, entropy);
         Paxos {
             acceptor,
             role: Role::Follower,
@@ -86,7 +83,6 @@ impl Paxos {
             limits: MemberLimits::default(),
             region: None,
             foreign_frames: 0,
-            catch_up_goal,
         }
     }
 

@@ -100,11 +100,11 @@ impl Paxos {
             return;
         }
         let Heartbeat { ballot, round, commit } = heartbeat;
-        if self.catch_up_goal.1 <= now {
-            self.catch_up_goal = (commit, now + acceptor.config.election_max);
+        if self.repair.goal.1 <= now {
+            self.repair.goal = (commit, now + acceptor.config.election_max);
         }
         let is_stalled = turn.storage.is_stalled(turn.now, acceptor.config.election_max);
-        if acceptor.log.decided() >= self.catch_up_goal.0 && !is_stalled {
+        if acceptor.log.decided() >= self.repair.goal.0 && !is_stalled {
             acceptor.send(
                 PeerSet::one(from),
                 &Message::HeartbeatReply(HeartbeatReply { ballot, round }),
