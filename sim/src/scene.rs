@@ -73,6 +73,12 @@ impl Devices<'_> {
         self.all.get(usize::from(device.0)).is_some_and(|device| device.is_at_rest(self.locate(range)))
     }
 
+    /// Whether a [`Fault::Unreadable`](crate::Fault::Unreadable) has ever struck a part of a range of a device. That
+    /// includes transient ones, about which [`Scene::may_damage`] is not asked.
+    pub fn was_unreadable(&self, device: DeviceId, range: Range) -> bool {
+        self.all.get(usize::from(device.0)).is_some_and(|device| device.was_unreadable(self.locate(range)))
+    }
+
     /// The current contents of a device, which a process that restarts now would read.
     ///
     /// # Panics

@@ -54,6 +54,8 @@ pub(crate) struct Damages {
     pub(crate) suspects: Vec<Suspect>,
     /// Blocks that cannot be read, each with the time at which that ends.
     unreadable: Vec<(u64, u64)>,
+    /// Every range that was made unreadable, even if it is readable again.
+    ever_unreadable: Vec<Range>,
     /// Blocks that hold wrong data, each with the cause.
     wrong: Vec<(u64, Effect)>,
 }
@@ -63,6 +65,7 @@ impl Damages {
         self.armed_faults.clear();
         self.suspects.clear();
         self.unreadable.clear();
+        self.ever_unreadable.clear();
         self.wrong.clear();
     }
 
@@ -233,6 +236,7 @@ impl DeviceModel {
     /// Makes the blocks of a range unreadable until the time `until`, or until they are rewritten.
     pub(crate) fn mark_unreadable(&mut self, range: Range, until: u64) {
         let block = self.block();
+        self.damages.ever_unreadable.push(range);
         for number in range.at / block..(range.at + range.length).div_ceil(block) {
             self.damages.unreadable.retain(|(other, end)| *other != number || *end > until);
             self.damages.unreadable.push((number, until));
@@ -251,6 +255,13 @@ impl DeviceModel {
         !self.damages.unreadable.iter().any(|(number, until)| {
             *until > now && number * block < range.at + range.length && range.at < (number + 1) * block
         })
+    }
+
+    /// Whether a part of a range has ever been made unreadable.
+    pub(crate) fn was_unreadable(&self, range: Range) -> bool {
+        let overlaps =
+            |other: &Range| other.at < range.at + range.length && range.at < other.at + other.length;
+        self.damages.ever_unreadable.iter().any(overlaps)
     }
 
     /// The causes of wrong data in a range that is being read, each once.

@@ -1,4 +1,4 @@
-//! What a power loss leaves of writes.
+//! What a power loss leaves of writes, and what a device remembers of damage.
 
 use super::*;
 use crate::draw::KeyedDraws;
@@ -114,4 +114,17 @@ fn a_second_power_loss_loses_nothing_that_survived_the_first() {
     assert_eq!((report[0].kept, report[0].lost, &report[0].survived[..]), (1, 0, &[1u8][..]));
     assert!(device.lose_power(|_, _, _| false).is_empty());
     assert_eq!(at(&device, 0), 5);
+}
+
+#[test]
+fn a_device_remembers_where_it_was_unreadable() {
+    let (mut device, mut pool) = disk();
+    let sector = |number: u64| Range { at: number * 512, length: 512 };
+    device.mark_unreadable(sector(1), 10);
+    device.end_transient_errors();
+    put(&mut device, &mut pool, 1, 0, 1, 3);
+    assert!(device.is_readable(sector(1), 0));
+    assert_eq!([0, 1, 2].map(|number| device.was_unreadable(sector(number))), [false, true, false]);
+    device.format(Geometry::disk(1 << 20), &[]);
+    assert!(!device.was_unreadable(sector(1)));
 }

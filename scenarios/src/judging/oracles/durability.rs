@@ -42,7 +42,7 @@ struct AnnouncedState {
     applied: Slot,
     /// Whether a fault destroyed the node's durable state, and the node has not restarted since.
     struck: bool,
-    /// Whether faults may have taken an update from both copies of the node's metadata.
+    /// Whether faults may have taken an update from both copies of the metadata with which the node restarts next.
     may_be_outdated: bool,
 }
 
@@ -133,7 +133,7 @@ impl DurableState {
 
     fn restart(&mut self, by: By, promised: Ballot, first: Slot, votes: Votes<'_>) -> Verdict {
         let node = &mut self.nodes[by.index()];
-        if node.may_be_outdated {
+        if std::mem::take(&mut node.may_be_outdated) {
             node.first = node.first.min(first);
         }
         self.snapshot(by, first)?;

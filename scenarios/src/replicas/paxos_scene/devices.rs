@@ -5,12 +5,13 @@ use crate::oracles::{By, ProtocolStep};
 use seedfast_core::journal::Layout;
 use seedfast_core::{DeviceId, NodeId, Range};
 use seedfast_sim::{Damage, DamageKind, Devices, Violation};
+use std::cell::Cell;
 
-/// The damage that the two metadata copies of a device have suffered.
+/// The damage that a copy of a device's metadata has suffered.
 #[derive(Clone, Copy, Default)]
-pub(super) struct MetadataDamage {
-    struck: [bool; 2],
-    /// Whether a copy lost a write, so that it is whole but outdated.
+pub(super) struct CopyDamage {
+    is_struck: bool,
+    /// Whether it lost a write, so that it is whole but outdated.
     lost_write: bool,
 }
 
@@ -28,15 +29,35 @@ impl PaxosScene {
     /// Records damage that is about to strike.
     pub(super) fn note_damage(&self, damage: &Damage<'_>) {
         self.struck.set(self.struck.get() | 1 << damage.node.0);
-        let (layout, Range { at, length }) = (self.layout(damage.node), damage.range);
-        let hits = |copy| at < layout.metadata(copy) + layout.copy && layout.metadata(copy) < at + length;
+        let (Range { at, length }, copies) = (damage.range, self.metadata_copies(damage.node));
         let is_lost = matches!(damage.kind, DamageKind::Lost | DamageKind::Misdirected);
-        self.metadata[usize::from(damage.node.0)].update(|MetadataDamage { struck: [a, b], lost_write }| {
-            MetadataDamage {
-                struck: [a || hits(0), b || hits(1)],
-                lost_write: lost_write || (is_lost && (hits(0) || hits(1))),
+        for (copy, known) in copies.iter().zip(&self.metadata[usize::from(damage.node.0)]) {
+            if at < copy.at + copy.length && copy.at < at + length {
+                known.set(CopyDamage { is_struck: true, lost_write: is_lost || known.get().lost_write });
             }
-        });
+        }
+    }
+
+    fn metadata_copies(&self, node: NodeId) -> [Range; 2] {
+        let layout = self.layout(node);
+        [0, 1].map(|copy| Range { at: layout.metadata(copy), length: layout.copy })
+    }
+
+    /// Whether one metadata copy of `node` lost a write and the other one was damaged or unreadable. Recovery cannot
+    /// tell that from a single fault.
+    pub(super) fn may_have_outdated_metadata(&self, node: NodeId, devices: Devices<'_>) -> bool {
+        let damage = self.metadata[usize::from(node.0)].each_ref().map(Cell::get);
+        let is_hidden = |copy: usize| {
+            if self.owns_devices {
+                devices.was_unreadable(DeviceId(0), self.metadata_copies(node)[copy])
+            } else {
+                // Only the file system knows where the copy lies on the device.
+                self.has_read_errors
+            }
+        };
+        [(0, 1), (1, 0)]
+            .into_iter()
+            .any(|(one, other)| damage[one].lost_write && (damage[other].is_struck || is_hidden(other)))
     }
 
     /// Informs the judge of the damage since the last call.
@@ -45,13 +66,7 @@ impl PaxosScene {
         // Damage can hide what distinguishes a wrong device from a correct one.
         self.foreign &= !struck;
         while struck != 0 {
-            let node = NodeId(struck.trailing_zeros() as u8);
-            self.judge.struck(node);
-            // The scene is not asked about read errors that pass, so any of them may hide the other copy.
-            let metadata = self.metadata[usize::from(node.0)].get();
-            if metadata.lost_write && (metadata.struck == [true; 2] || self.has_read_errors) {
-                self.judge.may_lose_metadata_update(node);
-            }
+            self.judge.struck(NodeId(struck.trailing_zeros() as u8));
             struck &= struck - 1;
         }
     }

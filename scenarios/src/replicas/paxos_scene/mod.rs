@@ -103,7 +103,7 @@ pub struct PaxosScene {
     newest: Vec<Option<(u64, u64)>>,
     /// The nodes whose devices were damaged since the judge was last informed, as a bit set.
     struck: Cell<u64>,
-    metadata: Vec<Cell<devices::MetadataDamage>>,
+    metadata: Vec<[Cell<devices::CopyDamage>; 2]>,
     /// Number of times that each node lost its devices.
     losses: Vec<u32>,
     /// The nodes that were given a device that they have to refuse, as a bit set.
@@ -200,7 +200,7 @@ impl PaxosScene {
             pending: None,
             newest: vec![None; nodes],
             struck: Cell::new(0),
-            metadata: vec![Cell::default(); nodes],
+            metadata: vec![Default::default(); nodes],
             losses: vec![0; nodes],
             foreign: 0,
             owns_devices: true,
@@ -296,7 +296,7 @@ impl Scene for PaxosScene {
         self.report_damage();
         self.judge.struck(node);
         self.newest[usize::from(node.0)] = None;
-        self.metadata[usize::from(node.0)].take();
+        self.metadata[usize::from(node.0)] = Default::default();
         let times = &mut self.losses[usize::from(node.0)];
         *times += 1;
         let founding = paxos::founding(CLUSTER, self.config.group, self.numbering.number(node));
@@ -372,6 +372,9 @@ impl Scene for PaxosScene {
             ProtocolStep::Halt { cause, .. } => {
                 self.refusals += u64::from(cause == HaltCause::Lost);
                 self.leads[by.index()] = None;
+            }
+            ProtocolStep::Restart { .. } if self.may_have_outdated_metadata(by.node, seen.devices) => {
+                self.judge.may_lose_metadata_update(by.node);
             }
             ProtocolStep::Apply { .. } => self.builds.is_founded = true,
             ProtocolStep::StepDown { .. } => self.leads[by.index()] = None,
