@@ -126,7 +126,7 @@ fn a_leader_with_a_larger_journal_keeps_to_the_window_of_its_followers() {
 }
 
 #[test]
-fn the_small_window_of_a_member_ends_with_its_removal() {
+fn a_removed_member_no_longer_limits_the_window() {
     let (mut small, cluster) = (cluster(16 << 10, 4, 4 << 10), &mut cluster(256 << 10, 4, 4 << 10));
     let leader = cluster.elect();
     let follower = (leader + 1) % 3;

@@ -21,8 +21,8 @@ pub trait SequentialModel {
     /// Returns the state after `call`, if the call's result is correct in `state`.
     fn step(&self, state: &Self::State, call: &Self::Call) -> Option<Self::State>;
 
-    /// Whether `call` changes no state, whatever the state is. The search takes such a call as soon as it is legal,
-    /// and need not try the subsets of concurrent ones.
+    /// Whether `call` leaves every state unchanged. The search takes such a call as soon as it is legal, and need not
+    /// try the subsets of concurrent ones. A wrong `true` can reject a linearizable history.
     fn is_read(&self, _call: &Self::Call) -> bool {
         false
     }
@@ -122,7 +122,8 @@ fn twins<C: PartialEq>(calls: &[TimedCall<C>]) -> Vec<Option<usize>> {
     twins
 }
 
-/// Searches for a legal order of `calls` that respects real time, trying at most `budget` steps of the model.
+/// Searches for a legal order of `calls` that respects real time, trying at most `budget` calls. Looking ahead for a
+/// legal read is not counted.
 pub fn check<M: SequentialModel>(model: &M, calls: &[TimedCall<M::Call>], mut budget: u64) -> Finding {
     let mut entries = RemainingEntries::new(calls);
     let twins = twins(calls);
@@ -131,9 +132,9 @@ pub fn check<M: SequentialModel>(model: &M, calls: &[TimedCall<M::Call>], mut bu
     let mut visited: BTreeSet<(Vec<u64>, M::State)> = BTreeSet::new();
     let mut taken: Vec<(usize, M::State)> = Vec::new();
     let mut state = model.initial();
-    // A read that is legal now can be moved to the front of any legal order of the rest. So it is tried first, and if
-    // that fails, nothing else is.
     let is_read = |call: usize| calls[call].returned.is_some() && model.is_read(&calls[call].call);
+    // A read that is legal now can be moved to the front of any legal order of the rest. So it is tried first, and if
+    // no order follows from it, no other call is tried in its place.
     let first_try = |entries: &RemainingEntries, state: &M::State| {
         let is_legal_read = |call| is_read(call) && model.step(state, &calls[call].call).is_some();
         entries.candidates().find(|entry| is_legal_read(entry / 2)).unwrap_or(entries.head)
@@ -144,7 +145,7 @@ pub fn check<M: SequentialModel>(model: &M, calls: &[TimedCall<M::Call>], mut bu
     let mut cursor = first_try(&entries, &state);
     while remaining > 0 {
         // For every call that has returned, the entry that ends it is still in the list, so the cursor reaches one
-        // before the list ends. `NONE` is odd like those entries, so it leads back a step too.
+        // before the list ends. `NONE` is odd like those entries, so it also causes backtracking.
         if cursor.is_multiple_of(2) {
             let call = cursor / 2;
             if twins[call].is_some_and(|twin| done[twin / 64] >> (twin % 64) & 1 == 0) {
