@@ -24,6 +24,7 @@ use crate::outbox::Outbox;
 use crate::time::{Duration, Instant, Now, WallTime};
 use crate::{ensures, requires};
 use alloc::vec::Vec;
+use core::ops::Range;
 
 /// A report of votes with at least this many bytes is not repeated while it may still be on its way.
 const LONG_REPORT: usize = 64 << 10;
@@ -255,18 +256,28 @@ impl Acceptor {
     /// The votes are those of this moment, and the promise was made earlier, before it became durable. In between, this
     /// acceptor can have voted only under the promised ballot itself, so what remains is what it had voted for when it
     /// made the promise.
-    pub(crate) fn report_votes(&mut self, turn: &mut Turn<'_>, ballot: Ballot, from: Slot, to: NodeId) {
+    ///
+    /// Returns the slots that the promise covers, if one was sent.
+    pub(crate) fn report_votes(
+        &mut self,
+        turn: &mut Turn<'_>,
+        ballot: Ballot,
+        from: Slot,
+        to: NodeId,
+    ) -> Option<Range<Slot>> {
         let out = &mut *turn.out;
         let from = from.max(self.log.first());
         let mut votes = self.votes_from(from);
         // This acceptor has voted under this ballot, so the candidate became leader without this promise.
         if votes.iter().any(|vote| vote.ballot == ballot) {
-            return out.sometimes(true, "promise-overtaken");
+            out.sometimes(true, "promise-overtaken");
+            return None;
         }
         let mut frame = Filling::new(FRAME_BYTES, self.frame_limit);
         let held = votes.iter().take_while(|vote| frame.take(vote.value.len())).count();
         if frame.size() >= LONG_REPORT && !self.may_report(turn.now, ballot, from) {
-            return out.sometimes(true, "promise-on-its-way");
+            out.sometimes(true, "promise-on-its-way");
+            return None;
         }
         observe_promise(ballot, from, &votes, out);
         out.sometimes(!votes.is_empty(), "promise-with-votes");
@@ -275,6 +286,7 @@ impl Acceptor {
         let end = votes.get(held).map_or(Slot::END, |next| next.slot);
         votes.truncate(held);
         self.send(PeerSet::one(to), &Message::Promise(Promise { ballot, from, to: end, votes }), out);
+        Some(from..end)
     }
 
     /// Whether a long report of the votes from `from` on may be sent now. The candidate repeats its prepare more often

@@ -2,11 +2,12 @@
 //!
 //! A device may need longer for one write than an election timeout, and phase 1 needs durable promises of a quorum. An
 //! election succeeds nevertheless, because each failed campaign doubles the timeout of the next one, the next one uses
-//! the same ballot again, acceptors wait for a candidate that they promised its ballot, and a candidate that is
-//! rejected waits for about as long as the other one may need.
+//! the same ballot again, acceptors wait for the candidate that they promised (`candidate_wait.rs`), and a candidate
+//! that is rejected waits for about as long as the other one may need.
 
 use super::acceptor::{Acceptor, observe_promise};
 use super::candidate::{Candidate, PromiseOutcome};
+use super::candidate_wait::CandidateWait;
 use super::config::Config;
 use super::leader::{Leader, Resignation};
 use super::observe::{Observation, observe};
@@ -46,9 +47,11 @@ pub(crate) struct Election {
     random: Random,
     /// When this run of the node began.
     started: Instant,
-    /// When this node last received a message from a leader or from a candidate that it promised, or made progress in
+    /// When this node last received a message from a leader or from a candidate that it waits for, or made progress in
     /// its own campaign. The election timeout starts then.
     pub(crate) last_contact: Option<Instant>,
+    /// Limits how long the prepares of one candidate count as contacts.
+    pub(crate) wait: CandidateWait,
     timeout: Duration,
     /// The highest ballot under which this node has led, or may have led in an earlier run. A campaign must use a
     /// higher one.
@@ -68,6 +71,7 @@ impl Election {
             random: Random::new(entropy),
             started,
             last_contact: None,
+            wait: CandidateWait::default(),
             timeout: Duration::ZERO,
             spent: promised,
             failed_campaigns: 0,
@@ -106,6 +110,7 @@ impl Election {
     /// Begins the elections of a new configuration. A ballot belongs to one configuration, so none is reused.
     pub(crate) fn restart(&mut self, turn: &mut Turn<'_>, acceptor: &Acceptor) {
         (self.spent, self.last_contact) = (acceptor.promised, None);
+        self.wait.reset();
         self.arm(turn.now, &acceptor.config, turn.out);
     }
 
@@ -114,6 +119,7 @@ impl Election {
     pub(crate) fn leader_found(&mut self, led: Option<Ballot>) {
         self.spent = self.spent.max(led.unwrap_or_default());
         self.failed_campaigns = 0;
+        self.wait.reset();
     }
 
     /// Records why this node gave up its leadership. After `Unreachable` it may campaign like any other node: the
@@ -238,7 +244,7 @@ impl Paxos {
     }
 
     /// Replies whether this node would promise `ballot`. It refuses while it receives messages from a leader or from
-    /// a candidate that it promised. It also refuses a node so far behind that phase 1 would have to transfer a long
+    /// a candidate that it waits for. It also refuses a node so far behind that phase 1 would have to transfer a long
     /// log: that node has to catch up first.
     pub(crate) fn on_pre_vote(&mut self, turn: &mut Turn<'_>, from: NodeId, pre_vote: PreVote) {
         let PreVote { ballot, decided } = pre_vote;

@@ -46,10 +46,14 @@ impl Paxos {
         }
         let promised = self.acceptor.promised;
         ensures!("I4", promised == ballot, "a promise for {ballot} while {promised} is promised");
-        // A candidate that holds this node's promise gets time to finish phase 1: each of its prepares defers this
-        // node's own campaign. Once the ballot has a leader, a late copy of its prepare defers nothing.
+        // A candidate that holds this node's promise gets a limited time to finish phase 1, in which each of its prepares
+        // defers this node's own campaign. Once the ballot has a leader, a late copy of its prepare defers nothing.
         if self.leader.is_none() {
-            self.election.last_contact = Some(turn.now.monotonic);
+            let waits = self.election.wait.note_prepare(turn.now.monotonic, &self.acceptor.config, ballot);
+            turn.out.sometimes(!waits, "candidate-given-up");
+            if waits {
+                self.election.last_contact = Some(turn.now.monotonic);
+            }
         }
         // The candidate repeats its prepare while this device is busy. One pending reply is sufficient, and one for
         // each copy would use memory without bound (I18).

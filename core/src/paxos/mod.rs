@@ -10,6 +10,7 @@ use core::fmt;
 mod acceptor;
 mod batch;
 mod candidate;
+mod candidate_wait;
 mod config;
 pub mod control;
 mod device_check;

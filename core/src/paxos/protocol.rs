@@ -284,7 +284,9 @@ impl Paxos {
         let acceptor = &mut self.acceptor;
         match reply {
             PendingReply::Promise { ballot, from, to } if ballot == acceptor.promised => {
-                acceptor.report_votes(turn, ballot, from, to);
+                if let Some(slots) = acceptor.report_votes(turn, ballot, from, to) {
+                    self.election.wait.note_promise(turn.now.monotonic, ballot, slots);
+                }
             }
             PendingReply::OwnPromise { ballot } if ballot == acceptor.promised => {
                 self.on_own_promise(turn, ballot);

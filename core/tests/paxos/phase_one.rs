@@ -3,8 +3,9 @@
 
 use crate::common::{leads, propose, sent, settle_and_advance, tick};
 use seedfast_core::client::Verb;
-use seedfast_core::paxos::wire::kind;
-use seedfast_core::{Duration, Input, Instant, SessionId};
+use seedfast_core::paxos::wire::{Message, Prepare, kind};
+use seedfast_core::paxos::{Ballot, Slot};
+use seedfast_core::{Duration, Input, Instant, NodeId, SessionId};
 use seedfast_testkit::cluster::{TestCluster, start};
 
 const FRAME: u32 = 1 << 20;
@@ -180,6 +181,51 @@ fn candidates_with_slow_devices_do_not_reject_each_other_for_minutes() {
         cluster.write_time = Duration::from_millis(2_200 + skew * 15);
         within(&mut cluster, Duration::from_secs(45), |cluster| (0..3).any(|id| leads(cluster, id)));
     }
+}
+
+/// Plays node 0 as a candidate that never wins. Returns how long the others wait before they send a pre-vote. The first
+/// slot of its prepares rises, as that of a candidate that catches up does.
+fn wait_for_candidate(cluster: &mut TestCluster, round: u64) -> Duration {
+    (cluster.down, cluster.lost) = (Some(0), Some(kind::PRE_VOTE));
+    let (begin, before) = (cluster.now, sent(cluster, kind::PRE_VOTE));
+    for from in (0..100).map(Slot) {
+        let prepare = Message::Prepare(Prepare { ballot: Ballot::new(round, NodeId(0)), from });
+        (1..3).for_each(|voter| cluster.deliver(voter, NodeId(0), &prepare));
+        tick(cluster, Duration::from_millis(50));
+        if sent(cluster, kind::PRE_VOTE) > before {
+            return Duration::from_nanos(cluster.now - begin);
+        }
+    }
+    panic!("the voters still wait");
+}
+
+/// I27.
+#[test]
+fn voters_give_up_a_candidate_that_never_wins_and_wait_longer_for_its_next_ballot() {
+    let mut cluster = three();
+    cluster.elect();
+    let short = Duration::from_secs(1)..Duration::from_secs(2);
+    let (first, second) = (wait_for_candidate(&mut cluster, 100), wait_for_candidate(&mut cluster, 101));
+    assert!(short.contains(&first) && second > short.end, "{first}, then {second}");
+    cluster.lost = None;
+    within(&mut cluster, Duration::from_secs(2), |cluster| (1..3).any(|id| leads(cluster, id)));
+    pass(&mut cluster, Duration::from_secs(1), Duration::from_millis(50));
+    let after_leader = wait_for_candidate(&mut cluster, 200);
+    assert!(short.contains(&after_leader), "{after_leader}");
+}
+
+#[test]
+fn a_candidate_is_not_outbid_while_a_slow_voter_completes_its_quorum() {
+    let mut cluster = TestCluster::new(5, |_| {});
+    let leader = cluster.elect();
+    cluster.crash(leader);
+    cluster.crash((leader + 1) % 5);
+    (cluster.slow, cluster.write_time) = (Some((leader + 2) % 5), Duration::from_secs(20));
+    within(&mut cluster, Duration::from_secs(60), |cluster| sent(cluster, kind::PROMISE) > 20);
+    let candidate = cluster.status((leader + 3) % 5).promised;
+    let winner = usize::from(candidate.node().0);
+    within(&mut cluster, Duration::from_secs(45), |cluster| leads(cluster, winner));
+    assert_eq!(cluster.status(winner).promised, candidate);
 }
 
 #[test]

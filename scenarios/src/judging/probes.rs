@@ -14,6 +14,7 @@ const PROTOCOL: &[(&str, &str)] = &[
     ("batch-of-several", "A batch held several commands."),
     ("batch-waited", "A batch waited for further commands of clients that had just received responses."),
     ("campaign-timed-out", "An election took longer than its timeout."),
+    ("candidate-given-up", "A voter stopped waiting for a candidate that it had promised."),
     ("candidate-succeeded", "A candidate gave up, because another leader had already decided later slots."),
     ("candidate-without-room", "A promise was written to the metadata, because the log was short of space."),
     ("catch-up-requested", "A replica requested decided values."),

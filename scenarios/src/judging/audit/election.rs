@@ -5,9 +5,9 @@ use super::exchange::TurnExchange;
 use super::{AuditedTurn, PATIENCE, SLACK};
 use crate::oracles::Verdict;
 use seedfast_core::machine::ChunkedMachine;
-use seedfast_core::paxos::Ballot;
 use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::{Accept, Heartbeat, Message, PreVote, Prepare};
+use seedfast_core::paxos::{Ballot, Slot};
 use seedfast_core::{Input, Instant, NodeId, PeerSet};
 use std::collections::BTreeMap;
 
@@ -18,6 +18,8 @@ pub(super) struct ElectionAudit {
     contact: Option<Instant>,
     /// The last message of the leader or the candidate that has this replica's promise.
     supported: Option<Instant>,
+    /// The ballot and the end of the last new part of a promise that this replica has sent, and when it did so.
+    promise_sent: Option<(Ballot, Slot, Instant)>,
     /// The highest promise that a peer has reported.
     highest: Ballot,
     grants: BTreeMap<Ballot, PeerSet>,
@@ -67,6 +69,11 @@ impl ElectionAudit {
         for (_, message) in &messages.sent {
             match message {
                 Message::Prepare(_) => self.contact = Some(now),
+                Message::Promise(promise) => {
+                    self.promise_sent
+                        .take_if(|(ballot, end, _)| *ballot != promise.ballot || *end <= promise.from);
+                    self.promise_sent.get_or_insert((promise.ballot, promise.to, now));
+                }
                 Message::PreVote(pre_vote) => {
                     self.judge_pre_vote(turn, exchange, pre_vote.ballot)?;
                     self.reusable = Some(pre_vote.ballot);
@@ -101,6 +108,15 @@ impl ElectionAudit {
         match *message {
             // A late prepare does not show that the leader is still alive.
             Message::Prepare(_) if after.leader.is_some() => {}
+            // A candidate that has had this promise for a whole timeout may never win, so the replica may give it up (I27).
+            Message::Prepare(Prepare { ballot, .. })
+                if ballot == after.promised
+                    && self
+                        .promise_sent
+                        .is_some_and(|(sent, _, at)| sent == ballot && !turn.is_within(at, 1)) =>
+            {
+                self.contact = Some(now);
+            }
             Message::Prepare(Prepare { ballot, .. })
             | Message::Accept(Accept { ballot, .. })
             | Message::Heartbeat(Heartbeat { ballot, .. })
