@@ -201,18 +201,22 @@ fn late_pieces_of_an_earlier_source_neither_hide_a_lost_request_nor_take_the_tra
     cluster.down = Some(away);
     let name = SnapshotName { slot: Slot(100), bytes: 256 << 10, checksum: 1 };
     let offer = Message::Snapshot(SnapshotOffer { name, digest: 0, decided: Slot(100) });
-    let piece = Message::Piece(SnapshotPiece { name, offset: 0, bytes: Buffer::from(vec![0; 1 << 10]) });
+    let piece = |kib: usize| {
+        Message::Piece(SnapshotPiece { name, offset: 0, bytes: Buffer::from(vec![0; kib << 10]) })
+    };
     let is_fetch = |reply: &Message| matches!(reply, Message::Fetch(_));
     replies(&mut cluster, away, slow, &offer);
     cluster.now += Duration::from_secs(2).as_nanos();
     assert!(replies(&mut cluster, away, fast, &offer).iter().any(is_fetch));
-    replies(&mut cluster, away, fast, &piece);
+    replies(&mut cluster, away, fast, &piece(1));
     // All further requests are lost.
     cluster.log = Some(Vec::new());
     for _ in 0..100 {
         cluster.now += Duration::from_millis(50).as_nanos();
         cluster.turn(away, Input::Timer { id: Timer::Snapshot.id() });
-        replies(&mut cluster, away, slow, &piece);
+        replies(&mut cluster, away, slow, &piece(1));
+        // A piece that begins among the known bytes is discarded whole.
+        replies(&mut cluster, away, slow, &piece(2));
     }
     let asked = cluster.log.iter().flatten().filter_map(|(_, output)| match output {
         Output::Send { to, kind: kind::FETCH, .. } => Some(*to),

@@ -320,7 +320,7 @@ impl Snapshots {
         let within = end <= name.bytes.min(fetching.received + WINDOW);
         if fetching.name == name && fetching.begun && within {
             // Each peer with an offer was asked since the silence began, and the last one's device may hang (I30).
-            if fetching.silent > 0 && end > before {
+            if fetching.silent > 0 && offset >= before {
                 fetching.source = from;
             }
             fetching.take(offset, bytes);
