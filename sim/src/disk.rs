@@ -117,6 +117,18 @@ fn written_in(
     written.map(move |page| (page * PAGE).max(first)..(page * PAGE + PAGE).min(last))
 }
 
+/// Extends `image`, which has an element for every `unit` bytes, to at least `length` elements. Only the written pages
+/// are copied, so that the others take no memory.
+#[cold]
+fn grow<T: Copy + Default>(image: &mut Vec<T>, length: usize, written: &[bool], unit: usize) {
+    let mut grown = vec![T::default(); length.max(2 * image.len())];
+    for place in written_in(written, 0, image.len() * unit) {
+        let units = place.start / unit..place.end.div_ceil(unit);
+        grown[units.clone()].copy_from_slice(&image[units]);
+    }
+    *image = grown;
+}
+
 impl DeviceModel {
     /// Formats the device, reusing the memory of the former one.
     pub(crate) fn format(&mut self, geometry: Geometry, contents: &[(u64, Vec<u8>)]) {
@@ -184,12 +196,12 @@ impl DeviceModel {
         self.extent = self.extent.max(end);
         let extent = self.extent as usize;
         if extent > self.visible.len() {
-            self.visible.resize(extent, 0);
-            self.durable.resize(extent, 0);
+            grow(&mut self.visible, extent, &self.written, 1);
+            grow(&mut self.durable, extent, &self.written, 1);
         }
         let units = extent / unit as usize;
         if units > self.orders.len() {
-            self.orders.resize(units, 0);
+            grow(&mut self.orders, units, &self.written, unit as usize);
         }
         let pages = at as usize / PAGE..(end as usize).div_ceil(PAGE);
         if pages.end > self.written.len() {
