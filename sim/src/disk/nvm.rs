@@ -43,6 +43,14 @@ impl PendingStore {
     }
 }
 
+/// Returns `bytes`, followed by zeros up to the length of a line.
+#[inline(never)]
+fn padded(bytes: &[u8]) -> [u8; LINE as usize] {
+    let mut line = [0; LINE as usize];
+    line[..bytes.len()].copy_from_slice(bytes);
+    line
+}
+
 /// The pending stores of a line, oldest first; the first `snapshot` of them were flushed since the last fence.
 #[derive(Debug, Default)]
 struct CacheLine {
@@ -87,10 +95,6 @@ impl LineTable {
         (*self.places.get(name as usize)? as usize).checked_sub(1)
     }
 
-    fn get(&self, name: u64) -> Option<&CacheLine> {
-        self.place(name).map(|place| &self.lines[place])
-    }
-
     fn get_mut(&mut self, name: u64) -> Option<&mut CacheLine> {
         self.place(name).map(|place| &mut self.lines[place])
     }
@@ -99,7 +103,8 @@ impl LineTable {
     fn at(&mut self, name: u64) -> &mut CacheLine {
         let place = self.place(name).unwrap_or_else(|| {
             let place = self.free.pop().unwrap_or_else(|| {
-                self.lines.push(CacheLine::default());
+                // Most lines get one store. With room for more, the lines of a long write exceed the processor's cache.
+                self.lines.push(CacheLine { stores: Vec::with_capacity(1), ..CacheLine::default() });
                 self.lines.len() as u32 - 1
             });
             if name as usize >= self.places.len() {
@@ -112,18 +117,17 @@ impl LineTable {
         &mut self.lines[place]
     }
 
-    fn remove(&mut self, name: u64) {
-        if let Some(place) = self.place(name) {
-            self.lines[place].stores.clear();
-            self.lines[place].snapshot = 0;
-            self.free.push(place as u32);
-            self.places[name as usize] = 0;
-        }
+    fn remove(&mut self, place: usize) {
+        let line = &mut self.lines[place];
+        line.stores.clear();
+        line.snapshot = 0;
+        self.free.push(place as u32);
+        self.places[line.name as usize] = 0;
     }
 
     fn clear(&mut self) {
-        for (name, _) in self.occupied() {
-            self.remove(name);
+        for (_, place) in self.occupied() {
+            self.remove(place);
         }
     }
 
@@ -139,9 +143,14 @@ impl LineTable {
 
     /// The numbers of the lines in a range that have pending stores, in ascending order, and their positions.
     fn range(&self, names: core::ops::Range<u64>) -> impl Iterator<Item = (u64, usize)> + '_ {
-        // Most lookups happen while nothing is pending.
+        self.narrowed(names).filter_map(|name| Some((name, self.place(name)?)))
+    }
+
+    /// The part of a range of line numbers that may have pending stores.
+    fn narrowed(&self, names: core::ops::Range<u64>) -> core::ops::Range<u64> {
+        // Most lookups happen while nothing is pending, and those of a restart cover the whole device.
         let end = if self.len() == 0 { 0 } else { names.end.min(self.places.len() as u64) };
-        (names.start..end).filter_map(|name| Some((name, self.place(name)?)))
+        names.start..end
     }
 }
 
@@ -287,14 +296,15 @@ impl DeviceModel {
                 self.evict_oldest();
             }
             let (order, words) = (self.counter + 1, here.len() as u64 / WORD);
-            let mut store = PendingStore { at, words: words as u8, bytes: [0; LINE as usize], order, write };
-            // A copy of constant length needs no call, and most stores fill their line.
-            match here.try_into() {
-                Ok(line) => store.bytes = line,
-                Err(_) => store.bytes[..here.len()].copy_from_slice(here),
-            }
-            let line = self.cache.lines.at(name);
-            line.stores.push(store);
+            // A copy of constant length needs no call. What follows the stored words is never read.
+            let bytes = rest.first_chunk().copied().unwrap_or_else(|| padded(here));
+            self.cache.lines.at(name).stores.push(PendingStore {
+                at,
+                words: words as u8,
+                bytes,
+                order,
+                write,
+            });
             self.cache.ages.push_back((order, name));
             self.counter += words;
             (at, rest) = (at + here.len() as u64, behind);
@@ -315,21 +325,20 @@ impl DeviceModel {
         }
     }
 
-    /// Makes the first `count` pending stores of a line durable.
-    fn drain_line(&mut self, name: u64, count: usize) {
-        let Some(place) = self.cache.lines.place(name) else { return };
-        let pending = self.cache.lines.lines[place].stores.len();
-        for index in 0..count.min(pending) {
-            let store = self.cache.lines.lines[place].stores[index];
-            self.store_durably(&store, 0, usize::from(store.words));
+    /// Makes the first `count` pending stores of the line at `place` durable.
+    fn drain_line(&mut self, place: usize, count: usize) {
+        let stores = core::mem::take(&mut self.cache.lines.lines[place].stores);
+        for store in stores.iter().take(count) {
+            self.store_durably(store, 0, usize::from(store.words));
             self.cache.settled(store.write, store.words);
         }
-        if count < pending {
-            let line = &mut self.cache.lines.lines[place];
+        let line = &mut self.cache.lines.lines[place];
+        line.stores = stores;
+        if count < line.stores.len() {
             line.stores.drain(..count);
             line.snapshot = line.snapshot.saturating_sub(count);
         } else {
-            self.cache.lines.remove(name);
+            self.cache.lines.remove(place);
         }
         if self.cache.lines.len() == 0 {
             self.cache.ages.clear();
@@ -338,9 +347,9 @@ impl DeviceModel {
 
     fn evict_oldest(&mut self) {
         while let Some((order, name)) = self.cache.ages.pop_front() {
-            let line = self.cache.lines.get(name);
-            if line.is_some_and(|line| line.stores.first().is_some_and(|oldest| oldest.order == order)) {
-                return self.drain_line(name, usize::MAX);
+            let Some(place) = self.cache.lines.place(name) else { continue };
+            if self.cache.lines.lines[place].stores.first().is_some_and(|oldest| oldest.order == order) {
+                return self.drain_line(place, usize::MAX);
             }
         }
     }
@@ -427,8 +436,8 @@ impl PersistentMemory for DeviceModel {
     }
 
     fn flush(&mut self, range: Range) {
-        let last = (range.at + range.length).div_ceil(LINE);
-        for name in range.at / LINE..last.min(self.cache.lines.places.len() as u64) {
+        let names = range.at / LINE..(range.at + range.length).div_ceil(LINE);
+        for name in self.cache.lines.narrowed(names) {
             let Some(line) = self.cache.lines.get_mut(name) else { continue };
             if line.snapshot == 0 {
                 self.cache.flushed.push(name);
@@ -439,8 +448,9 @@ impl PersistentMemory for DeviceModel {
 
     fn fence(&mut self) {
         while let Some(name) = self.cache.flushed.pop() {
-            let count = self.cache.lines.get(name).map_or(0, |line| line.snapshot);
-            self.drain_line(name, count);
+            if let Some(place) = self.cache.lines.place(name) {
+                self.drain_line(place, self.cache.lines.lines[place].snapshot);
+            }
         }
     }
 }
