@@ -88,6 +88,8 @@ pub struct Straying {
     random: Random,
     kept: Vec<SentFrame>,
     late: LateMessages,
+    /// The messages of the current turn. Empty between turns, and kept for its memory.
+    sent: Vec<SentFrame>,
 }
 
 impl Straying {
@@ -106,17 +108,18 @@ impl Straying {
             random,
             kept: Vec::new(),
             late: LateMessages::default(),
+            sent: Vec::new(),
         })
     }
 
     /// Keeps some of the messages that were just sent, and sends one that was kept earlier.
-    fn repeat(&mut self, sent: Vec<(PeerSet, Kind, Buffer)>, out: &mut Outbox) {
+    fn repeat(&mut self, out: &mut Outbox) {
         if self.random.below(REPEATS) == 0 && !self.kept.is_empty() {
             let index = self.random.below(self.kept.len() as u64) as usize;
             let (to, kind, frame) = self.kept[index].clone();
             out.send(to, kind, self.group, frame);
         }
-        for message in sent {
+        for message in self.sent.drain(..) {
             if self.random.below(KEEPS) > 0 {
             } else if self.kept.len() < KEPT {
                 self.kept.push(message);
@@ -201,26 +204,27 @@ impl Process for Straying {
         // Where a runtime drives the process, the outbox still holds the outputs of the burst's earlier turns.
         let earlier = out.outputs().len();
         self.process.turn(now, input, out);
-        let mut sent = Vec::new();
         for output in &out.outputs()[earlier..] {
             if let Output::Send { to, kind, group, frame } = output {
                 self.group = *group;
-                sent.push((*to, *kind, frame.clone()));
+                self.sent.push((*to, *kind, frame.clone()));
             }
         }
-        let Some(last) = sent.last().cloned() else { return };
+        let Some(last) = self.sent.last() else { return };
         if self.kinds & FORGED != 0 && self.random.below(FORGES) == 0 {
-            self.forge(last, out);
+            self.forge(last.clone(), out);
         }
         if self.kinds & LATE != 0 {
-            for (to, kind, frame) in sent.iter().filter_map(|sent| self.late.exchange(sent, &mut self.random))
+            for (to, kind, frame) in
+                self.sent.iter().filter_map(|sent| self.late.exchange(sent, &mut self.random))
             {
                 out.send(to, kind, self.group, frame);
             }
         }
         if self.kinds & OLD != 0 {
-            self.repeat(sent, out);
+            self.repeat(out);
         }
+        self.sent.clear();
     }
 
     super::forward_queries_to!(process);
