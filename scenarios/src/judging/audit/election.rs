@@ -18,8 +18,8 @@ pub(super) struct ElectionAudit {
     contact: Option<Instant>,
     /// The last message of the leader or the candidate that has this replica's promise.
     supported: Option<Instant>,
-    /// The ballot and the end of the last new part of a promise that this replica has sent, and when it did so.
-    promise_sent: Option<(Ballot, Slot, Instant)>,
+    /// The last new part of a promise that this replica has sent since a message of a leader.
+    promise_sent: Option<PromisePart>,
     /// The highest promise that a peer has reported.
     highest: Ballot,
     grants: BTreeMap<Ballot, PeerSet>,
@@ -31,6 +31,12 @@ pub(super) struct ElectionAudit {
     abstains_since: Option<Instant>,
     /// The ballot of the last pre-vote, unless it has won or a higher one may have been seen.
     reusable: Option<Ballot>,
+}
+
+struct PromisePart {
+    ballot: Ballot,
+    end: Slot,
+    at: Instant,
 }
 
 impl ElectionAudit {
@@ -71,8 +77,12 @@ impl ElectionAudit {
                 Message::Prepare(_) => self.contact = Some(now),
                 Message::Promise(promise) => {
                     self.promise_sent
-                        .take_if(|(ballot, end, _)| *ballot != promise.ballot || *end <= promise.from);
-                    self.promise_sent.get_or_insert((promise.ballot, promise.to, now));
+                        .take_if(|part| part.ballot != promise.ballot || part.end <= promise.from);
+                    self.promise_sent.get_or_insert(PromisePart {
+                        ballot: promise.ballot,
+                        end: promise.to,
+                        at: now,
+                    });
                 }
                 Message::PreVote(pre_vote) => {
                     self.judge_pre_vote(turn, exchange, pre_vote.ballot)?;
@@ -108,21 +118,18 @@ impl ElectionAudit {
         match *message {
             // A late prepare does not show that the leader is still alive.
             Message::Prepare(_) if after.leader.is_some() => {}
-            // A candidate that has had this promise for a whole timeout may never win, so the replica may give it up (I27).
-            Message::Prepare(Prepare { ballot, .. })
-                if ballot == after.promised
-                    && self
-                        .promise_sent
-                        .is_some_and(|(sent, _, at)| sent == ballot && !turn.is_within(at, 1)) =>
-            {
+            Message::Prepare(Prepare { ballot, .. }) if ballot == after.promised => {
                 self.contact = Some(now);
+                // A candidate that has had the promise for a whole timeout may never win, and may be given up (I27).
+                let is_overdue = |part: &PromisePart| part.ballot == ballot && !turn.is_within(part.at, 1);
+                if !self.promise_sent.as_ref().is_some_and(is_overdue) {
+                    self.supported = Some(now);
+                }
             }
-            Message::Prepare(Prepare { ballot, .. })
-            | Message::Accept(Accept { ballot, .. })
-            | Message::Heartbeat(Heartbeat { ballot, .. })
+            Message::Accept(Accept { ballot, .. }) | Message::Heartbeat(Heartbeat { ballot, .. })
                 if ballot == after.promised =>
             {
-                (self.contact, self.supported) = (Some(now), Some(now));
+                (self.contact, self.supported, self.promise_sent) = (Some(now), Some(now), None);
             }
             Message::Promise(_) => self.contact = Some(now),
             Message::Reject(reject) => self.highest = self.highest.max(reject.promised),
