@@ -6,12 +6,14 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// How long the allocator keeps free memory. With its default of a second, the kernel clears the same pages again
-/// and again, for each seed that needs more than the last few.
-const PURGE_DELAY_MILLIS: std::ffi::c_long = 10_000;
+/// The allocator keeps free memory for four times this delay. With its default of a second, the kernel clears the same
+/// pages again for each seed that needs more memory than the seeds before it.
+const PURGE_DELAY_MILLIS: std::ffi::c_long = 2_500;
 
 fn main() -> ExitCode {
-    mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, PURGE_DELAY_MILLIS);
+    if std::env::var_os("MIMALLOC_PURGE_DELAY").is_none() {
+        mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, PURGE_DELAY_MILLIS);
+    }
     #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
     seedfast_campaign::scenario_files::install(seedfast_linux::cluster_file::parse);
     seedfast::cli::main(&seedfast_scenarios::all())

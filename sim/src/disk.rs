@@ -118,7 +118,7 @@ fn written_in(
 }
 
 /// Extends `image`, which has an element for every `unit` bytes, to at least `length` elements. Only the written pages
-/// are copied, so that the others take no memory.
+/// are copied, so that the others need not be touched.
 #[cold]
 fn grow<T: Copy + Default>(image: &mut Vec<T>, length: usize, written: &[bool], unit: usize) {
     let mut grown = vec![T::default(); length.max(2 * image.len())];
