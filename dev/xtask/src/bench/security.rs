@@ -16,7 +16,7 @@ use std::path::Path;
 /// The first part of the names of these figures.
 pub(super) const FIGURES: &str = "kv.security";
 
-/// Measures each mode once.
+/// Measures each mode twice. The second pass is in reverse order, so that no mode profits from its position.
 pub(super) fn measure(programs: &Programs, kv: &mut Kv, place: &Path, figures: &mut Figures) -> TaskResult {
     create_credentials(place)?;
     let [authority, certificate, key, secret] =
@@ -30,10 +30,11 @@ pub(super) fn measure(programs: &Programs, kv: &mut Kv, place: &Path, figures: &
         ("peer_tls", &peer_tls, &[]),
     ];
     let mut rates = BTreeMap::new();
-    for (mode, server, load) in modes {
+    for &(mode, server, load) in modes.iter().chain(modes.iter().rev()) {
         kv.trust((!load.is_empty()).then_some(Path::new(&authority)))?;
         kv.start(server)?;
-        rates.insert(mode, puts(programs, &kv.leader()?, "resp", 64, 64, load)?["per_s"]);
+        *rates.entry(mode).or_insert(0.0) +=
+            puts(programs, &kv.leader()?, "resp", 64, 64, load)?["per_s"] / 2.0;
         kv.stop();
     }
     kv.trust(None)?;
