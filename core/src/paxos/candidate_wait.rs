@@ -4,8 +4,8 @@
 //! complete the quorum. That quorum may never come: a voter whose device hangs still grants pre-votes, and promises can
 //! be lost where shorter messages pass. The wait is therefore limited, and the voters can elect another node (I27).
 //!
-//! It begins only when the promise is sent. So a voter with a slow journal stays with the candidate, and refuses the
-//! pre-votes of those that have stopped waiting.
+//! The wait begins only when the promise is sent. So a voter with a slow journal stays with the candidate, and refuses
+//! the pre-votes of those that have stopped waiting.
 
 use super::config::Config;
 use super::{Ballot, Slot};
@@ -32,7 +32,7 @@ struct Wait {
     /// The end of the part of the votes with which the wait began.
     reported: Slot,
     since: Instant,
-    /// Whether a prepare has arrived after its end.
+    /// Whether a prepare has arrived after the wait ended.
     is_outlasted: bool,
 }
 
@@ -59,7 +59,7 @@ impl CandidateWait {
 
     /// Ends all waits, because there is a leader or another configuration.
     pub(crate) fn reset(&mut self) {
-        // Every accept calls this.
+        // Every accept calls this, so the map is cleared only after a wait.
         if self.current.take().is_some() {
             self.outlasted.clear();
         }

@@ -199,7 +199,7 @@ fn wait_for_candidate(cluster: &mut TestCluster, round: u64) -> Duration {
     panic!("the voters still wait");
 }
 
-/// I27.
+/// Its prepares would otherwise keep a healthy quorum from electing a leader (I27).
 #[test]
 fn voters_give_up_a_candidate_that_never_wins_and_wait_longer_for_its_next_ballot() {
     let mut cluster = three();

@@ -132,7 +132,6 @@ fn plans_that_found_bugs_pass() {
         (&EVERYTHING, 56_986_460_278_260, include_str!("../plans/everything-56986460278260.json")),
         (&EVERYTHING, 56_986_460_443_063, include_str!("../plans/everything-56986460443063.json")),
         (&EVERYTHING, 56_986_460_780_640, include_str!("../plans/everything-56986460780640.json")),
-        (&EVERYTHING, 77_004_233, include_str!("../plans/everything-77004233.json")),
         (&FULL_DISK, 29_934_000_213_285, include_str!("../plans/full-disk-29934000213285.json")),
         (&FULL_STACK, 12_767_949_576_766, include_str!("../plans/full-stack-12767949576766.json")),
         (&CONNECTIONS, 104_496_612_660_123, include_str!("../plans/connections-104496612660123.json")),
@@ -152,6 +151,16 @@ fn plans_that_found_bugs_pass() {
         let outcome = run_plan(&mut world, scenario, &plan, seed);
         assert_eq!(outcome.broken, None, "{} {seed}", scenario.name());
     }
+}
+
+/// A candidate counted on a voter whose device hung, and its prepares kept a healthy quorum from electing a leader (I27).
+#[test]
+fn a_candidate_that_counts_on_a_hung_device_is_given_up() {
+    let plan = include_str!("../plans/everything-77004233.json");
+    let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+    let outcome = run_plan(&mut World::new(), &EVERYTHING, &plan, 77_004_233);
+    assert_eq!(outcome.broken, None);
+    assert!(outcome.probes.contains_key("candidate-given-up"));
 }
 
 /// All devices are equally slow. One vote of the leader waited for two updates of the metadata, and it stepped down (I29).
