@@ -230,14 +230,19 @@ fn a_vote_that_a_rewrite_copies_has_not_left_the_region_too_early() {
     assert!(outcome.probes.contains_key("log-rewritten"));
 }
 
-/// Small commands never pause in this plan, so over 90 % of the responses are `near quota`.
+/// Small commands never pause in these plans, so over 90 % of the responses are `near quota`. In the second, none is
+/// `over quota`.
 #[test]
 fn a_full_store_that_reports_no_size_is_not_taken_for_overloaded() {
-    let plan = include_str!("../plans/everything-22485893016339.json");
-    let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
-    let outcome = run_plan(&mut World::new(), &EVERYTHING, &plan, 22_485_893_016_339);
-    assert_eq!(outcome.broken, None);
-    assert!(outcome.probes.contains_key("over-quota"));
+    for (seed, plan, is_found_full) in [
+        (22_485_893_016_339, include_str!("../plans/everything-22485893016339.json"), true),
+        (70_002_520_215_140, include_str!("../plans/everything-70002520215140.json"), false),
+    ] {
+        let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+        let outcome = run_plan(&mut World::new(), &EVERYTHING, &plan, seed);
+        assert_eq!(outcome.broken, None, "{seed}");
+        assert_eq!(outcome.probes.contains_key("over-quota"), is_found_full, "{seed}");
+    }
 }
 
 #[test]

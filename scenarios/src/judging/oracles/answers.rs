@@ -17,7 +17,35 @@ struct OpenRequest {
     node: NodeId,
     session: SessionId,
     sequence: u64,
+    bytes: usize,
     at: Instant,
+}
+
+/// A state whose size only snapshots show. While small commands go on, any of them may have made room, so the leader
+/// refuses growth as `near quota` even if the state is full.
+pub(crate) struct MeasuredState {
+    /// The length in bytes beyond which the state counts as full.
+    full_len: u64,
+    /// The true length in bytes of the state's snapshot.
+    pub(crate) len: u64,
+    /// Whether a refusal has reported `over quota`.
+    was_full: bool,
+}
+
+/// One part in this many of an area may stay unused, because the leader allows for the growth since its last snapshot.
+const MARGIN: u64 = 32;
+
+impl MeasuredState {
+    /// Creates the state of areas that hold `capacity` bytes, beside a session table of at most `table` bytes.
+    pub(crate) fn new(capacity: u64, table: u64) -> Self {
+        // The manual promises this reserve. Long kept replies can enlarge it, and then only `over quota` excuses.
+        let reserve = table.clamp(capacity / 8, capacity / 3);
+        MeasuredState { full_len: capacity - reserve - capacity / MARGIN, len: 0, was_full: false }
+    }
+
+    fn may_lack_room_for(&self, request_len: usize) -> bool {
+        self.len + request_len as u64 > self.full_len
+    }
 }
 
 /// Tracks every request until its response arrives.
@@ -25,17 +53,14 @@ pub struct Answers {
     bound: Duration,
     /// The maximum percentage of refusals among the responses.
     most_refused: u64,
-    /// Whether a full state is refused as `near quota` too. A leader that has to measure it cannot tell for certain while
-    /// small commands go on, because any of them may have made room.
-    pub(crate) is_state_measured: bool,
+    pub(crate) measured: Option<MeasuredState>,
     healed: bool,
     /// The requests without a response, in the order in which they were sent.
     open: Vec<OpenRequest>,
     answered: u64,
     refused: u64,
-    /// How many of the refusals said `near quota`. They are excused only if the state has been found full.
+    /// How many of those were `near quota`. They are excused at the end if a measured state has been found full.
     near_quota: u64,
-    was_full: bool,
 }
 
 impl Answers {
@@ -45,13 +70,12 @@ impl Answers {
         Answers {
             bound,
             most_refused,
-            is_state_measured: false,
+            measured: None,
             healed: false,
             open: Vec::new(),
             answered: 0,
             refused: 0,
             near_quota: 0,
-            was_full: false,
         }
     }
 
@@ -69,8 +93,8 @@ impl Answers {
     /// Records an output of a client.
     pub fn sent(&mut self, at: Instant, client: ClientId, output: &ClientOutput) {
         match *output {
-            ClientOutput::Request { to: node, session, sequence, .. } if self.healed => {
-                self.open.push(OpenRequest { client, node, session, sequence, at });
+            ClientOutput::Request { to: node, session, sequence, ref bytes } if self.healed => {
+                self.open.push(OpenRequest { client, node, session, sequence, bytes: bytes.len(), at });
             }
             ClientOutput::Close { to } => self.closed(client, to),
             _ => {}
@@ -90,18 +114,28 @@ impl Answers {
                     (request.client, request.node, request.sequence) == (client, *node, response.sequence)
                         && (request.session == response.session || request.session == SessionId::NONE)
                 };
-                if let Some(place) = self.open.iter().position(answers) {
-                    self.open.remove(place);
-                }
+                let place = self.open.iter().position(answers);
+                let request_len = place.map_or(0, |place| self.open.remove(place).bytes);
                 self.answered += u64::from(response.status != Status::NotLeader);
                 if response.status == Status::Overloaded {
-                    self.was_full |= response.payload == OVER_QUOTA;
-                    self.refused += u64::from(response.payload != OVER_QUOTA);
-                    self.near_quota += u64::from(response.payload == NEAR_QUOTA);
+                    self.note_refusal(response.payload, request_len);
                 }
             }
             ClientInput::Closed { node, .. } => self.closed(client, *node),
             _ => {}
+        }
+    }
+
+    /// Counts the refusal of a request, unless the state may have no room for it.
+    fn note_refusal(&mut self, payload: &[u8], request_len: usize) {
+        match (payload, &mut self.measured) {
+            (OVER_QUOTA, Some(state)) => state.was_full = true,
+            (OVER_QUOTA, None) => {}
+            (NEAR_QUOTA, Some(state)) if state.may_lack_room_for(request_len) => {}
+            _ => {
+                self.refused += 1;
+                self.near_quota += u64::from(payload == NEAR_QUOTA);
+            }
         }
     }
 
@@ -127,7 +161,8 @@ impl Answers {
     /// # Errors
     /// I31 if it exceeds the limit.
     pub fn finish(&self) -> Verdict {
-        let excused = if self.is_state_measured && self.was_full { self.near_quota } else { 0 };
+        let was_full = self.measured.as_ref().is_some_and(|state| state.was_full);
+        let excused = if was_full { self.near_quota } else { 0 };
         let (refused, answered) = (self.refused - excused, self.answered);
         if answered < ENOUGH || refused * 100 <= answered * self.most_refused {
             return Ok(());
@@ -155,7 +190,7 @@ mod tests {
     }
 
     fn ask(answers: &mut Answers, seconds: u64, session: u64, sequence: u64) {
-        let (session, bytes) = (SessionId(session), Buffer::from(vec![]));
+        let (session, bytes) = (SessionId(session), Buffer::from(vec![0; 20]));
         let request = ClientOutput::Request { to: NODE, session, sequence, bytes };
         answers.sent(second(seconds), CLIENT, &request);
     }
@@ -199,12 +234,16 @@ mod tests {
     }
 
     #[test]
-    fn near_quota_is_excused_only_for_a_measured_state_that_was_found_full() {
-        for (is_measured, last, holds) in
-            [(true, OVER_QUOTA, true), (true, NEAR_QUOTA, false), (false, OVER_QUOTA, false)]
-        {
+    fn near_quota_is_excused_only_for_a_measured_state_that_is_or_was_full() {
+        for (len, last, holds) in [
+            (Some(0), OVER_QUOTA, true),
+            // With the request, these are one byte below and above 3,200 - 400 - 100.
+            (Some(2_679), NEAR_QUOTA, false),
+            (Some(2_681), NEAR_QUOTA, true),
+            (None, OVER_QUOTA, false),
+        ] {
             let mut answers = healed();
-            answers.is_state_measured = is_measured;
+            answers.measured = len.map(|len| MeasuredState { len, ..MeasuredState::new(3_200, 0) });
             for sequence in 0..400 {
                 ask(&mut answers, 1, 5, sequence);
                 let (payload, mut bytes) = (if sequence < 399 { NEAR_QUOTA } else { last }, Vec::new());

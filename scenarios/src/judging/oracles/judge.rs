@@ -3,6 +3,7 @@
 use super::acknowledged::Acknowledged;
 use super::agreement::Agreement;
 use super::amnesia::Amnesia;
+use super::answers::MeasuredState;
 use super::configurations::Configurations;
 use super::digests::Digests;
 use super::durability::DurableState;
@@ -11,12 +12,15 @@ use super::liveness::Liveness;
 use super::one_value::OneValue;
 use super::ownership::Ownership;
 use super::prefix::StablePrefix;
+use super::reference::ReferenceMachine;
 use super::service::ServiceOracles;
 use super::stranded::Stranded;
 use super::validity::Validity;
 use super::{By, Oracle, ProtocolStep, Verdict, broken};
 use crate::deadlines::Deadlines;
+use crate::paxos_scene::least_capacity;
 use crate::workload::Workload;
+use seedfast_core::paxos::Config;
 use seedfast_core::paxos::observe::CommandSeen;
 use seedfast_core::{Incarnation, Instant, NodeId, PeerSet};
 use seedfast_sim::schedule::{Fault, Impairment, Schedule, Target};
@@ -310,8 +314,18 @@ impl Judge {
     }
 
     /// Configures the judge for the size of the state, which the leader has to measure if `workload` hides it.
-    pub(crate) fn plan_quota(&mut self, workload: &Workload) {
-        self.service.answers.iter_mut().for_each(|answers| answers.is_state_measured = workload.sizeless > 0);
+    pub(crate) fn plan_quota(&mut self, workload: &Workload, config: &Config, nodes: usize) {
+        if let Some(answers) = self.service.answers.as_mut().filter(|_| workload.sizeless > 0) {
+            answers.measured =
+                Some(MeasuredState::new(least_capacity(workload, nodes), config.session_table_bytes()));
+        }
+    }
+
+    /// Records the true size of the state, if the leader has to measure it.
+    pub(crate) fn note_size(&mut self, machine: &dyn ReferenceMachine) {
+        if let Some(state) = self.service.answers.as_mut().and_then(|answers| answers.measured.as_mut()) {
+            state.len = machine.snapshot_len().unwrap_or(0);
+        }
     }
 
     /// Configures the judge for damage on any number of nodes: no quorum may be left, so no response is required.

@@ -37,6 +37,11 @@ pub(crate) trait ReferenceMachine {
         false
     }
 
+    /// The length in bytes of a snapshot of the present state, if it is known.
+    fn snapshot_len(&self) -> Option<u64> {
+        None
+    }
+
     /// Counts of the features that the log has used, by name.
     fn effects(&self) -> Vec<(&'static str, u64)> {
         Vec::new()
@@ -113,6 +118,10 @@ impl ModelledStore {
 impl ReferenceMachine for ModelledStore {
     fn notation(&self) -> Notation {
         Notation::Store
+    }
+
+    fn snapshot_len(&self) -> Option<u64> {
+        self.store.snapshot_len()
     }
 
     fn advance(&mut self, time: WallTime) {

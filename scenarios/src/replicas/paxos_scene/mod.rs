@@ -169,7 +169,7 @@ impl PaxosScene {
         if workload.spares == 0 {
             judge.plan_impairments(schedule);
         }
-        judge.plan_quota(&workload);
+        judge.plan_quota(&workload, &config, nodes);
         judge.busy_until(Instant::from_nanos(until));
         if schedule.disk.atlas == Atlas::Off {
             judge.damage_may_affect_every_node();
@@ -326,6 +326,7 @@ impl Scene for PaxosScene {
     fn client(&mut self, client: ClientId, now: Instant, input: ClientInput, out: &mut dyn ClientOutbox) {
         let index = usize::from(client.0);
         let rested = self.clients[index].is_resting();
+        self.judge.note_size(&*self.replay.machine);
         self.judge.received(client, &input);
         let out = &mut Watched { out, judge: &mut self.judge, client, now };
         self.clients[index].turn(now, input, &mut self.ledger, out);
