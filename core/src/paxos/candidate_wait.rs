@@ -22,12 +22,12 @@ const MAX_DOUBLINGS: u32 = 5;
 /// A voter's waits for candidates since there last was a leader.
 #[derive(Default)]
 pub(crate) struct CandidateWait {
-    current: Option<Wait>,
+    current: Option<AwaitedBallot>,
     /// How many waits each node has outlasted. Each doubles its next one, because phase 1 may just need that long.
     outlasted: BTreeMap<NodeId, u32>,
 }
 
-struct Wait {
+struct AwaitedBallot {
     ballot: Ballot,
     /// The end of the part of the votes with which the wait began.
     reported: Slot,
@@ -46,7 +46,7 @@ impl CandidateWait {
             }
             *self.outlasted.entry(wait.ballot.node()).or_default() += u32::from(wait.is_outlasted);
         }
-        self.current = Some(Wait { ballot, reported: slots.end, since: now, is_outlasted: false });
+        self.current = Some(AwaitedBallot { ballot, reported: slots.end, since: now, is_outlasted: false });
     }
 
     /// Records a prepare of the promised `ballot`. Returns whether it still defers other campaigns.
