@@ -65,3 +65,43 @@ impl CandidateWait {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::id::{GroupId, PeerSet};
+
+    /// Returns the remaining wait for `ballot` at `since`, in multiples of `election_max`.
+    fn timeouts_waited(wait: &mut CandidateWait, since: Instant, ballot: Ballot) -> u64 {
+        let config = Config::new(GroupId(0), PeerSet::first(3));
+        let has_ended =
+            |count: &u64| !wait.note_prepare(since + config.election_max.times(*count), &config, ballot);
+        (0..1_000).find(has_ended).expect("the wait ends")
+    }
+
+    #[test]
+    fn only_the_next_part_of_a_report_restarts_the_wait() {
+        let (ballot, later) = (Ballot::new(1, NodeId(0)), Instant::from_nanos(60_000_000_000));
+        let mut wait = CandidateWait::default();
+        wait.note_promise(Instant::default(), ballot, Slot(0)..Slot(10));
+        wait.note_promise(later, ballot, Slot(10)..Slot(20));
+        assert_eq!(timeouts_waited(&mut wait, later, ballot), 2);
+
+        let mut wait = CandidateWait::default();
+        wait.note_promise(Instant::default(), ballot, Slot(0)..Slot(10));
+        wait.note_promise(later, ballot, Slot(9)..Slot(20));
+        assert_eq!(timeouts_waited(&mut wait, later, ballot), 0);
+    }
+
+    #[test]
+    fn the_wait_for_one_node_doubles_five_times_and_leaves_that_for_others_alone() {
+        let mut wait = CandidateWait::default();
+        let mut promise = |round, node| {
+            let ballot = Ballot::new(round, NodeId(node));
+            wait.note_promise(Instant::default(), ballot, Slot(0)..Slot::END);
+            timeouts_waited(&mut wait, Instant::default(), ballot)
+        };
+        assert_eq!([1, 2, 3, 4, 5, 6, 7].map(|round| promise(round, 0)), [2, 4, 8, 16, 32, 64, 64]);
+        assert_eq!(promise(8, 1), 2);
+    }
+}
