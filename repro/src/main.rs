@@ -6,8 +6,8 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// The allocator keeps free memory for four times this delay. With its default of a second, the kernel clears the same
-/// pages again for each seed that needs more memory than the seeds before it.
+/// The allocator keeps free memory for four times this delay. With the default delay of a second, the kernel clears
+/// the same pages again for each seed that needs more memory than the seeds before it.
 const PURGE_DELAY_MILLIS: std::ffi::c_long = 2_500;
 
 fn main() -> ExitCode {

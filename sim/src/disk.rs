@@ -19,12 +19,14 @@
 mod checks;
 mod damage;
 mod failures;
+mod images;
 mod nvm;
 
 pub(crate) use damage::{ArmedFault, Suspect, SuspectState};
 pub(crate) use failures::{Coverage, SyncFate};
 
 use damage::Damages;
+use images::written_in;
 use nvm::Cache;
 use seedfast_boundary::{Buffer, Geometry, Media, OperationId, Pool, Range};
 
@@ -101,33 +103,8 @@ pub(crate) struct DeviceModel {
     damages: Damages,
 }
 
-/// The length of a page, in bytes.
-const PAGE: usize = 4096;
 /// Maximum size of an atomic unit, in bytes, as a sanity check.
 const MAX_ATOMIC_UNIT: u32 = 1 << 20;
-
-/// The parts of `first..last` that lie on written pages.
-fn written_in(
-    written: &[bool],
-    first: usize,
-    last: usize,
-) -> impl Iterator<Item = core::ops::Range<usize>> + '_ {
-    let pages = first / PAGE..last.div_ceil(PAGE).min(written.len());
-    let written = pages.filter(|page| written[*page]);
-    written.map(move |page| (page * PAGE).max(first)..(page * PAGE + PAGE).min(last))
-}
-
-/// Extends `image`, which has an element for every `unit` bytes, to at least `length` elements. Only the written pages
-/// are copied, so that the others need not be touched.
-#[cold]
-fn grow<T: Copy + Default>(image: &mut Vec<T>, length: usize, written: &[bool], unit: usize) {
-    let mut grown = vec![T::default(); length.max(2 * image.len())];
-    for place in written_in(written, 0, image.len() * unit) {
-        let units = place.start / unit..place.end.div_ceil(unit);
-        grown[units.clone()].copy_from_slice(&image[units]);
-    }
-    *image = grown;
-}
 
 impl DeviceModel {
     /// Formats the device, reusing the memory of the former one.
@@ -175,48 +152,6 @@ impl DeviceModel {
     fn unit(&self) -> u64 {
         // It is a power of two. Written like this, it turns every division by it into a shift.
         1 << self.geometry().atomic.trailing_zeros()
-    }
-
-    /// Sets both images to zero.
-    fn erase(&mut self) {
-        let Some(unit) = self.geometry.map(|geometry| geometry.atomic as usize) else { return };
-        for place in written_in(&self.written, 0, self.extent as usize) {
-            self.visible[place.clone()].fill(0);
-            self.durable[place.clone()].fill(0);
-            self.orders[place.start / unit..place.end.div_ceil(unit)].fill(0);
-        }
-        self.written.clear();
-        self.extent = 0;
-    }
-
-    /// Prepares a write to `at..end`: extends both images at least to `end`, rounded up to a unit.
-    fn reach(&mut self, at: u64, end: u64) {
-        let unit = self.unit();
-        let end = end.div_ceil(unit) * unit;
-        self.extent = self.extent.max(end);
-        let extent = self.extent as usize;
-        if extent > self.visible.len() {
-            grow(&mut self.visible, extent, &self.written, 1);
-            grow(&mut self.durable, extent, &self.written, 1);
-        }
-        let units = extent / unit as usize;
-        if units > self.orders.len() {
-            grow(&mut self.orders, units, &self.written, unit as usize);
-        }
-        let pages = at as usize / PAGE..(end as usize).div_ceil(PAGE);
-        if pages.end > self.written.len() {
-            self.written.resize(pages.end, false);
-        }
-        if !pages.is_empty() {
-            self.written[pages].fill(true);
-        }
-    }
-
-    /// Resets the visible contents to the durable ones.
-    fn discard_volatile(&mut self) {
-        for place in written_in(&self.written, 0, self.extent as usize) {
-            self.visible[place.clone()].copy_from_slice(&self.durable[place]);
-        }
     }
 
     /// Puts a write in flight. Overlapping another write in flight of the same incarnation is a bug of the process.

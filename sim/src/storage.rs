@@ -17,6 +17,7 @@ mod devices;
 mod execute;
 mod failures;
 mod reads;
+mod sparse_hash;
 mod submission;
 
 use crate::QUEUE_DEPTH;

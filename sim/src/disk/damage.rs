@@ -8,7 +8,8 @@
 //!
 //! What can never happen: damage to a block that a write is changing; a rewritten block that is still damaged.
 
-use super::{DeviceModel, PAGE};
+use super::DeviceModel;
+use super::images::{PAGE, written_in};
 use crate::draw::KeyedDraws;
 use crate::effects::Effect;
 use seedfast_boundary::nvm::LINE;
@@ -119,11 +120,12 @@ impl DeviceModel {
     fn newest(&self, range: Range) -> (u64, u64) {
         let unit = self.unit();
         let (mut inside, mut outside) = (0, 0);
-        for (index, order) in self.orders[..(self.extent / unit) as usize].iter().enumerate() {
-            let at = index as u64 * unit;
+        let pages = written_in(&self.written, 0, self.extent as usize);
+        for index in pages.flat_map(|page| page.start as u64 / unit..(page.end as u64).div_ceil(unit)) {
+            let at = index * unit;
             let newest =
                 if at < range.at + range.length && range.at < at + unit { &mut inside } else { &mut outside };
-            *newest = (*newest).max(*order);
+            *newest = (*newest).max(self.orders[index as usize]);
         }
         (inside, outside)
     }

@@ -3,27 +3,23 @@
 //! Every start of a replica reads its whole journal, most of which was never written. Clearing and hashing these bytes
 //! each time, in memory that the allocator has just returned to the kernel, took a fifth of a campaign's time.
 
+use super::sparse_hash::sparse_hash;
 use super::{FinishedOperation, READ_MIX, StorageModel, SubmissionPhase};
 use crate::context::WorldContext;
 use crate::disk::DeviceModel;
 use seedfast_boundary::{Buffer, Completion, Failure, Range};
-use std::collections::BTreeMap;
 use twox_hash::XxHash3_64;
 
 /// Reads of more than this many bytes are long. The pool of the outbox keeps no buffers of that size.
 const LONG: u64 = 64 << 10;
 /// Maximum number of buffers that are kept for reuse.
 const MOST_BUFFERS: usize = 8;
-/// Maximum number of hashes that are kept.
-const MOST_HASHES: usize = 4096;
 
 /// Memory for long reads. It is kept from one run to the next, and affects none.
 #[derive(Default)]
 pub(super) struct LongReads {
     /// The buffers of the last reads, which processes may still hold, and the parts of each that are not zero.
     lent: Vec<(Buffer, Vec<core::ops::Range<usize>>)>,
-    /// The hashes of zeros, by their number.
-    blank: BTreeMap<usize, u64>,
 }
 
 impl LongReads {
@@ -44,12 +40,7 @@ impl LongReads {
             parts.push(at..at + part.len());
         });
         let read = buffer.slice(0, length);
-        if self.blank.len() == MOST_HASHES {
-            self.blank.clear();
-        }
-        let compute = || XxHash3_64::oneshot(&read);
-        let hash =
-            if parts.is_empty() { *self.blank.entry(length).or_insert_with(compute) } else { compute() };
+        let hash = sparse_hash(&read, &parts);
         if self.lent.len() == MOST_BUFFERS {
             self.lent.remove(0);
         }
