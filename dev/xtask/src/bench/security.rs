@@ -16,7 +16,7 @@ use std::path::Path;
 /// The first part of the names of these figures.
 pub(super) const FIGURES: &str = "kv.security";
 
-/// Measures each mode twice. The second pass is in reverse order, so that no mode profits from its position.
+/// Measures each mode twice, after a run that does not count. The second pass is in reverse order, which cancels a drift.
 pub(super) fn measure(programs: &Programs, kv: &mut Kv, place: &Path, figures: &mut Figures) -> TaskResult {
     create_credentials(place)?;
     let [authority, certificate, key, secret] =
@@ -29,6 +29,9 @@ pub(super) fn measure(programs: &Programs, kv: &mut Kv, place: &Path, figures: &
         ("tls", &tls, &["--ca", &authority]),
         ("peer_tls", &peer_tls, &[]),
     ];
+    kv.start(&[])?;
+    puts(programs, &kv.leader()?, "resp", 64, 64, &[])?;
+    kv.stop();
     let mut rates = BTreeMap::new();
     for &(mode, server, load) in modes.iter().chain(modes.iter().rev()) {
         kv.trust((!load.is_empty()).then_some(Path::new(&authority)))?;
