@@ -1,5 +1,6 @@
 //! The owner of a journal, the layout of its parts on the device, and formatting.
 
+use super::frame::HEADER;
 use super::metadata::{FIXED, Head, Metadata};
 use crate::id::{ClusterId, GroupId, NodeId};
 use crate::storage::{Geometry, Range};
@@ -231,6 +232,12 @@ impl Layout {
     pub const fn padded(&self, bytes: u64) -> u64 {
         // The unit is a power of two, and every command needs this, so a mask replaces the division.
         (bytes + (self.unit - 1)) & !(self.unit - 1)
+    }
+
+    /// The length in bytes of the longest snapshot that fits into an area in pieces of `piece` bytes.
+    pub fn area_capacity(&self, piece: u32) -> u64 {
+        let padded = self.padded(HEADER as u64 + u64::from(piece));
+        self.area / padded * u64::from(piece) + (self.area % padded).saturating_sub(HEADER as u64)
     }
 }
 

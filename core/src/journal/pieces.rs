@@ -228,12 +228,6 @@ impl Journal {
             .is_some_and(|all| all <= self.layout.area)
     }
 
-    /// The length in bytes of the longest snapshot that fits into an area in pieces of `piece` bytes.
-    pub(crate) fn area_capacity(&self, piece: u64) -> u64 {
-        let padded = self.layout.padded(HEADER as u64 + piece);
-        self.layout.area / padded * piece + (self.layout.area % padded).saturating_sub(HEADER as u64)
-    }
-
     /// The partial snapshot that recovery found in the inactive area. No metadata refers to it.
     pub fn partial(&self) -> Option<Partial> {
         self.pieces.found.as_ref().map(Draft::partial)

@@ -266,7 +266,7 @@ impl<M: ChunkedMachine> Replica<M> {
                 {
                     let mut running = Box::new(restart.finish(now, &self.config, out)?);
                     running.paxos.limits.window = running.storage.reservation.window();
-                    let capacity = running.storage.journal.area_capacity(self.config.piece_bytes.into());
+                    let capacity = running.storage.journal.layout().area_capacity(self.config.piece_bytes);
                     if capacity > 0 {
                         running.paxos.limits.areas.insert(running.paxos.acceptor.me, capacity);
                         if self.has_quota {

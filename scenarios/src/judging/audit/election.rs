@@ -18,7 +18,7 @@ pub(super) struct ElectionAudit {
     contact: Option<Instant>,
     /// The last message of the leader or the candidate that has this replica's promise.
     supported: Option<Instant>,
-    /// The last new part of a promise that this replica has sent since a message of a leader.
+    /// The last new part of a promise that this replica has sent since its leader's last accept or heartbeat.
     promise_sent: Option<PromisePart>,
     /// The highest promise that a peer has reported.
     highest: Ballot,
@@ -33,6 +33,7 @@ pub(super) struct ElectionAudit {
     reusable: Option<Ballot>,
 }
 
+/// A promise of `ballot` that was sent `at` that time, with the votes before `end`.
 struct PromisePart {
     ballot: Ballot,
     end: Slot,

@@ -24,27 +24,23 @@ struct OpenRequest {
 /// A state whose size only snapshots show. While small commands go on, any of them may have made room, so the leader
 /// refuses growth as `near quota` even if the state is full.
 pub(crate) struct MeasuredState {
-    /// The length in bytes beyond which the state counts as full.
-    full_len: u64,
+    /// The length in bytes of the longest snapshot that fits into the smallest area.
+    capacity: u64,
     /// The true length in bytes of the state's snapshot.
     pub(crate) len: u64,
     /// Whether a refusal has reported `over quota`.
     was_full: bool,
 }
 
-/// One part in this many of an area may stay unused, because the leader allows for the growth since its last snapshot.
-const MARGIN: u64 = 32;
-
 impl MeasuredState {
-    /// Creates the state of areas that hold `capacity` bytes, beside a session table of at most `table` bytes.
-    pub(crate) fn new(capacity: u64, table: u64) -> Self {
-        // The manual promises this reserve. Long kept replies can enlarge it, and then only `over quota` excuses.
-        let reserve = table.clamp(capacity / 8, capacity / 3);
-        MeasuredState { full_len: capacity - reserve - capacity / MARGIN, len: 0, was_full: false }
+    pub(crate) fn new(capacity: u64) -> Self {
+        MeasuredState { capacity, len: 0, was_full: false }
     }
 
+    /// Half of an area leaves the core free to size its reserve and its margins. Long kept replies can lower the quota
+    /// further, and then only `over quota` excuses.
     fn may_lack_room_for(&self, request_len: usize) -> bool {
-        self.len + request_len as u64 > self.full_len
+        self.len + request_len as u64 > self.capacity / 2
     }
 }
 
@@ -234,16 +230,16 @@ mod tests {
     }
 
     #[test]
-    fn near_quota_is_excused_only_for_a_measured_state_that_is_or_was_full() {
+    fn near_quota_is_excused_only_for_a_measured_state_that_is_half_full_or_was_full() {
         for (len, last, holds) in [
             (Some(0), OVER_QUOTA, true),
-            // With the request, these are one byte below and above 3,200 - 400 - 100.
-            (Some(2_679), NEAR_QUOTA, false),
-            (Some(2_681), NEAR_QUOTA, true),
+            // With the request, these are half of the area and one byte more.
+            (Some(1_580), NEAR_QUOTA, false),
+            (Some(1_581), NEAR_QUOTA, true),
             (None, OVER_QUOTA, false),
         ] {
             let mut answers = healed();
-            answers.measured = len.map(|len| MeasuredState { len, ..MeasuredState::new(3_200, 0) });
+            answers.measured = len.map(|len| MeasuredState { len, ..MeasuredState::new(3_200) });
             for sequence in 0..400 {
                 ask(&mut answers, 1, 5, sequence);
                 let (payload, mut bytes) = (if sequence < 399 { NEAR_QUOTA } else { last }, Vec::new());

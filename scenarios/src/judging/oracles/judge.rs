@@ -20,7 +20,6 @@ use super::{By, Oracle, ProtocolStep, Verdict, broken};
 use crate::deadlines::Deadlines;
 use crate::paxos_scene::least_capacity;
 use crate::workload::Workload;
-use seedfast_core::paxos::Config;
 use seedfast_core::paxos::observe::CommandSeen;
 use seedfast_core::{Incarnation, Instant, NodeId, PeerSet};
 use seedfast_sim::schedule::{Fault, Impairment, Schedule, Target};
@@ -314,10 +313,9 @@ impl Judge {
     }
 
     /// Configures the judge for the size of the state, which the leader has to measure if `workload` hides it.
-    pub(crate) fn plan_quota(&mut self, workload: &Workload, config: &Config, nodes: usize) {
+    pub(crate) fn plan_quota(&mut self, workload: &Workload, nodes: usize) {
         if let Some(answers) = self.service.answers.as_mut().filter(|_| workload.sizeless > 0) {
-            answers.measured =
-                Some(MeasuredState::new(least_capacity(workload, nodes), config.session_table_bytes()));
+            answers.measured = Some(MeasuredState::new(least_capacity(workload, nodes)));
         }
     }
 

@@ -88,13 +88,9 @@ pub fn format_of(workload: &Workload) -> Options {
 
 /// Returns the length in bytes of the longest snapshot that fits into the area of each of `nodes` nodes.
 pub(crate) fn least_capacity(workload: &Workload, nodes: usize) -> u64 {
-    let capacity = |node| {
-        let layout = Layout::new(&device_of(workload, NodeId(node)), &format_of(workload)).ok()?;
-        let (piece, header) = (piece_of(workload), HEADER as u64);
-        let padded = layout.padded(header + piece);
-        Some(layout.area / padded * piece + (layout.area % padded).saturating_sub(header))
-    };
-    (0..nodes as u8).filter_map(capacity).min().unwrap_or(0)
+    let layout = |node| Layout::new(&device_of(workload, NodeId(node)), &format_of(workload)).ok();
+    let capacity = |layout: Layout| layout.area_capacity(piece_of(workload) as u32);
+    (0..nodes as u8).filter_map(layout).map(capacity).min().unwrap_or(0)
 }
 
 /// Returns the geometry of the device of node `node`.
