@@ -132,6 +132,8 @@ fn plans_that_found_bugs_pass() {
         (&EVERYTHING, 56_986_460_278_260, include_str!("../plans/everything-56986460278260.json")),
         (&EVERYTHING, 56_986_460_443_063, include_str!("../plans/everything-56986460443063.json")),
         (&EVERYTHING, 56_986_460_780_640, include_str!("../plans/everything-56986460780640.json")),
+        (&EVERYTHING, 136_101_253_203_895, include_str!("../plans/everything-136101253203895.json")),
+        (&EVERYTHING, 70_002_520_780_149, include_str!("../plans/everything-70002520780149.json")),
         (&FULL_DISK, 29_934_000_213_285, include_str!("../plans/full-disk-29934000213285.json")),
         (&FULL_STACK, 12_767_949_576_766, include_str!("../plans/full-stack-12767949576766.json")),
         (&CONNECTIONS, 104_496_612_660_123, include_str!("../plans/connections-104496612660123.json")),

@@ -292,6 +292,13 @@ impl ReferenceStore {
         Ok(())
     }
 
+    /// Excuses the responses to commands in slots that no replica has applied. A leader can crash right after its
+    /// response, and a group that then loses its quorum for good never applies the slot.
+    pub(crate) fn excuse_unapplied(&mut self) {
+        let early = std::mem::take(&mut self.early);
+        self.early = early.into_iter().filter(|answered| !self.is_to_come(&answered.command)).collect();
+    }
+
     /// Judges the responses that are left at the end of the run, when every replica has applied everything.
     ///
     /// # Errors
@@ -420,6 +427,20 @@ mod tests {
         send(&mut replay, 2 * FIRST, 1, Verb::Command);
         assert_eq!(replay.answered(unknown(2 * FIRST)), Ok(()), "its slot may not have been observed yet");
         assert_eq!(replay.finish().unwrap_err().invariant, "I24");
+    }
+
+    #[test]
+    fn the_loss_of_the_quorum_excuses_only_responses_to_commands_that_were_proposed() {
+        for (sequence, holds) in [(1, true), (2, false)] {
+            let mut replay = ReferenceStore::new(&EXAMPLE);
+            send(&mut replay, 0, sequence, Verb::OpenSession);
+            let story = [at(0).propose(b(1, 0), 0, 7, &[0, 1], &[(0, 1)])];
+            assert_eq!(feed(&story, |by, step| replay.see(by, step)), Ok(()));
+            assert_eq!(replay.answered(opened(sequence, FIRST)), Ok(()));
+            assert!(replay.finish().is_err());
+            replay.excuse_unapplied();
+            assert_eq!(replay.finish().is_ok(), holds);
+        }
     }
 
     #[test]

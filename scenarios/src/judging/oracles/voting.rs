@@ -16,6 +16,8 @@ pub struct Voting {
     silent: Vec<Option<(Instant, u64)>>,
     /// For each node, its latest ballot and the highest slot in which it voted for that. Proposals arrive in any order.
     voted: Vec<Option<(Ballot, Slot)>>,
+    /// The highest decided slot, and the time of its first decision.
+    newest: Option<(Slot, Instant)>,
     /// The leader with the highest ballot. Late promises can elect one with a lower ballot afterwards.
     pub(super) leader: PeerSet,
     ballot: Ballot,
@@ -29,6 +31,7 @@ impl Voting {
             served: 0,
             silent: vec![None; nodes],
             voted: vec![None; nodes],
+            newest: None,
             leader: PeerSet::EMPTY,
             ballot: Ballot::ZERO,
         }
@@ -48,14 +51,17 @@ impl Voting {
     /// `is_excused` returns whether a node need not vote.
     ///
     /// # Errors
-    /// I33 if a node has not voted within the bound, although slots were decided.
+    /// I33 if a node has not voted within the bound, although slots were still decided after half of it.
     pub fn look(&mut self, at: Instant, impaired: PeerSet, is_excused: impl Fn(usize) -> bool) -> Verdict {
         if self.leader.iter().any(|leader| impaired.contains(leader)) {
             self.disturbed();
         }
         for (node, silent) in self.silent.iter().enumerate() {
             let Some((since, commands)) = *silent else { continue };
-            if at > since + self.deadlines.converged(commands) && !is_excused(node) {
+            let bound = self.deadlines.converged(commands);
+            // A node that was starting or catching up during the last writes has had nothing to vote for since.
+            let had_chance = self.newest.is_some_and(|(_, decided)| decided > since + bound.over(2));
+            if at > since + bound && had_chance && !is_excused(node) {
                 let silent = at.since(since);
                 return broken(
                     "I33",
@@ -79,6 +85,9 @@ impl Oracle for Voting {
                 (self.leader, self.ballot) = (PeerSet::one(by.node), *ballot)
             }
             ProtocolStep::Decide { slot, .. } => {
+                if self.newest.is_none_or(|(newest, _)| newest < *slot) {
+                    self.newest = Some((*slot, by.at));
+                }
                 // The decision of a slot follows its votes. If no later one does, the group is idle.
                 for (silent, voted) in self.silent.iter_mut().zip(&self.voted) {
                     if voted.is_none_or(|(_, highest)| highest < *slot) {
@@ -119,7 +128,8 @@ mod tests {
             &[
                 at(0).leader(BALLOT),
                 at(0).after_millis(1_000).decide(5, 7),
-                at(0).after_millis(2_000).accept(6, BALLOT, 8),
+                at(0).after_millis(6_000).accept(6, BALLOT, 8),
+                at(0).after_millis(6_000).decide(6, 8),
             ],
         );
         let mut look =
@@ -134,11 +144,20 @@ mod tests {
     }
 
     #[test]
+    fn a_node_that_missed_only_the_last_writes_owes_no_vote() {
+        let mut voting = Voting::new(2, DEADLINES);
+        let story = [at(0).after_millis(1_000).decide(5, 7), at(1).after_millis(8_000).decide(5, 7)];
+        assert_holds(&mut voting, &story);
+        assert_eq!(voting.look(second(60), PeerSet::EMPTY, |_| false), Ok(()));
+    }
+
+    #[test]
     fn a_vote_is_due_only_after_a_decision_and_later_in_a_larger_state() {
         let mut voting = Voting::new(2, DEADLINES);
         assert_eq!(voting.look(second(60), PeerSet::EMPTY, |_| false), Ok(()), "nothing was decided");
         voting.served(1_000);
-        assert_holds(&mut voting, &[at(0).after_millis(1_000).decide(5, 7)]);
+        let story = [at(0).after_millis(1_000).decide(5, 7), at(0).after_millis(16_000).decide(6, 8)];
+        assert_holds(&mut voting, &story);
         let mut look = |seconds| voting.look(second(seconds), PeerSet::EMPTY, |_| false);
         assert_eq!(look(17), Ok(()), "the transfer takes ten seconds");
         assert_eq!(look(18).unwrap_err().invariant, "I33");
