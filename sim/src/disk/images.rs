@@ -29,7 +29,7 @@ fn grow<T: Copy + Default>(image: &mut Vec<T>, length: usize, written: &[bool], 
 }
 
 impl DeviceModel {
-    /// Sets both images to zero.
+    /// Sets both images to zero, and forgets what was written.
     pub(super) fn erase(&mut self) {
         let Some(unit) = self.geometry.map(|geometry| geometry.atomic as usize) else { return };
         for place in written_in(&self.written, 0, self.extent as usize) {
@@ -41,7 +41,8 @@ impl DeviceModel {
         self.extent = 0;
     }
 
-    /// Prepares a write to `at..end`: extends both images at least to `end`, rounded up to a unit.
+    /// Prepares a write to `at..end`: extends both images at least to `end`, rounded up to a unit, and marks the
+    /// pages as written.
     pub(super) fn reach(&mut self, at: u64, end: u64) {
         let unit = self.unit();
         let end = end.div_ceil(unit) * unit;

@@ -367,13 +367,9 @@ impl Judge {
             && self.acknowledged.missing(self.liveness.running(), &self.prefix).is_none()
     }
 
-    /// Whether faults have ended and left no quorum of intact voters.
-    pub(crate) fn lacks_quorum(&self) -> bool {
-        self.liveness.is_healed() && !self.liveness.is_required(&self.amnesia)
-    }
-
     fn has_converged(&self) -> bool {
-        (self.liveness.is_satisfied() || self.lacks_quorum())
+        let lacks_quorum = || self.liveness.is_healed() && !self.liveness.is_required(&self.amnesia);
+        (self.liveness.is_satisfied() || lacks_quorum())
             && self.liveness.converged(&self.prefix, &self.amnesia)
     }
 

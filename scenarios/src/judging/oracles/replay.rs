@@ -49,6 +49,8 @@ pub struct ReferenceStore {
     /// The first slot that the copy has not executed.
     next: Slot,
     batches: BySlot<Vec<(ValueId, Vec<CommandSeen>)>>,
+    /// The values that were decided in slots from `next` on.
+    decided: Vec<(Slot, ValueId)>,
     requests: BTreeMap<CommandSeen, TrackedRequest>,
     /// Reads outside the log that are in flight.
     reads: Vec<CommandSeen>,
@@ -78,6 +80,7 @@ impl ReferenceStore {
             time: WallTime(i64::MIN),
             next: Slot(0),
             batches: BySlot::default(),
+            decided: Vec::new(),
             requests: BTreeMap::new(),
             reads: Vec::new(),
             early: Vec::new(),
@@ -217,6 +220,10 @@ impl ReferenceStore {
                 }
                 Ok(())
             }
+            ProtocolStep::Decide { slot, value } if slot >= self.next => {
+                self.decided.push((slot, value));
+                Ok(())
+            }
             ProtocolStep::Apply { slot, value, time, executed, .. } if slot == self.next => {
                 if time < self.time {
                     let back = self.time.0.abs_diff(time.0);
@@ -231,6 +238,7 @@ impl ReferenceStore {
                 self.time = time;
                 self.machine.advance(time);
                 self.next = slot.next();
+                self.decided.retain(|(decided, _)| *decided != slot);
                 self.upgrade.take_if(|(with_settings, _)| *with_settings != value);
                 let batches = std::mem::take(self.batches.at(slot));
                 let batch = batches.into_iter().find(|(known, _)| *known == value);
@@ -292,19 +300,22 @@ impl ReferenceStore {
         Ok(())
     }
 
-    /// Excuses the responses to commands in slots that no replica has applied. A leader can crash right after its
+    /// Whether the command was decided in a slot that no replica has applied. A leader can crash right after its
     /// response, and a group that then loses its quorum for good never applies the slot.
-    pub(crate) fn excuse_unapplied(&mut self) {
-        let early = std::mem::take(&mut self.early);
-        self.early = early.into_iter().filter(|answered| !self.is_to_come(&answered.command)).collect();
+    fn is_only_decided(&self, command: &CommandSeen) -> bool {
+        self.batches.from(self.next).any(|(slot, batches)| {
+            batches
+                .iter()
+                .any(|(value, commands)| self.decided.contains(&(slot, *value)) && commands.contains(command))
+        })
     }
 
-    /// Judges the responses that are left at the end of the run, when every replica has applied everything.
+    /// Judges the responses that are left at the end of the run, when the replicas have converged.
     ///
     /// # Errors
     /// I24 if no slot of the log explains a response.
     pub fn finish(&self) -> Verdict {
-        self.early.first().map_or(Ok(()), |answered| {
+        self.early.iter().find(|answered| !self.is_only_decided(&answered.command)).map_or(Ok(()), |answered| {
             broken(
                 "I24",
                 format!(
@@ -430,15 +441,15 @@ mod tests {
     }
 
     #[test]
-    fn the_loss_of_the_quorum_excuses_only_responses_to_commands_that_were_proposed() {
-        for (sequence, holds) in [(1, true), (2, false)] {
+    fn a_slot_that_is_never_applied_explains_a_response_only_if_it_was_decided_with_the_command() {
+        for (sequence, slot, value, holds) in
+            [(1, 0, 7, true), (1, 0, 8, false), (1, 1, 7, false), (2, 0, 7, false)]
+        {
             let mut replay = ReferenceStore::new(&EXAMPLE);
             send(&mut replay, 0, sequence, Verb::OpenSession);
-            let story = [at(0).propose(b(1, 0), 0, 7, &[0, 1], &[(0, 1)])];
+            let story = [at(0).propose(b(1, 0), 0, 7, &[0, 1], &[(0, 1)]), at(0).decide(slot, value)];
             assert_eq!(feed(&story, |by, step| replay.see(by, step)), Ok(()));
             assert_eq!(replay.answered(opened(sequence, FIRST)), Ok(()));
-            assert!(replay.finish().is_err());
-            replay.excuse_unapplied();
             assert_eq!(replay.finish().is_ok(), holds);
         }
     }

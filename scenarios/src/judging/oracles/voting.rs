@@ -7,17 +7,29 @@ use crate::deadlines::Deadlines;
 use seedfast_core::paxos::{Ballot, Slot};
 use seedfast_core::{Instant, PeerSet};
 
+/// A time in which slots are decided without a node's vote.
+#[derive(Clone, Copy)]
+struct MissedVotes {
+    /// The time of the first such decision.
+    since: Instant,
+    /// The number of commands executed by then.
+    commands: u64,
+    /// When a new slot was first decided at least half the bound later. Until then the node owes no vote: it may have
+    /// been starting or catching up during the last writes.
+    chance: Option<Instant>,
+}
+
 /// Records since when each node has not voted.
 pub struct Voting {
     deadlines: Deadlines,
     /// Number of commands executed so far, which bounds the size of a state transfer.
     served: u64,
-    /// For each node, the time of the first decision after its last vote, and the number of commands executed by then.
-    silent: Vec<Option<(Instant, u64)>>,
+    /// For each node, the decisions after its last vote.
+    silent: Vec<Option<MissedVotes>>,
+    /// The highest decided slot.
+    newest: Option<Slot>,
     /// For each node, its latest ballot and the highest slot in which it voted for that. Proposals arrive in any order.
     voted: Vec<Option<(Ballot, Slot)>>,
-    /// The highest decided slot, and the time of its first decision.
-    newest: Option<(Slot, Instant)>,
     /// The leader with the highest ballot. Late promises can elect one with a lower ballot afterwards.
     pub(super) leader: PeerSet,
     ballot: Ballot,
@@ -30,8 +42,8 @@ impl Voting {
             deadlines,
             served: 0,
             silent: vec![None; nodes],
-            voted: vec![None; nodes],
             newest: None,
+            voted: vec![None; nodes],
             leader: PeerSet::EMPTY,
             ballot: Ballot::ZERO,
         }
@@ -51,17 +63,14 @@ impl Voting {
     /// `is_excused` returns whether a node need not vote.
     ///
     /// # Errors
-    /// I33 if a node has not voted within the bound, although slots were still decided after half of it.
+    /// I33 if a node has not voted within the bound, although slots were decided.
     pub fn look(&mut self, at: Instant, impaired: PeerSet, is_excused: impl Fn(usize) -> bool) -> Verdict {
         if self.leader.iter().any(|leader| impaired.contains(leader)) {
             self.disturbed();
         }
         for (node, silent) in self.silent.iter().enumerate() {
-            let Some((since, commands)) = *silent else { continue };
-            let bound = self.deadlines.converged(commands);
-            // A node that was starting or catching up during the last writes has had nothing to vote for since.
-            let had_chance = self.newest.is_some_and(|(_, decided)| decided > since + bound.over(2));
-            if at > since + bound && had_chance && !is_excused(node) {
+            let Some(MissedVotes { since, commands, chance: Some(chance) }) = *silent else { continue };
+            if at > chance + self.deadlines.converged(commands).over(2) && !is_excused(node) {
                 let silent = at.since(since);
                 return broken(
                     "I33",
@@ -85,13 +94,20 @@ impl Oracle for Voting {
                 (self.leader, self.ballot) = (PeerSet::one(by.node), *ballot)
             }
             ProtocolStep::Decide { slot, .. } => {
-                if self.newest.is_none_or(|(newest, _)| newest < *slot) {
-                    self.newest = Some((*slot, by.at));
-                }
+                let is_new = self.newest < Some(*slot);
+                self.newest = self.newest.max(Some(*slot));
                 // The decision of a slot follows its votes. If no later one does, the group is idle.
                 for (silent, voted) in self.silent.iter_mut().zip(&self.voted) {
                     if voted.is_none_or(|(_, highest)| highest < *slot) {
-                        silent.get_or_insert((by.at, self.served));
+                        let missed = silent.get_or_insert(MissedVotes {
+                            since: by.at,
+                            commands: self.served,
+                            chance: None,
+                        });
+                        if is_new && by.at >= missed.since + self.deadlines.converged(missed.commands).over(2)
+                        {
+                            missed.chance.get_or_insert(by.at);
+                        }
                     }
                 }
             }
@@ -128,8 +144,8 @@ mod tests {
             &[
                 at(0).leader(BALLOT),
                 at(0).after_millis(1_000).decide(5, 7),
-                at(0).after_millis(6_000).accept(6, BALLOT, 8),
-                at(0).after_millis(6_000).decide(6, 8),
+                at(0).after_millis(5_000).accept(6, BALLOT, 8),
+                at(0).after_millis(5_000).decide(6, 8),
             ],
         );
         let mut look =
@@ -144,11 +160,14 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_missed_only_the_last_writes_owes_no_vote() {
+    fn a_node_that_missed_the_last_writes_owes_a_vote_only_some_time_after_the_next() {
         let mut voting = Voting::new(2, DEADLINES);
         let story = [at(0).after_millis(1_000).decide(5, 7), at(1).after_millis(8_000).decide(5, 7)];
         assert_holds(&mut voting, &story);
         assert_eq!(voting.look(second(60), PeerSet::EMPTY, |_| false), Ok(()));
+        assert_holds(&mut voting, &[at(0).after_millis(60_000).decide(6, 8)]);
+        assert_eq!(voting.look(second(64), PeerSet::EMPTY, |_| false), Ok(()));
+        assert_eq!(voting.look(second(65), PeerSet::EMPTY, |_| false).unwrap_err().invariant, "I33");
     }
 
     #[test]
@@ -156,7 +175,7 @@ mod tests {
         let mut voting = Voting::new(2, DEADLINES);
         assert_eq!(voting.look(second(60), PeerSet::EMPTY, |_| false), Ok(()), "nothing was decided");
         voting.served(1_000);
-        let story = [at(0).after_millis(1_000).decide(5, 7), at(0).after_millis(16_000).decide(6, 8)];
+        let story = [at(0).after_millis(1_000).decide(5, 7), at(0).after_millis(9_000).decide(6, 8)];
         assert_holds(&mut voting, &story);
         let mut look = |seconds| voting.look(second(seconds), PeerSet::EMPTY, |_| false);
         assert_eq!(look(17), Ok(()), "the transfer takes ten seconds");

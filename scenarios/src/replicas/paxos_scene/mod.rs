@@ -446,9 +446,6 @@ impl Scene for PaxosScene {
     fn finish(&mut self, at: Instant) -> Result<(), Violation> {
         self.pending()?;
         self.judge.finish(at)?;
-        if self.judge.lacks_quorum() {
-            self.replay.excuse_unapplied();
-        }
         if self.judge.is_settled() {
             self.replay.finish()?;
         }
