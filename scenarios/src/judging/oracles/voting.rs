@@ -63,7 +63,7 @@ impl Voting {
     /// `is_excused` returns whether a node need not vote.
     ///
     /// # Errors
-    /// I33 if a node has not voted within the bound, although slots were decided.
+    /// I33 if a node has not voted within the bound, although new slots were still decided after half of it.
     pub fn look(&mut self, at: Instant, impaired: PeerSet, is_excused: impl Fn(usize) -> bool) -> Verdict {
         if self.leader.iter().any(|leader| impaired.contains(leader)) {
             self.disturbed();
