@@ -3,6 +3,9 @@
 use serde_json::Value;
 use std::collections::BTreeMap;
 
+/// The name of the modules through which the crates of Seedfast use each other. They are no part of the interface.
+const PRIVATE: &str = "__private";
+
 /// The documentation of every library, by crate name.
 pub(super) struct Crates {
     documents: BTreeMap<String, Value>,
@@ -149,6 +152,7 @@ impl Crates {
             !named.iter().any(|(own, other)| own == name && is_value(*item) == is_value(*other))
         });
         named.extend(imported);
+        named.retain(|(name, _)| *name != PRIVATE);
         named.into_iter().map(|(name, item)| (name, item.map(|item| self.behind_alias(item)))).collect()
     }
 

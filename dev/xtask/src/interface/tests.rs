@@ -96,6 +96,19 @@ fn additions_and_items_that_moved_or_were_renamed_behind_their_paths_are_compati
 }
 
 #[test]
+fn private_modules_are_not_recorded_but_what_is_exported_from_them_is() {
+    let inner = "#[doc(hidden)] pub mod __private { pub struct Plumbing; pub struct Exported; }";
+    let outer = "
+        pub use inner::{__private, __private::Exported};
+        pub mod all { pub use inner::*; }
+        pub mod deep { pub mod __private { pub fn plumbing() {} } }";
+    let recorded = listing("private", inner, outer, &ItemListing::default());
+    let paths = Vec::from_iter(recorded.0.keys());
+    assert_eq!(paths, ["inner", "outer", "outer::Exported", "outer::all", "outer::deep"]);
+    assert!(recorded.0["outer::Exported"].contains("struct"));
+}
+
+#[test]
 fn only_growth_can_be_permitted_since_the_second_release_and_only_with_a_note() {
     let found = |item: &str, is_growth| Incompatibility { item: item.into(), is_growth, fact: String::new() };
     let mut exceptions = Exceptions::parse("0.1.0 a::Old::*\n0.1.1 a::Kind::Three").expect("it is valid");
