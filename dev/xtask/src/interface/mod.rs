@@ -20,9 +20,9 @@ use crate::{TaskError, TaskResult, cannot, failed, shell};
 use std::path::PathBuf;
 
 /// A release whose interface is kept.
-struct Release {
-    version: &'static str,
-    commit: &'static str,
+pub(crate) struct Release {
+    pub(crate) version: &'static str,
+    pub(crate) commit: &'static str,
 }
 
 impl Release {
@@ -33,10 +33,11 @@ impl Release {
 }
 
 /// The releases, from the oldest. Each has the listings `VERSION.folders`, `VERSION.items` and `VERSION.names`.
-const RELEASES: [Release; 3] = [
+pub(crate) const RELEASES: [Release; 4] = [
     Release { version: "0.1.0", commit: "edcd701" },
     Release { version: "0.1.1", commit: "29cd609" },
     Release { version: "0.1.2", commit: "057c2a2" },
+    Release { version: "0.1.3", commit: "26a0dbd" },
 ];
 
 /// A check: its name and its function.

@@ -9,17 +9,34 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The places of a cluster file that take one of a set of words, each with a file that has `?` there.
-const CHOICES: [(&str, &str); 9] = [
+const CHOICES: [(&str, &str); 21] = [
     ("key", "? = 1"),
     ("key server", "server.a.? = 1"),
     ("key server.ready", "server.a = { command = 'true', ready.? = 1 }"),
     ("key client", "client.a.? = 1"),
     ("key after_heal", "after_heal.a.? = 1"),
     ("key judges", "judges.a.? = 1"),
+    ("key after_boot", "after_boot.a.? = 1"),
+    ("key test", "test.a.? = 1"),
+    ("key workload", "workload.a.? = 1"),
+    ("key selector", "judges.a.never.? = 1"),
+    ("key rules", "rules.a.? = 1"),
+    ("key script", "script.? = 1"),
+    ("key compose", "compose.? = 1"),
+    ("value after", "server.a = { command = 'true', after.a = '?' }"),
+    ("value kind", "workload.a = { command = 'true', kind = '?' }"),
+    ("value model", "judges.a.model = '?'"),
+    ("value per", "judges.a = { unique = 'a', per = '?' }"),
+    ("value fault", "rules.a.fault = '?'"),
     ("value faults", "faults = '?'"),
     ("value without", "without = '?'"),
     ("value file_system", "file_system = '?'"),
 ];
+
+/// A history with an anomaly.
+const IMPOSSIBLE_READ: &str = r#"{"process":0,"type":"invoke","f":"read","value":null}
+{"process":0,"type":"ok","f":"read","value":1}
+"#;
 
 /// Runs the binaries of one build, and collects one line for each name.
 pub(super) struct NameCollector<'a> {
@@ -127,6 +144,8 @@ impl NameCollector<'_> {
         let explored = self.output("seedfast explore toy --deviations power --jobs 1 --json")?;
         self.fields("explore-schedules", &json(&explored, "an exploration")?);
         self.json_of("seedfast explore journal --media disk --seeds 0..1 --depth 1 --json")?;
+        shell::write(&self.directory.join("history"), IMPOSSIBLE_READ)?;
+        self.json_of("seedfast check history --model linearizable --json")?;
         let scenarios = self.json_of("seedfast scenarios --json")?;
         let scenarios = each(&scenarios["scenarios"]).filter_map(|scenario| scenario["name"].as_str());
         self.names.extend(scenarios.map(|name| format!("scenario {name}")));

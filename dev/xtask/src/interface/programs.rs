@@ -122,7 +122,7 @@ fn compile(tree: &Path) -> TaskResult {
     cargo.env("CARGO_TARGET_DIR", shell::target());
     // Tests name the binaries of their own package, which they would only need to run.
     cargo.envs(
-        ["seedfast", "seedfast-kv", "bank", "teller", "craq"]
+        ["seedfast", "seedfast-kv", "bank", "teller", "notebook", "craq"]
             .map(|name| (format!("CARGO_BIN_EXE_{name}"), name)),
     );
     shell::run(&mut cargo).or_else(|_| {

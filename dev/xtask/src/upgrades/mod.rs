@@ -4,14 +4,13 @@ mod ambiguous;
 mod client;
 
 use crate::campaign::{Binary, Flavour, build};
+use crate::interface::RELEASES;
 use crate::{TaskResult, cannot, failed, shell};
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-/// The name and the commit of each release.
-const RELEASES: [(&str, &str); 3] = [("0.1.0", "edcd701"), ("0.1.1", "29cd609"), ("0.1.2", "057c2a2")];
 const SERVER: &str = "seedfast-kv";
 const BUILD: [&str; 7] = ["build", "--quiet", "--locked", "-p", "seedfast-server", "--bin", SERVER];
 /// The judge that an upgrade to release 0.1.2 breaks.
@@ -42,7 +41,7 @@ pub(crate) fn run(args: &UpgradesArgs) -> TaskResult {
     }
     let directory =
         shell::root().join(args.releases.clone().unwrap_or_else(|| shell::target().join("releases")));
-    let servers = RELEASES.iter().map(|(name, commit)| released_server(&directory, name, commit));
+    let servers = RELEASES.iter().map(|release| released_server(&directory, release.version, release.commit));
     let servers = servers.collect::<TaskResult<Vec<_>>>()?;
     let current = match &args.server {
         Some(path) => shell::root().join(path),
@@ -57,8 +56,8 @@ pub(crate) fn run(args: &UpgradesArgs) -> TaskResult {
     simulate(&binary, &control, "0..100", Some(MEANING))?;
     let first = RandomState::new().hash_one(()) >> 24;
     let seeds = format!("{first}..{}", first.saturating_add(args.seeds));
-    for ((name, _), server) in RELEASES.iter().zip(&servers) {
-        simulate(&binary, &cluster_file(name, server, &current)?, &seeds, None)?;
+    for (release, server) in RELEASES.iter().zip(&servers) {
+        simulate(&binary, &cluster_file(release.version, server, &current)?, &seeds, None)?;
     }
     ambiguous::check(&servers[1], &servers[2], &current)
         .or_else(|why| failed(format!("the upgrade from 0.1.1 through 0.1.2 on loopback: {why}")))?;

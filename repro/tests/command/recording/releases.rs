@@ -1,15 +1,62 @@
-//! The recordings, bundles and campaigns that each release has written (`fixtures/`).
+//! The recordings, hellos, bundles and campaigns that each release has written (`fixtures/`).
 
 use crate::binary;
 use crate::fakes::{Ran, Scratch, read_text, seedfast_over};
 use seedfast::bundle::Bundle;
 use seedfast_core::recording::{MAGIC, RecordingReader, seal};
-use seedfast_testkit::fixtures::releases;
+use seedfast_core::transport::{HELLO, Hello, Journals};
+use seedfast_testkit::fixtures::{Fixture, releases};
 
 const RECORDING: &str = "n2-000001.rec";
 
 fn seedfast(arguments: &[&str]) -> Ran {
     seedfast_over(&seedfast_scenarios::all(), arguments)
+}
+
+/// Returns the sets from 0.1.3 on, which also have a hello and a campaign with a rule.
+fn recent_releases() -> Vec<Fixture> {
+    let recent = Vec::from_iter(releases().into_iter().skip_while(|release| release.name() != "0.1.3"));
+    assert!(!recent.is_empty(), "the fixtures of 0.1.3 are missing");
+    recent
+}
+
+#[test]
+fn the_hello_of_a_release_is_accepted_with_its_version() {
+    for release in recent_releases() {
+        let bytes = release.read("hello");
+        let theirs = Hello::decode(&bytes[..HELLO]).expect("a hello");
+        assert_eq!((theirs.from.0, theirs.to.0), (0, 1), "{release:?}");
+        assert!(theirs.versions.0 >= 3, "{release:?}: {theirs:?}");
+        let ours = Hello::new(theirs.cluster, theirs.to, theirs.from, theirs.frame_limit);
+        assert_eq!(ours.agree(&theirs), Ok(theirs.versions.0), "{release:?}");
+        let journals = Journals::decode(&bytes[HELLO..]).expect("the journals");
+        assert_eq!((journals.recorded, journals.is_removed), (None, false), "{release:?}");
+    }
+}
+
+#[test]
+fn a_stored_strike_is_replayed_and_its_stored_report_is_merged() {
+    for release in recent_releases() {
+        let scratch = Scratch::new(&format!("release-rule-{}", release.name()));
+        release.part("rule").unpack(&scratch.0);
+        let run = |arguments: &[&str]| binary::ended(binary::seedfast(arguments).output());
+        // Only `reports.json` has the story and the shrunk bundle.
+        run(&["merge", scratch.path()]).exits(1).prints("what the programs did").prints("-shrunk.repro");
+        let files = std::fs::read_dir(&scratch.0).expect("it was unpacked").flatten();
+        let paths = files.map(|file| file.path().display().to_string());
+        let bundles = Vec::from_iter(paths.filter(|path| path.ends_with(".repro")));
+        assert_eq!(bundles.len(), 2, "{release:?}");
+        for bundle in bundles {
+            assert!(!Bundle::read(bundle.as_ref()).expect("a bundle").is_edited(), "{bundle}");
+            let ran = run(&["replay", &bundle]);
+            if bundle.ends_with("-shrunk.repro") {
+                // Shrinking leaves no margin in time, so a later build may miss the failure.
+                assert!(ran.code <= 1, "{bundle}: {}{}", ran.out, ran.err);
+            } else {
+                ran.exits(1).prints("lost a write");
+            }
+        }
+    }
 }
 
 #[test]
@@ -34,6 +81,7 @@ fn a_recording_is_reproduced_or_read_and_its_commit_named() {
                 "0.1.0" => "edcd701",
                 "0.1.1" => "29cd609",
                 "0.1.2-057c2a2" => "057c2a2",
+                "0.1.3" => "26a0dbd",
                 _ => "",
             };
             ran.exits(3).prints(", all intact").prints(&format!("with commit {commit}"));
