@@ -179,6 +179,11 @@ pub(crate) struct FirstFailure {
 }
 
 impl Binary {
+    /// Returns the binary at an absolute path, or at one below the repository's root. It then runs in any directory.
+    pub(crate) fn at(path: &Path) -> Self {
+        Binary { path: shell::root().join(path) }
+    }
+
     /// A command that runs it, in the repository's root.
     pub(crate) fn command(&self) -> Command {
         shell::command(&self.path)
@@ -204,6 +209,8 @@ impl Binary {
     ) -> TaskResult<Vec<u8>> {
         let file =
             shell::target().join("xtask").join(format!("{scenario}-{seed}-{}.trace", std::process::id()));
+        // The directory is missing if the binary was not built here. Any other error shows when the trace is written.
+        let _ = std::fs::create_dir_all(shell::target().join("xtask"));
         let mut command = self.command();
         command.args(["replay", scenario, &seed.to_string(), "--trace"]).arg(&file);
         command.stdout(Stdio::null());

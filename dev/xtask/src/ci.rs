@@ -1,7 +1,10 @@
 //! Everything that CI runs, in order.
 
 use crate::campaign::{Flavour, build, build_release};
+use crate::newcomer::{readme, tutorial};
 use crate::{TaskError, TaskResult, cannot, edges, failed, guest, javascript, shell, task, torture};
+use CiCheck::{Always, Heavy, Scaled};
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -13,43 +16,58 @@ use std::time::Instant;
 const UNPUBLISHED: [&str; 6] =
     ["xtask", "seedfast-guest", "seedfast-testkit", "seedfast-conformance", "example-bank", "example-craq"];
 
-/// A step: its name and its function.
-type CiStep = (&'static str, fn() -> TaskResult);
+/// A step: its name and what it runs.
+type CiStep = (&'static str, CiCheck);
+
+/// What a step runs, with and without `--all`.
+#[derive(Clone, Copy)]
+enum CiCheck {
+    /// The same in both cases.
+    Always(fn() -> TaskResult),
+    /// Only with `--all`, or if its number is given.
+    Heavy(fn() -> TaskResult),
+    /// `light` on the build of the tests, and with `--all` the `full` check on the release builds.
+    Scaled { light: fn() -> TaskResult, full: fn() -> TaskResult },
+}
 
 /// The step that begins in idle time, because linking uses only one processor.
 const RELEASE_BUILDS: &str = "release builds";
 
-/// The steps: cheap checks first. They use only the build of the tests.
-const STEPS: &[CiStep] = &[
-    ("format", format),
-    ("JavaScript", javascript::run),
-    ("Python", crate::python::run),
-    ("workflows", crate::workflows::in_ci),
-    ("clippy", clippy),
-    ("edges", edges::run),
-    ("packages and their documentation", packages),
-    ("released interfaces", || task("interface")),
-    ("tests", tests),
-    ("torture", torture::short),
-    ("golden hashes", || task("golden")),
-    ("campaign", || campaign(Flavour::DEBUG, 1_000)),
-    ("executables", crate::executables::in_ci),
-    ("book", crate::book::in_ci),
-    ("Debian unstable", crate::roots::in_ci),
-    ("Compose", crate::compose::in_ci),
-];
-
-/// The steps that `--all` adds. They are apart because a first run on two cores has only 45 minutes, of which the
+/// The steps: cheap checks first. Scripts name them by their numbers, so a new one goes last.
+///
+/// Without `--all` they use only the build of the tests, because a first run on two cores has 70 minutes, of which the
 /// release builds alone would take more than ten.
-const HEAVY_STEPS: &[CiStep] = &[
-    (RELEASE_BUILDS, build_release),
-    ("determinism", || task("determinism")),
-    ("campaign of the release build", || campaign(Flavour::USUAL, 5_000)),
-    ("every schedule with two deviations", || task("explore")),
-    ("README", crate::newcomer::readme::in_ci),
-    ("tutorial", crate::newcomer::tutorial::in_ci),
-    ("guest and power cuts", guest::short),
-    ("runs against the specification", || task("traces")),
+const STEPS: &[CiStep] = &[
+    ("format", Always(format)),
+    ("JavaScript", Always(javascript::run)),
+    ("Python", Always(crate::python::run)),
+    ("workflows", Always(crate::workflows::in_ci)),
+    ("clippy", Always(clippy)),
+    ("edges", Always(edges::run)),
+    ("packages and their documentation", Always(packages)),
+    ("released interfaces", Always(|| task("interface"))),
+    ("tests", Always(tests)),
+    ("torture", Always(torture::short)),
+    ("golden hashes", Always(|| task("golden"))),
+    ("campaign", Always(|| campaign(Flavour::DEBUG, 1_000))),
+    ("executables", Always(crate::executables::in_ci)),
+    ("book", Always(crate::book::in_ci)),
+    ("Debian unstable", Always(crate::roots::in_ci)),
+    ("Compose", Always(crate::compose::in_ci)),
+    (RELEASE_BUILDS, Heavy(build_release)),
+    ("determinism", Scaled { light: || on_test_build("determinism"), full: || task("determinism") }),
+    ("campaign of the release build", Heavy(|| campaign(Flavour::USUAL, 5_000))),
+    ("every schedule with two deviations", Heavy(|| task("explore"))),
+    ("README", Scaled { light: || readme::in_ci(Flavour::DEBUG), full: || readme::in_ci(Flavour::USUAL) }),
+    (
+        "tutorial",
+        Scaled { light: || tutorial::in_ci(Flavour::DEBUG), full: || tutorial::in_ci(Flavour::USUAL) },
+    ),
+    ("guest and power cuts", Heavy(guest::short)),
+    (
+        "runs against the specification",
+        Scaled { light: || on_test_build("traces --seeds 0..20"), full: || task("traces") },
+    ),
 ];
 
 /// Tasks that only compute. They run beside the steps, in the time in which those wait or use one processor.
@@ -68,16 +86,10 @@ pub(crate) fn leave_out(what_and_why: String) {
 
 /// Runs the `chosen` steps, or all, until one fails. What was left out and the counts of the tests end the output.
 pub(crate) fn run(chosen: &[usize], all: bool) -> TaskResult {
-    let mut list = STEPS.to_vec();
-    if all || !chosen.is_empty() {
-        list.extend(HEAVY_STEPS);
-    } else {
-        HEAVY_STEPS.iter().for_each(|(name, _)| leave_out(format!("{name}: add --all")));
+    if let Some(number) = chosen.iter().find(|number| !(1..=STEPS.len()).contains(number)) {
+        return cannot(format!("there is no step {number}; choose from 1 to {}", STEPS.len()));
     }
-    if let Some(number) = chosen.iter().find(|number| !(1..=list.len()).contains(number)) {
-        return cannot(format!("there is no step {number}; choose from 1 to {}", list.len()));
-    }
-    let result = steps(&list, chosen);
+    let result = steps(chosen, all);
     for what in LEFT_OUT.lock().expect("no holder of the lock panics").iter() {
         println!("left out: {what}");
     }
@@ -86,21 +98,29 @@ pub(crate) fn run(chosen: &[usize], all: bool) -> TaskResult {
     result
 }
 
-fn steps(list: &[CiStep], chosen: &[usize]) -> TaskResult {
+fn steps(chosen: &[usize], all: bool) -> TaskResult {
     let begin = Instant::now();
     let idle: Vec<IdleTask> = IN_IDLE_TIME
         .into_iter()
         .filter(|_| chosen.is_empty())
         .map(IdleTask::start)
         .collect::<TaskResult<_>>()?;
-    let mut builds = match list.iter().position(|(name, _)| *name == RELEASE_BUILDS) {
-        Some(index) if chosen.is_empty() => Some(IdleTask::start(&format!("ci {}", index + 1))?),
+    let mut builds = match STEPS.iter().position(|(name, _)| *name == RELEASE_BUILDS) {
+        Some(index) if all && chosen.is_empty() => Some(IdleTask::start(&format!("ci {}", index + 1))?),
         _ => None,
     };
-    for (number, (name, step)) in
-        (1..).zip(list).filter(|(number, _)| chosen.is_empty() || chosen.contains(number))
+    for (number, (name, check)) in
+        (1..).zip(STEPS).filter(|(number, _)| chosen.is_empty() || chosen.contains(number))
     {
-        eprintln!("\n== {number}/{} {name}", list.len());
+        let step = match *check {
+            Heavy(_) if !all && chosen.is_empty() => {
+                leave_out(format!("{name}: add --all"));
+                continue;
+            }
+            Scaled { light, .. } if !all => light,
+            Always(step) | Heavy(step) | Scaled { full: step, .. } => step,
+        };
+        eprintln!("\n== {number}/{} {name}", STEPS.len());
         let start = Instant::now();
         match builds.take_if(|_| *name == RELEASE_BUILDS) {
             Some(begun) => begun.finish()?,
@@ -111,6 +131,13 @@ fn steps(list: &[CiStep], chosen: &[usize]) -> TaskResult {
     idle.into_iter().try_for_each(IdleTask::finish)?;
     eprintln!("== all: {:.1} s", begin.elapsed().as_secs_f64());
     Ok(())
+}
+
+/// Runs a task that takes `--binary` with the build of the tests.
+fn on_test_build(line: &str) -> TaskResult {
+    let binary = build(Flavour::DEBUG)?;
+    let words = line.split(' ').map(OsStr::new);
+    crate::task_with(words.chain([OsStr::new("--binary"), binary.path.as_os_str()]))
 }
 
 /// A task in a process of the lowest priority, with its output in a file.

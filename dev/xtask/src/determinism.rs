@@ -4,6 +4,7 @@
 use crate::campaign::{Binary, Flavour, build};
 use crate::{TaskResult, failed};
 use serde_json::Value;
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -16,13 +17,21 @@ pub(crate) struct DeterminismArgs {
     /// Seeds of each scenario
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = crate::positive())]
     seeds: u64,
+    /// Use only this `seedfast`, and omit the comparisons with other builds
+    #[arg(long, value_name = "FILE")]
+    binary: Option<PathBuf>,
 }
 
 /// Compares a few seeds of every scenario while changing everything that must not affect a trace.
 pub(crate) fn run(args: &DeterminismArgs) -> TaskResult {
     let seeds = args.seeds;
-    let usual = build(Flavour::USUAL)?;
-    let others = [("debug", build(Flavour::DEBUG)?), ("without contracts", build(Flavour::PRODUCTION)?)];
+    let (usual, others) = match &args.binary {
+        Some(path) => (Binary::at(path), Vec::new()),
+        None => (
+            build(Flavour::USUAL)?,
+            vec![("debug", build(Flavour::DEBUG)?), ("without contracts", build(Flavour::PRODUCTION)?)],
+        ),
+    };
     let (scenarios, next) = (usual.scenarios()?, AtomicUsize::new(0));
     // Most of the commands use one processor only.
     let work = || -> TaskResult {
@@ -50,12 +59,13 @@ fn compare(scenario: &str, seeds: u64, usual: &Binary, others: &[(&str, Binary)]
         }
     }
     jobs(usual, scenario)?;
-    println!("{:20} {seeds} seeds, {bytes} bytes of trace, the same in four ways; jobs 1 = jobs 8", scenario);
+    let ways = 2 + others.len();
+    println!("{scenario:20} {seeds} seeds, {bytes} bytes of trace, the same in {ways} ways; jobs 1 = jobs 8");
     Ok(())
 }
 
 /// Changes the environment of a command. None of this may affect a trace.
-fn elsewhere(command: &mut Command) {
+pub(crate) fn elsewhere(command: &mut Command) {
     command.current_dir(std::env::temp_dir());
     for name in ["HOME", "USER", "LANG", "TERM", "PWD"] {
         command.env_remove(name);

@@ -37,6 +37,7 @@ use clap::builder::RangedU64ValueParser;
 use clap::{CommandFactory, Parser, Subcommand};
 // Tasks fail in the same two ways as a torture: a check found a violation, or it could not be made.
 use seedfast_torture::{TortureError as TaskError, TortureResult as TaskResult};
+use std::ffi::OsStr;
 use std::process::ExitCode;
 
 /// Development tasks of this repository.
@@ -55,8 +56,8 @@ enum DevelopmentTask {
     Ci {
         /// Run only the steps with these numbers, and no task beside them
         steps: Vec<usize>,
-        /// Also run the heavy steps: the release builds and their checks, the guest, and the specification
-        #[arg(long, conflicts_with = "steps")]
+        /// Also run the heavy steps, and the full forms of the others: the release builds and their checks, and the guest
+        #[arg(long)]
         all: bool,
     },
     /// Checks the dependencies between crates (ARCHITECTURE.md)
@@ -103,7 +104,7 @@ enum DevelopmentTask {
     Install(newcomer::install::InstallArgs),
     /// Checks that a seed always gives the same trace, whatever the jobs, environment and profile
     Determinism(determinism::DeterminismArgs),
-    /// Compares the trace hashes of 100 seeds with dev/xtask/golden/
+    /// Compares the trace hashes of the scenarios and of pinned programs with dev/xtask/golden/
     Golden(golden::GoldenArgs),
     /// Runs every schedule of the replica's small scope (docs/simulating/explore.md)
     Explore(explore::ExplorationArgs),
@@ -158,7 +159,12 @@ fn main() -> ExitCode {
 
 /// Runs a task as part of another one. `line` is what would follow `cargo xtask`.
 pub(crate) fn task(line: &str) -> TaskResult {
-    run(CommandLine::parse_from(std::iter::once("xtask").chain(line.split(' '))))
+    task_with(line.split(' ').map(OsStr::new))
+}
+
+/// Like [`task`], for words that may contain spaces.
+pub(crate) fn task_with<'a>(words: impl Iterator<Item = &'a OsStr>) -> TaskResult {
+    run(CommandLine::parse_from(std::iter::once(OsStr::new("xtask")).chain(words)))
 }
 
 fn run(line: CommandLine) -> TaskResult {
@@ -217,6 +223,11 @@ mod tests {
         for line in [
             "",
             "ci",
+            "ci 18 22",
+            "ci --all",
+            "readme service local --server a",
+            "tutorial --binary a --update",
+            "traces --seeds 0..2 --altered 1",
             "edges",
             "tidy",
             "examples",

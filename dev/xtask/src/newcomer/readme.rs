@@ -3,6 +3,7 @@
 use super::commands::{self, CommandCheck};
 use super::service::ServiceRecipe;
 use super::{empty_directory, local, typed};
+use crate::campaign::{Binary, Flavour, build};
 use crate::{TaskResult, failed, shell};
 use std::path::PathBuf;
 
@@ -14,6 +15,9 @@ pub(crate) struct ReadmeArgs {
     /// Start this `seedfast-kv` for `local`, instead of building one for release
     #[arg(long, value_name = "FILE")]
     server: Option<PathBuf>,
+    /// Run this `seedfast` for the campaigns, instead of building one for release
+    #[arg(long, value_name = "FILE")]
+    binary: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -31,10 +35,14 @@ pub(crate) fn text() -> TaskResult<String> {
     shell::read(&shell::root().join("README.md"))
 }
 
-/// Checks the README as a step of CI, which has built the simulator for release, but the server only for tests.
-pub(crate) fn in_ci() -> TaskResult {
-    shell::build_tests()?;
-    run(&ReadmeArgs { parts: Vec::new(), server: Some(shell::target().join("debug/seedfast-kv")) })
+/// Checks the README as a step of CI, which has built this flavour of the simulator, and the server only for tests.
+pub(crate) fn in_ci(flavour: Flavour) -> TaskResult {
+    let for_tests = build(Flavour::DEBUG)?.path;
+    run(&ReadmeArgs {
+        parts: Vec::new(),
+        server: Some(shell::target().join("debug/seedfast-kv")),
+        binary: (flavour == Flavour::DEBUG).then_some(for_tests),
+    })
 }
 
 /// Checks the selected parts of the README.
@@ -46,7 +54,13 @@ pub(crate) fn run(args: &ReadmeArgs) -> TaskResult {
     for (line, check) in &commands {
         match check {
             CommandCheck::Campaign(verdict) if is_wanted(ReadmePart::Campaigns) => {
-                verdict.of(&mut typed(line, shell::root()))?;
+                match (&args.binary, line.split_once(" -- ")) {
+                    (Some(binary), Some((_, arguments))) => {
+                        println!("`{line}` runs with {} instead of a release build", shell::name(binary));
+                        verdict.of(Binary::at(binary).command().args(arguments.split(' ')))?
+                    }
+                    _ => verdict.of(&mut typed(line, shell::root()))?,
+                };
             }
             CommandCheck::Local if is_wanted(ReadmePart::Local) => {
                 advice = Some(match &args.server {

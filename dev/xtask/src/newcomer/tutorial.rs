@@ -3,7 +3,7 @@
 //! Each fenced block is a step, and the paragraph before it says which. A block that is no known step is an error, so
 //! the page cannot show anything that is not run.
 
-use super::{empty_directory, labelled, transcript};
+use super::{empty_directory, labelled, markdown, readme, transcript};
 use crate::campaign::{Flavour, build};
 use crate::{TaskResult, ci, executables, failed, shell};
 use std::path::{Path, PathBuf};
@@ -16,12 +16,12 @@ const BUNDLE: &str = "its bundle";
 const PREPARATION: &str =
     "sudo apt-get update\nsudo apt-get install -y redis-server python3-redis\nmkdir shop && cd shop\n";
 
-#[derive(clap::Args, Default)]
+#[derive(clap::Args)]
 pub(crate) struct TutorialArgs {
     /// Use this `seedfast` instead of building one
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
-    /// Write the present output into the page
+    /// Write the present output into the page, and into its excerpts in the README
     #[arg(long)]
     update: bool,
 }
@@ -63,12 +63,12 @@ fn install() -> TaskResult {
     executables::package("/usr/lib/python3/dist-packages/redis", "python3-redis", None)
 }
 
-pub(crate) fn in_ci() -> TaskResult {
+pub(crate) fn in_ci(flavour: Flavour) -> TaskResult {
     if let Err(why) = install() {
         ci::leave_out(format!("the tutorial: {why}"));
         return Ok(());
     }
-    run(&TutorialArgs::default())
+    run(&TutorialArgs { binary: Some(build(flavour)?.path), update: false })
 }
 
 pub(crate) fn run(args: &TutorialArgs) -> TaskResult {
@@ -82,6 +82,7 @@ pub(crate) fn run(args: &TutorialArgs) -> TaskResult {
     let directory = place.path().join("shop");
     let page = shell::read(&shell::root().join(PAGE))?;
     let mut updated = page.clone();
+    let mut updated_readme = readme::text()?;
     let shown_bundle = labelled(&page, BUNDLE)?;
     let mut own_bundle = shown_bundle.to_owned();
     for (step, block) in steps(&page)? {
@@ -111,12 +112,18 @@ pub(crate) fn run(args: &TutorialArgs) -> TaskResult {
                     ));
                 }
                 updated = updated.replacen(block, &format!("{line}\n{present}"), 1);
+                for quoted in markdown::blocks(&updated_readme, "console") {
+                    if let Some(renewed) = transcript::requote(&quoted, &line, &present, &phrases) {
+                        updated_readme = updated_readme.replacen(&quoted, &renewed, 1);
+                    }
+                }
             }
         }
     }
     if args.update {
         shell::write(&shell::root().join(PAGE), updated)?;
-        println!("{PAGE} is updated: check that its text and the README still fit the output");
+        shell::write(&shell::root().join("README.md"), updated_readme)?;
+        println!("{PAGE} and README.md are updated: check that their text still fits the output");
     } else if own_bundle != shown_bundle {
         println!("{PAGE} shows {shown_bundle}, and here it is {own_bundle}; --update writes that");
     }
@@ -170,7 +177,6 @@ fn changed(text: &str, diff: &str) -> TaskResult<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::newcomer::{markdown, readme};
 
     #[test]
     fn a_block_without_an_instruction_is_an_error() {
