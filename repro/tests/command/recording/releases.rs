@@ -140,7 +140,9 @@ fn a_failure_is_replayed_shown_and_shrunk_and_its_campaign_is_read_and_kept() {
         let ran =
             seedfast(&["run", "toy-double-vote", "--seeds", "0..3000", "--out", scratch.path(), "--resume"]);
         if ran.code != 1 {
-            ran.exits(2).notes("commit ");
+            // A working tree on top of a release has the same commit.
+            assert!(["commit ", "sources "].iter().any(|part| ran.err.contains(part)), "{}", ran.err);
+            ran.exits(2);
             assert_eq!(read_text(scratch.file("campaign.json")), before);
         }
     }
