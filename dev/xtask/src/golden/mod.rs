@@ -1,13 +1,17 @@
 //! Golden hashes: XXH3-128 of the traces of 100 seeds over all scenarios, so that no commit changes them unnoticed.
 //!
 //! The hashes of the toy protocol pin the simulator and its interface to processes, so they never change. Those of
-//! Paxos may change in a commit that gives the reason.
+//! Paxos and of the [`programs`] may change in a commit that gives the reason.
+
+mod programs;
 
 use crate::campaign::{Binary, Flavour, build};
 use crate::{TaskResult, failed, lines, shell};
 use std::path::PathBuf;
 use twox_hash::XxHash3_128;
 
+/// The files in `dev/xtask/golden/`, without their extension.
+const FILES: [&str; 3] = ["toy", "paxos", "programs"];
 /// Total number of seeds of the scenarios that are not toys.
 const SEEDS: usize = 100;
 /// Number of seeds of each toy scenario.
@@ -15,33 +19,56 @@ const TOY_SEEDS: usize = 20;
 
 #[derive(clap::Args)]
 pub(crate) struct GoldenArgs {
+    /// The files of hashes to compare or write [default: all]
+    #[arg(value_name = "NAME", value_parser = FILES)]
+    files: Vec<String>,
     /// Write the hashes instead
     #[arg(long)]
     bless: bool,
+    /// Use this `seedfast` instead of building one
+    #[arg(long, value_name = "FILE")]
+    binary: Option<PathBuf>,
+    /// Compile the pinned program again, after a change of its sources (needs a C compiler)
+    #[arg(long, requires = "bless")]
+    compile: bool,
 }
 
 /// Compares with the files in `dev/xtask/golden/`, or writes them.
 pub(crate) fn run(args: &GoldenArgs) -> TaskResult {
-    let binary = build(Flavour::DEBUG)?;
+    if args.compile {
+        programs::compile()?;
+    }
+    let binary = args.binary.as_deref().map_or_else(|| build(Flavour::DEBUG), |path| Ok(Binary::at(path)))?;
     let (toys, others): (Vec<_>, Vec<_>) =
         binary.scenarios()?.into_iter().partition(|name| name.starts_with("toy"));
-    let each = SEEDS.div_ceil(others.len().max(1));
-    let toy = table(&binary, &toys, TOY_SEEDS)?;
-    let paxos = table(&binary, &others, each)?;
-    if args.bless {
-        bless_toy(&toy)?;
-        shell::write(&file("paxos"), text(PAXOS_TOP, &paxos))?;
-        println!("wrote {} and {}", shell::name(&file("toy")), shell::name(&file("paxos")));
-        return Ok(());
+    let (mut wrong, mut total) = (0, 0);
+    for name in
+        FILES.into_iter().filter(|name| args.files.is_empty() || args.files.iter().any(|own| own == name))
+    {
+        let (top, table) = match name {
+            "toy" => (TOY_TOP, table(&binary, &toys, TOY_SEEDS)?),
+            "paxos" => (PAXOS_TOP, table(&binary, &others, SEEDS.div_ceil(others.len().max(1)))?),
+            _ => (PROGRAMS_TOP, programs::table(&binary)?),
+        };
+        if args.bless {
+            if name == "toy" {
+                check_toy_is_kept(&table)?;
+            }
+            shell::write(&file(name), text(top, &table))?;
+            println!("wrote {}", shell::name(&file(name)));
+        }
+        wrong += compare(name, &table)?;
+        total += table.len();
     }
-    let wrong = compare("toy", &toy)? + compare("paxos", &paxos)?;
     if wrong > 0 {
         return failed(format!(
             "{wrong} golden hashes differ; if that is intended, run `cargo xtask golden --bless` \
              and give the reason in the commit message"
         ));
     }
-    println!("{} golden hashes are unchanged", toy.len() + paxos.len());
+    if !args.bless {
+        println!("{total} golden hashes are unchanged");
+    }
     Ok(())
 }
 
@@ -51,6 +78,10 @@ const TOY_TOP: &str = "\
 ";
 const PAXOS_TOP: &str = "\
 # XXH3-128 of the traces: scenario, seed, hash. Written by `cargo xtask golden --bless`, in a commit that gives the reason.
+";
+const PROGRAMS_TOP: &str = "\
+# The traces of the cluster files in programs/: a file, its parameter, and a seed with its XXH3-128 or a range of seeds with
+# their `trace_hash_sum`. Written by `cargo xtask golden --bless`, in a commit that gives the reason.
 ";
 
 /// Lines of the form `scenario seed hash`.
@@ -75,8 +106,8 @@ fn text(top: &str, table: &HashLines) -> String {
     table.iter().fold(top.to_owned(), |text, line| text + line + "\n")
 }
 
-/// Writes the hashes of the toy scenarios. New ones may be added, but none may change.
-fn bless_toy(table: &HashLines) -> TaskResult {
+/// Fails if a hash of the toy scenarios would change. New ones may be added.
+fn check_toy_is_kept(table: &HashLines) -> TaskResult {
     let path = file("toy");
     if path.exists() {
         let old = shell::read(&path)?;
@@ -88,7 +119,7 @@ fn bless_toy(table: &HashLines) -> TaskResult {
             ));
         }
     }
-    shell::write(&path, text(TOY_TOP, table))
+    Ok(())
 }
 
 /// Prints the differences and returns the number of lines that differ.
