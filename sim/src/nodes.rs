@@ -43,6 +43,18 @@ impl NodeTable {
         }
     }
 
+    /// Undoes the offsets and steps of all wall clocks. Returns their spread: the distance between the offset that was
+    /// furthest behind and the one that was furthest ahead, at any times so far.
+    pub(crate) fn undo_clock_steps(&mut self) -> u64 {
+        let (mut behind, mut ahead) = (0, 0);
+        for node in &mut self.nodes[..self.count] {
+            let (least, greatest) = node.undo_clock_steps();
+            behind = least.min(behind);
+            ahead = greatest.max(ahead);
+        }
+        ahead.abs_diff(behind)
+    }
+
     #[inline(always)]
     pub(crate) fn count(&self) -> usize {
         self.count

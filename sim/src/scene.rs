@@ -301,6 +301,26 @@ pub trait Scene {
     /// Reports that the `Heal` fault struck; the liveness bound counts from this time.
     fn healed(&mut self, _at: Instant) {}
 
+    /// Whether the heal and quiet stretches undo the offsets and steps of wall clocks.
+    #[doc(hidden)]
+    fn undoes_clock_steps(&self) -> bool {
+        false
+    }
+
+    /// Reports that they were undone. A deadline that was computed under them can be late by their spread, in nanoseconds.
+    #[doc(hidden)]
+    fn clock_steps_undone(&mut self, _at: Instant, _spread: u64) {}
+
+    /// Reports that a spread other than 0 has passed since [`clock_steps_undone`](Self::clock_steps_undone).
+    #[doc(hidden)]
+    fn clocks_settled(&mut self, _at: Instant) {}
+
+    /// Returns the time until which the run continues, when it has reached its end at `_at` with events left.
+    #[doc(hidden)]
+    fn later_end(&mut self, _at: Instant) -> Option<Instant> {
+        None
+    }
+
     /// Reports that the impairment of a node began, or ended if `_is` is false. While it lasts, the other nodes have
     /// to serve without that node, and the node need not keep up.
     fn impaired(&mut self, _at: Instant, _node: NodeId, _is: bool) {}

@@ -149,12 +149,21 @@ impl World {
         }
         let Some(first) = self.cx.timeline.first() else { return false };
         if !self.cx.timeline.reach(first) {
-            self.cx.status.end();
-            return false;
+            return self.extend_or_end(scene);
         }
         let event = self.cx.timeline.remove(first);
         self.handle_event(event, scene);
         self.settle(scene, trace)
+    }
+
+    /// Ends a run whose time is up, unless the scene moves its end. Returns whether the run continues.
+    #[cold]
+    fn extend_or_end(&mut self, scene: &mut dyn Scene) -> bool {
+        match scene.later_end(self.now()).filter(|end| *end > self.now()) {
+            Some(end) => self.cx.timeline.set_end(end.as_nanos()),
+            None => self.cx.status.end(),
+        }
+        !self.has_ended()
     }
 
     /// Checks after an event whether the run continues.

@@ -27,6 +27,10 @@ const WIDTH: usize = 220;
 /// Number of records, the last ones, in which the story of a protocol is sought.
 const STORY_RECORDS: usize = 100_000;
 
+/// The number of a cluster's plan that is 1 if the files of the first boot were not made durable.
+const UNSYNCED_BOOT: &str = "unsynced-boot";
+const UNSYNCED_BOOT_NOTE: &str = "its files were not durable yet, as in a new cluster's first minute; `durable_boot = true` leaves such seeds out";
+
 /// Splits the description of a violation into the lines of a report.
 pub(crate) fn violation_lines(what: &str) -> Vec<String> {
     folded(what, VIOLATION_LINES)
@@ -94,6 +98,7 @@ impl RunAccount<'_> {
         for (line, label) in wrapped(&conditions, CONDITION_LINES).iter().zip(["throughout", ""]) {
             rows.push(format!("{label:10}  {line}"));
         }
+        rows.extend(self.lasting_conditions(struck, names));
         if let Some(Shrunk { seen, .. }) = self.shrunk {
             let what = explain::summary(&seen.what);
             let how =
@@ -102,6 +107,25 @@ impl RunAccount<'_> {
         }
         let heading = self.heading(number);
         if rows.is_empty() { vec![String::new(), format!("  {heading}")] } else { section(&heading, rows) }
+    }
+
+    /// Returns the rows on the first boot, and on what still acts at the violation.
+    fn lasting_conditions(&self, struck: &[StruckFault], names: &EndpointNames) -> Vec<String> {
+        let plan = &self.trial.plan;
+        let mut rows = Vec::new();
+        let has_crashes = struck.iter().any(|fault| fault.course == FaultCourse::Crash);
+        if has_crashes && plan.workload.get(UNSYNCED_BOOT) == Some(&1) {
+            rows.push(format!("first boot  {UNSYNCED_BOOT_NOTE}"));
+        }
+        let end = events::read(self.trace).last().map_or(0, |event| event.at.as_nanos());
+        let mut acting =
+            faults::wrong_clocks(&plan.schedule, struck, names, self.scenario.executor().is_some());
+        let lasting = struck.iter().filter(|fault| fault.acts_at(end));
+        acting.extend(lasting.map(|fault| clipped(&fault.sentence, WIDTH)));
+        for (line, label) in wrapped(&acting, CONDITION_LINES).iter().zip(["still acts", ""]) {
+            rows.push(format!("{label:10}  {line}"));
+        }
+        rows
     }
 
     fn heading(&self, number: usize) -> String {
@@ -130,7 +154,7 @@ impl RunAccount<'_> {
         let clause = |(name, value): (&String, &u64)| match (name.as_str(), name.strip_prefix("instances.")) {
             ("preempt-percent", _) => Some("threads are preempted".to_owned()),
             ("split-percent", _) => Some(format!("{value} % of writes to sockets arrive in two pieces")),
-            _ if !is_needed || name.starts_with("preempt-") => None,
+            _ if !is_needed || name.starts_with("preempt-") || name == UNSYNCED_BOOT => None,
             ("write-back-micros", _) => Some("unsynced data can reach the disk".to_owned()),
             ("restart-millis", _) => Some(format!("programs restart after {value} ms")),
             (_, Some(program)) => Some(format!("{value} instances of {program} run")),

@@ -189,6 +189,24 @@ impl LogJudge {
         self.evaluate_liveness();
     }
 
+    /// Lets the deadlines after the heal count from a later time. Lines still count from the heal.
+    #[doc(hidden)]
+    pub fn postpone_deadlines(&mut self, until: Instant) {
+        self.healed = self.healed.map(|healed| healed.max(until));
+    }
+
+    /// Whether the end of the run would violate a judge that a further line can satisfy.
+    #[doc(hidden)]
+    pub fn lacks_lines(&self) -> bool {
+        self.rules.iter().any(|(_, rule, state)| match rule {
+            LogRule::Lines(rule) if matches!(**rule, LineRule::AtEnd(_)) => state.matched == 0,
+            LogRule::Lines(rule) if matches!(**rule, LineRule::Has(..)) => {
+                state.first.keys().any(|key| !state.counterparts.contains(key))
+            }
+            _ => false,
+        })
+    }
+
     /// Notes that no fault is active or strikes for this many nanoseconds.
     #[doc(hidden)]
     pub fn quiet(&mut self, at: Instant, lasts: u64) {

@@ -6,6 +6,8 @@ mod draws;
 mod executables;
 mod explore;
 mod files;
+mod first_boot;
+mod healing;
 mod judges;
 mod names;
 mod network;

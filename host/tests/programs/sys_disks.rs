@@ -14,7 +14,7 @@ const PAGE: usize = 4096;
 const MIB: u64 = 1 << 20;
 
 fn lasting(file_system: FileSystem) -> Cluster {
-    calm().file_system(file_system).faults_for(Duration::from_secs(700))
+    calm().durable_boot(false).file_system(file_system).faults_for(Duration::from_secs(700))
 }
 
 fn outcome(cluster: &Cluster) -> Outcome {

@@ -16,8 +16,7 @@ fn a_failure_is_found_shrunk_replayed_and_drawn() {
     let shrunk = files.find(|name| name.ends_with("shrunk.repro")).expect(&text);
     let bundle =
         seedfast::bundle::Bundle::from_text(&std::fs::read_to_string(&shrunk).unwrap(), &shrunk).unwrap();
-    let faults: Vec<_> = bundle.plan.schedule.faults.iter().map(|timed| &timed.fault).collect();
-    assert!(matches!(faults[..], [Fault::Crash { loss: seedfast_sim::Loss::Power, .. }]), "{text}");
+    assert!(bundle.plan.schedule.faults.len() == 1 && text.contains("register-0 loses power"), "{text}");
     assert_eq!(bundle.plan.workload["instances.idle"], 1, "{text}");
 
     let (code, text) =

@@ -18,7 +18,8 @@ impl Cluster {
 
     pub(crate) fn calendar(&self, schedule: &Schedule) -> Result<RunCalendar, String> {
         let start = self.times.date.as_deref().map_or(Ok(WALL_EPOCH), parse)?;
-        let has_steps = schedule.has_fault(&|fault| matches!(fault, Fault::Step { .. }));
+        let has_steps = schedule.has_fault(&|fault| matches!(fault, Fault::Step { .. }))
+            || schedule.clocks.iter().any(|clock| clock.wall_offset != 0);
         Ok(RunCalendar { offset: start - WALL_EPOCH, has_steps })
     }
 }

@@ -13,8 +13,10 @@ use seedfast_sim::{Fault, Loss, Schedule, Target, Timed};
 use std::collections::BTreeMap;
 use std::process::Termination;
 
-/// The probability that a seed with crashes has one in a first start, and that a crash has one in its recovery.
-const FIRST_START_PERCENT: u64 = 40;
+/// The share of the seeds in which the files of the first boot are not durable when the faults begin.
+const UNSYNCED_BOOT_PERCENT: u64 = 20;
+/// The probability that such a seed with crashes has one in a first start, and that a crash has one in its recovery.
+const FIRST_START_PERCENT: u64 = 50;
 const RECOVERY_PERCENTS: [u64; 4] = [0, 30, 30, 90];
 
 /// The settings of a cluster that concern crashes.
@@ -23,6 +25,8 @@ pub(crate) struct CrashSettings {
     pub(crate) file_system: FileSystem,
     /// Whether the test has asked for a warm-up, which is then free of faults.
     pub(crate) spares_first_start: bool,
+    /// Whether the files of the first boot are durable in all seeds, or in none.
+    pub(crate) durable_boot: Option<bool>,
     /// The audits of disks, by the name of their server.
     pub(crate) audits: BTreeMap<&'static str, ProgramMain>,
 }
@@ -65,6 +69,24 @@ impl Cluster {
     pub fn file_system(mut self, file_system: FileSystem) -> Self {
         self.crashes.file_system = file_system;
         self.changed()
+    }
+
+    /// Sets whether what servers write during the warm-up is durable when the faults begin, as if their first boot were
+    /// long past. Without this call, it is in four seeds of five.
+    pub fn durable_boot(mut self, is_durable: bool) -> Self {
+        self.crashes.durable_boot = Some(is_durable);
+        self.changed()
+    }
+
+    /// Draws whether a seed tests the first boot.
+    pub(crate) fn draw_unsynced_boot(&self, draws: &Draws) -> bool {
+        let mut servers = self.programs.iter().filter(|program| program.role.is_in_boot());
+        match self.crashes.durable_boot {
+            _ if servers.all(|server| server.container.image.is_some()) && self.outer.is_none() => false,
+            Some(is_durable) => !is_durable,
+            // The other scenario has its own clients, which do not wait for a warm-up.
+            None => self.outer.is_some() || draws.of("first boot").percent(UNSYNCED_BOOT_PERCENT),
+        }
     }
 
     pub(crate) fn crash_rules(&self, file_system: FileSystem) -> CrashRules {
@@ -124,7 +146,12 @@ impl Cluster {
     }
 
     /// Adds crashes in a first start and in recoveries, of the kinds that the schedule already has.
-    pub(crate) fn add_crashes_in_starts(&self, schedule: &mut Schedule, draws: &Draws) {
+    pub(crate) fn add_crashes_in_starts(
+        &self,
+        schedule: &mut Schedule,
+        has_unsynced_boot: bool,
+        draws: &Draws,
+    ) {
         let crashes = Vec::from_iter(
             schedule
                 .faults
@@ -136,7 +163,7 @@ impl Cluster {
             return;
         }
         let (mut draw, mut commands) = (draws.of("starts"), Vec::new());
-        if draw.percent(FIRST_START_PERCENT) && !self.crashes.spares_first_start {
+        if draw.percent(FIRST_START_PERCENT) && has_unsynced_boot && !self.crashes.spares_first_start {
             let (_, target, loss) = draw.one_of(&crashes);
             commands.push(command(1, target, crash_in_start(loss, false, &mut draw)));
         }

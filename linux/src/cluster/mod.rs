@@ -15,6 +15,7 @@ pub(crate) mod executables;
 pub(crate) mod explain;
 #[cfg(feature = "cluster-file")]
 pub mod file;
+mod healing;
 mod host_names;
 #[cfg(feature = "cluster-file")]
 mod images;
@@ -141,6 +142,7 @@ pub struct Cluster {
     /// The `sometimes` assertions that runs have declared. Jobs recognise their cluster by this allocation.
     pub(crate) declared: Arc<Mutex<BTreeSet<&'static str>>>,
     pub(crate) spins: crate::job::spins::KnownSpins,
+    pub(crate) calm_length: std::sync::OnceLock<crate::job::overtime::CalmLength>,
 }
 
 impl Default for Cluster {
@@ -197,13 +199,19 @@ impl Cluster {
             workloads: BTreeMap::new(),
             declared: Arc::default(),
             spins: Default::default(),
+            calm_length: Default::default(),
         }
     }
 
     /// Ends every method that changes a setting. A job has a copy of the cluster, so later runs need new jobs.
     pub(crate) fn changed(mut self) -> Self {
         self.operators.tests.take();
-        Cluster { declared: Arc::default(), spins: Default::default(), ..self }
+        Cluster {
+            declared: Arc::default(),
+            spins: Default::default(),
+            calm_length: Default::default(),
+            ..self
+        }
     }
 
     /// Sets the name of the scenario, for the command line and for bundles.
@@ -371,7 +379,7 @@ impl Cluster {
     }
 
     /// Sets the time for which the servers run before clients and faults begin. Without this call it is 100 ms, in which a
-    /// server that changes files can crash, and is then restarted at once.
+    /// server that changes files can crash, unless its [boot is durable](Self::durable_boot). It is then restarted at once.
     pub fn warm_up(mut self, time: Duration) -> Self {
         self.times.warm_up = time;
         self.crashes.spares_first_start = !time.is_zero();
@@ -384,7 +392,8 @@ impl Cluster {
         self.changed()
     }
 
-    /// Sets the time from the heal to the end of the run at the latest; by default a minute, or 10 s without clients.
+    /// Sets the time from the heal to the end of the run at the latest. By default it is a minute plus the time that long
+    /// clients need without faults, or 10 s without clients. Clock steps extend it by their size.
     pub fn settle(mut self, time: Duration) -> Self {
         self.times.settle = Some(time);
         self.changed()

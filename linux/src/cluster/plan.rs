@@ -31,6 +31,8 @@ const RESTART: &str = "restart-millis";
 const SPLIT: &str = "split-percent";
 /// Whether recent data can reach the disk without a sync; 0 stands for never. Stored plans have a delay here.
 const WRITE_BACK: &str = "write-back-micros";
+/// Whether the files of the first boot are as the programs left them, and not durable. Plans of 0.1.3 lack it, and mean 1.
+pub(super) const UNSYNCED_BOOT: &str = "unsynced-boot";
 const MOST_NODES: usize = 64;
 /// The time that a run gains for its judge programs, if they start only when it would have ended.
 const JUDGE_TIME: Nanos = 60_000 * MILLI;
@@ -73,6 +75,7 @@ impl Cluster {
             (PREEMPT, 0..=100),
             (REACH, 0..=REACHES_WAKES),
             (WRITE_BACK, 0..=60_000_000),
+            (UNSYNCED_BOOT, 0..=1),
         ];
         let named =
             own.into_iter().chain(self.numbers.iter().cloned()).map(|(name, range)| (name.to_owned(), range));
@@ -81,6 +84,12 @@ impl Cluster {
             .chain(self.workload_numbers().map(|(name, most)| (name, 1..=most)))
             .chain((openings > 0).then(|| (OPENING.to_owned(), 0..=openings)))
             .collect_map()
+    }
+
+    /// Sets the numbers of a plan that stand for faults to their usual values.
+    pub(crate) fn remove_drawn_faults(&self, workload: &mut BTreeMap<String, u64>) {
+        let calm = [(PREEMPT, 0), (REACH, 0), (RESTART, 100), (SPLIT, 0), (WRITE_BACK, 1)];
+        workload.extend(calm.map(|(name, value)| (name.to_owned(), value)));
     }
 
     /// Checks the names of the programs, and the number of their instances.
@@ -131,7 +140,9 @@ impl Cluster {
             !plan
                 .workload
                 .get(*name)
-                .map_or([PREEMPT, REACH, OPENING].contains(&name.as_str()), |value| range.contains(value))
+                .map_or([PREEMPT, REACH, OPENING, UNSYNCED_BOOT].contains(&name.as_str()), |value| {
+                    range.contains(value)
+                })
         }) {
             Some((name, range)) => Err(format!("the number `{name}` needs a value in {range:?}")),
             None => Ok(()),
@@ -297,6 +308,10 @@ impl Cluster {
                 stated_paths: self.stated_paths()?,
                 root_certificates: self.root_certificates.clone(),
                 has_write_back: plan.workload[WRITE_BACK] > 0,
+                has_durable_boot: self
+                    .crashes
+                    .durable_boot
+                    .unwrap_or(plan.workload.get(UNSYNCED_BOOT) == Some(&0)),
                 file_system: self.crashes.file_system,
                 crash_rules: self.crash_rules(self.crashes.file_system).into(),
                 crash_points: crate::kernel::settings::crashes::CrashPointPlan::of(plan)?,
@@ -309,6 +324,7 @@ impl Cluster {
                 restart_delay: plan.workload[RESTART] * MILLI,
                 // No longer than a drawn delay, and short enough for a crash loop to show before the run ends.
                 longest_backoff: (1_000 * MILLI).min(self.recovery_time() / 8),
+                overtime: Default::default(),
                 allows_panics: self.allows_panics,
                 checks_wakeups: std::env::var_os("SEEDFAST_CHECK_WAKEUPS").is_some(),
                 allows_crash_loops: self.outer.is_some(),
@@ -343,7 +359,9 @@ impl Scenario for Cluster {
         };
         let mut draw = draws.of("programs");
         self.add_kills(&mut schedule, &mut draw);
-        self.add_crashes_in_starts(&mut schedule, &draws);
+        let has_unsynced_boot = self.draw_unsynced_boot(&draws);
+        self.add_crashes_in_starts(&mut schedule, has_unsynced_boot, &draws);
+        self.scale_clock_steps(&mut schedule, &draws);
         if self.times.boots_once {
             self.spare_boot(&mut schedule);
         }
@@ -352,6 +370,7 @@ impl Scenario for Cluster {
             (RESTART.to_owned(), self.draw_restart_millis(&schedule, &mut draw)),
             (SPLIT.to_owned(), if splits { draw.one_of(&[0, 0, 5, 50]) } else { 0 }),
             (WRITE_BACK.to_owned(), draw.one_of(&[0, 1, 1, 1, 1])),
+            (UNSYNCED_BOOT.to_owned(), has_unsynced_boot.into()),
         ]);
         workload
             .extend(self.programs.iter().map(|program| (instances_key(program), program.instances.into())));
@@ -370,8 +389,9 @@ impl Scenario for Cluster {
 
     fn exploration_scope(&self, seed: u64) -> ExplorationScope {
         let mut plan = self.plan(seed);
-        let calm = [(PREEMPT, 0), (REACH, 0), (RESTART, 100), (SPLIT, 0), (WRITE_BACK, 1)];
-        plan.workload.extend(calm.map(|(name, value)| (name.to_owned(), value)));
+        self.remove_drawn_faults(&mut plan.workload);
+        // An exploration has to reach every state that a crash can leave.
+        plan.workload.insert(UNSYNCED_BOOT.to_owned(), (self.crashes.durable_boot != Some(true)).into());
         self.scope_of(plan)
     }
 

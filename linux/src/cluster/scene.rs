@@ -1,6 +1,7 @@
 //! One run of a cluster: a kernel as the process of each node, and the judges of what the programs log.
 
 use crate::cluster::evidence::ClusterWatch;
+use crate::cluster::healing::RunHealing;
 use crate::cluster::line_judges::LineJudges;
 use crate::cluster::rules::RunSteering;
 use crate::cluster::workloads::AdapterDriver;
@@ -52,9 +53,7 @@ pub(crate) struct ProgramScene {
     has_clients: bool,
     /// Whether all servers run. Shrinking removes some, and progress cannot be required then.
     is_complete: bool,
-    healed: Option<Instant>,
-    settle: Nanos,
-    end: Instant,
+    healing: RunHealing,
     steering: RunSteering,
     adapters: Vec<Rc<AdapterDriver>>,
     watch: ClusterWatch,
@@ -88,9 +87,7 @@ impl ProgramScene {
             lines: LineJudges::new(cluster, &state.names),
             state,
             observers: cluster.observers.iter().map(|create| create()).collect(),
-            healed: None,
-            settle: cluster.settle_time(),
-            end: Instant::from_nanos(schedule.end),
+            healing: RunHealing::new(cluster, schedule),
             steering,
             adapters,
             watch: ClusterWatch::new(cluster, schedule),
@@ -106,11 +103,24 @@ impl ProgramScene {
         }
         self.steering.tracker.adopt(of_seed.steering.tracker);
         self.watch.adopt(of_seed.watch);
-        (self.state, self.end) = (of_seed.state, of_seed.end);
+        (self.state, self.healing) = (of_seed.state, of_seed.healing);
     }
 
     pub(crate) fn kernel(&self, node: NodeId) -> &Rc<RefCell<Kernel>> {
         &self.kernels[usize::from(node.0)]
+    }
+
+    /// Whether progress can be required at the end of the run.
+    fn had_time(&self) -> bool {
+        self.is_complete && self.healing.lasts_long_enough()
+    }
+
+    /// Whether a judge needs lines that may still come, although the clients have ended.
+    fn awaits_lines(&self) -> bool {
+        // A fault may have delayed the servers' work beyond the end of the clients.
+        let awaits =
+            |judge: &LogJudge| judge.is_waiting() || (self.healing.has_faults && judge.lacks_lines());
+        self.lines.rules.as_ref().is_some_and(awaits)
     }
 
     /// Judges whether the threads of a program wait for each other, or asks for a second run that can decide it.
@@ -183,9 +193,7 @@ impl Scene for ProgramScene {
     }
 
     fn aim(&mut self, at: Instant, number: u32, strike: &PlannedStrike) -> Option<NodeId> {
-        if let Some(lasts) = self.steering.tracker.quiet_time(at, strike).filter(|_| self.is_complete) {
-            self.lines.rules.iter_mut().for_each(|judge| judge.quiet(at, lasts));
-        }
+        self.healing.next_quiet = self.steering.tracker.quiet_time(at, strike).filter(|_| self.is_complete);
         self.steering.aim(at, number, strike, &self.state)
     }
 
@@ -205,6 +213,7 @@ impl Scene for ProgramScene {
     fn begin_fault(&mut self, at: Instant) -> bool {
         let is_quiet = at.as_nanos() < self.steering.quiet.until && !self.state.is_healed.get();
         self.state.supervision.strikes.is_quiet.set(is_quiet);
+        self.healing.has_faults |= !is_quiet;
         !is_quiet
     }
 
@@ -230,11 +239,38 @@ impl Scene for ProgramScene {
         self.steering.tracker.cancel();
         self.steering.publish(&self.state);
         self.state.is_healed.set(true);
+        let settled = self.healing.heal(at);
+        self.state.has_settled.set(settled == at);
         self.kernels.iter().for_each(|kernel| kernel.borrow_mut().end_timed_stop());
-        if self.is_complete {
-            self.healed = Some(at);
-            self.lines.loaded_rules().into_iter().for_each(|judge| judge.healed(at));
+        if self.is_complete
+            && let Some(judge) = self.lines.loaded_rules()
+        {
+            judge.healed(at);
+            judge.postpone_deadlines(settled);
         }
+    }
+
+    fn undoes_clock_steps(&self) -> bool {
+        true
+    }
+
+    fn clock_steps_undone(&mut self, at: Instant, spread: Nanos) {
+        self.healing.clock_spread = spread;
+        let lasts = self.healing.next_quiet.take().and_then(|lasts| lasts.checked_sub(spread));
+        if let (Some(judge), Some(lasts)) = (&mut self.lines.rules, lasts) {
+            judge.quiet(Instant::from_nanos(at.as_nanos() + spread), lasts);
+        }
+    }
+
+    fn clocks_settled(&mut self, at: Instant) {
+        self.state.has_settled.set(self.healing.has_settled(at));
+    }
+
+    fn later_end(&mut self, at: Instant) -> Option<Instant> {
+        if at >= self.healing.end() && self.had_time() && !self.state.unfinished.borrow().is_empty() {
+            self.healing.grant_overtime(&self.state);
+        }
+        Some(self.healing.end())
     }
 
     fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
@@ -275,8 +311,7 @@ impl Scene for ProgramScene {
         {
             return Progress::Done;
         }
-        let is_waiting = self.lines.rules.as_ref().is_some_and(LogJudge::is_waiting);
-        if may_end && self.state.unfinished.borrow().is_empty() && !is_waiting {
+        if may_end && self.state.unfinished.borrow().is_empty() && !self.awaits_lines() {
             Progress::Done
         } else {
             Progress::Continue
@@ -292,7 +327,7 @@ impl Scene for ProgramScene {
         self.watch.find_unflushed(&self.kernels);
         self.lines.history.judge()?;
         self.adapters.iter().try_for_each(|adapter| adapter.judge_durability())?;
-        let had_time = self.healed.is_some_and(|healed| self.settle <= self.end.since(healed).as_nanos());
+        let had_time = self.had_time();
         if had_time {
             operators::judge_test(&self.state, TestKind::Eventually)?;
         }
@@ -302,13 +337,15 @@ impl Scene for ProgramScene {
                 return locks;
             }
             self.judge_readiness()?;
-            let (name, waited) =
-                (&self.state.names[usize::from(*node)], std::time::Duration::from_nanos(self.settle));
+            let (name, waited) = (
+                &self.state.names[usize::from(*node)],
+                std::time::Duration::from_nanos(self.healing.patience()),
+            );
             let output = self.watch.restart_of(*node) + &self.watch.output_of_test(*node);
             let what = format!("{name}: had not succeeded {waited:?} after all faults had ended{output}");
             return Err(Violation { invariant: "clients finish".into(), what });
         }
-        self.lines.rules.as_ref().map_or(Ok(()), |judge| judge.finish(self.end)).and(locks)
+        self.lines.rules.as_ref().map_or(Ok(()), |judge| judge.finish(self.healing.end())).and(locks)
     }
 
     fn effects(&self) -> BTreeMap<&'static str, u64> {

@@ -15,11 +15,22 @@ use std::sync::PoisonError;
 const MOST_LOOPS: usize = 8;
 
 /// Leaves out the beginning of a trace that an earlier attempt has written.
-struct ContinuedTrace<'a> {
+pub(super) struct ContinuedTrace<'a> {
     sink: &'a mut dyn TraceSink,
     position: usize,
     written: usize,
     flow: ControlFlow<()>,
+}
+
+impl<'a> ContinuedTrace<'a> {
+    pub(super) fn new(sink: &'a mut dyn TraceSink) -> Self {
+        ContinuedTrace { sink, position: 0, written: 0, flow: ControlFlow::Continue(()) }
+    }
+
+    /// Begins the next attempt.
+    pub(super) fn rewind(&mut self) {
+        self.position = 0;
+    }
 }
 
 impl TraceSink for ContinuedTrace<'_> {
@@ -35,7 +46,7 @@ impl TraceSink for ContinuedTrace<'_> {
 
 impl Cluster {
     /// Returns the results of a run, and writes its trace to a sink.
-    pub(super) fn run_in_job(
+    pub(super) fn run_holding_loops(
         &self,
         request: &JobRequest,
         sink: &mut dyn TraceSink,
@@ -44,7 +55,7 @@ impl Cluster {
         let is_usual = request.branch.is_none()
             && !request.is_on_ext4
             && request.diagnosis.as_ref().is_none_or(|diagnosis| diagnosis.environment.is_empty());
-        let mut trace = ContinuedTrace { sink, position: 0, written: 0, flow: ControlFlow::Continue(()) };
+        let mut trace = ContinuedTrace::new(sink);
         let same = known().get(&request.seed).filter(|(plan, _)| is_usual && *plan == request.plan).cloned();
         let loops = match same {
             Some((_, loops)) => loops,
@@ -59,7 +70,7 @@ impl Cluster {
         if is_usual && !is_overdue() {
             known().insert(request.seed, (request.plan.clone(), loops.clone()));
         }
-        trace.position = 0;
+        trace.rewind();
         self.attempt_run(&JobRequest { loops: Some(loops), ..request.clone() }, &mut trace)
     }
 

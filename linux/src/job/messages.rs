@@ -29,6 +29,8 @@ pub(super) struct JobRequest {
     pub(super) wants_switches: bool,
     /// The loops in which threads are held. `None` in the first attempt, whose trace ends before any such loop.
     pub(super) loops: Option<Vec<CountingLoop>>,
+    /// The [overtime](super::overtime) of clients that are late. With `None`, the trace of such a run lacks its end.
+    pub(super) overtime: Option<u64>,
     pub(super) diagnosis: Option<DiagnosisRequest>,
 }
 
@@ -63,6 +65,7 @@ pub(super) struct JobResponse {
     pub(super) is_cut: bool,
     pub(super) is_judged_at_end: bool,
     pub(super) is_tainted: bool,
+    pub(super) has_late_clients: bool,
     /// Whether the verdict needs a second run from the beginning, which a job that has booted cannot make.
     pub(super) needs_hindsight: bool,
     /// The loop that has ended the run, and whether a thread was still in one of those of the request.

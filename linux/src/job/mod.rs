@@ -7,6 +7,7 @@
 pub(crate) mod causes;
 mod loops;
 mod messages;
+pub(crate) mod overtime;
 mod requesting;
 mod serving;
 pub(crate) mod spins;
@@ -45,6 +46,7 @@ impl Cluster {
             diagnosis: None,
             is_on_ext4: false,
             loops: None,
+            overtime: None,
         };
         let mut response = self.run_in_job(&request, trace)?;
         response.reads.take().into_iter().for_each(executor::report_reads);

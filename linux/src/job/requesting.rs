@@ -75,7 +75,9 @@ impl ClusterJob {
                 (JobMessage::Progress(offset), piece) => trace.pass(offset, &piece),
                 (JobMessage::Booted, _) => unreachable!("a job boots before its first request"),
                 (JobMessage::Ended(response), piece) => {
-                    if !self.needs_another(&response) {
+                    let needs_overtime = request.overtime.is_none()
+                        && response.as_ref().is_ok_and(|response| response.has_late_clients);
+                    if !self.needs_another(&response) && !needs_overtime {
                         trace.pass(trace.length, &piece);
                     }
                     return Ok(response);

@@ -184,6 +184,7 @@ impl Cluster {
                 kernel.borrow_mut().begin_diagnosis(step, paths, environment);
             }
         }
+        state.supervision.overtime.set(request.overtime);
         state.switches.loops.replace(request.loops.clone().unwrap_or_default());
         state.switches.recorded.replace(request.wants_switches.then(Vec::new));
         if request.is_on_ext4 {
@@ -265,7 +266,7 @@ impl Cluster {
                 &kernels,
                 &output,
                 sink.kept.as_deref().unwrap_or_default(),
-                plan.schedule.end,
+                plan.schedule.end.max(output.outcome.sim_nanos),
                 stop.unwrap_or_default(),
             );
             hindsight.stop = stop.and(step);
@@ -301,6 +302,7 @@ impl Cluster {
             is_cut,
             is_judged_at_end,
             is_tainted: state.findings.is_tainted.get(),
+            has_late_clients: state.findings.has_late_clients.get(),
             needs_hindsight: !hindsight.suspect_locks.is_empty(),
             counting_loop: state.findings.counting_loop.get(),
             is_in_counting_loop,

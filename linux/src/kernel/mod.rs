@@ -237,6 +237,7 @@ impl Kernel {
             self.follow_clock_step(step);
             self.wake_timed_calls();
         }
+        self.check_first_boot();
         match input {
             Input::Start(start) => {
                 (self.random, self.turn.incarnation) = (Random::new(&start.entropy), start.incarnation);

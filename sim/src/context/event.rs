@@ -58,4 +58,5 @@ pub(crate) enum QueuedEvent {
     Fault(u32),
     FaultEnd(u32),
     DelayedStrike { node: u8, number: u32, heals: u32 },
+    ClocksSettled,
 }

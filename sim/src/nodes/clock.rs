@@ -27,6 +27,10 @@ pub(crate) struct LocalClock {
     rate: u64,
     frozen: bool,
     wall: i64,
+    /// The sum of the initial offset and the steps of the wall clock.
+    stepped: i64,
+    /// The least and the greatest value that `stepped` has had, counting 0.
+    extremes: (i64, i64),
 }
 
 fn rate_of(drift: i64) -> u64 {
@@ -48,6 +52,8 @@ impl LocalClock {
             rate: rate_of(clock.drift),
             frozen: false,
             wall: WALL_EPOCH.wrapping_add(clock.wall_offset).wrapping_sub(clock.monotonic_offset as i64),
+            stepped: clock.wall_offset,
+            extremes: (clock.wall_offset.min(0), clock.wall_offset.max(0)),
         }
     }
 
@@ -118,6 +124,15 @@ impl LocalClock {
     /// Makes the wall clock jump.
     pub(crate) fn step(&mut self, by: i64) {
         self.wall = self.wall.wrapping_add(by);
+        self.stepped = self.stepped.wrapping_add(by);
+        self.extremes = (self.extremes.0.min(self.stepped), self.extremes.1.max(self.stepped));
+    }
+
+    /// Undoes the initial offset and all steps of the wall clock, and returns the least and the greatest offset that it
+    /// has had. What drift has added stays, because a test that allows only drift does not expect a step.
+    pub(crate) fn undo_steps(&mut self) -> (i64, i64) {
+        self.step(self.stepped.wrapping_neg());
+        self.extremes
     }
 }
 
@@ -161,6 +176,15 @@ mod tests {
             last = reading.monotonic.as_nanos();
         }
         assert!(last > 0);
+    }
+
+    #[test]
+    fn undoing_the_steps_restores_the_true_time_and_reports_the_extremes() {
+        let mut clock = LocalClock::new(Clock { monotonic_offset: 5, wall_offset: 30, drift: 0 });
+        clock.step(-100);
+        clock.step(20);
+        assert_eq!(clock.undo_steps(), (-70, 30));
+        assert_eq!(clock.read(9).wall.0, WALL_EPOCH + 9);
     }
 
     #[test]

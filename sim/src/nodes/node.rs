@@ -437,6 +437,11 @@ impl Node {
         self.unseen |= unseen::STEP;
     }
 
+    /// See [`LocalClock::undo_steps`].
+    pub(super) fn undo_clock_steps(&mut self) -> (i64, i64) {
+        self.clock.undo_steps()
+    }
+
     /// Makes the next turn count a freeze, even if that has ended by then.
     pub(crate) fn mark_frozen(&mut self) {
         self.unseen |= unseen::FREEZE;

@@ -157,6 +157,13 @@ impl World {
             self.recompute(Touched::Node, n, scene);
             self.nodes[n].heal(&mut self.cx);
         }
+        if scene.undoes_clock_steps() {
+            let spread = self.nodes.undo_clock_steps();
+            scene.clock_steps_undone(self.cx.instant(), spread);
+            if spread > 0 {
+                self.cx.timeline.push(self.cx.now().saturating_add(spread), QueuedEvent::ClocksSettled);
+            }
+        }
     }
 
     pub(super) fn start_all(&mut self, scene: &mut dyn Scene) {

@@ -2,8 +2,10 @@
 //!
 //! A plan is not enough. A run may end before a fault, and a crash that waits for a write may wait forever.
 
+mod lasting;
 mod sentences;
 
+pub(crate) use lasting::wrong_clocks;
 pub(crate) use sentences::EndpointNames;
 
 use crate::base::duration::approximate;
@@ -42,6 +44,8 @@ pub(crate) struct StruckFault {
     pub(crate) end: Nanos,
     pub(crate) course: FaultCourse,
     pub(crate) sentence: String,
+    /// The node whose wall clock it steps, and by how many nanoseconds.
+    step: Option<(u8, i64)>,
 }
 
 /// The event of a node with which an armed fault strikes.
@@ -96,7 +100,11 @@ fn begun(fault: &Fault, event: &Event<'_>, sentence: String) -> StruckFault {
         Fault::Impair { .. } => (FaultCourse::Impairment, Nanos::MAX),
         _ => (FaultCourse::Other, 0),
     };
-    lasting(event, fault.lasts().unwrap_or(usual), course, sentence)
+    let step = match (fault, &event.what) {
+        (Fault::Step { by, .. }, EventKind::Fault { target, .. }) => target.map(|node| (node, *by)),
+        _ => None,
+    };
+    StruckFault { step, ..lasting(event, fault.lasts().unwrap_or(usual), course, sentence) }
 }
 
 fn begun_strike(
@@ -128,7 +136,7 @@ fn begun_strike(
 
 fn lasting(event: &Event<'_>, lasts: Nanos, course: FaultCourse, sentence: String) -> StruckFault {
     let at = event.at.as_nanos();
-    StruckFault { event: event.index, at, end: at.saturating_add(lasts), course, sentence }
+    StruckFault { event: event.index, at, end: at.saturating_add(lasts), course, sentence, step: None }
 }
 
 /// Ends the faults that `next` heals or replaces.

@@ -137,6 +137,7 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
         "allow_warnings" => {
             elements.try_fold(cluster, |cluster, warning| Ok(cluster.allow_warning(kept(warning.text()?))))?
         }
+        "durable_boot" => cluster.durable_boot(entry.is_on()?),
         "file_system" => cluster.file_system(entry.choice(&FILE_SYSTEMS)?),
         "disk_size" => cluster.disk_size(entry.size()? as u64),
         "max_file_data" => cluster.max_file_data(entry.size()? as u64),

@@ -68,6 +68,8 @@ fn calm_schedule(nodes: usize) -> Schedule {
 /// Returns the simplest numbers, with all instances.
 fn usual_numbers(cluster: &Cluster) -> BTreeMap<String, u64> {
     let mut numbers = cluster.calm();
+    // Scripts that 0.1.3 printed do not name it.
+    numbers.insert(crate::cluster::plan::UNSYNCED_BOOT.to_owned(), 1);
     let programs = cluster.programs.iter();
     numbers.extend(
         programs.map(|program| (crate::cluster::plan::instances_key(program), program.instances.into())),

@@ -113,13 +113,20 @@ impl Kernel {
         self.files.store.is_full = is_full;
     }
 
+    /// Begins a turn. What the turn writes is no part of the first boot, if the warm-up is over.
+    #[inline]
+    pub(in crate::kernel) fn check_first_boot(&mut self) {
+        if self.files.is_first_boot_over(self.caller.world_time) {
+            self.with_files(|call| call.finish_first_boot_if_ready());
+        }
+    }
+
     /// Ends a turn: enforces the limits of the files, runs the flusher, and starts the next task of the disk.
     #[inline]
     pub(in crate::kernel) fn drive_disk(&mut self) {
         if let Some(what) = self.files.excess() {
             self.violate("file data limit", &what);
         }
-        self.files.finish_installation(self.caller.now());
         self.files.limit_former_pages(self.cluster.files.crash_rules.get());
         if self.cluster.files.file_system != FileSystem::Posix && self.files.poll_flusher(self.caller.now()) {
             self.with_files(|call| call.run_flusher());

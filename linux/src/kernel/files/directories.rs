@@ -164,6 +164,7 @@ impl FileCall<'_> {
         Self::check_vacant(target, matches!(kind, InodeKind::Directory))?;
         let inode = self.allocate_inode(target.directory, kind, mode)?;
         self.set_entries(&[(target, Some(inode))]);
+        self.files.protect_runtime_cache(inode);
         Ok(inode)
     }
 

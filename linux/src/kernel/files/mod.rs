@@ -5,9 +5,11 @@
 
 mod acl;
 mod attributes;
+mod caches;
 mod call;
 mod data;
 mod directories;
+mod first_boot;
 mod imported;
 mod inodes;
 mod locks;
@@ -112,6 +114,8 @@ pub(super) struct NodeFiles {
     machine: imported::MachineView,
     /// Whether the preparation of the node has succeeded on this disk.
     is_prepared: bool,
+    /// When the warm-up of this disk ends, until it has.
+    first_boot_ends: Option<u64>,
 }
 
 impl NodeFiles {
@@ -195,7 +199,7 @@ impl FileCall<'_> {
                 .inodes
                 .range_mut(..root::TREE_INODES.start)
                 .for_each(|(_, inode)| inode.times = FileTimes::at(now));
-            self.files.machine.root.installed_at = Some(self.caller.now() + self.cluster.supervision.warm_up);
+            self.files.first_boot_ends = Some(self.caller.now() + self.cluster.supervision.warm_up);
         }
     }
 

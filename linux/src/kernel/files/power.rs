@@ -39,7 +39,7 @@ impl FileCall<'_> {
     pub(in crate::kernel) fn lose_unsynced_changes(&mut self) {
         self.release_files();
         // An idle node may have had no turn since the warm-up.
-        self.files.finish_installation(u64::MAX);
+        self.finish_first_boot();
         self.files.power_losses += 1;
         // Linux keeps this error only in memory.
         self.files.store.has_failed_sync = false;

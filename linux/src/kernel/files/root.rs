@@ -37,8 +37,6 @@ pub(super) struct RootView {
     imported: BTreeSet<u32>,
     /// Whether each mount point is read-only. It is empty unless one is.
     read_only: BTreeMap<InodeId, bool>,
-    /// When the warm-up of this disk ends, until it has.
-    pub(super) installed_at: Option<u64>,
 }
 
 fn names(path: &[u8]) -> impl DoubleEndedIterator<Item = Vec<u8>> {
@@ -248,22 +246,6 @@ impl NodeFiles {
             .take_while(|above| self.inode(*above).mount == self.inode(inode).mount)
             .find_map(|above| marks.get(&above));
         if nearest == Some(&true) { Err(Errno(EROFS)) } else { Ok(()) }
-    }
-
-    /// Makes the work of the warm-up durable when that has ended. Entry scripts do not sync what they install, because
-    /// a real system has written it back long before its first fault.
-    #[inline]
-    pub(super) fn finish_installation(&mut self, now: u64) {
-        if self.machine.root.installed_at.take_if(|at| *at <= now).is_some() {
-            self.settle_root();
-        }
-    }
-
-    /// Makes all changes durable at once, on a node with a tree.
-    pub(super) fn settle_root(&mut self) {
-        if self.machine.root.tree.is_some() {
-            self.store.commit_all(&mut self.names);
-        }
     }
 }
 

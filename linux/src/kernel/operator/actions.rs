@@ -229,6 +229,9 @@ impl Kernel {
     pub(in crate::kernel) fn is_final_state(&mut self) -> bool {
         let rules = &self.cluster.supervision;
         let operations = &rules.operations;
+        if !self.cluster.has_settled.get() {
+            return false;
+        }
         if !operations.is_active.get() || operations.is_final.get() {
             return true;
         }

@@ -99,6 +99,8 @@ pub(crate) struct ClusterState {
     pub(crate) ports: RefCell<PortDirectory>,
     pub(crate) switches: switches::SwitchPlan,
     pub(crate) is_healed: Cell<bool>,
+    /// Whether the heal is over, and no deadline is late any more because a wall clock was wrong.
+    pub(crate) has_settled: Cell<bool>,
     /// The nodes whose program is a client, or whose server has an audit, that has not succeeded yet, by role.
     pub(crate) unfinished: RefCell<Vec<(u8, ProgramRole)>>,
     pub(crate) findings: RunFindings,
@@ -140,6 +142,8 @@ pub(crate) struct SupervisionRules {
     pub(crate) restart_delay: u64,
     /// The time to which that delay grows while a server keeps failing at once.
     pub(crate) longest_backoff: u64,
+    /// The time that clients get beyond the end of the run, in nanoseconds; `None` if it has not been measured yet.
+    pub(crate) overtime: Cell<Option<u64>>,
     pub(crate) allows_panics: bool,
     /// Whether every waiting call is attempted at the end of each turn, to find the wake-ups that the model loses.
     pub(crate) checks_wakeups: bool,
@@ -160,6 +164,8 @@ pub(crate) struct FileSettings {
     pub(crate) root_certificates: String,
     /// Whether recent data can reach the disk without a sync.
     pub(crate) has_write_back: bool,
+    /// Whether the files of the first boot are durable when the warm-up ends.
+    pub(crate) has_durable_boot: bool,
     pub(crate) file_system: FileSystem,
     pub(crate) crash_rules: Cell<CrashRules>,
     pub(crate) crash_points: crashes::CrashPointPlan,
@@ -191,7 +197,7 @@ impl VisiblePath {
 pub(crate) struct RunCalendar {
     /// What they add to the world's wall clocks, in nanoseconds.
     pub(crate) offset: i64,
-    /// Whether the schedule steps any of them.
+    /// Whether any of them is stepped, by the schedule or by the heal.
     pub(crate) has_steps: bool,
 }
 
@@ -211,6 +217,8 @@ pub(crate) struct RunFindings {
     pub(crate) suspect_locks: RefCell<Vec<(usize, Vec<super::diagnosis::LockAddress>)>>,
     /// The loop that has ended the run as `spin`, if another thread might have ended it.
     pub(crate) counting_loop: Cell<Option<switches::CountingLoop>>,
+    /// Whether the time was up before the clients had succeeded.
+    pub(crate) has_late_clients: Cell<bool>,
     /// Why the core file for a debugger could not be written.
     pub(crate) core_error: RefCell<Option<String>>,
     /// What power losses took that ext4 would have kept.

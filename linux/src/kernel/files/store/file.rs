@@ -33,6 +33,8 @@ pub(super) struct RegularFile {
     pub(super) is_writing_back: bool,
     /// Whether it was written with `O_DIRECT`, so that reads must not return what the disk has lost.
     pub(super) is_direct: bool,
+    /// Whether each change is durable at once.
+    pub(super) writes_through: bool,
 }
 
 impl RegularFile {

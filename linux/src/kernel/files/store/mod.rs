@@ -76,7 +76,9 @@ impl FileEditor<'_> {
         }
         self.file.unsynced.push((*self.clock, change));
         *self.clock += 1;
-        if self.file.unsynced.len() >= MOST_UNSYNCED {
+        if self.file.writes_through {
+            self.make_durable(&WHOLE_FILE);
+        } else if self.file.unsynced.len() >= MOST_UNSYNCED {
             self.file.commit(&WHOLE_FILE, self.file.unsynced[MOST_UNSYNCED / 2].0);
         }
     }
@@ -156,6 +158,11 @@ impl FileStore {
     pub(super) fn create(&mut self, inode: InodeId, volume: Volume) {
         self.space.of(volume).inodes += 1;
         self.files.insert(inode, RegularFile { volume, ..RegularFile::default() });
+    }
+
+    /// Makes all later changes of a file durable at once.
+    pub(super) fn write_through(&mut self, inode: InodeId) {
+        self.files.entry(inode).and_modify(|file| file.writes_through = true);
     }
 
     pub(super) fn edit<'a>(&'a mut self, inode: InodeId, clock: &'a mut ChangeStamp) -> FileEditor<'a> {

@@ -281,6 +281,7 @@ impl FileStore {
                     visible: durable.clone(),
                     durable,
                     blocks,
+                    writes_through: file.writes_through,
                     ..RegularFile::default()
                 };
             });

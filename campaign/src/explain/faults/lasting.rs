@@ -1,0 +1,48 @@
+//! What still acts when a run ends.
+
+use super::{EndpointNames, FaultCourse, StruckFault};
+use crate::base::duration::approximate;
+use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{Nanos, Schedule};
+use std::cmp::Reverse;
+
+/// Offsets of clocks below this are not worth a mention.
+const NOTICEABLE: Nanos = 5_000_000;
+
+impl StruckFault {
+    pub(crate) fn acts_at(&self, time: Nanos) -> bool {
+        self.at <= time && time < self.end
+    }
+}
+
+/// Describes the wall clocks that are wrong after these faults, beginning with the one that is furthest off. `heal_undoes`
+/// says whether the heal sets them right, as it does for programs.
+pub(crate) fn wrong_clocks(
+    schedule: &Schedule,
+    struck: &[StruckFault],
+    names: &EndpointNames,
+    heal_undoes: bool,
+) -> Vec<String> {
+    let mut offsets = Vec::from_iter(schedule.clocks.iter().map(|clock| clock.wall_offset));
+    offsets.resize(schedule.nodes.into(), 0);
+    let mut has_steps = false;
+    for fault in struck {
+        if let Some((node, by)) = fault.step
+            && let Some(offset) = offsets.get_mut(usize::from(node))
+        {
+            *offset = offset.saturating_add(by);
+            has_steps = true;
+        } else if heal_undoes && fault.course == FaultCourse::Heal {
+            offsets.fill(0);
+        }
+    }
+    let mut wrong = Vec::from_iter(offsets.into_iter().zip(0..));
+    // Without a step, the conditions of the run name the offsets already.
+    wrong.retain(|(offset, _)| has_steps && offset.unsigned_abs() >= NOTICEABLE);
+    wrong.shared_sort_by_key(|(offset, _)| Reverse(offset.unsigned_abs()));
+    let describe = |(offset, node): (i64, u8)| {
+        let side = if offset < 0 { "behind" } else { "ahead" };
+        format!("the wall clock of {} is {} {side}", names.of(node), approximate(offset.unsigned_abs()))
+    };
+    wrong.into_iter().map(describe).collect()
+}

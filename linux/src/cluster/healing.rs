@@ -1,0 +1,107 @@
+//! When progress can be required after the faults (`docs/simulating/faults.md`, "Healing").
+//!
+//! The heal sets the wall clocks right. But a program may have stored an expiry that it read from a clock that was ahead,
+//! or begun a sleep that it computed from a clock that was behind. Either is late by at most the spread of the clocks, so
+//! the run has *settled* once that much time has passed. Deadlines count from then, and final checks start then.
+
+use crate::cluster::Cluster;
+use crate::kernel::{ClusterState, ProgramRole};
+use seedfast_boundary::Instant;
+use seedfast_harness::sampler::{Draws, MILLI};
+use seedfast_sim::{Fault, Nanos, Schedule};
+
+/// What the drawn offsets and steps of a seed are divided by, if a final check has to wait them out. Full steps take
+/// minutes, in which idle servers cost more than the rest of the seed, so only one seed in five has them.
+const STEP_DIVISORS: [i64; 5] = [1, 10, 10, 100, 100];
+
+impl Cluster {
+    /// Whether anything begins only when the run has settled.
+    fn has_final_checks(&self) -> bool {
+        let is_final = |role| matches!(role, ProgramRole::AfterHeal | ProgramRole::Judge);
+        self.programs.iter().any(|program| is_final(program.role))
+            || !self.workloads.is_empty()
+            || !self.crashes.audits.is_empty()
+            || !self.tests().openings.is_empty()
+    }
+
+    /// Makes the clock steps of the default rules smaller in most seeds. Those of named rules are strikes, and stay.
+    pub(super) fn scale_clock_steps(&self, schedule: &mut Schedule, draws: &Draws) {
+        if self.outer.is_some() || !self.has_final_checks() {
+            return;
+        }
+        let divisor = draws.of("clock steps").one_of(&STEP_DIVISORS);
+        for clock in &mut schedule.clocks {
+            clock.wall_offset /= divisor;
+        }
+        for timed in &mut schedule.faults {
+            if let Fault::Step { by, .. } = &mut timed.fault {
+                *by /= divisor;
+            }
+        }
+    }
+}
+
+/// The times that follow the faults of one run.
+pub(super) struct RunHealing {
+    /// The time that programs have for their recovery.
+    settle: Nanos,
+    planned_end: Nanos,
+    healed: Option<Nanos>,
+    /// What the spread of the clocks was at the heal.
+    settling: Nanos,
+    /// What clients that need long even without faults have been granted.
+    overtime: Nanos,
+    /// The spread of the wall clocks when their steps were last undone.
+    pub(super) clock_spread: Nanos,
+    /// The length of the quiet stretch that is about to begin.
+    pub(super) next_quiet: Option<Nanos>,
+    /// Whether any fault has been injected.
+    pub(super) has_faults: bool,
+}
+
+impl RunHealing {
+    pub(super) fn new(cluster: &Cluster, schedule: &Schedule) -> Self {
+        RunHealing {
+            settle: cluster.settle_time(),
+            planned_end: schedule.end,
+            healed: None,
+            settling: 0,
+            overtime: 0,
+            clock_spread: 0,
+            next_quiet: None,
+            has_faults: false,
+        }
+    }
+
+    /// Notes the heal, and returns when the run will have settled.
+    pub(super) fn heal(&mut self, at: Instant) -> Instant {
+        self.healed = Some(at.as_nanos());
+        self.settling = self.clock_spread;
+        Instant::from_nanos(at.as_nanos().saturating_add(self.settling))
+    }
+
+    pub(super) fn has_settled(&self, now: Instant) -> bool {
+        self.healed.is_some_and(|healed| healed.saturating_add(self.settling) <= now.as_nanos())
+    }
+
+    /// Whether the plan leaves the whole time for the recovery. Shrinking may have cut it short.
+    pub(super) fn lasts_long_enough(&self) -> bool {
+        self.healed.is_some_and(|healed| self.settle <= self.planned_end.saturating_sub(healed))
+    }
+
+    /// Returns the end of the run, with all that it has gained.
+    pub(super) fn end(&self) -> Instant {
+        Instant::from_nanos(self.planned_end.saturating_add(self.settling).saturating_add(self.overtime))
+    }
+
+    /// Returns the time that clients have after the heal, in whole milliseconds.
+    pub(super) fn patience(&self) -> Nanos {
+        self.settle.saturating_add(self.settling / MILLI * MILLI).saturating_add(self.overtime)
+    }
+
+    /// Moves the end for clients that have not succeeded in time. A second call changes nothing.
+    pub(super) fn grant_overtime(&mut self, state: &ClusterState) {
+        state.findings.has_late_clients.set(true);
+        self.overtime = state.supervision.overtime.get().unwrap_or(0);
+    }
+}
