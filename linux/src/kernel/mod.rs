@@ -301,6 +301,9 @@ impl Kernel {
     /// Returns when the call's pause is over and its task of the disk has succeeded.
     #[inline]
     fn may_continue(&mut self) -> CallResult<()> {
+        if self.caller.call.phase == CallPhase::Suspended {
+            return Err(CallStop::Wait(Awaited::Handover));
+        }
         if let Some((turn, until)) = self.caller.call.paused {
             if turn == self.caller.turn || self.caller.now() < until {
                 return Err(CallStop::Wait(Awaited::Time));

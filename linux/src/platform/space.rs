@@ -1,6 +1,7 @@
 //! The interface between the kernel and the two ways to run code.
 
 use super::executable::ExecutableSpace;
+use super::function::sys_fork::LentThread;
 use super::function::sys_heap::NodeHeap;
 use super::function::sys_space::FunctionSpace;
 use super::processor::sites::CodeSite;
@@ -52,8 +53,8 @@ pub(super) trait CodeRunner: Sized {
     fn resume(&mut self, thread: usize, result: i64, random: &mut Random, map: &dyn MemoryMap) -> SystemCall;
     fn sites(&self) -> &'static [CodeSite];
     fn is_counting(&self, thread: usize) -> bool;
-    fn fork(&mut self, thread: usize, lends_memory: bool) -> PlatformResult<Self>;
-    fn take_back(&mut self, child: &mut Self, has_memory: bool);
+    fn fork(&mut self, thread: usize, shares_memory: bool) -> PlatformResult<Self>;
+    fn swap_memory(&mut self, other: &mut Self);
 }
 
 /// What both ways do.
@@ -90,22 +91,28 @@ impl AddressSpace {
         self.executable().occupy(former)
     }
 
-    /// Returns the space of a child, in which `thread` continues under the same number. If the child gets this memory or
-    /// [borrows the thread](Self::borrows_thread), no thread of the parent may run before [`Self::take_back`].
-    pub(crate) fn fork(&mut self, thread: usize, lends_memory: bool) -> PlatformResult<Self> {
+    /// Returns the space of a child, in which `thread` continues under the same number. A child that shares the memory
+    /// gets it with [`Self::swap_memory`]. If it [borrows the thread](Self::borrows_thread), no thread of the parent may run
+    /// before [`Self::return_thread`].
+    pub(crate) fn fork(&mut self, thread: usize, shares_memory: bool) -> PlatformResult<Self> {
         let runner = match &mut self.runner {
-            AnyRunner::Function(own) => AnyRunner::Function(own.fork(thread, lends_memory)?),
-            AnyRunner::Executable(own) => AnyRunner::Executable(own.fork(thread, lends_memory)?),
+            AnyRunner::Function(own) => AnyRunner::Function(own.fork(thread, shares_memory)?),
+            AnyRunner::Executable(own) => AnyRunner::Executable(own.fork(thread, shares_memory)?),
         };
         Ok(AddressSpace { node: self.node.clone(), runner })
     }
 
-    /// Takes back what a child has borrowed, before that executes a program or ends.
-    pub(crate) fn take_back(&mut self, child: &mut Self, has_memory: bool) {
+    /// Exchanges the memory with a process that shares it. Only one of the two has it.
+    pub(crate) fn swap_memory(&mut self, other: &mut Self) {
         match &mut self.runner {
-            AnyRunner::Function(own) => own.take_back(child.function(), has_memory),
-            AnyRunner::Executable(own) => own.take_back(child.executable(), has_memory),
+            AnyRunner::Function(own) => own.swap_memory(other.function()),
+            AnyRunner::Executable(own) => own.swap_memory(other.executable()),
         }
+    }
+
+    /// Whether another process has the memory now. An access to it, or running a thread, then panics.
+    pub(crate) fn is_lent(&self) -> bool {
+        self.memory().is_lent
     }
 
     /// Fails unless the process can have a thread with this number.
@@ -200,6 +207,16 @@ impl AddressSpace {
     #[inline]
     pub(crate) fn borrows_thread(&self) -> bool {
         matches!(&self.runner, AnyRunner::Function(own) if own.borrowed.is_some())
+    }
+
+    /// Ends the loan of a thread in the child, which must not run as a function again.
+    pub(crate) fn take_borrowed_thread(&mut self) -> Option<LentThread> {
+        self.as_function()?.borrowed.take().map(|thread| *thread)
+    }
+
+    /// Restores that thread in the parent.
+    pub(crate) fn return_thread(&mut self, thread: LentThread) {
+        self.function().return_thread(thread);
     }
 
     /// Returns the file that the process runs, unless that is the test.

@@ -50,7 +50,7 @@ pub(super) fn recovery_from(instruction: usize) -> Option<usize> {
     probes.contains(&(instruction as *const ())).then_some(probe_failed as *const () as usize)
 }
 
-/// The pages of one process. After `vfork`, the child has those of its parent.
+/// The pages of one process. After `vfork`, parent and child pass them to each other.
 #[derive(Default)]
 pub(super) struct RealMemory {
     /// A function reserves it for its first mapping, because most make none.
@@ -59,6 +59,8 @@ pub(super) struct RealMemory {
     pub(super) process: Option<RealProcess>,
     /// What the kernel has mapped for rings.
     pub(super) rings: Range<usize>,
+    /// Whether this only stands for pages that another process has now.
+    pub(super) is_lent: bool,
 }
 
 impl RealMemory {
@@ -67,24 +69,35 @@ impl RealMemory {
     pub(super) fn enter(&self) {
         match &self.process {
             Some(process) => process.enter(),
-            None => go_home(),
+            None => {
+                self.assert_present();
+                go_home();
+            }
         }
     }
 
+    /// Every access passes this check if it finds no real process. It would otherwise reach the pages of another program.
+    #[inline(always)]
+    pub(super) fn assert_present(&self) {
+        assert!(!self.is_lent, "the memory of a process is accessed while it is lent to another");
+    }
+
     pub(super) fn own_process(&self) -> &RealProcess {
+        self.assert_present();
         self.process.as_ref().expect("an executable has a process of its own")
     }
 
-    /// Returns the memory for a child: this itself, or a copy.
-    pub(super) fn for_child(&mut self, is_lent: bool, purpose: ProcessUse) -> PlatformResult<Self> {
-        if is_lent {
-            return Ok(std::mem::take(self));
+    /// Returns the memory for a child: a copy, or a placeholder if it shares this.
+    pub(super) fn for_child(&self, is_shared: bool, purpose: ProcessUse) -> PlatformResult<Self> {
+        if is_shared {
+            return Ok(RealMemory { is_lent: true, ..Self::default() });
         }
         self.enter();
         Ok(RealMemory {
             process: Some(RealProcess::fork(purpose)),
             area: self.area.as_ref().map(MappingArea::fork),
             rings: self.rings.clone(),
+            is_lent: false,
         })
     }
 }

@@ -26,8 +26,7 @@ fn owner(fields: [u32; MUTEX_WORDS]) -> Option<i32> {
 impl Kernel {
     /// Returns the wait-for graph of the current process, which runs an executable.
     pub(super) fn image_wait_edges(&mut self) -> Vec<WaitEdge> {
-        // A suspended process may have lent its memory to its child.
-        if !self.supervisor.is_running || self.program.processes.is_suspended(self.caller.process.id()) {
+        if !self.supervisor.is_running {
             return Vec::new();
         }
         let running = self.caller.process.threads.records().filter(|(_, record)| record.is_running());

@@ -115,7 +115,7 @@ impl Kernel {
             self.caller.open_descriptors().map(|(fd, id)| (fd, self.describe_object(id))).collect();
         let mut waits = Vec::new();
         for process in self.live_processes() {
-            // A parent has no memory while its child uses it.
+            // The child of a function has overwritten the frames of a thread.
             if !self.program.processes.is_suspended(process.own) {
                 waits.extend(self.in_process(process.own, Self::thread_waits).into_iter().flatten());
             }

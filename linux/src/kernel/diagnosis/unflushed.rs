@@ -27,9 +27,8 @@ impl Kernel {
 
     fn buffered_line(&mut self) -> Option<String> {
         let process = &self.caller.process;
-        // A suspended process may have lent its memory to its child, and a ready thread may be about to flush.
+        // A ready thread may be about to flush.
         if !process.space.has_own_runtime()
-            || self.program.processes.is_suspended(process.id())
             || !process.threads.ready().is_empty()
             || !matches!(
                 self.objects.kind_of(self.caller.object_id(STDOUT_FILENO).ok()?),

@@ -8,6 +8,7 @@ mod ending;
 mod execution;
 mod family;
 mod semaphores;
+mod sharing;
 mod spawning;
 
 pub(super) use ending::{ChildChange, ProcessEnd, ZombieProcess};
@@ -43,6 +44,8 @@ pub(super) struct NodeProcess {
     pub(super) umask: u32,
     pub(super) mappings: super::memory::MappingTable,
     pub(super) space: AddressSpace,
+    /// It is set for as long as another process has the same memory.
+    shared_memory: Option<sharing::SharedMemoryId>,
 }
 
 impl NodeProcess {
@@ -58,6 +61,7 @@ impl NodeProcess {
             umask: 0o022,
             mappings: Default::default(),
             space,
+            shared_memory: None,
         })
     }
 
@@ -81,8 +85,7 @@ pub(super) struct ProcessTable {
     pub(super) parked: Vec<Box<NodeProcess>>,
     /// The processes that have ended and were not awaited yet.
     zombies: Vec<ZombieProcess>,
-    /// The parents that are suspended until a child executes a program or ends.
-    loans: Vec<spawning::ParentLoan>,
+    suspended: Vec<sharing::SuspendedParent>,
     /// The number of ids that threads and processes have taken.
     created: i32,
     /// The first id that was taken in each tick of the clock, and the beginning of that tick.
@@ -114,8 +117,10 @@ impl ProcessTable {
         &self.zombies
     }
 
-    pub(super) fn is_suspended(&self, id: i32) -> bool {
-        self.loans.iter().any(|loan| loan.parent == id)
+    /// Whether the threads of a process may run and make calls: it has not ended, and is neither stopped nor suspended.
+    #[inline]
+    fn is_active(&self, process: &NodeProcess) -> bool {
+        !(process.attributes.has_ended || process.attributes.is_stopped || self.is_suspended(process.id()))
     }
 }
 
@@ -147,6 +152,9 @@ impl Kernel {
         if !former.attributes.has_ended {
             parked.push(former);
         }
+        if self.caller.process.has_shared_memory() {
+            self.fetch_shared_memory();
+        }
         true
     }
 
@@ -164,13 +172,16 @@ impl Kernel {
         result
     }
 
-    /// Returns the first result of `search` in any process, the oldest first. The copy of a function is left out.
+    /// Returns the first result of `search` in any process, the oldest first. A function and its child are left out while
+    /// they have a thread in common.
     pub(super) fn find_in_processes<T>(&mut self, search: impl Fn(&mut Self) -> Option<T>) -> Option<T> {
         if !self.has_other_processes() {
             return search(self);
         }
         let search = |kernel: &mut Self| {
-            if kernel.caller.process.space.borrows_thread() { None } else { search(kernel) }
+            let own = &kernel.caller.process;
+            let shares_thread = own.space.borrows_thread() || kernel.program.processes.is_suspended(own.id());
+            if shares_thread { None } else { search(kernel) }
         };
         self.live_processes().into_iter().find_map(|ids| self.in_process(ids.own, search)?)
     }
@@ -184,9 +195,13 @@ impl Kernel {
 
     /// Returns the processes that are neither stopped nor suspended.
     pub(super) fn active_processes(&self) -> impl Iterator<Item = &NodeProcess> + Clone {
-        self.processes().filter(|process| {
-            !process.attributes.is_stopped && !self.program.processes.is_suspended(process.id())
-        })
+        self.processes().filter(|process| self.program.processes.is_active(process))
+    }
+
+    /// Whether the current process is one of those. Any call may change that.
+    #[inline]
+    pub(super) fn is_caller_active(&self) -> bool {
+        self.program.processes.is_active(&self.caller.process)
     }
 
     /// Switches to one of the processes that have a ready thread, and returns whether there is any.

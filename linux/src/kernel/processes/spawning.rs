@@ -40,7 +40,7 @@ calls! { |kernel, thread|
     /// A node has at most 512 processes. The child of a function has to execute a program or end before it waits for
     /// anything, and its parent is suspended until then.
     SYS_fork() => kernel.create_process(thread, CloneRequest::default());
-    /// All threads of the parent are suspended, not only the caller.
+    /// In a function, all threads of the parent are suspended, not only the caller.
     SYS_vfork() => {
         let flags = CloneFlags((CLONE_VM | CLONE_VFORK) as u32);
         kernel.create_process(thread, CloneRequest { flags, ..CloneRequest::default() })
@@ -103,13 +103,6 @@ impl CloneRequest {
             clears_handlers: flags != given.flags,
         })
     }
-}
-
-/// What a child uses of its suspended parent.
-pub(super) struct ParentLoan {
-    pub(super) parent: i32,
-    child: i32,
-    has_memory: bool,
 }
 
 impl Kernel {
@@ -181,13 +174,13 @@ impl Kernel {
         if count >= MOST_PROCESSES {
             return Err(Refused("a number of processes (over 512 on a node)"));
         }
-        let (parent, child) = (self.caller.process.id(), self.program.processes.take_id(self.caller.now()));
-        let has_memory = request.flags.has(CLONE_VM);
+        let child = self.program.processes.take_id(self.caller.now());
+        let shares_memory = request.flags.has(CLONE_VM);
         self.report_clone(child, request)?;
         self.files.show_system_paths();
         let NodeProcess { space, mappings, .. } = &mut *self.caller.process;
-        let mut space = space.fork(thread, has_memory)?;
-        let mappings = if has_memory { std::mem::take(mappings) } else { mappings.fork(&mut space)? };
+        let mut space = space.fork(thread, shares_memory)?;
+        let mappings = if shares_memory { Default::default() } else { mappings.fork(&mut space)? };
         let borrows_thread = space.borrows_thread();
         let process = NodeProcess {
             attributes: self.caller.process.attributes.fork(child),
@@ -199,6 +192,7 @@ impl Kernel {
             umask: self.caller.process.umask,
             space,
             mappings,
+            shared_memory: shares_memory.then(|| self.caller.process.share_memory(child)),
         };
         self.program.processes.parked.push(Box::new(process));
         self.in_process(child, |kernel| kernel.begin_clone(thread, request));
@@ -209,30 +203,11 @@ impl Kernel {
             self.in_process(child, Self::count_calls);
         }
         if borrows_thread || request.flags.has(CLONE_VFORK) {
-            self.program.processes.loans.push(ParentLoan { parent, child, has_memory });
+            self.suspend_parent(thread, child, borrows_thread);
+        } else {
+            // Either process may run first, so the caller returns to the scheduler.
+            self.caller.process.threads.set_state(thread, ThreadState::Ready(child.into()));
         }
-        // Either process may run first, so the caller returns to the scheduler.
-        self.caller.process.threads.set_state(thread, ThreadState::Ready(child.into()));
         Err(Ended)
-    }
-
-    /// Gives up the memory of the current process, and lets its parent continue if that is suspended for it.
-    pub(super) fn release_memory(&mut self) {
-        let own = self.caller.process.id();
-        let loan = self.program.processes.loans.extract_if(.., |loan| loan.child == own).next();
-        let has_memory = loan.as_ref().is_some_and(|loan| loan.has_memory);
-        let lent = has_memory.then(|| std::mem::take(&mut self.caller.process.mappings));
-        self.remove_all_regions();
-        let Some(ParentLoan { parent, .. }) = loan else { return };
-        if self.caller.process.space.borrows_thread() {
-            self.pass_points_to(parent);
-        }
-        if let Some(lender) = self.program.processes.parked.iter_mut().find(|other| other.id() == parent) {
-            lender.space.take_back(&mut self.caller.process.space, has_memory);
-            if let Some(mappings) = lent {
-                lender.mappings = mappings;
-            }
-        }
-        self.objects.wakeups.request_round();
     }
 }

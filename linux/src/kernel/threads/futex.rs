@@ -4,6 +4,7 @@ use super::{ThreadState, ThreadTable};
 use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, CallArgument, Dependent, Length, Signed, Unsigned, choices, flags};
 use crate::kernel::calls::calls;
+use crate::kernel::processes::NodeProcess;
 use crate::kernel::{Awaited, CallPhase, CallResult, Kernel};
 use crate::platform::PAGE;
 use libc::*;
@@ -203,13 +204,20 @@ impl Kernel {
         is_wanted: impl Fn(&FutexWait) -> bool,
     ) -> Option<(&mut ThreadTable, usize, FutexWait)> {
         let is_mapped = matches!(key.identity, FutexIdentity::Mapped(..));
-        let others = if is_mapped { &mut self.program.processes.parked[..] } else { &mut [] };
-        let firsts = others.iter_mut().chain([&mut self.caller.process]).filter_map(|process| {
-            let (thread, wait) =
-                process.threads.futex_queue(key.identity).find(|(_, wait)| is_wanted(wait))?;
-            Some((&mut process.threads, thread, wait))
-        });
-        firsts.min_by_key(|(.., wait)| wait.ticket)
+        let own = &*self.caller.process;
+        let parked = &mut self.program.processes.parked;
+        // The child of `vfork` has the private futexes of its parent too.
+        let parked = if is_mapped || own.has_shared_memory() { &mut parked[..] } else { &mut [] };
+        let others = parked.iter_mut().filter(|other| is_mapped || other.shares_memory_with(own));
+        let first_of = |process: &NodeProcess| {
+            process.threads.futex_queue(key.identity).find(|(_, wait)| is_wanted(wait))
+        };
+        let elsewhere = others.filter_map(|other| Some((first_of(other)?, other)));
+        let elsewhere = elsewhere.min_by_key(|((_, wait), _)| wait.ticket);
+        let here = first_of(own).map(|first| (first, &mut self.caller.process));
+        let ((thread, wait), process) =
+            elsewhere.into_iter().chain(here).min_by_key(|((_, wait), _)| wait.ticket)?;
+        Some((&mut process.threads, thread, wait))
     }
 
     /// Wakes the first thread of a queue, and returns its id.

@@ -20,6 +20,7 @@ use super::calls::CallEntry;
 use super::settings::switches::REACHES_WAKES;
 use super::{Awaited, CallResult, CallState, Kernel, SystemCall, pseudo};
 use between::WakeEvent;
+use seedfast_boundary::{ensures, requires};
 
 pub(super) const TABLES: &[&[CallEntry]] =
     &[futex::CALLS, lifecycle::CALLS, images::CALLS, policy::CALLS, preemption::CALLS];
@@ -125,6 +126,7 @@ impl Kernel {
     /// Returns the result of the call, unless the thread does not continue now.
     #[inline]
     pub(super) fn attempt(&mut self, thread: usize, call: &SystemCall) -> Option<i64> {
+        requires!("processes", self.is_caller_active(), "a stopped or suspended process makes a call");
         let sequence = self.objects.sequence;
         let outcome = self.may_continue().and_then(|()| self.dispatch_with_signals(thread, call));
         if self.diagnosis.is_some() {
@@ -142,7 +144,7 @@ impl Kernel {
                 self.refuse(thread, call, "a wait before `execve` in the child of a function");
             }
             Err(Wait(awaited)) => {
-                seedfast_boundary::ensures!(
+                ensures!(
                     "waits",
                     awaited != Awaited::Time || self.caller.call.next_attempt().is_some(),
                     "`{}` awaits only time, but has no deadline",

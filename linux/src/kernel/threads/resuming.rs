@@ -3,11 +3,13 @@
 use crate::kernel::processes::NodeProcess;
 use crate::kernel::settings::switches::CountingLoop;
 use crate::kernel::{Kernel, SystemCall, pseudo};
+use seedfast_boundary::requires;
 
 impl Kernel {
     /// Runs a thread, whose last call returned `result`, until its next call.
     #[inline(always)]
     pub(in crate::kernel) fn resume_thread(&mut self, thread: usize, result: i64) -> SystemCall {
+        requires!("processes", self.is_caller_active(), "a thread of a stopped or suspended process runs");
         if self.caller.process.space.has_own_runtime() {
             return self.prepare_return(thread, result).unwrap_or_else(|| self.resume_paced(thread, result));
         }

@@ -44,6 +44,8 @@ pub(super) enum CallPhase {
     New,
     /// A call of two steps has taken the first: it has entered a queue, submitted its work or begun its delay.
     Begun,
+    /// `vfork` has created its child, which completes the call. No signal interrupts it, since both use one stack.
+    Suspended,
     /// `connect` has begun the handshake.
     Connecting,
     /// The earlier outputs of the node have taken effect, so that the call may change files.

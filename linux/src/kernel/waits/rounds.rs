@@ -121,7 +121,10 @@ impl Kernel {
             }
         }
         let mut lowest = 0;
-        while let Some(thread) = self.objects.wakeups.take_woken(process, lowest) {
+        // A call may stop, suspend or end its process. The other threads then stay woken until it continues.
+        while self.is_caller_active()
+            && let Some(thread) = self.objects.wakeups.take_woken(process, lowest)
+        {
             self.attempt_again(thread);
             lowest = thread + 1;
         }

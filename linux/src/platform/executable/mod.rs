@@ -61,6 +61,7 @@ impl CodeRunner for ExecutableSpace {
 
     #[inline]
     fn locate(&mut self, start: usize, end: usize) -> Result<usize, BadAddress> {
+        self.memory.assert_present();
         let is_within = |own: &Range<usize>| own.start <= start && end <= own.end;
         if !(is_within(&MAPPED) || is_within(&LOW) || is_within(&self.memory.rings)) {
             return Err(BadAddress);
@@ -153,22 +154,24 @@ impl CodeRunner for ExecutableSpace {
         true
     }
 
-    fn fork(&mut self, thread: usize, lends_memory: bool) -> PlatformResult<Self> {
-        Ok(ExecutableSpace {
-            memory: self.memory.for_child(lends_memory, ProcessUse::Executable)?,
-            shortcuts: self.shortcuts.clone(),
-            breakpoints: self.breakpoints.clone(),
+    fn fork(&mut self, thread: usize, shares_memory: bool) -> PlatformResult<Self> {
+        let mut child = ExecutableSpace {
+            memory: self.memory.for_child(shares_memory, ProcessUse::Executable)?,
             threads: self.threads[..=thread].to_vec(),
             ..Self::new(self.node.clone(), self.launch.clone(), self.inode)
-        })
+        };
+        if !shares_memory {
+            child.shortcuts = self.shortcuts.clone();
+            child.breakpoints = self.breakpoints.clone();
+        }
+        Ok(child)
     }
 
-    fn take_back(&mut self, child: &mut Self, has_memory: bool) {
-        if has_memory {
-            self.memory = std::mem::take(&mut child.memory);
-            self.shortcuts = std::mem::take(&mut child.shortcuts);
-            self.breakpoints = std::mem::take(&mut child.breakpoints);
-        }
+    fn swap_memory(&mut self, other: &mut Self) {
+        std::mem::swap(&mut self.memory, &mut other.memory);
+        // These describe patches in the memory.
+        std::mem::swap(&mut self.shortcuts, &mut other.shortcuts);
+        std::mem::swap(&mut self.breakpoints, &mut other.breakpoints);
     }
 }
 

@@ -5,7 +5,7 @@ mod stub_resolver;
 pub(crate) mod symbols;
 pub(crate) mod sys_code;
 pub(crate) mod sys_coverage;
-mod sys_fork;
+pub(super) mod sys_fork;
 pub(crate) mod sys_heap;
 pub(crate) mod sys_inspect;
 pub(crate) mod sys_libc;

@@ -42,7 +42,7 @@ impl FunctionSpace {
     }
 
     /// Restores the thread in the parent.
-    pub(super) fn return_thread(&mut self, LentThread { thread, fiber, memory }: LentThread) {
+    pub(in crate::platform) fn return_thread(&mut self, LentThread { thread, fiber, memory }: LentThread) {
         self.memory.enter();
         // SAFETY: everything returns to where it was read, and the child never runs there again.
         unsafe {

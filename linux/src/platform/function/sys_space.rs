@@ -295,10 +295,10 @@ impl CodeRunner for FunctionSpace {
         unsafe { !(*self.countdowns_of(thread)).is_null() }
     }
 
-    fn fork(&mut self, thread: usize, lends_memory: bool) -> PlatformResult<Self> {
+    fn fork(&mut self, thread: usize, shares_memory: bool) -> PlatformResult<Self> {
         Ok(FunctionSpace {
-            borrowed: Some(self.lend_thread(thread, lends_memory)),
-            memory: self.memory.for_child(lends_memory, ProcessUse::Functions)?,
+            borrowed: Some(self.lend_thread(thread, shares_memory)),
+            memory: self.memory.for_child(shares_memory, ProcessUse::Functions)?,
             launch: self.launch.clone(),
             fibers: self.fibers.clone(),
             countdowns: self.countdowns.clone(),
@@ -306,10 +306,7 @@ impl CodeRunner for FunctionSpace {
         })
     }
 
-    fn take_back(&mut self, child: &mut Self, has_memory: bool) {
-        if has_memory {
-            self.memory = std::mem::take(&mut child.memory);
-        }
-        self.return_thread(*child.borrowed.take().expect("the child of a function borrows a thread"));
+    fn swap_memory(&mut self, other: &mut Self) {
+        std::mem::swap(&mut self.memory, &mut other.memory);
     }
 }

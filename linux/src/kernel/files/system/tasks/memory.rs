@@ -20,8 +20,8 @@ pub(super) struct MemorySizes {
 
 impl MemorySizes {
     pub(super) fn of(task: &TaskView<'_>) -> Self {
-        let Some(process) = task.process else { return Self::default() };
-        let regions = || process.mappings.regions();
+        let Some(mappings) = task.mappings() else { return Self::default() };
+        let regions = || mappings.regions();
         MemorySizes {
             total: RESIDENT as usize + regions().map(|region| region.range.len()).sum::<usize>(),
             resident: RESIDENT as usize,
@@ -65,7 +65,9 @@ fn mapping(range: &Range<usize>, access: &str, [offset, device, inode]: [u64; 3]
 
 /// For a function, this adds the heap, the main stack, and the test under a path that backtraces can open.
 pub(super) fn maps(task: &TaskView<'_>) -> String {
-    let Some(NodeProcess { space, mappings, attributes, .. }) = task.process else { return String::new() };
+    let Some((NodeProcess { space, attributes, .. }, mappings)) = task.process.zip(task.mappings()) else {
+        return String::new();
+    };
     let files = task.node.files;
     let own = mappings.regions().map(|region| {
         let letters = [(PROT_READ, "r"), (PROT_WRITE, "w"), (PROT_EXEC, "x")];
@@ -92,8 +94,8 @@ pub(super) fn maps(task: &TaskView<'_>) -> String {
     .concat()
 }
 
-/// Returns the bytes of the arguments and of the variables. Those of a function, and of a parent whose memory a child has
-/// borrowed, are the original ones.
+/// Returns the bytes of the arguments and of the variables. Those of a function, and of a process whose memory is
+/// lent, are the original ones.
 fn strings(process: &mut NodeProcess) -> [Vec<u8>; 2] {
     let [arguments, variables, end] = process.attributes.strings;
     if !process.mappings.is_unmapped(arguments)

@@ -1,13 +1,14 @@
 //! The tasks of a node, as far as `/proc` shows them. Nothing here can change the kernel.
 
-use crate::kernel::Caller;
 use crate::kernel::credentials::ProcessCredentials;
 use crate::kernel::descriptors::{ObjectId, ObjectTable};
 use crate::kernel::files::NodeFiles;
+use crate::kernel::memory::MappingTable;
 use crate::kernel::process::ProcessAttributes;
 use crate::kernel::processes::{NodeProcess, ProcessIds, ProcessTable, SUPERVISOR, ZombieProcess};
 use crate::kernel::terminals::TerminalTable;
 use crate::kernel::threads::{ThreadRecord, ThreadState};
+use crate::kernel::{CallPhase, Caller};
 use seedfast_sim::sorting::SharedSort;
 
 #[derive(Clone, Copy)]
@@ -101,6 +102,13 @@ impl<'a> TaskView<'a> {
         self.process.map(|process| &process.attributes).or(self.zombie.map(|zombie| &zombie.attributes))
     }
 
+    /// Returns the mappings of its process, which after `vfork` may be with a parent or a child.
+    pub(super) fn mappings(&self) -> Option<&'a MappingTable> {
+        let own = self.process?;
+        let holder = self.node.live().find(|other| other.shares_memory_with(own) && !other.space.is_lent());
+        Some(&holder.unwrap_or(own).mappings)
+    }
+
     pub(super) fn limits(&self, resource: u32) -> [u64; 2] {
         self.attributes().unwrap_or(&ProcessAttributes::default()).limits(resource)
     }
@@ -131,7 +139,9 @@ impl<'a> TaskView<'a> {
             _ if self.node.caller.process.caller_id() == Some(self.id) => "R (running)",
             _ if process.attributes.is_stopped => "T (stopped)",
             _ if self.node.processes.is_suspended(process.id()) => "D (disk sleep)",
-            ThreadState::Waiting(_, call) if call.ticket.is_some() => "D (disk sleep)",
+            ThreadState::Waiting(_, call) if call.ticket.is_some() || call.phase == CallPhase::Suspended => {
+                "D (disk sleep)"
+            }
             // A pause stands for work or for a preemption.
             ThreadState::Waiting(_, call) if call.paused.is_none() => "S (sleeping)",
             _ => "R (running)",
