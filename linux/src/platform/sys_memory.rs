@@ -178,10 +178,14 @@ impl AddressSpace {
         }
     }
 
-    /// Reads an aligned word of memory that the kernel has mapped and shares with the program.
+    /// Reads an aligned word of memory that the kernel has mapped and shares with the program. It is 0 in a process that has
+    /// only inherited or received the descriptor of that memory.
     #[inline]
     pub(crate) fn mapped_word(&self, address: usize) -> u32 {
         self.memory().enter();
+        if !self.memory().rings.contains(&address) {
+            return 0;
+        }
         // SAFETY: the kernel keeps this memory mapped, and none of the program's threads is running.
         unsafe { (address as *const u32).read() }
     }

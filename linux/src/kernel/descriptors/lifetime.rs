@@ -98,6 +98,7 @@ impl Kernel {
 
     /// Releases what the current process has open when it ends, or when it executes another program.
     pub(in crate::kernel) fn close_descriptors(&mut self, is_for_exec: bool) {
+        self.abandon_rings();
         let own = &mut self.caller.process.descriptors;
         let (held, rings) = (std::mem::take(&mut own.held), std::mem::take(&mut own.registered_rings));
         held.into_iter().chain(rings.into_values()).for_each(|id| self.release(id));
@@ -123,7 +124,7 @@ impl Kernel {
         let table = &self.objects;
         let deadlines = table.active.iter().filter_map(|id| match &table.objects[*id].as_ref()?.kind {
             ObjectKind::Timer(countdown) => countdown.deadline(&self.caller),
-            ObjectKind::Ring(ring) => ring.next_attempt(),
+            ObjectKind::Ring(ring) => self.ring_deadline(ring),
             _ => None,
         });
         deadlines.min()

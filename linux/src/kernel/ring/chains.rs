@@ -228,8 +228,8 @@ impl Kernel {
     pub(in crate::kernel) fn advance_rings(&mut self) {
         let mut index = 0;
         while let Some(id) = self.objects.active.get(index).copied() {
-            // Other active objects are no rings, and a program that has ended has none left.
-            if self.objects.peek(id).is_some_and(|object| object.creator == self.caller.process.id()) {
+            if self.objects.ring_of(id, self.caller.process.id()).is_some() {
+                // An operation that ends the program leaves no active objects.
                 let _ = self.advance_ring(id);
             }
             index += 1;

@@ -6,6 +6,7 @@
 mod abi;
 mod chains;
 mod operations;
+mod owner;
 mod queues;
 mod register;
 mod resources;
@@ -31,7 +32,8 @@ calls! { |kernel, thread|
     /// The polling thread of `IORING_SETUP_SQPOLL` always needs a wake-up.
     SYS_io_uring_setup(entries: Unsigned, parameters: Address) with [RingSetupFlags] =>
         kernel.ring_setup(thread, entries, parameters);
-    /// An operation has the flags of the corresponding call. It outlasts the thread that submitted it.
+    /// An operation has the flags of the corresponding call. It outlasts the thread that submitted it, but not the process.
+    /// Only one process at a time may have operations in a ring.
     SYS_io_uring_enter(fd: Fd, most: Unsigned, wanted: Unsigned, flags: RingEnterFlags, argument: Address, size: Length)
         with [
             RingOpcode, SubmissionFlags, RingNopFlags, RingSyncFlags, RingTimeoutFlags, RingPollFlags, RingCancelFlags,
@@ -49,6 +51,8 @@ calls! { |kernel, thread|
 #[derive(Default)]
 pub(super) struct RingObject {
     layout: RingLayout,
+    /// The process in which its operations run. See [`owner`].
+    owner: Option<i32>,
     /// The thread that created or enabled the ring, or `None` while that is disabled.
     issuer: Option<usize>,
     chains: Vec<OperationChain>,
@@ -69,10 +73,6 @@ impl RingObject {
     /// Returns the objects to which it holds a reference.
     pub(super) fn objects(&self) -> impl Iterator<Item = ObjectId> {
         self.chains.iter().flat_map(OperationChain::objects).chain(self.resources.objects())
-    }
-
-    pub(super) fn next_attempt(&self) -> Option<u64> {
-        self.chains.iter().filter_map(OperationChain::next_attempt).min()
     }
 
     /// Adds a completion. It is inline if it occurs while its operation is being submitted.
@@ -122,7 +122,8 @@ impl Kernel {
         layout.map(&mut self.caller, &mut parameters)?;
         self.caller.put_value(address, parameters)?;
         let issuer = (!layout.flags.has(IORING_SETUP_R_DISABLED)).then_some(thread);
-        let ring = RingObject { layout, issuer, ..RingObject::default() };
+        let owner = Some(self.caller.process.id());
+        let ring = RingObject { layout, owner, issuer, ..RingObject::default() };
         self.objects.open(&mut self.caller, ObjectKind::Ring(Box::new(ring)), O_CLOEXEC)
     }
 
@@ -137,6 +138,7 @@ impl Kernel {
         let is_first = self.caller.call.begin();
         let ring = self.objects.ring(id)?;
         ring.issuer.ok_or(Errno(EBADFD))?;
+        ring.claim(self.caller.process.id())?;
         let (setup, asks) = (ring.layout.flags, flags.has(IORING_ENTER_GETEVENTS));
         if is_first {
             let is_polled = setup.has(IORING_SETUP_SQPOLL);

@@ -78,17 +78,11 @@ impl Kernel {
 
     /// Whether a round has anything to do in a process. A switch to each would cost a real one, sooner or later.
     fn has_work(&self, process: &NodeProcess) -> bool {
-        let is_own_ring = |id: &usize| {
-            let object = self.objects.peek(*id);
-            object.is_some_and(|object| {
-                object.creator == process.id() && matches!(object.kind, ObjectKind::Ring(_))
-            })
-        };
         self.objects.wakeups.has_woken(process.id())
             || process.signals.has_pending()
             || process.threads.next_attempt().is_some_and(|deadline| deadline <= self.caller.now())
             || process.timers.has_expired(self.caller.now(), process.attributes.processor_time)
-            || self.objects.active.iter().any(is_own_ring)
+            || self.objects.active.iter().any(|id| self.objects.ring_of(*id, process.id()).is_some())
     }
 
     fn advance_processes(&mut self) {
