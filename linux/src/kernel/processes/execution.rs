@@ -167,6 +167,7 @@ impl Kernel {
         };
         self.caller.take_time(EXECUTION_TIME)?;
         // From here on, the call cannot return to the former program.
+        self.abandon_all_mutexes();
         self.release_memory();
         let may_gain = !self.caller.process.attributes.has_no_new_privileges();
         self.caller.credentials_mut().execute(self.files.granted_ids(inode), may_gain);
@@ -184,6 +185,8 @@ impl Kernel {
             self.caller.load_program(program, loader, &start, &mut self.random).or(Err(UNLOADABLE))?;
         *self.caller.process.space.executable().context(thread) = registers;
 
+        let process = &mut *self.caller.process;
+        process.signals.keep_pending_of(process.threads.get(thread).id, process.attributes.ids.own);
         self.caller.process.threads =
             self.caller.process.threads.fork(thread, self.caller.process.attributes.ids.own);
         self.caller

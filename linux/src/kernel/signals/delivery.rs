@@ -9,7 +9,7 @@ use super::{SentSignal, SignalAction, bit};
 use crate::kernel::CallStop::{Ended, Errno, Wait};
 use crate::kernel::descriptors::ObjectTable;
 use crate::kernel::processes::{FIRST_PROCESS, NodeProcess, ProcessEnd};
-use crate::kernel::threads::ThreadState;
+use crate::kernel::threads::{ThreadState, locks_futex};
 use crate::kernel::waits::QueuedThread;
 use crate::kernel::{Awaited, CallPhase, CallResult, Caller, Kernel, SystemCall, pseudo};
 use crate::platform::{INTERRUPTED, RESTART, SignalFrame};
@@ -196,7 +196,8 @@ impl Kernel {
         }
         let may_restart = (self.caller.call.deadline.is_none() || is_on_terminal)
             && !NEVER_RESTARTED.contains(&call.number);
-        if call.number >= pseudo::FIRST || (may_restart && action.flags.has(SA_RESTART)) {
+        let is_always_restarted = call.number >= pseudo::FIRST || locks_futex(call);
+        if is_always_restarted || (may_restart && action.flags.has(SA_RESTART)) {
             return RESTART;
         }
         -i64::from(if self.caller.put_time_left(call).is_ok() { EINTR } else { EFAULT })

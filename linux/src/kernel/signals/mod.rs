@@ -133,8 +133,13 @@ impl SignalTable {
         for action in self.actions.values_mut().filter(|action| action.handler != SIG_IGN) {
             *action = SignalAction::default();
         }
-        self.pending.retain(|sent| sent.thread_id.is_none());
         (self.stacks, self.entering, self.usual_masks) = Default::default();
+    }
+
+    /// Discards the signals for the threads that `execve` ends. Its caller keeps its own, under the id of the process.
+    pub(super) fn keep_pending_of(&mut self, caller: i32, process: i32) {
+        self.pending.retain(|sent| sent.thread_id.is_none_or(|id| id == caller));
+        self.pending.iter_mut().for_each(|sent| sent.thread_id = sent.thread_id.and(Some(process)));
     }
 
     pub(super) fn restore_default(&mut self, signal: i32) {

@@ -5,7 +5,7 @@ use crate::kernel::CallStop::Errno;
 use crate::kernel::arguments::{Address, CallArgument, Dependent, Length, Signed, Unsigned, choices, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::processes::NodeProcess;
-use crate::kernel::{Awaited, CallPhase, CallResult, Kernel};
+use crate::kernel::{Awaited, CallPhase, CallResult, Kernel, SystemCall};
 use crate::platform::PAGE;
 use libc::*;
 
@@ -80,6 +80,12 @@ enum FutexTimeout {
     After(Option<u64>),
     /// A clock and its reading.
     At(i32, u64),
+}
+
+/// Whether a call takes a priority-inheriting futex. It never fails with `EINTR`, which glibc would take for success.
+pub(in crate::kernel) fn locks_futex(call: &SystemCall) -> bool {
+    let operation = (call.arguments[1] & !OPTION_BITS) as i32;
+    call.number == SYS_futex && matches!(operation, FUTEX_LOCK_PI | FUTEX_LOCK_PI2)
 }
 
 impl Kernel {
@@ -301,23 +307,40 @@ impl Kernel {
     /// Marks the robust mutexes that a thread holds at its end, and wakes a waiter of each.
     pub(super) fn abandon_mutexes(&mut self, thread: usize) -> CallResult<()> {
         let head = self.caller.process.threads.get(thread).robust_list;
-        let (mut link, offset) = (self.caller.get_word(head)?, self.caller.get_word(head + 8)?);
+        let [mut link, offset, pending] = self.caller.get::<[usize; 3]>(head)?;
         for _ in 0..ROBUST_ENTRIES {
-            let (entry, inherits_priority) = (link & !1, link & 1 != 0);
-            if entry == head {
+            if link & !1 == head {
                 break;
             }
-            let key = self.futex_key(entry.wrapping_add(offset), false);
-            link = self.caller.get_word(entry)?;
-            match (self.owns_futex(thread, key.address)?, inherits_priority) {
-                (false, _) => {}
-                (true, true) => self.pass_ownership(key, FUTEX_OWNER_DIED)?,
-                (true, false) => {
-                    let value = self.caller.get_u32(key.address)? & FUTEX_WAITERS | FUTEX_OWNER_DIED;
-                    self.caller.put_value(key.address, value)?;
-                    self.wake_first(key, ANY);
-                }
+            let next = self.caller.get_word(link & !1)?;
+            if link & !1 != pending & !1 {
+                self.abandon_mutex(thread, link, offset, false)?;
             }
+            link = next;
+        }
+        // A thread that is killed while it locks or unlocks a mutex may own it without having it in its list.
+        if pending == 0 { Ok(()) } else { self.abandon_mutex(thread, pending, offset, true) }
+    }
+
+    /// The lowest bit of `link` marks a mutex that inherits priorities.
+    fn abandon_mutex(
+        &mut self,
+        thread: usize,
+        link: usize,
+        offset: usize,
+        is_pending: bool,
+    ) -> CallResult<()> {
+        let key = self.futex_key((link & !1).wrapping_add(offset), false);
+        let value = self.caller.get_u32(key.address)?;
+        match (self.owns_futex(thread, key.address)?, link & 1 != 0) {
+            (true, true) => self.pass_ownership(key, FUTEX_OWNER_DIED)?,
+            (true, false) => {
+                self.caller.put_value(key.address, value & FUTEX_WAITERS | FUTEX_OWNER_DIED)?;
+                self.wake_first(key, ANY);
+            }
+            // It has unlocked the mutex without waking a waiter yet, or was itself woken and has not locked it yet.
+            (false, false) if is_pending && value & FUTEX_TID_MASK == 0 => _ = self.wake_first(key, ANY),
+            (false, _) => {}
         }
         Ok(())
     }

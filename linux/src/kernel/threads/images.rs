@@ -59,7 +59,7 @@ impl Kernel {
         self.in_process(process, |kernel| kernel.caller.process.threads.points = points);
     }
 
-    /// Marks the robust mutexes that a process holds at its end. Others may share them.
+    /// Marks the robust mutexes that a process holds at the end of its program. Others may share them.
     pub(in crate::kernel) fn abandon_all_mutexes(&mut self) {
         for thread in Vec::from_iter(self.caller.process.threads.records().map(|(thread, _)| thread)) {
             // Linux too stops silently at an entry that it cannot read.

@@ -13,6 +13,7 @@ mod steps;
 mod table;
 
 pub(super) use between::SwitchAccount;
+pub(super) use futex::locks_futex;
 pub(super) use table::{ThreadRecord, ThreadState, ThreadTable};
 
 use super::CallStop::{Ended, Errno, Refused, Unmodelled, Wait};
