@@ -32,6 +32,7 @@ mod sys_rings;
 mod sys_runner;
 mod sys_signals;
 mod sys_socket_extras;
+mod sys_spawns;
 mod sys_support;
 mod sys_tasks;
 mod sys_tcp;
@@ -72,6 +73,7 @@ fn main() -> std::process::ExitCode {
         sys_process::CASES,
         sys_signals::CASES,
         sys_jobs::CASES,
+        sys_spawns::CASES,
         sys_terminals::CASES,
         sys_tasks::CASES,
         sys_time::CASES,

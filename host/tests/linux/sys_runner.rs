@@ -16,7 +16,7 @@ const NATIVE_JOBS: usize = 6;
 const NATIVE_ATTEMPTS: usize = 3;
 
 /// The cases whose children wait, which that of a function cannot.
-const ONLY_EXECUTABLES: &[&str] = &["children::", "jobs::", "tasks::", "terminals::session_"];
+const ONLY_EXECUTABLES: &[&str] = &["children::", "jobs::", "spawns::", "tasks::", "terminals::session_"];
 
 /// The variable with the index of the case that this executable runs in the model. One job then serves all cases.
 const CASE: &str = "DIFFERENTIAL_CASE";

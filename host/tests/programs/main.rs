@@ -9,6 +9,7 @@ mod files;
 mod first_boot;
 mod healing;
 mod judges;
+mod mixture;
 mod names;
 mod network;
 mod races;

@@ -98,7 +98,7 @@ pub(super) struct OpenObject {
     pub(super) woken: [u64; 2],
     /// Number of descriptors, operations of rings and messages that refer to it.
     pub(super) references: u32,
-    /// The process that opened it. The operations of a ring use its memory.
+    /// The process that opened it.
     pub(super) creator: i32,
     waiters: WaitQueue,
     /// The instances of `epoll` that watch it, once for each watch.

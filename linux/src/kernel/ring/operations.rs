@@ -292,6 +292,11 @@ impl Kernel {
             },
             false,
         );
+        // The queues of another process are in its memory, so it publishes the completion in its own round.
+        if self.objects.ring_of(target, self.caller.process.id()).is_none() {
+            self.objects.wakeups.request_round();
+            return Ok(0);
+        }
         self.post_completions(target).map(|()| 0)
     }
 }
