@@ -33,6 +33,9 @@ pub(crate) struct SuitesArgs {
     /// Use this `seedfast` instead of building one
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
+    /// Pause, slow down and preempt the simulated node, as this seed draws it
+    #[arg(long, value_name = "SEED")]
+    faults: Option<u64>,
 }
 
 /// The tests of one project.
@@ -132,7 +135,7 @@ pub(crate) fn run(args: &SuitesArgs) -> TaskResult {
         let version = groups[0].suite.install()?;
         let mut of_suite = Vec::new();
         for group in groups {
-            let compared = compare(&group.native(&version)?, &group.simulated(&binary)?);
+            let compared = compare(&group.native(&version)?, &group.simulated(&binary, args.faults)?);
             print_counts(&group.path(), &compared);
             of_suite.extend(compared);
         }

@@ -13,6 +13,13 @@ const WATCHDOG: &str = "300s";
 const VERDICTS: [&str; 5] = ["BROKEN", "STUCK", "REFUSED", "NOT THE SAME", "error:"];
 /// Number of words of such a report that are shown.
 const REASON_WORDS: usize = 50;
+const WITHOUT_FAULTS: &str = "faults = []\nfaults_for = \"1s\"\n";
+/// Seeds draw no faults for a client, so rules name it. A pause outlasts short timeouts, but not the tolerance of most tests.
+const WITH_FAULTS: &str = r#"faults = ["preemption"]
+faults_for = "3m"
+rules.pauses = { fault = "pause", on = "tests", every = "100ms", lasts = ["1ms", "30ms"] }
+rules.slowness = { fault = "slowdown", on = "tests", every = "1s", lasts = ["50ms", "300ms"] }
+"#;
 
 /// Returns where the logs and the native outcomes are kept.
 pub(super) fn directory() -> PathBuf {
@@ -78,13 +85,24 @@ impl TestGroup<'_> {
         Ok(outcomes)
     }
 
-    /// Returns the outcomes on one node without faults.
-    pub(super) fn simulated(&self, binary: &Path) -> TaskResult<TestOutcomes> {
+    /// Returns the outcomes on one node, which has faults only if there is a seed for them.
+    pub(super) fn simulated(&self, binary: &Path, fault_seed: Option<u64>) -> TaskResult<TestOutcomes> {
+        let faults = if fault_seed.is_some() { WITH_FAULTS } else { WITHOUT_FAULTS };
+        let seed = fault_seed.unwrap_or(1).to_string();
         self.run_all("simulated", |command, home| {
-            shell::write(&home.join("cluster.toml"), cluster_file(command, home))?;
+            shell::write(&home.join("cluster.toml"), cluster_file(faults, command, home))?;
             shell::copy(binary, &home.join("seedfast"))?;
-            let replay =
-                ["./seedfast", "replay", "cluster.toml", "1", "-v", "--kind", "log", "--watchdog", WATCHDOG];
+            let replay = [
+                "./seedfast",
+                "replay",
+                "cluster.toml",
+                &seed,
+                "-v",
+                "--kind",
+                "log",
+                "--watchdog",
+                WATCHDOG,
+            ];
             let output = shell::output(confined(home)?.args(replay))?;
             Ok(split_replay(&String::from_utf8_lossy(&output.stdout)))
         })
@@ -126,13 +144,13 @@ impl TestGroup<'_> {
 }
 
 /// Returns a cluster of one client, which has the files in `home` and runs a command once, whatever its status.
-fn cluster_file(command: &[String], home: &Path) -> String {
+fn cluster_file(faults: &str, command: &[String], home: &Path) -> String {
     let entries = std::fs::read_dir(home).into_iter().flatten().flatten();
     let mut files = Vec::from_iter(entries.map(|entry| entry.file_name().to_string_lossy().into_owned()));
     files.sort();
     let once = ["sh", "-c", "\"$@\"; echo \"status $?\"", "sh"].map(String::from);
     format!(
-        "faults = []\nfaults_for = \"1s\"\nsettle = \"20m\"\nallow_panics = true\n[client.tests]\nfiles = {}\ncommand = {}\n",
+        "{faults}settle = \"20m\"\nallow_panics = true\n[client.tests]\nfiles = {}\ncommand = {}\n",
         json!(files),
         json!([&once, command].concat())
     )
