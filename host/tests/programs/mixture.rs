@@ -3,9 +3,6 @@
 use super::*;
 use std::process::Command;
 
-/// The seeds of the program. Each also runs on the real kernel, which shows that its checks are right.
-const SEEDS: std::ops::Range<u64> = 0..6;
-
 fn disturbed() -> Cluster {
     let cluster = Cluster::new().faults([FaultFamily::Pauses, FaultFamily::SlowDisks]).with_preemption();
     cluster.warm_up(Duration::from_millis(1)).faults_for(Duration::from_millis(300))
@@ -19,7 +16,8 @@ fn a_correct_program_holds_under_pauses_and_preemption() {
     assert!(
         Command::new("cc").args(["-O1", "-pthread", source, "-o"]).arg(&program).status().unwrap().success()
     );
-    for seed in SEEDS {
+    for seed in 0..6 {
+        // The run on Linux shows that the program's checks are right.
         let native = Command::new(&program).arg(seed.to_string()).current_dir(&directory).output().unwrap();
         assert_eq!(native.stdout, b"done\n", "seed {seed} on Linux: {native:?}");
         let cluster = disturbed()
@@ -53,7 +51,8 @@ fn the_threads_of_a_function_wait_while_others_spawn_children() {
         waiter.join().unwrap();
         println!("done");
     }
-    for seed in SEEDS {
-        assert_eq!(run(&disturbed().programs("server", 1, main), seed).printed(), ["done"], "seed {seed}");
+    let cluster = disturbed().programs("server", 1, main);
+    for seed in 0..20 {
+        assert_eq!(run(&cluster, seed).printed(), ["done"], "seed {seed}");
     }
 }

@@ -291,6 +291,8 @@ impl CodeRunner for FunctionSpace {
     }
 
     fn is_counting(&self, thread: usize) -> bool {
+        // The scheduler asks before it resumes a thread, when the simulator may still be in the process of an executable.
+        self.enter();
         // SAFETY: the variable is in the thread's local storage.
         unsafe { !(*self.countdowns_of(thread)).is_null() }
     }
