@@ -131,7 +131,7 @@ static void *read_fifo(void *path) {
 static void spawn_into_fifo(void) {
     char path[32], *arguments[] = {program, "echo", "f", 0};
     snprintf(path, sizeof path, "fifo-%d", gettid());
-    CHECK(!mkfifo(path, 0600));
+    CHECK(!mkfifo(path, 0600) || errno == EEXIST);
     pthread_t reader = start(read_fifo, path);
     posix_spawn_file_actions_t actions;
     posix_spawn_file_actions_init(&actions);
