@@ -77,15 +77,15 @@ impl CheckArgs {
                 )
             })?,
         };
-        if self.initial_value.is_some() && model.kind() != HistoryKind::Register {
+        if self.initial_value.is_some()
+            && !matches!(model.kind(), HistoryKind::Register | HistoryKind::Transactions)
+        {
             return Err(format!("the model {model} has no initial value: leave out --initial-value"));
         }
         let mut settings = CheckSettings::default();
         settings.initial_value = self.initial_value.clone().unwrap_or_default();
         settings.total_amount = self.total_amount;
         settings.allow_negative_balances = self.allow_negative_balances;
-        // Elle's checker of this name accepts them, and histories that were made for it rely on that.
-        settings.allow_unwritten_values = self.model == Some(ConsistencyModel::RwRegister);
         check_with(history, model, &settings).map_err(|error| error.what)
     }
 }
@@ -164,12 +164,6 @@ impl CheckReport {
         if contradicts_its_times(&self.file.history) {
             warnings.push(
                 "the order of the entries counts as real time, but their `time` contradicts it: sort them",
-            );
-        }
-        if self.analysis.count("garbage-read") > 0 && !self.is_forbidden("garbage-read") {
-            warnings.push(
-                "a read returned a value that no transaction wrote, which rw-register accepts as \
-                Elle does: name an isolation level as the --model to forbid it",
             );
         }
         warnings

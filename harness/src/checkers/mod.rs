@@ -50,7 +50,7 @@ pub struct CheckSettings {
     pub allow_negative_balances: bool,
     /// Whether a transaction may read a value that none wrote. Such reads are then only counted.
     pub allow_unwritten_values: bool,
-    /// What each register holds before its first write. It does not apply to transactions.
+    /// What each register holds before its first write, also in transactions.
     pub initial_value: Datum,
 }
 
@@ -152,6 +152,9 @@ fn why_unchecked(kind: HistoryKind, settings: &CheckSettings, analysis: &Analysi
         }
         Bank if analysis.count("reads") < 2 && settings.total_amount.is_none() => {
             "the only read was compared with nothing: state the total amount, or read more often"
+        }
+        Bank if lacks("changes") => {
+            "no transfer was visible, because all reads had the same balances: check that transfers are committed"
         }
         Mutex | FencedLock if analysis.count("acquired") < 2 => {
             "the lock was acquired at most once: release it, and let several clients compete"

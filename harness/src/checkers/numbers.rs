@@ -72,8 +72,12 @@ pub(super) fn bank(
     analysis.add("writes", object.successes(&["transfer"]).len());
     // The total, and the read that it was taken from.
     let mut expected = settings.total_amount.map(|total| (i128::from(total), None));
+    let transfers = object.calls(&["transfer"]);
+    let first_transfer = transfers.iter().find(|number| !object.get(**number).is_failed());
+    // The latest read with the right total, and its balances in ascending order: they may come in any order.
+    let mut previous: Option<(u32, Vec<&Datum>)> = None;
     for number in object.successes(&["read"]) {
-        let balances: Vec<&Datum> = match &object.get(number).result {
+        let mut balances: Vec<&Datum> = match &object.get(number).result {
             Datum::Map(accounts) => accounts.iter().map(|(_, balance)| balance).collect(),
             Datum::List(balances) => balances.iter().collect(),
             _ => {
@@ -89,7 +93,7 @@ pub(super) fn bank(
         }
         let mut sum = 0;
         let mut lowest = 0;
-        for balance in balances {
+        for balance in &balances {
             let balance = object.integer(number, balance, "a balance")?;
             sum += i128::from(balance);
             lowest = balance.min(lowest);
@@ -114,6 +118,23 @@ pub(super) fn bank(
             object.report(analysis, "negative-value", &[number], &|| {
                 format!("{} has a balance of {lowest}", object.describe(number))
             });
+        } else {
+            let result = &object.get(number).result;
+            balances.sort_unstable();
+            if let Some((earlier, earlier_balances)) = &previous {
+                analysis.add("changes", usize::from(object.get(*earlier).result != *result));
+                let end = object.returned(number).max(object.returned(*earlier));
+                // A history without any transfer may just not record them.
+                let is_explained =
+                    transfers.is_empty() || first_transfer.is_some_and(|first| object.invoked(*first) < end);
+                if *earlier_balances != balances && !is_explained {
+                    object.report(analysis, "unexpected", &[*earlier, number], &|| {
+                        let [earlier, later] = [*earlier, number].map(|read| object.describe(read));
+                        format!("{later} differs from {earlier}, although no transfer can have taken effect")
+                    });
+                }
+            }
+            previous = Some((number, balances));
         }
     }
     Ok(())

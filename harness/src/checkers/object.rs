@@ -178,6 +178,11 @@ impl<'a> Insertions<'a> {
         self.numbers.values[element].brief()
     }
 
+    /// Whether any client has tried to insert the element.
+    pub(super) fn was_invoked(&self, element: usize) -> bool {
+        !self.attempts[element].is_empty() || self.failures.contains_key(&element)
+    }
+
     /// Returns the insertion that was acknowledged first.
     pub(super) fn acknowledged(&self, element: usize) -> Option<u32> {
         let first = self.attempts[element].iter().copied().min_by_key(|number| self.object.returned(*number));

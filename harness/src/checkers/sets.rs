@@ -52,7 +52,8 @@ pub(super) fn check(
     for (element, proof) in proofs.iter().enumerate() {
         let Some(proof) = *proof else { continue };
         let (name, read) = match reads.get(due[element]) {
-            Some(_) if last.lacks(element) => ("lost", last.number),
+            Some(_) if last.lacks(element) && added.acknowledged(element).is_some() => ("lost", last.number),
+            Some(_) if last.lacks(element) => ("vanished", last.number),
             Some(read) if model == ConsistencyModel::LinearizableSet => ("stale", read.number),
             Some(_) => {
                 analysis.add("stale", 1);
@@ -64,12 +65,16 @@ pub(super) fn check(
             }
         };
         object.report(analysis, name, &[proof, read], &|| {
-            format!(
+            let what = format!(
                 "{} lacks {}, although it began after {}",
                 object.describe(read),
                 added.name(element),
                 object.describe(proof)
-            )
+            );
+            match name {
+                "vanished" => what + "; that element was never acknowledged, so the model `set` permits this",
+                _ => what,
+            }
         });
     }
     if model == ConsistencyModel::LinearizableSet && analysis.anomalies.is_empty() {
@@ -87,11 +92,22 @@ fn collect_reads<'a>(
 ) -> Result<Vec<SetRead>, MalformedHistory> {
     let numbers = object.successes(&["read"]);
     let skipped = if model == ConsistencyModel::Set { numbers.len().saturating_sub(1) } else { 0 };
+    // What earlier reads lack does not matter then, but none may invent an element.
+    let mut invented = BTreeSet::new();
+    for &number in &numbers[..skipped] {
+        for value in object.get(number).result.as_list().unwrap_or_default() {
+            let element = added.element(value);
+            if !added.was_invoked(element) && invented.insert(element) {
+                added.check_origin(element, number, analysis);
+            }
+        }
+    }
     let mut reads = Vec::new();
     let mut duplicated = BTreeSet::new();
     for &number in &numbers[skipped..] {
         let mut elements: Vec<usize> =
             object.elements(number)?.iter().map(|value| added.element(value)).collect();
+        elements.retain(|element| !invented.contains(element));
         elements.sort_unstable();
         for copies in elements.chunk_by(usize::eq) {
             if copies.len() <= added.attempts[copies[0]].len().max(1) || !duplicated.insert(copies[0]) {

@@ -84,7 +84,9 @@ const STORIES: &str = r#"
     fenced-lock | acquire > 1; release > info; 1: acquire > 1 | valid
     set | add 1; add 2; add 3 > info; read > [1,4] | unexpected lost
     set | add 1; add 2 > info; read > [2]; read > [1,1] | valid
-    set-full | add 1; add 2 > info; read > [2]; read > [1,1] | duplicated lost
+    set-full | add 1; add 2 > info; read > [2]; read > [1,1] | duplicated vanished
+    set | add 1; read > [1,4]; read > [1] | unexpected
+    set | add 1; add 2 > fail; read > [1,2]; read > [1] | valid
     set-full | add 1; read > []; read > [1] | valid
     set-full | add 1 > fail; read > [1] | unexpected
     set-full | read > []; add 1 | unchecked
@@ -111,6 +113,9 @@ const STORIES: &str = r#"
     bank | read > {"a":5,"b":5}; transfer; read > [10,0] | valid
     bank | read > [5,5]; read > [4,5]; read > [11,-1]; read > [10,null] | wrong-total negative-value nil-balance
     bank | transfer; read > [4,5] | unchecked
+    bank | read > [4,5]; transfer; read > [4,5] | unchecked
+    bank | read > [5,5]; transfer > fail; read > [4,6]; transfer | unexpected
+    bank | &read > [4,6]; read > [5,5]; transfer | valid
     bank | read > [5,5]; transfer > fail | unchecked
     stream | send 1; send 2; poll > [["9-0",1]]; drain "9-0" > [["10-0",2]] | valid
     stream | send 1; send 2; poll > [[0,1]]; drain 0 > [] | lost

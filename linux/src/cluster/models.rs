@@ -35,10 +35,13 @@ impl Cluster {
     /// Sets what each register holds before its first write, for the model that was added last.
     ///
     /// # Panics
-    /// If that is not a model of registers.
+    /// If that is not a model of registers or of transactions.
     #[track_caller]
     pub fn initial_value(mut self, value: impl Into<Datum>) -> Self {
-        let judge = self.models.last_mut().filter(|judge| judge.model.kind() == HistoryKind::Register);
+        let judge = self
+            .models
+            .last_mut()
+            .filter(|judge| matches!(judge.model.kind(), HistoryKind::Register | HistoryKind::Transactions));
         judge.expect("add the model `Linearizable` before its initial value").settings.initial_value =
             value.into();
         self.changed()

@@ -35,6 +35,84 @@ fn a_history_that_was_not_checked_is_no_pass() {
     seedfast(&["check", &counter, "-m", "counter", "--strict"]).exits(2);
 }
 
+/// Returns the log of operations that follow each other, each given as its function, argument and result.
+fn log(operations: &[[&str; 3]]) -> String {
+    let entries =
+        |[f, argument, result]: &[&str; 3]| format!("0 :invoke :{f} {argument}\n0 :ok :{f} {result}\n");
+    operations.iter().map(entries).collect()
+}
+
+#[test]
+fn a_read_of_a_value_that_was_never_written_breaks_every_model() {
+    let scratch = Scratch::new("check-unwritten");
+    let help = seedfast(&["check", "--help"]).exits(0).out;
+    let (models, _) = help.rsplit_once("Models: ").unwrap().1.split_once("\n\n").unwrap();
+    for model in models.split(',').map(str::trim) {
+        // The value 9 stands between two correct reads, because some models look at the last read only.
+        let around = |write, f, [right, wrong]: [&'static str; 2], argument| {
+            log(&[write, [f, argument, right], [f, argument, wrong], [f, argument, right]])
+        };
+        let histories = match model {
+            "linearizable" | "cas-register" | "kv" => {
+                vec![around(["write", "1", "1"], "read", ["1", "9"], "nil")]
+            }
+            "set" | "set-full" | "linearizable-set" => {
+                vec![around(["add", "1", "1"], "read", ["[1]", "[1 9]"], "nil")]
+            }
+            "counter" => vec![around(["add", "1", "1"], "read", ["1", "9"], "nil")],
+            "queue" | "exactly-once-queue" | "fifo-queue" => {
+                vec![log(&[["enqueue", "1", "1"], ["dequeue", "nil", "9"]])]
+            }
+            "stream" => vec![log(&[["send", "1", "1"], ["poll", "nil", "[[0 1] [1 9]]"]])],
+            "bank" => {
+                vec![log(&[["read", "nil", "[5 5]"], ["read", "nil", "[1 9]"], ["transfer", "nil", "nil"]])]
+            }
+            // These have no reads.
+            "mutex" | "fenced-lock" | "unique-ids" => Vec::new(),
+            _ => vec![
+                around(
+                    ["txn", "[[:w :k 1]]", "[[:w :k 1]]"],
+                    "txn",
+                    ["[[:r :k 1]]", "[[:r :k 9]]"],
+                    "[[:r :k nil]]",
+                ),
+                log(&[["txn", "[[:r :k nil]]", "[[:r :k [9]]]"]]),
+            ],
+        };
+        for history in histories {
+            let path = scratch.put("history", history);
+            let report = seedfast(&["check", &path, "--model", model, "--json"]).exits(1).json();
+            let name = report["anomalies"][0]["name"].as_str().unwrap();
+            assert!(["unexpected", "garbage-read", "too-high"].contains(&name), "{model}: {name}");
+        }
+    }
+}
+
+#[test]
+fn the_registers_of_transactions_can_have_an_initial_value() {
+    let scratch = Scratch::new("check-initial");
+    let read = |result| ["txn", "[[:r :k nil]]", result];
+    let write = ["txn", "[[:w :k 1]]", "[[:w :k 1]]"];
+    let check = |operations: &[[&str; 3]], initial| {
+        let path = scratch.put("history", log(operations));
+        seedfast(&["check", &path, "--model", "rw-register", "--initial-value", initial])
+    };
+    let fresh = [read("[[:r :k 0]]"), write, read("[[:r :k 1]]")];
+    check(&fresh, "0").exits(0);
+    check(&fresh, "7").exits(1).prints("garbage-read");
+    check(&fresh, "1").exits(2).notes("1 is the initial state");
+    check(&[write, read("[[:r :k 0]]")], "0").exits(1).prints("G-single-process");
+}
+
+#[test]
+fn an_element_that_was_never_acknowledged_is_not_called_lost() {
+    let scratch = Scratch::new("check-vanished");
+    let reads = log(&[["add", "1", "1"], ["read", "nil", "[1 2]"], ["read", "nil", "[1]"]]);
+    let path = scratch.put("history", format!("1 :invoke :add 2\n1 :info :add 2\n{reads}"));
+    seedfast(&["check", &path]).exits(1).prints("never acknowledged").prints("set-full: 1 vanished");
+    seedfast(&["check", &path, "--model", "set"]).exits(0);
+}
+
 #[test]
 fn a_history_is_exported_as_edn_by_its_extension() {
     let scratch = Scratch::new("check-export");

@@ -99,6 +99,12 @@ impl<'a> KeyAccesses<'a> {
         })
     }
 
+    /// Returns a value of a read that no transaction has written to the key, if there is one.
+    pub(super) fn unwritten_in(&self, read: &KeyAccess<'a>) -> Option<&'a Datum> {
+        let values = if self.is_list { read.elements() } else { std::slice::from_ref(read.value) };
+        values.iter().find(|value| !value.is_null() && !self.by_value.contains_key(value))
+    }
+
     pub(super) fn by_transaction(&self) -> impl Iterator<Item = &[KeyAccess<'a>]> {
         self.accesses.chunk_by(|one, next| one.transaction == next.transaction)
     }
@@ -205,8 +211,11 @@ pub(super) fn steps(operation: &ClientOperation) -> Result<(&Datum, Vec<Transact
     )
 }
 
-/// Returns the keys in the order of their first use.
-pub(super) fn index(history: &ClientHistory) -> Result<Vec<KeyAccesses<'_>>, MalformedHistory> {
+/// Returns the keys in the order of their first use. A read of `initial` becomes one of null.
+pub(super) fn index<'a>(
+    history: &'a ClientHistory,
+    initial: &Datum,
+) -> Result<Vec<KeyAccesses<'a>>, MalformedHistory> {
     let mut numbers = BTreeMap::new();
     let mut keys = Vec::new();
     for (transaction, operation) in (0..).zip(history.operations()) {
@@ -220,9 +229,16 @@ pub(super) fn index(history: &ClientHistory) -> Result<Vec<KeyAccesses<'_>>, Mal
             });
             let key = &mut keys[number];
             let is_write = step.f != StepFunction::Read;
+            let is_initial = !initial.is_null() && step.f != StepFunction::Append && step.value == initial;
+            if is_initial && is_write {
+                return Err(malformed(&format!(
+                    "{initial} is the initial state of {key}: write another value"
+                )));
+            }
+            let value = if is_initial { &Datum::Null } else { step.value };
             let version = is_write.then(|| key.add_write(history, transaction, step));
             let version = version.transpose().map_err(|why| malformed(&why))?;
-            key.accesses.push(KeyAccess { transaction, is_write, value: step.value, version });
+            key.accesses.push(KeyAccess { transaction, is_write, value, version });
         }
     }
     for key in &mut keys {

@@ -1,8 +1,8 @@
 //! Jepsen's test for long forks: every key is written once, so the reads of one group of keys must be totally ordered.
 
-use super::explain;
 use super::keys::KeyAccesses;
-use crate::checkers::{Analysis, ClientHistory, MalformedHistory};
+use super::{UNWRITTEN, explain};
+use crate::checkers::{Analysis, CheckSettings, ClientHistory, MalformedHistory};
 
 /// The keys that a transaction read, and those among them that had a value, both in ascending order.
 #[derive(Default)]
@@ -15,8 +15,21 @@ struct GroupRead {
 pub(super) fn check(
     history: &ClientHistory,
     keys: &[KeyAccesses<'_>],
+    settings: &CheckSettings,
     analysis: &mut Analysis,
 ) -> Result<(), MalformedHistory> {
+    for key in keys.iter().filter(|_| !settings.allow_unwritten_values) {
+        for read in key.accesses.iter().filter(|access| !access.is_write) {
+            let Some(value) = key.unwritten_in(read) else { continue };
+            analysis.report("garbage-read", &[read.transaction], &|| {
+                let legend = explain::legend(history, &[read.transaction]);
+                format!("T1 read {} from {key}, {UNWRITTEN}{legend}", value.brief())
+            });
+        }
+    }
+    if !analysis.anomalies.is_empty() {
+        return Ok(());
+    }
     let transactions = 0..history.operations().len() as u32;
     let mut reads: Vec<_> =
         transactions.map(|transaction| GroupRead { transaction, ..GroupRead::default() }).collect();

@@ -40,6 +40,10 @@ const DIRECT_ANOMALIES: [(&str, CycleClass); 9] = [
     ("lost-update", CycleClass::Single),
 ];
 
+/// What is wrong with the value of a garbage read.
+const UNWRITTEN: &str =
+    "which no transaction wrote there (keys start empty, unless an initial value is stated)";
+
 /// Number of reads from which it is no accident that all of them are empty.
 const MANY_READS: u64 = 20;
 
@@ -91,7 +95,7 @@ pub(super) fn check(
     settings: &CheckSettings,
     analysis: &mut Analysis,
 ) -> Result<(), MalformedHistory> {
-    let mut keys = keys::index(history)?;
+    let mut keys = keys::index(history, &settings.initial_value)?;
     let accesses = || keys.iter().flat_map(|key| &key.accesses);
     analysis.add("reads", accesses().filter(|access| !access.is_write).count());
     analysis.add("writes", accesses().filter(|access| access.is_write).count());
@@ -105,7 +109,7 @@ pub(super) fn check(
             Some("every read was empty: write to the keys, and record what the reads return".into());
     }
     if model == ConsistencyModel::LongFork {
-        return long_fork::check(history, &keys, analysis);
+        return long_fork::check(history, &keys, settings, analysis);
     }
     let mut checker = TransactionChecker {
         history,
@@ -157,9 +161,7 @@ impl TransactionChecker<'_> {
         let read = || format!("T1 read {} from {key}", key.version(version).value.brief());
         match key.version(version).writer {
             None if self.settings.allow_unwritten_values => self.analysis.add("garbage-read", 1),
-            None => self.found("garbage-read", &[reader], &|| {
-                format!("{}, which no transaction wrote there (keys must start empty)", read())
-            }),
+            None => self.found("garbage-read", &[reader], &|| format!("{}, {UNWRITTEN}", read())),
             Some(writer) if self.history.operations()[writer as usize].is_failed() => {
                 self.found("G1a", &[reader, writer], &|| format!("{}, but its writer T2 failed", read()));
             }

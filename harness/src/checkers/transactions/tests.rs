@@ -82,8 +82,8 @@ fn each_anomaly_is_forbidden_from_its_level_on() {
             }
         }
     }
-    assert_eq!(analyse("rx1 ry, rx1 ry1, rx ry1", "long-fork").unwrap().count("long-fork"), 1);
-    assert_eq!(analyse("rx1 ry, rx1 ry1, rx ry", "long-fork").unwrap().violation(), None);
+    assert_eq!(analyse("wx1, wy1, rx1 ry, rx1 ry1, rx ry1", "long-fork").unwrap().count("long-fork"), 1);
+    assert_eq!(analyse("wx1, wy1, rx1 ry, rx1 ry1, rx ry", "long-fork").unwrap().violation(), None);
 }
 
 #[test]

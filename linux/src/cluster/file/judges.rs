@@ -113,10 +113,10 @@ fn add_model(cluster: Cluster, judge: TomlEntry<'_>, model: TomlEntry<'_>) -> Pa
     for field in judge.fields(EXAMPLE, &keys_of("history"))? {
         match field.key {
             "model" | "in" => {}
-            "initial_value" if model.kind() == HistoryKind::Register => {
+            "initial_value" if matches!(model.kind(), HistoryKind::Register | HistoryKind::Transactions) => {
                 settings.initial_value = datum(field)?
             }
-            "initial_value" => return Err(field.needs("the model \"linearizable\"")),
+            "initial_value" => return Err(field.needs("the model \"linearizable\", or one of transactions")),
             _ if model != ConsistencyModel::Bank => return Err(field.needs("the model \"bank\"")),
             "total_amount" => settings.total_amount = Some(field.number(0..=i64::MAX as u64)? as i64),
             _ => settings.allow_negative_balances = field.is_on()?,
