@@ -123,7 +123,8 @@ pub(super) fn counts(name: &str, subject: &SubjectEvidence) -> String {
     });
     let text = Vec::from_iter(parts).join(", ");
     match Vec::from_iter(subject.counts().values())[..] {
-        [drawn, met] if name == FAULTS && *drawn > 0 => format!("{text} ({})", percent(*met, *drawn)),
+        // The share is that of the last count, which is the narrowest.
+        [drawn, .., met] if name == FAULTS && *drawn > 0 => format!("{text} ({})", percent(*met, *drawn)),
         _ => text,
     }
 }

@@ -10,12 +10,13 @@ mod tests;
 mod verdict;
 mod words;
 
-use crate::checkers::{CheckSettings, ConsistencyModel};
+use crate::checkers::{CheckSettings, ConsistencyModel, EntrySource};
 use assemble::AssembledHistory;
 use envelope::Marking;
 use seedfast_boundary::{Instant, NodeId};
 use seedfast_sim::Violation;
 use seedfast_sim::evidence::Evidence;
+use std::ops::Range;
 
 /// The beginning of a plain entry.
 pub const MARKER: &str = "[history] ";
@@ -119,6 +120,17 @@ impl PrintedHistory {
     /// Exports all operations.
     pub fn json_lines(&self) -> String {
         self.assemble(&|_| true).history.json_lines()
+    }
+
+    /// Returns the node and the times of each operation that has completed.
+    #[doc(hidden)]
+    pub fn operation_times(&self) -> Vec<(u16, Range<u64>)> {
+        let history = self.assemble(&|_| true).history;
+        let times = history.operations().iter().filter_map(|operation| match operation.invoked.source {
+            EntrySource::Node(node) => Some((node, operation.invoked.time..operation.completed?.time)),
+            _ => None,
+        });
+        times.collect()
     }
 
     fn selects(&self, judge: &ModelJudge, node: u8) -> bool {

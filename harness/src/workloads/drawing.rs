@@ -33,7 +33,7 @@ pub(super) struct OperationDraws {
     keys: Vec<(u64, u64)>,
     writes_per_key: u64,
     unused_key: u64,
-    last_value: u64,
+    pub(super) last_value: u64,
 }
 
 impl OperationDraws {
@@ -106,9 +106,7 @@ impl OperationDraws {
     fn transfer(&mut self) -> WorkloadRequest {
         let from = self.draw.between(0, ACCOUNTS - 1);
         let to = (from + self.draw.between(1, ACCOUNTS - 1)) % ACCOUNTS;
-        let fields = [("from", from), ("to", to), ("amount", self.draw.between(1, FIRST_BALANCE / 2))];
-        let fields = fields.map(|(name, number)| (name.into(), number.into()));
-        WorkloadRequest::new("transfer", Datum::map(fields.into()))
+        WorkloadRequest::transfer(from, to, self.draw.between(1, FIRST_BALANCE / 2))
     }
 
     fn request(&mut self) -> WorkloadRequest {

@@ -4,9 +4,14 @@
 //! no I/O. `docs/simulating/workloads.md` has the operations of each kind.
 
 mod drawing;
+mod ending;
+mod expected;
 mod request;
 mod source;
+mod writers;
 
+#[doc(hidden)]
+pub use ending::{EndingProgress, WorkloadEnding};
 #[doc(hidden)]
 pub use request::WorkloadRequest;
 #[doc(hidden)]
@@ -110,8 +115,10 @@ pub struct ReadyWorkload {
     pub max_transaction_length: u64,
     /// The time after which an operation without a result is in doubt.
     pub timeout: Duration,
-    /// The time from the end of the faults and operations to the final read.
+    /// The time from the final writes, which follow the faults, to the final read.
     pub final_read_after: Duration,
+    /// Whether a `cas` may expect null, and so create its register.
+    pub cas_from_null: bool,
 }
 
 impl ReadyWorkload {
@@ -135,6 +142,7 @@ impl ReadyWorkload {
             // Many servers and drivers wait for one second, for example before they look for a deadlock.
             timeout: Duration::from_secs(2),
             final_read_after: Duration::from_secs(1),
+            cas_from_null: false,
         }
     }
 
@@ -163,6 +171,11 @@ impl ReadyWorkload {
         ReadyWorkload { final_read_after, ..self }
     }
 
+    /// States that the adapter can perform a `cas` from null, which succeeds only if the register is absent; off by default.
+    pub fn cas_from_null(self, cas_from_null: bool) -> Self {
+        ReadyWorkload { cas_from_null, ..self }
+    }
+
     /// Checks the settings.
     ///
     /// # Errors
@@ -183,6 +196,9 @@ impl ReadyWorkload {
                 return Err(format!("`{name}` needs a whole number from 1 to {most}"));
             }
         }
+        if self.cas_from_null && self.kind != WorkloadKind::CasRegister {
+            return Err("`cas_from_null` needs the kind `cas-register`".to_owned());
+        }
         if self.timeout < Duration::from_millis(1) {
             return Err("`timeout` needs at least 1ms".to_owned());
         }
@@ -193,8 +209,10 @@ impl ReadyWorkload {
     #[doc(hidden)]
     pub fn longest_wait(&self) -> Duration {
         let is_drained = matches!(self.kind, WorkloadKind::Queue | WorkloadKind::Stream);
-        let waits = if is_drained { 1 + source::EMPTY_RESULTS } else { 1 };
-        self.final_read_after.saturating_add(self.timeout).saturating_mul(waits)
+        let waits = if is_drained { 1 + ending::EMPTY_RESULTS } else { 1 };
+        let reads = self.final_read_after.saturating_add(self.timeout).saturating_mul(waits);
+        // A read-only replica may let two writes time out, of which the second has twice the time.
+        reads.saturating_add(self.timeout.saturating_mul(3))
     }
 
     /// Returns what the checker needs beside the history.

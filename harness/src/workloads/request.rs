@@ -49,9 +49,41 @@ fn balances(value: &Datum) -> Option<Datum> {
     }
 }
 
+/// Returns the function, the key and the value of each step of a transaction.
+pub(super) fn steps(transaction: &Datum) -> impl Iterator<Item = &[Datum; 3]> {
+    transaction.as_list().into_iter().flatten().filter_map(|step| step.as_list()?.first_chunk())
+}
+
+pub(super) fn last_offset(records: &[Datum]) -> Option<&Datum> {
+    records.last()?.as_list()?.first()
+}
+
 impl WorkloadRequest {
     pub(super) fn new(f: &'static str, value: Datum) -> Self {
         WorkloadRequest { f, key: None, value }
+    }
+
+    pub(super) fn transfer(from: u64, to: u64, amount: u64) -> Self {
+        let fields = [("from", from), ("to", to), ("amount", amount)];
+        let fields = fields.map(|(name, number)| (name.into(), number.into()));
+        WorkloadRequest::new("transfer", Datum::map(fields.into()))
+    }
+
+    /// Whether a read-only replica would refuse it.
+    pub(super) fn is_write(&self) -> bool {
+        match self.f {
+            "txn" => steps(&self.value).any(|[f, ..]| f.as_text() != Some("r")),
+            f => !matches!(f, "read" | "poll"),
+        }
+    }
+
+    /// Whether a result that the adapter has printed for it has anything that was read from the store.
+    pub fn returns_data(&self, result: &Datum) -> bool {
+        let is_data = |value: &Datum| !value.is_null() && value.as_list() != Some(&[]);
+        match self.f {
+            "txn" => steps(result).any(|[f, _, value]| f.as_text() == Some("r") && is_data(value)),
+            _ => *result != self.value && is_data(result),
+        }
     }
 
     /// Returns the value that a history records for its success, from the value that the adapter printed, if any.

@@ -1,17 +1,15 @@
 //! Deals the operations of a run out to its clients, and fills in the arguments that depend on earlier results.
 
 use super::drawing::{DrawnOperation, OperationDraws};
-use super::{ACCOUNTS, FIRST_BALANCE, ReadyWorkload, WorkloadKind, WorkloadRequest};
-use crate::checkers::Datum;
+use super::expected::ValueProof;
+use super::request::last_offset;
+use super::{ACCOUNTS, FIRST_BALANCE, ReadyWorkload, WorkloadEnding, WorkloadKind, WorkloadRequest};
+use crate::checkers::{CompletionType, Datum};
 use crate::sampler::{Draws, MICRO, MILLI};
 use seedfast_boundary::random::mix;
 use seedfast_sim::Nanos;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
-
-/// The number of empty results in a row that end a queue or a stream. One is no proof: a consumer that has just
-/// subscribed receives nothing at first, and a broker needs time to take back what it had sent to a restarted one.
-pub(super) const EMPTY_RESULTS: u32 = 3;
 
 /// What an idle client does next.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,7 +18,7 @@ pub enum NextOperation {
     Invoke(WorkloadRequest),
     /// It asks again at this time.
     Wait(Nanos),
-    /// Only the final read is left.
+    /// No operation is left.
     Done,
 }
 
@@ -31,6 +29,9 @@ struct SourceSession {
     offset: Datum,
     /// The [`DrawnOperation::hold`] of its latest operation.
     hold: Nanos,
+    /// When it got its latest drawn operation.
+    invoked: Nanos,
+    expects_absent_key: bool,
     /// Whether an operation of any client has been in doubt since its own last success.
     may_be_cut_off: bool,
     /// What it still does with the lock that it holds, each from a time on.
@@ -39,24 +40,18 @@ struct SourceSession {
 
 /// The operations of one run. Times count from the beginning of the workload, and clients from 0.
 pub struct OperationSource {
-    kind: WorkloadKind,
+    workload: ReadyWorkload,
     operations: VecDeque<DrawnOperation>,
     sessions: Vec<SourceSession>,
     /// The value that each register was last seen to have, which a `cas` expects.
     latest: BTreeMap<u64, Datum>,
+    avoids_absent_keys: bool,
     /// The key of the draws that have no place in a sequence.
     salt: u64,
     /// The time within which the clients begin a burst.
     jitter: Nanos,
-    final_reads: VecDeque<WorkloadRequest>,
-    /// The number of empty results in a row in the final read of a queue or a stream.
-    empty_results: u32,
-    /// The records that the final read of a stream has received so far.
-    records: Vec<Datum>,
-    /// The values that committed transactions have written to each key.
-    committed: BTreeMap<Datum, Vec<Datum>>,
-    /// Those that the final read lacks, each after its key.
-    lost: Vec<(Datum, Datum)>,
+    /// What follows the drawn operations.
+    pub ending: WorkloadEnding,
 }
 
 impl OperationSource {
@@ -69,28 +64,28 @@ impl OperationSource {
         window: Nanos,
         kept: Range<usize>,
     ) -> Self {
-        let drawn = OperationDraws::new(workload, window, draws.of("operations"));
-        let operations = drawn.take(kept.end).skip(kept.start).collect();
+        let mut drawn = OperationDraws::new(workload, window, draws.of("operations"));
+        let operations = VecDeque::from_iter(drawn.by_ref().take(kept.end).skip(kept.start));
         let mut draw = draws.of("clients");
+        let salt = draw.between(0, u64::MAX);
+        let requests = operations.iter().map(|operation| &operation.request);
+        let drainer = (salt % clients.max(1) as u64) as usize;
         OperationSource {
-            kind: workload.kind,
-            final_reads: final_reads(workload, &operations),
+            workload,
+            ending: WorkloadEnding::new(workload, requests, drawn.last_value, clients, drainer),
             operations,
             sessions: vec![SourceSession::default(); clients],
             latest: BTreeMap::new(),
-            salt: draw.between(0, u64::MAX),
+            avoids_absent_keys: false,
+            salt,
             jitter: draw.one_of(&[50 * MICRO, 500 * MICRO, 2 * MILLI]),
-            empty_results: 0,
-            records: Vec::new(),
-            committed: BTreeMap::new(),
-            lost: Vec::new(),
         }
     }
 
     /// Returns the operation that prepares the database.
     pub fn setup(&self) -> WorkloadRequest {
-        let balances =
-            (self.kind == WorkloadKind::Bank).then(|| Datum::list([FIRST_BALANCE; ACCOUNTS as usize]));
+        let balances = (self.workload.kind == WorkloadKind::Bank)
+            .then(|| Datum::list([FIRST_BALANCE; ACCOUNTS as usize]));
         WorkloadRequest::new("setup", balances.into())
     }
 
@@ -110,10 +105,19 @@ impl OperationSource {
             return NextOperation::Wait(due);
         };
         session.hold = hold;
+        session.invoked = now;
+        session.expects_absent_key = false;
         match (request.f, request.key.and_then(|key| self.latest.get(&key))) {
             ("cas", Some(expected)) => request.value = Datum::list([expected.clone(), request.value]),
-            // Few databases compare with an absent value in the same way as with a present one.
-            ("cas", None) => request.f = "write",
+            ("cas", None) => match mix(self.salt ^ request.value.as_int().unwrap_or_default() as u64) % 4 {
+                0 | 1 if !self.avoids_absent_keys => {
+                    // It has to fail. The expected value is not 0, because adapters may read an absent key as that.
+                    request.value = Datum::list([self.ending.unused_value(), request.value]);
+                    session.expects_absent_key = true;
+                }
+                _ if self.workload.cas_from_null => request.value = Datum::list([Datum::Null, request.value]),
+                _ => request.f = "write",
+            },
             // Each `dequeue` in doubt excuses a lost element, so those of an outage would hide what it has taken.
             ("dequeue", _) if session.may_be_cut_off => request.f = "enqueue",
             ("dequeue", _) => request.value = Datum::Null,
@@ -127,14 +131,15 @@ impl OperationSource {
     pub fn succeeded(&mut self, client: usize, now: Nanos, request: &WorkloadRequest, result: &Datum) {
         let session = &mut self.sessions[client];
         session.may_be_cut_off = false;
+        if request.is_write() {
+            self.ending.writers.accepted(client, session.invoked, now);
+        }
+        self.ending.observe(request, result, ValueProof::Acknowledged);
         match (request.f, request.key, result) {
             (_, Some(key), Datum::Int(_)) => _ = self.latest.insert(key, result.clone()),
             ("cas", Some(key), Datum::List(values)) => _ = self.latest.insert(key, values[1].clone()),
-            ("poll", ..) => session.offset = last_offset(result).unwrap_or(&request.value).clone(),
-            ("txn", ..) => {
-                for [_, key, value] in steps(result).filter(|[f, ..]| f.as_text() != Some("r")) {
-                    self.committed.entry(key.clone()).or_default().push(value.clone());
-                }
+            ("poll", _, Datum::List(records)) => {
+                session.offset = last_offset(records).unwrap_or(&request.value).clone()
             }
             ("acquire", ..) => {
                 let due = now + session.hold;
@@ -145,10 +150,24 @@ impl OperationSource {
         }
     }
 
-    /// Notes that an operation is in doubt.
-    pub fn doubted(&mut self) {
-        self.empty_results = 0;
-        self.sessions.iter_mut().for_each(|session| session.may_be_cut_off = true);
+    /// Takes an operation that has failed or is in doubt.
+    pub fn failed(&mut self, client: usize, request: &WorkloadRequest, outcome: CompletionType) {
+        if request.is_write() {
+            self.ending.writers.refused(client);
+        }
+        if outcome == CompletionType::Info {
+            self.sessions.iter_mut().for_each(|session| session.may_be_cut_off = true);
+        }
+    }
+
+    /// Whether the latest operation of a client is a `cas` of a register that was never seen to have a value.
+    pub fn expects_absent_key(&self, client: usize) -> bool {
+        self.sessions[client].expects_absent_key
+    }
+
+    /// Replaces each further such `cas` with a `write`.
+    pub fn avoid_absent_keys(&mut self) {
+        self.avoids_absent_keys = true;
     }
 
     /// Notes that a client has lost its state, and with it any lock.
@@ -159,126 +178,5 @@ impl OperationSource {
     /// Discards the operations that no client has invoked yet, and returns their number.
     pub fn discard_rest(&mut self) -> u64 {
         std::mem::take(&mut self.operations).len() as u64
-    }
-
-    /// Returns the client that makes the final read.
-    pub fn final_reader(&self) -> usize {
-        (self.salt % self.sessions.len() as u64) as usize
-    }
-
-    /// Returns the next operation of the final read, which stays the same until it has succeeded.
-    pub fn final_read(&self) -> Option<&WorkloadRequest> {
-        self.final_reads.front()
-    }
-
-    /// Takes the result of that operation. At the end of a queue or a stream, it returns a `drain` and its result for the
-    /// history. An adapter gets no `drain`, because one in doubt would excuse the loss of every element.
-    pub fn final_read_succeeded(&mut self, result: &Datum) -> Option<(WorkloadRequest, Datum)> {
-        let empty_results = std::mem::take(&mut self.empty_results) + 1;
-        match (self.kind, last_offset(result)) {
-            (WorkloadKind::Queue, _) if !result.is_null() => {}
-            (WorkloadKind::Stream, Some(offset)) => {
-                self.final_reads[0].value = offset.clone();
-                self.records.extend_from_slice(result.as_list()?);
-            }
-            (WorkloadKind::Queue | WorkloadKind::Stream, _) if empty_results < EMPTY_RESULTS => {
-                self.empty_results = empty_results;
-            }
-            (WorkloadKind::Queue | WorkloadKind::Stream, _) => {
-                self.final_reads.clear();
-                return Some((
-                    WorkloadRequest::new("drain", Datum::Null),
-                    Datum::list(self.records.drain(..)),
-                ));
-            }
-            (WorkloadKind::ListAppend | WorkloadKind::RwRegister, _) => {
-                for [_, key, read] in steps(result) {
-                    let is_lost =
-                        |value: &Datum| read.as_list().map_or(read.is_null(), |list| !list.contains(value));
-                    let lost = self.committed.remove(key).into_iter().flatten().filter(is_lost);
-                    self.lost.extend(lost.map(|value| (key.clone(), value)));
-                }
-                self.final_reads.pop_front();
-            }
-            _ => _ = self.final_reads.pop_front(),
-        }
-        None
-    }
-
-    /// Whether another empty result would end the final read, so that its client should wait before it asks.
-    pub fn is_nearly_drained(&self) -> bool {
-        self.empty_results + 1 == EMPTY_RESULTS
-    }
-
-    /// Describes the committed writes that the final read lacks. An isolation level without real time permits that, since it
-    /// may order the final read before them.
-    pub fn lost_writes(&self) -> Option<String> {
-        let (key, value) = self.lost.first()?;
-        Some(format!(
-            "the final read of key {key} lacks {value}, which a committed transaction wrote ({} lost in all)",
-            self.lost.len()
-        ))
-    }
-}
-
-/// Returns the function, the key and the value of each step of a transaction.
-fn steps(transaction: &Datum) -> impl Iterator<Item = &[Datum; 3]> {
-    transaction.as_list().into_iter().flatten().filter_map(|step| step.as_list()?.first_chunk())
-}
-
-fn last_offset(records: &Datum) -> Option<&Datum> {
-    records.as_list()?.last()?.as_list()?.first()
-}
-
-/// Returns the operations that read all that these have touched. For a lock or identifiers, they only show recovery.
-fn final_reads(workload: ReadyWorkload, operations: &VecDeque<DrawnOperation>) -> VecDeque<WorkloadRequest> {
-    let requests = operations.iter().map(|operation| &operation.request);
-    let f = match workload.kind {
-        WorkloadKind::Register | WorkloadKind::CasRegister => {
-            let keys = BTreeSet::from_iter(requests.map(|request| request.key));
-            return keys
-                .into_iter()
-                .map(|key| WorkloadRequest { f: "read", key, value: Datum::Null })
-                .collect();
-        }
-        WorkloadKind::ListAppend | WorkloadKind::RwRegister => {
-            let keys = BTreeSet::from_iter(
-                requests.flat_map(|request| steps(&request.value)).map(|[_, key, _]| key),
-            );
-            let reads = Vec::from_iter(
-                keys.into_iter().map(|key| Datum::list(["r".into(), key.clone(), Datum::Null])),
-            );
-            let transactions = reads.chunks(workload.max_transaction_length as usize);
-            return transactions
-                .map(|steps| WorkloadRequest::new("txn", Datum::List(steps.into())))
-                .collect();
-        }
-        WorkloadKind::Set | WorkloadKind::Counter | WorkloadKind::Bank => "read",
-        WorkloadKind::Queue => "dequeue",
-        WorkloadKind::UniqueIds => "generate",
-        WorkloadKind::FencedLock => "acquire",
-        WorkloadKind::Stream => "poll",
-    };
-    [WorkloadRequest::new(f, Datum::Null)].into()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{Datum, Draws, MILLI, OperationSource, ReadyWorkload, WorkloadKind};
-
-    #[test]
-    fn only_three_empty_results_in_a_row_end_the_final_read() {
-        for (kind, empty, full) in
-            [(WorkloadKind::Queue, "null", "7"), (WorkloadKind::Stream, "[]", "[[1,7]]")]
-        {
-            let mut source =
-                OperationSource::new(ReadyWorkload::new(kind), &Draws::new("", 0), 1, MILLI, 0..1);
-            let [empty, full]: [Datum; 2] = [empty, full].map(|text| text.parse().unwrap());
-            for result in [&empty, &empty, &full, &empty, &empty] {
-                assert_eq!(source.final_read_succeeded(result), None);
-            }
-            assert!(source.is_nearly_drained());
-            assert!(source.final_read_succeeded(&empty).is_some());
-        }
     }
 }

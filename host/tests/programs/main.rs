@@ -3,6 +3,7 @@
 mod boots;
 mod crashes;
 mod draws;
+mod endings;
 mod executables;
 mod explore;
 mod files;
@@ -15,6 +16,7 @@ mod network;
 mod races;
 mod refusals;
 mod reports;
+mod requests;
 mod sys_bypass;
 mod sys_clocks;
 mod sys_descriptors;

@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 use std::io::{Read, Write, stdin};
 use std::net::{Shutdown, TcpListener, TcpStream};
 
-const OK: &str = r#"{"type":"ok","value":null}"#;
+pub(crate) const OK: &str = r#"{"type":"ok","value":null}"#;
 
 /// Performs an operation on lists, of which a register is the last element. Returns `None` if it fails.
-fn perform(
+pub(crate) fn perform(
     lists: &mut BTreeMap<u64, Vec<i64>>,
     kind: &str,
     f: &str,
@@ -70,7 +70,7 @@ fn database(kind: &str, period: usize) {
 }
 
 /// It has no timeout, and ends after any error.
-fn adapter() -> std::io::Result<()> {
+pub(crate) fn adapter() -> std::io::Result<()> {
     for line in stdin().lines() {
         let mut database = TcpStream::connect("db:1")?;
         database.write_all(line?.as_bytes())?;
@@ -115,8 +115,8 @@ fn every_kind_finds_a_loss_of_data() {
     for (name, kind) in WorkloadKind::NAMED {
         let cluster = with_database(name, *kind, 25);
         let mut broken = (0..6).filter_map(|seed| run(&cluster, seed).broken);
-        // Registers that are empty in the end are serializable.
-        let expected = if *name == "rw-register" { "durability" } else { kind.models()[0].name() };
+        // Registers that are empty in the end are serializable, but they lack the final writes.
+        let expected = if *name == "rw-register" { "final read" } else { kind.models()[0].name() };
         assert!(broken.any(|broken| broken.invariant == expected), "{name}");
     }
 }
@@ -133,7 +133,8 @@ fn a_plan_keeps_a_part_of_the_operations_of_its_seed() {
         Vec::from_iter(ran.printed().iter().filter_map(|line| Some(line.split_once("invoke")?.1.to_owned())))
     };
     let all = operations(1, 60, 60);
-    assert_eq!(operations(1, 40, 10), [&all[30..40], &all[60..]].concat());
+    assert_eq!(operations(1, 40, 10)[..10], all[30..40]);
+    assert_eq!(operations(1, 40, 10).len() + 50, all.len());
     assert_ne!(operations(2, 60, 60), all);
 }
 
@@ -141,7 +142,7 @@ fn a_plan_keeps_a_part_of_the_operations_of_its_seed() {
 fn an_adapter_that_hangs_or_ends_continues_as_a_new_process() {
     for answer in [|_: &str| sleep(100_000), |_: &str| std::process::exit(0)] {
         let ran = run(&answering(answer), 1);
-        assert!(ran.failure().starts_with("final read: user-0: "), "{}", ran.failure());
+        assert!(ran.failure().starts_with("final write: user-0: "), "{}", ran.failure());
         assert!(ran.lines.concat().contains(r#""process":9,"type":"info""#));
     }
 }
@@ -174,8 +175,14 @@ fn only_a_doubtful_adapter_has_warnings() {
         Vec::from_iter(outcome.evidence.warnings().map(|warning| warning.kind)).join(" ")
     };
     assert_eq!(warnings(with_database("set", WorkloadKind::Set, usize::MAX)), "");
-    let found = warnings(answering(|line| {
-        println!("{line}\n{}", if line.contains("write") { r#"{"type":"fail"}"# } else { OK });
-    }));
-    assert!(found.contains("no-successful-write stray-output"), "{found}");
+    let chatty = || {
+        for line in stdin().lines().map_while(Result::ok) {
+            let token = std::time::UNIX_EPOCH.elapsed().unwrap().as_micros() as u64;
+            let outcome = if line.contains("release") { "fail" } else { "ok" };
+            println!("{line}\n{}", json!({ "type": outcome, "value": token }));
+        }
+    };
+    let found =
+        warnings(calm().clients("user", 1, chatty).workload(ReadyWorkload::new(WorkloadKind::FencedLock)));
+    assert!(found.contains("no-successful-release stray-output"), "{found}");
 }

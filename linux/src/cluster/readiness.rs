@@ -2,6 +2,7 @@
 
 use crate::cluster::boot::BOOT_SEED;
 use crate::cluster::test_templates::OPENING;
+use crate::cluster::workloads::NO_REPLY;
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::operator::composer::NO_SETUP;
 use crate::kernel::{NOTICE, NodeSetup, ProgramRole, ReadySign, RunReadiness};
@@ -162,8 +163,12 @@ impl Cluster {
         if program.is_some_and(|(program, _)| self.workloads.contains_key(program.name)) {
             // Every attempt prints the same, and the sentence has what the notices report.
             let attempt = lines.rsplit(|line| line.starts_with(NOTICE)).find(|lines| !lines.is_empty());
+            let blame = match broken.violation.invariant.as_str() {
+                NO_REPLY => "a server does not reply",
+                _ => "an adapter does not work",
+            };
             return Err(format!(
-                "an adapter does not work, even without faults; {what}{}",
+                "{blame}, even without faults; {what}{}",
                 attempt.map(last).unwrap_or_default()
             ));
         }

@@ -213,7 +213,10 @@ impl Scene for ProgramScene {
     fn begin_fault(&mut self, at: Instant) -> bool {
         let is_quiet = at.as_nanos() < self.steering.quiet.until && !self.state.is_healed.get();
         self.state.supervision.strikes.is_quiet.set(is_quiet);
-        self.healing.has_faults |= !is_quiet;
+        if !is_quiet {
+            self.healing.has_faults = true;
+            self.watch.fault_begins(at.as_nanos(), &self.kernels);
+        }
         !is_quiet
     }
 
@@ -278,6 +281,9 @@ impl Scene for ProgramScene {
             leave_nodes();
             observer(seen)?;
         }
+        if self.adapters.iter().any(|adapter| adapter.excuses(seen)) {
+            return Ok(());
+        }
         if seen.kind == ObservationKind::LOG {
             if !self.steering.line(seen, &self.state) {
                 return Ok(());
@@ -326,7 +332,7 @@ impl Scene for ProgramScene {
         let locks = self.judge_locks();
         self.watch.find_unflushed(&self.kernels);
         self.lines.history.judge()?;
-        self.adapters.iter().try_for_each(|adapter| adapter.judge_durability())?;
+        self.adapters.iter().try_for_each(|adapter| adapter.judge_durability(&self.state.names))?;
         let had_time = self.had_time();
         if had_time {
             operators::judge_test(&self.state, TestKind::Eventually)?;
@@ -349,8 +355,9 @@ impl Scene for ProgramScene {
     }
 
     fn effects(&self) -> BTreeMap<&'static str, u64> {
-        let kills = self.state.supervision.strikes.kills.get();
-        BTreeMap::from_iter((kills > 0).then_some(("crash", kills)))
+        let board = &self.state.supervision.strikes;
+        let counts = [("crash", board.kills.get()), ("power-loss", board.power_losses.get())];
+        counts.into_iter().filter(|(_, count)| *count > 0).collect()
     }
 
     fn evidence(&self, _at: Instant, evidence: &mut Evidence) {
@@ -360,9 +367,11 @@ impl Scene for ProgramScene {
         self.watch.complete(
             &self.kernels,
             &self.state.names,
+            &self.lines.history,
             &|evidence| self.steering.evidence(&self.state, evidence),
             evidence,
         );
+        self.adapters.iter().for_each(|adapter| adapter.remove_excused_warnings(evidence));
     }
 
     fn history(&self) -> String {

@@ -3,6 +3,7 @@
 use super::Kernel;
 use seedfast_boundary::ObservationKind;
 use std::fmt;
+use std::ops::RangeInclusive;
 
 /// The end of the notice about a program that has finished.
 pub(crate) const WORKLOAD_END: &str = "at the end of its workload";
@@ -45,6 +46,18 @@ impl DrivenProgram<'_> {
     /// Whether the program has not read all that was sent to it, also if it has ended since.
     pub(crate) fn has_unread_input(&self) -> bool {
         self.0.console.input.as_ref().is_some_and(|input| !input.is_empty())
+    }
+
+    /// Whether a thread waits for the next line.
+    pub(crate) fn awaits_input(&self) -> bool {
+        self.0.console.input.as_ref().is_some_and(|input| input.is_awaited(&self.0.objects))
+    }
+
+    /// Returns a host that has not replied to a request which was sent within these times, even if the program has
+    /// stopped waiting.
+    pub(crate) fn silent_peer(&self, sent: RangeInclusive<u64>) -> Option<String> {
+        let request = self.0.network.unanswered_requests().find(|request| sent.contains(&request.since))?;
+        self.0.cluster.names.get(usize::from(request.peer)).cloned()
     }
 
     /// Lets the program start once the servers are ready. The driver's next step is just before its first instruction.

@@ -198,6 +198,11 @@ impl Kernel {
         &self.network.usage
     }
 
+    /// Whether a program waits for the reply to a request.
+    pub(crate) fn has_request_in_flight(&self) -> bool {
+        self.supervisor.is_running && self.network.unanswered_requests().any(|request| !request.is_abandoned)
+    }
+
     /// Returns for how long the program has not used the network, in nanoseconds; 0 if it never has.
     pub(crate) fn time_since_network_use(&self) -> u64 {
         self.network.usage.last_at.map_or(0, |last| self.caller.world_time.saturating_sub(last))

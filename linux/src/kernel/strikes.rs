@@ -2,6 +2,7 @@
 
 use super::Kernel;
 use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_sim::Loss;
 use seedfast_sim::strike::{FileFault, PlannedStrike, StrikeEffect};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -25,6 +26,8 @@ pub(crate) struct StrikeBoard {
     pub(crate) uncounted: RefCell<Vec<String>>,
     /// The number of programs that strikes have killed, which the world does not see as crashes.
     pub(crate) kills: Cell<u64>,
+    /// The number of power losses within calls, which the world does not see either.
+    pub(crate) power_losses: Cell<u64>,
     /// The nodes that have crashed within a call, and those whose disks have failed an operation.
     pub(crate) crashed_in_calls: Cell<PeerSet>,
     pub(crate) failed_disks: Cell<PeerSet>,
@@ -68,6 +71,13 @@ impl Kernel {
             }
             _ => {}
         }
+    }
+
+    pub(super) fn note_crash_in_call(&self, loss: Loss) {
+        let board = &self.cluster.supervision.strikes;
+        board.crashed_in_calls.update(|all| all.with(NodeId(self.setup.node)));
+        let counter = if loss == Loss::Power { &board.power_losses } else { &board.kills };
+        counter.update(|count| count + 1);
     }
 
     pub(super) fn note_failed_disk(&self) {

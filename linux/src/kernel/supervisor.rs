@@ -6,7 +6,6 @@ use super::settings::crashes::{AimedCrash, LAST_POINT};
 use super::{CallResult, Kernel, ProgramRole, SystemCall, pseudo};
 
 use crate::platform::PANICKED;
-use seedfast_boundary::NodeId;
 use seedfast_sim::strike::PlannedStrike;
 use seedfast_sim::{Formatted, Loss, Violation};
 
@@ -225,7 +224,7 @@ impl Kernel {
     }
 
     pub(super) fn crash_in_call(&mut self, loss: Loss) -> CallStop {
-        self.cluster.supervision.strikes.crashed_in_calls.update(|all| all.with(NodeId(self.setup.node)));
+        self.note_crash_in_call(loss);
         let stop = if loss == Loss::Power { self.power_off() } else { self.kill("SIGKILL") };
         // Clients expect the servers to be up after the warm-up.
         if self.caller.now() < self.supervisor.warm_up_ends {

@@ -1,19 +1,20 @@
 //! What a run shows about its programs and its faults, beside what the judges examined (`docs/simulating/evidence.md`).
 
+mod faults;
 mod output;
 mod program;
 mod runners;
 
-use crate::cluster::plan::nanos;
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::{Kernel, NOTICE, ProgramRole};
 use crate::platform::in_kernel;
+use faults::FaultTimes;
 use program::ProgramWatch;
 use seedfast_campaign::duration::human;
+use seedfast_harness::printed::PrintedHistory;
 use seedfast_harness::warnings::{FAULTS, WarningPolicy, idle_faults};
 use seedfast_sim::evidence::{Doubt, Evidence};
-use seedfast_sim::strike::PlannedStrike;
-use seedfast_sim::{Fault, Nanos, Schedule, Seen, Violation};
+use seedfast_sim::{Nanos, Schedule, Seen, Violation};
 use std::cell::RefCell;
 use std::process::Termination;
 use std::rc::Rc;
@@ -74,35 +75,6 @@ impl Cluster {
     }
 }
 
-/// When the faults of a run strike.
-struct FaultTimes {
-    /// The times of the faults that were drawn for an instant.
-    drawn: Vec<Nanos>,
-    /// The time of the first fault of any kind.
-    first: Nanos,
-    /// The length of the time in which faults strike.
-    window: Nanos,
-}
-
-impl FaultTimes {
-    fn new(cluster: &Cluster, schedule: &Schedule) -> Self {
-        let warm_up = nanos(cluster.times.warm_up);
-        let faults = schedule.faults.iter().filter(|timed| timed.fault != Fault::Heal);
-        // What begins exactly with the clients is the environment of the whole run. Commands accompany crashes, or are
-        // the deviations of an exploration.
-        let drawn = faults.clone().filter(|timed| {
-            timed.at > warm_up
-                && (!matches!(timed.fault, Fault::Control { .. })
-                    || PlannedStrike::of(&timed.fault).is_some())
-        });
-        FaultTimes {
-            drawn: drawn.map(|timed| timed.at).collect(),
-            first: faults.map(|timed| timed.at).min().unwrap_or(Nanos::MAX),
-            window: nanos(cluster.times.faults),
-        }
-    }
-}
-
 /// Follows the programs of one run.
 pub(crate) struct ClusterWatch {
     nodes: Vec<ProgramWatch>,
@@ -139,6 +111,14 @@ impl ClusterWatch {
     /// Continues a boot with the faults of a seed.
     pub(crate) fn adopt(&mut self, of_seed: ClusterWatch) {
         self.faults = of_seed.faults;
+    }
+
+    /// Notes the clients that wait for a reply when a fault begins.
+    pub(crate) fn fault_begins(&mut self, at: Nanos, kernels: &[Rc<RefCell<Kernel>>]) {
+        let nodes = self.nodes.iter().zip(kernels).zip(0..);
+        let waiting =
+            nodes.filter(|((node, kernel), _)| node.is_client() && kernel.borrow().has_request_in_flight());
+        self.faults.begin(at, waiting.map(|(_, number)| number).collect());
     }
 
     /// Follows a line of a program or of its kernel.
@@ -194,11 +174,13 @@ impl ClusterWatch {
         &self,
         kernels: &[Rc<RefCell<Kernel>>],
         hosts: &[String],
+        history: &PrintedHistory,
         add_rules: &dyn Fn(&mut Evidence),
         evidence: &mut Evidence,
     ) {
         if !self.has_outer {
             self.report(kernels, hosts, evidence);
+            self.report_faults(history, evidence);
         }
         add_rules(evidence);
         self.policy.apply(evidence);
@@ -225,10 +207,9 @@ impl ClusterWatch {
                 Doubt::new("none sent anything to a server", "add a client or a test that uses the servers")
             });
         }
-        self.report_faults(evidence);
     }
 
-    fn report_faults(&self, evidence: &mut Evidence) {
+    fn report_faults(&self, history: &PrintedHistory, evidence: &mut Evidence) {
         let FaultTimes { drawn, window, .. } = &self.faults;
         let subject = evidence.of(FAULTS).count("drawn", drawn.len() as u64);
         if let Some(doubt) = &self.idle_faults {
@@ -242,6 +223,7 @@ impl ClusterWatch {
         }
         let met = drawn.iter().filter(|at| work.clone().any(|work| work.contains(at)));
         subject.count("met a client at work", met.count() as u64);
+        subject.count("met a request in flight", self.faults.met_requests(history));
         // The time decides and not that share, which a few seeds with a stalled client would dominate.
         let is_short = longest < window / SHORTEST_WORK;
         subject.weigh("short-clients", 2 * u64::from(is_short), u64::from(!is_short), || {

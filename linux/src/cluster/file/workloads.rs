@@ -51,6 +51,7 @@ fn set(workload: ReadyWorkload, entry: TomlEntry<'_>) -> ParseResult<ReadyWorklo
         }
         "timeout" => workload.timeout(entry.duration()?),
         "final_read_after" => workload.final_read_after(entry.duration()?),
+        "cas_from_null" => workload.cas_from_null(entry.is_on()?),
         _ => workload,
     };
     workload.check().map_err(|why| entry.mistake(why))?;

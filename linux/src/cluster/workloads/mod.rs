@@ -1,10 +1,12 @@
 //! Ready workloads: clients that are only adapters, whose operations the seed draws (`docs/simulating/workloads.md`).
 
 mod adapter;
+mod driver;
+mod ending;
 mod output;
 mod run;
 
-pub(crate) use adapter::AdapterDriver;
+pub(crate) use driver::{AdapterDriver, NO_REPLY};
 
 use crate::cluster::plan::{instances_key, nanos};
 use crate::cluster::{Cluster, ProgramSpec};
@@ -91,6 +93,8 @@ impl Cluster {
                 ),
                 clients,
                 prepared: 0,
+                idle: 0,
+                written: 0,
                 finished: 0,
                 warm_up: nanos(self.times.warm_up),
                 cutoff: window + self.settle_time().saturating_sub(nanos(self.workload_wait())) / 4,

@@ -1,7 +1,9 @@
 //! The results that an adapter prints.
 
+use super::driver::{ADAPTER, WRONG_ANSWER};
 use seedfast_harness::checkers::{CompletionType, Datum};
 use seedfast_harness::workloads::{WorkloadKind, WorkloadRequest};
+use seedfast_sim::Violation;
 
 /// How an operation has ended.
 pub(super) struct AdapterResult {
@@ -20,21 +22,63 @@ pub(super) fn parse(line: &str) -> Option<Datum> {
         .filter(|object: &Datum| object.get("type").is_some())
 }
 
+fn mistake(printed: &Datum, request: &WorkloadRequest, rule: &str) -> Violation {
+    let what = format!("printed {} for {{{request}}}, but {rule}", printed.brief());
+    Violation { invariant: ADAPTER.into(), what }
+}
+
+/// Blames the store or the adapter for a value that does not fit its operation.
+fn wrong_value(printed: &Datum, request: &WorkloadRequest, wanted: &str, knows_form: bool) -> Violation {
+    let rule = format!(r#""value" has to be {wanted}"#);
+    let Some(value) = printed.get("value") else { return mistake(printed, request, &rule) };
+    // An adapter that takes the offset for the first one to return gets its first `poll` right.
+    let repeats_offset = request.f == "poll"
+        && value.as_list().and_then(|records| records.first()?.as_list()?.first()) == Some(&request.value);
+    // Nor do earlier successes show how it reports a refusal.
+    let is_refusal = *value == Datum::Bool(false) || (request.f == "acquire" && value.is_null());
+    if is_refusal || repeats_offset {
+        return mistake(printed, request, &rule);
+    }
+    if knows_form {
+        let what = format!(
+            "the store answered {{{request}}} with {}, which is no result of that operation, although earlier ones \
+             had the right form; it may be the result of another request",
+            value.brief()
+        );
+        return Violation { invariant: WRONG_ANSWER.into(), what };
+    }
+    // These are usual mistakes of a conversion.
+    if matches!(value, Datum::Text(_) | Datum::Bool(_)) {
+        return mistake(printed, request, &rule);
+    }
+    let doubt = "if the adapter only passes on what it receives, the store has answered wrongly";
+    mistake(printed, request, &format!("{rule}; {doubt}"))
+}
+
 impl AdapterResult {
-    /// Returns the result that an adapter has printed, or the sentence about its mistake.
-    pub(super) fn of(printed: &Datum, request: &WorkloadRequest, kind: WorkloadKind) -> Result<Self, String> {
-        let mistake = |rule: &str| format!("printed {} for {{{request}}}, but {rule}", printed.brief());
+    /// Returns the result that an adapter has printed. `knows_form` says whether it has returned data in the right form
+    /// for this function before.
+    pub(super) fn of(
+        printed: &Datum,
+        request: &WorkloadRequest,
+        kind: WorkloadKind,
+        knows_form: bool,
+    ) -> Result<Self, Violation> {
         let name = printed.get("type").and_then(Datum::as_text);
         let outcome = [CompletionType::Ok, CompletionType::Fail, CompletionType::Info]
             .into_iter()
             .find(|outcome| Some(outcome.name()) == name)
             .ok_or_else(|| {
-                mistake(r#""type" has to be "ok", "fail" (it had no effect) or "info" (it may have one)"#)
+                mistake(
+                    printed,
+                    request,
+                    r#""type" has to be "ok", "fail" (it had no effect) or "info" (it may have one)"#,
+                )
             })?;
         let value = match outcome {
             CompletionType::Ok => request
                 .result(kind, printed.get("value"))
-                .map_err(|wanted| mistake(&format!(r#""value" has to be {wanted}"#)))?,
+                .map_err(|wanted| wrong_value(printed, request, wanted, knows_form))?,
             _ => request.value.clone(),
         };
         let error = printed.get("error").filter(|error| !error.is_null());

@@ -3,7 +3,7 @@
 use seedfast_harness::workloads::{OperationSource, ReadyWorkload};
 use seedfast_sim::Nanos;
 use seedfast_sim::evidence::{Doubt, Evidence};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) struct WorkloadRun {
     pub(super) name: &'static str,
@@ -12,7 +12,11 @@ pub(super) struct WorkloadRun {
     pub(super) clients: usize,
     /// Number of adapters whose `setup` has succeeded.
     pub(super) prepared: usize,
-    /// Number of adapters that have ended for good.
+    /// Number of adapters that are past their drawn operations.
+    pub(super) idle: usize,
+    /// Number of adapters that are past their final write.
+    pub(super) written: usize,
+    /// Number of adapters that are past their final read.
     pub(super) finished: usize,
     pub(super) warm_up: Nanos,
 
@@ -28,18 +32,27 @@ pub(super) struct WorkloadTally {
     pub(super) invoked: u64,
     pub(super) discarded: u64,
     pub(super) timeouts: u64,
-    /// Number of operations of the final read that have succeeded.
-    pub(super) final_reads: u64,
+    /// The functions for which an adapter has returned data in the right form.
+    pub(super) well_formed: BTreeSet<&'static str>,
+    /// Number of adapters that have ended at a `cas` of an absent key.
+    pub(super) ends_at_absent_keys: u64,
     /// The first line of a standard output that was no result.
     pub(super) stray_line: Option<String>,
 }
 
 impl WorkloadRun {
+    pub(super) fn subject(&self) -> String {
+        format!("workload {}", self.name)
+    }
+
     pub(super) fn evidence(&self, evidence: &mut Evidence) {
         let tally = &self.tally;
-        let subject = evidence.of(&format!("workload {}", self.name));
+        let subject = evidence.of(&self.subject());
         subject.count("operations", tally.invoked).count("timeouts", tally.timeouts);
-        subject.count("complete final reads", self.source.final_read().is_none().into());
+        subject.count("complete final reads", (self.finished == self.clients).into());
+        if tally.ends_at_absent_keys > 0 {
+            subject.count("ends at a cas of an absent key", tally.ends_at_absent_keys);
+        }
         subject.weigh("operations-discarded", tally.discarded, tally.invoked, || {
             Doubt::new(
                 "most operations were not invoked in time",

@@ -111,6 +111,15 @@ impl InputPipe {
         self.0.borrow().pages.is_empty()
     }
 
+    /// Whether a thread waits for input.
+    pub(in crate::kernel) fn is_awaited(&self, objects: &ObjectTable) -> bool {
+        let pipe = self.0.borrow();
+        pipe.readers
+            .ends
+            .iter()
+            .any(|end| objects.peek(*end).is_some_and(|object| !object.waiters.is_empty()))
+    }
+
     /// Writes at most a page to the empty pipe.
     pub(in crate::kernel) fn write(&self, objects: &mut ObjectTable, bytes: Vec<u8>) {
         let mut pipe = self.0.borrow_mut();

@@ -294,6 +294,9 @@ impl SocketCall<'_> {
         if pipe.unacknowledged() < unacknowledged || !pipe.awaits_ack() {
             connection.stalled_since = pipe.awaits_ack().then_some(now);
         }
+        if pipe.opening != before.0 || pipe.ended || pipe.received() != received {
+            self.network.usage.requests.end(slot);
+        }
         let events = when(phase(pipe) != before, READABLE | WRITABLE)
             | when(pipe.received() != received, READABLE)
             | when(!was_writable && connection.is_writable(&socket.options), WRITABLE);

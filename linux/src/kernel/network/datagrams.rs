@@ -156,6 +156,7 @@ impl SocketCall<'_> {
         let is_to_all = is_group(to) && route.interface == NetworkInterface::Ethernet;
         self.network.usage.last_at = Some(self.caller.now());
         self.network.usage.has_contact |= route.node != own || is_to_all;
+        self.network.note_request(slot, route.node, self.caller.now());
         let skips_own = is_to_all
             && to.is_multicast()
             && self.network.sockets[slot].options.setting(SOL_IP, IP_MULTICAST_LOOP) == 0;
@@ -221,6 +222,7 @@ impl SocketCall<'_> {
 
     pub(super) fn queue_datagram(&mut self, slot: SocketSlot, datagram: Datagram) {
         let (time, socket) = (self.caller.wall_clock(), &mut self.network.sockets[slot]);
+        self.network.usage.requests.end(slot);
         let queues = &mut socket.datagrams;
         let is_full =
             queues.charged > 0 && queues.charged + datagram.charge() > socket.options.receive_buffer;

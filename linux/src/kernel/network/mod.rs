@@ -14,6 +14,7 @@ mod names;
 mod options;
 mod ports;
 mod queries;
+mod requests;
 mod tapped;
 mod tcp;
 mod udp;
@@ -148,6 +149,7 @@ pub(crate) struct NetworkUse {
     pub(crate) has_listened: bool,
     /// When they last connected, sent a request or received anything, by the node's monotonic clock.
     pub(crate) last_at: Option<u64>,
+    requests: requests::SocketRequests,
     /// Only a diagnostic replay has one.
     pub(super) tap: Option<Box<TrafficTap>>,
 }
@@ -203,6 +205,7 @@ impl NetworkStack {
         self.release_port(slot);
         let socket = &mut self.sockets[slot];
         (socket.connection, socket.datagrams) = (None, DatagramQueues::default());
+        self.usage.requests.end(slot);
         self.free_slots.push(slot);
     }
 
@@ -352,6 +355,7 @@ impl SocketCall<'_> {
         }
         self.network.activity = activity::ConnectionActivity::default();
         self.network.sockets.clear();
+        self.network.usage.requests = Default::default();
         self.network.free_slots.clear();
         self.network.ports.held.clear();
         self.network.links.loopback.clear();

@@ -122,6 +122,7 @@ impl SocketCall<'_> {
         (socket.peer, socket.options.error) = (Some(to), None);
         let pipe = Pipe::open(stream, to.port(), socket.options.receive_buffer as u64);
         let key = ConnectionKey { peer: RemoteEnd::Node(route.node), stream, is_opener: true };
+        self.network.note_request(slot, route.node, self.caller.now());
         self.begin_connection(slot, key, pipe, ConnectionOwner::Program);
         self.deliver_loopback();
         Ok(())
@@ -214,11 +215,15 @@ impl SocketCall<'_> {
         let count = self.caller.gather(message.buffers, room)?;
         self.network.tap_stream(slot, TrafficKind::Sent, &self.caller.scratch);
         let connection = self.network.sockets[slot].open_connection().ok_or(Errno(EPIPE))?;
-        if connection.key.is_opener {
+        let key = connection.key;
+        if key.is_opener {
             connection.http.written(&self.caller.scratch);
             self.network.usage.last_at = Some(self.caller.now());
         }
         connection.pipe.write(&mut self.caller.scratch);
+        if key.is_opener {
+            self.network.note_request(slot, key.host(), self.caller.now());
+        }
         self.flush(slot);
         self.deliver_loopback();
         self.complete_send(slot, message.flags, count)

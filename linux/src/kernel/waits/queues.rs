@@ -18,6 +18,10 @@ pub(in crate::kernel) struct QueuedThread {
 pub(in crate::kernel) struct WaitQueue(Vec<QueuedThread>);
 
 impl WaitQueue {
+    pub(in crate::kernel) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     #[inline]
     pub(in crate::kernel) fn join(&mut self, waiter: QueuedThread) {
         if let Err(index) = self.0.binary_search(&waiter) {

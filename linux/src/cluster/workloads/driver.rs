@@ -1,0 +1,143 @@
+//! Connects the driver of one adapter to its kernel, and to the judges of the run.
+
+use super::adapter::{AdapterOutput, AdapterPhase, AdapterState, AdapterStep, POLL};
+use super::ending::never_succeeded;
+use super::output;
+use super::run::WorkloadRun;
+use crate::kernel::{DrivenProgram, NOTICE, ProgramDriver, VIOLATION};
+use seedfast_sim::evidence::Evidence;
+use seedfast_sim::{Seen, Violation};
+use std::cell::RefCell;
+use std::rc::Rc;
+
+/// The invariant that an adapter breaks by a mistake of its own.
+pub(super) const ADAPTER: &str = "adapter";
+/// The invariants that a store breaks.
+pub(crate) const NO_REPLY: &str = "no reply";
+pub(super) const WRONG_ANSWER: &str = "wrong answer";
+const FINAL_WRITE: &str = "final write";
+pub(super) const FINAL_READ: &str = "final read";
+
+/// The driver of one instance of an adapter.
+pub(crate) struct AdapterDriver {
+    pub(crate) node: usize,
+    run: Rc<RefCell<WorkloadRun>>,
+    state: RefCell<AdapterState>,
+    /// It is apart from the state, because a program that is stopped within a step prints its incomplete line.
+    output: RefCell<AdapterOutput>,
+}
+
+impl AdapterDriver {
+    pub(super) fn new(node: usize, client: usize, run: Rc<RefCell<WorkloadRun>>) -> Self {
+        let state = AdapterState { client, process: client, ..AdapterState::default() };
+        AdapterDriver { node, run, state: state.into(), output: RefCell::default() }
+    }
+
+    /// Whether it acts for the whole workload.
+    fn is_first(&self) -> bool {
+        self.state.borrow().client == 0
+    }
+
+    /// Continues a boot, in which no operation is due, with the operations of a seed.
+    pub(crate) fn adopt(&self, of_seed: &AdapterDriver) {
+        if self.is_first() {
+            std::mem::swap(&mut self.run.borrow_mut().source, &mut of_seed.run.borrow_mut().source);
+        }
+    }
+
+    pub(crate) fn evidence(&self, evidence: &mut Evidence) {
+        if self.is_first() {
+            self.run.borrow().evidence(evidence);
+        }
+    }
+
+    /// Whether an observation reports that the adapter has ended at a `cas` of an absent key. That is not held against it,
+    /// because an adapter that was written for 0.1.3 could rely on the key's existence.
+    pub(crate) fn excuses(&self, seen: Seen<'_>) -> bool {
+        if usize::from(seen.node.0) != self.node || !self.state.borrow().has_ended_at_absent_key {
+            return false;
+        }
+        match seen.kind {
+            VIOLATION => seen.bytes.starts_with(b"crash\n") || seen.bytes.starts_with(b"panic\n"),
+            _ => seen.bytes.strip_prefix(NOTICE.as_bytes()).is_some_and(|text| text.starts_with(b"exited ")),
+        }
+    }
+
+    /// Removes the warning about an exception that [`Self::excuses`] covers.
+    pub(crate) fn remove_excused_warnings(&self, evidence: &mut Evidence) {
+        let run = self.run.borrow();
+        if self.is_first() && run.tally.ends_at_absent_keys > 0 {
+            evidence.allow(|subject, kind| kind == "exception" && subject == run.subject());
+        }
+    }
+
+    pub(crate) fn judge_durability(&self, names: &[String]) -> Result<(), Violation> {
+        let client = self.state.borrow().client;
+        let Some(loss) = self.run.borrow().source.ending.lost_writes(client) else { return Ok(()) };
+        Err(Violation { invariant: "durability".into(), what: format!("{}: {loss}", names[self.node]) })
+    }
+
+    /// Judges a run whose time is up: it fails if the setup, the final write or the final read has been attempted in vain.
+    pub(crate) fn judge_overdue(&self, names: &[String]) -> Result<(), Violation> {
+        const TOO_SHORT: &str = "the run ended first, so raise `settle`";
+        let state = self.state.borrow();
+        let what = match (&state.last_failure, &state.sent) {
+            (Some(failure), _) => failure.clone(),
+            (None, Some(_)) if state.phase == AdapterPhase::Setup => TOO_SHORT.to_owned(),
+            (None, Some(sent)) => never_succeeded(&sent.request, TOO_SHORT),
+            (None, None) => return Ok(()),
+        };
+        let (invariant, what) = match state.phase {
+            AdapterPhase::Setup => (
+                if state.has_silent_peer { NO_REPLY } else { ADAPTER },
+                format!("the operation `setup` never succeeded: {what}"),
+            ),
+            AdapterPhase::FinalWrite if self.run.borrow().source.ending.has_final_write() => {
+                (FINAL_WRITE, format!("{what}; the final write of another adapter succeeded"))
+            }
+            AdapterPhase::FinalWrite => {
+                (FINAL_WRITE, format!("{what}; no adapter completed its final write"))
+            }
+            AdapterPhase::FinalRead => (FINAL_READ, what),
+            _ => return Ok(()),
+        };
+        Err(Violation { invariant: invariant.into(), what: format!("{}: {what}", names[self.node]) })
+    }
+}
+
+impl ProgramDriver for AdapterDriver {
+    fn take_line(&self, line: &[u8]) -> bool {
+        let line = String::from_utf8_lossy(line.trim_ascii());
+        let mut output = self.output.borrow_mut();
+        let Some(result) = output::parse(&line) else {
+            if !line.is_empty() {
+                output.stray_line = Some(line.chars().take(200).collect());
+            }
+            return false;
+        };
+        output.results.push(result);
+        output.results.truncate(2);
+        true
+    }
+
+    fn step(&self, program: &mut DrivenProgram<'_>) -> Option<u64> {
+        let state = &mut *self.state.borrow_mut();
+        let run = &mut *self.run.borrow_mut();
+        let now = program.now();
+        let begins = *state.begins.get_or_insert_with(|| {
+            // A server without a sign of readiness gets a moment to listen.
+            state.idle_until = now + POLL;
+            now + run.warm_up
+        });
+        if run.tally.stray_line.is_none() {
+            run.tally.stray_line.clone_from(&self.output.borrow().stray_line);
+        }
+        let mut step = AdapterStep { state, run, output: &self.output, program, now, begins };
+        if let Err(violation) = step.receive() {
+            step.program.violate(&violation.invariant, &violation.what);
+            step.state.phase = AdapterPhase::Finished;
+            return None;
+        }
+        step.await_result().or_else(|| step.advance())
+    }
+}
