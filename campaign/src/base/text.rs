@@ -44,10 +44,10 @@ impl Console<'_> {
     /// Prints JSON as the results, escaped in a way that keeps its value.
     #[doc(hidden)]
     pub fn print_json(&mut self, json: &str) -> Result<(), UserError> {
-        if secrets::exist()
+        if secrets::is_active()
             && let Ok(mut data) = serde_json::from_str(json)
+            && secrets::mask_json(&mut data)
         {
-            secrets::mask_json(&mut data);
             return self.print_verbatim(&inert::json(&format!("{data}\n")));
         }
         self.print_verbatim(&inert::json(json))

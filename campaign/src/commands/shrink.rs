@@ -34,6 +34,7 @@ pub(crate) fn shrink(
     }
     if let Some(bundle) = &case.bundle {
         target::warn(case.scenario, bundle, console);
+        target::warn_of_stand_ins(case.scenario, console);
     }
     let means = ShrinkResources {
         jobs: options.jobs.map_or_else(processors, usize::from),

@@ -37,7 +37,9 @@ const FORMAT_WITH_REFUSALS: &str = "seedfast campaign, format 2";
 /// The format that adds `inputs`, and `explored`, with which all seeds in the file are numbers of schedules.
 const FORMAT_WITH_INPUTS: &str = "seedfast campaign, format 3";
 /// The format that adds `evidence`, and whose failures have bundles of format 5.
-const NEWEST_FORMAT: &str = "seedfast campaign, format 4";
+const FORMAT_WITH_EVIDENCE: &str = "seedfast campaign, format 4";
+/// The format whose failures have bundles of format 6.
+const NEWEST_FORMAT: &str = "seedfast campaign, format 5";
 /// Minimum time between two saves.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// A save takes at most one part in this number of the campaign's time.
@@ -135,8 +137,10 @@ impl SavedCampaign {
             .flat_map(|signature| signature.examples.iter().chain([&signature.quickest]));
         let of_failures = Vec::from_iter(failures.filter_map(|failure| failure.bundle.inputs.as_ref()));
         let has_evidence = self.sums.tallies.iter().any(|tally| !tally.evidence.is_empty());
-        let format = if has_evidence || of_failures.iter().any(|inputs| inputs.machine.is_some()) {
+        let format = if of_failures.iter().any(|inputs| !inputs.unread.is_empty()) {
             NEWEST_FORMAT
+        } else if has_evidence || of_failures.iter().any(|inputs| inputs.machine.is_some()) {
+            FORMAT_WITH_EVIDENCE
         } else if !self.inputs.is_empty() || !of_failures.is_empty() || self.explored.is_some() {
             FORMAT_WITH_INPUTS
         } else if !self.refusals.is_empty() {
@@ -179,11 +183,12 @@ impl SavedCampaign {
         let wrong = |why: String| UserError::new(format!("{name} cannot be read: {why}"));
         let head: Head = serde_json::from_str(&text)
             .map_err(|_| wrong("it is not the file of a campaign; name another directory".to_owned()))?;
-        if ![FORMAT, FORMAT_WITH_REFUSALS, FORMAT_WITH_INPUTS, NEWEST_FORMAT].contains(&head.format.as_str())
+        if ![FORMAT, FORMAT_WITH_REFUSALS, FORMAT_WITH_INPUTS, FORMAT_WITH_EVIDENCE, NEWEST_FORMAT]
+            .contains(&head.format.as_str())
         {
             let format = head.format;
             return Err(wrong(format!(
-                "it is `{format}`, this build reads `{FORMAT}` and formats 2 to 4; use the build that wrote it"
+                "it is `{format}`, this build reads `{FORMAT}` and formats 2 to 5; use the build that wrote it"
             )));
         }
         let kept: SavedCampaign = serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;

@@ -220,6 +220,8 @@ fn first(
         if failure.repeats && wanted.is(&failure) {
             failure.bundle =
                 failure.bundle.with_events(&replayed).with_machine(item.scenario, reads.as_ref());
+        } else if !failure.repeats {
+            failure.bundle = failure.bundle.with_machine(item.scenario, reads.as_ref());
         }
         (ran.failure, ran.mismatch, ran.is_rechecked) = (Some(failure), mismatch, true);
         bytes = bytes.or(Some(replayed));

@@ -24,6 +24,8 @@ pub struct MachineReads {
     pub listings: BTreeSet<String>,
     /// The names that it looked up, including those that do not exist.
     pub entries: BTreeSet<String>,
+    /// The copies on its nodes that it read, by the paths of their originals in the cluster file.
+    pub sources: BTreeSet<String>,
 }
 
 /// The address of an executor, and a seed.
@@ -50,9 +52,15 @@ pub fn wants_reads() -> bool {
     WANTS_READS.get()
 }
 
-/// Reports what the run has read.
-pub fn report_reads(reads: MachineReads) {
-    READS.set(Some(reads));
+/// Adds what a run has read.
+pub fn report_reads(mut reads: MachineReads) {
+    READS.with_borrow_mut(|all| {
+        let all = all.get_or_insert_default();
+        all.contents.append(&mut reads.contents);
+        all.listings.append(&mut reads.listings);
+        all.entries.append(&mut reads.entries);
+        all.sources.append(&mut reads.sources);
+    });
 }
 
 /// Sets the time at which the runs of this thread become [overdue](is_overdue).

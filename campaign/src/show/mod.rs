@@ -120,9 +120,7 @@ impl Drawing {
     /// Returns the page, with the result of `why` if there is one.
     pub(crate) fn page(&self, why: Option<&Value>) -> String {
         let mut data = self.data(why);
-        if secrets::exist() {
-            secrets::mask_json(&mut data);
-        }
+        secrets::mask_json(&mut data);
         page::page(&secrets::mask(&self.title), &data)
     }
 

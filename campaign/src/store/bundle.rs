@@ -13,6 +13,7 @@ use crate::base::user_error::UserError;
 use crate::run::executor::MachineReads;
 use crate::store::machine::MachineRecord;
 use crate::store::recorded::RecordedEvents;
+use crate::store::scenario_files;
 use seedfast_sim::deviation::Deviation;
 use seedfast_sim::strike::PlannedStrike;
 use seedfast_sim::{Outcome, Plan, Scenario};
@@ -34,7 +35,9 @@ pub const FORMAT_WITH_RATE: i64 = 3;
 const FORMAT_WITH_INPUTS: i64 = 4;
 /// The format of a bundle whose inputs include the processor and all that the run read of the machine, or whose plan
 /// has a strike.
-pub const NEWEST_FORMAT: i64 = 5;
+const FORMAT_WITH_MACHINE: i64 = 5;
+/// The format of a bundle whose inputs have the lengths of files that the run did not read.
+pub const NEWEST_FORMAT: i64 = 6;
 
 /// Everything that is saved about a failing seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -141,7 +144,7 @@ impl Bundle {
         let has_strikes = plan.schedule.faults.iter().any(|timed| PlannedStrike::of(&timed.fault).is_some());
         Ok(Bundle {
             format: if has_strikes {
-                NEWEST_FORMAT
+                FORMAT_WITH_MACHINE
             } else if deviates {
                 FORMAT_WITH_INPUTS
             } else {
@@ -174,26 +177,31 @@ impl Bundle {
         match ScenarioInputs::of(scenario) {
             None => self,
             Some(inputs) if !(inputs.answers.is_empty() && inputs.images.is_empty()) => {
-                Bundle { format: NEWEST_FORMAT, inputs: Some(inputs), ..self }
+                Bundle { format: FORMAT_WITH_MACHINE, inputs: Some(inputs), ..self }
             }
             inputs => Bundle { format: self.format.max(FORMAT_WITH_INPUTS), inputs, ..self },
         }
     }
 
-    /// Adds what a run of programs has read of this machine.
+    /// Adds what a run of programs has read of this machine, and of the files of its scenario.
     pub(crate) fn with_machine(mut self, scenario: &dyn Scenario, reads: Option<&MachineReads>) -> Self {
         if let (Some(executor), Some(reads)) = (scenario.executor(), reads) {
-            self.inputs.get_or_insert_default().machine = Some(MachineRecord::of(executor, reads));
-            self.format = NEWEST_FORMAT;
+            let inputs = self.inputs.get_or_insert_default();
+            if let Some(source) = scenario_files::read_for(scenario) {
+                let code = std::mem::take(&mut inputs.code);
+                *inputs = ScenarioInputs { code, ..source.inputs(Some(&reads.sources)) };
+            }
+            inputs.machine = Some(MachineRecord::of(executor, reads));
+            self.format = if inputs.unread.is_empty() { FORMAT_WITH_MACHINE } else { NEWEST_FORMAT };
         }
         self
     }
 
     /// Adds the events from the trace of the run, so that a later build can report the first one that differs.
     pub fn with_events(self, trace: &[u8]) -> Self {
-        // Messages and writes can contain a secret in any encoding.
-        let events =
-            if secrets::exist() { RecordedEvents::redacted(trace) } else { RecordedEvents::of(trace) };
+        // Messages and writes can contain, in any encoding, whatever a program has read of a project.
+        let is_of_project = scenario_files::stem(&self.scenario).is_some();
+        let events = if is_of_project { RecordedEvents::redacted(trace) } else { RecordedEvents::of(trace) };
         Bundle { events, ..self }
     }
 
@@ -319,7 +327,7 @@ impl Bundle {
 
 /// Returns how the names of the files of one run begin.
 pub(crate) fn file_stem(scenario: &str, seed: u64) -> String {
-    let scenario = crate::store::scenario_files::stem(scenario).unwrap_or(scenario);
+    let scenario = scenario_files::stem(scenario).unwrap_or(scenario);
     format!("{}-{seed}", scenario.replace(|c: char| !c.is_alphanumeric() && c != '-', "_"))
 }
 
@@ -435,7 +443,7 @@ mod tests {
             ("<html>".to_owned(), "line 1"),
             (String::new(), "is not a valid bundle"),
             ("a = 1".to_owned(), "is not a valid bundle"),
-            (text.replace("format = 2", "format = 9"), "format 9, this build reads formats 1 to 5"),
+            (text.replace("format = 2", "format = 9"), "format 9, this build reads formats 1 to 6"),
             (text.replace("seed = 1", "sede = 1"), "sede"),
             (text.replace("\"heal\"", "\"hail\""), "hail"),
             (text[..text.len() / 2].to_owned(), "it"),

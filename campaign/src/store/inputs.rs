@@ -31,7 +31,13 @@ pub struct ScenarioInputs {
     /// What the parser found beside the sources, such as the matches of a pattern.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) answers: BTreeMap<String, Vec<String>>,
-    /// The contents of the sources, as far as they are short texts.
+    /// The lengths of the sources that nodes have and the run did not read, so that a replay can do without them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) unread: BTreeMap<String, u64>,
+    /// Those of the unread sources that nodes may execute.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) unread_executables: BTreeSet<String>,
+    /// The contents of the sources, as far as they are short texts that may be shared.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) texts: BTreeMap<String, String>,
     /// The processor, and all that the run read of the machine.
@@ -42,7 +48,8 @@ pub struct ScenarioInputs {
 impl ScenarioInputs {
     /// Returns the inputs of a scenario, as far as its runs in this process have shown them; `None` if it has none.
     pub(crate) fn of(scenario: &dyn Scenario) -> Option<Self> {
-        let mut inputs = scenario_files::read_for(scenario).unwrap_or_default();
+        let mut inputs =
+            scenario_files::read_for(scenario).map(|source| source.inputs(None)).unwrap_or_default();
         inputs.add_code(scenario, scenario.executor()?.code_files());
         (inputs != Self::default()).then_some(inputs)
     }
@@ -53,6 +60,14 @@ impl ScenarioInputs {
             Some((path, hash))
         };
         self.code.extend(paths.into_iter().filter_map(hashed));
+    }
+
+    /// Returns the text of a source. It may be stored under another spelling of its path, as the cluster file is.
+    pub(crate) fn text_of(&self, path: &str) -> Option<&String> {
+        self.texts.get(path).or_else(|| {
+            let (wanted, length) = (self.sources.get(path)?, *self.unread.get(path)?);
+            self.texts.values().find(|text| text.len() as u64 == length && hash(text.as_bytes()) == *wanted)
+        })
     }
 
     /// Returns the hashes of all files.
@@ -84,9 +99,14 @@ pub(crate) fn differences(there: &FileHashes, here: &FileHashes) -> Vec<String> 
     let paths: BTreeSet<&String> = there.keys().chain(here.keys()).collect_set();
     let describe = |path: &String| {
         let [there, here] = [there, here].map(|side| side.get(path).map_or("absent", String::as_str));
-        (there != here).then(|| format!("{path} {there:.12} there, {here:.12} here"))
+        (!is_same_hash(there, here)).then(|| format!("{path} {there:.12} there, {here:.12} here"))
     };
     paths.into_iter().filter_map(describe).collect()
+}
+
+/// Compares two hashes, of which one may be shortened because its file is private on that side.
+pub(crate) fn is_same_hash(one: &str, other: &str) -> bool {
+    (one == "absent") == (other == "absent") && (one.starts_with(other) || other.starts_with(one))
 }
 
 pub(crate) fn hash(bytes: &[u8]) -> String {

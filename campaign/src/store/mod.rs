@@ -3,8 +3,10 @@
 pub mod bundle;
 pub(crate) mod inputs;
 pub(crate) mod machine;
+mod privacy;
 pub(crate) mod rate;
 pub mod recorded;
 pub mod scenario_files;
+mod scenario_source;
 pub(crate) mod scenarios;
 pub(crate) mod target;

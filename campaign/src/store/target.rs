@@ -1,7 +1,7 @@
 //! The run that the arguments of a command name: a seed of a scenario, or a bundle.
 
 use crate::base::identity::BuildIdentity;
-use crate::base::text::Console;
+use crate::base::text::{Console, wrapped};
 use crate::base::user_error::UserError;
 use crate::base::{parameters, seeds};
 use crate::run::execute;
@@ -82,7 +82,7 @@ pub(crate) fn warn(scenario: &dyn Scenario, bundle: &Bundle, console: &mut Conso
                 .note(&format!("warning: {cause}, so its run may differ here:\n  {}\n", parts.join("\n  ")));
         }
     }
-    let edited = scenario_files::edited_since(scenario);
+    let edited = scenario_files::read_for(scenario).map_or_else(Vec::new, |source| source.edited_files());
     if !edited.is_empty() {
         console.note(&format!(
             "note: this run uses the bundle's copy of {}, which differs from the one on the disk; for that, write {} \
@@ -98,6 +98,18 @@ pub(crate) fn warn(scenario: &dyn Scenario, bundle: &Bundle, console: &mut Conso
         );
     }
     [of_build, of_files, of_values].concat()
+}
+
+/// Prints which files the variations of a bundle's run must do without.
+pub(crate) fn warn_of_stand_ins(scenario: &dyn Scenario, console: &mut Console<'_>) {
+    let lacking = scenario_files::read_for(scenario).map_or_else(Vec::new, |source| source.stand_ins());
+    if !lacking.is_empty() {
+        console.note(&format!(
+            "note: the bundle has only the hashes of files that its run did not read, and these are missing or differ \
+             here: {}; a variation that reads one is skipped, so work in the project's directory to try all\n",
+            wrapped(&lacking, 1).concat()
+        ));
+    }
 }
 
 /// Returns the verdict that a replay must reproduce.

@@ -39,6 +39,7 @@ pub(crate) fn why(
     let target = target::find(scenarios, &options.what, options.seed.as_deref(), "why")?;
     if let Some(bundle) = &target.bundle {
         target::warn(target.scenario, bundle, console);
+        target::warn_of_stand_ins(target.scenario, console);
     }
     let drawing = Drawing::of(&target, options.watchdog)?;
     let (scenario, name, seed) = (target.scenario, target.scenario.name(), target.seed);

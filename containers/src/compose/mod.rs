@@ -38,6 +38,15 @@ pub trait ComposeFiles {
     /// Receives each variable that such a file defines.
     fn conceal(&mut self, name: &str, value: &str);
 
+    /// Receives the path of each secret that any file declares, whether a service uses it or not.
+    fn declare_secret(&mut self, _path: &str) {}
+
+    /// Receives the path of each `env_file` in the same way.
+    fn declare_env_file(&mut self, _path: &str) {}
+
+    /// Receives the name of each service, before an error can mention it.
+    fn declare_service(&mut self, _name: &str) {}
+
     /// Returns a variable of the user's shell.
     fn variable(&mut self, name: &str) -> Option<String>;
 

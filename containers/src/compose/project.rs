@@ -201,8 +201,31 @@ impl ProjectLoader<'_> {
             )?;
             self.interpolate(document)?;
             long_form::rewrite(document, directory)?;
+            self.declare(document);
         }
         Ok(documents)
+    }
+
+    /// Reports the secrets of a document before profiles, overrides and `extends` drop some. What is malformed is
+    /// refused only where it is used.
+    fn declare(&mut self, document: &YamlNode) {
+        for secret in document.entries_of("secrets").unwrap_or_default() {
+            if let Ok(Some(path)) = secret.text_of("file") {
+                self.files.declare_secret(path);
+            }
+            if let Ok(Some(name)) = secret.text_of("environment")
+                && let Some(value) = self.variables.get(name)
+            {
+                // Its own name need not reveal what it is.
+                self.files.conceal("secret", value);
+            }
+        }
+        for service in document.entries_of("services").unwrap_or_default() {
+            self.files.declare_service(&service.key);
+            for file in service.entries_of("env_file").unwrap_or_default() {
+                self.files.declare_env_file(&file.key);
+            }
+        }
     }
 
     fn merged(

@@ -3,7 +3,7 @@
 use crate::cluster::damage::has_damage;
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::settings::DiskSetup;
-use crate::platform::{FileContents, PAGE};
+use crate::platform::{FileContents, FileOrigin, PAGE};
 use seedfast_sim::Plan;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -83,14 +83,22 @@ impl Cluster {
     }
 
     /// Returns the one copy of a file's contents, which an earlier program may have already.
-    pub(crate) fn share_contents(&self, path: &str, bytes: Vec<u8>) -> Arc<FileContents> {
+    pub(crate) fn share_contents(
+        &self,
+        path: &str,
+        bytes: Vec<u8>,
+        origin: Option<FileOrigin>,
+    ) -> Arc<FileContents> {
         let mut earlier = self.programs.iter().rev().skip(1).flat_map(|program| &program.files);
-        match earlier.find(|(own, contents)| own == path && contents[..] == bytes) {
+        let is_alike = |contents: &FileContents| {
+            contents.origin.as_ref().map(|own| &own.path) == origin.as_ref().map(|origin| &origin.path)
+        };
+        match earlier.find(|(own, contents)| own == path && is_alike(contents) && contents[..] == bytes) {
             Some((_, contents)) => {
                 FileContents::discard(bytes);
                 contents.clone()
             }
-            None => Arc::new(FileContents::for_jobs(bytes)),
+            None => Arc::new(FileContents::for_jobs(bytes).with_origin(origin)),
         }
     }
 }

@@ -10,6 +10,7 @@ use std::ffi::OsString;
 use std::fs::File;
 use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::{Component, Path, PathBuf};
+use std::sync::atomic::Ordering;
 use std::sync::{Mutex, PoisonError};
 
 /// The variable `PATH` of an executable, unless the test sets it.
@@ -194,8 +195,9 @@ fn add_with_links(path: &Path, paths: &mut Vec<VisiblePath>) {
 
 impl ProgramSpec {
     pub(crate) fn own_file(&self, path: &Path) -> Option<&[u8]> {
-        let file = self.files.iter().rfind(|(own, _)| self.directory().join(own) == path);
-        file.map(|(_, contents)| &contents[..])
+        let (_, contents) = self.files.iter().rfind(|(own, _)| self.directory().join(own) == path)?;
+        contents.origin.iter().for_each(|origin| origin.is_inspected.store(true, Ordering::Relaxed));
+        Some(contents)
     }
 
     fn sees_on_machine(&self, file: &Path) -> bool {

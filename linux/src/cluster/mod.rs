@@ -328,7 +328,7 @@ impl Cluster {
     #[track_caller]
     pub fn file(mut self, path: impl Into<String>, contents: impl Into<Vec<u8>>) -> Self {
         let path = path.into();
-        let contents = self.share_contents(&path, contents.into());
+        let contents = self.share_contents(&path, contents.into(), None);
         self.last().files.push((path, contents));
         self.changed()
     }

@@ -55,7 +55,9 @@ impl Cluster {
             && request.branch.is_none()
         {
             let on_ext4 = JobRequest { is_on_ext4: true, wants_trace: false, until: None, ..request };
-            if self.run_in_job(&on_ext4, &mut NoTrace)?.broken.is_none() {
+            let on_ext4 = self.run_in_job(&on_ext4, &mut NoTrace)?;
+            on_ext4.reads.into_iter().for_each(executor::report_reads);
+            if on_ext4.broken.is_none() {
                 remark_on_ext4(what, &response.losses_beyond_ext4);
             }
         }

@@ -28,6 +28,7 @@ use std::io::BufReader;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::rc::Rc;
+use std::sync::atomic::Ordering;
 
 /// What a run has to know from its beginning, but only an earlier run of the same plan can find.
 #[derive(Clone, Default, PartialEq)]
@@ -153,10 +154,18 @@ impl Cluster {
     }
 
     /// Sorts what a run has read of the machine, by the paths on a node.
-    fn reads_on_node(&self, recorded: impl Iterator<Item = (PathAspect, PathBuf)>) -> MachineReads {
+    fn reads_on_node(&self, recorded: Vec<(PathAspect, PathBuf)>) -> MachineReads {
         let mut reads = MachineReads::default();
+        let files = self.programs.iter().flat_map(|program| &program.files);
+        let origins = files.filter_map(|(_, contents)| contents.origin.as_ref());
+        let inspected = origins.filter(|origin| origin.is_inspected.load(Ordering::Relaxed));
+        reads.sources.extend(inspected.map(|origin| origin.path.clone()));
         for (aspect, path) in recorded {
             let paths = match aspect {
+                PathAspect::Copy | PathAspect::StandIn => {
+                    reads.sources.insert(path.display().to_string());
+                    continue;
+                }
                 PathAspect::Contents => &mut reads.contents,
                 PathAspect::Listing => &mut reads.listings,
                 PathAspect::Entry => &mut reads.entries,
@@ -251,7 +260,7 @@ impl Cluster {
         go_home();
         let is_in_counting_loop =
             request.loops.is_some() && kernels.iter().any(|kernel| kernel.borrow().is_in_counting_loop());
-        let reads = machine_files::take_reads();
+        let reads = Vec::from_iter(machine_files::take_reads());
         hindsight.suspect_locks = state.findings.suspect_locks.take();
         if request.diagnosis.is_some() && explain::is_pile_up(&output) {
             // The run ended before the judge of deadlocks, and a cycle of locks may be what the threads wait behind.
@@ -279,6 +288,13 @@ impl Cluster {
             .filter_map(|kernel| kernel.try_borrow_mut().ok())
             .for_each(|mut kernel| kernel.discard_processes());
         state.findings.core_error.take().map_or(Ok(()), Err)?;
+        if let Some((_, path)) = reads.iter().find(|(aspect, _)| *aspect == PathAspect::StandIn) {
+            return Err(format!(
+                "this run reads {}, of which the bundle has only the hash; replay it in a directory that has that \
+                 version of the file",
+                path.display()
+            ));
+        }
         let RunOutput { outcome, history, is_cut, is_judged_at_end, .. } = output;
         let place = state.findings.place.take().map(|(_, place)| format!(", {place}")).unwrap_or_default();
         Ok(JobResponse {

@@ -15,6 +15,10 @@ pub(crate) enum PathAspect {
     Listing,
     /// Whether it exists, and its attributes.
     Entry,
+    /// The contents of its copy on a node. The path is that of the [origin](super::FileOrigin).
+    Copy,
+    /// The contents of what a node has in place of that copy.
+    StandIn,
 }
 
 thread_local! {

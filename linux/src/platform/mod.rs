@@ -49,7 +49,7 @@ pub(crate) use socket_abi::{
     InterfaceRequest, OldInetDiagRequest, UnixDiagRequest, UnixDiagResponse,
 };
 pub(crate) use space::{AddressSpace, MemoryMap};
-pub(crate) use sys_contents::FileContents;
+pub(crate) use sys_contents::{FileContents, FileOrigin};
 pub(crate) use sys_mappings::{MappingArea, SharedPages};
 pub(crate) use sys_memory::address_of_copy;
 pub(crate) use sys_node::{install, leave_nodes};

@@ -5,12 +5,28 @@ use super::PAGE;
 use libc::{MADV_DONTNEED, MAP_ANONYMOUS, MAP_FAILED, MAP_SHARED, PROT_READ, PROT_WRITE};
 use std::ops::Deref;
 use std::ptr;
+use std::sync::atomic::AtomicBool;
 
 /// The length from which contents are worth one of the limited number of mappings of a process.
 const LARGE: usize = 128 << 10;
 
 /// Bytes that never change.
-pub(crate) struct FileContents(ContentsPlace);
+pub(crate) struct FileContents {
+    place: ContentsPlace,
+    pub(crate) origin: Option<FileOrigin>,
+}
+
+/// The file of a project from which contents were copied.
+pub(crate) struct FileOrigin {
+    /// Its path in the cluster file.
+    pub(crate) path: String,
+    /// Whether the contents only have its length and its mode, because a bundle lacks it.
+    pub(crate) is_stand_in: bool,
+    /// Whether reports must not show the contents.
+    pub(crate) is_private: AtomicBool,
+    /// Whether the setup of the nodes depends on the contents, as it does on the first line of a script.
+    pub(crate) is_inspected: AtomicBool,
+}
 
 enum ContentsPlace {
     Heap(Vec<u8>),
@@ -24,7 +40,12 @@ enum ContentsPlace {
 impl FileContents {
     /// Keeps contents where they are. A job has to use this, because its other processes would lack a new mapping.
     pub(crate) fn on_heap(bytes: Vec<u8>) -> Self {
-        FileContents(ContentsPlace::Heap(bytes))
+        FileContents { place: ContentsPlace::Heap(bytes), origin: None }
+    }
+
+    pub(crate) fn with_origin(mut self, origin: Option<FileOrigin>) -> Self {
+        self.origin = origin;
+        self
     }
 
     /// Prepares contents for the jobs that this process starts later.
@@ -51,7 +72,7 @@ impl FileContents {
             mapping
         };
         Self::discard(bytes);
-        FileContents(ContentsPlace::Mapped { address: mapping as usize, length })
+        FileContents { place: ContentsPlace::Mapped { address: mapping as usize, length }, origin: None }
     }
 
     /// Frees bytes and their pages. The allocator would keep those for a while, and each job would copy them.
@@ -67,7 +88,7 @@ impl Deref for FileContents {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
-        match self.0 {
+        match self.place {
             ContentsPlace::Heap(ref bytes) => bytes,
             // SAFETY: the mapping lasts as long as this value, and nothing writes to it.
             ContentsPlace::Mapped { address, length } => unsafe {
@@ -79,7 +100,7 @@ impl Deref for FileContents {
 
 impl Drop for FileContents {
     fn drop(&mut self) {
-        if let ContentsPlace::Mapped { address, length } = self.0 {
+        if let ContentsPlace::Mapped { address, length } = self.place {
             // SAFETY: this value owns the mapping, and nothing borrows it any more.
             unsafe { libc::munmap(address as *mut _, length) };
         }

@@ -7,14 +7,14 @@ use std::os::unix::fs::PermissionsExt;
 
 const LOGS: &str = "replay c.toml 0 --verbose --kind log";
 /// The services `a` and `b` get an almost empty image, in which they see the programs of the machine.
-const CLUSTER: &str = r#"compose = "compose.yaml"
+pub(crate) const CLUSTER: &str = r#"compose = "compose.yaml"
 faults = []
 machine_paths = ["/usr", "/bin", "/lib", "/lib64"]
 server.a.image = "image"
 server.b.image = "image"
 "#;
 
-fn project(files: &[(&str, &str)]) -> Scratch {
+pub(crate) fn project(files: &[(&str, &str)]) -> Scratch {
     let scratch = Scratch::new("compose");
     for (path, text) in [("c.toml", CLUSTER), ("image/data/old", "")].iter().chain(files) {
         fs::create_dir_all(scratch.0.join(path).parent().unwrap()).unwrap();
@@ -24,13 +24,13 @@ fn project(files: &[(&str, &str)]) -> Scratch {
     scratch
 }
 
-fn run(scratch: &Scratch, line: &str) -> Ran {
+pub(crate) fn run(scratch: &Scratch, line: &str) -> Ran {
     let cache = Scratch::new("compose-cache");
     let mut command = seedfast(&Vec::from_iter(line.split(' ')));
     command
         .env("SEEDFAST_IMAGE_TOOLS", "")
         .env("XDG_CACHE_HOME", cache.path())
-        .env("OF_SHELL", "shell-value");
+        .env("OF_SHELL", "shell-value-4f9a1c7e");
     ended(command.current_dir(scratch.path()).output())
 }
 
@@ -106,10 +106,14 @@ services:
     secrets: [key]
 secrets: { key: { file: key.txt } }
 ";
-    let secrets = [(".env", "ONE=dot-value"), ("variables", "TWO=file-value"), ("key.txt", "key\"-value\n")];
+    let secrets = [
+        (".env", "ONE=dot-value-7c1e9a4f"),
+        ("variables", "TWO=file-value-9a4f7c1e"),
+        ("key.txt", "key\"-value\n"),
+    ];
     let cluster = format!("{CLUSTER}judges.quiet.never = 'leak'\nserver.a.files = ['.env', '*.txt']");
     let first = project(&[&secrets[..], &[("compose.yaml", compose), ("c.toml", &cluster)]].concat());
-    run(&first, LOGS).exits(1).prints("leak dot-value file-value shell-value key");
+    run(&first, LOGS).exits(1).prints("leak dot-value-7c1e9a4f file-value-9a4f7c1e shell-value-4f9a1c7e key");
     run(&first, "run c.toml --seeds 0..1 --jobs 1 --no-shrink --out seedfast-failures").exits(1);
     let bundle = read_text(first.file("seedfast-failures/c-0.repro"));
     assert!(bundle.contains("leak *** *** *** ***"), "{bundle}");

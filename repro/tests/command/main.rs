@@ -41,6 +41,8 @@ mod replay;
 #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod reports;
 mod run;
+#[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+mod secrets;
 mod show;
 mod shrink;
 mod shrink_pasted;

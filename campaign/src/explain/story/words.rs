@@ -1,6 +1,6 @@
 //! Finds the words that can be values, and shortens texts around them.
 
-use crate::base::secrets::mask;
+use crate::base::secrets::mask_data;
 
 /// Returns the words of a text, without times of day, addresses and numbers of rows.
 pub(super) fn words<'a>(text: &'a str) -> Vec<&'a str> {
@@ -68,7 +68,7 @@ pub(super) fn occurrences(text: &str, value: &str) -> impl Iterator<Item = usize
 /// else its end.
 pub(super) fn excerpt(text: &str, values: &[String], width: usize) -> String {
     // A secret that was cut could not be masked later.
-    let text = &*mask(text);
+    let text = &*mask_data(text);
     if text.len() <= width {
         return text.to_owned();
     }

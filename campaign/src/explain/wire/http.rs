@@ -1,12 +1,13 @@
 //! HTTP/1.0 and HTTP/1.1 (RFC 9112).
 
 use super::{WireCursor, WireExchange, WireMessage, printable};
+use crate::base::secrets::is_secret_field;
 
-/// The beginnings of the names of the fields that are secret, or say nothing about one request.
-const OMITTED_FIELDS: &str = "accept access-control allow cache-control connection content- cross-origin date etag \
-    expect host http2-settings keep-alive last-modified pragma referrer-policy sec- server strict-transport trailer \
-    transfer-encoding upgrade user-agent vary x-content-type x-forwarded x-frame x-powered-by x-xss";
-const SECRET_PARTS: [&str; 6] = ["auth", "cookie", "api-key", "apikey", "secret", "password"];
+/// The beginnings of the names of the fields that say nothing about one request.
+const OMITTED_FIELDS: &str = "accept access-control allow authorization cache-control connection content- cookie \
+    cross-origin date etag expect host http2-settings keep-alive last-modified pragma proxy-auth referrer-policy sec- \
+    server set-cookie strict-transport trailer transfer-encoding upgrade user-agent vary www-authenticate \
+    x-content-type x-forwarded x-frame x-powered-by x-xss";
 
 /// Reads the fields and the body of a message, and appends them to its text. Returns `None` if it is incomplete.
 fn read_message(
@@ -24,9 +25,8 @@ fn read_message(
             length = value.trim().parse().ok();
         }
         is_chunked |= lower == "transfer-encoding" && value.to_ascii_lowercase().contains("chunked");
-        if !OMITTED_FIELDS.split(' ').any(|start| lower.starts_with(start))
-            && !SECRET_PARTS.iter().any(|part| lower.contains(part))
-        {
+        if !OMITTED_FIELDS.split(' ').any(|start| lower.starts_with(start)) {
+            let value = if is_secret_field(name, value.trim()) { " ***" } else { value };
             fields += &format!(" [{name}:{value}]");
         }
     }

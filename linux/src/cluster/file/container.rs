@@ -83,6 +83,7 @@ fn image(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
         [name @ TomlEntry { key: "built", .. }] => ImageReference::Built(name.text()?),
         _ => ImageReference::PathOrName(entry.text()?),
     };
+    source.add_name(reference.text());
     let mut cluster =
         cluster.load_image(reference, source.directory(), source.pinned_image(reference.text()));
     if let Some(image) = &cluster.last().container.image {
@@ -92,6 +93,7 @@ fn image(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
 }
 
 fn mount(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) -> ParseResult<Cluster> {
+    source.add_name(entry.key);
     match (entry.value.as_str(), entry.get("from")) {
         (Some("volume"), _) => Ok(cluster.volume(entry.key)),
         (Some("empty"), _) => Ok(cluster.empty_volume(entry.key)),
@@ -105,7 +107,7 @@ fn mount(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
                     path.display()
                 )));
             }
-            super::projects::conceal_env_files(from.text()?, source);
+            super::secrets::examine_mount(from.text()?, source);
             Ok(cluster.mount(path, entry.key))
         }
         _ => Err(entry.needs("{ from = \"PATH\" }, \"volume\", \"empty\" or \"tmpfs\"")),

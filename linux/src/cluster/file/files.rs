@@ -1,29 +1,35 @@
 //! The keys `files` and `templates`: texts, files, directories, patterns and the whole project.
 
-use super::programs::{plain, read};
+use super::programs::{plain, read, unreadable};
 use super::projects::is_installed;
 use super::values::{ParseResult, TomlEntry, in_order};
+use crate::platform::FileOrigin;
 use seedfast_campaign::scenario_files::{ScenarioSource, decode};
 use seedfast_containers::compose::join_path;
 use std::path::Path;
 
 /// What changes without a change of the project, or by a campaign itself.
-const VOLATILE: [&str; 6] = [".git", ".hg", ".jj", "__pycache__", "seedfast-failures", "*.repro"];
+pub(super) const VOLATILE: [&str; 6] = [".git", ".hg", ".jj", "__pycache__", "seedfast-failures", "*.repro"];
 const WILDCARDS: [char; 2] = ['*', '?'];
+
+type ReadFile = (Vec<u8>, Option<FileOrigin>);
 
 /// What a key puts on a node.
 #[derive(Default)]
 pub(super) struct PlacedFiles {
-    /// The paths of files on the node, and their contents.
-    pub(super) copied: Vec<(String, Vec<u8>)>,
+    /// The paths of files on the node, and their contents, and where those come from.
+    pub(super) copied: Vec<(String, Vec<u8>, Option<FileOrigin>)>,
     /// The paths of the directories that are too large to copy, on the node and on the machine.
     pub(super) mounted: Vec<(String, String)>,
+    /// Whether the parser itself reads the contents.
+    are_templates: bool,
 }
 
 impl PlacedFiles {
     /// Reads paths, and tables from paths on the node to texts or to `{ from = PATH }`.
     pub(super) fn of(entry: Option<TomlEntry<'_>>, source: &mut ScenarioSource) -> ParseResult<Self> {
-        let mut files = PlacedFiles::default();
+        let are_templates = entry.is_some_and(|entry| entry.key == "templates");
+        let mut files = PlacedFiles { are_templates, ..PlacedFiles::default() };
         for element in entry.into_iter().flat_map(TomlEntry::elements) {
             match element.value.as_table() {
                 Some(table) => in_order(table).into_iter().try_for_each(|file| files.place(file, source))?,
@@ -36,17 +42,17 @@ impl PlacedFiles {
     fn place(&mut self, file: TomlEntry<'_>, source: &mut ScenarioSource) -> ParseResult<()> {
         let to = destination(file, file.key)?;
         match (file.value.as_str(), file.get("from")) {
-            (Some(text), _) => self.add(file, to, text.into()),
+            (Some(text), _) => self.add(file, to, (text.into(), None)),
             (_, Some(from)) => file.fields("", &["from"]).and_then(|_| self.copy(from, Some(to), source)),
             _ => Err(file.needs("its text or { from = \"PATH\" }, and quotes if its name has a dot")),
         }
     }
 
-    fn add(&mut self, entry: TomlEntry<'_>, to: &str, bytes: Vec<u8>) -> ParseResult<()> {
+    fn add(&mut self, entry: TomlEntry<'_>, to: &str, (bytes, origin): ReadFile) -> ParseResult<()> {
         if to == "." {
             return Err(entry.mistake("\".\" cannot be a path on the node for one file; give it a name"));
         }
-        self.copied.push((to.to_owned(), bytes));
+        self.copied.push((to.to_owned(), bytes, origin));
         Ok(())
     }
 
@@ -67,7 +73,7 @@ impl PlacedFiles {
             };
         let to = to.map_or_else(|| destination(from, top), Ok)?;
         let Some(names) = names_below(top, pattern, source) else {
-            return self.add(from, to, contents(from, path, source)?);
+            return self.add(from, to, self.contents(from, path, true, source)?);
         };
         if names.is_empty() && pattern.is_some() {
             let directory = source.directory().display();
@@ -78,10 +84,33 @@ impl PlacedFiles {
             if name.ends_with('/') {
                 self.mounted.push((join_path(to, &name), on_machine));
             } else {
-                self.copied.push((join_path(to, &format!("./{name}")), contents(from, &on_machine, source)?));
+                let contents = self.contents(from, &on_machine, false, source)?;
+                self.add(from, &join_path(to, &format!("./{name}")), contents)?;
             }
         }
         Ok(())
+    }
+
+    fn contents(
+        &self,
+        from: TomlEntry<'_>,
+        path: &str,
+        is_named: bool,
+        source: &mut ScenarioSource,
+    ) -> ParseResult<ReadFile> {
+        super::secrets::conceal_if_env_file(path, source);
+        if self.are_templates {
+            return Ok((as_script(read(from, path, source)?), None));
+        }
+        let bytes = source.read_for_nodes(path, is_named, as_script);
+        let bytes = bytes.map_err(|why| unreadable(from, path, source, &why))?;
+        let origin = FileOrigin {
+            path: path.to_owned(),
+            is_stand_in: source.is_stand_in(path),
+            is_private: false.into(),
+            is_inspected: false.into(),
+        };
+        Ok((bytes, Some(origin)))
     }
 }
 
@@ -94,15 +123,13 @@ fn destination<'a>(entry: TomlEntry<'_>, path: &'a str) -> ParseResult<&'a str> 
     Ok(plain(path))
 }
 
-fn contents(from: TomlEntry<'_>, path: &str, source: &mut ScenarioSource) -> ParseResult<Vec<u8>> {
-    let bytes = read(from, path, source)?;
-    super::projects::conceal_if_env_file(path, source);
-    // Linux cannot start a script with a byte order mark or with the line breaks of Windows.
+/// Converts a script with a byte order mark or with the line breaks of Windows, which Linux cannot start.
+fn as_script(bytes: Vec<u8>) -> Vec<u8> {
     // Only its first bytes are examined at first, because decoding copies a file, which may be large.
     let may_be_script =
         bytes.iter().take(4).any(|byte| *byte == b'#') && bytes.iter().take(6).any(|byte| *byte == b'!');
     let script = may_be_script.then(|| decode(&bytes)).flatten().filter(|text| text.starts_with("#!"));
-    Ok(script.map_or(bytes, String::into_bytes))
+    script.map_or(bytes, String::into_bytes)
 }
 
 /// Returns the paths below `top`, unless that is a file. Those of directories to mount end with a slash.

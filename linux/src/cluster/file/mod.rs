@@ -14,6 +14,7 @@ mod programs;
 mod projects;
 mod rules;
 pub(crate) mod script;
+mod secrets;
 mod values;
 mod workloads;
 
@@ -64,6 +65,7 @@ pub fn parse(source: &mut ScenarioSource) -> Result<&'static dyn Scenario, UserE
         let line = 1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
         UserError::new(format!("{name}, line {line}: {what}"))
     })?;
+    secrets::mark_private_files(&cluster, source);
     let mut trace = Memory::default();
     let cluster = cluster.warm_up_with_trace(&mut trace).map_err(|mut why| {
         if !trace.0.is_empty() {

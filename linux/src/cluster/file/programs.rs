@@ -3,7 +3,7 @@
 use super::commands::ParsedCommand;
 use super::files::PlacedFiles;
 use super::keys::keys_of;
-use super::values::{ParseResult, TomlEntry};
+use super::values::{Mistake, ParseResult, TomlEntry};
 use super::{container, host_names, projects};
 use crate::Cluster;
 use crate::kernel::ProgramRole;
@@ -41,6 +41,7 @@ pub(super) fn add_all(
     let example = format!("[{}.NAME]", table.key);
     let programs = table.entries(&example)?;
     for &program in &programs {
+        source.add_name(program.key);
         if role == ProgramRole::Judge
             && program.value.is_table()
             && container::command_entry(program).is_none()
@@ -85,10 +86,11 @@ pub(super) fn add(
     for entry in program.get("env").map_or(Ok(Vec::new()), |env| env.entries("{ PORT = \"80\" }"))? {
         cluster = cluster.env(variable(entry)?, entry.word()?);
     }
-    for (path, bytes) in files.copied {
-        cluster = cluster.file(path, bytes);
+    for (path, bytes, origin) in files.copied {
+        let contents = cluster.share_contents(&path, bytes, origin);
+        cluster.last().files.push((path, contents));
     }
-    for (path, bytes) in &templates.copied {
+    for (path, bytes, _) in &templates.copied {
         let text =
             decode(bytes).ok_or_else(|| program.mistake(format!("the template {path} is not text")))?;
         cluster = cluster.template(path, text);
@@ -130,8 +132,11 @@ pub(super) fn variable(entry: TomlEntry<'_>) -> ParseResult<&str> {
 }
 
 pub(super) fn read(entry: TomlEntry<'_>, path: &str, source: &mut ScenarioSource) -> ParseResult<Vec<u8>> {
-    let place = source.directory().join(path);
-    source.read(path).map_err(|why| entry.mistake(format!("cannot read {}: {why}", place.display())))
+    source.read(path).map_err(|why| unreadable(entry, path, source, &why))
+}
+
+pub(super) fn unreadable(entry: TomlEntry<'_>, path: &str, source: &ScenarioSource, why: &str) -> Mistake {
+    entry.mistake(format!("cannot read {}: {why}", source.directory().join(plain(path)).display()))
 }
 
 pub(super) fn plain(path: &str) -> &str {

@@ -2,11 +2,12 @@
 //! relative path as on the machine, and their commands in its `PATH`.
 
 use super::commands::words_of;
+use super::secrets::examine_mount;
 use super::values::{ParseResult, TomlEntry, in_order};
 use crate::Cluster;
 use crate::cluster::environments::{is_environment, is_of_system};
-use seedfast_campaign::scenario_files::{ScenarioSource, decode};
-use seedfast_containers::compose::{join_path, values_of_env_file};
+use seedfast_campaign::scenario_files::ScenarioSource;
+use seedfast_containers::compose::join_path;
 use seedfast_sim::sorting::SharedSort;
 use std::path::{Path, PathBuf};
 
@@ -16,27 +17,6 @@ const SHELL_SEPARATORS: [char; 12] = [' ', '\t', '\n', ';', '&', '|', '(', ')', 
 /// Whether a tool has filled a directory, as Cargo does `target`.
 pub(super) fn is_installed(directory: &Path) -> bool {
     directory.ends_with(NODE_MODULES) || is_environment(directory) || directory.join("CACHEDIR.TAG").exists()
-}
-
-/// Keeps a file and its values out of bundles, if its name is like `.env`, `.env.local` or `db.env`.
-pub(super) fn conceal_if_env_file(path: &str, source: &mut ScenarioSource) {
-    let name = path.rsplit('/').next().unwrap_or(path);
-    let is_sample = [".example", ".sample", ".template"].iter().any(|end| name.ends_with(end));
-    if (name.ends_with(".env") || name.starts_with(".env."))
-        && !is_sample
-        && let Some(text) = source.fetch(path).ok().and_then(|bytes| decode(&bytes))
-    {
-        source.conceal_file(path);
-        values_of_env_file(&text).iter().for_each(|(name, value)| source.conceal(Some(name), value));
-    }
-}
-
-/// Does the same for a path that is mounted, and for the files directly in it.
-pub(super) fn conceal_env_files(path: &str, source: &mut ScenarioSource) {
-    conceal_if_env_file(path, source);
-    for entry in source.directory().join(path).read_dir().into_iter().flatten().flatten() {
-        conceal_if_env_file(&format!("{path}/{}", entry.file_name().display()), source);
-    }
 }
 
 /// Adds a list of paths, or a table from the paths on a node to those of the machine.
@@ -51,7 +31,7 @@ pub(super) fn machine_paths(
         let on_machine = source.directory().join(path.text()?);
         let found = on_machine.canonicalize();
         let found = found.map_err(|_| path.mistake(format!("{} does not exist", on_machine.display())))?;
-        conceal_env_files(path.text()?, source);
+        examine_mount(path.text()?, source);
         if on_node.starts_with('/') {
             cluster = cluster.machine_path_at(found, on_node);
         } else {
@@ -104,6 +84,7 @@ pub(super) fn install(
                 "`{to}` would hide {on_node}, and needs an absolute path on the nodes: write machine_paths = {{ \"/opt/NAME\" = {from:?} }}"
             )));
         }
+        examine_mount(&from, source);
         cluster = cluster.mount(&on_machine, &on_node);
         for below in [".", ".venv", "venv", NODE_MODULES].into_iter().filter(|_| !has_image) {
             let found = on_machine.join(below);
@@ -120,7 +101,7 @@ pub(super) fn install(
         return Ok(cluster);
     }
     // An editable package shows the whole project.
-    conceal_env_files(".", source);
+    examine_mount(".", source);
     // The project's own environment goes before those of tools, such as `.tox/py312`.
     search_path.shared_sort_by_key(|directory| directory.matches('/').count());
     Ok(cluster.env("PATH", search_path.join(":") + ":$PATH"))

@@ -135,7 +135,7 @@ impl Kernel {
         };
         (action.kind, action.object) = (kind, self.describe_object(id));
         action.text = format!("{verb}{amount} {preposition} {}{}", action.object, detail.unwrap_or_default());
-        if result > 0 {
+        if result > 0 && !self.files.is_private(id) {
             let inode = self.followed_inode(id, writes);
             let most = if inode.is_some() { SEARCHED_BYTES } else { TEXT_BYTES };
             let bytes = self.transferred(call, most.min(result as usize)).unwrap_or_default();

@@ -7,6 +7,7 @@ mod acl;
 mod attributes;
 mod caches;
 mod call;
+mod copies;
 mod data;
 mod directories;
 mod first_boot;
@@ -112,6 +113,7 @@ pub(super) struct NodeFiles {
     power_losses: u64,
     program: ProgramFiles,
     machine: imported::MachineView,
+    copies: copies::ProjectCopies,
     /// Whether the preparation of the node has succeeded on this disk.
     is_prepared: bool,
     /// When the warm-up of this disk ends, until it has.

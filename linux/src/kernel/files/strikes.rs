@@ -81,7 +81,9 @@ impl FileCall<'_> {
             .filter(|(_, inode)| matches!(inode.kind, InodeKind::File) && inode.mount == Mount::Disk);
         let mut found =
             Vec::from_iter(regular.filter_map(|(inode, _)| Some((*inode, files.names.path_of(*inode)?))));
-        found.retain(|(inode, path)| names_file(pattern, path) && files.used_pages(*inode).next().is_some());
+        found.retain(|(_, path)| names_file(pattern, path));
+        found.iter().for_each(|(inode, _)| files.copies.note_search_for_zeros(*inode));
+        found.retain(|(inode, _)| files.used_pages(*inode).next().is_some());
         let (inode, path) = found.get(below(found.len()))?.clone();
         let pages = Vec::from_iter(files.used_pages(inode));
         // Recovery treats the last records of a log differently from the others.

@@ -8,7 +8,9 @@ use super::keys::keys_of;
 use super::values::{Mistake, ParseResult, TomlEntry, in_order, suggestion};
 use crate::Cluster;
 use seedfast_campaign::scenario_files::ScenarioSource;
-use seedfast_containers::compose::{ComposePlace, ComposeProject, ComposeRequest, load};
+use seedfast_containers::compose::{
+    ComposePlace, ComposeProject, ComposeRequest, ComposeService, ServiceMountSource, load,
+};
 use source::ProjectSource;
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -64,6 +66,7 @@ pub(super) fn expand(
             origins.mistake(&error.place, error.what)
         }
     })?;
+    project.services.iter().for_each(|service| add_names(service, source));
     let overrides = find("server").map_or(Ok(Vec::new()), |servers| servers.entries("[server.NAME]"))?;
     check_names(&project, &overrides, origins)?;
     let copied = mounts::check(&project, &overrides, source, origins)?;
@@ -84,6 +87,21 @@ pub(super) fn expand(
     document.remove("server").into_iter().for_each(|own| merge(&mut servers, own));
     document.insert(Spanned::new(0..0, "server".into()), servers);
     Ok(Some(project))
+}
+
+/// Keeps what errors and remedies say of a service from being masked.
+fn add_names(service: &ComposeService, source: &ScenarioSource) {
+    source.add_name(&program_name(&service.name));
+    source.add_name(&service.image);
+    service.names.aliases.iter().for_each(|alias| source.add_name(alias));
+    for mount in &service.mounts {
+        source.add_name(&mount.target);
+        if let ServiceMountSource::Volume { name: Some(origin), .. }
+        | ServiceMountSource::Bind { path: origin, .. } = &mount.source
+        {
+            source.add_name(origin);
+        }
+    }
 }
 
 fn note(what: &str, items: &BTreeSet<String>) {

@@ -1,5 +1,6 @@
 //! The files of a Compose project, on the disk or in a bundle.
 
+use crate::cluster::file::secrets::{conceal_env_file, conceal_secret};
 use seedfast_campaign::scenario_files::{ScenarioSource, decode};
 use seedfast_containers::compose::{ComposeFiles, join_path};
 use std::path::Path;
@@ -32,6 +33,18 @@ impl ComposeFiles for ProjectSource<'_> {
 
     fn conceal(&mut self, name: &str, value: &str) {
         self.0.conceal(Some(name), value);
+    }
+
+    fn declare_secret(&mut self, path: &str) {
+        conceal_secret(&portable(path, self.0), self.0);
+    }
+
+    fn declare_env_file(&mut self, path: &str) {
+        conceal_env_file(&portable(path, self.0), self.0);
+    }
+
+    fn declare_service(&mut self, name: &str) {
+        self.0.add_name(name);
     }
 
     fn variable(&mut self, name: &str) -> Option<String> {

@@ -2,7 +2,7 @@
 
 use super::source::portable;
 use crate::cluster::file::values::Mistake;
-use seedfast_campaign::scenario_files::{ScenarioSource, decode};
+use seedfast_campaign::scenario_files::ScenarioSource;
 use seedfast_containers::compose::{
     ComposePlace, ComposeService, ServiceHealthCheck, ServiceMount, ServiceMountSource,
 };
@@ -96,13 +96,7 @@ impl ValueOrigin {
                 let is_absent = source.answer(&format!("mount {service}:{}", mount.target), found).is_empty();
                 if is_absent && *may_be_absent { text("empty") } else { from(on_machine) }
             }
-            ServiceMountSource::File(path) => {
-                let path = portable(path, source);
-                if mount.is_secret {
-                    conceal_secret(&path, source);
-                }
-                from(path)
-            }
+            ServiceMountSource::File(path) => from(portable(path, source)),
             ServiceMountSource::Text(contents) => {
                 if mount.is_secret {
                     source.conceal(None, contents);
@@ -111,16 +105,6 @@ impl ValueOrigin {
             }
         };
         self.pair(&mount.target, value)
-    }
-}
-
-/// Keeps a file, or all files of a directory, out of bundles.
-fn conceal_secret(path: &str, source: &mut ScenarioSource) {
-    let below = source.list(path).into_iter().flatten().map(|name| format!("{path}/{name}"));
-    for file in below.chain([path.to_owned()]) {
-        let bytes = source.fetch(&file).unwrap_or_default();
-        source.conceal(None, &decode(&bytes).unwrap_or_else(|| String::from_utf8_lossy(&bytes).into_owned()));
-        source.conceal_file(&file);
     }
 }
 

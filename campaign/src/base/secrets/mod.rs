@@ -1,0 +1,264 @@
+//! The secrets that this process has read, which no bundle or report may contain, and the names that masking must spare.
+
+mod marked;
+mod names;
+
+pub(crate) use marked::is_secret_field;
+pub(crate) use names::{is_secret_name, looks_generated};
+
+use seedfast_sim::sorting::SharedSort;
+use serde::ser::Error;
+use serde::{Serialize, Serializer};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// Shorter values occur in any text by chance.
+const SHORTEST_CREDENTIAL: usize = 4;
+/// The length from which what a cut has left of a value is masked.
+const SHORTEST_PIECE: usize = 6;
+/// The length up to which a password in lower case, such as `test`, may be a part of another word.
+const LONGEST_WORD: usize = 10;
+/// Values that switch a setting, whatever its name.
+const SWITCHES: [&str; 4] = ["true", "false", "none", "null"];
+/// What reports put where they have cut a text.
+const CUT_STARTS: [&str; 5] = ["..", " ..", "[..", "\"..", "\" and "];
+const CUT_END: &str = "..]";
+/// What precedes the data of a packet or a call, which may begin within a value.
+const PAYLOAD_STARTS: [&str; 2] = ["\"", ": "];
+/// The length from which the beginning of a credential is masked wherever it stands.
+const LONG_PIECE: usize = 20;
+
+/// How certain it is that a value is a secret.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Secrecy {
+    /// It is masked, unless the description of the scenario has it.
+    Suspected,
+    /// It is masked, and a file that repeats it is not stored.
+    Credential,
+}
+
+struct KnownSecrets {
+    values: BTreeMap<String, Secrecy>,
+    /// The names of programs, images and files, and the words of commands.
+    names: BTreeSet<String>,
+}
+
+fn known() -> MutexGuard<'static, KnownSecrets> {
+    static KNOWN: Mutex<KnownSecrets> =
+        Mutex::new(KnownSecrets { values: BTreeMap::new(), names: BTreeSet::new() });
+    KNOWN.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Adds the secrets in the value of a variable or, without a name, the contents of a secret.
+pub(crate) fn add(name: Option<&str>, value: &str) {
+    for line in value.lines().map(str::trim) {
+        let is_path = (line.starts_with('/') || line.starts_with("./")) && !looks_generated(line);
+        if name.is_none_or(|name| is_secret_name(name) && !is_path) {
+            add_value(line, Secrecy::Credential);
+        } else if !name.is_some_and(names::is_descriptive_name) {
+            names::generated_parts(line).for_each(|part| add_value(part, Secrecy::Suspected));
+        }
+        add_settings(line, Secrecy::Credential);
+    }
+}
+
+/// Adds the passwords in a line of settings, such as `user=a password=b`, JSON or a URL.
+pub(crate) fn add_settings(line: &str, secrecy: Secrecy) {
+    let password_of_url = || Some(line.split_once("://")?.1.rsplit_once('@')?.0.split_once(':')?.1);
+    let settings = line.split([',', ';', '&', '?', '{']).chain(line.split(' '));
+    // The name in `//registry/:_authToken=x` follows a colon.
+    let settings = settings.flat_map(|setting| [setting.split_once('='), setting.split_once(':')]).flatten();
+    let is_name = |name: &str| !name.contains(['=', '@']) && !name.contains("://") && is_secret_name(name);
+    let marks = [' ', '"', '\'', '}'];
+    let settings = settings.filter(|(name, value)| is_name(name) && !value.starts_with("//"));
+    let settings = settings.map(|(name, value)| (name.trim_matches(marks), value.trim_matches(marks)));
+    // In a file that may hold any data, `key` is more often the name of a record.
+    let passwords =
+        settings.filter(|(name, value)| secrecy == Secrecy::Credential || is_secret_field(name, value));
+    for password in passwords.map(|(_, value)| value).chain(password_of_url()) {
+        add_value(password, secrecy);
+    }
+}
+
+/// Adds one secret.
+pub(crate) fn add_value(value: &str, secrecy: Secrecy) {
+    if value.len() < SHORTEST_CREDENTIAL || SWITCHES.iter().any(|switch| value.eq_ignore_ascii_case(switch)) {
+        return;
+    }
+    // Reports quote lines and payloads with escapes.
+    let quoted = format!("{value:?}");
+    let mut known = known();
+    for form in [value, &quoted[1..quoted.len() - 1], &value.as_bytes().escape_ascii().to_string()] {
+        let former = known.values.entry(form.to_owned()).or_insert(secrecy);
+        *former = secrecy.max(*former);
+    }
+}
+
+/// Adds a name, a path or a word of a command, which masking leaves intact.
+pub(crate) fn add_name(name: &str) {
+    known().names.insert(name.to_owned());
+}
+
+/// Stops masking the suspected values in a text that is stored anyway.
+pub(crate) fn disclose(text: &str) {
+    known().values.retain(|value, secrecy| *secrecy == Secrecy::Credential || !text.contains(value));
+}
+
+/// Whether any secret was added.
+pub(crate) fn exist() -> bool {
+    !known().values.is_empty()
+}
+
+/// Whether a scenario was loaded from files, so that the structured results have to be masked too.
+pub(crate) fn is_active() -> bool {
+    !known().names.is_empty()
+}
+
+/// Whether a text repeats a credential. One that is also a name does not count, because every bundle has the names.
+pub(crate) fn has_credential(text: &str) -> bool {
+    let known = known();
+    known.values.iter().any(|(value, secrecy)| {
+        *secrecy == Secrecy::Credential
+            && !known.names.contains(value)
+            && occurrences(text, value).any(|place| !known.is_within_name(text, &place))
+    })
+}
+
+impl KnownSecrets {
+    /// Whether a place is a part of a longer name, as `postgres` is of `postgres:16`.
+    fn is_within_name(&self, text: &str, place: &Range<usize>) -> bool {
+        let part = &text[place.clone()];
+        self.names.iter().filter(|name| name.len() > part.len()).any(|name| {
+            name.match_indices(part).any(|(at, _)| {
+                text[..place.start].ends_with(&name[..at]) && text[place.start..].starts_with(&name[at..])
+            })
+        })
+    }
+}
+
+fn is_word(value: &str) -> bool {
+    value.len() <= LONGEST_WORD && value.bytes().all(|byte| byte.is_ascii_lowercase())
+}
+
+/// Returns the places of a value. A plain word does not count within another word, or as a step of a path.
+fn occurrences(text: &str, value: &str) -> impl Iterator<Item = Range<usize>> {
+    let stands_alone = |place: &Range<usize>| {
+        let (before, after) = (&text[..place.start], &text[place.end..]);
+        let follows_escape = ["\\n", "\\r", "\\t"].iter().any(|escape| before.ends_with(escape));
+        (follows_escape || !before.ends_with(|letter: char| letter.is_alphabetic() || letter == '/'))
+            && !after.starts_with(char::is_alphabetic)
+    };
+    let places = text.match_indices(value).map(|(at, found)| at..at + found.len());
+    places.filter(move |place| !is_word(value) || stands_alone(place))
+}
+
+/// Whether a place lies between double quotes, where reports have what a program has printed or sent.
+fn is_quoted(text: &str, place: &Range<usize>) -> bool {
+    let line = text[..place.start].rsplit('\n').next().unwrap_or_default();
+    (line.matches('"').count() - line.matches("\\\"").count()) % 2 == 1
+}
+
+/// Serialises a field with all of its texts [masked](mask).
+pub(crate) fn serialize_masked<S: Serializer>(field: &impl Serialize, out: S) -> Result<S::Ok, S::Error> {
+    if is_active() {
+        let mut data = serde_json::to_value(field).map_err(Error::custom)?;
+        if mask_json(&mut data) {
+            return data.serialize(out);
+        }
+    }
+    field.serialize(out)
+}
+
+/// Serialises descriptions of events, or none if there are secrets, of which they may show a part or an encoding.
+pub(crate) fn serialize_events<S: Serializer>(events: &[String], out: S) -> Result<S::Ok, S::Error> {
+    out.collect_seq(events.iter().filter(|_| !exist()).map(|event| mask(event)))
+}
+
+/// Masks all texts but keys and hashes, which contain a value only by chance. Returns whether any has changed.
+pub(crate) fn mask_json(data: &mut Value) -> bool {
+    let mut has_changed = false;
+    match data {
+        Value::String(text) => {
+            let masked = mask(text);
+            has_changed = masked != *text;
+            *text = masked;
+        }
+        Value::Array(elements) => elements.iter_mut().for_each(|element| has_changed |= mask_json(element)),
+        Value::Object(fields) => {
+            let others = fields.iter_mut().filter(|(key, _)| !key.starts_with("trace_hash"));
+            others.for_each(|(_, field)| has_changed |= mask_json(field));
+        }
+        _ => {}
+    }
+    has_changed
+}
+
+/// Replaces each secret in a text of a report with asterisks, and also what a cut has left of one.
+pub(crate) fn mask(text: &str) -> String {
+    masked(text, false)
+}
+
+/// Like [`mask`], for a text that consists only of what a program has printed, sent or stored.
+pub(crate) fn mask_data(text: &str) -> String {
+    masked(text, true)
+}
+
+fn masked(text: &str, is_data: bool) -> String {
+    let known = known();
+    let mut places = Vec::from_iter(marked::places(text, is_data));
+    for (value, secrecy) in &known.values {
+        let is_name = known.names.contains(value);
+        places.extend(occurrences(text, value).filter(|place| !is_name || is_data || is_quoted(text, place)));
+        if !is_name && !is_word(value) {
+            // Paths and other settings often begin as an innocent text does.
+            places.extend(pieces(text, value, *secrecy == Secrecy::Credential && !value.starts_with('/')));
+            places.extend(inner_pieces(text, value));
+        }
+    }
+    places.retain(|place| !known.is_within_name(text, place));
+    places.shared_sort_by_key(|place| place.start);
+    let mut masked = String::new();
+    let mut reached = 0;
+    for place in places {
+        // One value may overlap another.
+        if place.start >= reached {
+            masked.extend([&text[reached..place.start], "***"]);
+        }
+        reached = reached.max(place.end);
+    }
+    masked + &text[reached..]
+}
+
+/// Returns the places at which a text has the beginning of a value before a cut, or its end after one.
+fn pieces(text: &str, value: &str, is_distinct: bool) -> impl Iterator<Item = Range<usize>> {
+    let beginning = move |(at, _): (usize, &str)| {
+        let common = text[at..].bytes().zip(value.bytes()).take_while(|(one, other)| one == other).count();
+        let end = at + value.floor_char_boundary(common);
+        // A dot of the value may have matched the first of the cut.
+        let rest = &text[text[..end].trim_end_matches('.').len()..];
+        // The description of a packet has no sign of its cut.
+        let may_be_cut = common >= LONG_PIECE || rest.is_empty() || rest.starts_with(['\n', ';']);
+        ((is_distinct && may_be_cut) || CUT_STARTS.iter().any(|cut| rest.starts_with(cut))).then_some(at..end)
+    };
+    let ending = move |(cut, _): (usize, &str)| {
+        let at = cut + CUT_END.len();
+        let mut ends = (0..=value.len().saturating_sub(SHORTEST_PIECE)).filter_map(|from| value.get(from..));
+        Some(at..at + ends.find(|end| text[at..].starts_with(end))?.len())
+    };
+    let beginnings = text.match_indices(&value[..value.ceil_char_boundary(SHORTEST_PIECE)]);
+    beginnings.filter_map(beginning).chain(text.match_indices(CUT_END).filter_map(ending))
+}
+
+/// Returns the places at which a payload begins within a generated value, because a stream was split there.
+fn inner_pieces(text: &str, value: &str) -> impl Iterator<Item = Range<usize>> {
+    let starts = PAYLOAD_STARTS.into_iter().flat_map(|start| text.match_indices(start));
+    starts.filter_map(move |(at, start)| {
+        let at = at + start.len();
+        let rest = &value[value.find(text.get(at..at + SHORTEST_PIECE)?)?..];
+        let common = text[at..].bytes().zip(rest.bytes()).take_while(|(one, other)| one == other).count();
+        let piece = &rest[..rest.floor_char_boundary(common)];
+        looks_generated(piece).then_some(at..at + piece.len())
+    })
+}

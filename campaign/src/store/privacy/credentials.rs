@@ -1,0 +1,130 @@
+//! Recognises private keys by their contents and files of credentials by their names, and finds the secrets in them.
+
+use crate::base::secrets::{self, Secrecy, is_secret_name, looks_generated};
+use crate::store::scenario_files::decode;
+use base64::prelude::{BASE64_STANDARD_NO_PAD, Engine};
+use std::path::Path;
+
+/// What ends the first line of a key in PEM, OpenSSH, PGP, SSH2 and OpenVPN, and what begins one of PuTTY and age.
+const KEY_MARKS: [&str; 7] = [
+    "PRIVATE KEY-----",
+    "PRIVATE KEY BLOCK-----",
+    "SECRET KEY BLOCK-----",
+    "PRIVATE KEY ----",
+    "Static key V1-----",
+    "PuTTY-User-Key-File-",
+    "AGE-SECRET-KEY-",
+];
+/// `-----BEGIN` in base64, as Kubernetes stores keys.
+const ENCODED_PEM: &str = "LS0tLS1CRUdJT";
+/// The length from which a run of base64 is masked as a part of a key.
+const SHORTEST_KEY_LINE: usize = 16;
+
+const FILE_NAMES: &str = ".boto .dockercfg .dockerconfigjson .git-credentials .htpasswd .my.cnf .mylogin.cnf .netrc \
+    .npmrc .pg_service.conf .pgpass .pypirc .s3cfg .secrets .terraformrc .vault-token .yarnrc.yml _netrc \
+    application_default_credentials.json auth.json credentials htpasswd kubeconfig pgpass.conf rclone.conf";
+/// Names that mean credentials with the extension of a format for settings.
+const STEMS: &str = ".secrets client_secret credentials secret secrets";
+const SETTINGS_EXTENSIONS: &str = "cfg conf csv ini json properties toml txt xml yaml yml";
+const EXTENSIONS: &str = "key kubeconfig secret tfstate tfvars token";
+const DIRECTORIES: &str = ".aws .azure .git .gnupg .kube .secrets .ssh";
+const PATH_ENDS: [&str; 3] = [".docker/config.json", ".m2/settings.xml", "gh/hosts.yml"];
+
+/// The extensions of the code and the output that builds and runs leave behind. What follows `token:` there is no secret.
+const GENERATED_EXTENSIONS: &str = "c cjs css go h html java js log map md mjs out py rb repro rs ts";
+/// The length up to which an ignored file may be one of settings.
+const LONGEST_SETTINGS: u64 = 16 << 10;
+
+fn is_among(word: Option<&std::ffi::OsStr>, list: &str) -> bool {
+    word.is_some_and(|word| list.split(' ').any(|listed| word.eq_ignore_ascii_case(listed)))
+}
+
+fn base64_runs(text: &str) -> impl Iterator<Item = &str> {
+    // In JSON, the lines of a key are separated by escapes.
+    let lines = text.split("\\n");
+    lines.flat_map(|line| {
+        line.split(|letter: char| !letter.is_ascii_alphanumeric() && !"+/-_".contains(letter))
+    })
+}
+
+/// Returns whether a text has a private key, and adds the lines of each to the secrets.
+pub(super) fn add_private_keys(text: &str) -> bool {
+    let mut keys = Vec::new();
+    for (at, mark) in KEY_MARKS.iter().flat_map(|mark| text.match_indices(mark)) {
+        let line_start = text[..at].rsplit("--").next().unwrap_or_default().trim_start();
+        if !line_start.starts_with("END") {
+            let rest = &text[at + mark.len()..];
+            // Code that only mentions the first line has no key after it.
+            keys.push(match rest.find("END ") {
+                Some(end) => &rest[..end],
+                None if mark.ends_with("--") => rest.split("\n\n").next().unwrap_or(rest),
+                None => rest,
+            });
+        }
+    }
+    // A JSON Web Key has its private part under `d` or `k`.
+    if text.contains("\"kty\"") && (text.contains("\"d\"") || text.contains("\"k\"")) {
+        keys.push(text);
+    }
+    if text.contains(ENCODED_PEM) {
+        let has_key = |run: &&str| {
+            let whole_groups = &run[..run.len() - run.len() % 4];
+            BASE64_STANDARD_NO_PAD
+                .decode(whole_groups)
+                .is_ok_and(|pem| add_private_keys(&String::from_utf8_lossy(&pem)))
+        };
+        keys.extend(base64_runs(text).filter(|run| run.starts_with(ENCODED_PEM)).filter(has_key));
+    }
+    for key in &keys {
+        let lines = Vec::from_iter(base64_runs(key).filter(|run| looks_generated(run)));
+        // Short lines count only in an armour that holds nothing else, because an identifier in code looks alike.
+        let is_pure = !key.replace("\\n", " ").contains(['"', '\'', '(']);
+        for line in lines.into_iter().filter(|line| is_pure || line.len() >= SHORTEST_KEY_LINE) {
+            let is_identifier = !is_pure && !line.contains(|letter: char| letter.is_ascii_digit());
+            secrets::add_value(line, if is_identifier { Secrecy::Suspected } else { Secrecy::Credential });
+        }
+    }
+    !keys.is_empty()
+}
+
+/// Whether tools keep credentials in a file with such a path.
+pub(super) fn is_well_known(path: &Path) -> bool {
+    is_among(path.file_name(), FILE_NAMES)
+        || is_among(path.extension(), EXTENSIONS)
+        || (is_among(path.file_stem(), STEMS) && is_among(path.extension(), SETTINGS_EXTENSIONS))
+        || path.parent().into_iter().flatten().any(|step| is_among(Some(step), DIRECTORIES))
+        || PATH_ENDS.iter().any(|end| path.ends_with(end))
+}
+
+/// Adds the secrets in such a file.
+pub(super) fn add_well_known(path: &Path, text: &str) {
+    add_secrets(path, text, Secrecy::Credential);
+    let words = Vec::from_iter(text.split_whitespace());
+    if is_among(path.file_name(), ".netrc _netrc") {
+        let passwords = words.windows(2).filter(|pair| pair[0] == "password");
+        passwords.for_each(|pair| secrets::add_value(pair[1], Secrecy::Credential));
+    } else if is_among(path.file_name(), ".pgpass pgpass.conf") {
+        let passwords = text.lines().filter_map(|line| line.splitn(5, ':').nth(4));
+        passwords.for_each(|password| secrets::add_value(password, Secrecy::Credential));
+    }
+}
+
+/// Adds what looks like a secret in a file that git ignores.
+pub(super) fn add_suspected(path: &Path) {
+    if path.metadata().is_ok_and(|found| found.is_file() && found.len() <= LONGEST_SETTINGS)
+        && !is_among(path.extension(), GENERATED_EXTENSIONS)
+        && let Some(text) = std::fs::read(path).ok().and_then(|bytes| decode(&bytes))
+    {
+        add_secrets(path, &text, Secrecy::Suspected);
+    }
+}
+
+/// Adds the passwords among the settings of a file, or its only word.
+fn add_secrets(path: &Path, text: &str, secrecy: Secrecy) {
+    let (whole, name) = (text.trim(), path.file_name().unwrap_or_default().to_string_lossy());
+    let is_one_word = !whole.contains(char::is_whitespace);
+    if is_one_word && (looks_generated(whole) || is_secret_name(&name)) {
+        secrets::add_value(whole, secrecy);
+    }
+    text.lines().for_each(|line| secrets::add_settings(line.trim(), secrecy));
+}

@@ -1,0 +1,88 @@
+//! Decides which files of a project are private, and adds the secrets in them to those that reports mask.
+
+mod credentials;
+mod ignored;
+
+use crate::store::inputs::hash;
+use crate::store::scenario_files::decode;
+use crate::store::scenario_source::TEXT_BYTES;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+/// The files of which bundles have only a short hash.
+pub(super) struct PrivateFiles {
+    project: PathBuf,
+    paths: BTreeSet<String>,
+    /// The hashes of their contents, by which a link, a copy or another spelling of a path is recognised.
+    hashes: BTreeSet<String>,
+    /// The files that git was not asked about yet.
+    undecided: BTreeSet<String>,
+}
+
+impl PrivateFiles {
+    pub(super) fn new(project: &Path) -> Self {
+        PrivateFiles {
+            project: project.canonicalize().unwrap_or_else(|_| project.to_owned()),
+            paths: BTreeSet::new(),
+            hashes: BTreeSet::new(),
+            undecided: BTreeSet::new(),
+        }
+    }
+
+    pub(super) fn contains(&self, path: &str, hash: &str) -> bool {
+        self.paths.contains(path) || self.hashes.contains(hash)
+    }
+
+    /// Adds a variable of the shell, which a bundle lists among the files.
+    pub(super) fn add_variable(&mut self, key: &str) {
+        self.paths.insert(key.to_owned());
+    }
+
+    pub(super) fn add_file(&mut self, path: &str, contents: &[u8]) {
+        self.paths.insert(path.to_owned());
+        if !contents.trim_ascii().is_empty() {
+            self.hashes.insert(hash(contents));
+        }
+    }
+
+    /// Returns where a file is, without links to directories, and where it leads if it is a link itself.
+    fn places_of(&self, path: &str) -> BTreeSet<PathBuf> {
+        let given = self.project.join(path);
+        let in_real_directory = || Some(given.parent()?.canonicalize().ok()?.join(given.file_name()?));
+        in_real_directory().into_iter().chain(given.canonicalize().ok()).collect()
+    }
+
+    /// Adds a file if its name or its contents show that it holds credentials.
+    pub(super) fn examine(&mut self, path: &str, contents: &[u8]) {
+        if !self.undecided.insert(path.to_owned()) || contents.len() > TEXT_BYTES {
+            return;
+        }
+        let text = decode(contents).unwrap_or_default();
+        let has_key = credentials::add_private_keys(&text);
+        let places = self.places_of(path);
+        // A project may itself lie in a directory with such a name.
+        let names = places.iter().map(|place| place.strip_prefix(&self.project).unwrap_or(place));
+        let well_known = names.chain([Path::new(path)]).find(|name| credentials::is_well_known(name));
+        if let Some(name) = well_known {
+            credentials::add_well_known(name, &text);
+        }
+        if has_key || well_known.is_some() {
+            self.add_file(path, contents);
+        }
+    }
+
+    /// Adds those of the examined files that git ignores.
+    pub(super) fn add_ignored(&mut self) {
+        let mut paths_by_place: BTreeMap<PathBuf, Vec<String>> = BTreeMap::new();
+        for path in std::mem::take(&mut self.undecided) {
+            for place in self.places_of(&path) {
+                paths_by_place.entry(place).or_default().push(path.clone());
+            }
+        }
+        let places = Vec::from_iter(paths_by_place.keys().map(PathBuf::as_path));
+        for place in ignored::select(&self.project, &places) {
+            credentials::add_suspected(&place);
+            self.paths.extend(paths_by_place.get(&place).into_iter().flatten().cloned());
+        }
+    }
+}

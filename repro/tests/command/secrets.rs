@@ -1,0 +1,152 @@
+//! What bundles and reports keep of a project that has secrets. Each made-up secret begins with `madeup`.
+
+use crate::binary::{ended, seedfast};
+use crate::compose::{CLUSTER, project, run};
+use crate::fakes::{Scratch, read_text};
+use std::fs;
+use std::process::Command;
+
+const CAMPAIGN: &str = "run c.toml --seeds 0..1 --jobs 1 --no-shrink --out seedfast-failures";
+const BUNDLE: &str = "seedfast-failures/c-0.repro";
+
+/// Returns a cluster file whose test runs a script on the whole project, and then fails.
+fn failing(script: &str) -> String {
+    format!("faults = []\n[test.t]\nfiles = ['.']\ncommand = '''{script}; false'''\n")
+}
+
+fn bundle_of(scratch: &Scratch) -> String {
+    run(scratch, CAMPAIGN).exits(1);
+    read_text(scratch.file(BUNDLE))
+}
+
+/// Returns a directory that has only the bundle.
+fn elsewhere(bundle: &str) -> Scratch {
+    let scratch = Scratch::new("elsewhere");
+    scratch.put("b.repro", bundle);
+    scratch
+}
+
+#[test]
+fn a_bundle_has_only_the_files_that_were_read_and_replays_without_the_others() {
+    let cluster = failing("stat -c '%n %s %a' * sub/*; mv sub/used moved; cat moved >/dev/null");
+    let files =
+        [("c.toml", &*cluster), ("sub/used", "was read"), ("notes", "madeup"), ("tool", "#!/bin/madeup\r\n")];
+    let bundle = bundle_of(&project(&files));
+    assert!(bundle.contains("was read") && bundle.contains("format = 6"), "{bundle}");
+    assert!(!bundle.contains("madeup") && !bundle.contains("\nhead = "), "{bundle}");
+    run(&elsewhere(&bundle), "replay b.repro").exits(1).prints("recorded the same trace");
+    let edited = elsewhere(&bundle.replace("cat moved", "cat notes"));
+    run(&edited, "replay b.repro").exits(2).notes("reads ./notes, of which the bundle has only the hash");
+    edited.put("c.toml", "");
+    edited.put("notes", "madeup");
+    run(&edited, "replay b.repro").exits(1);
+}
+
+#[test]
+fn a_stored_bundle_of_format_6_gives_nodes_its_unread_files() {
+    let scratch = elsewhere(include_str!("../campaigns/unread.repro"));
+    run(&scratch, "replay b.repro").exits(1).prints("notes 7 644 tool 10 755");
+}
+
+#[test]
+fn ignored_files_are_only_hashed_with_and_without_git() {
+    let cluster = failing("cat *.conf sub/* >/dev/null");
+    let scratch = project(&[
+        ("c.toml", &cluster),
+        (".gitignore", "\u{feff}*.conf\r\n!public.conf\r\n"),
+        ("local.conf", "madeup one"),
+        ("public.conf", "negated text"),
+        ("sub/.gitignore", "/[a-c]ump"),
+        ("sub/bump", "madeup two"),
+        ("sub/code", "ordinary text"),
+    ]);
+    std::os::unix::fs::symlink("../local.conf", scratch.file("sub/link")).unwrap();
+    let bundle = bundle_of(&scratch);
+    assert!(!bundle.contains("madeup") && bundle.contains("negated text"), "{bundle}");
+
+    let mut without_git = seedfast(&Vec::from_iter(CAMPAIGN.split(' ')));
+    ended(without_git.env("PATH", "/nonexistent").current_dir(scratch.path()).output()).exits(1);
+    let bundle = read_text(scratch.file(BUNDLE));
+    assert!(!bundle.contains("madeup") && bundle.contains("ordinary text"), "{bundle}");
+
+    assert!(Command::new("git").args(["init", "-q", scratch.path()]).status().unwrap().success());
+    fs::create_dir_all(scratch.file(".git/info")).unwrap();
+    scratch.put(".git/info/exclude", "code\n");
+    let bundle = bundle_of(&scratch);
+    assert!(!bundle.contains("madeup") && !bundle.contains("ordinary text"), "{bundle}");
+    drop(scratch);
+    run(&elsewhere(&bundle), "replay b.repro").exits(2).notes("local.conf").notes("has only its hash");
+}
+
+#[test]
+fn keys_and_credentials_are_hashed_and_masked_although_the_run_prints_them() {
+    let cluster = failing("echo leak $(cat keys/* .npmrc .netrc)") + "[judges]\nquiet.never = 'leak'\n";
+    let armoured =
+        |kind: &str| format!("-----BEGIN {kind}-----\nmadeup{}Key\n-----END {kind}-----\n", kind.len());
+    let account = format!("{{\"id\": {:?}}}", armoured("PRIVATE KEY"));
+    let scratch = project(&[
+        ("c.toml", &cluster),
+        ("keys/a", &armoured("OPENSSH PRIVATE KEY")),
+        ("keys/b", &armoured("PGP PRIVATE KEY BLOCK")),
+        ("keys/c", &account),
+        ("keys/d", "PuTTY-User-Key-File-3: ssh-ed25519\nPrivate-Lines: 1\nmadeupPutty\n"),
+        (".npmrc", "//registry.example/:_authToken=madeupNpm\n"),
+        (".netrc", "machine db login app password madeupNetrc\n"),
+    ]);
+    let ran = run(&scratch, &format!("{CAMPAIGN} --junit seedfast-failures/j.xml")).exits(1);
+    let files =
+        fs::read_dir(scratch.file("seedfast-failures")).unwrap().map(|file| read_text(file.unwrap().path()));
+    for text in files.chain([ran.out, ran.err]) {
+        assert!(!text.contains("madeup"), "{text}");
+    }
+}
+
+#[test]
+fn secrets_that_no_active_service_uses_are_only_hashed() {
+    let compose = "
+include: [more/compose.yaml]
+services:
+  a: &a { image: a, command: sleep 99 }
+  b: *a
+  admin: { <<: *a, profiles: [admin], env_file: admin.conf }
+";
+    let cluster = format!("{CLUSTER}[test.t]\nfiles = ['admin.conf', 'link']\ncommand = 'cat link; false'");
+    let scratch = project(&[
+        ("c.toml", &cluster),
+        ("compose.yaml", compose),
+        ("admin.conf", "GREETING=madeup\n"),
+        ("more/compose.yaml", "secrets: { unused: { file: value } }"),
+        ("more/value", "madeupValue\n"),
+    ]);
+    std::os::unix::fs::symlink("more/value", scratch.file("link")).unwrap();
+    let bundle = bundle_of(&scratch);
+    assert!(!bundle.contains("madeup") && bundle.contains("profiles: [admin]"), "{bundle}");
+}
+
+#[test]
+fn masking_spares_names_and_ordinary_values() {
+    let variables = "DB=orders\nVERSION=13-alpine\nPASSWORD=postgres\n";
+    let compose = "services: { postgres: { image: 'postgres:${VERSION}' } }";
+    let scratch =
+        project(&[("c.toml", "compose = 'compose.yaml'"), ("compose.yaml", compose), (".env", variables)]);
+    let ran = run(&scratch, CAMPAIGN).exits(2);
+    assert!(ran.err.contains("postgres:13-alpine") && !ran.err.contains("***"), "{}", ran.err);
+
+    let cluster = "faults = []\njudges.quiet.never = 'leak'\n[client.postgres]\nfiles = ['.env']\n\
+        command = '. ./.env; echo leak $DB $PASSWORD \"http://app:${DB}x@api/a?page=2&access_token=${DB}y\"'";
+    let ran = run(&project(&[("c.toml", cluster), (".env", variables)]), CAMPAIGN).exits(1);
+    ran.prints("postgres-0 logged \"leak orders *** http://app:***@api/a?page=2&access_token=***\"");
+}
+
+#[test]
+fn a_story_masks_tokens_in_headers_and_queries() {
+    let server = "import socket\nlistener = socket.create_server(('', 80))\nwhile True:\n    \
+        peer = listener.accept()[0]\n    peer.recv(999)\n    peer.sendall(b'HTTP/1.1 500 No\\r\\n\\r\\n')\n    peer.close()\n";
+    let test = "import socket\npeer = socket.create_connection(('s-0', 80))\n\
+        peer.sendall(b'GET /?key=a&api_key=madeupQuery HTTP/1.1\\r\\nX-Access-Token: madeupHeader\\r\\n\
+        X-Fencing-Token: 33\\r\\n\\r\\n')\npeer.recv(99)\nraise SystemExit(1)\n";
+    let cluster = "faults = []\nserver.s = { command = 'python3 -S s.py', files = ['.'], ready.port = 80 }\n\
+        test.t = { command = 'python3 -S t.py', files = ['.'] }";
+    let ran = run(&project(&[("c.toml", cluster), ("s.py", server), ("t.py", test)]), CAMPAIGN).exits(1);
+    ran.prints("GET /?key=a&api_key=*** [X-Access-Token: ***] [X-Fencing-Token: 33]");
+}
