@@ -44,7 +44,11 @@ impl NodeFiles {
     pub(in crate::kernel) fn is_private(&self, object: ObjectId) -> bool {
         self.inode_of_object(object).is_some_and(|inode| match &self.inode(inode).kind {
             InodeKind::Real(file) => !file.is_of_root,
-            _ => self.copies.origin(inode).is_some_and(|origin| origin.is_private.load(Ordering::Relaxed)),
+            _ => self
+                .machine
+                .copies
+                .origin(inode)
+                .is_some_and(|origin| origin.is_private.load(Ordering::Relaxed)),
         })
     }
 }

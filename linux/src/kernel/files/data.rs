@@ -110,7 +110,7 @@ impl FileCall<'_> {
     /// Returns when the pages of a range are in the cache.
     pub(in crate::kernel) fn load(&mut self, inode: InodeId, bytes: Range<u64>) -> CallResult<()> {
         if !bytes.is_empty() {
-            self.files.copies.note_read(inode);
+            self.files.machine.copies.note_read(inode);
         }
         match self.files.store.first_uncached(inode, &bytes) {
             Some(page) => Err(self.wait_for_disk(DiskTask::Load(inode, page))),

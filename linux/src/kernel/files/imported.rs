@@ -40,6 +40,7 @@ pub(super) struct MachineView {
     /// The files in `/etc` that are visible because a link in `/usr` leads to them.
     linked: Vec<PathBuf>,
     pub(super) root: super::root::RootView,
+    pub(super) copies: super::copies::ProjectCopies,
 }
 
 /// Whether a link may show this file of the machine. Debian moves the editable files of a package, such as Java's

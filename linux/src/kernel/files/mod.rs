@@ -113,7 +113,6 @@ pub(super) struct NodeFiles {
     power_losses: u64,
     program: ProgramFiles,
     machine: imported::MachineView,
-    copies: copies::ProjectCopies,
     /// Whether the preparation of the node has succeeded on this disk.
     is_prepared: bool,
     /// When the warm-up of this disk ends, until it has.

@@ -82,7 +82,7 @@ impl FileCall<'_> {
         let mut found =
             Vec::from_iter(regular.filter_map(|(inode, _)| Some((*inode, files.names.path_of(*inode)?))));
         found.retain(|(_, path)| names_file(pattern, path));
-        found.iter().for_each(|(inode, _)| files.copies.note_search_for_zeros(*inode));
+        found.iter().for_each(|(inode, _)| files.machine.copies.note_search_for_zeros(*inode));
         found.retain(|(inode, _)| files.used_pages(*inode).next().is_some());
         let (inode, path) = found.get(below(found.len()))?.clone();
         let pages = Vec::from_iter(files.used_pages(inode));

@@ -301,7 +301,7 @@ impl NodeFiles {
         let entry = self.make_room(path);
         let inode = self.add_initial(entry, InodeKind::File, if has_magic(contents) { 0o755 } else { 0o644 });
         self.store.install(inode, contents);
-        self.copies.add(inode, contents);
+        self.machine.copies.add(inode, contents);
     }
 }
 
