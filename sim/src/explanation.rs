@@ -65,6 +65,15 @@ pub struct Explanation {
     pub backtrace: Vec<SourceFrame>,
     /// Whether the failure is a lack of progress, so that the waiting threads matter.
     pub is_hang: bool,
+    /// The first line that reports an error, in the latest start of the program that has failed.
+    #[serde(default)]
+    pub first_error: Option<String>,
+    /// The last lines of that start, if the failure is that the program does not come up.
+    #[serde(default)]
+    pub last_lines: Vec<String>,
+    /// What may help, the most relevant first. Each is one line, with the evidence for it.
+    #[serde(default)]
+    pub remedies: Vec<String>,
 }
 
 /// The subject of an action.

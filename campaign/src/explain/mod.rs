@@ -28,12 +28,14 @@ use seedfast_sim::explanation::{Explanation, ExplanationRequest};
 use seedfast_sim::trace::Memory;
 use seedfast_sim::{RunRequest, Scenario, TraceSink, World};
 use std::time::Duration;
-pub(crate) use story::summary;
+pub(crate) use story::{anomaly_end, summary};
 
 /// A diagnostic replay may take this many times as long as a seed, because it boots again and records every call.
 pub(crate) const DIAGNOSIS_SLOWDOWN: u32 = 4;
 /// Maximum number of lines for the causes that were recognised.
 const CAUSE_LINES: usize = 9;
+/// Maximum number of remedies.
+const REMEDY_LINES: usize = 4;
 /// Maximum number of lines of the backtrace of a panic.
 const BACKTRACE_LINES: usize = 6;
 
@@ -75,6 +77,8 @@ pub(crate) fn of_case(
 pub(crate) fn sections(explanation: &Explanation, what: &str, most: usize) -> Vec<String> {
     let causes = explanation.causes.iter().flat_map(|cause| cause.lines()).map(str::to_owned).collect();
     let mut lines = section("the cause", at_most(causes, CAUSE_LINES));
+    lines.extend(section("its last start printed", last_start(explanation)));
+    lines.extend(section("what may help", at_most(explanation.remedies.clone(), REMEDY_LINES)));
     lines.extend(section("its backtrace", threads::backtrace(&explanation.backtrace, BACKTRACE_LINES)));
     let story = story::FailureStory::new(explanation, what);
     if story.is_stall() {
@@ -83,6 +87,13 @@ pub(crate) fn sections(explanation: &Explanation, what: &str, most: usize) -> Ve
     }
     lines.extend(story.lines(most.saturating_sub(lines.len())));
     lines
+}
+
+/// Returns the last lines of a program that does not come up, after its first error if that is not among them.
+fn last_start(explanation: &Explanation) -> Vec<String> {
+    let last = &explanation.last_lines;
+    let first = explanation.first_error.iter().filter(|error| !last.is_empty() && !last.contains(error));
+    first.flat_map(|error| [error.clone(), "..".to_owned()]).chain(last.iter().cloned()).collect()
 }
 
 /// Number of lines that [`section`] adds.

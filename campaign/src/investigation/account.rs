@@ -68,8 +68,19 @@ impl RunAccount<'_> {
             _ => faults::struck(schedule, self.trace, &names),
         };
         let what = self.shrunk.map_or(self.what, |shrunk| &shrunk.seen.what);
+        let actions = self.explanation.as_ref().map_or(&[][..], |explanation| &explanation.actions);
+        // A history is judged at the end of the run. A fault that shrinking could not remove is needed, however late.
+        let end = explain::anomaly_end(what, actions)
+            .filter(|_| !self.shrunk.is_some_and(|shrunk| shrunk.is_whole));
+        let (struck, later): (Vec<_>, Vec<_>) =
+            struck.into_iter().partition(|fault| end.is_none_or(|end| fault.at <= end));
+        let later = later.iter().filter(|fault| fault.course != FaultCourse::Heal).count();
         let mut lines = halts(events::halts(self.trace));
         lines.extend(self.faults(&struck, &names, what));
+        if let Some(end) = end.filter(|_| later > 0) {
+            let faults = count(later as u64, "later fault");
+            lines.push(format!("    {:>10}  the anomaly is complete; not listed: {faults}", seconds(end)));
+        }
 
         let room = most.saturating_sub(lines.len());
         if let Some(explanation) = &mut self.explanation {

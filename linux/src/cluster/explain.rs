@@ -1,7 +1,10 @@
 //! Joins what the kernels recorded in a diagnostic replay with its trace, which has the true times and the faults.
 
-use crate::kernel::Kernel;
-use crate::kernel::diagnosis::hang_causes;
+use super::remedies::FailedRun;
+use crate::kernel::diagnosis::{HangAnalysis, analyse_hang};
+use crate::kernel::operator::composer::TestKind;
+use crate::kernel::{ClusterState, Kernel};
+use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_sim::RunOutput;
 use seedfast_sim::explanation::{ActionKind, Explanation, ProgramAction, StopPoint};
 use seedfast_sim::sorting::SharedSort;
@@ -67,6 +70,27 @@ pub(crate) fn is_pile_up(output: &RunOutput) -> bool {
     matches!(invariant, Some("thread limit" | "descriptor limit"))
 }
 
+/// Returns the nodes whose lack of progress is the violation that names `failed`. There are none for a wrong result.
+fn stuck_nodes(state: &ClusterState, output: &RunOutput, invariant: &str, failed: u8) -> PeerSet {
+    let unfinished = PeerSet::from_iter(state.unfinished.borrow().iter().map(|(node, _)| NodeId(*node)));
+    let tests = state.supervision.operations.tests.borrow();
+    let is_in_test = [TestKind::First, TestKind::Eventually]
+        .into_iter()
+        .any(|kind| tests.unfinished(kind).is_some_and(|(node, _)| node == failed));
+    let is_unready = state.supervision.readiness.missing_sign(failed).is_some();
+    if is_pile_up(output)
+        || invariant == "deadlock"
+        || (output.is_judged_at_end && (is_in_test || is_unready))
+    {
+        PeerSet::one(NodeId(failed))
+    } else if output.is_judged_at_end && unfinished.contains(NodeId(failed)) {
+        // The program that is named may only wait for its turn, after the other clients.
+        unfinished
+    } else {
+        PeerSet::default()
+    }
+}
+
 /// Returns the explanation of a run that has just ended, and the node and its step at which `stop` lies.
 pub(crate) fn assemble(
     kernels: &[Rc<RefCell<Kernel>>],
@@ -85,19 +109,36 @@ pub(crate) fn assemble(
         .zip(&turns)
         .map(|(kernel, turns)| kernel.snapshot(&turns.times, turns.is_up))
         .collect();
+    let mut hang = HangAnalysis::default();
     if let Some(broken) = &output.outcome.broken {
         let first_word = broken.violation.what.split([':', ' ']).next();
         let failed = explanation.nodes.iter().position(|node| Some(node.name.as_str()) == first_word);
         explanation.failed_node = failed.map(|node| node as u8);
-        let up = kernels.iter_mut().zip(&turns).filter(|(_, turns)| turns.is_up);
-        let mut up: Vec<_> = up.map(|(kernel, turns)| (&mut **kernel, &turns.times[..])).collect();
         let invariant = broken.violation.invariant.as_str();
         explanation.is_hang = output.is_judged_at_end || is_pile_up(output);
-        if explanation.is_hang {
+        if let Some(failed) = explanation.failed_node.filter(|_| explanation.is_hang) {
+            let stuck = stuck_nodes(kernels[0].cluster(), output, invariant, failed);
+            let up = kernels.iter_mut().zip(&turns).filter(|(_, turns)| turns.is_up);
+            let mut up: Vec<_> = up.map(|(kernel, turns)| (&mut **kernel, &turns.times[..])).collect();
             // A run in which everything waits ends with its last event, and would have stayed so.
             let end = if invariant == "clients finish" { scheduled_end } else { output.outcome.sim_nanos };
-            explanation.causes = hang_causes(&mut up, end);
+            hang = analyse_hang(&mut up, stuck, end);
+            explanation.causes = std::mem::take(&mut hang.causes);
         }
+        if let Some(starts) = failed.and_then(|node| kernels[node].start_history()) {
+            let output = &starts.telling().output;
+            explanation.first_error = output.first_error().cloned();
+            if matches!(invariant, "crash loop" | "ready") {
+                explanation.last_lines = output.last_lines.clone().into();
+            }
+        }
+        let run = FailedRun {
+            kernels: kernels.iter().map(|kernel| &**kernel).collect(),
+            invariant,
+            failed_node: explanation.failed_node,
+            unanswered: &hang.unanswered,
+        };
+        explanation.remedies = run.remedies();
     }
     // For each node, the event and the step at which it would stop.
     let mut stops = Vec::new();
@@ -141,9 +182,14 @@ pub(crate) fn assemble(
             }
         }
     }
-    for ((kernel, turns), node) in kernels.iter_mut().zip(&turns).zip(&mut explanation.nodes) {
+    for (((kernel, turns), snapshot), node) in
+        kernels.iter_mut().zip(&turns).zip(&mut explanation.nodes).zip(0..)
+    {
         if explanation.is_hang && turns.is_up {
-            explanation.causes.splice(..0, kernel.ask_runtimes(node));
+            let cycles = kernel.ask_runtimes(snapshot);
+            if hang.awaited.contains(NodeId(node)) {
+                explanation.causes.splice(..0, cycles);
+            }
         }
     }
     let wanted = stop.node.or(explanation.failed_node.filter(|_| stop.at.is_none()));

@@ -30,6 +30,7 @@ pub(crate) mod nodes_of;
 mod operators;
 pub(crate) mod plan;
 pub(crate) mod readiness;
+mod remedies;
 mod rules;
 pub(crate) mod scene;
 pub(crate) mod switches;

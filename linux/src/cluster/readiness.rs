@@ -8,6 +8,7 @@ use crate::kernel::operator::composer::NO_SETUP;
 use crate::kernel::{NOTICE, NodeSetup, ProgramRole, ReadySign, RunReadiness};
 use crate::{HealthCheck, StartCondition};
 use seedfast_boundary::{NodeId, ObservationKind, PeerSet};
+use seedfast_sim::explanation::{Explanation, ExplanationRequest};
 use seedfast_sim::trace::{Actor, EventKind, Memory, NoTrace, TraceReader};
 use seedfast_sim::{PlanExecutor, RunRequest, Scenario};
 use std::borrow::Cow;
@@ -17,6 +18,18 @@ use std::time::Duration;
 const LONGEST_BOOT: Duration = Duration::from_secs(120);
 /// The number of lines that are shown of a server that does not.
 const LAST_LINES: usize = 15;
+/// Maximum number of remedies that are shown for it.
+const MOST_REMEDIES: usize = 4;
+
+/// Formats the causes and the remedies of a failed boot, to follow its last lines.
+fn advice(explanation: &Explanation) -> String {
+    let causes = Vec::from_iter(explanation.causes.iter().flat_map(|cause| cause.lines()).take(LAST_LINES));
+    let remedies = Vec::from_iter(explanation.remedies.iter().take(MOST_REMEDIES).map(String::as_str));
+    let sections = [("The cause", causes), ("What may help", remedies)];
+    let filled = sections.iter().filter(|(_, lines)| !lines.is_empty());
+    Vec::from_iter(filled.map(|(heading, lines)| format!("\n  {heading}:\n    {}", lines.join("\n    "))))
+        .concat()
+}
 
 impl Cluster {
     /// Counts the server that was added last as ready once it has printed a line that contains `text`. Clients start
@@ -77,8 +90,8 @@ impl Cluster {
     /// ready. Call it last. It does nothing if no server has a sign of readiness, and there is no workload.
     ///
     /// # Errors
-    /// If the cluster cannot run, or a server is not ready after two simulated minutes. The text ends with the last
-    /// lines of that server.
+    /// If the cluster cannot run, or a server is not ready after two simulated minutes. The text ends with the first
+    /// error and the last lines of that server, and with what may help.
     pub fn warm_up_until_ready(self) -> Result<Self, String> {
         self.warm_up_with_trace(&mut Memory::default())
     }
@@ -142,7 +155,15 @@ impl Cluster {
             return Err(NO_SETUP.to_owned());
         }
         // The trace of a boot can be long, so it is recorded only now.
-        self.execute(RunRequest::whole(BOOT_SEED, &plan), trace)?;
+        let request = RunRequest::whole(BOOT_SEED, &plan);
+        let explanation = match self.explain(ExplanationRequest::of(request), trace) {
+            Ok(explanation) => explanation.unwrap_or_default(),
+            // The diagnostic replay is slower and needs more memory, and the last lines do without it.
+            Err(_) => {
+                trace.0.clear();
+                self.execute(request, trace).map(|_| Explanation::default())?
+            }
+        };
         let what = broken.violation.what;
         let node = self.node_names().iter().position(|name| what.split(':').next() == Some(name));
         let events = TraceReader::new(&trace.0).into_iter().flatten().map_while(Result::ok);
@@ -154,11 +175,13 @@ impl Cluster {
             _ => None,
         }));
         let last = |lines: &[Cow<'_, str>]| {
-            format!(
-                ". Its last lines:\n    {}",
-                lines[lines.len().saturating_sub(LAST_LINES)..].join("\n    ")
-            )
+            let shown = &lines[lines.len().saturating_sub(LAST_LINES)..];
+            let first = explanation.first_error.as_ref();
+            let first = first.filter(|error| !shown.iter().any(|line| line.starts_with(*error)));
+            let start = first.map_or(". ".to_owned(), |error| format!(". Its first error:\n    {error}\n  "));
+            format!("{start}Its last lines:\n    {}", shown.join("\n    "))
         };
+        let advice = advice(&explanation);
         let program = node.and_then(|node| self.nodes().nth(node));
         if program.is_some_and(|(program, _)| self.workloads.contains_key(program.name)) {
             // Every attempt prints the same, and the sentence has what the notices report.
@@ -168,11 +191,11 @@ impl Cluster {
                 _ => "an adapter does not work",
             };
             return Err(format!(
-                "{blame}, even without faults; {what}{}",
+                "{blame}, even without faults; {what}{}{advice}",
                 attempt.map(last).unwrap_or_default()
             ));
         }
-        Err(format!("the servers do not start, even without faults; {what}{}", last(&lines)))
+        Err(format!("the servers do not start, even without faults; {what}{}{advice}", last(&lines)))
     }
 
     /// Checks that each program waits only for servers that can become ready.
@@ -239,6 +262,7 @@ impl Cluster {
             awaited_starts: self.nodes().map(starts_awaited_by).collect(),
             started: Default::default(),
             restarting: Default::default(),
+            availability: Default::default(),
             pending: servers(&|server, _| server.ready.is_some() && !server.lifecycle.policy.is_standby)
                 .into(),
             ends_the_run: self.times.ends_when_ready,

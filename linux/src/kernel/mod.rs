@@ -49,7 +49,7 @@ mod waits;
 pub(crate) use calls::call_name;
 pub(crate) use console::{ANTITHESIS, ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, NOTICE, VIOLATION};
 pub(crate) use driven::{DrivenProgram, ProgramDriver, WORKLOAD_END};
-pub(crate) use files::{USUAL_GROUPS, USUAL_USERS, WORKING_DIRECTORY};
+pub(crate) use files::{PowerDamage, USUAL_GROUPS, USUAL_USERS, WORKING_DIRECTORY};
 pub(crate) use network::{
     NetworkInterface, NetworkSettings, NetworkUse, PortDirectory, describe, node_address,
 };
@@ -65,7 +65,7 @@ use seedfast_boundary::{Completion, Incarnation, Input, Instant, Now, Outbox, Ti
 use std::rc::Rc;
 use waits::{Awaited, CallPhase, CallState};
 
-/// The id of the first process of every program. Its threads and its children have the following ones.
+/// The id of the first process in the first start of every program. Its threads and its children have the following ones.
 pub(crate) const PROCESS_ID: i64 = 1_000;
 /// The user and the group of a program that has no others.
 pub(crate) const USER_ID: u32 = 1_000;
@@ -123,6 +123,8 @@ struct RunningProgram {
     terminals: terminals::TerminalTable,
     commands: Vec<operator::NodeCommand>,
     health: operator::HealthProbe,
+    /// The shells that get a stop signal when their children have ended, with that signal.
+    signalled_shells: std::collections::BTreeMap<i32, i32>,
     /// The number of waits for futexes that have begun.
     futex_waits: u64,
     switches: threads::SwitchAccount,
@@ -192,6 +194,28 @@ impl Kernel {
             self.setup.launch.clone_from(&of_seed.setup.launch);
         }
         self.turn.has_stale_points = true;
+    }
+
+    pub(crate) fn cluster(&self) -> &ClusterState {
+        &self.cluster
+    }
+
+    pub(crate) fn role(&self) -> ProgramRole {
+        self.setup.role
+    }
+
+    pub(crate) fn has_image(&self) -> bool {
+        self.setup.container.root.is_some()
+    }
+
+    /// Returns what the latest power losses did to the files, in order.
+    pub(crate) fn power_damage(&self) -> impl DoubleEndedIterator<Item = &PowerDamage> {
+        self.files.remains.damage.iter()
+    }
+
+    /// Returns the addresses on which sockets of TCP listen, in the order of their ports.
+    pub(crate) fn listeners(&self) -> Vec<std::net::SocketAddr> {
+        self.network.listeners()
     }
 
     pub(crate) fn network_use(&self) -> &NetworkUse {
@@ -273,7 +297,7 @@ impl Kernel {
         self.step_driver();
         self.objects.wakeups.request_round();
         self.run_threads();
-        let has_first = self.switch_to(processes::FIRST_PROCESS);
+        let has_first = self.switch_to(self.program.processes.first_id());
         seedfast_boundary::invariant!("processes", has_first, "the first process ends only with its program");
         self.step_driver();
         self.check_ready_port();

@@ -1,6 +1,7 @@
 //! Notices when a server is ready for the first time, and holds back the programs that wait for that.
 
 use super::Kernel;
+use super::operator::RunAvailability;
 use seedfast_boundary::{NodeId, PeerSet};
 use std::cell::Cell;
 use std::fmt;
@@ -15,6 +16,13 @@ pub(crate) enum ReadySign {
     Completion,
     /// The driver of an adapter reports it.
     Driver,
+}
+
+impl ReadySign {
+    /// Whether the kernel can notice it again after each restart, without running anything.
+    pub(super) fn is_passive(&self) -> bool {
+        matches!(self, ReadySign::Line(_) | ReadySign::Port(_))
+    }
 }
 
 impl fmt::Display for ReadySign {
@@ -43,13 +51,23 @@ pub(crate) struct RunReadiness {
     pub(crate) pending: Cell<PeerSet>,
     /// The servers that have not shown it since their last end. Only operators wait for them.
     pub(crate) restarting: Cell<PeerSet>,
+    pub(crate) availability: RunAvailability,
     /// Whether the run only measures the time until all have.
     pub(crate) ends_the_run: bool,
 }
 
 impl RunReadiness {
+    pub(super) fn sign(&self, node: u8) -> Option<&ReadySign> {
+        self.signs.get(usize::from(node))?.as_ref()
+    }
+
     pub(super) fn has_sign(&self, node: u8) -> bool {
-        self.signs.get(usize::from(node)).is_some_and(Option::is_some)
+        self.sign(node).is_some()
+    }
+
+    /// Whether a program or an operator waits until a node is ready.
+    fn is_awaited(&self, node: u8) -> bool {
+        self.pending.get().contains(NodeId(node)) || self.restarting.get().contains(NodeId(node))
     }
 
     pub(crate) fn missing_sign(&self, node: u8) -> Option<&ReadySign> {
@@ -57,9 +75,9 @@ impl RunReadiness {
     }
 
     pub(super) fn awaited_sign(&self, node: u8) -> Option<&ReadySign> {
-        let sign = self.signs.get(usize::from(node))?.as_ref()?;
-        (self.pending.get().contains(NodeId(node)) || self.restarting.get().contains(NodeId(node)))
-            .then_some(sign)
+        self.sign(node).filter(|sign| {
+            self.is_awaited(node) || (sign.is_passive() && self.availability.of(node).is_recovering)
+        })
     }
 
     pub(crate) fn holds_back(&self, node: u8) -> bool {
@@ -78,6 +96,10 @@ impl RunReadiness {
 }
 
 impl Kernel {
+    pub(crate) fn has_ready_sign(&self) -> bool {
+        self.cluster.supervision.readiness.has_sign(self.setup.node)
+    }
+
     pub(super) fn check_ready_port(&mut self) {
         if let Some(ReadySign::Port(port)) = self.cluster.supervision.readiness.awaited_sign(self.setup.node)
             && self.network.listens_on(*port)
@@ -88,13 +110,15 @@ impl Kernel {
 
     pub(super) fn become_ready(&mut self) {
         // A setup may run the server itself for a while.
-        if !self.supervisor.is_preparing {
-            self.cluster
-                .supervision
-                .readiness
-                .pending
-                .update(|pending| pending.without(NodeId(self.setup.node)));
-            self.cluster.supervision.readiness.restarting.update(|all| all.without(NodeId(self.setup.node)));
+        if self.supervisor.is_preparing {
+            return;
+        }
+        let (readiness, node) = (&self.cluster.supervision.readiness, self.setup.node);
+        let is_only_recovery = readiness.availability.of(node).is_recovering && !readiness.is_awaited(node);
+        readiness.availability.update(node, |program| program.is_recovering = false);
+        if !is_only_recovery {
+            readiness.pending.update(|all| all.without(NodeId(node)));
+            readiness.restarting.update(|all| all.without(NodeId(node)));
             self.notice(format_args!("ready"));
         }
     }

@@ -2,10 +2,11 @@
 
 use super::CallStop::{self, Ended};
 use super::judging::JUDGE_IS_DUE;
+use super::operator::FailureCount;
 use super::settings::crashes::{AimedCrash, LAST_POINT};
 use super::{CallResult, Kernel, ProgramRole, SystemCall, pseudo};
 
-use crate::platform::PANICKED;
+use crate::platform::{PANICKED, ProgramMain};
 use seedfast_sim::strike::PlannedStrike;
 use seedfast_sim::{Formatted, Loss, Violation};
 
@@ -55,7 +56,7 @@ pub(super) struct Supervisor {
     warm_up_ends: u64,
     /// When to check again whether the audit is due.
     audit_at: Option<u64>,
-    failures_since_heal: u32,
+    pub(super) failures: FailureCount,
 }
 
 impl Supervisor {
@@ -106,6 +107,7 @@ impl Kernel {
     /// Discards what a loss of power destroys.
     pub(crate) fn lose_power(&mut self) {
         self.note_end();
+        self.note_unavailable();
         self.network.lose_power();
         self.with_files(|call| call.lose_unsynced_changes());
     }
@@ -154,6 +156,10 @@ impl Kernel {
             let is_due = !self.files.is_prepared() && !self.supervisor.has_prepared;
             let preparation = self.setup.preparation.clone().filter(|_| is_due);
             self.supervisor.is_preparing = preparation.is_some();
+            self.begin_start_record(self.supervisor.has_prepared && !self.files.is_prepared());
+            if matches!(launch.main, ProgramMain::Executable(_)) {
+                self.clean_up_for_restart();
+            }
             self.start_main_thread(preparation.unwrap_or(launch));
             self.note_start();
             self.open_console();
@@ -163,6 +169,23 @@ impl Kernel {
             let purpose = if self.supervisor.is_preparing { " for its setup" } else { "" };
             self.notice(format_args!("started{purpose}"));
         }
+    }
+
+    /// Does for an executable what a host does between two starts.
+    fn clean_up_for_restart(&mut self) {
+        // Each start of a container has the same ids.
+        if !self.has_image() {
+            self.take_new_ids();
+        }
+        if self.setup.role == ProgramRole::Server {
+            for path in self.files.remove_torn_pid_files() {
+                self.notice(format_args!("removed the incomplete pid file {path}"));
+            }
+        }
+    }
+
+    pub(crate) fn has_server_quit(&self) -> bool {
+        self.supervisor.has_server_quit
     }
 
     /// Replaces a server with its audit, if the faults and all clients have ended.
@@ -213,14 +236,17 @@ impl Kernel {
     /// Sends a signal to the first process. SIGTERM stands for the program's stop signal.
     pub(super) fn signal_program(&mut self, signal: i32) {
         let policy = self.setup.lifecycle.policy;
-        if matches!(signal, libc::SIGTERM | libc::SIGINT) {
+        let is_stop = matches!(signal, libc::SIGTERM | libc::SIGINT);
+        if is_stop {
             let at = self.caller.now() + policy.grace;
             self.supervisor.kill_at.get_or_insert(at);
         }
         let signal = if signal == libc::SIGTERM { policy.stop_signal } else { signal };
         self.notice(format_args!("received signal {signal}"));
-        // It does not matter here whether the signal ends the program.
-        let _ = self.raise(signal);
+        if !(is_stop && self.signal_behind_shell(signal)) {
+            // It does not matter here whether the signal ends the program.
+            let _ = self.raise(signal);
+        }
     }
 
     pub(super) fn crash_in_call(&mut self, loss: Loss) -> CallStop {
@@ -270,10 +296,14 @@ impl Kernel {
             // The start goes on with the program itself.
             self.supervisor.next_crash = self.supervisor.next_crash.or(self.supervisor.crash);
         }
+        let has_met_disk_error = self.files.has_met_disk_error();
         self.end_program(status != 0 || was_asked);
         self.notice(format_args!("exited with status {status}"));
         if !was_asked && !was_preparing {
             self.apply_restart_policy(status != 0, &format!("exited with status {status}"));
+            if status == 0 && !was_function {
+                self.restart_after_fault(has_met_disk_error);
+            }
         }
         if status == PANICKED && was_function && !self.cluster.supervision.allows_panics {
             // The program has a panic hook of its own.
@@ -292,8 +322,7 @@ impl Kernel {
             && !was_asked
             && (self.cluster.is_healed.get() || self.cluster.supervision.readiness.ends_the_run)
         {
-            self.supervisor.failures_since_heal += 1;
-            if self.supervisor.failures_since_heal == self.crash_loop_length() {
+            if self.count_failure(!was_function) {
                 self.give_up(status);
             }
         } else if status == 0 && self.setup.audit.is_none() {
@@ -302,6 +331,9 @@ impl Kernel {
             self.supervisor.has_server_quit = !(was_awaited || was_asked || was_function)
                 && self.setup.role == ProgramRole::Server
                 && self.supervisor.start_at.is_none();
+            if self.supervisor.start_at.is_none() {
+                self.note_finished();
+            }
             self.cluster.unfinished.borrow_mut().retain(|(node, _)| *node != self.setup.node);
         }
         Err(Ended)
@@ -319,7 +351,8 @@ impl Kernel {
         self.supervisor.start_at = None;
         if !self.cluster.supervision.allows_crash_loops {
             let when = if self.cluster.is_healed.get() { " after all faults had ended" } else { "" };
-            let what = format!("failed {} times{when}, last with status {status}", self.crash_loop_length());
+            let what =
+                format!("failed {} times{when}, last with status {status}", self.supervisor.failures.all);
             self.violate("crash loop", &what);
         }
     }
@@ -337,7 +370,7 @@ impl Kernel {
             next_crash: self.supervisor.next_crash,
             warm_up_ends: self.supervisor.warm_up_ends,
             audit_at: self.supervisor.audit_at,
-            failures_since_heal: self.supervisor.failures_since_heal,
+            failures: self.supervisor.failures,
             ..Supervisor::default()
         };
     }

@@ -47,6 +47,23 @@ fn running(script: &str) -> TestImage {
 }
 
 #[test]
+fn a_container_keeps_its_process_id_and_only_its_shell_is_signalled() {
+    let scratch = Scratch::new("image-shell");
+    let script = "echo runs as $$; sleep 99; true";
+    let layers = [tar().programs("sh sleep"), tar().file("main", script)];
+    scratch.put(
+        "i.tar",
+        TestImage::new(json!({"Cmd": ["sh", "main"], "Entrypoint": null}), &layers).saved("i:1"),
+    );
+    let text = one_seed(
+        &scratch,
+        "server.s.image = 'i.tar'\nrules.r = { fault = 'terminate', on = 's', at = '0.5s' }",
+    )
+    .out;
+    crate::lifecycle::assert_in_order(&text, &["runs as 1000", "only the shell receives", "runs as 1000"]);
+}
+
+#[test]
 fn every_format_is_read() {
     let scratch = Scratch::new("image-formats");
     scratch.put("saved.tar", running("echo is 1").saved("docker.io/library/a:latest"));

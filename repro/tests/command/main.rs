@@ -37,6 +37,8 @@ mod recording;
 mod redact;
 #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod reference;
+#[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+mod remedies;
 mod replay;
 #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod reports;
@@ -50,4 +52,6 @@ mod shrink_pasted;
 mod steering;
 #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod story;
+#[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+mod supervision;
 mod typed;

@@ -19,7 +19,7 @@ mod tests;
 mod values;
 mod violation;
 
-pub(crate) use violation::summary;
+pub(crate) use violation::{anomaly_end, summary};
 mod words;
 
 use super::{HEADING_LINES, at_most, section};

@@ -1,6 +1,7 @@
 //! Reads the sentence of a violation, which is all that the kinds of judges have in common.
 
 use super::words::{has_digit, words};
+use seedfast_sim::explanation::{ActionKind, ProgramAction};
 use std::ops::RangeInclusive;
 
 /// Returns the hosts and the times of the operations that a checker names: `(c-0, 1.000000 s to 1.200000 s)`.
@@ -14,6 +15,22 @@ pub(super) fn operations(what: &str) -> Vec<(&str, RangeInclusive<u64>)> {
         Some(nanos(first)?..=nanos(last)?.saturating_add(999))
     };
     places.filter_map(|(host, times)| Some((host, span(times)?))).collect()
+}
+
+/// Returns the time by which a history had become illegal, if the violation shows that.
+pub(crate) fn anomaly_end(what: &str, actions: &[ProgramAction]) -> Option<u64> {
+    // For a register, a later read may be what reveals the order of the operations that are named.
+    if let Some((_, rest)) = what.split_once("the history was legal until ") {
+        let (_, line) = rest.split_once(" logged ")?;
+        let mut logged = actions.iter().filter(|action| action.kind == ActionKind::Log);
+        return logged
+            .rfind(|action| line.starts_with(&format!("{:?}", action.text)))
+            .map(|action| action.at);
+    }
+    let operations = operations(what);
+    // An operation in doubt may take effect at any time.
+    let is_complete = operations.len() > 1 && !what.contains(", from ");
+    operations.iter().map(|(_, span)| *span.end()).max().filter(|_| is_complete)
 }
 
 fn is_about_assertion(line: &str) -> bool {
@@ -56,6 +73,16 @@ pub(super) fn message(what: &str) -> Vec<&str> {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn an_anomaly_ends_with_its_last_operation_unless_one_is_in_doubt() {
+        let end = |what: &str| super::anomaly_end(what, &[]);
+        let add = "add 1 (c-0, 1.000000 s to 1.200000 s)";
+        let read = "read -> [] (c-1, 6.300000 s to 6.400000 s)";
+        assert_eq!(end(&format!("{read} lacks 1, after {add}")), Some(6_400_000_999));
+        assert_eq!(end(&format!("{read} lacks 1, after add 1 (c-0, from 1.000000 s)")), None);
+        assert_eq!(end(add), None);
+    }
+
     #[test]
     fn a_summary_has_the_message_of_the_assertion() {
         let output =

@@ -7,6 +7,7 @@ mod names;
 pub(crate) use names::call_name;
 
 use super::arguments::Vocabulary;
+use super::diagnosis::Symptom;
 use super::{CallResult, CallStop, Kernel, SystemCall};
 use crate::platform::pseudo;
 
@@ -144,8 +145,13 @@ impl Kernel {
             Err(CallStop::Refused(_) | CallStop::Unmodelled(..))
                 if self.caller.process.space.has_own_runtime() =>
             {
-                super::optional::error_when_restricted(call, &self.caller, &self.objects)
-                    .map_or(result, |error| Err(CallStop::Errno(error)))
+                super::optional::error_when_restricted(call, &self.caller, &self.objects).map_or(
+                    result,
+                    |error| {
+                        self.note_symptom(Symptom::RefusedCall { number: call.number, error });
+                        Err(CallStop::Errno(error))
+                    },
+                )
             }
             _ => result,
         }

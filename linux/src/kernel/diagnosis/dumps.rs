@@ -48,14 +48,14 @@ impl Kernel {
                 if is_java { SIGQUIT } else { function("runtime.sighandler").and(Some(SIGSTKFLT))? };
             self.family().post_signal(id, SentSignal::from_kernel(signal));
         }
-        self.diagnosis().dumps.insert(id, Vec::new());
+        self.diagnosis().program.dumps.insert(id, Vec::new());
         Some(threads.into_iter().map(|thread| format!("thread {}", self.thread_label(thread))).collect())
     }
 
     /// Takes over what a process prints for its dump, and returns the result of that call. The end that follows a dump
     /// becomes a wait, because it would end the node's other processes too.
     pub(super) fn capture_dump(&mut self, call: &mut SystemCall) -> Option<i64> {
-        let dump = self.diagnosis.as_mut()?.dumps.get_mut(&self.caller.process.id())?;
+        let dump = self.diagnosis.as_mut()?.program.dumps.get_mut(&self.caller.process.id())?;
         const ABORT: usize = libc::SIGABRT as usize;
         match (call.number, call.arguments) {
             (libc::SYS_write, [1 | 2, text, length, ..]) if dump.len() < LONGEST_DUMP => {
@@ -89,7 +89,7 @@ impl Kernel {
         }
         let mut causes = Vec::new();
         for (id, native) in asked {
-            let text = self.diagnosis().dumps.remove(&id).unwrap_or_default();
+            let text = self.diagnosis().program.dumps.remove(&id).unwrap_or_default();
             let threads = dump_text::threads(&String::from_utf8_lossy(&text));
             causes.extend(
                 dump_text::cycle(&threads)

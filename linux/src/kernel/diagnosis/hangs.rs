@@ -1,55 +1,138 @@
 //! Recognises the usual causes of a hang in the state in which a run ended.
+//!
+//! A cause is named only if the stuck programs wait for it: it is on one of their nodes, or on a node from which they
+//! await a reply, directly or through other nodes. Idle connections are everywhere, and explain nothing.
 
 use super::BlockedTransfer;
 use super::narration::{direction, error_text};
 use super::snapshot::{ASYNC_LOCK, SOCKET_READ, SOCKET_WRITE};
+use crate::kernel::descriptors::ObjectId;
 use crate::kernel::poll::{READABLE, WRITABLE};
+use crate::kernel::threads::ThreadState;
 use crate::kernel::{Kernel, SystemCall};
-use std::collections::BTreeSet;
+use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_sim::explanation::TrafficKind;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The time in nanoseconds from which a wait or a loop counts as lasting.
 const LASTING: u64 = 1_000_000_000;
+/// The time in nanoseconds that few timeouts of requests exceed.
+const LONGEST_TIMEOUT: u64 = 30 * LASTING;
 /// Number of calls without a wait from which a thread counts as looping.
 const BUSY_CALLS: u64 = 1_000;
 
+/// The node and the port of one end of a connection, and those of its peer.
+type ConnectionEnds = [(u8, u16); 2];
+
 /// One end of a TCP connection.
 struct ConnectionSide {
-    /// The node and the port of this end, and those of its peer.
-    ends: [(u8, u16); 2],
+    ends: ConnectionEnds,
     /// Descriptions of a read and a write that have been blocked for long.
     reader: Option<String>,
     writer: Option<String>,
+    /// Whether a thread is in a read of it, and whether that has no timeout.
+    is_in_read: bool,
+    is_read_endless: bool,
+    /// Whether no other thread of the node accepts connections or polls, so that such a read holds up all requests.
+    holds_up_node: bool,
+    /// When this end, which has opened the connection, sent a request to which nothing has replied.
+    requested_at: Option<u64>,
 }
 
-/// Returns a description of each cause. Each kernel comes with the times of its turns, and the run ended at `end`.
-pub(crate) fn hang_causes(kernels: &mut [(&mut Kernel, &[u64])], end: u64) -> Vec<String> {
-    let (mut causes, mut sides) = (Vec::new(), Vec::new());
-    for (kernel, _) in kernels.iter().filter(|(kernel, _)| kernel.supervisor.has_server_quit) {
-        causes.push(format!(
-            "the server {} has exited with status 0, and so was not started again",
-            kernel.host_label()
-        ));
+/// A request on which a stuck program has waited without a timeout.
+pub(crate) struct UnansweredRequest {
+    pub(crate) client: u8,
+    pub(crate) server: u8,
+}
+
+/// What the stuck programs wait for.
+#[derive(Default)]
+pub(crate) struct HangAnalysis {
+    /// Their nodes, and those from which they await a reply.
+    pub(crate) awaited: PeerSet,
+    pub(crate) causes: Vec<String>,
+    pub(crate) unanswered: Vec<UnansweredRequest>,
+}
+
+/// Finds what the nodes `stuck` wait for. Each kernel comes with the times of its turns, and the run ended at `end`.
+pub(crate) fn analyse_hang(kernels: &mut [(&mut Kernel, &[u64])], stuck: PeerSet, end: u64) -> HangAnalysis {
+    // Each edge leads from a node to one that it waits for.
+    let (mut sides, mut edges) = (Vec::new(), Vec::new());
+    for (kernel, times) in kernels.iter_mut() {
+        let requests = kernel.unanswered_requests(times);
+        // A client with timeouts closes the connection, and may be between two attempts.
+        let recent = requests.iter().filter(|(_, at)| **at + LONGEST_TIMEOUT >= end);
+        edges.extend(recent.map(|([(own, _), (peer, _)], _)| (*own, *peer)));
+        if kernel.supervisor.is_running {
+            sides.extend(kernel.connection_sides(&|turn| times[turn as usize] + LASTING <= end, &requests));
+        }
     }
-    for (kernel, times) in kernels.iter_mut().filter(|(kernel, _)| kernel.supervisor.is_running) {
-        let lasts = |turn: u64| times[turn as usize] + LASTING <= end;
-        causes.extend(kernel.explain_deadlock());
-        causes.extend(kernel.async_deadlock(&lasts));
-        causes.extend(kernel.busy_loops(&lasts));
-        sides.extend(kernel.connection_sides(&lasts));
+    let is_stuck = |node: u8| stuck.contains(NodeId(node));
+    let is_awaited = |side: &&ConnectionSide| {
+        let node = side.ends[0].0;
+        let is_only_one = || sides.iter().filter(|other| other.ends[0].0 == node).count() == 1;
+        side.writer.is_some()
+            || side.requested_at.is_some()
+            || (side.is_in_read && (side.holds_up_node || is_stuck(node)))
+            || (side.reader.is_some() && is_stuck(node) && is_only_one())
+    };
+    let waits = Vec::from_iter(sides.iter().filter(is_awaited));
+    edges.extend(waits.iter().map(|side| (side.ends[0].0, side.ends[1].0)));
+    let mut awaited = stuck;
+    while let Some((_, next)) =
+        edges.iter().find(|(from, to)| awaited.contains(NodeId(*from)) && !awaited.contains(NodeId(*to)))
+    {
+        awaited = awaited.with(NodeId(*next));
     }
-    for ConnectionSide { ends: [own, other], reader, writer } in &sides {
-        let peer = sides.iter().find(|peer| peer.ends == [*other, *own]);
-        causes.extend(match (reader, writer, peer.map(|peer| (&peer.reader, &peer.writer))) {
-            (_, Some(one), Some((_, Some(two)))) => (own < other)
+
+    let mut analysis = HangAnalysis { awaited, ..HangAnalysis::default() };
+    for (kernel, times) in kernels.iter_mut() {
+        if kernel.supervisor.is_running && awaited.contains(NodeId(kernel.setup.node)) {
+            let lasts = |turn: u64| times[turn as usize] + LASTING <= end;
+            analysis.causes.extend(kernel.explain_deadlock());
+            analysis.causes.extend(kernel.async_deadlock(&lasts));
+            analysis.causes.extend(kernel.busy_loops(&lasts));
+        }
+    }
+    for side in waits.into_iter().filter(|side| awaited.contains(NodeId(side.ends[0].0))) {
+        let [own, other] = side.ends;
+        analysis.causes.extend(side.cause(sides.iter().find(|peer| peer.ends == [other, own])));
+        let is_endless =
+            side.is_read_endless || side.requested_at.is_some_and(|at| at + LONGEST_TIMEOUT < end);
+        if is_endless
+            && is_stuck(own.0)
+            && own.0 != other.0
+            && usize::from(other.0) < kernels[0].0.cluster.names.len()
+        {
+            analysis.unanswered.push(UnansweredRequest { client: own.0, server: other.0 });
+        }
+    }
+    analysis
+}
+
+impl ConnectionSide {
+    fn cause(&self, peer: Option<&ConnectionSide>) -> Option<String> {
+        match (&self.reader, &self.writer, peer.map(|peer| &peer.writer)) {
+            (_, Some(one), Some(Some(two))) => (self.ends[0] < self.ends[1])
                 .then(|| format!("both peers wait to write, and neither reads:\n  {one}\n  {two}")),
-            (_, Some(one), Some(_)) => Some(format!("a write waits for a peer that does not read:\n  {one}")),
+            (_, Some(one), Some(None)) => {
+                Some(format!("a write waits for a peer that does not read:\n  {one}"))
+            }
             (Some(one), _, None) => Some(format!(
                 "a read waits on a connection whose peer is gone (half-open), or never accepted it:\n  {one}"
             )),
             _ => None,
-        });
+        }
     }
-    causes
+}
+
+/// Whether a call waits for new connections or for any of several descriptors.
+fn is_serving(call: &SystemCall) -> bool {
+    use libc::{SYS_accept, SYS_accept4, SYS_epoll_pwait, SYS_epoll_pwait2, SYS_epoll_wait};
+    use libc::{SYS_io_uring_enter, SYS_poll, SYS_ppoll, SYS_pselect6, SYS_select};
+    let polls =
+        [SYS_epoll_wait, SYS_epoll_pwait, SYS_epoll_pwait2, SYS_poll, SYS_ppoll, SYS_select, SYS_pselect6];
+    polls.contains(&call.number) || [SYS_accept, SYS_accept4, SYS_io_uring_enter].contains(&call.number)
 }
 
 impl Kernel {
@@ -71,8 +154,53 @@ impl Kernel {
         }
     }
 
-    fn connection_sides(&mut self, lasts: &dyn Fn(u64) -> bool) -> Vec<ConnectionSide> {
-        let objects: BTreeSet<_> = self.caller.open_descriptors().map(|(_, id)| id).collect();
+    /// Returns the connections that this node has opened and on which it has sent last, with the time of that. For
+    /// datagrams, the same holds of a pair of ports.
+    fn unanswered_requests(&mut self, times: &[u64]) -> BTreeMap<ConnectionEnds, u64> {
+        let (node, mut requests) = (self.setup.node, BTreeMap::new());
+        for recorded in &self.diagnosis().actions {
+            let Some(event) = &recorded.traffic else { continue };
+            let [first, second] = event.channel.ends;
+            let is_datagram = event.channel.stream.is_none();
+            match event.kind {
+                TrafficKind::Sent if event.is_opener => {
+                    requests.insert([first, second], times[recorded.turn as usize]);
+                }
+                TrafficKind::Received if is_datagram => _ = requests.remove(&[second, first]),
+                TrafficKind::Received | TrafficKind::Reset if event.is_opener => {
+                    requests.remove(&[first, second]);
+                }
+                _ => {}
+            }
+        }
+        requests.retain(|[(own, port), _], _| *own == node && *port != 0);
+        requests
+    }
+
+    /// Returns the sockets that threads are reading with whether that has no timeout, and whether any thread serves.
+    fn blocked_reads(&self) -> (BTreeMap<ObjectId, bool>, bool) {
+        let (mut reads, mut serves) = (BTreeMap::new(), false);
+        for process in self.processes() {
+            for (_, record) in process.threads.records() {
+                let ThreadState::Waiting(call, state) = record.state else { continue };
+                serves |= is_serving(&call);
+                let read = process.descriptors.open().find(|(fd, _)| *fd as usize == call.arguments[0]);
+                if let Some((_, id)) = read.filter(|_| direction(&call) == Some(false)) {
+                    reads.insert(id, state.next_attempt().is_none());
+                }
+            }
+        }
+        (reads, serves)
+    }
+
+    fn connection_sides(
+        &mut self,
+        lasts: &dyn Fn(u64) -> bool,
+        requests: &BTreeMap<ConnectionEnds, u64>,
+    ) -> Vec<ConnectionSide> {
+        let open = self.processes().flat_map(|process| process.descriptors.open());
+        let objects: BTreeSet<_> = open.map(|(_, id)| id).collect();
+        let (reads, serves) = self.blocked_reads();
         let (tasks, now, host, mut sides) =
             (self.task_waits(), self.caller.now(), self.host_label(), Vec::new());
         for id in objects {
@@ -95,9 +223,15 @@ impl Kernel {
                 let doubt = if call.is_some() { "" } else { "probably " };
                 Some(format!("{host}, {object}, {doubt}{}", diagnosis.stacks.location(stack)))
             };
+            let reader = blocked(READABLE, SOCKET_READ);
+            let read = reads.get(&id).filter(|_| reader.is_some());
             sides.push(ConnectionSide {
                 ends,
-                reader: blocked(READABLE, SOCKET_READ),
+                is_in_read: read.is_some(),
+                is_read_endless: read == Some(&true),
+                holds_up_node: !serves,
+                requested_at: requests.get(&ends).copied().filter(|_| ready & READABLE == 0),
+                reader,
                 writer: blocked(WRITABLE, SOCKET_WRITE),
             });
         }

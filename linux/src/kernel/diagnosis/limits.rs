@@ -1,7 +1,6 @@
 //! Judges descriptors, threads and memory that grow beyond a limit, and names the code that created them.
 
 use super::stacks::StackId;
-use crate::kernel::processes::FIRST_PROCESS;
 use crate::kernel::{CALLS_PER_TURN, Kernel, SystemCall, pseudo};
 use libc::{SYS_brk, SYS_clone, SYS_clone3, SYS_mmap, SYS_mprotect, SYS_mremap};
 use seedfast_sim::sorting::SharedSort;
@@ -108,7 +107,8 @@ impl Kernel {
     #[cold]
     fn exceed(&mut self, invariant: &str, limit: usize, unit: &str, origins: OriginSearch) {
         let child = match (self.caller.process.id(), self.caller.process.threads.records().next()) {
-            (FIRST_PROCESS, _) | (_, None) => String::new(),
+            (id, _) if id == self.program.processes.first_id() => String::new(),
+            (_, None) => String::new(),
             (id, Some((thread, _))) => {
                 format!(" (process {id} `{}`)", self.caller.process.threads.name(thread).escape_ascii())
             }

@@ -11,21 +11,25 @@ mod limits;
 mod locks;
 mod mutexes;
 mod narration;
+mod output;
 mod payloads;
 pub(crate) mod place;
 mod runtimes;
 mod snapshot;
 mod stacks;
 mod symbols;
+mod symptoms;
 mod unflushed;
 
-pub(crate) use hangs::hang_causes;
+pub(crate) use hangs::{HangAnalysis, UnansweredRequest, analyse_hang};
 pub(crate) use limits::GrowthLimits;
 pub(crate) use locks::{LockAddress, LockWatch};
+pub(crate) use narration::error_text;
 pub(crate) use runtimes::{RuntimeErrors, is_io_error};
+pub(crate) use symptoms::{NotedSymptom, StartEnd, StartRecord, Symptom};
 
 use super::descriptors::ObjectId;
-use super::{CallResult, CallStop, Kernel, NOTICE, PROCESS_ID, SystemCall, VIOLATION, pseudo};
+use super::{CallResult, CallStop, Kernel, NOTICE, SystemCall, VIOLATION, pseudo};
 use seedfast_boundary::{ObservationKind, Output};
 use seedfast_sim::explanation::{ActionKind, ProgramAction, SourceFrame, TrafficEvent};
 use stacks::{StackId, StackTable};
@@ -96,6 +100,7 @@ struct ProgramActivity {
     growth: BTreeMap<i32, BTreeMap<StackId, usize>>,
     /// That peak for each process of an executable.
     peaks: BTreeMap<i32, usize>,
+    dumps: dumps::RuntimeDumps,
 }
 
 /// What the diagnostic replay records about one node.
@@ -117,7 +122,7 @@ pub(crate) struct NodeDiagnosis {
     /// The stack and the step of the latest panic or crash.
     failure: Option<(StackId, u64)>,
     causes: Vec<String>,
-    dumps: dumps::RuntimeDumps,
+    starts: symptoms::StartHistory,
 }
 
 /// What a node contributes to an explanation, beside its state.
@@ -176,13 +181,13 @@ impl Kernel {
     /// Returns `main`, or the name of a thread with its ordinal.
     fn thread_label(&mut self, thread: usize) -> String {
         match (
-            self.caller.process.threads.get(thread).id - PROCESS_ID as i32,
+            self.caller.process.threads.get(thread).id - self.program.processes.first_id(),
             self.caller.process.threads.name(thread),
         ) {
             (0, _) => "main".to_owned(),
             (ordinal, name)
                 if name == self.caller.process.threads.name(0)
-                    && i64::from(self.caller.process.id()) == PROCESS_ID =>
+                    && self.caller.process.id() == self.program.processes.first_id() =>
             {
                 format!("#{ordinal}")
             }
@@ -301,6 +306,7 @@ impl Kernel {
         let would_block = result == -i64::from(libc::EAGAIN) && self.caller.call.deadline.is_none();
         self.record_blocked(thread, call, would_block);
         self.record_origin(thread, call, result);
+        self.record_symptoms(call, result);
         let activity = self.activity(thread);
         activity.fruitless = if result > 0 { 0 } else { activity.fruitless + 1 };
         if call.number < pseudo::FIRST {
@@ -355,6 +361,9 @@ impl Kernel {
                 Some(notice) if !notice.starts_with("http") => (ActionKind::Lifecycle, notice.into()),
                 _ => (ActionKind::Log, line.into()),
             };
+            if action.kind == ActionKind::Log && !action.text.starts_with(NOTICE) {
+                self.diagnosis().starts.current.output.push(&action.text);
+            }
             let origin = origin.get_or_insert_with(|| self.origin_of(thread)).clone();
             self.record_from(origin, action, index + 1);
         }

@@ -35,7 +35,7 @@ fn quoted(bytes: &[u8], length: usize) -> String {
     format!("\"{}\"{}", shown.escape_ascii(), if shown.len() < length { ".." } else { "" })
 }
 
-pub(super) fn error_text(result: i64) -> String {
+pub(crate) fn error_text(result: i64) -> String {
     let text = std::io::Error::from_raw_os_error(-result as i32).to_string();
     text.split(" (os error").next().unwrap_or_default().to_owned()
 }

@@ -13,6 +13,7 @@ mod directories;
 mod first_boot;
 mod imported;
 mod inodes;
+mod leftovers;
 mod locks;
 mod mapped;
 mod metadata;
@@ -32,6 +33,7 @@ mod watches;
 
 pub(super) use data::CALLS as DATA_CALLS;
 pub(super) use names::InodeId;
+pub(crate) use power::PowerDamage;
 pub(super) use requests::FileRequest;
 pub(super) use space::CALLS as SPACE_CALLS;
 pub(super) use sync::CALLS as SYNC_CALLS;
@@ -110,7 +112,7 @@ pub(super) struct NodeFiles {
     /// The time of the initial files, and the key of the order in directories. Both are 0 before the first boot.
     formatted_at: i128,
     salt: u64,
-    power_losses: u64,
+    pub(super) remains: leftovers::CrashRemains,
     program: ProgramFiles,
     machine: imported::MachineView,
     /// Whether the preparation of the node has succeeded on this disk.
@@ -131,6 +133,7 @@ impl NodeFiles {
         self.mount_container(&setup.container);
         setup.files.iter().for_each(|(path, contents)| self.install(path, contents));
         self.protect_mounts(&setup.container);
+        self.remains.last_installed = self.last_inode;
         self.store.formatted()
     }
 
@@ -140,6 +143,7 @@ impl NodeFiles {
 
     pub(super) fn mark_prepared(&mut self) {
         self.is_prepared = true;
+        self.remains.last_installed = self.last_inode;
         // An image may have no `sync` for the preparation to end with.
         self.settle_root();
     }

@@ -67,6 +67,9 @@ impl<'a> NameFootprint<'a> {
 pub(super) struct NameLoss {
     /// For example, "the creation of /data/log".
     pub(super) what: String,
+    /// The entry that it had set last, and its target.
+    pub(super) path: String,
+    pub(super) inode: Option<InodeId>,
     /// The directory whose sync would have kept it.
     pub(super) directory: String,
     /// Whether ext4 would have kept it.
@@ -276,6 +279,6 @@ impl Namespace {
             (1, None) => format!("the removal of {path}"),
             _ => format!("the rename of {} to {path}", self.path_of_entry(&first.key)?),
         };
-        Some(NameLoss { what, directory: self.path_of(last.key.0)?, exceeds_ext4 })
+        Some(NameLoss { what, path, inode: last.new, directory: self.path_of(last.key.0)?, exceeds_ext4 })
     }
 }

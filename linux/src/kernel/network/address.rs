@@ -30,6 +30,11 @@ pub(crate) struct NetworkSettings {
 pub(crate) struct PortDirectory(BTreeMap<(u16, bool), PeerSet>);
 
 impl PortDirectory {
+    /// Returns the nodes that have bound a port of TCP.
+    pub(crate) fn owners(&self, port: u16) -> PeerSet {
+        self.0.get(&(port, false)).copied().unwrap_or_default()
+    }
+
     pub(super) fn insert(&mut self, port: (u16, bool), node: u8) {
         let nodes = self.0.entry(port).or_default();
         *nodes = nodes.with(NodeId(node));

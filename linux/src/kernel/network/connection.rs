@@ -10,8 +10,8 @@
 use super::activity::ActivityEntry;
 use super::http::HttpExchange;
 use super::{
-    FROM_ACCEPTOR, FROM_MULTIPATH_ACCEPTOR, FROM_OPENER, InternetSocket, MILLI, NetworkStack, RemoteEnd,
-    SECOND, SocketSlot, node_address,
+    DialResult, FROM_ACCEPTOR, FROM_MULTIPATH_ACCEPTOR, FROM_OPENER, InternetSocket, MILLI, NetworkStack,
+    RemoteEnd, SECOND, SocketSlot, UNREACHABLE_AFTER, node_address,
 };
 use crate::kernel::earlier;
 use crate::kernel::poll::{READABLE, WRITABLE, when};
@@ -262,6 +262,12 @@ impl SocketCall<'_> {
         let socket = &mut self.network.sockets[slot];
         let Some(connection) = &mut socket.connection else { return };
         let pipe = &connection.pipe;
+        if let Some(peer) = socket.peer.filter(|_| pipe.opening && key.host() != self.network.node) {
+            let ends = self.cluster.supervision.readiness.availability.of(key.host()).ends;
+            let contact =
+                if chunk.has(flag::RESET) { DialResult::Refused } else { DialResult::Connected { ends } };
+            self.network.usage.peers.insert((key.host(), peer.port()), contact);
+        }
         if chunk.has(flag::RESET) {
             let error = match (pipe.opening, pipe.ended) {
                 (true, _) => Some(ECONNREFUSED),
@@ -397,7 +403,15 @@ impl SocketCall<'_> {
         let socket = &mut self.network.sockets[slot];
         let aborts = socket.options.is_on(SOL_SOCKET, SO_LINGER) && socket.options.linger_time == 0;
         socket.is_read_shut = true;
+        let port = socket.peer.map_or(0, |peer| peer.port());
         let Some(connection) = socket.open_connection() else { return self.network.remove(slot) };
+        if connection.key.is_opener
+            && let Some(since) =
+                connection.stalled_since.filter(|since| since + UNREACHABLE_AFTER <= self.caller.now())
+            && let Some(contact) = self.network.usage.peers.get_mut(&(connection.key.host(), port))
+        {
+            *contact = DialResult::Unanswered { since };
+        }
         connection.owner = ConnectionOwner::Orphaned;
         if aborts || connection.pipe.opening || !connection.pipe.unread.is_empty() {
             return self.abort_connection(slot, ECONNRESET);

@@ -50,6 +50,8 @@ const FROM_MULTIPATH_ACCEPTOR: Kind = Kind(5);
 const STREAM_BUFFER: usize = 256 << 10;
 const MILLI: u64 = 1_000_000;
 const SECOND: u64 = 1_000 * MILLI;
+/// The time without an acknowledgement from which a peer counts as unreachable.
+pub(super) const UNREACHABLE_AFTER: u64 = 200 * MILLI;
 
 choices! {
     pub(super) enum InternetProtocol {
@@ -144,6 +146,8 @@ pub(super) struct NetworkStack {
 pub(crate) struct NetworkUse {
     /// The ports of other nodes to which they have tried to connect, with the first such node and whether any accepted.
     pub(crate) dialled: BTreeMap<u16, (u8, bool)>,
+    /// The latest attempt to use each port of another node, since the latest start.
+    pub(crate) peers: BTreeMap<(u8, u16), DialResult>,
     /// Whether they have had a connection with another node, or exchanged a datagram with one.
     pub(crate) has_contact: bool,
     pub(crate) has_listened: bool,
@@ -152,6 +156,27 @@ pub(crate) struct NetworkUse {
     requests: requests::SocketRequests,
     /// Only a diagnostic replay has one.
     pub(super) tap: Option<Box<TrafficTap>>,
+}
+
+impl NetworkUse {
+    /// Returns the nodes and ports that have refused the latest connection.
+    pub(crate) fn refused(&self) -> impl Iterator<Item = (u8, u16)> {
+        self.peers.iter().filter(|(_, contact)| matches!(contact, DialResult::Refused)).map(|(peer, _)| *peer)
+    }
+}
+
+/// The result of an attempt to use a port of another node.
+#[derive(Clone, Copy)]
+pub(crate) enum DialResult {
+    /// Since this time, the node has not acknowledged the connection, or the last bytes before it was closed.
+    Unanswered {
+        since: u64,
+    },
+    Refused,
+    /// It was accepted, when the program of that node had ended this number of times.
+    Connected {
+        ends: u32,
+    },
 }
 
 /// The frames of both interfaces.

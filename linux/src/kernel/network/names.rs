@@ -7,6 +7,7 @@ use super::connection::{ConnectionKey, ConnectionOwner};
 use super::datagrams::Datagram;
 use super::{InternetSocket, NetworkStack, SocketSlot, node_address};
 use crate::kernel::settings::HostNames;
+use crate::kernel::sockets::tap::TrafficTap;
 use crate::kernel::sockets::{SocketCall, SocketOptions};
 use crate::kernel::{CallResult, ClusterState};
 use crate::platform::{DnsKey, DnsMessage, DnsRecord, DomainName, dns};
@@ -34,6 +35,8 @@ struct ClusterZone<'a> {
     hosts: &'a [String],
     further: &'a [HostNames],
     random: &'a mut Random,
+    /// Only a diagnostic replay has one.
+    tap: Option<&'a mut TrafficTap>,
 }
 
 impl ClusterZone<'_> {
@@ -97,6 +100,10 @@ impl ClusterZone<'_> {
             return dns::REFUSED;
         }
         let Some((kind, records)) = self.records(&question.name.to_lowercase()) else {
+            if let Some(tap) = self.tap.as_mut().filter(|_| question.kind == dns::A) {
+                let name = question.name.to_lowercase();
+                tap.unknown_names.push(name.strip_suffix(&format!(".{DOMAIN}")).unwrap_or(&name).to_owned());
+            }
             return dns::AUTHORITATIVE | dns::NXDOMAIN;
         };
         if [kind, dns::ANY].contains(&question.kind) {
@@ -160,7 +167,12 @@ impl NetworkStack {
 
 impl SocketCall<'_> {
     fn zone(&mut self) -> ClusterZone<'_> {
-        ClusterZone { hosts: &self.cluster.names, further: &self.cluster.further_names, random: self.random }
+        ClusterZone {
+            hosts: &self.cluster.names,
+            further: &self.cluster.further_names,
+            random: self.random,
+            tap: self.network.usage.tap.as_deref_mut(),
+        }
     }
 
     /// Writes the name of the host that has an address, and returns its length, which is 0 if there is none.
@@ -198,6 +210,7 @@ impl SocketCall<'_> {
             hosts: &self.cluster.names,
             further: &self.cluster.further_names,
             random: self.random,
+            tap: self.network.usage.tap.as_deref_mut(),
         };
         let socket = &mut self.network.sockets[slot];
         let Some(connection) = &mut socket.connection else { return };

@@ -68,6 +68,11 @@ impl NetworkStack {
             || self.holders(port, true).next().is_some()
     }
 
+    pub(in crate::kernel) fn listeners(&self) -> Vec<SocketAddr> {
+        let sockets = self.ports.held.iter().map(|(_, _, slot)| &self.sockets[*slot]);
+        sockets.filter(|socket| socket.options.is_listening).map(|socket| socket.local).collect()
+    }
+
     fn port_entry(&self, slot: SocketSlot) -> (u16, bool, SocketSlot) {
         (self.sockets[slot].local.port(), self.sockets[slot].is_udp(), slot)
     }

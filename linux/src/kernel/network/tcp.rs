@@ -3,7 +3,7 @@
 use super::address::family_of;
 use super::connection::{ConnectionKey, ConnectionOwner};
 use super::multipath::MULTIPATH_OFFER;
-use super::{InternetSocket, RemoteEnd, SECOND, SocketSlot};
+use super::{DialResult, InternetSocket, RemoteEnd, SECOND, SocketSlot};
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::poll::{FAILED, HUNG_UP, READ_ENDED, READABLE, WRITABLE, when};
 use crate::kernel::sockets::{EncodedAddress, MessageFlags, OutgoingMessage, ReceivedMessage, SocketCall};
@@ -115,6 +115,10 @@ impl SocketCall<'_> {
         network.hold_port(slot, local);
         if route.node != network.node {
             network.usage.dialled.entry(to.port()).or_insert((route.node, false));
+            network
+                .usage
+                .peers
+                .insert((route.node, to.port()), DialResult::Unanswered { since: self.caller.now() });
         }
         let socket = &mut network.sockets[slot];
         let offer = if socket.options.is_multipath() { MULTIPATH_OFFER } else { 0 };

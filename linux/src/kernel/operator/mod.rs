@@ -3,10 +3,14 @@
 pub(crate) mod actions;
 mod commands;
 pub(crate) mod composer;
+mod dependencies;
 mod health;
 mod restarts;
+mod shells;
 
 pub(super) use commands::NodeCommand;
+pub(super) use dependencies::FailureCount;
+pub(crate) use dependencies::RunAvailability;
 pub(super) use health::HealthProbe;
 pub(crate) use restarts::SupervisionPolicy;
 
@@ -37,6 +41,8 @@ pub(super) struct NodeOperator {
     /// When it needs a turn.
     pub(super) due_at: Option<u64>,
     restarts: restarts::RestartHistory,
+    /// The number of process ids that earlier starts have used up.
+    pub(super) used_ids: i32,
     health_failure: Option<String>,
     /// The actions that have not begun, with their durations.
     accepted: Vec<(OperatorAction, Option<u64>)>,

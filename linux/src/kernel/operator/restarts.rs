@@ -2,7 +2,7 @@
 
 use crate::RestartPolicy;
 use crate::kernel::supervisor::MILLI;
-use crate::kernel::{Kernel, ProgramRole};
+use crate::kernel::{Kernel, ProgramRole, ReadySign};
 use seedfast_boundary::NodeId;
 
 /// Under a restart policy, the delay begins here and doubles, as in Docker.
@@ -48,8 +48,12 @@ pub(super) struct RestartHistory {
 impl Kernel {
     pub(in crate::kernel) fn note_start(&mut self) {
         self.operator.restarts.started_at = self.caller.now();
+        self.network.usage.peers.clear();
         if !self.supervisor.is_preparing {
-            self.cluster.supervision.readiness.started.update(|all| all.with(NodeId(self.setup.node)));
+            let (readiness, node) = (&self.cluster.supervision.readiness, self.setup.node);
+            readiness.started.update(|all| all.with(NodeId(node)));
+            let shows_recovery = readiness.sign(node).is_some_and(ReadySign::is_passive);
+            readiness.availability.update(node, |program| program.is_recovering &= shows_recovery);
         }
     }
 
@@ -73,6 +77,21 @@ impl Kernel {
         let is_at_once = now < history.started_at + FAILS_AT_ONCE;
         history.delay = if is_at_once { (history.delay * 10).min(longest).max(drawn) } else { 0 };
         self.supervisor.start_at = self.supervisor.start_at.map(|at| at.max(now + history.delay));
+    }
+
+    /// Restarts a server without a policy that has exited with status 0 after an injected error, or after it has lost a
+    /// dependency. Many shut down in an orderly way then, and count on their supervisor.
+    pub(in crate::kernel) fn restart_after_fault(&mut self, has_met_disk_error: bool) {
+        let is_audit = self.cluster.unfinished.borrow().iter().any(|(node, _)| *node == self.setup.node)
+            && self.setup.audit.is_none();
+        if self.setup.role == ProgramRole::Server
+            && self.setup.lifecycle.policy.restart.is_none()
+            && !is_audit
+            && (has_met_disk_error || self.has_lost_dependency())
+        {
+            self.supervisor.start_at = Some(self.caller.now() + self.cluster.supervision.restart_delay);
+            self.back_off();
+        }
     }
 
     /// Corrects the supervisor's usual decision about a program that has ended by itself, in the way that `end` says.

@@ -1,6 +1,5 @@
 //! The end of a process, and the calls that wait for it. Sources: `_exit(2)`, `wait(2)`.
 
-use super::FIRST_PROCESS;
 use super::family::ProcessFamily;
 use crate::kernel::CallStop::{Ended, Errno, Wait};
 use crate::kernel::arguments::{Address, Signed, choices, flags};
@@ -120,6 +119,7 @@ impl ChildChange {
 impl Kernel {
     /// Ends the current process, and with the first one the whole program.
     pub(in crate::kernel) fn end_process(&mut self, end: ProcessEnd) -> CallStop {
+        self.note_process_end(if let ProcessEnd::Exited(status) = end { Some(status) } else { None });
         if let ProcessEnd::Killed(signal @ (SIGSEGV | SIGBUS | SIGILL | SIGFPE | SIGTRAP | SIGABRT)) = end
             && self.caller.process.space.has_own_runtime()
             && !self.cluster.supervision.allows_panics
@@ -136,7 +136,7 @@ impl Kernel {
             return self.crashed_in_runtime(&message);
         }
         match end {
-            _ if self.caller.process.id() != FIRST_PROCESS => self.end_child(end),
+            _ if self.caller.process.id() != self.program.processes.first_id() => self.end_child(end),
             ProcessEnd::Exited(status) => {
                 if self.has_descendants() {
                     self.notice(format_args!(
@@ -152,6 +152,7 @@ impl Kernel {
 
     fn end_child(&mut self, end: ProcessEnd) {
         self.end_command(end);
+        self.signal_waiting_shell();
         self.abandon_all_mutexes();
         self.semaphores().undo();
         self.release_memory();

@@ -48,17 +48,16 @@ pub(in crate::kernel) struct ProcessIds {
 impl ProcessIds {
     pub(in crate::kernel) const OF_SUPERVISOR: Self =
         ProcessIds { own: SUPERVISOR, parent: 0, group: SUPERVISOR, session: SUPERVISOR, origin: SUPERVISOR };
+
+    /// Returns the ids of a process that the supervisor starts.
+    pub(in crate::kernel) fn of_leader(id: i32) -> Self {
+        ProcessIds { own: id, parent: SUPERVISOR, group: id, session: id, origin: id }
+    }
 }
 
 impl Default for ProcessIds {
     fn default() -> Self {
-        ProcessIds {
-            own: FIRST_PROCESS,
-            parent: SUPERVISOR,
-            group: FIRST_PROCESS,
-            session: FIRST_PROCESS,
-            origin: FIRST_PROCESS,
-        }
+        ProcessIds::of_leader(FIRST_PROCESS)
     }
 }
 
@@ -92,6 +91,10 @@ impl<'a> ProcessFamily<'a> {
     pub(in crate::kernel) fn members(&mut self) -> impl Iterator<Item = &mut NodeProcess> {
         let all = [&mut self.caller.process].into_iter().chain(&mut self.table.parked);
         all.map(|process| &mut **process).filter(|process| !process.attributes.has_ended)
+    }
+
+    pub(in crate::kernel) fn first_id(&self) -> i32 {
+        self.table.first_id()
     }
 
     /// Returns a process, unless it has ended.

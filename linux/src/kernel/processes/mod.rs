@@ -29,8 +29,12 @@ use crate::platform::AddressSpace;
 pub(super) const TABLES: &[&[CallEntry]] =
     &[spawning::CALLS, execution::CALLS, ending::CALLS, family::CALLS, semaphores::CALLS];
 
-/// The id of the process that the supervisor starts.
+/// The id of the process that the supervisor starts first.
 pub(super) const FIRST_PROCESS: i32 = PROCESS_ID as i32;
+/// The ids of each start begin at a multiple of this number.
+const ID_BLOCK: i32 = 1_000;
+/// The number of ids after which they begin anew, well below `pid_max`.
+const ID_RANGE: i32 = 4_000 * ID_BLOCK;
 
 /// Everything that a process has for itself.
 pub(super) struct NodeProcess {
@@ -88,14 +92,22 @@ pub(super) struct ProcessTable {
     suspended: Vec<sharing::SuspendedParent>,
     /// The number of ids that threads and processes have taken.
     created: i32,
+    /// The distance of the first id from [`FIRST_PROCESS`].
+    offset: i32,
     /// The first id that was taken in each tick of the clock, and the beginning of that tick.
     start_times: Vec<(i32, u64)>,
 }
 
 impl ProcessTable {
+    /// Returns the id of the process that the supervisor has started.
+    #[inline(always)]
+    pub(super) fn first_id(&self) -> i32 {
+        FIRST_PROCESS + self.offset
+    }
+
     /// Returns the id for the next thread or process.
     pub(super) fn next_id(&self) -> i32 {
-        FIRST_PROCESS + self.created
+        self.first_id() + self.created
     }
 
     pub(super) fn take_id(&mut self, now: u64) -> i32 {
@@ -132,7 +144,8 @@ impl Kernel {
 
     /// Whether the first process, which is current, has created others that still run.
     pub(super) fn has_descendants(&self) -> bool {
-        self.program.processes.parked.iter().any(|other| other.attributes.ids.origin == FIRST_PROCESS)
+        let table = &self.program.processes;
+        table.parked.iter().any(|other| other.attributes.ids.origin == table.first_id())
     }
 
     /// Makes a process the current one, and returns whether it exists. One that has ended is dropped here.
@@ -226,8 +239,19 @@ impl Kernel {
         self.active_processes().filter_map(|process| self.process_deadline(process)).min()
     }
 
+    /// Gives the program that is about to start ids that no earlier start had, so that their pid files name no process.
+    pub(super) fn take_new_ids(&mut self) {
+        self.program.processes.offset = self.operator.used_ids;
+        self.caller.process.attributes.ids = ProcessIds::of_leader(self.program.processes.first_id());
+    }
+
     /// Discards all processes, without closing what they have open.
     pub(crate) fn discard_processes(&mut self) {
+        if self.supervisor.is_running && !self.supervisor.is_preparing {
+            let blocks = self.program.processes.created / ID_BLOCK + 1;
+            self.operator.used_ids = (self.operator.used_ids + blocks * ID_BLOCK) % ID_RANGE;
+        }
+        self.note_unavailable();
         self.program = RunningProgram::default();
         self.console.discard_incomplete_lines();
         self.objects = ObjectTable::default();

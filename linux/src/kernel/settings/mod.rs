@@ -119,6 +119,7 @@ impl ClusterState {
     pub(crate) fn take_progress(&self, boot: &ClusterState) {
         self.supervision.readiness.pending.swap(&boot.supervision.readiness.pending);
         self.supervision.readiness.started.swap(&boot.supervision.readiness.started);
+        self.supervision.readiness.availability.swap(&boot.supervision.readiness.availability);
         self.supervision.operations.take_progress(&boot.supervision.operations);
         self.ports.swap(&boot.ports);
         self.unfinished.swap(&boot.unfinished);
@@ -144,6 +145,8 @@ pub(crate) struct SupervisionRules {
     pub(crate) longest_backoff: u64,
     /// The time that clients get beyond the end of the run, in nanoseconds; `None` if it has not been measured yet.
     pub(crate) overtime: Cell<Option<u64>>,
+    /// The time for which a program may go on failing after the faults while a dependency is unavailable.
+    pub(crate) dependency_patience: u64,
     pub(crate) allows_panics: bool,
     /// Whether every waiting call is attempted at the end of each turn, to find the wake-ups that the model loses.
     pub(crate) checks_wakeups: bool,

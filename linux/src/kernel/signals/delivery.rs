@@ -8,7 +8,7 @@ use super::stopping::STOPPING;
 use super::{SentSignal, SignalAction, bit};
 use crate::kernel::CallStop::{Ended, Errno, Wait};
 use crate::kernel::descriptors::ObjectTable;
-use crate::kernel::processes::{FIRST_PROCESS, NodeProcess, ProcessEnd};
+use crate::kernel::processes::{NodeProcess, ProcessEnd};
 use crate::kernel::threads::{ThreadState, locks_futex};
 use crate::kernel::waits::QueuedThread;
 use crate::kernel::{Awaited, CallPhase, CallResult, Caller, Kernel, SystemCall, pseudo};
@@ -138,7 +138,9 @@ impl Kernel {
         while let Some(signal) = self.caller.process.take_unhandled() {
             let ids = self.caller.process.attributes.ids;
             // Only a plan can send `SIGSTOP` to the first process.
-            if STOPPING & bit(signal) == 0 || (signal, ids.own) == (SIGSTOP, FIRST_PROCESS) {
+            if STOPPING & bit(signal) == 0
+                || (signal, ids.own) == (SIGSTOP, self.program.processes.first_id())
+            {
                 return Err(self.end_process(ProcessEnd::Killed(signal)));
             }
             // No shell would continue an orphaned group, so the signals of a terminal do not stop it.

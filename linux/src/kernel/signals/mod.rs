@@ -56,6 +56,10 @@ impl SentSignal {
         SentSignal { number, code: SI_KERNEL, ..SentSignal::default() }
     }
 
+    pub(in crate::kernel) fn from_supervisor(number: i32) -> Self {
+        SentSignal { number, code: SI_USER, origin: [1, 0], ..SentSignal::default() }
+    }
+
     fn describe(self, record: &mut signalfd_siginfo) {
         record.ssi_signo = self.number as u32;
         record.ssi_code = self.code;
@@ -156,6 +160,10 @@ impl SignalTable {
         // Rust's runtime ignores `SIGPIPE` before it calls `main`.
         let handler = if signal == SIGPIPE { SIG_IGN } else { SIG_DFL };
         self.actions.get(&signal).copied().unwrap_or(SignalAction { handler, ..SignalAction::default() })
+    }
+
+    pub(super) fn has_default_action(&self, signal: i32) -> bool {
+        self.action(signal).handler == SIG_DFL
     }
 
     /// Whether the program has a handler for a signal.
@@ -301,10 +309,7 @@ impl Caller {
 impl Kernel {
     /// Sends a signal from the supervisor to the program.
     pub(super) fn raise(&mut self, number: i32) -> CallResult<()> {
-        self.caller.process.post_signal(
-            SentSignal { number, code: SI_USER, origin: [1, 0], ..SentSignal::default() },
-            &mut self.objects,
-        );
+        self.caller.process.post_signal(SentSignal::from_supervisor(number), &mut self.objects);
         self.apply_default_actions()
     }
 }

@@ -3,7 +3,7 @@
 use super::{FIRST_REAL_TIME, LAST, SentSignal};
 use crate::kernel::CallResult;
 use crate::kernel::CallStop::{Errno, Refused};
-use crate::kernel::processes::{FIRST_PROCESS, ProcessFamily, SUPERVISOR};
+use crate::kernel::processes::{ProcessFamily, SUPERVISOR};
 use crate::platform::SignalInfo;
 use libc::{
     EAGAIN, EINVAL, EPERM, ESRCH, RLIMIT_SIGPENDING, SI_TKILL, SI_USER, SIG_DFL, SIGCONT, SIGSTOP, SIGTSTP,
@@ -72,6 +72,7 @@ impl ProcessFamily<'_> {
                 return Err(Errno(EPERM));
             }
         }
+        let is_first = id == self.first_id();
         // A process that has ended, but was not awaited, accepts every signal.
         let Some(process) = self.get(id) else { return self.named_process(id).map(|_| 0) };
         if let Some(thread) = sent.thread_id {
@@ -80,10 +81,10 @@ impl ProcessFamily<'_> {
         let is_full = process.signals.pending.len() as u64 >= process.attributes.limits(RLIMIT_SIGPENDING)[0];
         match sent.number {
             0 => {}
-            SIGSTOP if id == FIRST_PROCESS => return Err(Refused("a stop of the first process")),
+            SIGSTOP if is_first => return Err(Refused("a stop of the first process")),
             // Its parent is suspended, and could not continue it.
             SIGSTOP | SIGTSTP | SIGTTIN | SIGTTOU
-                if id != FIRST_PROCESS
+                if !is_first
                     && !process.space.has_own_runtime()
                     && process.signals.action(sent.number).handler == SIG_DFL =>
             {

@@ -4,7 +4,6 @@ use crate::kernel::files::FileCall;
 use crate::kernel::files::inodes::{Mount, SECOND};
 use crate::kernel::machine::{CLOCK_TICK, MEMORY, RESIDENT};
 use crate::kernel::network::node_address;
-use crate::kernel::processes::FIRST_PROCESS;
 use crate::platform::PAGE;
 use seedfast_boundary::random::Random;
 
@@ -59,7 +58,7 @@ pub(super) fn machine_id(call: &mut FileCall<'_>) -> String {
 }
 
 pub(super) fn boot_id(call: &mut FileCall<'_>) -> String {
-    uuid(&mut Random::from_seed(!call.files.salt ^ call.files.power_losses))
+    uuid(&mut Random::from_seed(!call.files.salt ^ call.files.remains.power_losses))
 }
 
 pub(super) fn processors(_: &mut FileCall<'_>) -> String {
@@ -107,7 +106,7 @@ pub(super) fn activity(call: &mut FileCall<'_>) -> String {
     let each: String =
         (0..PROCESSORS).map(|number| format!("cpu{number} 0 0 0 {idle} 0 0 0 0 0 0\n")).collect();
     let all = format!("cpu  0 0 0 {} 0 0 0 0 0 0\n", idle * PROCESSORS);
-    let created = call.node.processes.next_id() - FIRST_PROCESS + 1;
+    let created = call.node.processes.next_id() - call.node.processes.first_id() + 1;
     let [running, blocked] = ["R", "D"].map(|state| call.tasks().count(state));
     format!(
         "{all}{each}intr 0\nctxt 0\nbtime {booted}\nprocesses {created}\nprocs_running {running}\nprocs_blocked {blocked}\nsoftirq 0\n"

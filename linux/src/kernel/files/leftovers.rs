@@ -1,0 +1,88 @@
+//! The files of an earlier start that a host removes before a server starts again.
+
+use super::inodes::{InodeKind, Mount};
+use super::names::ROOT;
+use super::{FileCall, InodeId, NodeFiles, PowerDamage};
+use std::collections::{BTreeSet, VecDeque};
+
+/// The directories that are a `tmpfs` on a host, by their components.
+const RUN_DIRECTORIES: [&[&str]; 2] = [&["run"], &["var", "run"]];
+
+/// What crashes have left on a disk.
+#[derive(Default)]
+pub(in crate::kernel) struct CrashRemains {
+    pub(super) power_losses: u64,
+    /// What the latest power losses have done.
+    pub(in crate::kernel) damage: VecDeque<PowerDamage>,
+    /// The pid files that have lost data in one.
+    pub(super) torn_pid_files: BTreeSet<InodeId>,
+    /// The last of the inodes that the test and the setup have created, which are never cleaned up.
+    pub(super) last_installed: InodeId,
+}
+
+impl NodeFiles {
+    /// Whether the program itself has created an inode, and not the test, the setup or an image.
+    fn is_of_program(&self, inode: InodeId) -> bool {
+        (self.remains.last_installed + 1..=self.last_inode).contains(&inode)
+    }
+
+    /// Removes the `*.pid` files that a crash has left empty or torn, and returns their paths.
+    ///
+    /// No server can tell such a file from that of an instance that is just starting, and PostgreSQL refuses to start.
+    /// A complete one stays, because a server has to notice that its process is gone.
+    pub(in crate::kernel) fn remove_torn_pid_files(&mut self) -> Vec<String> {
+        let is_torn = |id: InodeId| self.store.length(id) == 0 || self.remains.torn_pid_files.contains(&id);
+        let files = self
+            .inodes
+            .iter()
+            .filter(|(id, inode)| self.is_of_program(**id) && matches!(inode.kind, InodeKind::File));
+        let named = files.filter_map(|(id, _)| Some((*id, self.names.entry_of(*id)?)));
+        let torn = named.filter(|(id, (_, name))| name.ends_with(b".pid") && is_torn(*id));
+        let torn = Vec::from_iter(torn.map(|(id, entry)| (id, entry.clone())));
+        let mut paths = Vec::new();
+        for (id, entry) in torn {
+            paths.extend(self.names.path_of_entry(&entry));
+            if self.inode(id).mount == Mount::Disk {
+                self.names.change(vec![(entry, None)]);
+            } else {
+                self.names.set(&entry, None);
+            }
+            self.reclaim_if_unused(id);
+        }
+        paths
+    }
+}
+
+impl FileCall<'_> {
+    /// Removes what the program has put into `/run`, as a reboot does. What the setup has put there stays, as if the
+    /// host created it again at each boot. In a container, `/run` is an ordinary directory.
+    pub(super) fn empty_run_directories(&mut self) {
+        if self.files.machine.root.tree.is_some() {
+            return;
+        }
+        for path in RUN_DIRECTORIES {
+            let found =
+                path.iter().try_fold(ROOT, |parent, name| self.files.names.get(parent, name.as_bytes()));
+            found.into_iter().for_each(|directory| self.remove_files_of_program(directory));
+        }
+    }
+
+    fn remove_files_of_program(&mut self, directory: InodeId) {
+        let path = self.files.path_of(directory);
+        if self.node.setup.container.mounts.iter().any(|(mounted, _)| *mounted == path) {
+            return;
+        }
+        let entries = self.files.names.entries(directory).map(|(name, id)| ((directory, name.to_vec()), id));
+        for (entry, inode) in Vec::from_iter(entries) {
+            if self.files.machine.examined.contains(&entry) {
+                // It is a file of the machine.
+                continue;
+            }
+            self.remove_files_of_program(inode);
+            if self.files.is_of_program(inode) && self.files.names.entries(inode).next().is_none() {
+                self.files.names.set(&entry, None);
+                self.files.reclaim_if_unused(inode);
+            }
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! Decides whether a program that has ended by itself did so because a server that it needs is unavailable.
+//!
+//! An executable depends on the servers in its `after`, and on those to which it has connected since its start.
+
+use crate::kernel::network::{DialResult, UNREACHABLE_AFTER};
+use crate::kernel::supervisor::MILLI;
+use crate::kernel::{Kernel, ProgramRole};
+use seedfast_boundary::{NodeId, PeerSet};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+/// The delay after the first failure for which a dependency is responsible. It doubles with each further one.
+const FIRST_DELAY: u64 = 10 * MILLI;
+/// The time for which a program may fail in a boot without faults while its dependencies start.
+const BOOT_PATIENCE: u64 = 60_000 * MILLI;
+
+/// What the other kernels know about the program of a node.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct ProgramAvailability {
+    /// The number of times that it has ended before its work was done.
+    pub(crate) ends: u32,
+    /// Whether it is a server that has ended, and has not been ready since.
+    pub(crate) is_recovering: bool,
+    /// The dependencies that were unavailable at its latest failure.
+    awaited: PeerSet,
+}
+
+/// The availability of all programs of a run.
+#[derive(Default)]
+pub(crate) struct RunAvailability(RefCell<BTreeMap<u8, ProgramAvailability>>);
+
+impl RunAvailability {
+    pub(crate) fn of(&self, node: u8) -> ProgramAvailability {
+        self.0.borrow().get(&node).copied().unwrap_or_default()
+    }
+
+    pub(in crate::kernel) fn update(&self, node: u8, change: impl FnOnce(&mut ProgramAvailability)) {
+        change(self.0.borrow_mut().entry(node).or_default());
+    }
+
+    pub(crate) fn swap(&self, other: &Self) {
+        self.0.swap(&other.0);
+    }
+
+    /// Whether `from` fails for want of `to`, directly or through other programs.
+    fn awaits(&self, from: NodeId, to: NodeId) -> bool {
+        let (mut pending, mut seen) = (vec![from], PeerSet::one(from));
+        while let Some(node) = pending.pop() {
+            for next in self.of(node.0).awaited.iter() {
+                if !seen.contains(next) {
+                    seen = seen.with(next);
+                    pending.push(next);
+                }
+            }
+        }
+        seen.contains(to)
+    }
+}
+
+/// The failures of a program since the faults ended.
+#[derive(Clone, Copy, Default)]
+pub(in crate::kernel) struct FailureCount {
+    pub(in crate::kernel) all: u32,
+    /// Those at which all of its dependencies were available.
+    own: u32,
+    first_at: Option<u64>,
+}
+
+impl Kernel {
+    /// Returns the servers that the program needs, and could not use since its latest start.
+    pub(crate) fn unavailable_dependencies(&self) -> PeerSet {
+        let readiness = &self.cluster.supervision.readiness;
+        let is_down = |node: u8| {
+            readiness.pending.get().contains(NodeId(node)) || readiness.availability.of(node).is_recovering
+        };
+        let dialled = self.network.usage.peers.iter().filter(|((node, port), contact)| {
+            is_down(*node)
+                || match contact {
+                    DialResult::Unanswered { since } => since + UNREACHABLE_AFTER <= self.caller.now(),
+                    DialResult::Connected { ends } => *ends != readiness.availability.of(*node).ends,
+                    DialResult::Refused => self.may_listen_later(*node, *port),
+                }
+        });
+        // Every client waits for all servers at its first start, whether or not it uses them.
+        let stated = readiness.awaited[usize::from(self.setup.node)]
+            .iter()
+            .filter(|node| self.setup.role == ProgramRole::Server && is_down(node.0));
+        dialled.map(|((node, _), _)| NodeId(*node)).chain(stated).collect()
+    }
+
+    /// Whether a server that has refused a connection may still be starting, although no sign of readiness shows that.
+    fn may_listen_later(&self, node: u8, port: u16) -> bool {
+        let readiness = &self.cluster.supervision.readiness;
+        let had_port = || self.cluster.ports.borrow().owners(port).contains(NodeId(node));
+        match readiness.sign(node) {
+            None if readiness.ends_the_run => true,
+            Some(sign) if sign.is_passive() => false,
+            _ => readiness.availability.of(node).ends > 0 && had_port(),
+        }
+    }
+
+    /// Whether a fault has kept the program from a server since its latest start. Unlike an unavailable dependency, this
+    /// is never the case in a run without faults, in which a server may end after its work.
+    pub(in crate::kernel) fn has_lost_dependency(&self) -> bool {
+        let availability = &self.cluster.supervision.readiness.availability;
+        self.network.usage.peers.iter().any(|((node, _), contact)| {
+            let server = availability.of(*node);
+            match contact {
+                DialResult::Unanswered { since } => since + UNREACHABLE_AFTER <= self.caller.now(),
+                DialResult::Refused => server.ends > 0,
+                DialResult::Connected { ends } => *ends != server.ends || server.is_recovering,
+            }
+        })
+    }
+
+    /// Counts a failure after the faults, and returns whether the program is in a crash loop.
+    ///
+    /// A failure while a dependency is unavailable does not count, until the time for recovery is nearly over. Programs
+    /// that fail for want of each other have no such excuse, because none of them is going to recover.
+    pub(in crate::kernel) fn count_failure(&mut self, may_wait: bool) -> bool {
+        let (now, own, length) = (self.caller.now(), NodeId(self.setup.node), self.crash_loop_length());
+        let awaited = if may_wait { self.unavailable_dependencies() } else { PeerSet::default() };
+        let rules = &self.cluster.supervision;
+        let availability = &rules.readiness.availability;
+        availability.update(own.0, |program| program.awaited = awaited);
+        let is_excused = awaited.iter().any(|server| !availability.awaits(server, own));
+
+        let failures = &mut self.supervisor.failures;
+        failures.all += 1;
+        failures.own += u32::from(!is_excused);
+        if is_excused {
+            let delay = (FIRST_DELAY << (failures.all - failures.own).min(16)).min(rules.longest_backoff);
+            self.supervisor.start_at = self.supervisor.start_at.map(|at| at.max(now + delay));
+        }
+        let patience = if rules.readiness.ends_the_run { BOOT_PATIENCE } else { rules.dependency_patience };
+        let is_overdue = *failures.first_at.get_or_insert(now) + patience <= now;
+        failures.own >= length || (failures.all >= length && is_overdue)
+    }
+
+    /// Notes that the program has done its work and stays down, so that nothing should wait for it.
+    pub(in crate::kernel) fn note_finished(&mut self) {
+        self.cluster.supervision.readiness.availability.update(self.setup.node, |program| {
+            program.ends = program.ends.saturating_sub(1);
+            program.is_recovering = false;
+        });
+    }
+
+    /// Notes that the program is about to be discarded.
+    pub(in crate::kernel) fn note_unavailable(&mut self) {
+        if self.supervisor.is_running && !self.supervisor.is_preparing {
+            self.cluster.supervision.readiness.availability.update(self.setup.node, |program| {
+                program.ends += 1;
+                program.is_recovering = self.setup.role == ProgramRole::Server;
+            });
+        }
+    }
+}
