@@ -74,7 +74,8 @@ impl StartOutput {
     }
 
     pub(crate) fn first_error(&self) -> Option<&String> {
-        self.first_marked.as_ref().or(self.errors.first())
+        let is_warning = |line: &String| line.to_ascii_lowercase().contains("warn");
+        self.first_marked.as_ref().or_else(|| self.errors.iter().find(|line| !is_warning(line)))
     }
 
     /// Whether an error message has this path or host name, and not only as a part of a longer one.
