@@ -68,6 +68,7 @@ const STEPS: &[CiStep] = &[
         "runs against the specification",
         Scaled { light: || on_test_build("traces --seeds 0..20"), full: || task("traces") },
     ),
+    ("correct services", Always(crate::correct::in_ci)),
 ];
 
 /// Tasks that only compute. They run beside the steps, in the time in which those wait or use one processor.

@@ -2,11 +2,13 @@
 //! and tools that developers run separately.
 
 mod bench;
+mod benchmark_files;
 mod book;
 mod campaign;
 mod ci;
 mod compose;
 mod copies;
+mod correct;
 mod crates;
 mod determinism;
 mod edges;
@@ -76,6 +78,8 @@ enum DevelopmentTask {
     Executables(executables::ExecutablesArgs),
     /// Measures the processor time until published bugs of real servers are found (examples/known-bugs/README.md)
     KnownBugs(known_bugs::KnownBugsArgs),
+    /// Counts the alarms about correct services, of which there should be none (examples/correct/README.md)
+    Correct(correct::CorrectArgs),
     /// Builds container images, and finds the bug of examples/compose (docs/simulating/compose.md)
     Compose(compose::ComposeArgs),
     /// Simulates upgrades from the servers of earlier releases (docs/operating/formats.md)
@@ -180,6 +184,7 @@ fn run(line: CommandLine) -> TaskResult {
         DevelopmentTask::Crates(args) => crates::run(&args),
         DevelopmentTask::Executables(args) => executables::run(&args),
         DevelopmentTask::KnownBugs(args) => known_bugs::run(&args),
+        DevelopmentTask::Correct(args) => correct::run(&args),
         DevelopmentTask::Compose(args) => compose::run(&args),
         DevelopmentTask::Upgrades(args) => upgrades::run(&args),
         DevelopmentTask::Suites(args) => suites::run(&args),

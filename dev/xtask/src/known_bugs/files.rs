@@ -1,55 +1,18 @@
 //! The cluster files of the benchmark. Comments such as `# needs: beanstalkd` at the head of each describe its bug.
 
-use crate::{TaskError, TaskResult, cannot, executables, shell};
+use crate::benchmark_files::{self, BenchmarkFile};
+use crate::{TaskResult, cannot, executables, shell};
 use std::path::Path;
 use tempfile::NamedTempFile;
 
 pub(super) const DIRECTORY: &str = "examples/known-bugs";
 
-/// The cluster file of one bug.
-pub(super) struct BugFile {
-    pub(super) name: String,
-    text: String,
-    table: toml::Table,
-}
-
 /// Returns all files, in the order of their names.
-pub(super) fn read() -> TaskResult<Vec<BugFile>> {
-    let entries = std::fs::read_dir(shell::root().join(DIRECTORY))
-        .or_else(|error| cannot(format!("{DIRECTORY} cannot be listed: {error}")))?;
-    let mut files = Vec::new();
-    for entry in entries.flatten() {
-        let name = entry.file_name().to_string_lossy().into_owned();
-        if let Some(name) = name.strip_suffix(".toml").filter(|name| !name.starts_with('.')) {
-            let text = shell::read(&entry.path())?;
-            let table = toml::from_str(&text).or_else(|error| cannot(format!("{name}.toml: {error}")))?;
-            files.push(BugFile { name: name.to_owned(), text, table });
-        }
-    }
-    files.sort_by(|a, b| a.name.cmp(&b.name));
-    Ok(files)
+pub(super) fn read() -> TaskResult<Vec<BenchmarkFile>> {
+    benchmark_files::read(DIRECTORY)
 }
 
-impl BugFile {
-    pub(super) fn path(&self) -> String {
-        format!("{DIRECTORY}/{}.toml", self.name)
-    }
-
-    pub(super) fn header(&self, key: &str) -> Option<&str> {
-        let mut comments = self.text.lines().map_while(|line| line.strip_prefix('#'));
-        comments.find_map(|comment| comment.trim().strip_prefix(key)?.strip_prefix(": "))
-    }
-
-    pub(super) fn required(&self, key: &str) -> TaskResult<&str> {
-        self.header(key).ok_or_else(|| {
-            TaskError::Cannot(format!("{} needs a line `# {key}: ..` at its head", self.path()))
-        })
-    }
-
-    pub(super) fn seed_offset(&self) -> u64 {
-        self.name.bytes().fold(0, |sum, byte| (sum * 131 + u64::from(byte)) % 999_983)
-    }
-
+impl BenchmarkFile {
     pub(super) fn is_kept_out(&self) -> bool {
         self.header("tuning") == Some("kept out")
     }
@@ -99,14 +62,7 @@ impl BugFile {
                     shell::command("cc").args(["-O1", "-static", "-o"]).arg(installed.join(name)).arg(source),
                 )?;
             } else {
-                let service = match need {
-                    "etcd-server" => Some("etcd"),
-                    "mariadb-server" => Some("mariadb"),
-                    "postgresql-15" => Some("postgresql"),
-                    "python3-pymongo" | "zookeeper" => None,
-                    same => Some(same),
-                };
-                executables::package(&format!("/var/lib/dpkg/info/{need}.md5sums"), need, service)?;
+                benchmark_files::debian_package(need)?;
             }
         }
         Ok(())

@@ -4,9 +4,9 @@ mod files;
 mod protocols;
 mod search;
 
+use crate::benchmark_files::BenchmarkFile;
 use crate::campaign::{Flavour, build};
 use crate::{TaskResult, cannot, failed, shell};
-use files::BugFile;
 use search::{BugCampaign, BugEffort, BugSymptom};
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
@@ -97,7 +97,7 @@ struct BugBenchmark<'a> {
 }
 
 impl BugBenchmark<'_> {
-    fn measure_file(&mut self, file: &BugFile, binary: &Path) -> TaskResult {
+    fn measure_file(&mut self, file: &BenchmarkFile, binary: &Path) -> TaskResult {
         let breaks = Vec::from_iter(file.required("breaks")?.split(" | "));
         let symptom = BugSymptom { breaks: &breaks, logs: file.header("logs") };
         let campaign = BugCampaign::new(shell::command(binary), &file.path());
