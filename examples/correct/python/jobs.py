@@ -4,7 +4,7 @@ import subprocess
 import sys
 import threading
 
-import redis  # type: ignore[import-untyped]
+import redis  # type: ignore[import-not-found]
 from web import Refused, serve
 
 db = redis.Redis("redis", socket_timeout=2, socket_connect_timeout=1, decode_responses=True)
