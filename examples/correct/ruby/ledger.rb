@@ -25,7 +25,7 @@ end
 serve(SQLite3::Exception) do |function, _key, value|
   MUTEX.synchronize do
     case function
-    when 'setup' then book(value.each_with_index.map(&:reverse)) if balances.empty?
+    when 'setup' then book(value.map.with_index { |balance, account| [account, balance] }) if balances.empty?
     when 'transfer' then book([[value['from'], -value['amount']], [value['to'], value['amount']]])
     when 'read' then balances
     end
