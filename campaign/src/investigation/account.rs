@@ -79,7 +79,10 @@ impl RunAccount<'_> {
         lines.extend(self.faults(&struck, &names, what));
         if let Some(end) = end.filter(|_| later > 0) {
             let faults = count(later as u64, "later fault");
-            lines.push(format!("    {:>10}  the anomaly is complete; not listed: {faults}", seconds(end)));
+            lines.push(format!(
+                "    {:>10}  the operations that it names have ended; not listed: {faults}",
+                seconds(end)
+            ));
         }
 
         let room = most.saturating_sub(lines.len());

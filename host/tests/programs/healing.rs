@@ -68,6 +68,29 @@ fn a_client_that_a_step_delays_beyond_the_usual_end_is_not_late() {
 }
 
 #[test]
+fn a_server_may_refuse_to_start_until_its_stored_time_has_come() {
+    let main = |needs: u64| {
+        move || {
+            let now = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
+            if std::fs::read_to_string("time").is_ok_and(|stored| now < stored.parse().unwrap()) {
+                std::process::exit(1);
+            }
+            sleep(300);
+            std::fs::write("time", (SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs() + needs).to_string())
+                .unwrap();
+            sleep(1_000_000);
+        }
+    };
+    let faults = [(200, step(90)), (900, crash(seedfast_sim::Loss::Process, None))];
+    let ran = |needs| {
+        let cluster = one_second_of_faults().programs("a", 1, main(needs)).clients("c", 1, || sleep(9_000));
+        run_with(&cluster, 1, &faults)
+    };
+    assert_eq!(ran(0).broken, None);
+    assert!(ran(999).failure().starts_with("crash loop"));
+}
+
+#[test]
 fn a_judge_of_the_end_waits_for_work_that_a_fault_has_delayed() {
     let cluster = |works: bool| {
         let worker = move || {

@@ -13,6 +13,8 @@ use seedfast_sim::{Fault, Nanos, Schedule};
 /// What the drawn offsets and steps of a seed are divided by, if a final check has to wait them out. Full steps take
 /// minutes, in which idle servers cost more than the rest of the seed, so only one seed in five has them.
 const STEP_DIVISORS: [i64; 5] = [1, 10, 10, 100, 100];
+/// A time in which a program fails twice more, even at the longest delay of a restart policy.
+const LAST_CHANCE: Nanos = 10_000 * MILLI;
 
 impl Cluster {
     /// Whether anything begins only when the run has settled.
@@ -82,6 +84,12 @@ impl RunHealing {
 
     pub(super) fn has_settled(&self, now: Instant) -> bool {
         self.healed.is_some_and(|healed| healed.saturating_add(self.settling) <= now.as_nanos())
+    }
+
+    /// Whether no more than [`LAST_CHANCE`], or half of a shorter time for recovery, is left of that time.
+    pub(super) fn is_nearly_over(&self, now: Instant) -> bool {
+        let patience = self.settling.saturating_add(self.settle - (self.settle / 2).min(LAST_CHANCE));
+        self.healed.is_some_and(|healed| healed.saturating_add(patience) <= now.as_nanos())
     }
 
     /// Whether the plan leaves the whole time for the recovery. Shrinking may have cut it short.

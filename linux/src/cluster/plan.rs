@@ -325,8 +325,6 @@ impl Cluster {
                 // No longer than a drawn delay, and short enough for a crash loop to show before the run ends.
                 longest_backoff: (1_000 * MILLI).min(self.recovery_time() / 8),
                 overtime: Default::default(),
-                // The rest of the time suffices for another failure, at the longest delay of a restart policy.
-                dependency_patience: self.recovery_time() - (self.recovery_time() / 2).min(10_000 * MILLI),
                 allows_panics: self.allows_panics,
                 checks_wakeups: std::env::var_os("SEEDFAST_CHECK_WAKEUPS").is_some(),
                 allows_crash_loops: self.outer.is_some(),

@@ -219,7 +219,9 @@ impl FailedRun<'_> {
         } else if kernel.has_server_quit() && (is_service || involved.contains(NodeId(node))) {
             found.push(Remedy::Quit);
         }
-        let lost = kernel.power_damage().rfind(|damage| matches!(damage, PowerDamage::Directory(_)));
+        let lost = kernel
+            .power_damage()
+            .rfind(|damage| matches!(damage, PowerDamage::Directory(path) if !path.starts_with("/tmp/")));
         found.extend(lost.filter(|_| is_relevant).cloned().map(Remedy::Damaged));
         found
     }
@@ -287,13 +289,17 @@ impl FailedRun<'_> {
             Symptom::LeftoverFile(path) if is_broken && starts.was_killed && matters(path) => {
                 Some(Remedy::LeftoverFile(path.clone()))
             }
-            Symptom::UnknownName(name) if matters(name) || (is_broken && name.contains('.')) => {
+            Symptom::UnknownName(name)
+                if matters(name) || (is_broken && !starts.was_killed && name.contains('.')) =>
+            {
                 Some(Remedy::OutsideHost(name.clone()))
             }
             Symptom::OutsideAddress(to) if matters(&to.ip().to_string()) => {
                 Some(Remedy::OutsideHost(to.to_string()))
             }
-            Symptom::UserChange { number } if is_broken => Some(Remedy::UserChange(*number)),
+            Symptom::UserChange { number } if is_broken && !starts.was_killed => {
+                Some(Remedy::UserChange(*number))
+            }
             Symptom::Syslog if is_broken || (is_failing && output.last_lines.is_empty()) => {
                 Some(Remedy::Syslog)
             }

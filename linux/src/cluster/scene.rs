@@ -277,6 +277,7 @@ impl Scene for ProgramScene {
     }
 
     fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
+        self.state.is_nearly_over.set(self.healing.is_nearly_over(seen.at));
         for observer in &mut self.observers {
             leave_nodes();
             observer(seen)?;
@@ -317,7 +318,11 @@ impl Scene for ProgramScene {
         {
             return Progress::Done;
         }
-        if may_end && self.state.unfinished.borrow().is_empty() && !self.awaits_lines() {
+        if may_end
+            && self.state.unfinished.borrow().is_empty()
+            && !self.awaits_lines()
+            && !self.state.has_suspect_server.get()
+        {
             Progress::Done
         } else {
             Progress::Continue

@@ -144,6 +144,8 @@ impl Kernel {
         } else if is_judge && self.cluster.supervision.judge_input.files.get().is_none() {
             self.notice(format_args!("{JUDGE_IS_DUE}"));
             self.supervisor.start_at = Some(now + MILLI);
+        } else if self.awaits_settling() {
+            self.supervisor.start_at = Some(now + POLL);
         } else if self.is_held_down() {
             self.supervisor.start_at = None;
         } else if self.cluster.supervision.readiness.holds_back(self.setup.node) {
@@ -301,10 +303,9 @@ impl Kernel {
         self.notice(format_args!("exited with status {status}"));
         if !was_asked && !was_preparing {
             self.apply_restart_policy(status != 0, &format!("exited with status {status}"));
-            if status == 0 && !was_function {
-                self.restart_after_fault(has_met_disk_error);
-            }
         }
+        let has_quit = status == 0 && !was_asked && !was_preparing && !was_function;
+        let has_failed = status != 0 || (has_quit && self.restart_after_fault(has_met_disk_error));
         if status == PANICKED && was_function && !self.cluster.supervision.allows_panics {
             // The program has a panic hook of its own.
             self.violate("panic", "its main thread panicked");
@@ -318,7 +319,7 @@ impl Kernel {
             (self.supervisor.start_at, self.supervisor.has_prepared) = (Some(self.caller.now()), true);
         } else if self.setup.driver.is_some() {
             // Its driver decides whether it starts again.
-        } else if status != 0
+        } else if has_failed
             && !was_asked
             && (self.cluster.is_healed.get() || self.cluster.supervision.readiness.ends_the_run)
         {

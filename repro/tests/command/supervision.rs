@@ -43,6 +43,13 @@ fn a_server_that_goes_on_failing_is_a_crash_loop() {
     let text = log(&scratch, &format!("settle = '10s'\n{waiting}"));
     assert_in_order(&text, &["crash loop", "api-0 failed while db-0 was unavailable"]);
 
+    // The database is never ready again, and the client is done long before that excuse ends.
+    let lost = "rules.r = { fault = 'kill', on = ['db'], at = '0.5s' }
+        client.c.command = 'sleep 15'
+        server.db = { command = '[ -e seen ] || { touch seen; echo up; }; sleep 999', ready.line = 'up' }
+        server.api = { command = '[ -e seen ] || { touch seen; sleep 1; }; exit 1', after = ['db'] }";
+    assert_in_order(&log(&scratch, lost), &["crash loop"]);
+
     // Neither is ever ready again, and the client is done long before the time for recovery is over.
     let peer = |own: &str, other: &str| {
         let script =
@@ -86,7 +93,7 @@ fn a_pid_file_of_an_earlier_start_names_no_process() {
 fn only_incomplete_pid_files_are_removed() {
     let server = "setup = 'touch installed.pid'
         command = 'echo has *; touch empty empty.pid; echo $$ >full.pid; exec sleep 999'";
-    let text = struck(&Scratch::new("pid-files"), "kill", &server);
+    let text = struck(&Scratch::new("pid-files"), "kill", server);
     assert_in_order(
         &text,
         &["removed the incomplete pid file /srv/empty.pid", "has empty full.pid installed.pid"],
@@ -94,12 +101,12 @@ fn only_incomplete_pid_files_are_removed() {
 }
 
 #[test]
-fn a_power_loss_empties_run_but_for_the_files_of_the_setup() {
+fn a_power_loss_removes_locks_from_run_and_keeps_data() {
     let scratch = Scratch::new("run-directory");
     let server = "setup = 'mkdir /run/s && touch /run/s/key'
         command = 'echo has /run/s/* /var/run/*.; mkdir -p /var/run/d.; touch /run/s/lock /var/run/d./f; sync; sleep 999'";
     let first = "has /run/s/key /var/run/*.";
-    assert_in_order(&struck(&scratch, "power_loss", server), &[first, first]);
+    assert_in_order(&struck(&scratch, "power_loss", server), &[first, "has /run/s/key /var/run/d."]);
     assert_in_order(&struck(&scratch, "kill", server), &[first, "has /run/s/key /run/s/lock /var/run/d."]);
 }
 
@@ -111,6 +118,11 @@ fn a_stop_signal_reaches_the_server_behind_a_shell() {
         struck(&scratch, "terminate", &format!("command = '''cd /data; ({server}; true); echo went on'''"));
     assert_in_order(&text, &["received signal 15", "flushed", "killed by signal 15", "started"]);
     assert!(!text.contains("went on"), "{text}");
+
+    // The shell must not start its next command while it waits for the slower of two.
+    let looping = format!("command = '''{server} & while true; do sleep 9; echo went on; done'''");
+    let text = struck(&scratch, "terminate", &format!("{looping}\n[client.c]\ncommand = 'sleep 2'"));
+    assert!(text.contains("flushed") && !text.contains("went on"), "{text}");
 
     let trapping = format!("command = '''trap 'echo trapped; exit' TERM; {server} & wait'''");
     let text = struck(&scratch, "terminate", &trapping);

@@ -69,7 +69,7 @@ pub(crate) struct StartRecord {
     /// The symptoms, the latest last.
     pub(crate) symptoms: Vec<NotedSymptom>,
     pub(crate) output: StartOutput,
-    /// The absolute paths of the files that it has opened, apart from those of the system.
+    /// The absolute paths of the files that it has opened for reading, apart from those of the system.
     pub(crate) opened: BTreeSet<String>,
     pub(crate) end: Option<StartEnd>,
     /// The paths that it has created, as it has named them.
@@ -249,7 +249,10 @@ impl Kernel {
             return None;
         }
         let is_open = matches!(call.number, SYS_open | SYS_openat) && result >= 0;
-        let object = self.caller.path_object_id(result as i32).ok().filter(|_| is_open);
+        // A log that is only appended to cannot be why a start fails.
+        let is_readable =
+            |id: &_| self.objects.peek(*id).is_some_and(|open| open.flags & O_ACCMODE != O_WRONLY);
+        let object = self.caller.path_object_id(result as i32).ok().filter(|_| is_open).filter(is_readable);
         let opened =
             object.and_then(|id| self.files.inode_of_object(id)).map(|inode| self.files.path_of(inode));
         let start = &mut self.diagnosis().starts.current;

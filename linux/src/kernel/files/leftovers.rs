@@ -54,8 +54,8 @@ impl NodeFiles {
 }
 
 impl FileCall<'_> {
-    /// Removes what the program has put into `/run`, as a reboot does. What the setup has put there stays, as if the
-    /// host created it again at each boot. In a container, `/run` is an ordinary directory.
+    /// Removes the pid files, locks and sockets that the program has put into `/run`, as a reboot does. Other files stay,
+    /// because tests may keep data there. In a container, `/run` is an ordinary directory.
     pub(super) fn empty_run_directories(&mut self) {
         if self.files.machine.root.tree.is_some() {
             return;
@@ -79,7 +79,13 @@ impl FileCall<'_> {
                 continue;
             }
             self.remove_files_of_program(inode);
-            if self.files.is_of_program(inode) && self.files.names.entries(inode).next().is_none() {
+            let is_marker = entry.1.ends_with(b"pid")
+                || entry.1.ends_with(b"lock")
+                || matches!(self.files.inode(inode).kind, InodeKind::Socket);
+            if is_marker
+                && self.files.is_of_program(inode)
+                && self.files.names.entries(inode).next().is_none()
+            {
                 self.files.names.set(&entry, None);
                 self.files.reclaim_if_unused(inode);
             }

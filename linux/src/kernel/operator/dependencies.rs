@@ -4,7 +4,7 @@
 
 use crate::kernel::network::{DialResult, UNREACHABLE_AFTER};
 use crate::kernel::supervisor::MILLI;
-use crate::kernel::{Kernel, ProgramRole};
+use crate::kernel::{Kernel, ProgramRole, ReadySign};
 use seedfast_boundary::{NodeId, PeerSet};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -64,6 +64,7 @@ pub(in crate::kernel) struct FailureCount {
     /// Those at which all of its dependencies were available.
     own: u32,
     first_at: Option<u64>,
+    awaits_settling: bool,
 }
 
 impl Kernel {
@@ -102,13 +103,16 @@ impl Kernel {
     /// Whether a fault has kept the program from a server since its latest start. Unlike an unavailable dependency, this
     /// is never the case in a run without faults, in which a server may end after its work.
     pub(in crate::kernel) fn has_lost_dependency(&self) -> bool {
-        let availability = &self.cluster.supervision.readiness.availability;
+        let readiness = &self.cluster.supervision.readiness;
         self.network.usage.peers.iter().any(|((node, _), contact)| {
-            let server = availability.of(*node);
+            let server = readiness.availability.of(*node);
+            let shows_recovery = readiness.sign(*node).is_none_or(ReadySign::is_passive);
             match contact {
                 DialResult::Unanswered { since } => since + UNREACHABLE_AFTER <= self.caller.now(),
                 DialResult::Refused => server.ends > 0,
-                DialResult::Connected { ends } => *ends != server.ends || server.is_recovering,
+                DialResult::Connected { ends } => {
+                    *ends != server.ends || (server.is_recovering && shows_recovery)
+                }
             }
         })
     }
@@ -132,9 +136,25 @@ impl Kernel {
             let delay = (FIRST_DELAY << (failures.all - failures.own).min(16)).min(rules.longest_backoff);
             self.supervisor.start_at = self.supervisor.start_at.map(|at| at.max(now + delay));
         }
-        let patience = if rules.readiness.ends_the_run { BOOT_PATIENCE } else { rules.dependency_patience };
-        let is_overdue = *failures.first_at.get_or_insert(now) + patience <= now;
-        failures.own >= length || (failures.all >= length && is_overdue)
+        let is_boot = rules.readiness.ends_the_run;
+        let boot_deadline = *failures.first_at.get_or_insert(now) + BOOT_PATIENCE;
+        let is_overdue = if is_boot { boot_deadline <= now } else { self.cluster.is_nearly_over.get() };
+        let is_looping = failures.own >= length || (failures.all >= length && is_overdue);
+        if failures.all >= length && self.setup.role == ProgramRole::Server {
+            self.cluster.has_suspect_server.set(true);
+        }
+        if is_looping && !is_boot && !self.cluster.has_settled.get() {
+            // A timestamp from a clock that was ahead may be the reason. Further starts would only cost time.
+            *failures = FailureCount { awaits_settling: true, ..FailureCount::default() };
+            self.notice(format_args!("stays down until no step of a clock can be the reason"));
+            return false;
+        }
+        is_looping
+    }
+
+    /// Whether the program has failed again and again, and gets its next chance when the run has settled.
+    pub(in crate::kernel) fn awaits_settling(&self) -> bool {
+        self.supervisor.failures.awaits_settling && !self.cluster.has_settled.get()
     }
 
     /// Notes that the program has done its work and stays down, so that nothing should wait for it.

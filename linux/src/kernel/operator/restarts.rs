@@ -2,7 +2,7 @@
 
 use crate::RestartPolicy;
 use crate::kernel::supervisor::MILLI;
-use crate::kernel::{Kernel, ProgramRole, ReadySign};
+use crate::kernel::{Kernel, ProgramRole};
 use seedfast_boundary::NodeId;
 
 /// Under a restart policy, the delay begins here and doubles, as in Docker.
@@ -52,8 +52,8 @@ impl Kernel {
         if !self.supervisor.is_preparing {
             let (readiness, node) = (&self.cluster.supervision.readiness, self.setup.node);
             readiness.started.update(|all| all.with(NodeId(node)));
-            let shows_recovery = readiness.sign(node).is_some_and(ReadySign::is_passive);
-            readiness.availability.update(node, |program| program.is_recovering &= shows_recovery);
+            // A health check is not repeated for this, so such a server counts as recovering from its first restart on.
+            readiness.availability.update(node, |program| program.is_recovering &= readiness.has_sign(node));
         }
     }
 
@@ -80,18 +80,27 @@ impl Kernel {
     }
 
     /// Restarts a server without a policy that has exited with status 0 after an injected error, or after it has lost a
-    /// dependency. Many shut down in an orderly way then, and count on their supervisor.
-    pub(in crate::kernel) fn restart_after_fault(&mut self, has_met_disk_error: bool) {
+    /// dependency. Many shut down in an orderly way then, and count on their supervisor. Returns whether it does.
+    pub(in crate::kernel) fn restart_after_fault(&mut self, has_met_disk_error: bool) -> bool {
         let is_audit = self.cluster.unfinished.borrow().iter().any(|(node, _)| *node == self.setup.node)
             && self.setup.audit.is_none();
-        if self.setup.role == ProgramRole::Server
-            && self.setup.lifecycle.policy.restart.is_none()
-            && !is_audit
-            && (has_met_disk_error || self.has_lost_dependency())
+        if self.setup.role != ProgramRole::Server || self.setup.lifecycle.policy.restart.is_some() || is_audit
         {
-            self.supervisor.start_at = Some(self.caller.now() + self.cluster.supervision.restart_delay);
-            self.back_off();
+            return false;
         }
+        // A member that an operator has removed also loses its peers and exits, but has to stay down.
+        let may_be_removed = self.cluster.supervision.operations.is_active.get();
+        let reason = if has_met_disk_error {
+            "met an error of its disk"
+        } else if self.has_lost_dependency() && !may_be_removed {
+            "lost a server"
+        } else {
+            return false;
+        };
+        self.notice(format_args!("will be restarted, because it had {reason}"));
+        self.supervisor.start_at = Some(self.caller.now() + self.cluster.supervision.restart_delay);
+        self.back_off();
+        true
     }
 
     /// Corrects the supervisor's usual decision about a program that has ended by itself, in the way that `end` says.

@@ -2,6 +2,7 @@
 //!
 //! A shell without a trap dies of the signal, and all processes of the node would end with it. systemd signals every
 //! process of a service, so here the shell's children get the signal first, and the shell when they have ended.
+//! Meanwhile the shell is stopped, because it must not go on with its script.
 
 use crate::kernel::Kernel;
 use crate::kernel::signals::SentSignal;
@@ -22,6 +23,12 @@ impl Kernel {
 
     fn children_of(&self, parent: i32) -> Vec<i32> {
         self.live_processes().iter().filter(|ids| ids.parent == parent).map(|ids| ids.own).collect()
+    }
+
+    fn set_stopped(&mut self, shell: i32, is_stopped: bool) {
+        if let Some(shell) = self.family().get(shell) {
+            shell.attributes.is_stopped = is_stopped;
+        }
     }
 
     /// Whether a process is a shell that the signal would end while it has children.
@@ -48,6 +55,7 @@ impl Kernel {
         while let Some(process) = pending.pop() {
             if self.would_abandon_children(process, signal) {
                 self.program.signalled_shells.insert(process, signal);
+                self.set_stopped(process, true);
                 pending.extend(self.children_of(process));
             } else {
                 self.family().post_signal(process, SentSignal::from_supervisor(signal));
@@ -62,6 +70,7 @@ impl Kernel {
         if let Some(&signal) = self.program.signalled_shells.get(&parent)
             && self.children_of(parent).len() == 1
         {
+            self.set_stopped(parent, false);
             self.family().post_signal(parent, SentSignal::from_supervisor(signal));
         }
     }

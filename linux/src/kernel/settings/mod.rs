@@ -101,6 +101,10 @@ pub(crate) struct ClusterState {
     pub(crate) is_healed: Cell<bool>,
     /// Whether the heal is over, and no deadline is late any more because a wall clock was wrong.
     pub(crate) has_settled: Cell<bool>,
+    /// Whether so little is left of the time for recovery that a missing dependency excuses no failure any more.
+    pub(crate) is_nearly_over: Cell<bool>,
+    /// Whether a server has failed often enough for a crash loop, with an excuse. The run then lasts until its end.
+    pub(crate) has_suspect_server: Cell<bool>,
     /// The nodes whose program is a client, or whose server has an audit, that has not succeeded yet, by role.
     pub(crate) unfinished: RefCell<Vec<(u8, ProgramRole)>>,
     pub(crate) findings: RunFindings,
@@ -145,8 +149,6 @@ pub(crate) struct SupervisionRules {
     pub(crate) longest_backoff: u64,
     /// The time that clients get beyond the end of the run, in nanoseconds; `None` if it has not been measured yet.
     pub(crate) overtime: Cell<Option<u64>>,
-    /// The time for which a program may go on failing after the faults while a dependency is unavailable.
-    pub(crate) dependency_patience: u64,
     pub(crate) allows_panics: bool,
     /// Whether every waiting call is attempted at the end of each turn, to find the wake-ups that the model loses.
     pub(crate) checks_wakeups: bool,
