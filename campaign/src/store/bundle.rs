@@ -176,6 +176,9 @@ impl Bundle {
     pub(crate) fn with_inputs(self, scenario: &dyn Scenario) -> Self {
         match ScenarioInputs::of(scenario) {
             None => self,
+            Some(inputs) if !inputs.unread.is_empty() => {
+                Bundle { format: NEWEST_FORMAT, inputs: Some(inputs), ..self }
+            }
             Some(inputs) if !(inputs.answers.is_empty() && inputs.images.is_empty()) => {
                 Bundle { format: FORMAT_WITH_MACHINE, inputs: Some(inputs), ..self }
             }
@@ -187,11 +190,12 @@ impl Bundle {
     pub(crate) fn with_machine(mut self, scenario: &dyn Scenario, reads: Option<&MachineReads>) -> Self {
         if let (Some(executor), Some(reads)) = (scenario.executor(), reads) {
             let inputs = self.inputs.get_or_insert_default();
-            if let Some(source) = scenario_files::read_for(scenario) {
+            let source = scenario_files::read_for(scenario);
+            if let Some(source) = source {
                 let code = std::mem::take(&mut inputs.code);
                 *inputs = ScenarioInputs { code, ..source.inputs(Some(&reads.sources)) };
             }
-            inputs.machine = Some(MachineRecord::of(executor, reads));
+            inputs.machine = Some(MachineRecord::of(executor, reads, source.map(|source| &source.private)));
             self.format = if inputs.unread.is_empty() { FORMAT_WITH_MACHINE } else { NEWEST_FORMAT };
         }
         self

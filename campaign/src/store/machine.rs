@@ -2,7 +2,8 @@
 
 use crate::base::text::count;
 use crate::run::executor::MachineReads;
-use crate::store::inputs::{hash, hash_of_file};
+use crate::store::inputs::{hash, hash_of_file, is_same_hash};
+use crate::store::privacy::{PrivateFiles, SECRET_DIGITS};
 use seedfast_sim::PlanExecutor;
 use seedfast_sim::sorting::{CollectTree, SharedSort};
 use serde::{Deserialize, Serialize};
@@ -12,6 +13,8 @@ use std::path::Path;
 /// Number of digits that are kept of a hash. A run of an interpreter reads hundreds of files.
 const DIGITS: usize = 12;
 const ABSENT: &str = "absent";
+/// The entry of a file whose length would help to guess its contents.
+const PRIVATE_FILE: &str = "a private file";
 
 /// The processor, and a description of everything in [`MachineReads`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +31,8 @@ pub(crate) struct MachineRecord {
 
 /// Describes one aspect of a path of the machine; `None` if it cannot be read.
 type PathDescriber = fn(&Path) -> Option<String>;
+/// Whether a recorded description agrees with that of this machine.
+type DescriptionMatcher = fn(&str, &str) -> bool;
 
 fn describe(executor: &dyn PlanExecutor, on_node: &str, describer: PathDescriber) -> String {
     describer(executor.machine_path_of(on_node).as_ref()).unwrap_or_else(|| ABSENT.to_owned())
@@ -35,27 +40,49 @@ fn describe(executor: &dyn PlanExecutor, on_node: &str, describer: PathDescriber
 
 impl MachineRecord {
     /// Describes what was read as it is on this machine.
-    pub(crate) fn of(executor: &dyn PlanExecutor, reads: &MachineReads) -> Self {
+    pub(super) fn of(
+        executor: &dyn PlanExecutor,
+        reads: &MachineReads,
+        private: Option<&PrivateFiles>,
+    ) -> Self {
         let table = |paths: &BTreeSet<String>, describer: PathDescriber| {
             paths.iter().map(|path| (path.clone(), describe(executor, path, describer))).collect_map()
         };
-        MachineRecord {
+        let mut record = MachineRecord {
             processor: processor(),
             contents: table(&reads.contents, contents),
             listings: table(&reads.listings, listing),
             entries: table(&reads.entries, entry),
+        };
+        let is_private = |on_node: &str| {
+            private.is_some_and(|private| private.contains_place(executor.machine_path_of(on_node).as_ref()))
+        };
+        for (_, hash) in record.contents.iter_mut().filter(|(path, hash)| *hash != ABSENT && is_private(path))
+        {
+            hash.truncate(SECRET_DIGITS);
         }
+        for (_, entry) in
+            record.entries.iter_mut().filter(|(path, entry)| has_length(entry) && is_private(path))
+        {
+            PRIVATE_FILE.clone_into(entry);
+        }
+        record
     }
 
     /// Names each path that differs on this machine once, and the processor if that differs.
     pub(crate) fn differences(&self, executor: &dyn PlanExecutor) -> Vec<String> {
-        let aspects: [(_, PathDescriber); 3] =
-            [(&self.contents, contents), (&self.listings, listing), (&self.entries, entry)];
+        let aspects: [(_, PathDescriber, DescriptionMatcher); 3] = [
+            (&self.contents, contents, is_same_hash),
+            (&self.listings, listing, |there, here| there == here),
+            (&self.entries, entry, |there, here| {
+                there == here || (there == PRIVATE_FILE && has_length(here))
+            }),
+        ];
         let mut by_path = BTreeMap::new();
-        for (table, describer) in aspects {
+        for (table, describer, is_same) in aspects {
             for (path, there) in table {
                 let here = describe(executor, path, describer);
-                if *there != here {
+                if !is_same(there, &here) {
                     by_path.entry(path).or_insert_with(|| format!("{path} {there} there, {here} here"));
                 }
             }
@@ -80,6 +107,11 @@ fn listing(path: &Path) -> Option<String> {
     names.retain(|name| name != b"seedfast-failures");
     names.shared_sort();
     Some(format!("{} ({:.DIGITS$})", count(names.len() as u64, "name"), hash(&names.join(&0))))
+}
+
+/// Whether an [`entry`] is that of a regular file.
+fn has_length(entry: &str) -> bool {
+    entry.starts_with(|letter: char| letter.is_ascii_digit())
 }
 
 /// Describes those attributes that nodes see as they are on the machine.

@@ -2,7 +2,7 @@
 
 use crate::base::{files, names, parameters, secrets};
 use crate::store::inputs::{ScenarioInputs, hash, is_same_hash};
-use crate::store::privacy::PrivateFiles;
+use crate::store::privacy::{PrivateFiles, SECRET_DIGITS};
 use crate::store::scenario_files::{decode, file_name};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
@@ -10,8 +10,6 @@ use std::path::{Path, PathBuf};
 
 /// The length of all texts in a bundle. Of further files, it has only the hashes.
 pub(super) const TEXT_BYTES: usize = 256 << 10;
-/// The digits that are kept of the hash of a private file: enough to notice a change, and too few to confirm a guess.
-const SECRET_DIGITS: usize = 3;
 /// Bounds the memory that a damaged bundle can ask for.
 const LONGEST_STAND_IN: u64 = 1 << 32;
 
@@ -37,7 +35,7 @@ pub struct ScenarioSource {
     pub(super) needed: BTreeSet<String>,
     /// The files that are only copied to nodes.
     copied: BTreeMap<String, CopiedFile>,
-    private: PrivateFiles,
+    pub(super) private: PrivateFiles,
 }
 
 impl ScenarioSource {
@@ -246,7 +244,8 @@ impl ScenarioSource {
         self.read.texts.get(path).cloned().or_else(again).filter(|text| !secrets::has_credential(text))
     }
 
-    /// Returns what a bundle records, given the copies that its run has read, if those are known.
+    /// Returns what a bundle records, given the copies that its run has read, if those are known. If they are not,
+    /// all count as unread, so that a replay lacks only those that it reads.
     pub(super) fn inputs(&self, reads: Option<&BTreeSet<String>>) -> ScenarioInputs {
         let mut inputs = ScenarioInputs { texts: BTreeMap::new(), ..self.read.clone() };
         for (_, hash) in inputs.sources.iter_mut().filter(|(path, _)| self.is_private(path)) {
@@ -265,9 +264,9 @@ impl ScenarioSource {
                 inputs.texts.insert(path.clone(), text);
             }
         }
-        let Some(reads) = reads else { return inputs };
         for (path, copy) in &self.copied {
-            if !(reads.contains(path) || self.needed.contains(path) || inputs.texts.contains_key(path)) {
+            let is_read = reads.is_some_and(|reads| reads.contains(path));
+            if !(is_read || self.needed.contains(path) || inputs.texts.contains_key(path)) {
                 inputs.unread.insert(path.clone(), copy.length);
                 inputs.unread_executables.extend(copy.is_executable.then(|| path.clone()));
             }

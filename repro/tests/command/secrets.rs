@@ -2,7 +2,7 @@
 
 use crate::binary::{ended, seedfast};
 use crate::compose::{CLUSTER, project, run};
-use crate::fakes::{Scratch, read_text};
+use crate::fakes::{Scratch, read_text, saved_campaign};
 use std::fs;
 use std::process::Command;
 
@@ -46,6 +46,143 @@ fn a_bundle_has_only_the_files_that_were_read_and_replays_without_the_others() {
 fn a_stored_bundle_of_format_6_gives_nodes_its_unread_files() {
     let scratch = elsewhere(include_str!("../campaigns/unread.repro"));
     run(&scratch, "replay b.repro").exits(1).prints("notes 7 644 tool 10 755");
+}
+
+#[test]
+fn a_campaign_with_such_bundles_has_format_5_and_is_merged() {
+    let scratch = project(&[("c.toml", &failing("true")), ("notes", "unread")]);
+    bundle_of(&scratch);
+    assert_eq!(saved_campaign(&scratch.file("seedfast-failures"))["format"], "seedfast campaign, format 5");
+    scratch.put("campaign.json", include_str!("../campaigns/unread/campaign.json"));
+    run(&scratch, "merge .").exits(1).prints("notes 7 644 tool 10 755");
+}
+
+#[test]
+fn a_bundle_whose_reads_are_unknown_replays_without_the_unread_files() {
+    let cluster = failing("true");
+    let scratch = project(&[("c.toml", &cluster), ("notes", "madeup")]);
+    run(&scratch, "replay c.toml 0 --redact b.repro").exits(1);
+    let bundle = read_text(scratch.file("b.repro"));
+    assert!(bundle.contains("format = 6"), "{bundle}");
+    drop(scratch);
+    let other = elsewhere(&bundle);
+    other.put("c.toml", cluster);
+    run(&other, "replay b.repro").exits(1).prints("recorded the same trace");
+}
+
+#[test]
+fn a_mounted_private_file_has_three_digits_and_no_length() {
+    let cluster = "faults = []\n[test.t]\nmounts.'/m'.from = 'm'\ncommand = 'cat /m/* >/dev/null; false'";
+    let files =
+        [("m/db.env", "A=madeup"), ("m/local", "madeup"), ("m/plain", "text"), (".gitignore", "local")];
+    let scratch = project(&[&files[..], &[("c.toml", cluster)]].concat());
+    let bundle = bundle_of(&scratch);
+    let machine = &bundle.parse::<toml::Table>().unwrap()["inputs"]["machine"];
+    for (path, digits, entry) in [
+        ("t:/m/db.env", 3, "a private file"),
+        ("t:/m/local", 3, "a private file"),
+        ("t:/m/plain", 12, "4 bytes"),
+    ] {
+        assert_eq!(machine["contents"][path].as_str().unwrap().len(), digits, "{path}");
+        assert!(machine["entries"][path].as_str().unwrap().starts_with(entry), "{path}");
+    }
+    let replay = format!("replay {BUNDLE}");
+    let ran = run(&scratch, &replay).exits(1);
+    assert!(!ran.err.contains("/m/"), "{}", ran.err);
+    scratch.put("m/local", "changed");
+    run(&scratch, &replay).notes("/m/local");
+}
+
+#[test]
+fn a_project_in_an_ignored_directory_keeps_the_other_rules() {
+    let scratch = project(&[
+        (".gitignore", "local/\n*.conf\n/local/dump\n"),
+        ("local/c.toml", &failing("cat * >/dev/null")),
+        ("local/prod.conf", "madeup one"),
+        ("local/dump", "madeup two"),
+        ("local/code", "ordinary text"),
+    ]);
+    run(&scratch, &CAMPAIGN.replace("c.toml", "local/c.toml")).exits(1);
+    let bundle = read_text(scratch.file(BUNDLE));
+    assert!(!bundle.contains("madeup") && bundle.contains("ordinary text"), "{bundle}");
+}
+
+#[test]
+fn a_file_is_stored_unless_it_has_a_secret() {
+    let joined = format!("k = ('-----BEGIN PRIVATE KEY-----'\n  'madeup{}')", "A1".repeat(29));
+    let private = [
+        (".env", "PASSWORD=changeme\nTLS_KEY=certs/server.key\nAUTH_HEADER=\"Bearer letmein\""),
+        (".env-prod", "A=madeup"),
+        (".env_local", "B=madeup"),
+        (".envrc.local", "export C=madeup"),
+        ("option.sh", "mysql -pchangeme # madeup"),
+        ("joined.sh", "login adminchangeme # madeup"),
+        ("token.sh", "send letmein # madeup"),
+        ("local.conf", "password=madeupLocal9\nold_password=${FORMER}"),
+        ("repeats.sh", "login madeupLocal9"),
+        ("key.py", &joined),
+        ("web", r#"{"kty": "oct", "k": "madeupWebKey"}"#),
+        ("en/auth.json", r#"{"password": "Password"}"#),
+        ("secrets.yaml", "key: password\nother:\n  key: username\n  token: secret"),
+    ];
+    let stored = [
+        (".env-example", "sample of variables"),
+        ("form.py", "ask for Password, password, username or secret"),
+        ("tls.sh", "serve certs/server.key ${FORMER}"),
+        ("pem.py", "starts(`-----BEGIN PRIVATE KEY-----`) and ends(`-----END PRIVATE KEY-----`)"),
+        ("jwk.py", r#"if key["kty"]: use(key["d"])"#),
+    ];
+    let cluster = failing("cat .env* en/* *.* web >/dev/null");
+    let bundle = bundle_of(&project(
+        &[&private[..], &stored, &[("c.toml", &cluster), (".gitignore", "*.conf")]].concat(),
+    ));
+    assert!(!bundle.contains("madeup"), "{bundle}");
+    for (name, text) in stored {
+        assert!(bundle.contains(text), "{name} is missing from {bundle}");
+    }
+}
+
+#[test]
+fn a_line_of_a_log_is_masked_exactly() {
+    let variables = "PASSWORD=changeme\nPASSWORD_DB=plainword\nSECRET_USER=otherword\nSECRET_NAME=madeupName9\n\
+        AUTH_HEADER=\"Bearer madeupBearer9\"\nTOKEN_TTL=3600s\nJAVA_HOME=/usr/lib/jvm/java-17-openjdk-amd64\n\
+        DATA_ROOT=/var/lib/postgres16\nTLS_KEY=certs/server.key\nAWS_KEY=/madeup/K7MDENG9bPx\n";
+    // What is in angle brackets is masked.
+    let lines = [
+        "<plainword> <otherword> <madeupName9> <madeupBearer9> </madeup/K7MDENG9bPx> 3600s",
+        r"mysql -p<changeme> p\x00\x0b<changeme>\x00 a%3A<changeme> unchangemeant",
+        "/usr/lib/jvm/java-17-openjdk-amd64/bin/java /var/lib/postgres16/base certs/server.key",
+        "authorization: <Bearer abc123>",
+        "{ 'x-api-key': '<abc123>', authorization: '<Bearer abc123>', host: 'authorization:8080' }",
+        "{'Authorization': '<Bearer abc123>', b'cookie': b'<a=b>'}",
+        "curl -H 'X-Api-Key: <123456789>' http://api/x || exit 1",
+        "curl -H 'X-Api-Key: $KEY' -H 'Authorization: Bearer ${TOKEN}' http://api/x?token=$TOKEN || exit 1",
+        "redis://:$PASSWORD@db redis://:<$ecretWord9>@db 'Authorization: ' + token",
+    ];
+    let cluster =
+        "faults = []\njudges.quiet.never = 'leak'\nclient.c = { files = ['.'], command = 'cat line' }";
+    for line in lines {
+        let printed = format!("leak {}\n", line.replace(['<', '>'], ""));
+        let scratch = project(&[("c.toml", cluster), (".env", variables), ("line", &printed)]);
+        let shown = line.split(['<', '>']).step_by(2).collect::<Vec<_>>().join("***");
+        run(&scratch, CAMPAIGN).exits(1).prints(&format!("c-0 logged {:?}", format!("leak {shown}")));
+    }
+}
+
+#[test]
+fn the_remedy_for_a_shared_volume_can_be_pasted() {
+    let compose = "
+services:
+  netbox: &a { image: a, volumes: ['media:/opt/netbox/media'] }
+  worker: *a
+volumes: { media: }
+";
+    let variables = "DB_USER=netbox\nDB_PASSWORD=netbox\nMEDIA_ROOT=/opt/netbox/media\nSECRET_KEY=media\n";
+    let scratch =
+        project(&[("c.toml", "compose = 'compose.yaml'"), ("compose.yaml", compose), (".env", variables)]);
+    let ran = run(&scratch, CAMPAIGN).exits(2);
+    ran.notes("server.netbox.mounts.\"/opt/netbox/media\" = \"volume\"");
+    assert!(!ran.err.contains("***"), "{}", ran.err);
 }
 
 #[test]
@@ -108,14 +245,18 @@ include: [more/compose.yaml]
 services:
   a: &a { image: a, command: sleep 99 }
   b: *a
-  admin: { <<: *a, profiles: [admin], env_file: admin.conf }
+  admin: { <<: *a, profiles: [admin], env_file: admin.conf, secrets: [root] }
+secrets: { root: { file: root.txt } }
 ";
-    let cluster = format!("{CLUSTER}[test.t]\nfiles = ['admin.conf', 'link']\ncommand = 'cat link; false'");
+    let cluster = format!(
+        "{CLUSTER}[test.t]\nfiles = ['admin.conf', 'root.txt', 'link']\ncommand = 'cat link root.txt; false'"
+    );
     let scratch = project(&[
         ("c.toml", &cluster),
         ("compose.yaml", compose),
         ("admin.conf", "GREETING=madeup\n"),
         ("more/compose.yaml", "secrets: { unused: { file: value } }"),
+        ("root.txt", "madeupRoot\n"),
         ("more/value", "madeupValue\n"),
     ]);
     std::os::unix::fs::symlink("more/value", scratch.file("link")).unwrap();
@@ -144,9 +285,10 @@ fn a_story_masks_tokens_in_headers_and_queries() {
         peer = listener.accept()[0]\n    peer.recv(999)\n    peer.sendall(b'HTTP/1.1 500 No\\r\\n\\r\\n')\n    peer.close()\n";
     let test = "import socket\npeer = socket.create_connection(('s-0', 80))\n\
         peer.sendall(b'GET /?key=a&api_key=madeupQuery HTTP/1.1\\r\\nX-Access-Token: madeupHeader\\r\\n\
-        X-Fencing-Token: 33\\r\\n\\r\\n')\npeer.recv(99)\nraise SystemExit(1)\n";
+        X-Fencing-Token: 33\\r\\nX-Auth-Code: 7\\r\\nX-Api-Key: 123456789\\r\\nAuthentication-Info: a\\r\\n\\r\\n')\npeer.recv(99)\nraise SystemExit(1)\n";
     let cluster = "faults = []\nserver.s = { command = 'python3 -S s.py', files = ['.'], ready.port = 80 }\n\
         test.t = { command = 'python3 -S t.py', files = ['.'] }";
     let ran = run(&project(&[("c.toml", cluster), ("s.py", server), ("t.py", test)]), CAMPAIGN).exits(1);
     ran.prints("GET /?key=a&api_key=*** [X-Access-Token: ***] [X-Fencing-Token: 33]");
+    ran.prints("[X-Auth-Code: ***] [X-Api-Key: ***] [Authentication-Info: ***]");
 }

@@ -3,7 +3,7 @@
 mod marked;
 mod names;
 
-pub(crate) use marked::is_secret_field;
+pub(crate) use marked::is_secret_header;
 pub(crate) use names::{is_secret_name, looks_generated};
 
 use seedfast_sim::sorting::SharedSort;
@@ -54,11 +54,16 @@ fn known() -> MutexGuard<'static, KnownSecrets> {
 /// Adds the secrets in the value of a variable or, without a name, the contents of a secret.
 pub(crate) fn add(name: Option<&str>, value: &str) {
     for line in value.lines().map(str::trim) {
-        let is_path = (line.starts_with('/') || line.starts_with("./")) && !looks_generated(line);
-        if name.is_none_or(|name| is_secret_name(name) && !is_path) {
-            add_value(line, Secrecy::Credential);
-        } else if !name.is_some_and(names::is_descriptive_name) {
-            names::generated_parts(line).for_each(|part| add_value(part, Secrecy::Suspected));
+        match name {
+            None => add_value(line, Secrecy::Credential),
+            Some(name) if names::is_descriptive_name(name) || names::is_file_path(line) => {}
+            Some(name) => {
+                if is_secret_name(name) {
+                    add_value(names::without_scheme(line), Secrecy::Credential);
+                }
+                let words = line.split([' ', '=']).filter(|word| !names::is_file_path(word));
+                words.flat_map(names::generated_parts).for_each(|part| add_value(part, Secrecy::Suspected));
+            }
         }
         add_settings(line, Secrecy::Credential);
     }
@@ -74,11 +79,31 @@ pub(crate) fn add_settings(line: &str, secrecy: Secrecy) {
     let marks = [' ', '"', '\'', '}'];
     let settings = settings.filter(|(name, value)| is_name(name) && !value.starts_with("//"));
     let settings = settings.map(|(name, value)| (name.trim_matches(marks), value.trim_matches(marks)));
-    // In a file that may hold any data, `key` is more often the name of a record.
-    let passwords =
-        settings.filter(|(name, value)| secrecy == Secrecy::Credential || is_secret_field(name, value));
-    for password in passwords.map(|(_, value)| value).chain(password_of_url()) {
-        add_value(password, secrecy);
+    for (name, value) in settings {
+        if let Some(secrecy) = secrecy_of_setting(name, value, secrecy) {
+            add_value(value, secrecy);
+        }
+    }
+    if let Some(password) = password_of_url().filter(|password| !names::is_reference(password)) {
+        add_value(password, Secrecy::Credential);
+    }
+}
+
+/// Judges the value under a secret's name, given how certain it is that its file holds secrets.
+fn secrecy_of_setting(name: &str, value: &str, of_file: Secrecy) -> Option<Secrecy> {
+    let is_of_record = names::is_bare_key(name) && !looks_generated(value);
+    if is_of_record
+        || names::is_label(name, value)
+        || names::is_reference(value)
+        || names::is_file_path(value)
+    {
+        None
+    } else if names::is_secret_word(value) {
+        Some(Secrecy::Suspected)
+    } else if of_file == Secrecy::Credential || names::is_password_name(name) {
+        Some(Secrecy::Credential)
+    } else {
+        marked::is_secret_field(name, value).then_some(Secrecy::Suspected)
     }
 }
 
@@ -98,7 +123,7 @@ pub(crate) fn add_value(value: &str, secrecy: Secrecy) {
 
 /// Adds a name, a path or a word of a command, which masking leaves intact.
 pub(crate) fn add_name(name: &str) {
-    known().names.insert(name.to_owned());
+    known().names.extend([name, name.trim_start_matches("./")].map(str::to_owned));
 }
 
 /// Stops masking the suspected values in a text that is stored anyway.
@@ -122,7 +147,7 @@ pub(crate) fn has_credential(text: &str) -> bool {
     known.values.iter().any(|(value, secrecy)| {
         *secrecy == Secrecy::Credential
             && !known.names.contains(value)
-            && occurrences(text, value).any(|place| !known.is_within_name(text, &place))
+            && text.match_indices(value).any(|(at, _)| !known.is_within_name(text, &(at..at + value.len())))
     })
 }
 
@@ -142,12 +167,22 @@ fn is_word(value: &str) -> bool {
     value.len() <= LONGEST_WORD && value.bytes().all(|byte| byte.is_ascii_lowercase())
 }
 
+/// Whether the letter at the end of a text belongs to an escape, or to the option `-p`, which a password follows directly.
+fn ends_with_mark(text: &str) -> bool {
+    match text.as_bytes() {
+        [.., b'\\', b'n' | b'r' | b't'] | [.., b'-', b'p'] => true,
+        [.., b'\\', b'x', high, low] | [.., b'%', high, low] => {
+            high.is_ascii_hexdigit() && low.is_ascii_hexdigit()
+        }
+        _ => false,
+    }
+}
+
 /// Returns the places of a value. A plain word does not count within another word, or as a step of a path.
 fn occurrences(text: &str, value: &str) -> impl Iterator<Item = Range<usize>> {
     let stands_alone = |place: &Range<usize>| {
         let (before, after) = (&text[..place.start], &text[place.end..]);
-        let follows_escape = ["\\n", "\\r", "\\t"].iter().any(|escape| before.ends_with(escape));
-        (follows_escape || !before.ends_with(|letter: char| letter.is_alphabetic() || letter == '/'))
+        (ends_with_mark(before) || !before.ends_with(|letter: char| letter.is_alphabetic() || letter == '/'))
             && !after.starts_with(char::is_alphabetic)
     };
     let places = text.match_indices(value).map(|(at, found)| at..at + found.len());

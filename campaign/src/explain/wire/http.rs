@@ -1,7 +1,7 @@
 //! HTTP/1.0 and HTTP/1.1 (RFC 9112).
 
 use super::{WireCursor, WireExchange, WireMessage, printable};
-use crate::base::secrets::is_secret_field;
+use crate::base::secrets::is_secret_header;
 
 /// The beginnings of the names of the fields that say nothing about one request.
 const OMITTED_FIELDS: &str = "accept access-control allow authorization cache-control connection content- cookie \
@@ -26,7 +26,7 @@ fn read_message(
         }
         is_chunked |= lower == "transfer-encoding" && value.to_ascii_lowercase().contains("chunked");
         if !OMITTED_FIELDS.split(' ').any(|start| lower.starts_with(start)) {
-            let value = if is_secret_field(name, value.trim()) { " ***" } else { value };
+            let value = if is_secret_header(name, value.trim()) { " ***" } else { value };
             fields += &format!(" [{name}:{value}]");
         }
     }

@@ -19,6 +19,8 @@ const KEY_MARKS: [&str; 7] = [
 const ENCODED_PEM: &str = "LS0tLS1CRUdJT";
 /// The length from which a run of base64 is masked as a part of a key.
 const SHORTEST_KEY_LINE: usize = 16;
+/// The length from which a run of base64 is no identifier.
+const SHORTEST_FULL_LINE: usize = 40;
 
 const FILE_NAMES: &str = ".boto .dockercfg .dockerconfigjson .git-credentials .htpasswd .my.cnf .mylogin.cnf .netrc \
     .npmrc .pg_service.conf .pgpass .pypirc .s3cfg .secrets .terraformrc .vault-token .yarnrc.yml _netrc \
@@ -47,6 +49,30 @@ fn base64_runs(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
+/// Whether what follows the mark of a key is one, instead of code that only mentions the mark.
+fn is_key_body(body: &str) -> bool {
+    let is_base64 = |letter: char| letter.is_ascii_alphanumeric() || "+/=".contains(letter);
+    let unescaped = body.replace("\\n", "\n").replace("\\r", "\n");
+    let first = unescaped.trim_start().split(['\n', '"', '\'', '-']).next().unwrap_or_default().trim_end();
+    // Headers may precede the lines, and code may join them from strings.
+    let has_full_line = unescaped
+        .split(|letter| !is_base64(letter))
+        .any(|run| run.len() >= SHORTEST_FULL_LINE && run.contains(|letter: char| letter.is_ascii_digit()));
+    has_full_line
+        || (!first.is_empty() && first.chars().all(is_base64))
+        || unescaped.contains("\nPrivate-Lines: ")
+}
+
+/// Whether a text has a JSON Web Key with its private part, which is under `d` or `k`.
+fn has_web_key(text: &str) -> bool {
+    let has_value = |(at, name): (usize, &str)| {
+        let value = text[at + name.len()..].trim_start().strip_prefix(':').map(str::trim_start);
+        value.and_then(|value| value.strip_prefix('"')?.split('"').next()).is_some_and(looks_generated)
+    };
+    text.contains("\"kty\"")
+        && ["\"d\"", "\"k\""].iter().flat_map(|name| text.match_indices(name)).any(has_value)
+}
+
 /// Returns whether a text has a private key, and adds the lines of each to the secrets.
 pub(super) fn add_private_keys(text: &str) -> bool {
     let mut keys = Vec::new();
@@ -54,7 +80,6 @@ pub(super) fn add_private_keys(text: &str) -> bool {
         let line_start = text[..at].rsplit("--").next().unwrap_or_default().trim_start();
         if !line_start.starts_with("END") {
             let rest = &text[at + mark.len()..];
-            // Code that only mentions the first line has no key after it.
             keys.push(match rest.find("END ") {
                 Some(end) => &rest[..end],
                 None if mark.ends_with("--") => rest.split("\n\n").next().unwrap_or(rest),
@@ -62,8 +87,8 @@ pub(super) fn add_private_keys(text: &str) -> bool {
             });
         }
     }
-    // A JSON Web Key has its private part under `d` or `k`.
-    if text.contains("\"kty\"") && (text.contains("\"d\"") || text.contains("\"k\"")) {
+    keys.retain(|body| is_key_body(body));
+    if has_web_key(text) {
         keys.push(text);
     }
     if text.contains(ENCODED_PEM) {

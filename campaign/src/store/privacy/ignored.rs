@@ -21,11 +21,13 @@ pub(super) fn select(project: &Path, files: &[&Path]) -> BTreeSet<PathBuf> {
     for (top, mut files) in by_tree {
         files.extend(Some(project).filter(|project| project.starts_with(top) && *project != top));
         let mut found = ignored_in(top, &files);
-        // A project in an ignored directory, such as `target`, is no part of that repository and has its own rules.
+        // A project in an ignored directory, such as `target`, would be private as a whole.
         if found.remove(project) {
             files.retain(|file| file.starts_with(project) && *file != project);
             found.retain(|file| !file.starts_with(project));
             found.append(&mut ignored_in(project, &files));
+            // Git applies no further rule below an ignored directory.
+            found.append(&mut may_be_ignored(top, &files, Some(project)));
         }
         ignored.append(&mut found);
     }
@@ -36,7 +38,7 @@ fn ignored_in(top: &Path, files: &[&Path]) -> BTreeSet<PathBuf> {
     let own = top.join(".git");
     let answer =
         if own.exists() { check_ignore(&own, top, files) } else { check_without_repository(top, files) };
-    answer.unwrap_or_else(|| may_be_ignored(top, files))
+    answer.unwrap_or_else(|| may_be_ignored(top, files, None))
 }
 
 /// Git needs a repository even to apply `.gitignore`, so this gives it an empty one.
@@ -78,7 +80,9 @@ fn check_ignore(repository: &Path, top: &Path, files: &[&Path]) -> Option<BTreeS
 }
 
 /// Errs on the safe side without git: selects each file whose path has the literal parts of any pattern, in their order.
-fn may_be_ignored(top: &Path, files: &[&Path]) -> BTreeSet<PathBuf> {
+///
+/// With an `exempt` directory, only the rules above it count, and of those only the ones that do not match it.
+fn may_be_ignored(top: &Path, files: &[&Path], exempt: Option<&Path>) -> BTreeSet<PathBuf> {
     let read = |path: &Path| String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned();
     let configuration = std::env::var_os("XDG_CONFIG_HOME").filter(|path| !path.is_empty());
     let configuration =
@@ -90,10 +94,17 @@ fn may_be_ignored(top: &Path, files: &[&Path]) -> BTreeSet<PathBuf> {
     let mut found = BTreeSet::new();
     for file in files {
         for directory in file.ancestors().skip(1).take_while(|directory| directory.starts_with(top)) {
+            if exempt.is_some_and(|exempt| directory.starts_with(exempt)) {
+                continue;
+            }
             let own = rules.entry(directory).or_insert_with(|| read(&directory.join(".gitignore")));
-            let below = format!("/{}/", file.strip_prefix(directory).unwrap_or(file).display());
+            let below = |path: &Path| format!("/{}/", path.strip_prefix(directory).unwrap_or(path).display());
+            let (path, exempt) = (below(file), exempt.map(below));
             let inherited = if directory == top { excludes.as_str() } else { "" };
-            if own.lines().chain(inherited.lines()).any(|pattern| may_match(pattern, &below)) {
+            let applies = |pattern: &str| {
+                may_match(pattern, &path) && !exempt.as_ref().is_some_and(|exempt| may_match(pattern, exempt))
+            };
+            if own.lines().chain(inherited.lines()).any(applies) {
                 found.insert(file.to_path_buf());
             }
         }

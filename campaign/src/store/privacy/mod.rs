@@ -9,10 +9,15 @@ use crate::store::scenario_source::TEXT_BYTES;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+/// The digits that are kept of the hash of a private file: enough to notice a change, and too few to confirm a guess.
+pub(super) const SECRET_DIGITS: usize = 3;
+
 /// The files of which bundles have only a short hash.
 pub(super) struct PrivateFiles {
     project: PathBuf,
     paths: BTreeSet<String>,
+    /// Where they are on the machine, by which they are recognised behind a mount.
+    places: BTreeSet<PathBuf>,
     /// The hashes of their contents, by which a link, a copy or another spelling of a path is recognised.
     hashes: BTreeSet<String>,
     /// The files that git was not asked about yet.
@@ -24,6 +29,7 @@ impl PrivateFiles {
         PrivateFiles {
             project: project.canonicalize().unwrap_or_else(|_| project.to_owned()),
             paths: BTreeSet::new(),
+            places: BTreeSet::new(),
             hashes: BTreeSet::new(),
             undecided: BTreeSet::new(),
         }
@@ -33,6 +39,14 @@ impl PrivateFiles {
         self.paths.contains(path) || self.hashes.contains(hash)
     }
 
+    /// Whether a path of the machine leads to one of them, or to a file of credentials that was not examined.
+    pub(super) fn contains_place(&self, path: &Path) -> bool {
+        path.canonicalize().is_ok_and(|place| {
+            let name = place.strip_prefix(&self.project).unwrap_or(&place);
+            place.is_file() && (self.places.contains(&place) || credentials::is_well_known(name))
+        })
+    }
+
     /// Adds a variable of the shell, which a bundle lists among the files.
     pub(super) fn add_variable(&mut self, key: &str) {
         self.paths.insert(key.to_owned());
@@ -40,6 +54,7 @@ impl PrivateFiles {
 
     pub(super) fn add_file(&mut self, path: &str, contents: &[u8]) {
         self.paths.insert(path.to_owned());
+        self.places.append(&mut self.places_of(path));
         if !contents.trim_ascii().is_empty() {
             self.hashes.insert(hash(contents));
         }
@@ -83,6 +98,7 @@ impl PrivateFiles {
         for place in ignored::select(&self.project, &places) {
             credentials::add_suspected(&place);
             self.paths.extend(paths_by_place.get(&place).into_iter().flatten().cloned());
+            self.places.insert(place);
         }
     }
 }

@@ -22,12 +22,12 @@ pub(super) fn conceal_env_file(path: &str, source: &mut ScenarioSource) {
     values_of_env_file(&text).iter().for_each(|(name, value)| source.conceal(Some(name), value));
 }
 
-/// Does so if the file, or the one to which it links, has a name like `.env`, `.env.local`, `db.env` or `.envrc`.
+/// Does so if the file, or the one to which it links, has a name like `.env`, `.env-prod`, `db.env` or `.envrc`.
 pub(super) fn conceal_if_env_file(path: &str, source: &mut ScenarioSource) {
     let is_env_file = |path: &Path| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let is_sample = [".example", ".sample", ".template"].iter().any(|end| name.ends_with(end));
-        let has_name = name.ends_with(".env") || name.starts_with(".env.") || name == ".envrc";
+        let is_sample = ["example", "sample", "template"].iter().any(|end| name.ends_with(end));
+        let has_name = name.ends_with(".env") || name.starts_with(".env");
         (has_name || path.iter().any(|step| step == ".envs")) && !is_sample
     };
     let on_machine = source.directory().join(path);
