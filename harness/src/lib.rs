@@ -9,6 +9,8 @@
 //! - [`process_cluster`] combines these into a scenario for any [`Process`](seedfast_boundary::Process)
 #![forbid(unsafe_code)]
 
+#[doc(hidden)]
+pub mod __private;
 pub mod checkers;
 mod compat;
 pub mod history;

@@ -123,8 +123,7 @@ impl PrintedHistory {
     }
 
     /// Returns the node and the times of each operation that has completed.
-    #[doc(hidden)]
-    pub fn operation_times(&self) -> Vec<(u16, Range<u64>)> {
+    pub(crate) fn operation_times(&self) -> Vec<(u16, Range<u64>)> {
         let history = self.assemble(&|_| true).history;
         let times = history.operations().iter().filter_map(|operation| match operation.invoked.source {
             EntrySource::Node(node) => Some((node, operation.invoked.time..operation.completed?.time)),

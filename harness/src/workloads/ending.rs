@@ -13,8 +13,6 @@ use std::collections::BTreeSet;
 /// The number of empty results in a row that end a queue or a stream. One is no proof: a consumer that has just
 /// subscribed receives nothing at first, and a broker needs time to take back what it had sent to a restarted one.
 pub(super) const EMPTY_RESULTS: u32 = 3;
-/// The number of setbacks after which a client that may be connected to a read-only replica stops writing.
-const READ_ONLY_ATTEMPTS: u32 = 2;
 /// The number of times that a client repeats reads which have all final writes, but lack older values. It is bounded
 /// because a real loss would otherwise cost all of `settle` in each run of the shrinking.
 const REPEATED_READS: u32 = 6;
@@ -51,6 +49,10 @@ struct EndingSession {
     empty_results: u32,
     /// The records that it has received from a stream.
     records: Vec<Datum>,
+    /// Number of its final enqueues that were acknowledged.
+    enqueued: u64,
+    /// The balances of its latest final read of a bank, in ascending order, because they may come in any.
+    balances: Option<Vec<Datum>>,
     /// The keys and the acknowledged values that its final reads lack.
     lost: Vec<(Datum, Datum)>,
 }
@@ -64,7 +66,8 @@ pub struct WorkloadEnding {
     first_key: u64,
     last_value: u64,
     /// The client that drains a queue.
-    drainer: usize,
+    pub(crate) drainer: usize,
+    dequeues_in_doubt: u64,
     /// Whether a read of a bank has differed from the first balances.
     has_visible_transfer: bool,
     pub(super) writers: WriterRoles,
@@ -95,6 +98,7 @@ impl WorkloadEnding {
             first_key,
             last_value,
             drainer,
+            dequeues_in_doubt: 0,
             has_visible_transfer: false,
             writers: WriterRoles::new(clients),
             expected: ExpectedValues::new(workload.kind),
@@ -111,12 +115,14 @@ impl WorkloadEnding {
     pub(super) fn observe(&mut self, request: &WorkloadRequest, result: &Datum, proof: ValueProof) {
         self.expected.add(request, result, proof);
         if self.kind == WorkloadKind::Bank && request.f == "read" {
-            let is_changed = |balance: &Datum| *balance != FIRST_BALANCE.into();
-            self.has_visible_transfer |= match result {
-                Datum::Map(accounts) => accounts.iter().any(|(_, balance)| is_changed(balance)),
-                _ => result.as_list().into_iter().flatten().any(is_changed),
-            };
+            self.has_visible_transfer |=
+                balances(result).iter().any(|balance| *balance != FIRST_BALANCE.into());
         }
+    }
+
+    /// Takes an operation that has not succeeded.
+    pub(super) fn count_doubt(&mut self, request: &WorkloadRequest, outcome: CompletionType) {
+        self.dequeues_in_doubt += u64::from(request.f == "dequeue" && outcome == CompletionType::Info);
     }
 
     /// Returns the functions of which a final write consists.
@@ -147,7 +153,7 @@ impl WorkloadEnding {
         // In these kinds every operation changes the store, so a read-only replica is of no use.
         let has_reads =
             !matches!(self.kind, WorkloadKind::Queue | WorkloadKind::UniqueIds | WorkloadKind::FencedLock);
-        let is_excused = has_reads && setbacks >= READ_ONLY_ATTEMPTS && self.writers.may_be_read_only(client);
+        let is_excused = has_reads && self.writers.try_to_excuse(client);
         let Some(&f) = self.write_steps().get(write_step).filter(|_| !is_excused) else {
             let session = &mut self.sessions[client];
             session.has_finished_writing = true;
@@ -173,6 +179,11 @@ impl WorkloadEnding {
         };
         let has_key = matches!(self.kind, WorkloadKind::Register | WorkloadKind::CasRegister);
         Some(WorkloadRequest { f, key: has_key.then_some(key), value })
+    }
+
+    /// Whether a client has read a bank, and has to wait for the reads that its own is compared with.
+    pub fn awaits_reads(&self, client: usize) -> bool {
+        self.sessions[client].balances.is_some() && self.sessions.iter().any(|other| other.balances.is_none())
     }
 
     /// Returns the next operation of a client's final read, or `None` if that is complete.
@@ -202,6 +213,10 @@ impl WorkloadEnding {
     /// Takes an operation that has failed or is in doubt.
     pub fn failed(&mut self, client: usize, request: &WorkloadRequest, outcome: CompletionType) {
         self.sessions[client].empty_results = 0;
+        self.count_doubt(request, outcome);
+        if request.is_write() {
+            self.writers.refused_finally(client);
+        }
         // A lock expires without it.
         if request.f == "release" {
             return self.advance_write(client);
@@ -232,12 +247,17 @@ impl WorkloadEnding {
         request: &WorkloadRequest,
         result: &Datum,
     ) -> EndingProgress {
+        if request.is_write() {
+            self.writers.accepted_in_part(client);
+        }
         let session = &mut self.sessions[client];
         match request.f {
-            "dequeue" if result.is_null() => {
-                return EndingProgress::Behind(
-                    "returned nothing, although an `enqueue` was acknowledged".into(),
-                );
+            "enqueue" => {
+                session.enqueued += 1;
+                // Each `dequeue` in doubt may still take one element, so only more than that reveal a queue that drops all.
+                if session.enqueued <= self.dequeues_in_doubt {
+                    return EndingProgress::Advanced;
+                }
             }
             "read" if session.carried.is_null() => session.carried = result.clone(),
             // A bank that has never shown a transfer gets the warning of its checker instead.
@@ -252,7 +272,29 @@ impl WorkloadEnding {
         EndingProgress::Advanced
     }
 
-    fn read_succeeded(&mut self, client: usize, result: &Datum) -> EndingProgress {
+    /// Ends the final reads of a bank once all clients have read the same balances.
+    fn compare_balances(&mut self, client: usize, result: &Datum) -> EndingProgress {
+        let own = balances(result);
+        self.sessions[client].balances = Some(own.clone());
+        if self.awaits_reads(client) || self.sessions[client].reads > 0 {
+            return EndingProgress::Advanced;
+        }
+        if let Some(other) =
+            self.sessions.iter().flat_map(|other| &other.balances).find(|other| **other != own)
+        {
+            let [own, other] = [&own, other].map(|balances| Datum::list(balances.iter().cloned()));
+            return EndingProgress::Behind(format!(
+                "still had the balances {own}, and that of another adapter {other} (both sorted)"
+            ));
+        }
+        self.sessions.iter_mut().for_each(|session| session.reads = 1);
+        EndingProgress::Advanced
+    }
+
+    pub(crate) fn read_succeeded(&mut self, client: usize, result: &Datum) -> EndingProgress {
+        if self.kind == WorkloadKind::Bank {
+            return self.compare_balances(client, result);
+        }
         let session = &mut self.sessions[client];
         let is_drained = matches!(self.kind, WorkloadKind::Queue | WorkloadKind::Stream);
         if is_drained {
@@ -296,6 +338,16 @@ impl WorkloadEnding {
         self.writers.has_final_write()
     }
 
+    /// Returns the number of elements that the final writes have put into a queue.
+    pub fn final_enqueues(&self) -> u64 {
+        self.sessions.iter().map(|session| session.enqueued).sum()
+    }
+
+    /// Returns for each client that was excused from its final write whether it had written before.
+    pub fn excused(&self) -> impl Iterator<Item = bool> {
+        self.writers.excused()
+    }
+
     /// Describes the acknowledged writes that the final read of a client lacks.
     pub fn lost_writes(&self, client: usize) -> Option<String> {
         let lost = &self.sessions[client].lost;
@@ -305,6 +357,16 @@ impl WorkloadEnding {
         };
         Some(format!("the final read {what} ({} lost in all)", lost.len()))
     }
+}
+
+/// Returns the balances in a read of a bank, in ascending order.
+fn balances(result: &Datum) -> Vec<Datum> {
+    let mut balances = match result {
+        Datum::Map(accounts) => accounts.iter().map(|(_, balance)| balance.clone()).collect(),
+        _ => result.as_list().unwrap_or_default().to_vec(),
+    };
+    balances.sort_unstable();
+    balances
 }
 
 /// Returns the operations that read everything. A lock and a source of identifiers have nothing to read.

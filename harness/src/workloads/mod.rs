@@ -1,21 +1,22 @@
 //! Ready workloads: the operations that a seed draws for each [checker](crate::checkers).
 //!
-//! A [`ReadyWorkload`] describes one. An `OperationSource` deals its operations out to the clients of one run, and does
+//! A [`ReadyWorkload`] describes one. A `WorkloadSource` deals its operations out to the clients of one run, and does
 //! no I/O. `docs/simulating/workloads.md` has the operations of each kind.
 
 mod drawing;
-mod ending;
+pub(crate) mod ending;
 mod expected;
 mod request;
-mod source;
+pub(crate) mod source;
 mod writers;
 
 #[doc(hidden)]
-pub use ending::{EndingProgress, WorkloadEnding};
+#[allow(deprecated)]
+pub use crate::compat::workloads::OperationSource;
 #[doc(hidden)]
 pub use request::WorkloadRequest;
 #[doc(hidden)]
-pub use source::{NextOperation, OperationSource};
+pub use source::NextOperation;
 
 use crate::checkers::{CheckSettings, ConsistencyModel};
 use std::time::Duration;
@@ -117,7 +118,7 @@ pub struct ReadyWorkload {
     pub timeout: Duration,
     /// The time from the final writes, which follow the faults, to the final read.
     pub final_read_after: Duration,
-    /// Whether a `cas` may expect null, and so create its register.
+    /// Whether a `cas` may meet an absent register. One that expects null creates it.
     pub cas_from_null: bool,
 }
 
@@ -171,7 +172,7 @@ impl ReadyWorkload {
         ReadyWorkload { final_read_after, ..self }
     }
 
-    /// States that the adapter can perform a `cas` from null, which succeeds only if the register is absent; off by default.
+    /// Lets a `cas` meet an absent register: one from null has to create it, and any other has to fail; off by default.
     pub fn cas_from_null(self, cas_from_null: bool) -> Self {
         ReadyWorkload { cas_from_null, ..self }
     }

@@ -59,7 +59,7 @@ pub(super) fn last_offset(records: &[Datum]) -> Option<&Datum> {
 }
 
 impl WorkloadRequest {
-    pub(super) fn new(f: &'static str, value: Datum) -> Self {
+    pub(crate) fn new(f: &'static str, value: Datum) -> Self {
         WorkloadRequest { f, key: None, value }
     }
 
@@ -74,15 +74,6 @@ impl WorkloadRequest {
         match self.f {
             "txn" => steps(&self.value).any(|[f, ..]| f.as_text() != Some("r")),
             f => !matches!(f, "read" | "poll"),
-        }
-    }
-
-    /// Whether a result that the adapter has printed for it has anything that was read from the store.
-    pub fn returns_data(&self, result: &Datum) -> bool {
-        let is_data = |value: &Datum| !value.is_null() && value.as_list() != Some(&[]);
-        match self.f {
-            "txn" => steps(result).any(|[f, _, value]| f.as_text() == Some("r") && is_data(value)),
-            _ => *result != self.value && is_data(result),
         }
     }
 

@@ -1,9 +1,10 @@
 //! Deals the operations of a run out to its clients, and fills in the arguments that depend on earlier results.
 
 use super::drawing::{DrawnOperation, OperationDraws};
+use super::ending::WorkloadEnding;
 use super::expected::ValueProof;
 use super::request::last_offset;
-use super::{ACCOUNTS, FIRST_BALANCE, ReadyWorkload, WorkloadEnding, WorkloadKind, WorkloadRequest};
+use super::{ACCOUNTS, FIRST_BALANCE, ReadyWorkload, WorkloadKind, WorkloadRequest};
 use crate::checkers::{CompletionType, Datum};
 use crate::sampler::{Draws, MICRO, MILLI};
 use seedfast_boundary::random::mix;
@@ -29,9 +30,6 @@ struct SourceSession {
     offset: Datum,
     /// The [`DrawnOperation::hold`] of its latest operation.
     hold: Nanos,
-    /// When it got its latest drawn operation.
-    invoked: Nanos,
-    expects_absent_key: bool,
     /// Whether an operation of any client has been in doubt since its own last success.
     may_be_cut_off: bool,
     /// What it still does with the lock that it holds, each from a time on.
@@ -39,13 +37,12 @@ struct SourceSession {
 }
 
 /// The operations of one run. Times count from the beginning of the workload, and clients from 0.
-pub struct OperationSource {
+pub struct WorkloadSource {
     workload: ReadyWorkload,
     operations: VecDeque<DrawnOperation>,
     sessions: Vec<SourceSession>,
     /// The value that each register was last seen to have, which a `cas` expects.
     latest: BTreeMap<u64, Datum>,
-    avoids_absent_keys: bool,
     /// The key of the draws that have no place in a sequence.
     salt: u64,
     /// The time within which the clients begin a burst.
@@ -54,7 +51,7 @@ pub struct OperationSource {
     pub ending: WorkloadEnding,
 }
 
-impl OperationSource {
+impl WorkloadSource {
     /// Draws a valid workload over the time `window`, and keeps the operations whose numbers are in `kept`. They and their
     /// times do not depend on that range, so that a shrunk run meets its faults as before.
     pub fn new(
@@ -70,13 +67,12 @@ impl OperationSource {
         let salt = draw.between(0, u64::MAX);
         let requests = operations.iter().map(|operation| &operation.request);
         let drainer = (salt % clients.max(1) as u64) as usize;
-        OperationSource {
+        WorkloadSource {
             workload,
             ending: WorkloadEnding::new(workload, requests, drawn.last_value, clients, drainer),
             operations,
             sessions: vec![SourceSession::default(); clients],
             latest: BTreeMap::new(),
-            avoids_absent_keys: false,
             salt,
             jitter: draw.one_of(&[50 * MICRO, 500 * MICRO, 2 * MILLI]),
         }
@@ -105,19 +101,18 @@ impl OperationSource {
             return NextOperation::Wait(due);
         };
         session.hold = hold;
-        session.invoked = now;
-        session.expects_absent_key = false;
+        self.ending.writers.invoked(client);
         match (request.f, request.key.and_then(|key| self.latest.get(&key))) {
             ("cas", Some(expected)) => request.value = Datum::list([expected.clone(), request.value]),
-            ("cas", None) => match mix(self.salt ^ request.value.as_int().unwrap_or_default() as u64) % 4 {
-                0 | 1 if !self.avoids_absent_keys => {
-                    // It has to fail. The expected value is not 0, because adapters may read an absent key as that.
-                    request.value = Datum::list([self.ending.unused_value(), request.value]);
-                    session.expects_absent_key = true;
-                }
-                _ if self.workload.cas_from_null => request.value = Datum::list([Datum::Null, request.value]),
-                _ => request.f = "write",
-            },
+            // Few databases compare with an absent value in the same way as with a present one.
+            ("cas", None) if !self.workload.cas_from_null => request.f = "write",
+            ("cas", None) => {
+                let creates =
+                    mix(self.salt ^ request.value.as_int().unwrap_or_default() as u64).is_multiple_of(2);
+                // The other kind has to fail. It does not expect 0, because adapters may read an absent key as that.
+                let expected = if creates { Datum::Null } else { self.ending.unused_value() };
+                request.value = Datum::list([expected, request.value]);
+            }
             // Each `dequeue` in doubt excuses a lost element, so those of an outage would hide what it has taken.
             ("dequeue", _) if session.may_be_cut_off => request.f = "enqueue",
             ("dequeue", _) => request.value = Datum::Null,
@@ -132,7 +127,7 @@ impl OperationSource {
         let session = &mut self.sessions[client];
         session.may_be_cut_off = false;
         if request.is_write() {
-            self.ending.writers.accepted(client, session.invoked, now);
+            self.ending.writers.accepted(client);
         }
         self.ending.observe(request, result, ValueProof::Acknowledged);
         match (request.f, request.key, result) {
@@ -152,22 +147,14 @@ impl OperationSource {
 
     /// Takes an operation that has failed or is in doubt.
     pub fn failed(&mut self, client: usize, request: &WorkloadRequest, outcome: CompletionType) {
-        if request.is_write() {
+        // A `cas` also fails on a primary, whenever the register holds another value.
+        if request.is_write() && (request.f, outcome) != ("cas", CompletionType::Fail) {
             self.ending.writers.refused(client);
         }
+        self.ending.count_doubt(request, outcome);
         if outcome == CompletionType::Info {
             self.sessions.iter_mut().for_each(|session| session.may_be_cut_off = true);
         }
-    }
-
-    /// Whether the latest operation of a client is a `cas` of a register that was never seen to have a value.
-    pub fn expects_absent_key(&self, client: usize) -> bool {
-        self.sessions[client].expects_absent_key
-    }
-
-    /// Replaces each further such `cas` with a `write`.
-    pub fn avoid_absent_keys(&mut self) {
-        self.avoids_absent_keys = true;
     }
 
     /// Notes that a client has lost its state, and with it any lock.

@@ -1,72 +1,149 @@
 //! Decides which clients have to get a write accepted after the faults.
 //!
 //! A client may be connected to a read-only replica, or to a primary that has been demoted, and a correct store refuses its
-//! writes. So a client has to write only if it used to write side by side with one whose final write has been accepted.
+//! writes. So a client has to write only if the final write of a peer is accepted: of a client that it has taken turns with.
 
-use crate::sampler::MILLI;
-use seedfast_sim::Nanos;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-/// The time within which two writes count as side by side. An election takes longer.
-const SIDE_BY_SIDE: Nanos = 100 * MILLI;
+/// The number of alternating writes that make two clients peers. A store with one primary would need a failover between
+/// each two of them, and no write may have met the other node in the meantime.
+const PEER_TURNS: u32 = 6;
+/// The number of refusals after which a client that may be connected to a read-only replica stops writing.
+const READ_ONLY_ATTEMPTS: u32 = 2;
 
-/// How the latest write of a client has ended.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum LatestWrite {
-    #[default]
-    None,
-    Refused,
-    Accepted {
-        invoked: Nanos,
-    },
+/// The latest accepted writes in which two clients have alternated, without an overlap or a refusal.
+#[derive(Default)]
+struct WriterTurns {
+    count: u32,
+    last_client: Option<usize>,
+    /// When the last one ended.
+    ended: u64,
 }
 
 #[derive(Clone, Default)]
 struct WriterRecord {
-    latest: LatestWrite,
-    /// The clients that have written side by side with it.
-    peers: BTreeSet<usize>,
+    /// When its latest operation began.
+    invoked: u64,
+    has_written: bool,
+    final_refusals: u32,
     has_final_write: bool,
+    is_excused: bool,
 }
 
-pub(super) struct WriterRoles(Vec<WriterRecord>);
+pub(super) struct WriterRoles {
+    records: Vec<WriterRecord>,
+    /// By the lower and the higher number of two clients.
+    turns: BTreeMap<[usize; 2], WriterTurns>,
+    /// The number of accepted writes. It stands for the time, because the clocks of the clients differ.
+    now: u64,
+}
 
 impl WriterRoles {
     pub(super) fn new(clients: usize) -> Self {
-        WriterRoles(vec![WriterRecord::default(); clients])
+        WriterRoles { records: vec![WriterRecord::default(); clients], turns: BTreeMap::new(), now: 0 }
+    }
+
+    pub(super) fn invoked(&mut self, client: usize) {
+        self.records[client].invoked = self.now;
     }
 
     pub(super) fn refused(&mut self, client: usize) {
-        self.0[client].latest = LatestWrite::Refused;
+        self.turns.retain(|pair, turns| turns.count >= PEER_TURNS || !pair.contains(&client));
     }
 
-    pub(super) fn accepted(&mut self, client: usize, invoked: Nanos, now: Nanos) {
-        // The first success after a refusal may be that of a new primary, right after a handover.
-        if std::mem::replace(&mut self.0[client].latest, LatestWrite::Accepted { invoked })
-            == LatestWrite::Refused
-        {
-            return;
-        }
-        for other in (0..self.0.len()).filter(|other| *other != client) {
-            if let LatestWrite::Accepted { invoked: other_invoked } = self.0[other].latest
-                && now <= invoked.min(other_invoked) + SIDE_BY_SIDE
-            {
-                self.0[client].peers.insert(other);
-                self.0[other].peers.insert(client);
+    pub(super) fn accepted(&mut self, client: usize) {
+        self.now += 1;
+        self.records[client].has_written = true;
+        for other in (0..self.records.len()).filter(|other| *other != client) {
+            let turns = self.turns.entry([client.min(other), client.max(other)]).or_default();
+            if turns.last_client != Some(client) && turns.ended <= self.records[client].invoked {
+                *turns = WriterTurns { count: turns.count + 1, last_client: Some(client), ended: self.now };
             }
         }
     }
 
+    pub(super) fn refused_finally(&mut self, client: usize) {
+        self.records[client].final_refusals += 1;
+    }
+
+    /// Notes that a write has been accepted which is only a part of the final write.
+    pub(super) fn accepted_in_part(&mut self, client: usize) {
+        self.records[client].has_written = true;
+    }
+
     pub(super) fn accepted_finally(&mut self, client: usize) {
-        self.0[client].has_final_write = true;
+        self.records[client].has_final_write = true;
     }
 
     pub(super) fn has_final_write(&self) -> bool {
-        self.0.iter().any(|record| record.has_final_write)
+        self.records.iter().any(|record| record.has_final_write)
     }
 
-    /// Whether the store accepts writes again, and may rightly refuse those of this client.
-    pub(super) fn may_be_read_only(&self, client: usize) -> bool {
-        self.has_final_write() && !self.0[client].peers.iter().any(|peer| self.0[*peer].has_final_write)
+    /// Excuses a client if the store accepts writes again, but refuses those of this client and of all its peers.
+    pub(super) fn try_to_excuse(&mut self, client: usize) -> bool {
+        let is_refused = |client: &usize| {
+            let record = &self.records[*client];
+            record.final_refusals >= READ_ONLY_ATTEMPTS && !record.has_final_write
+        };
+        let peers =
+            self.turns.iter().filter(|(pair, turns)| turns.count >= PEER_TURNS && pair.contains(&client));
+        let is_excused =
+            self.has_final_write() && is_refused(&client) && peers.flat_map(|(pair, _)| pair).all(is_refused);
+        self.records[client].is_excused = is_excused;
+        is_excused
+    }
+
+    /// Returns for each client that was excused whether it had written before.
+    pub(super) fn excused(&self) -> impl Iterator<Item = bool> {
+        self.records.iter().filter(|record| record.is_excused).map(|record| record.has_written)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::WriterRoles;
+
+    /// Plays the writes of three clients. `a` is an accepted one, `A` a refused one, and `.` accepts one that began earlier
+    /// at client `a`. Then the final writes of `a` are refused.
+    fn after(writes: &str) -> WriterRoles {
+        let mut roles = WriterRoles::new(3);
+        for write in writes.bytes() {
+            match write {
+                b'.' => roles.accepted(0),
+                b'A'..=b'C' => roles.refused(usize::from(write - b'A')),
+                _ => {
+                    roles.invoked(usize::from(write - b'a'));
+                    roles.accepted(usize::from(write - b'a'));
+                }
+            }
+        }
+        (0..2).for_each(|_| roles.refused_finally(0));
+        roles
+    }
+
+    #[test]
+    fn only_clients_that_took_turns_are_peers() {
+        for (writes, are_peers) in [
+            ("ababab", true),
+            ("aabCcbabbaabAB", true),
+            ("aaaBbbbb", false),
+            ("ababaAb", false),
+            ("abaBbaAbab", false),
+            ("abab.b", false),
+        ] {
+            let mut roles = after(writes);
+            roles.accepted_finally(1);
+            assert_eq!(roles.try_to_excuse(0), !are_peers, "{writes}");
+        }
+    }
+
+    #[test]
+    fn a_client_is_not_excused_while_its_peer_is_trying() {
+        let mut roles = after("ababab");
+        roles.accepted_finally(2);
+        assert!(!roles.try_to_excuse(0));
+        (0..2).for_each(|_| roles.refused_finally(1));
+        assert!(roles.try_to_excuse(0));
+        assert_eq!(Vec::from_iter(roles.excused()), [true]);
     }
 }

@@ -1,11 +1,13 @@
 //! Stores that stop working or only pretend to, beside correct ones that resemble them.
 
-use crate::workloads::{OK, adapter, perform};
+use crate::workloads::{adapter, perform};
 use crate::{calm, run, sleep};
 use seedfast_host::prelude::*;
+use seedfast_sim::RunRequest;
+use seedfast_sim::trace::NoTrace;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, VecDeque};
-use std::io::{Write, stdin};
+use std::io::Write;
 use std::net::TcpListener;
 use std::time::Instant;
 
@@ -32,6 +34,16 @@ enum StoreBehaviour {
     /// From the start, a `cas` of an absent key succeeds.
     IgnoresAbsence,
     AnswersOtherRequest,
+    /// The first adapter reads what was true in the first second.
+    FrozenReplica,
+    /// Likewise, and it could never write.
+    FrozenFollower,
+    /// Each drawn `dequeue` is in doubt and has no effect, and later enqueues are dropped.
+    DropsFinalEnqueues,
+    /// Only one adapter gets elements, until it has not asked for 20 s.
+    SingleConsumer,
+    /// An absent value is this JSON.
+    PrintsNothingAs(&'static str),
 }
 use StoreBehaviour::*;
 
@@ -40,6 +52,9 @@ fn store(kind: &str, behaviour: StoreBehaviour) {
     let mut lists = BTreeMap::new();
     let mut past = VecDeque::new();
     let mut first_adapter = None;
+    let mut frozen = BTreeMap::new();
+    let mut consumer = None;
+    let mut operations = 0;
     for mut client in TcpListener::bind("0.0.0.0:1").unwrap().incoming().flatten() {
         let Ok(request) = serde_json::from_reader::<_, Value>(&client) else { continue };
         let (f, key, value) = (request["f"].as_str().unwrap(), &request["key"], &request["value"]);
@@ -52,13 +67,30 @@ fn store(kind: &str, behaviour: StoreBehaviour) {
         };
         if f != "setup" {
             past.push_back((Instant::now(), lists.clone()));
+            operations += 1;
+        }
+        if !is_late {
+            frozen.clone_from(&lists);
+        }
+        if f == "dequeue"
+            && consumer.is_none_or(|(own, at): (_, Instant)| own == address || at.elapsed().as_secs() >= 20)
+        {
+            consumer = Some((address, Instant::now()));
+        }
+        if behaviour == DropsFinalEnqueues && f == "dequeue" && operations <= 100 {
+            let _ = client.write_all(br#"{"type":"info"}"#);
+            continue;
         }
         if is_late && behaviour == LosesFirstKey {
             lists.remove(&0);
         }
         past.retain(|(at, _)| at.elapsed() < Duration::from_secs(5));
         let result = match behaviour {
-            Follower if is_first && is_write => None,
+            Follower | FrozenFollower if is_first && is_write => None,
+            DropsFinalEnqueues if f == "enqueue" && operations > 100 => Some(Value::Null),
+            SingleConsumer if f == "dequeue" && consumer.is_some_and(|(own, _)| own != address) => {
+                Some(Value::Null)
+            }
             Failover if is_first == is_late && is_write => None,
             IgnoresAbsence if f == "cas" && lists.get(&key.as_u64().unwrap()).is_none_or(Vec::is_empty) => {
                 perform(&mut lists, kind, "write", key, &value[1])
@@ -75,6 +107,13 @@ fn store(kind: &str, behaviour: StoreBehaviour) {
                 perform(&mut BTreeMap::new(), kind, f, key, value)
             }
             LaggingReplica if is_first && !is_write => perform(&mut past[0].1.clone(), kind, f, key, value),
+            FrozenReplica | FrozenFollower if is_first && !is_write => {
+                perform(&mut frozen, kind, f, key, value)
+            }
+            PrintsNothingAs(nothing) if !is_write => {
+                let result = perform(&mut lists, kind, f, key, value).unwrap();
+                serde_json::from_str(&result.to_string().replace("null", nothing)).ok()
+            }
             AnswersOtherRequest if !is_write => Some(json!([7])),
             _ => perform(&mut lists, kind, f, key, value),
         };
@@ -102,17 +141,23 @@ const WITH_READS: [&str; 8] =
 #[test]
 fn a_store_that_stops_working_is_broken_in_every_seed() {
     let all = Vec::from_iter(WorkloadKind::NAMED.iter().map(|(name, _)| *name));
-    let with_queue = [&WITH_READS[..], &["queue"]].concat();
     for (behaviour, kinds, sentence) in [
         (ReadOnly, &all[..], "no adapter completed its final write"),
         (DeadReplica, &all, "user-0: "),
-        (ReadOnlyReplica, &["set", "register", "queue"], "the final write of another adapter succeeded"),
+        (ReadOnlyReplica, &["queue"], "the final write of another adapter succeeded"),
         (FailsReads, &WITH_READS, "never succeeded after the faults had ended"),
         (FailsEveryCas, &["cas-register"], r#"{"f":"cas""#),
-        (EmptyDequeues, &["queue"], "returned nothing, although an `enqueue` was acknowledged"),
+        (EmptyDequeues, &["queue"], "was never delivered"),
+        (DropsFinalEnqueues, &["queue"], "dequeues in doubt explain only"),
+        (FrozenReplica, &["bank"], "although a `transfer` was acknowledged"),
+        (FrozenFollower, &["bank"], "and that of another adapter"),
         (DropsWrites, &all, ""),
-        (EmptyReplica, &with_queue, ""),
-        (AnswersOtherRequest, &["counter"], "wrong answer: "),
+        (EmptyReplica, &WITH_READS, ""),
+        (
+            AnswersOtherRequest,
+            &["counter"],
+            "has to be a whole number without quotes, or null if there is none; earlier",
+        ),
     ] {
         for (kind, seed) in kinds.iter().flat_map(|kind| [(kind, 0), (kind, 1)]) {
             let broken = run(&cluster(kind, behaviour), seed).broken;
@@ -146,7 +191,10 @@ fn a_loss_that_the_model_permits_is_found_by_the_final_read() {
 
 #[test]
 fn a_cas_meets_absent_keys() {
-    let broken = cluster("cas-register", IgnoresAbsence);
+    // An adapter that creates the register at any `cas` is right unless the workload says otherwise.
+    assert!((0..3).all(|seed| run(&cluster("cas-register", IgnoresAbsence), seed).broken.is_none()));
+    let from_null = workload("cas-register").cas_from_null(true);
+    let broken = server("cas-register", IgnoresAbsence).clients("user", 3, adapter).workload(from_null);
     assert!(
         (0..5).any(|seed| run(&broken, seed).broken.is_some_and(|broken| broken.invariant == "linearizable"))
     );
@@ -159,27 +207,45 @@ fn a_cas_meets_absent_keys() {
 }
 
 #[test]
-fn an_adapter_that_panics_at_an_absent_key_is_excused() {
-    let naive = || {
-        for line in stdin().lines().map_while(Result::ok) {
-            let request: Value = serde_json::from_str(&line).unwrap();
-            let (file, value) = (format!("register-{}", request["key"]), &request["value"]);
-            let stored = std::fs::read_to_string(&file).ok();
-            match request["f"].as_str().unwrap() {
-                "read" => println!(r#"{{"type":"ok","value":{}}}"#, stored.as_deref().unwrap_or("null")),
-                "cas" if stored.unwrap().parse::<i64>().unwrap() != value[0] => {
-                    println!(r#"{{"type":"fail"}}"#)
-                }
-                _ => {
-                    std::fs::write(&file, value.get(1).unwrap_or(value).to_string()).unwrap();
-                    println!("{OK}");
-                }
-            }
-        }
-    };
-    let cluster = calm().clients("user", 1, naive).workload(workload("cas-register"));
-    let lines = String::from_iter((0..5).map(|seed| run(&cluster, seed).printed().concat()));
-    assert!(lines.contains("the adapter ended without a result"));
+fn a_peer_that_stays_read_only_is_broken() {
+    for kind in ["set", "register", "cas-register"] {
+        let cluster = server(kind, ReadOnlyReplica)
+            .clients("user", 3, adapter)
+            .workload(workload(kind).operations(400));
+        let failure = run(&cluster, 0).failure();
+        assert!(failure.ends_with("the final write of another adapter succeeded"), "{kind}: {failure}");
+    }
+}
+
+#[test]
+fn an_excused_adapter_is_counted_and_warns_if_it_had_written() {
+    for (behaviour, warns) in [(Follower, false), (Failover, true)] {
+        let cluster = cluster("set", behaviour);
+        let plan = cluster.plan(0);
+        let executed = cluster.executor().unwrap().execute(RunRequest::whole(0, &plan), &mut NoTrace);
+        let evidence = executed.unwrap().outcome.evidence;
+        assert_eq!(evidence.subjects()["workload user"].counts()["adapters without a final write"], 1);
+        assert_eq!(evidence.warnings().any(|warning| warning.kind == "no-final-write"), warns);
+    }
+}
+
+#[test]
+fn a_queue_may_have_a_single_active_consumer() {
+    let workload = workload("queue").final_read_after(Duration::from_secs(25));
+    let cluster = server("queue", SingleConsumer).clients("user", 8, adapter).workload(workload);
+    assert_eq!(run(&cluster, 0).broken, None);
+}
+
+#[test]
+fn a_wrong_form_of_nothing_is_a_mistake_of_the_adapter() {
+    for (kind, nothing) in
+        [("register", r#""""#), ("register", "[]"), ("rw-register", r#""None""#), ("rw-register", "{}")]
+    {
+        let cluster = cluster(kind, PrintsNothingAs(nothing));
+        let broken = Vec::from_iter((0..4).filter_map(|seed| run(&cluster, seed).broken));
+        assert!(!broken.is_empty(), "{kind}, {nothing}");
+        assert!(broken.iter().all(|broken| broken.invariant == "adapter"), "{broken:?}");
+    }
 }
 
 #[test]

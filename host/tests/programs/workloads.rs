@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::io::{Read, Write, stdin};
 use std::net::{Shutdown, TcpListener, TcpStream};
 
-pub(crate) const OK: &str = r#"{"type":"ok","value":null}"#;
+const OK: &str = r#"{"type":"ok","value":null}"#;
 
 /// Performs an operation on lists, of which a register is the last element. Returns `None` if it fails.
 pub(crate) fn perform(

@@ -282,9 +282,6 @@ impl Scene for ProgramScene {
             leave_nodes();
             observer(seen)?;
         }
-        if self.adapters.iter().any(|adapter| adapter.excuses(seen)) {
-            return Ok(());
-        }
         if seen.kind == ObservationKind::LOG {
             if !self.steering.line(seen, &self.state) {
                 return Ok(());
@@ -376,7 +373,6 @@ impl Scene for ProgramScene {
             &|evidence| self.steering.evidence(&self.state, evidence),
             evidence,
         );
-        self.adapters.iter().for_each(|adapter| adapter.remove_excused_warnings(evidence));
     }
 
     fn history(&self) -> String {

@@ -102,6 +102,8 @@ fn the_registers_of_transactions_can_have_an_initial_value() {
     check(&fresh, "7").exits(1).prints("garbage-read");
     check(&fresh, "1").exits(2).notes("1 is the initial state");
     check(&[write, read("[[:r :k 0]]")], "0").exits(1).prints("G-single-process");
+    let append = ["txn", "[[:append :k 1]]", "[[:append :k 1]]"];
+    check(&[append, read("[[:r :k [0 1]]]")], "[0]").exits(2).notes("lists start empty");
 }
 
 #[test]

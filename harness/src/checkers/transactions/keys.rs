@@ -242,6 +242,11 @@ pub(super) fn index<'a>(
         }
     }
     for key in &mut keys {
+        let has_initial_state = !initial.is_null() && initial.as_list() != Some(&[]);
+        if let Some(access) = key.accesses.first().filter(|_| key.is_list && has_initial_state) {
+            let why = format!("{key} is a list, and lists start empty: leave out the initial value");
+            return Err(history.malformed(access.transaction, &why));
+        }
         let scalar = key
             .accesses
             .iter()

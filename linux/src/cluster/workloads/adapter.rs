@@ -3,7 +3,7 @@
 //! The history consists of lines that are logged on the adapter's node, so that it is in the trace like any other.
 
 use super::driver::ADAPTER;
-use super::output::AdapterResult;
+use super::output::{AdapterResult, returns_data};
 use super::run::WorkloadRun;
 use crate::cluster::plan::nanos;
 use crate::kernel::DrivenProgram;
@@ -75,8 +75,6 @@ pub(super) struct AdapterState {
     pub(super) last_failure: Option<String>,
     /// Whether its latest attempt at `setup` has lacked the reply of a host.
     pub(super) has_silent_peer: bool,
-    /// Whether it has ended at a `cas` of an absent key, and not been started since.
-    pub(super) has_ended_at_absent_key: bool,
     /// Number of operations of its final read that have succeeded.
     pub(super) final_reads: u64,
 }
@@ -107,7 +105,7 @@ impl AdapterStep<'_, '_> {
             let knows_form = self.run.tally.well_formed.contains(request.f);
             let mut result = AdapterResult::of(&printed, request, self.run.workload.kind, knows_form)?;
             if result.outcome == CompletionType::Ok {
-                if !knows_form && request.returns_data(&result.value) {
+                if !knows_form && returns_data(request, &result.value) {
                     self.run.tally.well_formed.insert(request.f);
                 }
             } else if self.state.phase == AdapterPhase::Setup {
@@ -156,18 +154,8 @@ impl AdapterStep<'_, '_> {
         };
         let outcome = if sent.was_read { CompletionType::Info } else { CompletionType::Fail };
         let mut result = AdapterResult { outcome, value: sent.request.value.clone(), error: Some(error) };
-        if !was_running {
-            match self.state.phase {
-                AdapterPhase::Setup => self.name_silent_peer(&sent, &mut result),
-                AdapterPhase::Operations
-                    if sent.was_read && self.run.source.expects_absent_key(self.state.client) =>
-                {
-                    self.state.has_ended_at_absent_key = true;
-                    self.run.tally.ends_at_absent_keys += 1;
-                    self.run.source.avoid_absent_keys();
-                }
-                _ => {}
-            }
+        if !was_running && self.state.phase == AdapterPhase::Setup {
+            self.name_silent_peer(&sent, &mut result);
         }
         self.complete(&sent.request, &result);
         None
@@ -265,15 +253,7 @@ impl AdapterStep<'_, '_> {
         }
         if self.state.phase == AdapterPhase::Operations {
             self.run.source.failed(self.state.client, request, result.outcome);
-            if !self.run.source.expects_absent_key(self.state.client) {
-                self.run
-                    .tally
-                    .functions
-                    .entry(request.f)
-                    .or_default()
-                    .1
-                    .get_or_insert_with(|| result.reason());
-            }
+            self.run.tally.functions.entry(request.f).or_default().1.get_or_insert_with(|| result.reason());
             return match (self.program.is_running(), result.outcome) {
                 (false, _) => BACKOFF << earlier.min(3),
                 (true, CompletionType::Fail) if earlier < normal => 0,
@@ -307,7 +287,6 @@ impl AdapterStep<'_, '_> {
         if self.state.phase != AdapterPhase::Setup {
             self.record("invoke", &request, &request.value, None);
         }
-        self.state.has_ended_at_absent_key = false;
         self.output.take();
         self.program.send(format_args!("{{{request}}}"));
         self.state.sent = Some(SentOperation { request, at: self.now, since: self.now, was_read: false });

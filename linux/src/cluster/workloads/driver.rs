@@ -4,9 +4,9 @@ use super::adapter::{AdapterOutput, AdapterPhase, AdapterState, AdapterStep, POL
 use super::ending::never_succeeded;
 use super::output;
 use super::run::WorkloadRun;
-use crate::kernel::{DrivenProgram, NOTICE, ProgramDriver, VIOLATION};
+use crate::kernel::{DrivenProgram, ProgramDriver};
+use seedfast_sim::Violation;
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::{Seen, Violation};
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -48,26 +48,6 @@ impl AdapterDriver {
     pub(crate) fn evidence(&self, evidence: &mut Evidence) {
         if self.is_first() {
             self.run.borrow().evidence(evidence);
-        }
-    }
-
-    /// Whether an observation reports that the adapter has ended at a `cas` of an absent key. That is not held against it,
-    /// because an adapter that was written for 0.1.3 could rely on the key's existence.
-    pub(crate) fn excuses(&self, seen: Seen<'_>) -> bool {
-        if usize::from(seen.node.0) != self.node || !self.state.borrow().has_ended_at_absent_key {
-            return false;
-        }
-        match seen.kind {
-            VIOLATION => seen.bytes.starts_with(b"crash\n") || seen.bytes.starts_with(b"panic\n"),
-            _ => seen.bytes.strip_prefix(NOTICE.as_bytes()).is_some_and(|text| text.starts_with(b"exited ")),
-        }
-    }
-
-    /// Removes the warning about an exception that [`Self::excuses`] covers.
-    pub(crate) fn remove_excused_warnings(&self, evidence: &mut Evidence) {
-        let run = self.run.borrow();
-        if self.is_first() && run.tally.ends_at_absent_keys > 0 {
-            evidence.allow(|subject, kind| kind == "exception" && subject == run.subject());
         }
     }
 

@@ -4,9 +4,10 @@ use super::adapter::{AdapterPhase, AdapterStep, BACKOFF, POLL};
 use super::driver::FINAL_READ;
 use super::output::AdapterResult;
 use crate::cluster::plan::nanos;
+use seedfast_harness::__private::EndingProgress;
 use seedfast_harness::checkers::Datum;
 use seedfast_harness::sampler::MILLI;
-use seedfast_harness::workloads::{EndingProgress, NextOperation, WorkloadKind, WorkloadRequest};
+use seedfast_harness::workloads::{NextOperation, WorkloadKind, WorkloadRequest};
 use seedfast_sim::Nanos;
 
 /// The time by which the pause of each adapter exceeds that of the one before, so that conflicts do not repeat.
@@ -44,10 +45,6 @@ impl AdapterStep<'_, '_> {
                 if ending.next_read(client).is_none() {
                     return self.finish();
                 }
-                // The others may be waiting for the elements that the queue has reserved for it.
-                if self.run.workload.kind == WorkloadKind::Queue && self.run.written < self.run.clients {
-                    self.program.stop("so that the queue takes back what it has reserved");
-                }
                 self.enter(AdapterPhase::BeforeFinalRead);
             }
             AdapterPhase::BeforeFinalRead => {
@@ -56,6 +53,7 @@ impl AdapterStep<'_, '_> {
                     self.state.idle_until = self.now + nanos(self.run.workload.final_read_after);
                 }
             }
+            _ if ending.awaits_reads(client) => {}
             _ => return ending.next_read(client).map_or_else(|| self.finish(), NextOperation::Invoke),
         }
         NextOperation::Wait(self.now + POLL)
@@ -88,7 +86,9 @@ impl AdapterStep<'_, '_> {
         self.state.final_reads += 1;
         let reads = self.state.final_reads;
         let is_drain = matches!(request.f, "dequeue" | "poll");
-        if is_drain && reads == 100 + 10 * (self.run.workload.operations + self.run.clients as u64) {
+        let writes =
+            self.run.workload.operations + self.run.clients as u64 + self.run.source.ending.final_enqueues();
+        if is_drain && reads == 100 + 10 * writes {
             let value = value.brief();
             let what = format!(
                 "{{{request}}} still returned {value} after {reads} operations, and so never reaches the end"

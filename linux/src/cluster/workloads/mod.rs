@@ -12,9 +12,10 @@ use crate::cluster::plan::{instances_key, nanos};
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::{ProgramRole, ReadySign};
 use run::WorkloadRun;
+use seedfast_harness::__private::WorkloadSource;
 use seedfast_harness::printed::ModelJudge;
 use seedfast_harness::sampler::Draws;
-use seedfast_harness::workloads::{OperationSource, ReadyWorkload};
+use seedfast_harness::workloads::ReadyWorkload;
 use seedfast_sim::Plan;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -84,7 +85,7 @@ impl Cluster {
             let run = Rc::new(RefCell::new(WorkloadRun {
                 name: program.name,
                 workload,
-                source: OperationSource::new(
+                source: WorkloadSource::new(
                     workload,
                     &draws,
                     clients,

@@ -27,22 +27,51 @@ fn mistake(printed: &Datum, request: &WorkloadRequest, rule: &str) -> Violation 
     Violation { invariant: ADAPTER.into(), what }
 }
 
+/// Whether a result has anything that was read from the store.
+pub(super) fn returns_data(request: &WorkloadRequest, result: &Datum) -> bool {
+    let is_data = |value: &Datum| !value.is_null() && value.as_list() != Some(&[]);
+    if request.f != "txn" {
+        return *result != request.value && is_data(result);
+    }
+    let mut steps = result.as_list().into_iter().flatten().filter_map(Datum::as_list);
+    steps.any(|step| matches!(step, [f, _, value] if f.as_text() == Some("r") && is_data(value)))
+}
+
+/// Replaces with null what languages and clients print for nothing, also within lists.
+fn with_nulls(value: &Datum) -> Datum {
+    const WORDS: [&str; 8] = ["", "nil", "(nil)", "<nil>", "none", "null", "undefined", "[]"];
+    match value {
+        Datum::Bool(false) => Datum::Null,
+        Datum::Text(text) if WORDS.iter().any(|word| text.trim().eq_ignore_ascii_case(word)) => Datum::Null,
+        Datum::Map(entries) if entries.is_empty() => Datum::Null,
+        Datum::List(elements) if elements.is_empty() => Datum::Null,
+        Datum::List(elements) => Datum::list(elements.iter().map(with_nulls)),
+        _ => value.clone(),
+    }
+}
+
 /// Blames the store or the adapter for a value that does not fit its operation.
-fn wrong_value(printed: &Datum, request: &WorkloadRequest, wanted: &str, knows_form: bool) -> Violation {
+fn wrong_value(
+    printed: &Datum,
+    request: &WorkloadRequest,
+    kind: WorkloadKind,
+    wanted: &str,
+    knows_form: bool,
+) -> Violation {
     let rule = format!(r#""value" has to be {wanted}"#);
     let Some(value) = printed.get("value") else { return mistake(printed, request, &rule) };
     // An adapter that takes the offset for the first one to return gets its first `poll` right.
     let repeats_offset = request.f == "poll"
         && value.as_list().and_then(|records| records.first()?.as_list()?.first()) == Some(&request.value);
-    // Nor do earlier successes show how it reports a refusal.
-    let is_refusal = *value == Datum::Bool(false) || (request.f == "acquire" && value.is_null());
-    if is_refusal || repeats_offset {
+    // Nor does earlier data show how it reports a refusal, or that there is nothing.
+    let corrected = with_nulls(value);
+    if repeats_offset || corrected.is_null() || request.result(kind, Some(&corrected)).is_ok() {
         return mistake(printed, request, &rule);
     }
     if knows_form {
         let what = format!(
-            "the store answered {{{request}}} with {}, which is no result of that operation, although earlier ones \
-             had the right form; it may be the result of another request",
+            "the store answered {{{request}}} with {}, but {rule}; earlier results had that form, so this may be \
+             the result of another request",
             value.brief()
         );
         return Violation { invariant: WRONG_ANSWER.into(), what };
@@ -78,7 +107,7 @@ impl AdapterResult {
         let value = match outcome {
             CompletionType::Ok => request
                 .result(kind, printed.get("value"))
-                .map_err(|wanted| wrong_value(printed, request, wanted, knows_form))?,
+                .map_err(|wanted| wrong_value(printed, request, kind, wanted, knows_form))?,
             _ => request.value.clone(),
         };
         let error = printed.get("error").filter(|error| !error.is_null());

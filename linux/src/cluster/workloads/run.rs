@@ -1,6 +1,7 @@
 //! What the adapters of one workload share during a run, and the evidence about them.
 
-use seedfast_harness::workloads::{OperationSource, ReadyWorkload};
+use seedfast_harness::__private::WorkloadSource;
+use seedfast_harness::workloads::ReadyWorkload;
 use seedfast_sim::Nanos;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct WorkloadRun {
     pub(super) name: &'static str,
     pub(super) workload: ReadyWorkload,
-    pub(super) source: OperationSource,
+    pub(super) source: WorkloadSource,
     pub(super) clients: usize,
     /// Number of adapters whose `setup` has succeeded.
     pub(super) prepared: usize,
@@ -34,14 +35,12 @@ pub(super) struct WorkloadTally {
     pub(super) timeouts: u64,
     /// The functions for which an adapter has returned data in the right form.
     pub(super) well_formed: BTreeSet<&'static str>,
-    /// Number of adapters that have ended at a `cas` of an absent key.
-    pub(super) ends_at_absent_keys: u64,
     /// The first line of a standard output that was no result.
     pub(super) stray_line: Option<String>,
 }
 
 impl WorkloadRun {
-    pub(super) fn subject(&self) -> String {
+    fn subject(&self) -> String {
         format!("workload {}", self.name)
     }
 
@@ -50,8 +49,16 @@ impl WorkloadRun {
         let subject = evidence.of(&self.subject());
         subject.count("operations", tally.invoked).count("timeouts", tally.timeouts);
         subject.count("complete final reads", (self.finished == self.clients).into());
-        if tally.ends_at_absent_keys > 0 {
-            subject.count("ends at a cas of an absent key", tally.ends_at_absent_keys);
+        let excused = self.source.ending.excused().count() as u64;
+        if excused > 0 {
+            subject.count("adapters without a final write", excused);
+        }
+        if self.source.ending.excused().any(|had_written| had_written) {
+            let doubt = Doubt::new(
+                "an adapter that had written could not write after the faults, which is right only if its server was demoted",
+                "let the adapter find the primary, or raise `operations` if every server accepts writes",
+            );
+            subject.warn("no-final-write", doubt);
         }
         subject.weigh("operations-discarded", tally.discarded, tally.invoked, || {
             Doubt::new(
