@@ -42,7 +42,7 @@ enum StoreBehaviour {
     DropsFinalEnqueues,
     /// Only one adapter gets elements, until it has not asked for 20 s.
     SingleConsumer,
-    /// An absent value is this JSON.
+    /// Every read finds nothing, and returns that as this JSON.
     PrintsNothingAs(&'static str),
 }
 use StoreBehaviour::*;
@@ -111,7 +111,7 @@ fn store(kind: &str, behaviour: StoreBehaviour) {
                 perform(&mut frozen, kind, f, key, value)
             }
             PrintsNothingAs(nothing) if !is_write => {
-                let result = perform(&mut lists, kind, f, key, value).unwrap();
+                let result = perform(&mut BTreeMap::new(), kind, f, key, value).unwrap();
                 serde_json::from_str(&result.to_string().replace("null", nothing)).ok()
             }
             AnswersOtherRequest if !is_write => Some(json!([7])),
@@ -241,10 +241,8 @@ fn a_wrong_form_of_nothing_is_a_mistake_of_the_adapter() {
     for (kind, nothing) in
         [("register", r#""""#), ("register", "[]"), ("rw-register", r#""None""#), ("rw-register", "{}")]
     {
-        let cluster = cluster(kind, PrintsNothingAs(nothing));
-        let broken = Vec::from_iter((0..4).filter_map(|seed| run(&cluster, seed).broken));
-        assert!(!broken.is_empty(), "{kind}, {nothing}");
-        assert!(broken.iter().all(|broken| broken.invariant == "adapter"), "{broken:?}");
+        let failure = run(&cluster(kind, PrintsNothingAs(nothing)), 0).failure();
+        assert!(failure.starts_with("adapter: ") && failure.contains("or null"), "{failure}");
     }
 }
 
