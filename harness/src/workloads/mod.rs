@@ -118,7 +118,7 @@ pub struct ReadyWorkload {
     pub timeout: Duration,
     /// The time from the final writes, which follow the faults, to the final read.
     pub final_read_after: Duration,
-    /// Whether a `cas` may meet an absent register. One that expects null creates it.
+    /// Whether a `cas` may expect null, and so create an absent register.
     pub cas_from_null: bool,
 }
 
@@ -172,7 +172,7 @@ impl ReadyWorkload {
         ReadyWorkload { final_read_after, ..self }
     }
 
-    /// Lets a `cas` meet an absent register: one from null has to create it, and any other has to fail; off by default.
+    /// Lets a `cas` expect null, with which it has to create an absent register; off by default.
     pub fn cas_from_null(self, cas_from_null: bool) -> Self {
         ReadyWorkload { cas_from_null, ..self }
     }

@@ -104,14 +104,16 @@ impl WorkloadSource {
         self.ending.writers.invoked(client);
         match (request.f, request.key.and_then(|key| self.latest.get(&key))) {
             ("cas", Some(expected)) => request.value = Datum::list([expected.clone(), request.value]),
-            // Few databases compare with an absent value in the same way as with a present one.
-            ("cas", None) if !self.workload.cas_from_null => request.f = "write",
             ("cas", None) => {
                 let creates =
                     mix(self.salt ^ request.value.as_int().unwrap_or_default() as u64).is_multiple_of(2);
-                // The other kind has to fail. It does not expect 0, because adapters may read an absent key as that.
-                let expected = if creates { Datum::Null } else { self.ending.unused_value() };
-                request.value = Datum::list([expected, request.value]);
+                match creates {
+                    // Few databases compare with an absent value in the same way as with a present one.
+                    true if !self.workload.cas_from_null => request.f = "write",
+                    true => request.value = Datum::list([Datum::Null, request.value]),
+                    // It has to fail. It does not expect 0, because adapters may read an absent key as that.
+                    false => request.value = Datum::list([self.ending.unused_value(), request.value]),
+                }
             }
             // Each `dequeue` in doubt excuses a lost element, so those of an outage would hide what it has taken.
             ("dequeue", _) if session.may_be_cut_off => request.f = "enqueue",

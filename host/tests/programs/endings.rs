@@ -191,10 +191,7 @@ fn a_loss_that_the_model_permits_is_found_by_the_final_read() {
 
 #[test]
 fn a_cas_meets_absent_keys() {
-    // An adapter that creates the register at any `cas` is right unless the workload says otherwise.
-    assert!((0..3).all(|seed| run(&cluster("cas-register", IgnoresAbsence), seed).broken.is_none()));
-    let from_null = workload("cas-register").cas_from_null(true);
-    let broken = server("cas-register", IgnoresAbsence).clients("user", 3, adapter).workload(from_null);
+    let broken = cluster("cas-register", IgnoresAbsence);
     assert!(
         (0..5).any(|seed| run(&broken, seed).broken.is_some_and(|broken| broken.invariant == "linearizable"))
     );
