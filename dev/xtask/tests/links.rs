@@ -19,7 +19,9 @@ fn walk(directory: &Path) -> Vec<PathBuf> {
         let name = entry.file_name().to_string_lossy().into_owned();
         if !entry.path().is_dir() {
             files.push(entry.path());
-        } else if !name.starts_with('.') && name != "target" && name != "seedfast-failures" {
+        } else if !name.starts_with('.')
+            && !["target", "seedfast-failures", "node_modules", "installed"].contains(&&*name)
+        {
             files.extend(walk(&entry.path()));
         }
     }

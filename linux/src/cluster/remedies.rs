@@ -1,6 +1,6 @@
 //! What may help against a failure. Each remedy is derived from what the kernels saw in a diagnostic replay.
 
-use crate::kernel::diagnosis::{NotedSymptom, StartEnd, StartRecord, Symptom, UnansweredRequest, error_text};
+use crate::kernel::diagnosis::{EndlessWait, NotedSymptom, StartEnd, StartRecord, Symptom, error_text};
 use crate::kernel::{ClusterState, Kernel, PowerDamage, ProgramRole, call_name};
 use libc::{SYS_getsockopt, SYS_ioctl, SYS_prctl, SYS_setsockopt};
 use seedfast_boundary::{NodeId, PeerSet};
@@ -163,7 +163,7 @@ pub(super) struct FailedRun<'a> {
     pub(super) kernels: Vec<&'a Kernel>,
     pub(super) invariant: &'a str,
     pub(super) failed_node: Option<u8>,
-    pub(super) unanswered: &'a [UnansweredRequest],
+    pub(super) unanswered: &'a [EndlessWait],
 }
 
 impl FailedRun<'_> {

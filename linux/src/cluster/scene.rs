@@ -211,7 +211,7 @@ impl Scene for ProgramScene {
     }
 
     fn begin_fault(&mut self, at: Instant) -> bool {
-        let is_quiet = at.as_nanos() < self.steering.quiet.until && !self.state.is_healed.get();
+        let is_quiet = at.as_nanos() < self.steering.quiet.until && !self.state.recovery.is_healed.get();
         self.state.supervision.strikes.is_quiet.set(is_quiet);
         if !is_quiet {
             self.healing.has_faults = true;
@@ -241,9 +241,9 @@ impl Scene for ProgramScene {
     fn healed(&mut self, at: Instant) {
         self.steering.tracker.cancel();
         self.steering.publish(&self.state);
-        self.state.is_healed.set(true);
+        self.state.recovery.is_healed.set(true);
         let settled = self.healing.heal(at);
-        self.state.has_settled.set(settled == at);
+        self.state.recovery.has_settled.set(settled == at);
         self.kernels.iter().for_each(|kernel| kernel.borrow_mut().end_timed_stop());
         if self.is_complete
             && let Some(judge) = self.lines.loaded_rules()
@@ -266,7 +266,7 @@ impl Scene for ProgramScene {
     }
 
     fn clocks_settled(&mut self, at: Instant) {
-        self.state.has_settled.set(self.healing.has_settled(at));
+        self.state.recovery.has_settled.set(self.healing.has_settled(at));
     }
 
     fn later_end(&mut self, at: Instant) -> Option<Instant> {
@@ -277,7 +277,7 @@ impl Scene for ProgramScene {
     }
 
     fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
-        self.state.is_nearly_over.set(self.healing.is_nearly_over(seen.at));
+        self.state.recovery.is_nearly_over.set(self.healing.is_nearly_over(seen.at));
         for observer in &mut self.observers {
             leave_nodes();
             observer(seen)?;
@@ -309,7 +309,8 @@ impl Scene for ProgramScene {
         if !tests.is_idle() {
             return Progress::Continue;
         }
-        let may_end = if tests.hosts.is_empty() { self.has_clients } else { self.state.is_healed.get() };
+        let may_end =
+            if tests.hosts.is_empty() { self.has_clients } else { self.state.recovery.is_healed.get() };
         if self.state.supervision.readiness.ends_the_run
             && self.state.supervision.readiness.pending.get().is_empty()
         {
@@ -318,7 +319,7 @@ impl Scene for ProgramScene {
         if may_end
             && self.state.unfinished.borrow().is_empty()
             && !self.awaits_lines()
-            && !self.state.has_suspect_server.get()
+            && !self.state.recovery.has_suspect_server.get()
         {
             Progress::Done
         } else {

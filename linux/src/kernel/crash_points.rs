@@ -31,7 +31,7 @@ impl CrashCounter<'_> {
         if let Some(loss) = self.pass_point() {
             return Some(loss);
         }
-        let crash = self.aimed.as_mut().filter(|_| !self.cluster.is_healed.get())?;
+        let crash = self.aimed.as_mut().filter(|_| !self.cluster.recovery.is_healed.get())?;
         if crash.changes == 0 {
             return Some(crash.loss);
         }
@@ -54,7 +54,7 @@ impl CrashCounter<'_> {
     }
 
     pub(super) fn pass_point(&mut self) -> Option<Loss> {
-        if self.setup.role != ProgramRole::Server || self.cluster.is_healed.get() {
+        if self.setup.role != ProgramRole::Server || self.cluster.recovery.is_healed.get() {
             return None;
         }
         self.points.passed += 1;

@@ -36,7 +36,7 @@ impl DrivenProgram<'_> {
 
     /// Whether the faults have ended, including those that the first such call after the heal releases.
     pub(crate) fn may_read_finally(&mut self) -> bool {
-        self.0.cluster.is_healed.get() && self.0.may_examine()
+        self.0.cluster.recovery.is_healed.get() && self.0.may_examine()
     }
 
     pub(crate) fn is_running(&self) -> bool {

@@ -34,7 +34,7 @@ impl Kernel {
     pub(super) fn is_judge_due(&self) -> bool {
         let input = &self.cluster.supervision.judge_input;
         let now = self.caller.now();
-        self.cluster.is_healed.get()
+        self.cluster.recovery.is_healed.get()
             && self.cluster.unfinished.borrow().iter().all(|(_, role)| *role == ProgramRole::Judge)
             && *input.due_at.borrow_mut().entry(self.setup.node).or_insert(now + input.delay) <= now
     }

@@ -261,7 +261,8 @@ impl Kernel {
         clock.budget = CALLS_PER_TURN;
         self.caller.turn_began = self.caller.now();
         self.caller.world_time = monotonic;
-        self.caller.may_clock_step = self.cluster.calendar.has_steps && !self.cluster.is_healed.get();
+        self.caller.may_clock_step =
+            self.cluster.calendar.has_steps && !self.cluster.recovery.is_healed.get();
         if step != 0 {
             self.follow_clock_step(step);
             self.wake_timed_calls();

@@ -87,7 +87,7 @@ impl Kernel {
     /// Returns when to try again, if a strike keeps the program from starting.
     pub(super) fn held_down_until(&self, now: u64) -> Option<u64> {
         let until = *self.cluster.supervision.strikes.held_down.borrow().get(&self.setup.node)?;
-        (now < until && !self.cluster.is_healed.get()).then(|| until.min(now + HOLD_POLL))
+        (now < until && !self.cluster.recovery.is_healed.get()).then(|| until.min(now + HOLD_POLL))
     }
 
     /// Cancels all faults that wait in this kernel, for a quiet stretch.

@@ -134,13 +134,13 @@ impl Kernel {
             self.cluster.unfinished.borrow().iter().any(|(_, role)| *role == ProgramRole::Client);
         let is_judge = self.setup.role == ProgramRole::Judge;
         if self.setup.role == ProgramRole::AfterHeal
-            && (clients_run || !self.cluster.is_healed.get() || !self.may_examine())
+            && (clients_run || !self.cluster.recovery.is_healed.get() || !self.may_examine())
         {
             self.supervisor.start_at = Some(now + POLL);
         } else if is_judge && !(self.is_judge_due() && self.may_examine()) {
             // What is left of the run may be short.
             self.supervisor.start_at =
-                Some(now + if self.cluster.is_healed.get() { JUDGE_POLL } else { POLL });
+                Some(now + if self.cluster.recovery.is_healed.get() { JUDGE_POLL } else { POLL });
         } else if is_judge && self.cluster.supervision.judge_input.files.get().is_none() {
             self.notice(format_args!("{JUDGE_IS_DUE}"));
             self.supervisor.start_at = Some(now + MILLI);
@@ -198,7 +198,7 @@ impl Kernel {
             .borrow()
             .iter()
             .any(|(_, role)| matches!(role, ProgramRole::Client | ProgramRole::AfterHeal));
-        if clients_run || !self.cluster.is_healed.get() || !self.may_examine() {
+        if clients_run || !self.cluster.recovery.is_healed.get() || !self.may_examine() {
             self.supervisor.audit_at = Some(now + POLL);
             return;
         }
@@ -321,7 +321,7 @@ impl Kernel {
             // Its driver decides whether it starts again.
         } else if has_failed
             && !was_asked
-            && (self.cluster.is_healed.get() || self.cluster.supervision.readiness.ends_the_run)
+            && (self.cluster.recovery.is_healed.get() || self.cluster.supervision.readiness.ends_the_run)
         {
             if self.count_failure(!was_function) {
                 self.give_up(status);
@@ -351,7 +351,7 @@ impl Kernel {
     fn give_up(&mut self, status: i32) {
         self.supervisor.start_at = None;
         if !self.cluster.supervision.allows_crash_loops {
-            let when = if self.cluster.is_healed.get() { " after all faults had ended" } else { "" };
+            let when = if self.cluster.recovery.is_healed.get() { " after all faults had ended" } else { "" };
             let what =
                 format!("failed {} times{when}, last with status {status}", self.supervisor.failures.all);
             self.violate("crash loop", &what);

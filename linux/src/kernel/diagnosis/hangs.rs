@@ -40,7 +40,7 @@ struct ConnectionSide {
 }
 
 /// A request on which a stuck program has waited without a timeout.
-pub(crate) struct UnansweredRequest {
+pub(crate) struct EndlessWait {
     pub(crate) client: u8,
     pub(crate) server: u8,
 }
@@ -51,7 +51,7 @@ pub(crate) struct HangAnalysis {
     /// Their nodes, and those from which they await a reply.
     pub(crate) awaited: PeerSet,
     pub(crate) causes: Vec<String>,
-    pub(crate) unanswered: Vec<UnansweredRequest>,
+    pub(crate) unanswered: Vec<EndlessWait>,
 }
 
 /// Finds what the nodes `stuck` wait for. Each kernel comes with the times of its turns, and the run ended at `end`.
@@ -104,7 +104,7 @@ pub(crate) fn analyse_hang(kernels: &mut [(&mut Kernel, &[u64])], stuck: PeerSet
             && own.0 != other.0
             && usize::from(other.0) < kernels[0].0.cluster.names.len()
         {
-            analysis.unanswered.push(UnansweredRequest { client: own.0, server: other.0 });
+            analysis.unanswered.push(EndlessWait { client: own.0, server: other.0 });
         }
     }
     analysis

@@ -21,7 +21,7 @@ mod symbols;
 mod symptoms;
 mod unflushed;
 
-pub(crate) use hangs::{HangAnalysis, UnansweredRequest, analyse_hang};
+pub(crate) use hangs::{EndlessWait, HangAnalysis, analyse_hang};
 pub(crate) use limits::GrowthLimits;
 pub(crate) use locks::{LockAddress, LockWatch};
 pub(crate) use narration::error_text;

@@ -115,10 +115,7 @@ pub(super) struct NodeFiles {
     pub(super) remains: leftovers::CrashRemains,
     program: ProgramFiles,
     machine: imported::MachineView,
-    /// Whether the preparation of the node has succeeded on this disk.
-    is_prepared: bool,
-    /// When the warm-up of this disk ends, until it has.
-    first_boot_ends: Option<u64>,
+    first_boot: first_boot::FirstBoot,
 }
 
 impl NodeFiles {
@@ -138,11 +135,11 @@ impl NodeFiles {
     }
 
     pub(super) fn is_prepared(&self) -> bool {
-        self.is_prepared
+        self.first_boot.is_prepared
     }
 
     pub(super) fn mark_prepared(&mut self) {
-        self.is_prepared = true;
+        self.first_boot.is_prepared = true;
         self.remains.last_installed = self.last_inode;
         // An image may have no `sync` for the preparation to end with.
         self.settle_root();
@@ -204,7 +201,7 @@ impl FileCall<'_> {
                 .inodes
                 .range_mut(..root::TREE_INODES.start)
                 .for_each(|(_, inode)| inode.times = FileTimes::at(now));
-            self.files.first_boot_ends = Some(self.caller.now() + self.cluster.supervision.warm_up);
+            self.files.first_boot.ends_at = Some(self.caller.now() + self.cluster.supervision.warm_up);
         }
     }
 

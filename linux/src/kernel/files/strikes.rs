@@ -50,7 +50,7 @@ impl FileCall<'_> {
     /// Uses up the strike that fails the next sync of a file, if there is one.
     pub(super) fn take_failing_sync(&mut self, inode: InodeId) -> Option<()> {
         let mut failing = self.cluster.supervision.strikes.failing_syncs.borrow_mut();
-        if failing.is_empty() || self.cluster.is_healed.get() {
+        if failing.is_empty() || self.cluster.recovery.is_healed.get() {
             return None;
         }
         let path = self.files.names.path_of(inode)?;

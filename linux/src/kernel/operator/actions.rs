@@ -110,7 +110,7 @@ impl Kernel {
             Some(StoppedUntil::Time(end)) if self.caller.now() < end => {
                 self.operate_at(end.min(self.caller.now() + POLL))
             }
-            Some(StoppedUntil::Heal) if !self.cluster.is_healed.get() => self.poll_operator(),
+            Some(StoppedUntil::Heal) if !self.cluster.recovery.is_healed.get() => self.poll_operator(),
             Some(StoppedUntil::Start) | None => {}
             Some(_) => self.start_server(),
         }
@@ -229,7 +229,7 @@ impl Kernel {
     pub(in crate::kernel) fn is_final_state(&mut self) -> bool {
         let rules = &self.cluster.supervision;
         let operations = &rules.operations;
-        if !self.cluster.has_settled.get() {
+        if !self.cluster.recovery.has_settled.get() {
             return false;
         }
         if !operations.is_active.get() || operations.is_final.get() {

@@ -148,7 +148,7 @@ impl Kernel {
         let mut tests = cluster.supervision.operations.tests.borrow_mut();
         let readiness = &cluster.supervision.readiness;
         let node = self.setup.node;
-        let is_healed = cluster.is_healed.get();
+        let is_healed = cluster.recovery.is_healed.get();
         if !tests.awaits_setup && tests.waiting.iter().chain(&tests.running).all(|one| one.node != node) {
             return;
         }
@@ -200,7 +200,8 @@ impl Kernel {
         let mut tests = operations.tests.borrow_mut();
         let is_own = |one: &mut TestRequest| one.node == self.setup.node && one.command == command;
         let Some(request) = tests.running.extract_if(.., is_own).next() else { return };
-        let was_killed = request.kind.is_driver() && cluster.is_healed.get() && tests.kills_drivers();
+        let was_killed =
+            request.kind.is_driver() && cluster.recovery.is_healed.get() && tests.kills_drivers();
         match result {
             Ok(()) => {
                 operations.count(command, Ok(()));

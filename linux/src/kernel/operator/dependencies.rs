@@ -138,12 +138,13 @@ impl Kernel {
         }
         let is_boot = rules.readiness.ends_the_run;
         let boot_deadline = *failures.first_at.get_or_insert(now) + BOOT_PATIENCE;
-        let is_overdue = if is_boot { boot_deadline <= now } else { self.cluster.is_nearly_over.get() };
+        let is_overdue =
+            if is_boot { boot_deadline <= now } else { self.cluster.recovery.is_nearly_over.get() };
         let is_looping = failures.own >= length || (failures.all >= length && is_overdue);
         if failures.all >= length && self.setup.role == ProgramRole::Server {
-            self.cluster.has_suspect_server.set(true);
+            self.cluster.recovery.has_suspect_server.set(true);
         }
-        if is_looping && !is_boot && !self.cluster.has_settled.get() {
+        if is_looping && !is_boot && !self.cluster.recovery.has_settled.get() {
             // A timestamp from a clock that was ahead may be the reason. Further starts would only cost time.
             *failures = FailureCount { awaits_settling: true, ..FailureCount::default() };
             self.notice(format_args!("stays down until no step of a clock can be the reason"));
@@ -154,7 +155,7 @@ impl Kernel {
 
     /// Whether the program has failed again and again, and gets its next chance when the run has settled.
     pub(in crate::kernel) fn awaits_settling(&self) -> bool {
-        self.supervisor.failures.awaits_settling && !self.cluster.has_settled.get()
+        self.supervisor.failures.awaits_settling && !self.cluster.recovery.has_settled.get()
     }
 
     /// Notes that the program has done its work and stays down, so that nothing should wait for it.

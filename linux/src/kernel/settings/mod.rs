@@ -98,13 +98,7 @@ pub(crate) struct ClusterState {
     pub(crate) network: super::NetworkSettings,
     pub(crate) ports: RefCell<PortDirectory>,
     pub(crate) switches: switches::SwitchPlan,
-    pub(crate) is_healed: Cell<bool>,
-    /// Whether the heal is over, and no deadline is late any more because a wall clock was wrong.
-    pub(crate) has_settled: Cell<bool>,
-    /// Whether so little is left of the time for recovery that a missing dependency excuses no failure any more.
-    pub(crate) is_nearly_over: Cell<bool>,
-    /// Whether a server has failed often enough for a crash loop, with an excuse. The run then lasts until its end.
-    pub(crate) has_suspect_server: Cell<bool>,
+    pub(crate) recovery: RunRecovery,
     /// The nodes whose program is a client, or whose server has an audit, that has not succeeded yet, by role.
     pub(crate) unfinished: RefCell<Vec<(u8, ProgramRole)>>,
     pub(crate) findings: RunFindings,
@@ -133,6 +127,18 @@ impl ClusterState {
         self.findings.place.swap(&boot.findings.place);
         self.findings.core_error.swap(&boot.findings.core_error);
     }
+}
+
+/// How far the recovery from the faults has come.
+#[derive(Default)]
+pub(crate) struct RunRecovery {
+    pub(crate) is_healed: Cell<bool>,
+    /// Whether the heal is over, and no deadline is late any more because a wall clock was wrong.
+    pub(crate) has_settled: Cell<bool>,
+    /// Whether so little is left of the time for recovery that a missing dependency excuses no failure any more.
+    pub(crate) is_nearly_over: Cell<bool>,
+    /// Whether a server has failed often enough for a crash loop, with an excuse. The run then lasts until its end.
+    pub(crate) has_suspect_server: Cell<bool>,
 }
 
 /// When programs start, and which of their failures end the run.

@@ -64,7 +64,7 @@ impl Kernel {
         let burst =
             if self.caller.process.space.has_own_runtime() { EXECUTABLE_BURST } else { FUNCTION_BURST };
         // A correct program must not miss its timeouts, or a deadline after the heal, because of holds.
-        let is_short = self.cluster.is_healed.get()
+        let is_short = self.cluster.recovery.is_healed.get()
             || self.program.switches.renewed_at > self.caller.now() + burst * HOLD_DIVISOR;
         let hold = if is_short { 1 } else { 1_000 } << (LEAST_HOLD_BITS + bits % HOLD_LENGTHS);
         let table = self.points();

@@ -266,7 +266,7 @@ impl Kernel {
             let mut random = Random::from_seed(entropy ^ mix(table.held ^ mix(table.key_of(point))) ^ pass);
             // A correct program must not miss its timeouts, or a deadline after the heal, because of holds.
             let allowance = HOLD_ALLOWANCE + now.saturating_sub(table.began) / HOLD_DIVISOR;
-            let unit = if cluster.is_healed.get() || table.held > allowance { 1 } else { 1_000 };
+            let unit = if cluster.recovery.is_healed.get() || table.held > allowance { 1 } else { 1_000 };
             let hold = unit << random.below(table.style.hold_bits);
             table.states[point].drawn = table.draw_pass(point, pass, random.next());
             if !is_alone && (table.style.overlaps || table.held_until <= now) {

@@ -53,7 +53,8 @@ impl Kernel {
     fn draw_steps(&mut self, thread: usize, resumption: u64) -> Option<ThreadSwitch> {
         let account = &self.program.switches;
         let has_steps = account.steps < FIRST_STEPS + STEPS_PER_CALL * account.calls;
-        let favour = self.favour_between_calls().filter(|_| has_steps && !self.cluster.is_healed.get())?;
+        let favour =
+            self.favour_between_calls().filter(|_| has_steps && !self.cluster.recovery.is_healed.get())?;
         let bits = mix(favour ^ resumption);
         let spread = 1 + self.caller.process.threads.get(thread).image.resumptions / 16;
         if !bits.is_multiple_of(spread) || !self.shares_memory() {
