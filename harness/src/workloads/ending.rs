@@ -237,6 +237,10 @@ impl WorkloadEnding {
     fn advance_write(&mut self, client: usize) {
         self.sessions[client].write_step += 1;
         if self.sessions[client].write_step == self.write_steps().len() {
+            if !self.writers.has_final_write() {
+                // The store is back, so the pauses of the other clients begin short again.
+                self.sessions.iter_mut().for_each(|session| session.setbacks = 0);
+            }
             self.writers.accepted_finally(client);
         }
     }

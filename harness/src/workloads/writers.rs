@@ -10,6 +10,8 @@ use std::collections::BTreeMap;
 const PEER_TURNS: u32 = 6;
 /// The number of refusals after which a client that may be connected to a read-only replica stops writing.
 const READ_ONLY_ATTEMPTS: u32 = 2;
+/// The same for a client that has written before. Its server may only be the last one to restart.
+const DEMOTED_ATTEMPTS: u32 = 5;
 
 /// The latest accepted writes in which two clients have alternated, without an overlap or a refusal.
 #[derive(Default)]
@@ -63,7 +65,10 @@ impl WriterRoles {
     }
 
     pub(super) fn refused_finally(&mut self, client: usize) {
-        self.records[client].final_refusals += 1;
+        // While the whole store is still recovering, a refusal says nothing about the role of one server.
+        if self.has_final_write() {
+            self.records[client].final_refusals += 1;
+        }
     }
 
     /// Notes that a write has been accepted which is only a part of the final write.
@@ -83,12 +88,12 @@ impl WriterRoles {
     pub(super) fn try_to_excuse(&mut self, client: usize) -> bool {
         let is_refused = |client: &usize| {
             let record = &self.records[*client];
-            record.final_refusals >= READ_ONLY_ATTEMPTS && !record.has_final_write
+            let attempts = if record.has_written { DEMOTED_ATTEMPTS } else { READ_ONLY_ATTEMPTS };
+            record.final_refusals >= attempts && !record.has_final_write
         };
         let peers =
             self.turns.iter().filter(|(pair, turns)| turns.count >= PEER_TURNS && pair.contains(&client));
-        let is_excused =
-            self.has_final_write() && is_refused(&client) && peers.flat_map(|(pair, _)| pair).all(is_refused);
+        let is_excused = is_refused(&client) && peers.flat_map(|(pair, _)| pair).all(is_refused);
         self.records[client].is_excused = is_excused;
         is_excused
     }
@@ -104,7 +109,7 @@ mod tests {
     use super::WriterRoles;
 
     /// Plays the writes of three clients. `a` is an accepted one, `A` a refused one, and `.` accepts one that began earlier
-    /// at client `a`. Then the final writes of `a` are refused.
+    /// at client `a`.
     fn after(writes: &str) -> WriterRoles {
         let mut roles = WriterRoles::new(3);
         for write in writes.bytes() {
@@ -117,8 +122,19 @@ mod tests {
                 }
             }
         }
-        (0..2).for_each(|_| roles.refused_finally(0));
         roles
+    }
+
+    fn refuse(roles: &mut WriterRoles, client: usize) {
+        (0..super::DEMOTED_ATTEMPTS).for_each(|_| roles.refused_finally(client));
+    }
+
+    #[test]
+    fn refusals_before_the_store_has_recovered_excuse_no_client() {
+        let mut roles = after("ab");
+        refuse(&mut roles, 0);
+        roles.accepted_finally(1);
+        assert!(!roles.try_to_excuse(0));
     }
 
     #[test]
@@ -133,6 +149,7 @@ mod tests {
         ] {
             let mut roles = after(writes);
             roles.accepted_finally(1);
+            refuse(&mut roles, 0);
             assert_eq!(roles.try_to_excuse(0), !are_peers, "{writes}");
         }
     }
@@ -141,8 +158,9 @@ mod tests {
     fn a_client_is_not_excused_while_its_peer_is_trying() {
         let mut roles = after("ababab");
         roles.accepted_finally(2);
+        refuse(&mut roles, 0);
         assert!(!roles.try_to_excuse(0));
-        (0..2).for_each(|_| roles.refused_finally(1));
+        refuse(&mut roles, 1);
         assert!(roles.try_to_excuse(0));
         assert_eq!(Vec::from_iter(roles.excused()), [true]);
     }
