@@ -10,6 +10,7 @@ pub(crate) use event::{MessageInTransit, QueuedEvent, StreamPayload};
 use crate::draw::SeedKeys;
 use crate::effects::EffectCounters;
 use crate::outcome::Broken;
+use crate::panics::CaughtPanic;
 use crate::scene::Violation;
 use crate::trace::encode::Trace;
 use seedfast_boundary::{Instant, Outbox};
@@ -60,6 +61,12 @@ impl WorldContext {
     #[inline(always)]
     pub(crate) fn instant(&self) -> Instant {
         Instant::from_nanos(self.now())
+    }
+
+    /// Ends the run with a panic of a process or of the scene.
+    #[cold]
+    pub(crate) fn panicked(&mut self, panic: CaughtPanic) {
+        self.status.fail_by_panic(panic, self.now(), self.trace.records());
     }
 
     /// Ends the run with a violation; only the first one is kept.

@@ -3,6 +3,7 @@
 //! None of it is part of the trace, because it depends on the debug information and would slow a campaign down.
 
 use crate::RunRequest;
+use crate::failure::FailureRecord;
 use serde::{Deserialize, Serialize};
 
 /// The run that a diagnostic replay repeats.
@@ -74,6 +75,9 @@ pub struct Explanation {
     /// What may help, the most relevant first. Each is one line, with the evidence for it.
     #[serde(default)]
     pub remedies: Vec<String>,
+    /// The failures of the run. The story is about the first.
+    #[serde(default)]
+    pub failures: Vec<FailureRecord>,
 }
 
 /// The subject of an action.

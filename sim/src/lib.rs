@@ -5,6 +5,8 @@
 //! [`Outcome`]. Every random decision is a keyed [`draw`], and every event is recorded in the [`trace`].
 #![forbid(unsafe_code)]
 
+#[doc(hidden)]
+pub mod __private;
 mod check;
 mod clients;
 mod compat;
@@ -17,6 +19,7 @@ pub mod effects;
 pub mod evidence;
 #[doc(hidden)]
 pub mod explanation;
+mod failure;
 mod faults;
 #[doc(hidden)]
 pub mod images;

@@ -1,6 +1,7 @@
 //! The result of a run.
 
 use crate::evidence::Evidence;
+use crate::failure::FailureRecord;
 use crate::scene::Violation;
 use std::collections::BTreeMap;
 
@@ -36,4 +37,7 @@ pub struct Outcome {
     pub probes: BTreeMap<String, u64>,
     /// What the judges examined, and what is doubtful.
     pub evidence: Evidence,
+    /// All that was found wrong when the run ended, such as each failed test of a suite. `broken` describes the first.
+    #[doc(hidden)]
+    pub failures: Vec<FailureRecord>,
 }

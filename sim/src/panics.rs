@@ -1,41 +1,53 @@
 //! Catches panics without printing them: a process that panics fails its seed and does not fill the terminal.
 
+use crate::failure::FailureIdentity;
 use seedfast_boundary::{Input, Now, Outbox, Process};
 use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind, resume_unwind, set_hook, take_hook};
 use std::sync::Once;
 
+/// A panic that was caught.
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct CaughtPanic {
+    /// The message with its place.
+    pub(crate) text: String,
+    /// The invariant is `panic`, or the number of a contract.
+    pub(crate) identity: FailureIdentity,
+}
+
 #[derive(Default)]
 struct Catching {
     depth: u32,
-    message: String,
+    panic: CaughtPanic,
 }
 
 thread_local! {
     static CATCHING: RefCell<Catching> = RefCell::default();
 }
 
-fn message_of(info: &PanicHookInfo<'_>) -> String {
-    let text = info.payload_as_str().unwrap_or("(a panic without a message)");
-    match info.location() {
-        // Only the file's name is used, because a path depends on this machine and the message is part of the trace.
-        Some(place) => {
-            let file = place.file().rsplit(['/', '\\']).next().unwrap_or_default();
-            format!("{text} ({file}:{})", place.line())
-        }
-        None => text.to_string(),
+fn describe(info: &PanicHookInfo<'_>) -> CaughtPanic {
+    let message = info.payload_as_str().unwrap_or("(a panic without a message)");
+    let contract = message.strip_prefix("contract ").and_then(|rest| rest.split([' ', ':']).next());
+    let mut identity =
+        FailureIdentity { invariant: contract.unwrap_or("panic").to_owned(), ..FailureIdentity::default() };
+    let Some(place) = info.location() else { return CaughtPanic { text: message.to_owned(), identity } };
+    // Only the file's name is used, because a path depends on this machine and the message is part of the trace.
+    let file = place.file().rsplit(['/', '\\']).next().unwrap_or_default();
+    if contract.is_none() {
+        identity.set_panic(message, file, Some(place.column()));
     }
+    CaughtPanic { text: format!("{message} ({file}:{})", place.line()), identity }
 }
 
 /// Runs `body`. A panic's message and location are returned as the error, and nothing is printed.
-pub(crate) fn catch<T>(body: impl FnOnce() -> T) -> Result<T, String> {
+pub(crate) fn catch<T>(body: impl FnOnce() -> T) -> Result<T, Box<CaughtPanic>> {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let previous = take_hook();
         set_hook(Box::new(move |info| {
             let caught = CATCHING.with_borrow_mut(|catching| {
                 if catching.depth > 0 {
-                    catching.message = message_of(info);
+                    catching.panic = describe(info);
                 }
                 catching.depth > 0
             });
@@ -48,7 +60,7 @@ pub(crate) fn catch<T>(body: impl FnOnce() -> T) -> Result<T, String> {
     let result = catch_unwind(AssertUnwindSafe(body));
     CATCHING.with_borrow_mut(|catching| {
         catching.depth -= 1;
-        result.map_err(|_| std::mem::take(&mut catching.message))
+        result.map_err(|_| Box::new(std::mem::take(&mut catching.panic)))
     })
 }
 
@@ -60,14 +72,14 @@ pub fn is_catching_panics() -> bool {
 /// Runs a turn. If the process panics, the turn's only output is a halt.
 #[cold]
 pub(crate) fn turn_or_halt(process: &mut dyn Process, now: Now, input: Input, out: &mut Outbox) {
-    let Err(message) = catch(|| process.turn(now, input, out)) else { return };
-    if message.starts_with("contract ") {
+    let Err(panic) = catch(|| process.turn(now, input, out)) else { return };
+    if panic.text.starts_with("contract ") {
         // A broken contract is a verdict, so it goes on to the `catch` around the run.
-        CATCHING.with_borrow_mut(|catching| catching.message = message);
+        CATCHING.with_borrow_mut(|catching| catching.panic = *panic);
         resume_unwind(Box::new(()));
     }
     out.outputs_mut().clear();
-    out.halt(&format!("panicked: {message}"));
+    out.halt(&format!("panicked: {}", panic.text));
 }
 
 #[cfg(test)]
@@ -75,7 +87,7 @@ mod tests {
     #[test]
     fn the_message_and_the_location_are_returned() {
         let caught = super::catch(|| panic!("slot {} is taken", 7));
-        assert!(caught.is_err_and(|message| message.starts_with("slot 7 is taken (panics.rs:")));
+        assert!(caught.is_err_and(|panic| panic.text.starts_with("slot 7 is taken (panics.rs:")));
         assert_eq!(super::catch(|| 3), Ok(3));
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::disk::DeviceModel;
 use crate::evidence::Evidence;
+use crate::failure::FailureRecord;
 use crate::schedule::Schedule;
 use crate::scope::ExplorationScope;
 use crate::strike::PlannedStrike;
@@ -377,6 +378,12 @@ pub trait Scene {
     /// The invariant that is violated.
     fn finish(&mut self, _at: Instant) -> Result<(), Violation> {
         Ok(())
+    }
+
+    /// Returns the record of the first violation that the scene has reported, and those of what it found with it.
+    #[doc(hidden)]
+    fn take_failures(&mut self) -> Vec<FailureRecord> {
+        Vec::new()
     }
 
     /// Counts of the scene's own effects by name, which are added to the histogram in the summary.

@@ -275,10 +275,12 @@ impl World {
         // A run whose warnings are lost must not pass. This has to follow the flush, at which the sink of a simulated
         // program restores the statics that `catch` needs.
         if let Err(panic) = crate::panics::catch(|| scene.evidence(self.cx.instant(), &mut evidence)) {
-            self.cx.violate(self.cx.status.violation_of(&panic));
+            self.cx.panicked(*panic);
         }
+        let failures = self.cx.status.take_failures(scene);
         Outcome {
             broken: self.broken().cloned(),
+            failures,
             trace_hash,
             trace_bytes,
             events: self.cx.trace.records(),

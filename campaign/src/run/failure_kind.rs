@@ -1,55 +1,188 @@
-//! Decides which failures are the same bug, for the signatures of a campaign and for the shrinker.
+//! Decides which failures are the same bug. A kind is a pure function of the identity in a failure's record.
 
-/// Maximum number of characters of a panic's message that count. Long messages end in data.
-const LONGEST: usize = 80;
+use super::template::template;
+use crate::base::secrets::{mask, mask_data};
+use seedfast_sim::__private::{FailureIdentity, FailureRecord};
+use seedfast_sim::Outcome;
+use std::borrow::Cow;
+use std::fmt;
 
-/// Returns the kind of a violation: its invariant and, for a panic, the place in the source and the first line of the
-/// message, with `#` for each word that contains a digit. A sentence that ends in `[rule NAME]` adds that name instead.
+/// Maximum number of characters of an error that a bundle stores.
+const LONGEST_ERROR: usize = 500;
+
+/// Returns the name of the kind of a violation that has no record.
 pub(crate) fn of(invariant: &str, what: &str) -> String {
-    // A bundle has the masked sentence.
-    let what = &crate::base::secrets::mask(what);
-    if let Some((_, rule)) = what.strip_suffix(']').and_then(|rest| rest.rsplit_once(" [rule ")) {
-        return format!("{invariant} ({rule})");
+    FailureKind::of_sentence(invariant, what).name
+}
+
+/// One bug, as far as its failures show.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct FailureKind {
+    pub(crate) invariant: String,
+    /// One line without secrets: `suite: test_pay: AssertionError: charged # times`.
+    pub(crate) name: String,
+    /// All that is known of a kind that stems from a sentence. It includes each kind that only adds to that.
+    coarse: Option<Box<FailureIdentity>>,
+}
+
+/// Returns an identity as it may be stored.
+pub(crate) fn masked(identity: &FailureIdentity) -> FailureIdentity {
+    FailureIdentity {
+        rule: mask(&identity.rule),
+        test: mask(&identity.test),
+        error: mask_data(&identity.error).chars().take(LONGEST_ERROR).collect(),
+        frames: identity.frames.iter().map(|frame| mask(frame)).collect(),
+        ..identity.clone()
     }
-    // The world reports a panic as "n0: message (file.rs:12)".
-    let parts = || what.split_once(": ")?.1.strip_suffix(')')?.rsplit_once(" (");
-    let Some((message, place)) = parts().filter(|_| invariant == "panic") else {
-        return invariant.to_owned();
-    };
-    let is_separator = |c: char| !c.is_alphanumeric();
-    let mut masked = String::new();
-    for piece in message.lines().next().unwrap_or_default().split_inclusive(is_separator) {
-        let (word, separator) = piece.split_at(piece.find(is_separator).unwrap_or(piece.len()));
-        if !word.contains(|c: char| c.is_ascii_digit()) {
-            masked.push_str(word);
-        } else if masked.ends_with("#, ") {
-            // A list of numbers is the same whatever its length.
-            masked.truncate(masked.len() - 2);
-        } else {
-            masked.push('#');
+}
+
+/// Returns the failures of a run. An outcome that was built by hand has only its violation.
+fn records(outcome: &Outcome) -> Cow<'_, [FailureRecord]> {
+    match &outcome.broken {
+        Some(broken) if outcome.failures.is_empty() => {
+            vec![FailureRecord::of_sentence(&broken.violation.invariant, &broken.violation.what)].into()
         }
-        masked.push_str(separator);
+        _ => Cow::Borrowed(&outcome.failures),
     }
-    format!("panic at {place} ({})", masked.chars().take(LONGEST).collect::<String>())
+}
+
+impl FailureKind {
+    pub(crate) fn named(invariant: &str, name: &str) -> Self {
+        FailureKind { invariant: invariant.to_owned(), name: name.to_owned(), coarse: None }
+    }
+
+    pub(crate) fn of_identity(identity: &FailureIdentity) -> Self {
+        // Secrets go first, because a part of one could not be recognised later.
+        let FailureIdentity { invariant, rule, program, test, error, frames } = masked(identity);
+        let mut name = mask(&invariant);
+        if !rule.is_empty() {
+            name += &format!(" ({rule})");
+        }
+        // `test_v1` and `test_v2` are two tests, but `pays order 1` is a case of one.
+        let words = test
+            .split(' ')
+            .map(|word| if word.starts_with(|c: char| c.is_ascii_digit()) { "#" } else { word });
+        for part in [program, Vec::from_iter(words).join(" "), template(&error)] {
+            if !part.is_empty() && part != invariant {
+                name += &format!(": {part}");
+            }
+        }
+        if !frames.is_empty() {
+            name += &format!(" at {}", frames.join(", "));
+        }
+        FailureKind::named(&invariant, &name.replace(char::is_control, " "))
+    }
+
+    /// Returns the kind of a stored violation that has no record.
+    pub(crate) fn of_sentence(invariant: &str, what: &str) -> Self {
+        let identity = FailureRecord::of_sentence(invariant, what).identity;
+        let kind = FailureKind::of_identity(&identity);
+        FailureKind { coarse: Some(Box::new(identity)), ..kind }
+    }
+
+    /// Returns the kind of the failure that the violation of a run describes.
+    pub(crate) fn of(outcome: &Outcome) -> Option<Self> {
+        records(outcome).first().map(|record| FailureKind::of_identity(&record.identity))
+    }
+
+    /// Returns the distinct kinds of a run, beginning with that of its violation.
+    pub(crate) fn all(outcome: &Outcome) -> Vec<Self> {
+        let mut kinds = Vec::new();
+        for record in records(outcome).iter() {
+            let kind = FailureKind::of_identity(&record.identity);
+            if !kinds.contains(&kind) {
+                kinds.push(kind);
+            }
+        }
+        kinds
+    }
+
+    fn includes(&self, record: &FailureRecord) -> bool {
+        let mut identity = record.identity.clone();
+        if let Some(known) = &self.coarse {
+            identity.program.clear();
+            identity.test.clear();
+            identity.frames.truncate(known.frames.len());
+            if known.rule.is_empty() {
+                identity.rule.clear();
+            }
+            if known.error.is_empty() {
+                identity.error.clear();
+            }
+        }
+        FailureKind::of_identity(&identity).name == self.name
+    }
+
+    /// Whether any failure of a run is of this kind.
+    pub(crate) fn is_in(&self, outcome: &Outcome) -> bool {
+        records(outcome).iter().any(|record| self.includes(record))
+    }
+
+    /// Makes the failure of this kind the violation of a run, and returns whether there is one.
+    pub(crate) fn select(&self, outcome: &mut Outcome) -> bool {
+        if self.select_in(&mut outcome.failures)
+            && let Some(broken) = &mut outcome.broken
+        {
+            broken.violation = outcome.failures[0].violation();
+        }
+        self.is_in(outcome)
+    }
+
+    /// Moves the failure of this kind to the front, and returns whether there is one.
+    pub(crate) fn select_in(&self, failures: &mut [FailureRecord]) -> bool {
+        let Some(index) = failures.iter().position(|record| self.includes(record)) else { return false };
+        failures[..=index].rotate_right(1);
+        true
+    }
+}
+
+impl fmt::Display for FailureKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use seedfast_sim::Broken;
 
-    #[test]
-    fn the_rules_of_one_invariant_are_different_kinds() {
-        assert_eq!(of("I43", "n0: slot 7 is sent again to [1] [rule copy-rate]"), "I43 (copy-rate)");
-        assert_eq!(of("I43", "n0: slot 7 is sent again to [1]"), "I43");
+    fn name(invariant: &str, what: &str) -> String {
+        FailureKind::of_sentence(invariant, what).name
     }
 
     #[test]
-    fn panics_differ_by_place_and_words_but_not_by_numbers() {
-        let kind = of("panic", "n0: slot 7 (of n1) is not in [1, 0x2f] (log.rs:12)");
-        assert_eq!(kind, "panic at log.rs:12 (slot # (of #) is not in [#])");
-        assert_eq!(kind, of("panic", "n2: slot 80 (of n0) is not in [3]\n  left: a (log.rs:12)"));
-        assert_ne!(kind, of("panic", "n0: slot 7 (of n1) is not in [1] (log.rs:13)"));
-        assert_ne!(kind, of("panic", "n0: term 7 (of n1) is not in [1] (log.rs:12)"));
-        assert_eq!(of("I4", "n0: a promise was lost (in slot 3)"), "I4");
+    fn the_rules_of_one_invariant_are_different_kinds() {
+        assert_eq!(name("I43", "n0: slot 7 is sent again to [1] [rule copy-rate]"), "I43 (copy-rate)");
+        assert_eq!(name("I43", "n0: slot 7 is sent again to [1]"), "I43");
+    }
+
+    #[test]
+    fn panics_differ_by_file_and_words_but_not_by_numbers_or_lines() {
+        let kind = name("panic", "n0: slot 7 (of n1) is not in [1, 0x2f] (log.rs:12)");
+        assert_eq!(kind, "panic: slot # (of #) is not in # at log.rs");
+        assert_eq!(kind, name("panic", "n2: slot 80 (of n0) is not in [3]\n  left: a (log.rs:13)"));
+        assert_ne!(kind, name("panic", "n0: slot 7 (of n1) is not in [1] (vote.rs:12)"));
+        assert_ne!(kind, name("panic", "n0: term 7 (of n1) is not in [1] (log.rs:12)"));
+        assert_eq!(name("I4", "n0: a promise was lost (in slot 3)"), "I4");
+    }
+
+    #[test]
+    fn each_failure_of_a_run_has_its_kind_whatever_its_wording() {
+        let run = |wordings: [&str; 2]| {
+            let mut failures = wordings.map(|what| FailureRecord::new("suite", what)).to_vec();
+            failures[0].identity.test = "test_v1".into();
+            failures[1].identity.test = "test_v2".into();
+            let broken = Some(Broken { violation: failures[0].violation(), at: 0, event: 0 });
+            Outcome { broken, failures, ..Outcome::default() }
+        };
+        let mut outcome = run(["first", "second"]);
+        let kinds = FailureKind::all(&outcome);
+        assert_eq!(kinds, FailureKind::all(&run(["a [rule b]", "c"])));
+        assert!(FailureKind::of_sentence("suite", "of an older bundle").is_in(&outcome));
+        assert!(!FailureKind::named("suite", "suite").is_in(&outcome));
+        assert!(kinds[1].select(&mut outcome));
+        assert_eq!(FailureKind::of(&outcome).unwrap().name, "suite: test_v2");
+        assert_eq!(outcome.broken.unwrap().violation.what, "second");
     }
 }

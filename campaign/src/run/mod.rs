@@ -7,5 +7,6 @@ pub(crate) mod failure_kind;
 pub(crate) mod pool;
 pub(crate) mod replayed;
 pub mod rerun;
+mod template;
 pub(crate) mod trial;
 pub(crate) mod variation;

@@ -62,6 +62,7 @@ pub(crate) fn test(shrunk: &Shrunk) -> Result<String, UserError> {
     if let Some(verdict) = &mut bundle.verdict {
         // Escaping the printed test instead would leave a bundle that cannot be parsed.
         verdict.what = verdict.what.as_deref().map(inert::text);
+        verdict.failure = None;
     }
     let text = bundle.to_text()?;
     let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));

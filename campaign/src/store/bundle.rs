@@ -11,9 +11,11 @@ use crate::base::layout;
 use crate::base::secrets;
 use crate::base::user_error::UserError;
 use crate::run::executor::MachineReads;
+use crate::run::failure_kind::{self, FailureKind};
 use crate::store::machine::MachineRecord;
 use crate::store::recorded::RecordedEvents;
 use crate::store::scenario_files;
+use seedfast_sim::__private::{FailureIdentity, FailureRecord};
 use seedfast_sim::deviation::Deviation;
 use seedfast_sim::strike::PlannedStrike;
 use seedfast_sim::{Outcome, Plan, Scenario};
@@ -36,7 +38,8 @@ const FORMAT_WITH_INPUTS: i64 = 4;
 /// The format of a bundle whose inputs include the processor and all that the run read of the machine, or whose plan
 /// has a strike.
 const FORMAT_WITH_MACHINE: i64 = 5;
-/// The format of a bundle whose inputs have the lengths of files that the run did not read.
+/// The format of a bundle whose inputs have the lengths of files that the run did not read, or whose verdict has
+/// the identity of its failure.
 pub const NEWEST_FORMAT: i64 = 6;
 
 /// Everything that is saved about a failing seed.
@@ -90,18 +93,26 @@ pub struct SavedVerdict {
     pub trace_hash: String,
     /// Number of events in the trace.
     pub events: u64,
+    /// What the kind of the failure follows from; absent before format 6, and if `what` shows all of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub failure: Option<FailureIdentity>,
 }
 
 impl SavedVerdict {
     /// Returns the verdict on `outcome`.
     pub fn of(outcome: &Outcome) -> Self {
         let broken = outcome.broken.as_ref();
+        let detailed = outcome.failures.first().filter(|record| {
+            record.identity != FailureRecord::of_sentence(&record.identity.invariant, &record.what).identity
+        });
         SavedVerdict {
             invariant: broken.map(|broken| broken.violation.invariant.clone()),
             what: broken.map(|broken| secrets::mask(&broken.violation.what)),
             at: broken.map(|broken| broken.at),
             trace_hash: hash(outcome.trace_hash),
             events: outcome.events,
+            failure: detailed.map(|record| failure_kind::masked(&record.identity)),
         }
     }
 }
@@ -142,8 +153,11 @@ impl Bundle {
     pub fn new(scenario: &str, seed: u64, plan: Plan, outcome: Option<&Outcome>) -> Result<Self, UserError> {
         let deviates = plan.schedule.faults.iter().any(|timed| Deviation::of(&timed.fault).is_some());
         let has_strikes = plan.schedule.faults.iter().any(|timed| PlannedStrike::of(&timed.fault).is_some());
+        let verdict = outcome.map(SavedVerdict::of);
         Ok(Bundle {
-            format: if has_strikes {
+            format: if verdict.as_ref().is_some_and(|verdict| verdict.failure.is_some()) {
+                NEWEST_FORMAT
+            } else if has_strikes {
                 FORMAT_WITH_MACHINE
             } else if deviates {
                 FORMAT_WITH_INPUTS
@@ -153,7 +167,7 @@ impl Bundle {
             explored: None,
             scenario: scenario.to_owned(),
             seed,
-            verdict: outcome.map(SavedVerdict::of),
+            verdict,
             plan_hash: plan_hash(scenario, seed, &plan)?,
             build: BuildIdentity::current().clone(),
             plan,
@@ -180,7 +194,7 @@ impl Bundle {
                 Bundle { format: NEWEST_FORMAT, inputs: Some(inputs), ..self }
             }
             Some(inputs) if !(inputs.answers.is_empty() && inputs.images.is_empty()) => {
-                Bundle { format: FORMAT_WITH_MACHINE, inputs: Some(inputs), ..self }
+                Bundle { format: self.format.max(FORMAT_WITH_MACHINE), inputs: Some(inputs), ..self }
             }
             inputs => Bundle { format: self.format.max(FORMAT_WITH_INPUTS), inputs, ..self },
         }
@@ -196,7 +210,9 @@ impl Bundle {
                 *inputs = ScenarioInputs { code, ..source.inputs(Some(&reads.sources)) };
             }
             inputs.machine = Some(MachineRecord::of(executor, reads, source.map(|source| &source.private)));
-            self.format = if inputs.unread.is_empty() { FORMAT_WITH_MACHINE } else { NEWEST_FORMAT };
+            let has_identity = self.verdict.as_ref().is_some_and(|verdict| verdict.failure.is_some());
+            self.format =
+                if inputs.unread.is_empty() && !has_identity { FORMAT_WITH_MACHINE } else { NEWEST_FORMAT };
         }
         self
     }
@@ -315,6 +331,15 @@ impl Bundle {
     /// If the file cannot be read or is not a bundle of a known format.
     pub fn read(path: &Path) -> Result<Self, UserError> {
         Bundle::from_text(&files::read_text(path)?, &path.display().to_string())
+    }
+
+    /// Returns the kind of the recorded failure.
+    pub(crate) fn kind(&self) -> Option<FailureKind> {
+        let SavedVerdict { invariant, what, failure, .. } = self.verdict.as_ref()?;
+        Some(match failure {
+            Some(identity) => FailureKind::of_identity(identity),
+            None => FailureKind::of_sentence(invariant.as_ref()?, what.as_deref().unwrap_or_default()),
+        })
     }
 
     /// Whether the scenario, the seed or the plan was changed after the bundle had been written.

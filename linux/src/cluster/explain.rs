@@ -103,6 +103,7 @@ pub(crate) fn assemble(
     let (turns, faults) = read_trace(trace, kernels.len());
     let mut explanation = Explanation::default();
     explanation.trace_hash = output.outcome.trace_hash;
+    explanation.failures.clone_from(&output.outcome.failures);
     let mut actions = Vec::from_iter(faults.into_iter().map(|fault| (fault, None)));
     explanation.nodes = kernels
         .iter_mut()

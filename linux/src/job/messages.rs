@@ -4,6 +4,7 @@ use crate::kernel::settings::switches::CountingLoop;
 use crate::platform::function::sys_coverage::CoverageCounts;
 use seedfast_campaign::CoreFiles;
 use seedfast_campaign::executor::MachineReads;
+use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::draw::Branch;
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::explanation::{Explanation, StopPoint};
@@ -45,8 +46,9 @@ pub(super) struct DiagnosisRequest {
 /// The results of a run.
 #[derive(Serialize, Deserialize)]
 pub(super) struct JobResponse {
-    /// The invariant, what happened, the time and the event.
-    pub(super) broken: Option<(String, String, u64, u64)>,
+    pub(super) failures: Vec<FailureRecord>,
+    /// The time and the event at which they were detected.
+    pub(super) detected: Option<(u64, u64)>,
     pub(super) trace_hash: u128,
     /// The bytes of the trace, its events, the delivered messages and the simulated nanoseconds.
     pub(super) counts: [u64; 4],

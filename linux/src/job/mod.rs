@@ -24,7 +24,7 @@ use seedfast_sim::draw::Branch;
 use seedfast_sim::explanation::{Explanation, ExplanationRequest};
 use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::trace::{NoTrace, TraceSink};
-use seedfast_sim::{Broken, Outcome, Plan, PlanExecutor, RunOutput, RunRequest, Violation};
+use seedfast_sim::{Broken, Outcome, Plan, PlanExecutor, RunOutput, RunRequest};
 use std::sync::PoisonError;
 
 impl Cluster {
@@ -50,15 +50,17 @@ impl Cluster {
         };
         let mut response = self.run_in_job(&request, trace)?;
         response.reads.take().into_iter().for_each(executor::report_reads);
-        if let Some((_, what, ..)) = &mut response.broken
+        if !response.failures.is_empty()
             && !response.losses_beyond_ext4.is_empty()
             && request.branch.is_none()
         {
             let on_ext4 = JobRequest { is_on_ext4: true, wants_trace: false, until: None, ..request };
             let on_ext4 = self.run_in_job(&on_ext4, &mut NoTrace)?;
             on_ext4.reads.into_iter().for_each(executor::report_reads);
-            if on_ext4.broken.is_none() {
-                remark_on_ext4(what, &response.losses_beyond_ext4);
+            if on_ext4.failures.is_empty() {
+                for failure in &mut response.failures {
+                    remark_on_ext4(&mut failure.what, &response.losses_beyond_ext4);
+                }
             }
         }
         let declared = response.declared.iter().map(|name| seedfast_campaign::names::kept(name));
@@ -66,11 +68,12 @@ impl Cluster {
         self.executables.used.lock().unwrap_or_else(PoisonError::into_inner).append(&mut response.executed);
         let [trace_bytes, events, delivered, sim_nanos] = response.counts;
         let outcome = Outcome {
-            broken: response.broken.map(|(invariant, what, at, event)| Broken {
-                violation: Violation { invariant, what },
+            broken: response.detected.zip(response.failures.first()).map(|((at, event), first)| Broken {
+                violation: first.violation(),
                 at,
                 event,
             }),
+            failures: response.failures,
             trace_hash: response.trace_hash,
             trace_bytes,
             events,

@@ -51,12 +51,12 @@ impl Cluster {
         };
         let request = JobRequest { overtime: Some(self.overtime(length)), ..request.clone() };
         let mut response = self.run_holding_loops(&request, &mut trace)?;
-        if let Some((invariant, what, ..)) = &mut response.broken
-            && invariant == "clients finish"
+        if let Some(failure) =
+            response.failures.iter_mut().find(|failure| failure.identity.invariant == "clients finish")
             && response.has_late_clients
             && let Some(remark) = self.remark_on(length)
         {
-            *what += &format!("\n{remark}");
+            failure.what += &format!("\n{remark}");
         }
         Ok(response)
     }

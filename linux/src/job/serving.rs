@@ -22,7 +22,7 @@ use seedfast_campaign::execute::refusing_on_panic;
 use seedfast_campaign::executor::MachineReads;
 use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::trace::TraceSink;
-use seedfast_sim::{Broken, Plan, RunOutput, RunRequest, Scene, World};
+use seedfast_sim::{Plan, RunOutput, RunRequest, Scene, World};
 use std::cell::RefCell;
 use std::io::BufReader;
 use std::ops::ControlFlow;
@@ -295,13 +295,15 @@ impl Cluster {
                 path.display()
             ));
         }
-        let RunOutput { outcome, history, is_cut, is_judged_at_end, .. } = output;
+        let RunOutput { mut outcome, history, is_cut, is_judged_at_end, .. } = output;
         let place = state.findings.place.take().map(|(_, place)| format!(", {place}")).unwrap_or_default();
+        for failure in &mut outcome.failures {
+            failure.what += &place;
+            failure.what += limits::advice(&failure.identity.invariant);
+        }
         Ok(JobResponse {
-            broken: outcome.broken.map(|Broken { violation, at, event }| {
-                let advice = limits::advice(&violation.invariant);
-                (violation.invariant, violation.what + &place + advice, at, event)
-            }),
+            failures: outcome.failures,
+            detected: outcome.broken.map(|broken| (broken.at, broken.event)),
             trace_hash: outcome.trace_hash,
             counts: [outcome.trace_bytes, outcome.events, outcome.delivered, outcome.sim_nanos],
             effects: outcome.effects.into_iter().map(|(name, count)| (name.to_owned(), count)).collect_map(),

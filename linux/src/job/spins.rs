@@ -50,7 +50,7 @@ impl Cluster {
             }
         }
         let response = self.run_with_spin_limit(request, self.times.spin_limit, sink)?;
-        let has_spun = response.broken.as_ref().is_some_and(|(invariant, ..)| invariant == "spin");
+        let has_spun = response.failures.iter().any(|failure| failure.identity.invariant == "spin");
         if is_plain && has_spun && !seedfast_campaign::executor::is_overdue() {
             spins().insert(request.seed, (request.plan.clone(), ending(&response)));
         }

@@ -1,7 +1,9 @@
 //! Whether a run continues, and what it has found.
 
+use crate::failure::FailureRecord;
 use crate::outcome::Broken;
-use crate::scene::{Progress, Scene, Violation};
+use crate::panics::CaughtPanic;
+use crate::scene::{Progress, Scene};
 use std::collections::BTreeMap;
 
 /// The state of a run as a whole. A run that is over stays over, and its first violation is never replaced.
@@ -9,6 +11,8 @@ use std::collections::BTreeMap;
 pub(crate) struct RunStatus {
     is_over: bool,
     broken: Option<Broken>,
+    /// The record of that violation, if the world has made one.
+    record: Option<FailureRecord>,
     /// Whether the scene has received something since its progress was last checked.
     is_progress_due: bool,
     /// The node whose code is running, to be named if it panics.
@@ -64,11 +68,33 @@ impl RunStatus {
         self.running = node;
     }
 
-    /// The violation that a panic with this message stands for.
-    pub(crate) fn violation_of(&self, panic: &str) -> Violation {
+    /// Records a panic as the failure of the run, unless it has one.
+    pub(super) fn fail_by_panic(&mut self, panic: CaughtPanic, at: u64, event: u64) {
         let who = self.running.map_or("the scene".to_string(), |node| format!("n{node}"));
-        let number = panic.strip_prefix("contract ").and_then(|rest| rest.split([' ', ':']).next());
-        Violation { invariant: number.unwrap_or("panic").to_string(), what: format!("{who}: {panic}") }
+        let what = format!("{who}: {}", panic.text);
+        let mut record =
+            FailureRecord { identity: panic.identity, what, node: self.running, ..FailureRecord::default() };
+        if record.identity.invariant.is_empty() {
+            // `resume_unwind` bypasses the hook.
+            record.identity.invariant = "panic".to_owned();
+        }
+        self.fail(Broken { violation: record.violation(), at, event });
+        self.record.get_or_insert(record);
+    }
+
+    /// Returns the failures of a run whose trace is complete, and adds the remark of the first to the violation.
+    pub(crate) fn take_failures(&mut self, scene: &mut dyn Scene) -> Vec<FailureRecord> {
+        let Some(Broken { violation, .. }) = &mut self.broken else { return Vec::new() };
+        // Both may have found something in the last turn, and only the earlier one counts.
+        let mut failures = [Vec::from_iter(self.record.take()), scene.take_failures()]
+            .into_iter()
+            .find(|failures| failures.first().is_some_and(|first| first.violation() == *violation))
+            .unwrap_or_else(|| vec![FailureRecord::of_sentence(&violation.invariant, &violation.what)]);
+        for failure in &mut failures {
+            failure.what += &core::mem::take(&mut failure.remark);
+        }
+        *violation = failures[0].violation();
+        failures
     }
 
     #[cold]

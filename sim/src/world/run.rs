@@ -178,7 +178,7 @@ impl World {
             self.run_until(request.until.unwrap_or(self.now()), scene, trace);
         });
         if let Err(panic) = ran {
-            self.cx.violate(self.cx.status.violation_of(&panic));
+            self.cx.panicked(*panic);
         }
     }
 
@@ -256,7 +256,7 @@ impl World {
             }
         });
         if let Err(panic) = ran {
-            self.cx.violate(self.cx.status.violation_of(&panic));
+            self.cx.panicked(*panic);
         }
         let outcome = self.stop(scene, trace);
         let is_judged_at_end = held_until_end && outcome.broken.is_some();

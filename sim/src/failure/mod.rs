@@ -1,0 +1,163 @@
+//! A failure as data. Its detector fills in the record, and kinds, stories and pictures read only its fields.
+
+mod sentence;
+
+use crate::scene::Violation;
+use serde::{Deserialize, Serialize};
+
+/// The beginnings of the messages that Rust itself gives to panics, which are the same in many places.
+const STANDARD_PANICS: [&str; 7] = [
+    "called `",
+    "index out of",
+    "range ",
+    "attempt to ",
+    "assertion `left",
+    "internal error:",
+    "explicit panic",
+];
+
+/// The part of a record that distinguishes one bug from another. Bundles store it. What does not apply is empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct FailureIdentity {
+    /// The invariant, the judge or the table of tests, as in [`Violation::invariant`].
+    pub invariant: String,
+    /// The fixed name of the way in which it failed: a rule, an anomaly, a signal or a system call.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub rule: String,
+    /// The program, without the number of its instance.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub program: String,
+    /// The test of a suite.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub test: String,
+    /// The exception or the line of the error, in the program's words. It may contain values of the run.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub error: String,
+    /// The functions or the file in which it failed or waits, without numbers of lines.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub frames: Vec<String>,
+}
+
+/// What an explanation has to look for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FailureClass {
+    /// Something has happened that must not.
+    #[default]
+    Event,
+    /// A condition on the whole log is false.
+    Condition,
+    /// A line has no counterpart by the end of the run.
+    Unmatched,
+    /// Several transactions contradict each other, and no others matter.
+    Transactions,
+    /// The program of the node still runs, and should have finished or become ready.
+    Hang,
+}
+
+/// A line that shows a failure.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QuotedLine {
+    /// The node that printed it.
+    pub node: u8,
+    /// The whole line.
+    pub text: String,
+}
+
+/// An operation of an anomaly.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NamedOperation {
+    /// The node of its client.
+    pub node: u8,
+    /// True time of its invocation, in nanoseconds.
+    pub invoked: u64,
+    /// True time of its completion, if it has one.
+    pub completed: Option<u64>,
+}
+
+/// A transaction of a cycle, with its dependency on the next one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CycleLink {
+    /// Its reads and writes.
+    pub steps: String,
+    /// Its client and its times, for readers.
+    pub place: String,
+    /// The kind of the dependency, such as `rw`.
+    pub dependency: String,
+    /// Why the dependency exists.
+    pub reason: String,
+}
+
+/// One failure of a run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailureRecord {
+    /// What its kind follows from.
+    pub identity: FailureIdentity,
+    /// What an explanation has to look for.
+    pub class: FailureClass,
+    /// The description for readers, as in [`Violation::what`]. Nothing is derived from it.
+    pub what: String,
+    /// An end of the description that is no part of the trace, such as a place that depends on debug information. The
+    /// world moves it to `what` when the run ends.
+    pub remark: String,
+    /// A description in one line, if `what` quotes a program's output.
+    pub headline: Option<String>,
+    /// The node at which it showed.
+    pub node: Option<u8>,
+    /// The lines that show it.
+    pub lines: Vec<QuotedLine>,
+    /// The operations that conflict.
+    pub operations: Vec<NamedOperation>,
+    /// The cycle that the first operations form, in their order.
+    pub cycle: Vec<CycleLink>,
+    /// Texts of the user's programs or judges that contain the offending values.
+    pub values: Vec<String>,
+    /// The lines of a test's output that `what` shows.
+    pub output: Vec<String>,
+    /// The true time by which a history had become illegal, if that is certain.
+    pub illegal_at: Option<u64>,
+}
+
+impl FailureIdentity {
+    /// Sets the error and the place of a panic of Rust.
+    pub fn set_panic(&mut self, message: &str, path: &str, column: Option<u32>) {
+        self.error = message.lines().next().unwrap_or_default().to_owned();
+        self.frames = vec![path.rsplit(['/', '\\']).next().unwrap_or_default().to_owned()];
+        // A panic has no function name. Unlike the line, the column separates two `unwrap`s and survives edits above.
+        if STANDARD_PANICS.iter().any(|start| message.starts_with(start)) {
+            self.frames.extend(column.map(|column| format!("column {column}")));
+        }
+    }
+}
+
+impl FailureRecord {
+    /// Creates a record without details.
+    pub fn new(invariant: &str, what: impl Into<String>) -> Self {
+        let identity = FailureIdentity { invariant: invariant.to_owned(), ..FailureIdentity::default() };
+        FailureRecord { identity, what: what.into(), ..FailureRecord::default() }
+    }
+
+    /// Returns the failure as scenes and released interfaces report it.
+    pub fn violation(&self) -> Violation {
+        Violation { invariant: self.identity.invariant.clone(), what: self.what.clone() }
+    }
+
+    /// Returns the verdict of a judge that has found these failures.
+    ///
+    /// # Errors
+    /// The first of them.
+    pub fn verdict(failures: &[FailureRecord]) -> Result<(), Violation> {
+        failures.first().map_or(Ok(()), |first| Err(first.violation()))
+    }
+
+    /// Returns the nodes that are involved, possibly more than once.
+    pub fn nodes(&self) -> impl Iterator<Item = u8> {
+        let of_lines = self.lines.iter().map(|line| line.node);
+        self.node.into_iter().chain(of_lines).chain(self.operations.iter().map(|operation| operation.node))
+    }
+
+    /// Returns the description without the output that it quotes.
+    pub fn summary(&self) -> String {
+        self.headline.as_ref().unwrap_or(&self.what).clone()
+    }
+}
