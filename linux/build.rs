@@ -1,18 +1,14 @@
-//! Decides whether the target can run the model. For any other, derives the methods of the `Cluster` in
+//! If `seedfast-kernel` has found that the target cannot run the model, derives the methods of the `Cluster` in
 //! `src/unsupported.rs` from the signatures of the real one, so that a new setting needs no second definition.
 
 use std::path::Path;
 use std::{env, fs, io};
 
-/// The variable that builds the crate as for another platform.
-const WITHOUT_MODEL: &str = "SEEDFAST_WITHOUT_MODEL";
-
 fn main() -> io::Result<()> {
     println!("cargo::rustc-check-cfg=cfg(has_model)");
-    println!("cargo::rerun-if-env-changed={WITHOUT_MODEL}");
+    println!("cargo::rerun-if-changed=build.rs");
     let variable = |name: &str| env::var(name).unwrap_or_default();
-    let target = ["OS", "ARCH", "ENV"].map(|part| variable(&format!("CARGO_CFG_TARGET_{part}")));
-    if target == ["linux", "x86_64", "gnu"] && variable(WITHOUT_MODEL) != "1" {
+    if variable("DEP_SEEDFAST_KERNEL_HAS_MODEL") == "1" {
         println!("cargo::rustc-cfg=has_model");
         return Ok(());
     }

@@ -5,15 +5,10 @@
 
 #[cfg(has_model)]
 mod cluster;
-mod file_system;
 #[cfg(has_model)]
 mod job;
-#[cfg(has_model)]
-mod kernel;
-mod lifecycle;
-#[cfg(has_model)]
-mod platform;
 pub mod record;
+mod start_condition;
 #[cfg(not(has_model))]
 mod unsupported;
 
@@ -22,10 +17,14 @@ pub use cluster::Cluster;
 #[cfg(all(has_model, feature = "cluster-file"))]
 #[doc(hidden)]
 pub use cluster::file as cluster_file;
-pub use file_system::FileSystem;
-pub use lifecycle::{HealthCheck, RestartPolicy, StartCondition};
+#[doc(inline)]
+pub use seedfast_kernel::__private::{FileSystem, HealthCheck, RestartPolicy};
+pub use start_condition::StartCondition;
 #[cfg(not(has_model))]
 pub use unsupported::Cluster;
+
+#[cfg(has_model)]
+use seedfast_kernel::__private::{kernel, platform};
 
 /// The variable that holds a node's instance.
 const INSTANCE: &str = "SEEDFAST_INSTANCE";

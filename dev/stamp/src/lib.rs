@@ -9,7 +9,7 @@ use std::process::Command;
 
 /// The folders of the simulator's crates that can change a trace.
 const SIMULATOR: &[&str] =
-    &["boundary", "typed", "sim", "harness", "campaign", "containers", "linux", "host"];
+    &["boundary", "typed", "sim", "harness", "campaign", "containers", "linux/kernel", "linux", "host"];
 /// Those that the built-in scenarios add.
 const SCENARIOS: &[&str] = &["core", "kv", "runtime-sim", "scenarios", "repro"];
 

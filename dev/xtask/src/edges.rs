@@ -18,7 +18,8 @@ const SIMULATOR: &[(&str, &str)] = &[
     ("campaign", "stamp harness sim typed macros help boundary"),
     ("containers", ""),
     ("init", "containers campaign"),
-    ("linux", "containers campaign harness sim boundary"),
+    ("kernel", "sim boundary"),
+    ("linux", "kernel containers campaign harness sim boundary"),
     // Only its feature `full` needs `seedfast`.
     ("host", "linux campaign harness sim boundary seedfast"),
 ];

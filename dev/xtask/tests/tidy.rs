@@ -168,9 +168,9 @@ fn unsafe_code_is_only_in_the_modules_for_system_calls() {
         let belongs = [
             "runtime-real/src/sys_",
             "linux/src/job/sys_",
-            "linux/src/platform/sys_",
-            "linux/src/platform/function/sys_",
-            "linux/src/platform/executable/sys_",
+            "linux/kernel/src/platform/sys_",
+            "linux/kernel/src/platform/function/sys_",
+            "linux/kernel/src/platform/executable/sys_",
             "host/tests/programs/sys_",
             "host/tests/linux/sys_",
             "examples/crates/src/stores/sys_",
@@ -230,36 +230,60 @@ fn sim_does_not_depend_on_paxos() {
     none(found, "the simulator must not depend on a protocol");
 }
 
+/// Returns the paths from the root of its crate that a line names, given the path of its file below `src/`.
+fn paths_from_root(file: &str, code: &str) -> Vec<String> {
+    let mut module: Vec<&str> = file.trim_end_matches(".rs").trim_end_matches("/mod").split('/').collect();
+    // An indented import belongs to an inline module.
+    if code.starts_with("    use super::") {
+        module.push("tests");
+    }
+    let from_root = |path: &str| {
+        if let Some(path) = path.strip_prefix("crate::") {
+            return Some(path.to_owned());
+        }
+        let rest = path.strip_prefix("super::")?.trim_start_matches("super::");
+        let parents = &module[..module.len().saturating_sub(path.matches("super::").count())];
+        Some([parents, &[rest]].concat().join("::"))
+    };
+    code.split(|c: char| !c.is_alphanumeric() && c != '_' && c != ':').filter_map(from_root).collect()
+}
+
+/// Whether a line of one of the `layers`, which begin with the lowest, names anything but these layers up to its own. That
+/// includes a re-export of their parent and a list in braces, which would hide the layer.
+fn points_upwards(layers: &str, file: &str, code: &str) -> bool {
+    let rank = |path: &str| {
+        layers.split(' ').position(|layer| words(path).take(words(layer).count()).eq(words(layer)))
+    };
+    let Some(own) = rank(file) else { return false };
+    paths_from_root(file, code).iter().any(|path| rank(path).is_none_or(|used| used > own))
+}
+
 #[test]
 fn each_layer_of_linux_uses_only_those_below_it() {
-    let above_the_kernel =
-        ["crate::cluster", "crate::Cluster", "crate::job", "seedfast_campaign", "seedfast_harness"];
+    let crates = [
+        ("linux/src/", "platform kernel job"),
+        (
+            "linux/kernel/src/",
+            "file_system lifecycle platform kernel/base kernel/file_system kernel/settings kernel/progress",
+        ),
+    ];
     let found = lines(rust(), |name, code| {
-        let is_platform = name.starts_with("linux/src/platform/");
-        let is_inner = is_platform || name.starts_with("linux/src/kernel/");
-        (is_inner && above_the_kernel.iter().any(|path| code.contains(path)))
-            || (is_platform && code.contains("crate::kernel"))
+        crates.iter().any(|(folder, layers)| {
+            name.strip_prefix(folder).is_some_and(|file| points_upwards(layers, file, code))
+        })
     });
-    none(found, "pass this in from the layer above");
+    none(found, "write the whole path of a lower layer, or pass this in from above");
 }
 
 #[test]
 fn each_room_of_campaign_uses_only_those_before_it() {
     let rooms = "base run store options explore engine explain shrink show why play investigation report commands testing cli";
-    let rank = |path: &str| rooms.split(' ').position(|room| words(path).next() == Some(room));
     let found = lines(rust(), |name, code| {
         let Some(file) = name.strip_prefix("campaign/src/") else { return false };
-        let Some(own) = rank(file) else {
+        if !rooms.split(' ').any(|room| words(file).next() == Some(room)) {
             return !["lib.rs", "prelude.rs", "compat/"].iter().any(|outside| file.starts_with(outside));
-        };
-        // A path through a re-export at the root, in braces or by `super` would hide its room.
-        let is_allowed = |path: &str| {
-            path.starts_with("compat::")
-                || (!path.starts_with('{') && rank(path).is_some_and(|used| used <= own))
-        };
-        let depth = file.matches('/').count() + usize::from(!file.ends_with("/mod.rs"));
-        let leaves_room = code.starts_with(&format!("use {}", "super::".repeat(depth)));
-        !file.ends_with("tests.rs") && (leaves_room || !code.split("crate::").skip(1).all(is_allowed))
+        }
+        !file.ends_with("tests.rs") && points_upwards(&format!("compat {rooms}"), file, code)
     });
     none(found, "write `crate::ROOM::..` with an earlier room, or move the code");
 }
@@ -268,7 +292,7 @@ fn each_room_of_campaign_uses_only_those_before_it() {
 fn subsystems_of_linux_do_not_reach_the_whole_kernel() {
     let subsystems = ["files", "netlink", "network", "sockets", "unix"];
     let found = lines(rust(), |name, code| {
-        subsystems.iter().any(|folder| name.starts_with(&format!("linux/src/kernel/{folder}/")))
+        subsystems.iter().any(|folder| name.starts_with(&format!("linux/kernel/src/kernel/{folder}/")))
             && !name.ends_with("/call.rs")
             && words(code).any(|word| word == "Kernel")
     });
@@ -392,4 +416,8 @@ fn the_rules_detect_violations() {
     assert_eq!([defined("pub(crate) struct A<T>(T);"), defined("    type B = u8;")], [Some("A"), None]);
     assert!(words("fn a() -> f64 {").any(|word| word == "f64"));
     assert_eq!(invariants("contract \"I12\" (I3), ID7, I"), BTreeSet::from([3, 12]));
+    let is_wrong = |code| points_upwards("low a/middle a/high", "a/middle/file.rs", code);
+    assert_eq!(["use crate::low::{A, B};", "super::f(crate::a::middle::A)"].map(is_wrong), [false; 2]);
+    let wrong = ["use crate::a::high;", "f(super::super::A)", "use crate::{A, low};", "crate::lower::f()"];
+    assert_eq!(wrong.map(is_wrong), [true; 4]);
 }

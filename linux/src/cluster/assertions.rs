@@ -1,7 +1,7 @@
 //! Judges the assertions of the Antithesis SDKs in one run.
 
 use crate::cluster::Cluster;
-use crate::kernel::{ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, ClusterState, antithesis};
+use crate::kernel::{ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, ClusterProgress, antithesis};
 use seedfast_sim::Violation;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use std::collections::BTreeSet;
@@ -32,7 +32,12 @@ impl AssertionJudge {
         AssertionJudge { redirected, ..AssertionJudge::default() }
     }
 
-    pub(crate) fn line(&mut self, host: &str, line: &str, state: &ClusterState) -> Result<(), Violation> {
+    pub(crate) fn line(
+        &mut self,
+        host: &str,
+        line: &str,
+        progress: &ClusterProgress,
+    ) -> Result<(), Violation> {
         for assertion in antithesis::parse(line.as_bytes()) {
             let Some(assertion) = assertion else {
                 self.unread.get_or_insert_with(|| line.to_owned());
@@ -43,7 +48,7 @@ impl AssertionJudge {
                 return Err(Violation { invariant: assertion.message, what: format!("{host}: {what}") });
             }
             if assertion.has_to_be_reached {
-                state.findings.declared.borrow_mut().insert(assertion.message.clone());
+                progress.findings.declared.borrow_mut().insert(assertion.message.clone());
             }
             if assertion.is_true {
                 self.were_true.insert(assertion.message);
@@ -52,7 +57,7 @@ impl AssertionJudge {
         Ok(())
     }
 
-    pub(crate) fn evidence(&self, state: &ClusterState, evidence: &mut Evidence) {
+    pub(crate) fn evidence(&self, progress: &ClusterProgress, evidence: &mut Evidence) {
         if self.evaluated > 0 {
             evidence.of(SUBJECT).count("assertions", self.evaluated);
         }
@@ -69,7 +74,7 @@ impl AssertionJudge {
             let doubt = Doubt::new("an assertion could not be read, or the SDK reported an error", remedy);
             evidence.of(SUBJECT).warn("unread-line", doubt.with_example(line));
         }
-        for message in state.findings.declared.borrow().iter() {
+        for message in progress.findings.declared.borrow().iter() {
             evidence.of(message).expect("never-true", self.were_true.contains(message), || {
                 Doubt::new(
                     "this assertion was true in no seed",

@@ -2,8 +2,8 @@
 
 use super::remedies::FailedRun;
 use crate::kernel::diagnosis::{HangAnalysis, analyse_hang};
-use crate::kernel::operator::composer::TestKind;
-use crate::kernel::{ClusterState, Kernel};
+use crate::kernel::progress::TestKind;
+use crate::kernel::{ClusterProgress, Kernel};
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_sim::RunOutput;
 use seedfast_sim::explanation::{ActionKind, Explanation, ProgramAction, StopPoint};
@@ -71,13 +71,13 @@ pub(crate) fn is_pile_up(output: &RunOutput) -> bool {
 }
 
 /// Returns the nodes whose lack of progress is the violation that names `failed`. There are none for a wrong result.
-fn stuck_nodes(state: &ClusterState, output: &RunOutput, invariant: &str, failed: u8) -> PeerSet {
-    let unfinished = PeerSet::from_iter(state.unfinished.borrow().iter().map(|(node, _)| NodeId(*node)));
-    let tests = state.supervision.operations.tests.borrow();
+fn stuck_nodes(progress: &ClusterProgress, output: &RunOutput, invariant: &str, failed: u8) -> PeerSet {
+    let unfinished = PeerSet::from_iter(progress.unfinished.borrow().iter().map(|(node, _)| NodeId(*node)));
+    let tests = progress.operations.tests.borrow();
     let is_in_test = [TestKind::First, TestKind::Eventually]
         .into_iter()
         .any(|kind| tests.unfinished(kind).is_some_and(|(node, _)| node == failed));
-    let is_unready = state.supervision.readiness.missing_sign(failed).is_some();
+    let is_unready = progress.readiness.pending.get().contains(NodeId(failed));
     if is_pile_up(output)
         || invariant == "deadlock"
         || (output.is_judged_at_end && (is_in_test || is_unready))
@@ -118,7 +118,7 @@ pub(crate) fn assemble(
         let invariant = broken.violation.invariant.as_str();
         explanation.is_hang = output.is_judged_at_end || is_pile_up(output);
         if let Some(failed) = explanation.failed_node.filter(|_| explanation.is_hang) {
-            let stuck = stuck_nodes(kernels[0].cluster(), output, invariant, failed);
+            let stuck = stuck_nodes(kernels[0].progress(), output, invariant, failed);
             let up = kernels.iter_mut().zip(&turns).filter(|(_, turns)| turns.is_up);
             let mut up: Vec<_> = up.map(|(kernel, turns)| (&mut **kernel, &turns.times[..])).collect();
             // A run in which everything waits ends with its last event, and would have stayed so.

@@ -5,7 +5,7 @@
 //! the run has *settled* once that much time has passed. Deadlines count from then, and final checks start then.
 
 use crate::cluster::Cluster;
-use crate::kernel::{ClusterState, ProgramRole};
+use crate::kernel::ProgramRole;
 use seedfast_boundary::Instant;
 use seedfast_harness::sampler::{Draws, MILLI};
 use seedfast_sim::{Fault, Nanos, Schedule};
@@ -108,8 +108,7 @@ impl RunHealing {
     }
 
     /// Moves the end for clients that have not succeeded in time. A second call changes nothing.
-    pub(super) fn grant_overtime(&mut self, state: &ClusterState) {
-        state.findings.has_late_clients.set(true);
-        self.overtime = state.supervision.overtime.get().unwrap_or(0);
+    pub(super) fn grant_overtime(&mut self, overtime: u64) {
+        self.overtime = overtime;
     }
 }

@@ -64,16 +64,21 @@ fn health_check(config: &ImageConfig) -> Option<HealthCheck> {
             .unwrap_or_else(|| strings(["/bin/sh", "-c"])),
         _ => return None,
     };
-    let usual = HealthCheck::docker(shell.iter().chain(words));
-    let time = |nanos| (nanos > 0).then(|| Duration::from_nanos(nanos));
-    Some(HealthCheck {
-        interval: time(stated.interval).unwrap_or(usual.interval),
-        timeout: time(stated.timeout).unwrap_or(usual.timeout),
-        retries: if stated.retries == 0 { usual.retries } else { stated.retries },
-        start_period: Duration::from_nanos(stated.start_period),
-        start_interval: time(stated.start_interval).or(usual.start_interval),
-        ..usual
-    })
+    let mut check = HealthCheck::docker(shell.iter().chain(words));
+    // Zero stands for Docker's default.
+    if stated.interval > 0 {
+        check = check.interval(Duration::from_nanos(stated.interval));
+    }
+    if stated.timeout > 0 {
+        check = check.timeout(Duration::from_nanos(stated.timeout));
+    }
+    if stated.start_interval > 0 {
+        check = check.start_interval(Duration::from_nanos(stated.start_interval));
+    }
+    if stated.retries > 0 {
+        check = check.retries(stated.retries);
+    }
+    Some(check.start_period(Duration::from_nanos(stated.start_period)))
 }
 
 impl Cluster {

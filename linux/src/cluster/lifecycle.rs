@@ -103,7 +103,7 @@ impl Cluster {
 
 impl ProgramSpec {
     fn health_command(&self) -> Option<&Vec<String>> {
-        if let Some(ReadySign::Command(check)) = &self.ready { Some(&check.command) } else { None }
+        self.ready.as_ref().and_then(ReadySign::command)
     }
 
     /// Returns the executables that the supervisor may run on a node, beside the program, its setup and its audit.

@@ -4,7 +4,7 @@ use crate::cluster::Cluster;
 use crate::cluster::assertions::AssertionJudge;
 use crate::cluster::judge_programs::RunTranscript;
 use crate::kernel::judging::JUDGE_IS_DUE;
-use crate::kernel::{ANTITHESIS, ClusterState, NOTICE, ProgramRole};
+use crate::kernel::{ANTITHESIS, ClusterProgress, NOTICE, ProgramRole};
 use crate::platform::leave_nodes;
 use seedfast_harness::judges::{LogJudge, LogLine};
 use seedfast_harness::printed::PrintedHistory;
@@ -40,22 +40,27 @@ impl LineJudges {
     }
 
     /// Judges a line of a program, of its kernel, or of an Antithesis SDK.
-    pub(crate) fn line(&mut self, seen: Seen<'_>, state: &ClusterState) -> Result<(), Violation> {
+    pub(crate) fn line(
+        &mut self,
+        seen: Seen<'_>,
+        names: &[String],
+        progress: &ClusterProgress,
+    ) -> Result<(), Violation> {
         let Seen { at, node, incarnation, .. } = seen;
         let is_notice = seen.bytes.starts_with(NOTICE.as_bytes());
         if is_notice && self.rules.is_none() && self.transcript.is_none() {
             return Ok(());
         }
         let text = String::from_utf8_lossy(seen.bytes);
-        let name = &state.names[usize::from(node.0)];
+        let name = &names[usize::from(node.0)];
         if seen.kind == ANTITHESIS {
-            return self.assertions.line(name, &text, state);
+            return self.assertions.line(name, &text, progress);
         }
         if let Some(transcript) = &mut self.transcript {
             // A judge may quote what it has read, so no other judge gets its lines.
             if transcript.is_judge(node.0) {
                 if text.strip_prefix(NOTICE) == Some(JUDGE_IS_DUE) {
-                    state.supervision.judge_input.files.get_or_init(|| transcript.deliver(&self.history));
+                    progress.judge_input.files.get_or_init(|| transcript.deliver(&self.history));
                 }
                 return Ok(());
             }
@@ -66,7 +71,7 @@ impl LineJudges {
         rules.line(LogLine { at, node, name: name.clone(), incarnation, text: text.into() })
     }
 
-    pub(crate) fn evidence(&self, state: &ClusterState, evidence: &mut Evidence) {
+    pub(crate) fn evidence(&self, progress: &ClusterProgress, evidence: &mut Evidence) {
         if let Some(rules) = &self.rules {
             rules.evidence(evidence);
             rules.expect_output_of(&self.servers, evidence);
@@ -75,6 +80,6 @@ impl LineJudges {
             transcript.evidence(evidence);
         }
         self.history.evidence(evidence);
-        self.assertions.evidence(state, evidence);
+        self.assertions.evidence(progress, evidence);
     }
 }

@@ -12,6 +12,7 @@ mod disks;
 mod environments;
 mod evidence;
 pub(crate) mod executables;
+mod executor;
 pub(crate) mod explain;
 #[cfg(feature = "cluster-file")]
 pub mod file;
@@ -131,7 +132,7 @@ pub struct Cluster {
     pub(crate) network: crate::kernel::NetworkSettings,
     pub(crate) outer: Option<OuterScenario>,
     pub(crate) times: ClusterTimes,
-    pub(crate) growth: crate::kernel::diagnosis::GrowthLimits,
+    pub(crate) growth: crate::kernel::settings::GrowthLimits,
     pub(crate) root_certificates: String,
     pub(crate) executables: crate::cluster::executables::ExecutableSettings,
     pub(crate) allows_panics: bool,
@@ -142,8 +143,8 @@ pub struct Cluster {
     workloads: BTreeMap<&'static str, ReadyWorkload>,
     /// The `sometimes` assertions that runs have declared. Jobs recognise their cluster by this allocation.
     pub(crate) declared: Arc<Mutex<BTreeSet<&'static str>>>,
-    pub(crate) spins: crate::job::spins::KnownSpins,
-    pub(crate) calm_length: std::sync::OnceLock<crate::job::overtime::CalmLength>,
+    pub(crate) spins: executor::spins::KnownSpins,
+    pub(crate) calm_length: std::sync::OnceLock<executor::overtime::CalmLength>,
 }
 
 impl Default for Cluster {

@@ -37,7 +37,7 @@ pub(crate) struct ProgramsAsNodes {
 
 impl ProgramsAsNodes {
     pub(crate) fn new(programs: ProgramScene, outer: Box<dyn Scene>, device: &'static str) -> Self {
-        let starts = vec![ProgramStart::default(); programs.state.names.len()];
+        let starts = vec![ProgramStart::default(); programs.settings.names.len()];
         ProgramsAsNodes { programs, outer, device, starts }
     }
 

@@ -3,9 +3,8 @@
 use crate::cluster::plan::nanos;
 use crate::cluster::test_templates::TestCatalogue;
 use crate::cluster::{Cluster, ProgramSpec, strings};
-use crate::kernel::operator::actions::{LastFaults, RunOperations};
-use crate::kernel::operator::composer::TestKind;
-use crate::kernel::{ClusterState, NodeSetup, ProgramRole};
+use crate::kernel::progress::{LastFaults, RunOperations, TestKind};
+use crate::kernel::{ClusterProgress, NodeSetup, ProgramRole};
 use crate::platform::ProgramMain;
 use seedfast_harness::sampler::{Draws, SECOND};
 use seedfast_sim::evidence::{Doubt, Evidence};
@@ -83,7 +82,7 @@ impl Cluster {
             || !self.tests().openings.is_empty()
     }
 
-    fn patience(&self) -> Nanos {
+    pub(super) fn patience(&self) -> Nanos {
         let grace = self.programs.iter().map(|program| program.lifecycle.policy.grace).max();
         grace.unwrap_or_default() + nanos(self.times.warm_up) + RECOVERY_TIME
     }
@@ -210,7 +209,6 @@ impl Cluster {
         let names = actions.map(|action| action.to_string()).chain(tests);
         let operations = RunOperations {
             is_active: self.has_operators().into(),
-            patience: self.patience(),
             tests: self.composer(plan, nodes).into(),
             ..RunOperations::default()
         };
@@ -234,36 +232,39 @@ impl ProgramSpec {
 pub(super) struct LastStrikes(VecDeque<(u32, PlannedStrike)>);
 
 impl LastStrikes {
-    pub(super) fn hold(&mut self, number: u32, strike: &PlannedStrike, state: &ClusterState) {
-        state.supervision.operations.is_active.set(true);
-        state.supervision.operations.last_faults.set(LastFaults::Held);
+    pub(super) fn hold(&mut self, number: u32, strike: &PlannedStrike, progress: &ClusterProgress) {
+        progress.operations.is_active.set(true);
+        progress.operations.last_faults.set(LastFaults::Held);
         self.0.push_back((number, strike.clone()));
     }
 
-    pub(super) fn next_due(&mut self, state: &ClusterState) -> Option<(u32, PlannedStrike)> {
-        let progress = &state.supervision.operations.last_faults;
-        if progress.get() != LastFaults::Due {
+    pub(super) fn next_due(&mut self, progress: &ClusterProgress) -> Option<(u32, PlannedStrike)> {
+        let last_faults = &progress.operations.last_faults;
+        if last_faults.get() != LastFaults::Due {
             return None;
         }
         if self.0.len() <= 1 {
-            progress.set(LastFaults::Over);
+            last_faults.set(LastFaults::Over);
         }
         self.0.pop_front()
     }
 }
 
 /// Fails a run whose time is up while a test command of this kind still runs.
-pub(super) fn judge_test(state: &ClusterState, kind: TestKind) -> Result<(), Violation> {
-    let tests = state.supervision.operations.tests.borrow();
+pub(super) fn judge_test(
+    names: &[String],
+    progress: &ClusterProgress,
+    kind: TestKind,
+) -> Result<(), Violation> {
+    let tests = progress.operations.tests.borrow();
     let Some((node, command)) = tests.unfinished(kind) else { return Ok(()) };
-    let what =
-        format!("{}: {command} did not end, although no fault was left", state.names[usize::from(node)]);
+    let what = format!("{}: {command} did not end, although no fault was left", names[usize::from(node)]);
     Err(Violation { invariant: command.to_owned(), what })
 }
 
 /// Reports how often each command has succeeded.
-pub(super) fn evidence(state: &ClusterState, evidence: &mut Evidence) {
-    for (name, tally) in &*state.supervision.operations.tallies.borrow() {
+pub(super) fn evidence(progress: &ClusterProgress, evidence: &mut Evidence) {
+    for (name, tally) in &*progress.operations.tallies.borrow() {
         let (noun, remedy) = match TestKind::of(name) {
             Some(_) => ("test command", "run more seeds; a driver that is slow needs a longer `settle`"),
             None => ("action", "check its command, and that the clients work until it has ended"),

@@ -4,14 +4,14 @@ use crate::INSTANCE;
 use crate::cluster::disks::BEFORE_DAMAGE;
 use crate::cluster::executables::USUAL_PATH;
 use crate::cluster::nodes_of::ProgramsAsNodes;
-use crate::cluster::scene::ProgramScene;
+use crate::cluster::scene::{PreparedRun, ProgramScene, RunVariant};
 use crate::cluster::test_templates::OPENING;
 use crate::cluster::{Cluster, ProgramSpec};
-use crate::kernel::judging::{JUDGE_PATHS, JudgeInput};
-use crate::kernel::settings::switches::{PREEMPT, REACH, REACHES_WAKES};
+use crate::kernel::judging::JUDGE_PATHS;
+use crate::kernel::settings::switches::{PREEMPT, REACH, REACHES_WAKES, SwitchPlan};
 use crate::kernel::{
-    ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, ClusterState, FileSettings, NodeSetup, ProgramRole,
-    SupervisionRules, WORKING_DIRECTORY,
+    ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, ClusterProgress, ClusterSettings, FileSettings, NodeSetup,
+    ProgramRole, SupervisionRules, WORKING_DIRECTORY,
 };
 use crate::platform::{FileContents, Launch, ProgramMain};
 use seedfast_harness::sampler::generic::FaultFamily;
@@ -248,7 +248,7 @@ impl Cluster {
             node,
             role: program.role,
             lifecycle: program.node_lifecycle(self, node, instance, &launch_of),
-            driver: None,
+            is_driven: false,
             disk: self.disks.setup(program, plan),
             audit: audit
                 .map(|main| launch_of(main, program.audit_arguments.as_ref().unwrap_or(&program.arguments))),
@@ -266,16 +266,17 @@ impl Cluster {
         })
     }
 
-    /// Returns the scene of a plan, and the state that its kernels share.
-    pub(crate) fn scene_and_state(
+    /// Returns the scene of a plan, with the parts that are examined after the run.
+    pub(crate) fn prepared_run(
         &self,
         plan: &Plan,
         seed: u64,
-    ) -> Result<(Box<dyn Scene>, Rc<ClusterState>), String> {
+        variant: RunVariant<'_>,
+    ) -> Result<PreparedRun, String> {
         let Some(outer) = &self.outer else {
-            let programs = self.program_scene(plan, seed)?;
-            let state = programs.state.clone();
-            return Ok((Box::new(programs), state));
+            let programs = self.program_scene(plan, seed, variant)?;
+            let (progress, kernels) = (programs.progress.clone(), programs.kernels.clone());
+            return Ok((Box::new(programs), progress, kernels));
         };
         if self.times.boots_once {
             return Err("`boot_once` cannot be combined with `as_nodes_of`: remove one of them".into());
@@ -284,12 +285,17 @@ impl Cluster {
         let (own, other) = plan.workload.clone().into_iter().partition(|(name, _)| ranges.contains_key(name));
         let with = |workload| Plan { workload, schedule: plan.schedule.clone() };
         let (programs, scene) =
-            (self.program_scene(&with(own), seed)?, outer.scenario.scene(&with(other), seed)?);
-        let state = programs.state.clone();
-        Ok((Box::new(ProgramsAsNodes::new(programs, scene, outer.device)), state))
+            (self.program_scene(&with(own), seed, variant)?, outer.scenario.scene(&with(other), seed)?);
+        let (progress, kernels) = (programs.progress.clone(), programs.kernels.clone());
+        Ok((Box::new(ProgramsAsNodes::new(programs, scene, outer.device)), progress, kernels))
     }
 
-    pub(crate) fn program_scene(&self, plan: &Plan, seed: u64) -> Result<ProgramScene, String> {
+    pub(crate) fn program_scene(
+        &self,
+        plan: &Plan,
+        seed: u64,
+        variant: RunVariant<'_>,
+    ) -> Result<ProgramScene, String> {
         self.check(plan)?;
         let nodes = self
             .nodes()
@@ -298,9 +304,10 @@ impl Cluster {
         let mut nodes = nodes.collect::<Result<Vec<_>, _>>()?;
         let adapters = self.adapters(plan, seed);
         for adapter in &adapters {
-            nodes[adapter.node].driver = Some(adapter.clone());
+            nodes[adapter.node].is_driven = true;
         }
-        let state = ClusterState {
+        let (readiness_rules, readiness) = self.readiness(&nodes);
+        let settings = ClusterSettings {
             names: self.node_names(),
             further_names: self.nodes().map(|(program, instance)| program.host_names_of(instance)).collect(),
             files: FileSettings {
@@ -313,30 +320,35 @@ impl Cluster {
                     .durable_boot
                     .unwrap_or(plan.workload.get(UNSYNCED_BOOT) == Some(&0)),
                 file_system: self.crashes.file_system,
-                crash_rules: self.crash_rules(self.crashes.file_system).into(),
+                crash_rules: self.crash_rules(variant.crash_model.unwrap_or(self.crashes.file_system)),
                 crash_points: crate::kernel::settings::crashes::CrashPointPlan::of(plan)?,
             },
             supervision: SupervisionRules {
-                readiness: self.readiness(&nodes),
-                operations: self.operations(plan, &nodes),
-                judge_input: JudgeInput::after(if self.has_clients() { 0 } else { self.recovery_time() }),
+                readiness: readiness_rules,
+                patience: self.patience(),
+                needs_test_driver: self.has_test_driver(plan),
+                judge_delay: if self.has_clients() { 0 } else { self.recovery_time() },
                 warm_up: nanos(self.times.warm_up),
                 restart_delay: plan.workload[RESTART] * MILLI,
                 // No longer than a drawn delay, and short enough for a crash loop to show before the run ends.
                 longest_backoff: (1_000 * MILLI).min(self.recovery_time() / 8),
-                overtime: Default::default(),
+                overtime: variant.overtime,
                 allows_panics: self.allows_panics,
                 checks_wakeups: std::env::var_os("SEEDFAST_CHECK_WAKEUPS").is_some(),
                 allows_crash_loops: self.outer.is_some(),
-                strikes: Default::default(),
                 growth: self.growth,
             },
             calendar: self.calendar(&plan.schedule)?,
             network: self.network_settings(plan.workload[SPLIT]),
-            switches: self.switch_plan(plan)?,
-            ..ClusterState::default()
+            switches: SwitchPlan {
+                loops: variant.loops.to_vec(),
+                is_recorded: variant.records_switches,
+                ..self.switch_plan(plan)?
+            },
         };
-        ProgramScene::new(self, state, nodes, adapters, &plan.schedule)
+        let operations = self.operations(plan, &nodes);
+        let progress = ClusterProgress { readiness, operations, ..ClusterProgress::default() };
+        ProgramScene::new(self, settings, progress, nodes, adapters, &plan.schedule)
     }
 }
 
@@ -422,6 +434,6 @@ impl Scenario for Cluster {
     }
 
     fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
-        Ok(self.scene_and_state(plan, seed)?.0)
+        Ok(self.prepared_run(plan, seed, RunVariant::default())?.0)
     }
 }

@@ -5,7 +5,9 @@ use crate::cluster::test_templates::OPENING;
 use crate::cluster::workloads::NO_REPLY;
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::operator::composer::NO_SETUP;
-use crate::kernel::{NOTICE, NodeSetup, ProgramRole, ReadySign, RunReadiness};
+use crate::kernel::progress::RunReadiness;
+use crate::kernel::settings::ReadinessRules;
+use crate::kernel::{NOTICE, NodeSetup, ProgramRole, ReadySign};
 use crate::{HealthCheck, StartCondition};
 use seedfast_boundary::{NodeId, ObservationKind, PeerSet};
 use seedfast_sim::explanation::{Explanation, ExplanationRequest};
@@ -105,12 +107,7 @@ impl Cluster {
         let (least, families, preempts) = (self.times.warm_up, self.families.clone(), self.preempts);
         let boots_once = std::mem::take(&mut self.times.boots_once);
         self.times.ends_when_ready = true;
-        let waits = self.programs.iter().filter_map(|program| match &program.ready {
-            Some(ReadySign::Command(check)) => {
-                Some(check.interval.saturating_mul(3).saturating_add(check.start_period))
-            }
-            _ => None,
-        });
+        let waits = self.programs.iter().flat_map(|program| &program.ready).map(ReadySign::boot_delay);
         let longest = waits.fold(LONGEST_BOOT, Duration::saturating_add);
         self = self.faults([]).warm_up(least.max(longest));
         let needed = self.measure_boots(trace)?;
@@ -229,7 +226,7 @@ impl Cluster {
         Ok(())
     }
 
-    pub(crate) fn readiness(&self, nodes: &[NodeSetup]) -> RunReadiness {
+    pub(crate) fn readiness(&self, nodes: &[NodeSetup]) -> (ReadinessRules, RunReadiness) {
         let servers = |is_wanted: &dyn Fn(&ProgramSpec, u8) -> bool| -> PeerSet {
             let present = self.nodes().zip(nodes).filter(|(_, setup)| setup.launch.is_some());
             let wanted = present.filter(|((server, _), setup)| is_wanted(server, setup.node));
@@ -251,21 +248,16 @@ impl Cluster {
                     })
             });
             // Adapters start one after the other, so that their setups do not race.
-            let later = nodes[setup.node.into()..]
-                .iter()
-                .filter(|other| setup.driver.is_some() && other.driver.is_some());
+            let later = nodes[setup.node.into()..].iter().filter(|other| setup.is_driven && other.is_driven);
             later.fold(awaited, |awaited, other| awaited.without(NodeId(other.node)))
         };
-        RunReadiness {
+        let rules = ReadinessRules {
             signs: self.nodes().map(|(program, _)| program.ready.clone()).collect(),
             awaited: self.nodes().zip(nodes).map(awaited_by).collect(),
             awaited_starts: self.nodes().map(starts_awaited_by).collect(),
-            started: Default::default(),
-            restarting: Default::default(),
-            availability: Default::default(),
-            pending: servers(&|server, _| server.ready.is_some() && !server.lifecycle.policy.is_standby)
-                .into(),
             ends_the_run: self.times.ends_when_ready,
-        }
+        };
+        let pending = servers(&|server, _| server.ready.is_some() && !server.lifecycle.policy.is_standby);
+        (rules, RunReadiness::awaiting(pending))
     }
 }

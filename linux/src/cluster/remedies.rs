@@ -1,7 +1,7 @@
 //! What may help against a failure. Each remedy is derived from what the kernels saw in a diagnostic replay.
 
 use crate::kernel::diagnosis::{EndlessWait, NotedSymptom, StartEnd, StartRecord, Symptom, error_text};
-use crate::kernel::{ClusterState, Kernel, PowerDamage, ProgramRole, call_name};
+use crate::kernel::{ClusterSettings, Kernel, PowerDamage, ProgramRole, call_name};
 use libc::{SYS_getsockopt, SYS_ioctl, SYS_prctl, SYS_setsockopt};
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_sim::sorting::SharedSort;
@@ -191,7 +191,7 @@ impl FailedRun<'_> {
         self.kernels[usize::from(node)]
     }
 
-    fn cluster(&self) -> &ClusterState {
+    fn cluster(&self) -> &ClusterSettings {
         self.kernels[0].cluster()
     }
 
@@ -304,7 +304,7 @@ impl FailedRun<'_> {
                 Some(Remedy::Syslog)
             }
             Symptom::LoopbackPort(port) if is_failing => {
-                let owners = self.cluster().ports.borrow().owners(*port);
+                let owners = self.kernels[0].progress().ports.borrow().owners(*port);
                 let is_shared = owners.len() == 1 && !self.cluster().network.has_strict_loopback;
                 let server = owners.iter().next().filter(|_| !is_shared && !owners.contains(NodeId(node)))?;
                 Some(Remedy::Localhost { port: *port, server: server.0 })
@@ -330,7 +330,7 @@ impl FailedRun<'_> {
                     && on_port.iter().all(|address| address.ip().is_loopback());
                 return is_hidden.then_some(Remedy::BoundToLoopback { port, server });
             }
-            let was_bound = self.cluster().ports.borrow().owners(port).contains(NodeId(server));
+            let was_bound = self.kernels[0].progress().ports.borrow().owners(port).contains(NodeId(server));
             let mut ports = Vec::from_iter(listeners.iter().map(|address| address.port()));
             ports.dedup();
             (!was_bound && !ports.is_empty()).then_some(Remedy::OtherPorts { port, server, ports })

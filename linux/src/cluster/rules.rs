@@ -7,7 +7,7 @@ use crate::cluster::operators::LastStrikes;
 use crate::cluster::plan::nanos;
 use crate::cluster::test_templates::RequestedQuiet;
 use crate::kernel::strikes::{CHANGED_FILE, names_file};
-use crate::kernel::{ClusterState, NOTICE, NodeSetup, ProgramEvent, ProgramRole};
+use crate::kernel::{ClusterProgress, NOTICE, NodeSetup, ProgramEvent, ProgramRole};
 use crate::platform::leave_nodes;
 use seedfast_boundary::{Instant, NodeId, PeerSet};
 use seedfast_harness::judges::LogLine;
@@ -84,9 +84,9 @@ impl RunSteering {
     }
 
     /// Shows the kernels what strikes wait for.
-    pub(crate) fn publish(&self, state: &ClusterState) {
-        state.supervision.strikes.awaits_line.set(self.tracker.awaits_line());
-        state.supervision.strikes.awaited_files.replace(self.tracker.awaited_files());
+    pub(crate) fn publish(&self, progress: &ClusterProgress) {
+        progress.strikes.awaits_line.set(self.tracker.awaits_line());
+        progress.strikes.awaited_files.replace(self.tracker.awaited_files());
     }
 
     pub(crate) fn aim(
@@ -94,24 +94,24 @@ impl RunSteering {
         at: Instant,
         number: u32,
         strike: &PlannedStrike,
-        state: &ClusterState,
+        progress: &ClusterProgress,
     ) -> Option<NodeId> {
         if strike.is_last {
-            self.last.hold(number, strike, state);
+            self.last.hold(number, strike, progress);
             return None;
         }
         let node = self.tracker.aim(at, number, strike);
-        self.publish(state);
+        self.publish(progress);
         node
     }
 
     /// Releases a strike that has waited for the end of the clients.
-    pub(crate) fn due_last_strike(&mut self, state: &ClusterState) -> Option<(u32, NodeId)> {
-        let (number, strike) = self.last.next_due(state)?;
+    pub(crate) fn due_last_strike(&mut self, progress: &ClusterProgress) -> Option<(u32, NodeId)> {
+        let (number, strike) = self.last.next_due(progress)?;
         Some((number, self.tracker.holder(&strike).unwrap_or(NodeId(strike.node))))
     }
 
-    pub(crate) fn admits(&self, strike: &PlannedStrike, state: &ClusterState) -> bool {
+    pub(crate) fn admits(&self, strike: &PlannedStrike, progress: &ClusterProgress) -> bool {
         let node = NodeId(strike.node);
         match &strike.effect {
             StrikeEffect::File { fault, .. } if !matches!(fault, FileFault::FailedSync(_)) => {
@@ -122,14 +122,14 @@ impl RunSteering {
                 if self.clients.contains(node)
                     && matches!(faults[..], [Fault::Crash { .. } | Fault::Pause { .. }]) =>
             {
-                state.unfinished.borrow().iter().any(|(unfinished, _)| *unfinished == node.0)
+                progress.unfinished.borrow().iter().any(|(unfinished, _)| *unfinished == node.0)
             }
             _ => true,
         }
     }
 
-    pub(crate) fn evidence(&self, state: &ClusterState, evidence: &mut Evidence) {
-        let board = &state.supervision.strikes;
+    pub(crate) fn evidence(&self, progress: &ClusterProgress, evidence: &mut Evidence) {
+        let board = &progress.strikes;
         self.tracker.evidence(evidence, &|node, fault| match fault {
             Fault::Control { .. } => board.crashed_in_calls.get().contains(node),
             Fault::FailSync { .. } | Fault::FailWrite { .. } => board.failed_disks.get().contains(node),
@@ -138,10 +138,10 @@ impl RunSteering {
     }
 
     /// Follows a line, and returns whether it is meant for the judges too.
-    pub(crate) fn line(&mut self, seen: Seen<'_>, state: &ClusterState) -> bool {
+    pub(crate) fn line(&mut self, seen: Seen<'_>, names: &[String], progress: &ClusterProgress) -> bool {
         let Seen { at, node, incarnation, bytes, .. } = seen;
         if let Some(notice) = bytes.strip_prefix(NOTICE.as_bytes()) {
-            state.supervision.strikes.uncounted.take().iter().for_each(|rule| self.tracker.count(rule));
+            progress.strikes.uncounted.take().iter().for_each(|rule| self.tracker.count(rule));
             if ProgramEvent::of_notice(notice).is_some() {
                 self.tracker.ended(node);
             }
@@ -154,7 +154,7 @@ impl RunSteering {
         if self.tracker.reads_lines() {
             // A selector may be a closure of the test.
             leave_nodes();
-            let name = state.names[usize::from(node.0)].clone();
+            let name = names[usize::from(node.0)].clone();
             self.tracker.line(&LogLine {
                 at,
                 node,

@@ -1,13 +1,18 @@
 //! One run of a cluster: a kernel as the process of each node, and the judges of what the programs log.
 
+use crate::FileSystem;
 use crate::cluster::evidence::ClusterWatch;
 use crate::cluster::healing::RunHealing;
 use crate::cluster::line_judges::LineJudges;
 use crate::cluster::rules::RunSteering;
 use crate::cluster::workloads::AdapterDriver;
 use crate::cluster::{Cluster, RunObserver, operators};
-use crate::kernel::operator::composer::TestKind;
-use crate::kernel::{self, ANTITHESIS, ClusterState, Kernel, NodeSetup, ProgramRole, VIOLATION};
+use crate::kernel::progress::TestKind;
+use crate::kernel::settings::switches::CountingLoop;
+use crate::kernel::{
+    self, ANTITHESIS, ClusterProgress, ClusterSettings, Kernel, NodeSetup, ProgramDriver, ProgramRole,
+    VIOLATION,
+};
 use crate::platform::{in_kernel, job_status, leave_nodes};
 use seedfast_boundary::{
     DeviceId, Geometry, Incarnation, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Process,
@@ -45,9 +50,24 @@ impl Process for KernelIncarnation {
     }
 }
 
+/// What a request changes about the settings that its plan gives.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct RunVariant<'a> {
+    /// The time that late clients gain.
+    pub(crate) overtime: Nanos,
+    /// The loops in which threads are held.
+    pub(crate) loops: &'a [CountingLoop],
+    pub(crate) records_switches: bool,
+    /// The file system whose behaviour in a power loss replaces that of the cluster's.
+    pub(crate) crash_model: Option<FileSystem>,
+}
+
+pub(crate) type PreparedRun = (Box<dyn Scene>, Rc<ClusterProgress>, Vec<Rc<RefCell<Kernel>>>);
+
 pub(crate) struct ProgramScene {
     pub(crate) kernels: Vec<Rc<RefCell<Kernel>>>,
-    pub(crate) state: Rc<ClusterState>,
+    pub(crate) settings: Rc<ClusterSettings>,
+    pub(crate) progress: Rc<ClusterProgress>,
     lines: LineJudges,
     observers: Vec<RunObserver>,
     has_clients: bool,
@@ -62,7 +82,8 @@ pub(crate) struct ProgramScene {
 impl ProgramScene {
     pub(crate) fn new(
         cluster: &Cluster,
-        state: ClusterState,
+        settings: ClusterSettings,
+        progress: ClusterProgress,
         nodes: Vec<NodeSetup>,
         adapters: Vec<Rc<AdapterDriver>>,
         schedule: &Schedule,
@@ -71,21 +92,26 @@ impl ProgramScene {
         let clients = nodes
             .iter()
             .filter(|node| (!node.role.is_in_boot() && node.launch.is_some()) || node.audit.is_some());
-        state.unfinished.replace(clients.map(|node| (node.node, node.role)).collect());
+        progress.unfinished.replace(clients.map(|node| (node.node, node.role)).collect());
         // The first is blamed if the run ends early, and judges only wait for the others.
-        state.unfinished.borrow_mut().shared_sort_by_key(|(_, role)| *role == ProgramRole::Judge);
-        let state = Rc::new(state);
-        let has_clients = !state.unfinished.borrow().is_empty();
+        progress.unfinished.borrow_mut().shared_sort_by_key(|(_, role)| *role == ProgramRole::Judge);
+        let settings = Rc::new(settings);
+        let progress = Rc::new(progress);
+        let has_clients = !progress.unfinished.borrow().is_empty();
         let is_complete = nodes.iter().all(|node| node.role != ProgramRole::Server || node.launch.is_some());
-        let kernels: Vec<_> =
-            nodes.into_iter().map(|node| Rc::new(RefCell::new(Kernel::new(node, state.clone())))).collect();
-        state.kernels.replace(kernels.iter().map(Rc::downgrade).collect());
+        let kernel = |setup: NodeSetup| {
+            let adapter = adapters.iter().find(|adapter| adapter.node == usize::from(setup.node));
+            let driver = adapter.map(|adapter| adapter.clone() as Rc<dyn ProgramDriver>);
+            Rc::new(RefCell::new(Kernel::new(setup, settings.clone(), progress.clone(), driver)))
+        };
+        let kernels = nodes.into_iter().map(kernel).collect();
         Ok(ProgramScene {
             has_clients,
             is_complete,
             kernels,
-            lines: LineJudges::new(cluster, &state.names),
-            state,
+            lines: LineJudges::new(cluster, &settings.names),
+            settings,
+            progress,
             observers: cluster.observers.iter().map(|create| create()).collect(),
             healing: RunHealing::new(cluster, schedule),
             steering,
@@ -96,14 +122,16 @@ impl ProgramScene {
 
     /// Continues a boot with the settings and the clients of a scene that has not begun.
     pub(crate) fn adopt(&mut self, of_seed: ProgramScene) {
-        of_seed.state.take_progress(&self.state);
+        // The switches of a plan count the starts of a program from the end of the boot.
+        self.progress.switches.take();
         self.adapters.iter().zip(&of_seed.adapters).for_each(|(adapter, of_seed)| adapter.adopt(of_seed));
         for (kernel, unbooted) in self.kernels.iter().zip(&of_seed.kernels) {
             kernel.borrow_mut().adopt(&unbooted.borrow());
         }
         self.steering.tracker.adopt(of_seed.steering.tracker);
         self.watch.adopt(of_seed.watch);
-        (self.state, self.healing) = (of_seed.state, of_seed.healing);
+        self.settings = of_seed.settings;
+        self.healing = of_seed.healing;
     }
 
     pub(crate) fn kernel(&self, node: NodeId) -> &Rc<RefCell<Kernel>> {
@@ -129,7 +157,7 @@ impl ProgramScene {
         for (node, kernel) in self.kernels.iter().enumerate() {
             match in_kernel(node as u8, || kernel.borrow_mut().deadlock()) {
                 Ok(found) => deadlock = deadlock.or(found),
-                Err(locks) => self.state.findings.suspect_locks.borrow_mut().push((node, locks)),
+                Err(locks) => self.progress.findings.suspect_locks.borrow_mut().push((node, locks)),
             }
         }
         deadlock.map_or(Ok(()), |what| Err(Violation { invariant: "deadlock".into(), what }))
@@ -137,11 +165,11 @@ impl ProgramScene {
 
     /// Names a server that has never been ready, although it did not wait for another, or an adapter that is stuck.
     fn judge_readiness(&self) -> Result<(), Violation> {
-        self.adapters.iter().try_for_each(|adapter| adapter.judge_overdue(&self.state.names))?;
-        let readiness = &self.state.supervision.readiness;
-        for (name, node) in self.state.names.iter().zip(0..) {
-            if let Some(sign) = readiness.missing_sign(node).filter(|_| !readiness.holds_back(node)) {
-                let failure = self.kernel(NodeId(node)).borrow().health_failure();
+        self.adapters.iter().try_for_each(|adapter| adapter.judge_overdue(&self.settings.names))?;
+        for (name, kernel) in self.settings.names.iter().zip(&self.kernels) {
+            let kernel = kernel.borrow();
+            if let Some(sign) = kernel.missing_sign().filter(|_| !kernel.is_held_back()) {
+                let failure = kernel.health_failure();
                 let cause = failure.map(|failure| format!(", which {failure}")).unwrap_or_default();
                 return Err(Violation {
                     invariant: "ready".into(),
@@ -194,12 +222,12 @@ impl Scene for ProgramScene {
 
     fn aim(&mut self, at: Instant, number: u32, strike: &PlannedStrike) -> Option<NodeId> {
         self.healing.next_quiet = self.steering.tracker.quiet_time(at, strike).filter(|_| self.is_complete);
-        self.steering.aim(at, number, strike, &self.state)
+        self.steering.aim(at, number, strike, &self.progress)
     }
 
     fn due_strike(&mut self) -> Option<(u32, NodeId)> {
-        let due = self.steering.tracker.due_strike().inspect(|_| self.steering.publish(&self.state));
-        due.or_else(|| self.steering.due_last_strike(&self.state))
+        let due = self.steering.tracker.due_strike().inspect(|_| self.steering.publish(&self.progress));
+        due.or_else(|| self.steering.due_last_strike(&self.progress))
     }
 
     fn take_quiet_request(&mut self) -> bool {
@@ -211,8 +239,8 @@ impl Scene for ProgramScene {
     }
 
     fn begin_fault(&mut self, at: Instant) -> bool {
-        let is_quiet = at.as_nanos() < self.steering.quiet.until && !self.state.recovery.is_healed.get();
-        self.state.supervision.strikes.is_quiet.set(is_quiet);
+        let is_quiet = at.as_nanos() < self.steering.quiet.until && !self.progress.recovery.is_healed.get();
+        self.progress.strikes.is_quiet.set(is_quiet);
         if !is_quiet {
             self.healing.has_faults = true;
             self.watch.fault_begins(at.as_nanos(), &self.kernels);
@@ -221,7 +249,7 @@ impl Scene for ProgramScene {
     }
 
     fn admits(&self, strike: &PlannedStrike) -> bool {
-        self.steering.admits(strike, &self.state)
+        self.steering.admits(strike, &self.progress)
     }
 
     fn struck(&mut self, _at: Instant, strike: &PlannedStrike) {
@@ -240,10 +268,10 @@ impl Scene for ProgramScene {
 
     fn healed(&mut self, at: Instant) {
         self.steering.tracker.cancel();
-        self.steering.publish(&self.state);
-        self.state.recovery.is_healed.set(true);
+        self.steering.publish(&self.progress);
+        self.progress.recovery.is_healed.set(true);
         let settled = self.healing.heal(at);
-        self.state.recovery.has_settled.set(settled == at);
+        self.progress.recovery.has_settled.set(settled == at);
         self.kernels.iter().for_each(|kernel| kernel.borrow_mut().end_timed_stop());
         if self.is_complete
             && let Some(judge) = self.lines.loaded_rules()
@@ -266,36 +294,37 @@ impl Scene for ProgramScene {
     }
 
     fn clocks_settled(&mut self, at: Instant) {
-        self.state.recovery.has_settled.set(self.healing.has_settled(at));
+        self.progress.recovery.has_settled.set(self.healing.has_settled(at));
     }
 
     fn later_end(&mut self, at: Instant) -> Option<Instant> {
-        if at >= self.healing.end() && self.had_time() && !self.state.unfinished.borrow().is_empty() {
-            self.healing.grant_overtime(&self.state);
+        if at >= self.healing.end() && self.had_time() && !self.progress.unfinished.borrow().is_empty() {
+            self.progress.findings.has_late_clients.set(true);
+            self.healing.grant_overtime(self.settings.supervision.overtime);
         }
         Some(self.healing.end())
     }
 
     fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
-        self.state.recovery.is_nearly_over.set(self.healing.is_nearly_over(seen.at));
+        self.progress.recovery.is_nearly_over.set(self.healing.is_nearly_over(seen.at));
         for observer in &mut self.observers {
             leave_nodes();
             observer(seen)?;
         }
         if seen.kind == ObservationKind::LOG {
-            if !self.steering.line(seen, &self.state) {
+            if !self.steering.line(seen, &self.settings.names, &self.progress) {
                 return Ok(());
             }
             let node = usize::from(seen.node.0);
-            self.watch.line(seen, &self.state.names[node], &self.kernels[node])?;
+            self.watch.line(seen, &self.settings.names[node], &self.kernels[node])?;
         }
         match seen.kind {
             ANTITHESIS if self.steering.quiet.take_request(seen) => Ok(()),
-            ANTITHESIS | ObservationKind::LOG => self.lines.line(seen, &self.state),
+            ANTITHESIS | ObservationKind::LOG => self.lines.line(seen, &self.settings.names, &self.progress),
             VIOLATION
                 if let Some((invariant, what)) = String::from_utf8_lossy(seen.bytes).split_once('\n') =>
             {
-                let name = &self.state.names[usize::from(seen.node.0)];
+                let name = &self.settings.names[usize::from(seen.node.0)];
                 let output =
                     if invariant == "crash" { self.watch.output_of_test(seen.node.0) } else { String::new() };
                 Err(Violation { invariant: invariant.into(), what: format!("{name}: {what}{output}") })
@@ -305,21 +334,21 @@ impl Scene for ProgramScene {
     }
 
     fn progress(&self) -> Progress {
-        let tests = self.state.supervision.operations.tests.borrow();
+        let tests = self.progress.operations.tests.borrow();
         if !tests.is_idle() {
             return Progress::Continue;
         }
         let may_end =
-            if tests.hosts.is_empty() { self.has_clients } else { self.state.recovery.is_healed.get() };
-        if self.state.supervision.readiness.ends_the_run
-            && self.state.supervision.readiness.pending.get().is_empty()
+            if tests.hosts.is_empty() { self.has_clients } else { self.progress.recovery.is_healed.get() };
+        if self.settings.supervision.readiness.ends_the_run
+            && self.progress.readiness.pending.get().is_empty()
         {
             return Progress::Done;
         }
         if may_end
-            && self.state.unfinished.borrow().is_empty()
+            && self.progress.unfinished.borrow().is_empty()
             && !self.awaits_lines()
-            && !self.state.recovery.has_suspect_server.get()
+            && !self.progress.recovery.has_suspect_server.get()
         {
             Progress::Done
         } else {
@@ -329,25 +358,29 @@ impl Scene for ProgramScene {
 
     fn finish(&mut self, _at: Instant) -> Result<(), Violation> {
         leave_nodes();
-        if self.state.supervision.readiness.ends_the_run {
-            return self.judge_readiness().and(operators::judge_test(&self.state, TestKind::First));
+        if self.settings.supervision.readiness.ends_the_run {
+            return self.judge_readiness().and(operators::judge_test(
+                &self.settings.names,
+                &self.progress,
+                TestKind::First,
+            ));
         }
         let locks = self.judge_locks();
         self.watch.find_unflushed(&self.kernels);
         self.lines.history.judge()?;
-        self.adapters.iter().try_for_each(|adapter| adapter.judge_durability(&self.state.names))?;
+        self.adapters.iter().try_for_each(|adapter| adapter.judge_durability(&self.settings.names))?;
         let had_time = self.had_time();
         if had_time {
-            operators::judge_test(&self.state, TestKind::Eventually)?;
+            operators::judge_test(&self.settings.names, &self.progress, TestKind::Eventually)?;
         }
         // Shrinking may have cut the run short. The final state was not examined then, and nothing is overdue.
-        if let Some((node, _)) = self.state.unfinished.borrow().first() {
+        if let Some((node, _)) = self.progress.unfinished.borrow().first() {
             if !had_time {
                 return locks;
             }
             self.judge_readiness()?;
             let (name, waited) = (
-                &self.state.names[usize::from(*node)],
+                &self.settings.names[usize::from(*node)],
                 std::time::Duration::from_nanos(self.healing.patience()),
             );
             let output = self.watch.restart_of(*node) + &self.watch.output_of_test(*node);
@@ -358,20 +391,20 @@ impl Scene for ProgramScene {
     }
 
     fn effects(&self) -> BTreeMap<&'static str, u64> {
-        let board = &self.state.supervision.strikes;
+        let board = &self.progress.strikes;
         let counts = [("crash", board.kills.get()), ("power-loss", board.power_losses.get())];
         counts.into_iter().filter(|(_, count)| *count > 0).collect()
     }
 
     fn evidence(&self, _at: Instant, evidence: &mut Evidence) {
-        self.lines.evidence(&self.state, evidence);
+        self.lines.evidence(&self.progress, evidence);
         self.adapters.iter().for_each(|adapter| adapter.evidence(evidence));
-        operators::evidence(&self.state, evidence);
+        operators::evidence(&self.progress, evidence);
         self.watch.complete(
             &self.kernels,
-            &self.state.names,
+            &self.settings.names,
             &self.lines.history,
-            &|evidence| self.steering.evidence(&self.state, evidence),
+            &|evidence| self.steering.evidence(&self.progress, evidence),
             evidence,
         );
     }

@@ -3,7 +3,8 @@
 use crate::cluster::operators::action_at;
 use crate::cluster::plan::nanos;
 use crate::cluster::{Cluster, ProgramSpec};
-use crate::kernel::operator::composer::{STOP_REQUEST, TEMPLATES, TestComposer, TestKind};
+use crate::kernel::operator::composer::{STOP_REQUEST, TEMPLATES};
+use crate::kernel::progress::{TestComposer, TestKind};
 use crate::kernel::{ANTITHESIS_PATH, NodeSetup, ProgramRole, ReadySign};
 use crate::platform::{FileContents, ProgramMain};
 use seedfast_boundary::NodeId;
@@ -210,12 +211,17 @@ impl Cluster {
             servers.map(|setup| NodeId(setup.node)).collect(),
             self.operators.awaits_setup,
         );
-        if let Some((template, first)) = tests.opening(plan) {
+        if let Some((_, first)) = tests.opening(plan) {
             first.iter().for_each(|first| composer.request(first.node, first.kind, &first.name));
-            if tests.templates[template].iter().any(|command| command.kind.is_driver()) {
-                composer.require_driver();
-            }
         }
         composer
+    }
+
+    /// Whether the template that a plan has chosen has a driver.
+    pub(super) fn has_test_driver(&self, plan: &Plan) -> bool {
+        let tests = self.tests();
+        tests.opening(plan).is_some_and(|(template, _)| {
+            tests.templates[template].iter().any(|command| command.kind.is_driver())
+        })
     }
 }

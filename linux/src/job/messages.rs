@@ -17,68 +17,68 @@ use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct JobRequest {
-    pub(super) seed: u64,
-    pub(super) plan: Plan,
-    pub(super) branch: Option<Branch>,
-    pub(super) until: Option<u64>,
-    pub(super) wants_history: bool,
-    pub(super) wants_trace: bool,
-    pub(super) wants_reads: bool,
+pub(crate) struct JobRequest {
+    pub(crate) seed: u64,
+    pub(crate) plan: Plan,
+    pub(crate) branch: Option<Branch>,
+    pub(crate) until: Option<u64>,
+    pub(crate) wants_history: bool,
+    pub(crate) wants_trace: bool,
+    pub(crate) wants_reads: bool,
     /// Whether the crash model of ext4 replaces that of the cluster.
-    pub(super) is_on_ext4: bool,
-    pub(super) wants_switches: bool,
+    pub(crate) is_on_ext4: bool,
+    pub(crate) wants_switches: bool,
     /// The loops in which threads are held. `None` in the first attempt, whose trace ends before any such loop.
-    pub(super) loops: Option<Vec<CountingLoop>>,
-    /// The [overtime](super::overtime) of clients that are late. With `None`, the trace of such a run lacks its end.
-    pub(super) overtime: Option<u64>,
-    pub(super) diagnosis: Option<DiagnosisRequest>,
+    pub(crate) loops: Option<Vec<CountingLoop>>,
+    /// The overtime of clients that are late. With `None`, the trace of such a run lacks its end.
+    pub(crate) overtime: Option<u64>,
+    pub(crate) diagnosis: Option<DiagnosisRequest>,
 }
 
 /// What makes a run a diagnostic replay.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct DiagnosisRequest {
-    pub(super) environment: Vec<(String, String)>,
-    pub(super) stop: Option<StopPoint>,
-    pub(super) core_files: Option<CoreFiles>,
+pub(crate) struct DiagnosisRequest {
+    pub(crate) environment: Vec<(String, String)>,
+    pub(crate) stop: Option<StopPoint>,
+    pub(crate) core_files: Option<CoreFiles>,
 }
 
 /// The results of a run.
 #[derive(Serialize, Deserialize)]
-pub(super) struct JobResponse {
-    pub(super) failures: Vec<FailureRecord>,
+pub(crate) struct JobResponse {
+    pub(crate) failures: Vec<FailureRecord>,
     /// The time and the event at which they were detected.
-    pub(super) detected: Option<(u64, u64)>,
-    pub(super) trace_hash: u128,
+    pub(crate) detected: Option<(u64, u64)>,
+    pub(crate) trace_hash: u128,
     /// The bytes of the trace, its events, the delivered messages and the simulated nanoseconds.
-    pub(super) counts: [u64; 4],
-    pub(super) effects: BTreeMap<String, u64>,
-    pub(super) probes: BTreeMap<String, u64>,
-    pub(super) evidence: Evidence,
-    pub(super) declared: BTreeSet<String>,
-    pub(super) executed: BTreeSet<PathBuf>,
-    pub(super) reads: Option<MachineReads>,
+    pub(crate) counts: [u64; 4],
+    pub(crate) effects: BTreeMap<String, u64>,
+    pub(crate) probes: BTreeMap<String, u64>,
+    pub(crate) evidence: Evidence,
+    pub(crate) declared: BTreeSet<String>,
+    pub(crate) executed: BTreeSet<PathBuf>,
+    pub(crate) reads: Option<MachineReads>,
     /// The calls that the last turns of all nodes had left, which distinguishes two places within a turn.
-    pub(super) calls_left: i64,
-    pub(super) history: String,
-    pub(super) switches: Vec<Timed>,
-    pub(super) explanation: Option<Explanation>,
-    pub(super) losses_beyond_ext4: Vec<String>,
-    pub(super) is_cut: bool,
-    pub(super) is_judged_at_end: bool,
-    pub(super) is_tainted: bool,
-    pub(super) has_late_clients: bool,
+    pub(crate) calls_left: i64,
+    pub(crate) history: String,
+    pub(crate) switches: Vec<Timed>,
+    pub(crate) explanation: Option<Explanation>,
+    pub(crate) losses_beyond_ext4: Vec<String>,
+    pub(crate) is_cut: bool,
+    pub(crate) is_judged_at_end: bool,
+    pub(crate) is_tainted: bool,
+    pub(crate) has_late_clients: bool,
     /// Whether the verdict needs a second run from the beginning, which a job that has booted cannot make.
-    pub(super) needs_hindsight: bool,
+    pub(crate) needs_hindsight: bool,
     /// The loop that has ended the run, and whether a thread was still in one of those of the request.
-    pub(super) counting_loop: Option<CountingLoop>,
-    pub(super) is_in_counting_loop: bool,
-    pub(super) coverage: CoverageCounts,
+    pub(crate) counting_loop: Option<CountingLoop>,
+    pub(crate) is_in_counting_loop: bool,
+    pub(crate) coverage: CoverageCounts,
 }
 
 /// A message of a job. A piece of the trace follows it, which ends with an event.
 #[derive(Serialize, Deserialize)]
-pub(super) enum JobMessage {
+pub(crate) enum JobMessage {
     /// The piece begins at this offset. A second run of the plan sends the same pieces again, except for the last.
     Progress(u64),
     /// The boot has ended, and the job awaits its first request.
@@ -90,13 +90,13 @@ pub(super) enum JobMessage {
 ///
 /// Each direction has a socket of its own. On a shared one, Linux wakes the side that awaits an answer as soon as its
 /// own message is read, which doubles the context switches of a run.
-pub(super) struct JobStream {
-    pub(super) input: UnixStream,
-    pub(super) output: UnixStream,
+pub(crate) struct JobStream {
+    pub(crate) input: UnixStream,
+    pub(crate) output: UnixStream,
 }
 
 impl JobStream {
-    pub(super) fn pair() -> io::Result<(Self, Self)> {
+    pub(crate) fn pair() -> io::Result<(Self, Self)> {
         let requests = UnixStream::pair()?;
         let responses = UnixStream::pair()?;
         Ok((
@@ -107,14 +107,14 @@ impl JobStream {
 }
 
 /// Sends a value and the bytes that belong to it.
-pub(super) fn send(stream: &JobStream, value: &impl Serialize, bytes: &[u8]) -> io::Result<()> {
+pub(crate) fn send(stream: &JobStream, value: &impl Serialize, bytes: &[u8]) -> io::Result<()> {
     let mut to = &stream.output;
     let value = serde_json::to_vec(value)?;
     to.write_all(&[&value.len().to_ne_bytes()[..], &bytes.len().to_ne_bytes(), &value].concat())?;
     to.write_all(bytes)
 }
 
-pub(super) fn receive<T: DeserializeOwned>(mut from: impl Read) -> io::Result<(T, Vec<u8>)> {
+pub(crate) fn receive<T: DeserializeOwned>(mut from: impl Read) -> io::Result<(T, Vec<u8>)> {
     let mut lengths = [[0; 8]; 2];
     from.read_exact(lengths.as_flattened_mut())?;
     let [mut value, mut bytes] = lengths.map(|length| vec![0; usize::from_ne_bytes(length)]);

@@ -1,13 +1,12 @@
 //! Watches a job while its worker waits for the results of a run. Nothing here changes a run that ends by itself.
 
 use super::causes;
+use super::scenario::JobScenario;
 use super::sys_job::{JobProcess, children_of};
-use crate::cluster::Cluster;
 use crate::platform::executable::sys_process::NODE_PREFIX;
 use crate::platform::sys_status::JobFailure;
 use crate::platform::{LOW, PAGE, node_at};
 use seedfast_campaign::executor::{self, EXHAUSTED};
-use seedfast_sim::Scenario;
 use std::io::{self, Read};
 use std::time::{Duration, Instant};
 
@@ -19,9 +18,10 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
 /// The stream of a job, which is examined while it is read. What ends a run is an error of the kind `Other`.
 pub(super) struct WatchedStream<'a> {
-    cluster: &'a Cluster,
+    scenario: &'a dyn JobScenario,
     job: &'a JobProcess,
     seed: u64,
+    resident_limit: usize,
     next_look: Instant,
     next_measurement: Instant,
     /// How often each node was found running.
@@ -29,12 +29,18 @@ pub(super) struct WatchedStream<'a> {
 }
 
 impl<'a> WatchedStream<'a> {
-    pub(super) fn new(cluster: &'a Cluster, job: &'a JobProcess, seed: u64) -> Self {
+    pub(super) fn new(
+        scenario: &'a dyn JobScenario,
+        job: &'a JobProcess,
+        seed: u64,
+        resident_limit: usize,
+    ) -> Self {
         let now = Instant::now();
         WatchedStream {
-            cluster,
+            scenario,
             job,
             seed,
+            resident_limit,
             next_look: now + INTERVAL,
             next_measurement: now,
             samples: Vec::new(),
@@ -52,13 +58,13 @@ impl<'a> WatchedStream<'a> {
         if executor::is_overdue() {
             self.job.status.set_overdue();
         }
-        let names = self.cluster.node_names();
+        let names = self.scenario.node_names();
         self.samples.resize(names.len(), 0);
         if let Some(count) = self.samples.get_mut(self.job.status.node()) {
             *count += 1;
         }
         if let Some((_, busiest)) = self.samples.iter().zip(&names).max() {
-            executor::report_busiest(self.cluster, self.seed, busiest);
+            executor::report_busiest(self.scenario, self.seed, busiest);
         }
         let began = Instant::now();
         if self.next_measurement <= began {
@@ -69,7 +75,7 @@ impl<'a> WatchedStream<'a> {
     }
 
     fn check_memory(&self, names: &[String]) -> Result<(), String> {
-        let limit = self.cluster.growth.resident_limit();
+        let limit = self.resident_limit;
         let mut processes = children_of(self.job.id);
         processes.push(self.job.id);
         // This sum counts a page once for each process that shares it, but Linux need not walk the page tables for it.

@@ -1,0 +1,108 @@
+//! A program that a driver of the cluster starts and stops in place of the supervisor, and feeds on its standard input.
+
+use super::Kernel;
+use seedfast_boundary::ObservationKind;
+use std::fmt;
+use std::ops::RangeInclusive;
+
+/// The end of the notice about a program that has finished.
+pub const WORKLOAD_END: &str = "at the end of its workload";
+
+/// What drives the program of one node.
+pub trait ProgramDriver {
+    /// Offers a line of the standard output. One that the driver takes is not logged.
+    fn take_line(&self, line: &[u8]) -> bool;
+
+    /// Runs before and after the threads in every turn. Returns the time at which it needs a turn, on the node's clock.
+    fn step(&self, program: &mut DrivenProgram<'_>) -> Option<u64>;
+}
+
+/// What a driver can do with its node.
+pub struct DrivenProgram<'a>(&'a mut Kernel);
+
+impl Kernel {
+    #[inline]
+    pub(super) fn step_driver(&mut self) {
+        if let Some(driver) = self.driver.clone().filter(|_| !self.supervisor.is_starting()) {
+            self.supervisor.drive_at = driver.step(&mut DrivenProgram(self));
+        }
+    }
+}
+
+impl DrivenProgram<'_> {
+    pub fn now(&self) -> u64 {
+        self.0.caller.world_time
+    }
+
+    /// Whether the faults have ended, including those that the first such call after the heal releases.
+    pub fn may_read_finally(&mut self) -> bool {
+        self.0.progress.recovery.is_healed.get() && self.0.may_examine()
+    }
+
+    pub fn is_running(&self) -> bool {
+        self.0.supervisor.is_running
+    }
+
+    /// Whether the program has not read all that was sent to it, also if it has ended since.
+    pub fn has_unread_input(&self) -> bool {
+        self.0.console.input.as_ref().is_some_and(|input| !input.is_empty())
+    }
+
+    /// Whether a thread waits for the next line.
+    pub fn awaits_input(&self) -> bool {
+        self.0.console.input.as_ref().is_some_and(|input| input.is_awaited(&self.0.objects))
+    }
+
+    /// Returns a host that has not replied to a request which was sent within these times, even if the program has
+    /// stopped waiting.
+    pub fn silent_peer(&self, sent: RangeInclusive<u64>) -> Option<String> {
+        let request = self.0.network.unanswered_requests().find(|request| sent.contains(&request.since))?;
+        self.0.cluster.names.get(usize::from(request.peer)).cloned()
+    }
+
+    /// Lets the program start once the servers are ready. The driver's next step is just before its first instruction.
+    pub fn start(&mut self) {
+        self.0.supervisor.start_at = Some(self.now());
+    }
+
+    /// Sends a line of less than `PIPE_BUF` bytes.
+    pub fn send(&mut self, line: fmt::Arguments<'_>) {
+        if let Some(input) = &self.0.console.input {
+            input.write(&mut self.0.objects, format!("{line}\n").into_bytes());
+            self.0.turn.is_cut_short = true;
+        }
+    }
+
+    /// Logs a line as if the program had printed it.
+    pub fn log(&mut self, line: &str) {
+        self.0.out.observe(ObservationKind::LOG, |to| to.extend_from_slice(line.as_bytes()));
+    }
+
+    pub fn notice(&mut self, text: fmt::Arguments<'_>) {
+        self.0.notice(text);
+    }
+
+    /// Ends all processes of the program, if it runs.
+    pub fn stop(&mut self, why: &str) {
+        if self.is_running() {
+            self.0.end_program(false);
+            self.0.notice(format_args!("stopped {why}"));
+            // The next turn sends the ends of its connections.
+            self.0.turn.is_cut_short = true;
+        }
+    }
+
+    pub fn become_ready(&mut self) {
+        self.0.become_ready();
+    }
+
+    /// Stops the program, and counts it as a client that has succeeded.
+    pub fn finish(&mut self) {
+        self.stop(WORKLOAD_END);
+        self.0.progress.unfinished.borrow_mut().retain(|(node, _)| *node != self.0.setup.node);
+    }
+
+    pub fn violate(&mut self, invariant: &str, what: &str) {
+        self.0.violate(invariant, what);
+    }
+}

@@ -1,0 +1,112 @@
+//! A loss of power, and the account of what it took from which file.
+
+use super::leftovers::CrashRemains;
+use super::names::NameLoss;
+use super::store::{FileLoss, PAGE, PowerCut};
+use super::{FileCall, NodeFiles};
+
+/// Maximum number of lines in the account of one power loss.
+const LONGEST_ACCOUNT: usize = 12;
+
+/// Maximum number of paths whose damage is kept for a diagnosis.
+const MOST_DAMAGE: usize = 256;
+
+/// What a power loss did to a path.
+#[derive(Clone, PartialEq, Eq)]
+pub enum PowerDamage {
+    /// A directory lost its own name, although entries in it were durable.
+    Directory(String),
+    /// A file has wrong bytes within its length.
+    Torn(String),
+    /// A file lost its name or its end.
+    Unsynced(String),
+}
+
+impl FileLoss {
+    fn describe(&self, path: &str) -> String {
+        let mut parts = Vec::new();
+        if self.length != self.length_before {
+            parts.push(format!("has {} bytes instead of {}", self.length, self.length_before));
+        }
+        match self.pages[..] {
+            [] => {}
+            [page] => parts.push(format!("lost writes to the page at offset {}", page * PAGE)),
+            [first, ..] => {
+                parts.push(format!(
+                    "lost writes to {} pages from offset {} on",
+                    self.pages.len(),
+                    first * PAGE
+                ));
+            }
+        }
+        parts.extend(self.has_stale_data.then(|| "shows stale data of its new blocks".to_owned()));
+        let cause = match (self.has_failed_sync, self.was_writing_back) {
+            (true, _) => "a sync of the file had failed",
+            (_, true) => "no sync of these changes had completed",
+            _ => "the file was not synced",
+        };
+        format!("{path} {}; {cause}", parts.join(" and "))
+    }
+}
+
+impl FileCall<'_> {
+    /// Draws what a power loss leaves of the files.
+    pub(in crate::kernel) fn lose_unsynced_changes(&mut self) {
+        self.release_files();
+        // An idle node may have had no turn since the warm-up.
+        self.finish_first_boot();
+        self.files.remains.power_losses += 1;
+        // Linux keeps this error only in memory.
+        self.files.store.has_failed_sync = false;
+        self.files.empty_directory(super::system::SHARED_MEMORY);
+        let NodeFiles { names, store, remains: CrashRemains { damage, torn_pid_files, .. }, .. } = self.files;
+        let mut stamps: Vec<_> = names.unsynced_stamps().chain(store.journalled_stamps()).collect();
+        stamps.retain(|stamp| *stamp >= names.journal);
+        stamps.sort_unstable();
+        let mut cut = PowerCut {
+            rules: self.cluster.files.crash_rules,
+            key: self.random.next(),
+            journal: PowerCut::first_lost(&stamps, self.random),
+            has_write_back: self.cluster.files.has_write_back,
+            loses_everything: self.crashes.take_total_loss(),
+        };
+        if cut.loses_everything {
+            cut.journal = stamps.first().copied().unwrap_or(cut.journal);
+        }
+        let mut lines = Vec::new();
+        for NameLoss { what, path, inode, directory, exceeds_ext4 } in names.lose_power(&cut) {
+            let has_entries =
+                inode.is_some_and(|inode| names.links(inode) == 0 && names.entries(inode).next().is_some());
+            damage.push_back(if has_entries {
+                PowerDamage::Directory(path)
+            } else {
+                PowerDamage::Unsynced(path)
+            });
+            lines.push((format!("undid {what}; the directory {directory} was not synced"), exceeds_ext4));
+        }
+        for loss in store.lose_power(&cut, names) {
+            let Some(path) = names.path_of(loss.inode) else { continue };
+            lines.push((loss.describe(&path), loss.exceeds_ext4));
+            torn_pid_files.extend(path.ends_with(".pid").then_some(loss.inode));
+            let is_torn = !loss.pages.is_empty() || loss.has_stale_data;
+            damage.push_back(if is_torn { PowerDamage::Torn(path) } else { PowerDamage::Unsynced(path) });
+        }
+        damage.drain(..damage.len().saturating_sub(MOST_DAMAGE));
+        let host = &self.cluster.names[usize::from(self.node.setup.node)];
+        let harsh = lines.iter().filter(|(_, exceeds_ext4)| *exceeds_ext4);
+        let findings = &self.progress.findings.losses_beyond_ext4;
+        findings.borrow_mut().extend(harsh.map(|(line, _)| format!("{host}: {line}")));
+        let omitted = lines.len().saturating_sub(LONGEST_ACCOUNT);
+        store.account.extend(lines.into_iter().take(LONGEST_ACCOUNT).map(|(line, _)| line));
+        store.account.extend((omitted > 0).then(|| format!("and {omitted} more")));
+        self.empty_run_directories();
+    }
+
+    /// Prepares the file system after a crash, and returns the account of what was lost.
+    pub(super) fn mount(&mut self, is_same_incarnation: bool) -> Vec<String> {
+        self.release_files();
+        self.finish_format();
+        self.files.store.abandon_tasks(is_same_incarnation);
+        std::mem::take(&mut self.files.store.account)
+    }
+}

@@ -1,0 +1,48 @@
+//! Notices when a server is ready for the first time, and holds back the programs that wait for that.
+
+use super::Kernel;
+use super::settings::ReadySign;
+use seedfast_boundary::NodeId;
+
+impl Kernel {
+    pub fn has_ready_sign(&self) -> bool {
+        self.cluster.supervision.readiness.has_sign(self.setup.node)
+    }
+
+    /// Returns the sign that the server has never shown.
+    pub fn missing_sign(&self) -> Option<&ReadySign> {
+        self.progress.readiness.missing_sign(&self.cluster.supervision.readiness, self.setup.node)
+    }
+
+    /// Whether the program has to wait for a server before it starts.
+    pub fn is_held_back(&self) -> bool {
+        self.progress.readiness.holds_back(&self.cluster.supervision.readiness, self.setup.node)
+    }
+
+    pub(super) fn awaited_sign(&self) -> Option<&ReadySign> {
+        self.progress.readiness.awaited_sign(&self.cluster.supervision.readiness, self.setup.node)
+    }
+
+    pub(super) fn check_ready_port(&mut self) {
+        if let Some(ReadySign::Port(port)) = self.awaited_sign()
+            && self.network.listens_on(*port)
+        {
+            self.become_ready();
+        }
+    }
+
+    pub(super) fn become_ready(&mut self) {
+        // A setup may run the server itself for a while.
+        if self.supervisor.is_preparing {
+            return;
+        }
+        let (readiness, node) = (&self.progress.readiness, self.setup.node);
+        let is_only_recovery = readiness.availability.of(node).is_recovering && !readiness.is_awaited(node);
+        readiness.availability.update(node, |program| program.is_recovering = false);
+        if !is_only_recovery {
+            readiness.pending.update(|all| all.without(NodeId(node)));
+            readiness.restarting.update(|all| all.without(NodeId(node)));
+            self.notice(format_args!("ready"));
+        }
+    }
+}

@@ -1,0 +1,446 @@
+//! Starts a node's program, restarts it as systemd or Kubernetes would, and reports what ends it.
+
+use super::CallStop::{self, Ended};
+use super::judging::JUDGE_IS_DUE;
+use super::operator::FailureCount;
+use super::settings::crashes::{AimedCrash, LAST_POINT};
+use super::{CallResult, Kernel, ProgramRole, SystemCall, pseudo};
+use crate::kernel::base::MILLI;
+
+use crate::platform::{PANICKED, ProgramMain};
+use seedfast_sim::strike::PlannedStrike;
+use seedfast_sim::{Formatted, Loss, Violation};
+
+/// The interval in which a program that waits for the heal checks for it.
+const POLL: u64 = 250 * MILLI;
+/// The same for one that waits until servers are ready.
+const READINESS_POLL: u64 = 10 * MILLI;
+/// The same for a judge that waits for the other programs after the heal.
+const JUDGE_POLL: u64 = 50 * MILLI;
+/// The time that servers without a sign of readiness have before a step after the boot.
+const BOOT_TIME: u64 = 100 * MILLI;
+
+/// A change of a node's program, other than its preparation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProgramEvent {
+    Started,
+    Ended,
+}
+
+impl ProgramEvent {
+    /// Returns the event that a notice of the kernel reports.
+    pub fn of_notice(notice: &[u8]) -> Option<Self> {
+        let has_ended = notice.starts_with(b"exited ") || notice.starts_with(b"killed ");
+        (notice == b"started").then_some(Self::Started).or(has_ended.then_some(Self::Ended))
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Supervisor {
+    pub(super) is_running: bool,
+    /// Whether what runs is the preparation of the disk.
+    pub(super) is_preparing: bool,
+    /// Whether the preparation has just ended, so that the program itself is next.
+    has_prepared: bool,
+    /// Whether an executable that should serve has ended by itself, with success.
+    pub(super) has_server_quit: bool,
+    pub(super) start_at: Option<u64>,
+    /// When the driver of the program needs a turn.
+    pub(super) drive_at: Option<u64>,
+    /// When a program that was asked to terminate is killed.
+    pub(super) kill_at: Option<u64>,
+    /// The crash that awaits the running program, and the one for its next start.
+    pub(super) crash: Option<AimedCrash>,
+    pub(super) next_crash: Option<AimedCrash>,
+    /// When the warm-up ends, if this is the node's first incarnation.
+    warm_up_ends: u64,
+    /// When to check again whether the audit is due.
+    audit_at: Option<u64>,
+    pub(super) failures: FailureCount,
+}
+
+impl Supervisor {
+    pub(super) fn deadline(&self) -> Option<u64> {
+        self.start_at.or(self.kill_at).into_iter().chain(self.audit_at).chain(self.drive_at).min()
+    }
+
+    pub(super) fn is_starting(&self) -> bool {
+        self.start_at.is_some() || self.is_preparing
+    }
+}
+
+pub(super) fn crash_cause(signal: i32) -> &'static str {
+    match signal {
+        libc::SIGABRT => "the program aborted",
+        libc::SIGBUS => "an access to a mapping beyond the end of its file (SIGBUS)",
+        libc::SIGSEGV => "a segmentation fault or a stack overflow",
+        _ => "an illegal instruction",
+    }
+}
+
+impl Kernel {
+    /// Begins an incarnation. The connections and the page cache are still there, unless the power was lost.
+    pub(super) fn boot(&mut self) {
+        let warm_up_ends = if self.turn.incarnation.0 == 1 {
+            self.caller.now() + self.cluster.supervision.warm_up
+        } else {
+            0
+        };
+        self.discard_processes();
+        self.supervisor =
+            Supervisor { next_crash: self.supervisor.next_crash, warm_up_ends, ..Supervisor::default() };
+        // A crash may have dropped the report of this node.
+        self.progress.findings.place.borrow_mut().take_if(|(node, _)| *node == self.setup.node);
+        self.sockets().reset_connections();
+        self.mount(false);
+        self.note_end();
+        let delay = match (self.turn.incarnation.0, self.setup.role) {
+            (1, _) if self.setup.lifecycle.policy.follows_boot => BOOT_TIME,
+            (1, role) if role.is_in_boot() => 0,
+            (1, _) => self.cluster.supervision.warm_up,
+            _ => self.cluster.supervision.restart_delay,
+        };
+        let starts = self.setup.launch.is_some() && !self.setup.is_driven;
+        self.supervisor.start_at = starts.then_some(self.caller.now() + delay);
+    }
+
+    /// Discards what a loss of power destroys.
+    pub fn lose_power(&mut self) {
+        self.note_end();
+        self.note_unavailable();
+        self.network.lose_power();
+        self.with_files(|call| call.lose_unsynced_changes());
+    }
+
+    /// Replaces a disk that was lost, and returns the contents of the new one.
+    pub fn lose_disk(&mut self) -> Formatted {
+        self.setup.preparation = self.setup.preparation_after_loss.take().or(self.setup.preparation.take());
+        self.note_damage();
+        self.format()
+    }
+
+    pub(super) fn supervise(&mut self) {
+        let now = self.caller.now();
+        if self.supervisor.kill_at.is_some_and(|at| at <= now) {
+            self.kill("SIGKILL");
+        }
+        if self.setup.audit.is_some() && self.supervisor.audit_at.is_none_or(|at| at <= now) {
+            self.poll_audit(now);
+        }
+        if self.supervisor.start_at.is_none_or(|at| now < at) {
+            return;
+        }
+        let clients_run =
+            self.progress.unfinished.borrow().iter().any(|(_, role)| *role == ProgramRole::Client);
+        let is_judge = self.setup.role == ProgramRole::Judge;
+        if self.setup.role == ProgramRole::AfterHeal
+            && (clients_run || !self.progress.recovery.is_healed.get() || !self.may_examine())
+        {
+            self.supervisor.start_at = Some(now + POLL);
+        } else if is_judge && !(self.is_judge_due() && self.may_examine()) {
+            // What is left of the run may be short.
+            self.supervisor.start_at =
+                Some(now + if self.progress.recovery.is_healed.get() { JUDGE_POLL } else { POLL });
+        } else if is_judge && self.progress.judge_input.files.get().is_none() {
+            self.notice(format_args!("{JUDGE_IS_DUE}"));
+            self.supervisor.start_at = Some(now + MILLI);
+        } else if self.awaits_settling() {
+            self.supervisor.start_at = Some(now + POLL);
+        } else if self.is_held_down() {
+            self.supervisor.start_at = None;
+        } else if self.is_held_back() {
+            self.supervisor.start_at = Some(now + READINESS_POLL);
+        } else if let Some(later) = self.held_down_until(now) {
+            self.supervisor.start_at = Some(later);
+        } else if let Some(launch) = self.setup.launch.clone() {
+            (self.supervisor.start_at, self.supervisor.is_running) = (None, true);
+            self.supervisor.crash = self.supervisor.next_crash.take();
+            let is_due = !self.files.is_prepared() && !self.supervisor.has_prepared;
+            let preparation = self.setup.preparation.clone().filter(|_| is_due);
+            self.supervisor.is_preparing = preparation.is_some();
+            self.begin_start_record(self.supervisor.has_prepared && !self.files.is_prepared());
+            if matches!(launch.main, ProgramMain::Executable(_)) {
+                self.clean_up_for_restart();
+            }
+            self.start_main_thread(preparation.unwrap_or(launch));
+            self.note_start();
+            self.open_console();
+            if is_judge {
+                self.open_judge_input();
+            }
+            let purpose = if self.supervisor.is_preparing { " for its setup" } else { "" };
+            self.notice(format_args!("started{purpose}"));
+        }
+    }
+
+    /// Does for an executable what a host does between two starts.
+    fn clean_up_for_restart(&mut self) {
+        // Each start of a container has the same ids.
+        if !self.has_image() {
+            self.take_new_ids();
+        }
+        if self.setup.role == ProgramRole::Server {
+            for path in self.files.remove_torn_pid_files() {
+                self.notice(format_args!("removed the incomplete pid file {path}"));
+            }
+        }
+    }
+
+    pub fn has_server_quit(&self) -> bool {
+        self.supervisor.has_server_quit
+    }
+
+    /// Replaces a server with its audit, if the faults and all clients have ended.
+    fn poll_audit(&mut self, now: u64) {
+        let clients_run = self
+            .progress
+            .unfinished
+            .borrow()
+            .iter()
+            .any(|(_, role)| matches!(role, ProgramRole::Client | ProgramRole::AfterHeal));
+        if clients_run || !self.progress.recovery.is_healed.get() || !self.may_examine() {
+            self.supervisor.audit_at = Some(now + POLL);
+            return;
+        }
+        if self.supervisor.is_running {
+            self.end_program(false);
+        }
+        self.notice(format_args!("stopped for the audit of its disk"));
+        (self.setup.launch, self.setup.preparation) = (self.setup.audit.take(), None);
+        self.dismiss_operator();
+        self.supervisor = Supervisor { start_at: Some(now), ..Supervisor::default() };
+    }
+
+    /// Carries out a command of the schedule: a strike, `signal NUMBER`, or an [`AimedCrash`].
+    pub(super) fn command(&mut self, command: &[u8]) {
+        // A node that was paused receives the commands of that time only when the quiet stretch resumes it.
+        if self.progress.strikes.is_quiet.get() {
+            return;
+        }
+        if let Some(strike) = PlannedStrike::of_command(command) {
+            return self.strike(strike);
+        }
+        let command = String::from_utf8_lossy(command);
+        let signal = command.strip_prefix("signal ").and_then(|number| number.parse::<u8>().ok());
+        match (signal, AimedCrash::parse(&command)) {
+            (_, Some(crash)) if crash.is_for_next_start => self.supervisor.next_crash = Some(crash),
+            _ if command == LAST_POINT => self.with_files(|call| call.pass_crash_point()),
+            _ if !self.supervisor.is_running => {}
+            (Some(signal @ 1..=64), _) => self.signal_program(signal.into()),
+            (_, Some(crash)) => self.supervisor.crash = Some(crash),
+            _ => self.violate(
+                "schedule",
+                &format!("`{command}` is neither `signal NUMBER` nor `kill after COUNT` nor `power off after COUNT`"),
+            ),
+        }
+    }
+
+    /// Sends a signal to the first process. SIGTERM stands for the program's stop signal.
+    pub(super) fn signal_program(&mut self, signal: i32) {
+        let policy = self.setup.lifecycle.policy;
+        let is_stop = matches!(signal, libc::SIGTERM | libc::SIGINT);
+        if is_stop {
+            let at = self.caller.now() + policy.grace;
+            self.supervisor.kill_at.get_or_insert(at);
+        }
+        let signal = if signal == libc::SIGTERM { policy.stop_signal } else { signal };
+        self.notice(format_args!("received signal {signal}"));
+        if !(is_stop && self.signal_behind_shell(signal)) {
+            // It does not matter here whether the signal ends the program.
+            let _ = self.raise(signal);
+        }
+    }
+
+    pub(super) fn crash_in_call(&mut self, loss: Loss) -> CallStop {
+        self.note_crash_in_call(loss);
+        let stop = if loss == Loss::Power { self.power_off() } else { self.kill("SIGKILL") };
+        // Clients expect the servers to be up after the warm-up.
+        if self.caller.now() < self.supervisor.warm_up_ends {
+            self.supervisor.start_at = Some(self.caller.now());
+        }
+        stop
+    }
+
+    /// Loses the power within a call. The world can crash a node only between outputs, and most changes have none.
+    fn power_off(&mut self) -> CallStop {
+        self.lose_power();
+        // Its descriptors are not closed, so peers receive nothing.
+        self.discard_processes();
+        self.sockets().reset_connections();
+        let stop = self.kill("a power loss");
+        self.mount(true);
+        stop
+    }
+
+    pub(super) fn kill(&mut self, signal: &str) -> CallStop {
+        self.end_program(true);
+        self.notice(format_args!("killed by {signal}"));
+        Ended
+    }
+
+    pub(super) fn end_by_signal(&mut self, signal: i32) {
+        let was_asked = self.supervisor.kill_at.is_some();
+        let name = if signal == libc::SIGKILL { "SIGKILL".to_owned() } else { format!("signal {signal}") };
+        self.kill(&name);
+        if !was_asked {
+            self.apply_restart_policy(true, &format!("was killed by {name}"));
+        }
+    }
+
+    pub(super) fn exit(&mut self, status: i32) -> CallResult {
+        let (was_asked, was_preparing) = (self.supervisor.kill_at.is_some(), self.supervisor.is_preparing);
+        let was_function = !self.caller.process.space.has_own_runtime();
+        let has_detached = status == 0 && !was_asked && !was_preparing && self.leaves_daemon();
+        if was_preparing && status == 0 {
+            self.files.mark_prepared();
+        }
+        if was_preparing {
+            // The start goes on with the program itself.
+            self.supervisor.next_crash = self.supervisor.next_crash.or(self.supervisor.crash);
+        }
+        let has_met_disk_error = self.files.has_met_disk_error();
+        self.end_program(status != 0 || was_asked);
+        self.notice(format_args!("exited with status {status}"));
+        if !was_asked && !was_preparing {
+            self.apply_restart_policy(status != 0, &format!("exited with status {status}"));
+        }
+        let has_quit = status == 0 && !was_asked && !was_preparing && !was_function;
+        let has_failed = status != 0 || (has_quit && self.restart_after_fault(has_met_disk_error));
+        if status == PANICKED && was_function && !self.cluster.supervision.allows_panics {
+            // The program has a panic hook of its own.
+            self.violate("panic", "its main thread panicked");
+        } else if has_detached {
+            self.violate(
+                "ready",
+                "went into the background; give it the option that keeps it in the foreground",
+            );
+        } else if was_preparing {
+            // A preparation that was killed just before its end may fail from then on, although its work is done.
+            (self.supervisor.start_at, self.supervisor.has_prepared) = (Some(self.caller.now()), true);
+        } else if self.setup.is_driven {
+            // Its driver decides whether it starts again.
+        } else if has_failed
+            && !was_asked
+            && (self.progress.recovery.is_healed.get() || self.cluster.supervision.readiness.ends_the_run)
+        {
+            if self.count_failure(!was_function) {
+                self.give_up(status);
+            }
+        } else if status == 0 && self.setup.audit.is_none() {
+            let was_awaited =
+                self.progress.unfinished.borrow().iter().any(|(node, _)| *node == self.setup.node);
+            self.supervisor.has_server_quit = !(was_awaited || was_asked || was_function)
+                && self.setup.role == ProgramRole::Server
+                && self.supervisor.start_at.is_none();
+            if self.supervisor.start_at.is_none() {
+                self.note_finished();
+            }
+            self.progress.unfinished.borrow_mut().retain(|(node, _)| *node != self.setup.node);
+        }
+        Err(Ended)
+    }
+
+    /// Whether the first process of a server ends during the warm-up, while its children run.
+    fn leaves_daemon(&mut self) -> bool {
+        self.cluster.supervision.readiness.has_sign(self.setup.node)
+            && self.caller.now() < self.supervisor.warm_up_ends
+            && self.setup.role != ProgramRole::OneShot
+            && self.has_descendants()
+    }
+
+    fn give_up(&mut self, status: i32) {
+        self.supervisor.start_at = None;
+        if !self.cluster.supervision.allows_crash_loops {
+            let when =
+                if self.progress.recovery.is_healed.get() { " after all faults had ended" } else { "" };
+            let what =
+                format!("failed {} times{when}, last with status {status}", self.supervisor.failures.all);
+            self.violate("crash loop", &what);
+        }
+    }
+
+    pub(super) fn end_program(&mut self, restarts: bool) {
+        self.flush_console();
+        self.with_files(|call| call.release_files());
+        self.close_all();
+        self.note_end();
+        self.discard_processes();
+        let restarts = restarts && !self.setup.is_driven;
+        let start_at = restarts.then_some(self.caller.now() + self.cluster.supervision.restart_delay);
+        self.supervisor = Supervisor {
+            start_at,
+            next_crash: self.supervisor.next_crash,
+            warm_up_ends: self.supervisor.warm_up_ends,
+            audit_at: self.supervisor.audit_at,
+            failures: self.supervisor.failures,
+            ..Supervisor::default()
+        };
+    }
+
+    pub(super) fn panic(&mut self, text: usize, length: usize) -> CallResult {
+        let text = String::from_utf8_lossy(self.caller.bytes(text, length)?).into_owned();
+        if self.cluster.supervision.allows_panics {
+            self.notice(format_args!("panicked: {text}"));
+            return Ok(0);
+        }
+        self.end_program(false);
+        self.violate("panic", &text);
+        Err(Ended)
+    }
+
+    /// Reports a thread that was stopped by a signal of the real machine.
+    pub(super) fn stopped(&mut self, thread: usize, call: &SystemCall) -> CallStop {
+        let (invariant, what) = match (call.number, call.arguments[0] as i32) {
+            (pseudo::SPIN, _) => {
+                ("spin", "a thread computes without a system call, so that no other thread can run")
+            }
+            (pseudo::REAL_CLOCK, _) => {
+                (Violation::NONDETERMINISM, "the real clock was read through the vDSO")
+            }
+            (_, libc::SIGABRT) if self.cluster.supervision.allows_panics => return self.kill("SIGABRT"),
+            (_, signal) => ("crash", crash_cause(signal)),
+        };
+        self.progress.findings.is_tainted.set(true);
+        self.stop_at(thread, invariant, what);
+        Ended
+    }
+
+    /// Reports a process of an executable that a fault or an abort ends.
+    pub(super) fn crashed(&mut self, cause: &str) -> CallStop {
+        if self.diagnosis.is_some() {
+            self.record_failure(self.caller.process.signals.caller);
+        }
+        let what = self.with_process_name(cause);
+        self.stop_at(self.caller.process.signals.caller, "crash", &what);
+        Ended
+    }
+
+    /// Reports a process that its runtime ends. The place of its last call would only be that of `exit`.
+    pub(super) fn crashed_in_runtime(&mut self, message: &str) -> CallStop {
+        let what = self.with_process_name(message);
+        self.end_program(false);
+        self.violate("crash", &what);
+        Ended
+    }
+
+    fn with_process_name(&mut self, what: &str) -> String {
+        let id = self.caller.process.id();
+        let path = self.caller.process.space.launch().arguments.first();
+        let name = path.and_then(|path| path.rsplit('/').next()).unwrap_or_default();
+        format!("{what} (process {id} `{name}`)")
+    }
+
+    pub(super) fn refuse(&mut self, thread: usize, call: &SystemCall, what: &str) {
+        let what = format!("asked for {what} that is not simulated (in `{}`)", super::call_name(call.number));
+        self.stop_at(thread, "unsupported", &what);
+    }
+
+    fn stop_at(&mut self, thread: usize, invariant: &str, what: &str) {
+        if self.progress.findings.place.borrow().is_none() {
+            let place = self.place_of(thread);
+            self.progress.findings.place.replace(place.map(|place| (self.setup.node, place)));
+        }
+        self.end_program(false);
+        self.violate(invariant, what);
+    }
+}

@@ -1,0 +1,176 @@
+//! Executes the plans of a cluster in [jobs](crate::job).
+//!
+//! A run may take several attempts: [`overtime`] calls [`loops`], which calls [`spins`], which sends the request.
+//! [`serving`] is the job's side.
+
+mod loops;
+pub(super) mod overtime;
+mod serving;
+pub(super) mod spins;
+
+use crate::cluster::Cluster;
+use crate::cluster::switches;
+use crate::job::messages::{DiagnosisRequest, JobRequest, JobResponse};
+use crate::kernel::file_system::remark_on_ext4;
+use seedfast_boundary::Instant;
+use seedfast_campaign::{CoreFiles, executor};
+use seedfast_sim::draw::Branch;
+use seedfast_sim::explanation::{Explanation, ExplanationRequest};
+use seedfast_sim::sorting::CollectTree;
+use seedfast_sim::trace::{NoTrace, TraceSink};
+use seedfast_sim::{Broken, Outcome, Plan, PlanExecutor, RunOutput, RunRequest};
+use std::sync::PoisonError;
+
+impl Cluster {
+    fn run_branch(
+        &self,
+        request: RunRequest<'_>,
+        branch: Option<Branch>,
+        trace: &mut dyn TraceSink,
+    ) -> Result<RunOutput, String> {
+        let request = JobRequest {
+            seed: self.seed_of_draws(request.seed),
+            plan: request.plan.clone(),
+            branch,
+            until: request.until.map(Instant::as_nanos),
+            wants_history: request.history,
+            wants_trace: !trace.discards(),
+            wants_reads: executor::wants_reads(),
+            wants_switches: false,
+            diagnosis: None,
+            is_on_ext4: false,
+            loops: None,
+            overtime: None,
+        };
+        let mut response = self.run_in_job(&request, trace)?;
+        response.reads.take().into_iter().for_each(executor::report_reads);
+        if !response.failures.is_empty()
+            && !response.losses_beyond_ext4.is_empty()
+            && request.branch.is_none()
+        {
+            let on_ext4 = JobRequest { is_on_ext4: true, wants_trace: false, until: None, ..request };
+            let on_ext4 = self.run_in_job(&on_ext4, &mut NoTrace)?;
+            on_ext4.reads.into_iter().for_each(executor::report_reads);
+            if on_ext4.failures.is_empty() {
+                for failure in &mut response.failures {
+                    remark_on_ext4(&mut failure.what, &response.losses_beyond_ext4);
+                }
+            }
+        }
+        let declared = response.declared.iter().map(|name| seedfast_campaign::names::kept(name));
+        self.declared.lock().unwrap_or_else(PoisonError::into_inner).extend(declared);
+        self.executables.used.lock().unwrap_or_else(PoisonError::into_inner).append(&mut response.executed);
+        let [trace_bytes, events, delivered, sim_nanos] = response.counts;
+        let outcome = Outcome {
+            broken: response.detected.zip(response.failures.first()).map(|((at, event), first)| Broken {
+                violation: first.violation(),
+                at,
+                event,
+            }),
+            failures: response.failures,
+            trace_hash: response.trace_hash,
+            trace_bytes,
+            events,
+            delivered,
+            sim_nanos,
+            effects: response
+                .effects
+                .iter()
+                .map(|(name, count)| (seedfast_campaign::names::kept(name), *count))
+                .collect_map(),
+            probes: response.probes,
+            evidence: response.evidence,
+        };
+        let JobResponse { history, is_cut, is_judged_at_end, .. } = response;
+        Ok(RunOutput { outcome, history, events: String::new(), is_cut, is_judged_at_end })
+    }
+}
+
+impl PlanExecutor for Cluster {
+    fn list_drawn_faults(&self, seed: u64, plan: &Plan) -> Result<Option<Plan>, String> {
+        let request = JobRequest {
+            seed: self.seed_of_draws(seed),
+            plan: plan.clone(),
+            wants_switches: true,
+            ..JobRequest::default()
+        };
+        let listed = self.run_in_job(&request, &mut NoTrace)?.switches;
+        Ok((!listed.is_empty()).then(|| switches::with_listed(plan, listed)))
+    }
+
+    fn execute(&self, request: RunRequest<'_>, trace: &mut dyn TraceSink) -> Result<RunOutput, String> {
+        self.run_branch(request, None, trace)
+    }
+
+    fn explain(
+        &self,
+        request: ExplanationRequest<'_>,
+        trace: &mut dyn TraceSink,
+    ) -> Result<Option<Explanation>, String> {
+        let request = JobRequest {
+            seed: self.seed_of_draws(request.run.seed),
+            plan: request.run.plan.clone(),
+            until: request.run.until.map(Instant::as_nanos),
+            wants_trace: !trace.discards(),
+            diagnosis: Some(DiagnosisRequest {
+                environment: request.environment.to_vec(),
+                stop: request.stop,
+                core_files: CoreFiles::requested(),
+            }),
+            ..JobRequest::default()
+        };
+        Ok(self.run_in_job(&request, trace)?.explanation)
+    }
+
+    #[cfg(feature = "cluster-file")]
+    fn script(&self, seed: u64, plan: &Plan) -> Option<String> {
+        Some(crate::cluster::file::script::print(self, seed, plan))
+    }
+
+    fn inputs(&self) -> Vec<(String, Vec<u8>)> {
+        let mut inputs = Vec::new();
+        for program in &self.programs {
+            let mut add = |what: String, bytes: &[u8]| {
+                inputs.push((format!("{what} of `{}`", program.name), bytes.to_vec()))
+            };
+            program
+                .container
+                .image
+                .iter()
+                .for_each(|image| add("the image".to_owned(), image.digest.as_bytes()));
+            for (path, contents) in &program.files {
+                // Inputs are only compared, and a file may be large.
+                add(
+                    format!("the file {path}"),
+                    &seedfast_boundary::checksum::xxh3_64(contents).to_le_bytes(),
+                );
+            }
+            program
+                .environment
+                .iter()
+                .for_each(|(name, value)| add(format!("the variable {name}"), value.as_bytes()));
+            program
+                .arguments
+                .iter()
+                .zip(1..)
+                .for_each(|(value, number)| add(format!("argument {number}"), value.as_bytes()));
+        }
+        inputs
+    }
+
+    fn shares_boot(&self, one: &Plan, other: &Plan) -> bool {
+        self.boot_of(one) == self.boot_of(other)
+    }
+
+    fn code_files(&self) -> Vec<String> {
+        self.known_code()
+    }
+
+    fn machine_path_of(&self, on_node: &str) -> String {
+        self.executables.on_machine(on_node.as_ref()).display().to_string()
+    }
+
+    fn execute_branch(&self, request: RunRequest<'_>, branch: Branch) -> Result<RunOutput, String> {
+        self.run_branch(request, Some(branch), &mut NoTrace)
+    }
+}

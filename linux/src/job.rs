@@ -1,0 +1,15 @@
+//! Runs plans in a job process, one for each worker thread and scenario.
+//!
+//! The statics of a process can belong to only one node at a time, so worlds with programs cannot share it. A job is a
+//! fork of the worker, and therefore has the scenario with all of its closures. It runs one plan after another. If the
+//! plans share a boot, a job runs that once and returns to its end after each plan.
+
+pub(crate) mod causes;
+pub(crate) mod messages;
+mod requesting;
+mod scenario;
+pub(crate) mod sys_job;
+mod watch;
+
+pub(crate) use requesting::run;
+pub(crate) use scenario::{JobScenario, JobSettings};
