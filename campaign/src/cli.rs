@@ -32,9 +32,9 @@ use crate::base::parameters::WithParameters;
 use crate::base::user_error::UserError;
 use crate::commands::check::{CheckArgs, check};
 use crate::commands::{explore, merge, run, shrink};
-use crate::commands::{fixed, replay};
+use crate::commands::{fixed, keep, replay};
 use crate::explore::options::ExploreArgs;
-use crate::options::commands::{FixedArgs, Merge, RunArgs, Shrink, WhyArgs};
+use crate::options::commands::{FixedArgs, KeepArgs, Merge, RunArgs, Shrink, WhyArgs};
 use crate::options::{ReplayArgs, Show};
 use crate::play::{PlayArgs, play};
 use crate::show;
@@ -66,6 +66,7 @@ const EXAMPLES: &[&str] = &[
     "play cluster.toml",
     "why cluster.toml 7",
     "fixed seedfast-failures/cluster-7-shrunk.repro",
+    "keep seedfast-failures/cluster-7-shrunk.repro",
     "check history.edn --model serializable",
     "scenarios --json",
 ];
@@ -98,7 +99,7 @@ enum CliCommand {
     Merge(Merge),
     /// Replay one seed, or the bundle of a failed one, in detail
     Replay(WithParameters<ReplayArgs>),
-    /// Find the simplest run that breaks the same invariant as a failed seed or bundle
+    /// Find the simplest run with the same kind of failure as a seed or bundle
     Shrink(WithParameters<Shrink>),
     /// Draw one run, or the bundle of a failed one, as a picture in one HTML file
     Show(WithParameters<Show>),
@@ -108,6 +109,8 @@ enum CliCommand {
     Why(WithParameters<WhyArgs>),
     /// Check that a failure is gone: by its bundle, variations of it, and fresh seeds
     Fixed(WithParameters<FixedArgs>),
+    /// Keep failures as small files to commit, which `run` tries before its seeds
+    Keep(WithParameters<KeepArgs>),
     /// Check a history of client operations, from Seedfast or from Jepsen, against a model
     Check(CheckArgs),
     /// List the scenarios
@@ -247,7 +250,7 @@ fn run_common<E: Extension>(
     match command {
         CliCommand::Merge(options) => merge::merge(scenarios, &options, E::former_probe_name, console),
         CliCommand::Run(command) => {
-            command.run(|options| run::run(scenarios, options, E::former_probe_name, console))
+            command.run(|options| run::run(scenarios, options, None, E::former_probe_name, console))
         }
         CliCommand::Explore(command) => command.run(|options| {
             explore::explore(scenarios, options, E::former_probe_name, console).map(|(code, _)| code)
@@ -266,6 +269,9 @@ fn run_common<E: Extension>(
         CliCommand::Play(command) => command.run(|options| play(scenarios, E::levels(), options, console)),
         CliCommand::Why(command) => command.run(|options| why::why(scenarios, options, console)),
         CliCommand::Fixed(command) => command.run(|options| fixed::fixed(scenarios, options, console)),
+        CliCommand::Keep(command) => {
+            command.run(|options| keep::keep(scenarios, &options.bundles, None, console))
+        }
         CliCommand::Check(options) => check(&options, console),
         CliCommand::Scenarios { json } => scenarios::list(scenarios, json, console),
     }

@@ -58,7 +58,7 @@
 //!
 //! | feature, all on by default | adds |
 //! |---|---|
-//! | `cli` | the module `cli`: the commands `run`, `explore`, `replay`, `shrink`, `show`, `play`, `why`, `fixed` and `merge` for your scenarios |
+//! | `cli` | the module `cli`: the commands `run`, `explore`, `replay`, `shrink`, `show`, `play`, `why`, `fixed`, `keep` and `merge` for your scenarios |
 //! | `typed` | `TypedProcess` and the rest of `seedfast-typed` in the prelude |
 //! | `contracts` | the evaluation of `requires!`, `ensures!` and `invariant!` of `seedfast-boundary` |
 #![forbid(unsafe_code)]

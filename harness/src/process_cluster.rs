@@ -7,6 +7,7 @@ use crate::sampler::generic::{FaultFamily, FaultMix};
 use crate::sampler::{Draws, MILLI, SECOND};
 use crate::warnings::{FAULTS, WarningPolicy, idle_faults};
 use seedfast_boundary::{Geometry, Incarnation, Instant, NodeId, ObservationKind, PeerSet, Process};
+use seedfast_sim::KnownFailures;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::sorting::CollectTree;
@@ -57,6 +58,7 @@ pub struct ProcessCluster {
     judges: Judges,
     book: RuleBook,
     warnings: WarningPolicy,
+    known: KnownFailures,
 }
 
 impl ProcessCluster {
@@ -77,6 +79,7 @@ impl ProcessCluster {
             judges: Judges::default(),
             book: RuleBook::default(),
             warnings: WarningPolicy::default(),
+            known: KnownFailures::default(),
         }
     }
 
@@ -145,6 +148,18 @@ impl ProcessCluster {
         self
     }
 
+    /// Counts the failures whose kind contains `pattern`, without failing or stopping the campaign. A report prints the
+    /// call for its failure.
+    ///
+    /// # Panics
+    /// If the reason or the pattern is empty.
+    #[must_use]
+    #[track_caller]
+    pub fn known(mut self, reason: &str, pattern: &str) -> Self {
+        self.known = self.known.known(reason, pattern);
+        self
+    }
+
     /// Changes every schedule after it was drawn.
     #[must_use]
     pub fn edit_schedule(mut self, edit: impl Fn(&mut Schedule) + Send + Sync + 'static) -> Self {
@@ -178,6 +193,10 @@ impl Scenario for ProcessCluster {
             ((*name).to_owned(), draws.of(&format!("setting {name}")).between(*range.start(), *range.end()))
         });
         Plan { workload: workload.chain([(OWN_DRAWS.to_owned(), 1)]).collect_map(), schedule }
+    }
+
+    fn known_failures(&self) -> KnownFailures {
+        self.warnings.apply_to_known(self.known.clone())
     }
 
     fn exploration_scope(&self, seed: u64) -> ExplorationScope {

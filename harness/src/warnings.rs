@@ -1,6 +1,7 @@
 //! What the warnings of a scenario lead to, and the warnings that follow from its faults alone.
 
 use crate::sampler::generic::FaultFamily;
+use seedfast_sim::KnownFailures;
 use seedfast_sim::evidence::{Doubt, Evidence};
 
 /// The subject of the evidence about faults.
@@ -22,12 +23,21 @@ impl WarningPolicy {
         if self.is_strict {
             evidence.make_strict();
         }
-        for allowed in &self.allowed {
-            evidence.allow(|subject, kind| match allowed.rsplit_once(':') {
-                Some((own_subject, own_kind)) => own_subject.trim() == subject && own_kind.trim() == kind,
-                None => *allowed == kind,
-            });
-        }
+        evidence.allow(|subject, kind| self.allows(subject, kind));
+    }
+
+    /// Applies the policy to the warning about known failures, which only a campaign can raise.
+    pub fn apply_to_known(&self, mut known: KnownFailures) -> KnownFailures {
+        let (subject, kind) = KnownFailures::WARNING;
+        known.allows_majority = self.allows(subject, kind);
+        known
+    }
+
+    fn allows(&self, subject: &str, kind: &str) -> bool {
+        self.allowed.iter().any(|allowed| match allowed.rsplit_once(':') {
+            Some((own_subject, own_kind)) => own_subject.trim() == subject && own_kind.trim() == kind,
+            None => *allowed == kind,
+        })
     }
 }
 

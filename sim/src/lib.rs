@@ -24,11 +24,13 @@ mod faults;
 #[doc(hidden)]
 pub mod images;
 mod kinds;
+mod known;
 mod network;
 mod nodes;
 pub mod outcome;
 mod panics;
 mod rdma;
+mod scenario;
 pub mod scene;
 pub mod schedule;
 pub mod scope;
@@ -43,6 +45,7 @@ pub mod trace;
 mod world;
 
 pub use effects::Effect;
+pub use known::KnownFailures;
 pub use nodes::WALL_EPOCH;
 pub use outcome::{Broken, Outcome};
 #[doc(hidden)]

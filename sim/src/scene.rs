@@ -4,13 +4,14 @@ use crate::disk::DeviceModel;
 use crate::evidence::Evidence;
 use crate::failure::FailureRecord;
 use crate::schedule::Schedule;
-use crate::scope::ExplorationScope;
 use crate::strike::PlannedStrike;
 use seedfast_boundary::{
     Buffer, BufferMut, ConnectionId, DeviceId, Geometry, Incarnation, Instant, NodeId, ObservationKind,
     Process, Range, SessionId,
 };
 use std::collections::BTreeMap;
+
+pub use crate::scenario::Scenario;
 
 /// Number of a client endpoint, from 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -439,67 +440,4 @@ pub struct Probe {
     pub name: &'static str,
     /// What it means that the place was reached.
     pub meaning: &'static str,
-}
-
-/// A scenario that can be run for any seed.
-pub trait Scenario: Sync {
-    /// Name of the scenario on the command line.
-    fn name(&self) -> &'static str;
-
-    /// One-line description of the scenario.
-    fn about(&self) -> &'static str;
-
-    /// The bug planted in the scenario for demonstration, if any; such a scenario is left out of `run` without
-    /// arguments.
-    fn planted(&self) -> Option<&'static str> {
-        None
-    }
-
-    /// Whether the scenario combines what the others test one by one. It then gets about a third of the seeds of a
-    /// campaign with many scenarios, instead of an equal share.
-    fn is_primary(&self) -> bool {
-        false
-    }
-
-    /// Probes that a campaign should reach eventually; its report lists those that it did not reach.
-    fn probes(&self) -> Vec<Probe> {
-        Vec::new()
-    }
-
-    /// Draws the plan for a seed.
-    fn plan(&self, seed: u64) -> Plan;
-
-    /// Returns what `seedfast explore` enumerates: by default all deviations from the seed's plan without its faults.
-    fn exploration_scope(&self, seed: u64) -> ExplorationScope {
-        ExplorationScope::without_faults(self.plan(seed))
-    }
-
-    /// Values of the workload's parameters in the simplest run, towards which shrinking moves them. A parameter that
-    /// is not listed moves towards 0.
-    fn calm(&self) -> BTreeMap<String, u64> {
-        BTreeMap::new()
-    }
-
-    /// Returns the names of the nodes for the picture of a run. Nodes without one are shown by their numbers.
-    fn node_names(&self) -> Vec<String> {
-        Vec::new()
-    }
-
-    /// Returns what runs the plans, if that cannot be a world on a thread of the caller.
-    #[doc(hidden)]
-    fn executor(&self) -> Option<&dyn crate::PlanExecutor> {
-        None
-    }
-
-    /// Names of the workload's parameters that shrinking must not change, such as one that switches a known bug off:
-    /// with another value, a simpler run could break the same invariant for another reason.
-    fn pinned(&self) -> Vec<&'static str> {
-        Vec::new()
-    }
-
-    /// Creates the processes, clients and checks for one run of a plan.
-    ///
-    /// # Errors
-    /// One sentence that describes what is wrong with the plan, because a saved plan can hold anything.
-    fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String>;
 }

@@ -81,6 +81,14 @@ pub(crate) fn refuse_given() -> Result<(), UserError> {
     }
 }
 
+/// Calls `load` as if the command line had no values.
+pub(crate) fn without_given<T>(load: impl FnOnce() -> T) -> T {
+    let given = GIVEN.take();
+    let result = load();
+    GIVEN.set(given);
+    result
+}
+
 /// Returns a name with the values of the command line, which replace those that it has.
 pub(crate) fn with_given(name: &str) -> String {
     GIVEN.with_borrow(|given| {

@@ -3,7 +3,7 @@
 use crate::base::files;
 use crate::base::text::Console;
 use crate::base::user_error::UserError;
-use crate::commands::run::{self, RunSettings};
+use crate::commands::run::{self, RunSettings, SeedBase};
 use crate::explore::census;
 use crate::explore::options::ExploreArgs;
 use crate::explore::space::ScheduleSpace;
@@ -36,6 +36,12 @@ pub(crate) fn explore(
         crate::base::parameters::scenario_words(scenario.name()),
         census.bounds.flags()
     );
-    let settings = RunSettings { campaign, from_base: false, command, explored: Some((space, census)) };
+    let settings = RunSettings {
+        campaign,
+        base: SeedBase::Given,
+        regressions: Vec::new(),
+        command,
+        explored: Some((space, census)),
+    };
     Ok((run::conduct(&settings, &options.campaign, former, console)?, settings.campaign.span.end))
 }

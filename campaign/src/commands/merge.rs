@@ -12,6 +12,7 @@ use crate::commands::state::{FILE, SavedCampaign};
 use crate::engine::campaign::{Findings, Sums};
 use crate::engine::collect::MISMATCHES;
 use crate::engine::refusal::Refusals;
+use crate::engine::regressions::{RegressionResult, TriedRegression};
 use crate::engine::tally::Tally;
 use crate::explore::coverage::ScheduleCoverage;
 use crate::investigation::pictures::{FinishedSeeds, Illustrator};
@@ -221,6 +222,7 @@ fn add_up(scenarios: &[&'static dyn Scenario], parts: Vec<CampaignPart>) -> Resu
     let findings = Findings::of(&names, sums, stuck, longest).with_unreached(&run);
     let effort = format!("in {} ({} together)", count(parts.len() as u64, "part"), human(work.as_nanos()));
     let mut conclusion = Conclusion::new(findings, refusals, effort);
+    conclusion.add_regressions(regressions(&parts));
     let mut missing = missing(&parts);
     if let Some(census) = &first.kept.explored {
         let mut coverage = ScheduleCoverage::none(census);
@@ -235,6 +237,24 @@ fn add_up(scenarios: &[&'static dyn Scenario], parts: Vec<CampaignPart>) -> Resu
     }
     conclusion.missing = missing;
     Ok(Merged { conclusion, work, parts })
+}
+
+/// Returns the regressions of all parts, with their bundles where the parts are now.
+fn regressions(parts: &[CampaignPart]) -> Vec<TriedRegression> {
+    let mut all = Vec::new();
+    for CampaignPart { directory, kept } in parts {
+        for mut tried in kept.regressions.iter().cloned() {
+            if let RegressionResult::Failed(failure) = &mut tried.result {
+                failure.bundle =
+                    failure.bundle.as_deref().and_then(Path::file_name).map(|name| directory.join(name));
+            }
+            all.push(tried);
+        }
+    }
+    // Parts that have ranges instead of shards have all tried the same files.
+    all.shared_sort_by_key(|tried| (tried.scenario.clone(), tried.file.clone(), tried.failure().is_none()));
+    all.dedup_by(|one, other| one.scenario == other.scenario && one.file == other.file);
+    all
 }
 
 /// Fails if one part is of an exploration and the other is not of the same one, whose numbers mean other runs.
@@ -384,7 +404,7 @@ fn bundles(merged: &Merged) -> Saved {
             for failure in signature.examples.iter().chain([&signature.quickest]) {
                 let path: &Path = &directory.join(failure.bundle.file_name());
                 if path.exists() {
-                    saved.insert(failure.bundle.plan_hash.clone(), path.to_owned());
+                    saved.insert(failure.bundle.key(), path.to_owned());
                 }
             }
         }

@@ -5,6 +5,8 @@ pub(crate) mod check;
 mod ci;
 pub(crate) mod explore;
 pub(crate) mod fixed;
+mod fresh;
+pub(crate) mod keep;
 pub(crate) mod merge;
 pub mod replay;
 pub(crate) mod run;

@@ -14,6 +14,7 @@ use crate::report::{evidence, failure};
 use crate::run::events::{self, Descriptions, Filter, LEGEND};
 use crate::run::execute;
 use crate::run::executor;
+use crate::run::known;
 use crate::run::replayed::{Replayed, run};
 use crate::run::rerun::{self, Difference, Mismatch, Reference, Subject};
 use crate::run::trial::Trial;
@@ -83,6 +84,7 @@ pub(crate) fn replay(
         return Ok(1);
     };
     let mut replayed = replayed?;
+    let kind = known::select(scenario, case.kind().as_ref(), &mut replayed.outcome);
     let extension = options.history.as_deref().and_then(Path::extension).unwrap_or_default();
     // elle-cli reads JSON only as an array. Other histories keep the lines that earlier releases wrote.
     if extension == "json" && replayed.history.contains(r#""f":"txn""#) {
@@ -111,13 +113,17 @@ pub(crate) fn replay(
     if options.verbose {
         print_events(&replayed.trace, &Descriptions::of(scenario, seed, &case.plan), options, console)?;
     }
-    let (details, explanation) = explain::replayed::details(&case, options, &replayed)?;
+    let (details, mut explanation) = explain::replayed::details(&case, options, &replayed)?;
+    if let (Some(kind), Some(explanation)) = (&kind, &mut explanation) {
+        kind.select_in(&mut explanation.failures);
+    }
     console.print(&(summary(&case, options, &replayed, explanation, paint) + &details))?;
     if replayed.outcome.broken.is_some() && !options.verbose {
         console
             .print(&format!("  every event  {}\n", again.with_flags(scenario.name(), seed, " --verbose")))?;
     }
 
+    console.print(&report::kinds::of_run(scenario, &replayed.outcome))?;
     console.print(&explain::pcap::write(&case, options)?)?;
     if let Some(path) = &options.redact {
         let bundle = redacted(&case, &replayed)?.without_parameter_values()?;

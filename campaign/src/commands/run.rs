@@ -26,7 +26,7 @@ use crate::report::conclusion::{Conclusion, Interruption};
 use crate::report::json::{self, FormerName};
 use crate::report::{self, Saved};
 use crate::store::bundle::Bundle;
-use crate::store::scenarios;
+use crate::store::{regression, scenarios};
 use seedfast_harness::inert;
 use seedfast_sim::{Scenario, World};
 use serde_json::{Value, json};
@@ -38,12 +38,21 @@ use std::sync::Arc;
 /// The settings of a campaign, which its report repeats.
 pub(crate) struct RunSettings {
     pub(crate) campaign: Campaign,
-    /// Whether the seeds begin at the base that is derived from the commit or the executable.
-    pub(crate) from_base: bool,
+    pub(crate) base: SeedBase,
+    /// The directory of each scenario's regressions; empty if none are to be tried.
+    pub(crate) regressions: Vec<PathBuf>,
     /// The subcommand, with the words that select the same runs again.
     pub(crate) command: String,
     /// The schedules, if the campaign is an exploration.
     pub(crate) explored: Option<(Arc<ScheduleSpace>, Census)>,
+}
+
+/// What has determined the first seed.
+pub(crate) enum SeedBase {
+    Given,
+    /// The commit or the executable.
+    Build,
+    Fresh,
 }
 
 impl CampaignOptions {
@@ -65,10 +74,11 @@ impl CampaignOptions {
     }
 }
 
-/// Runs a campaign and returns the exit code.
+/// Runs a campaign and returns the exit code. A test has its own directory of `regressions`.
 pub(crate) fn run(
     scenarios: &[&'static dyn Scenario],
     options: &RunArgs,
+    regressions: Option<&Path>,
     former: FormerName,
     console: &mut Console<'_>,
 ) -> Result<u8, UserError> {
@@ -76,7 +86,7 @@ pub(crate) fn run(
     if options.scenarios.is_empty() {
         parameters::refuse_given()?;
     }
-    conduct(&setting(scenarios, options)?, &options.campaign, former, console)
+    conduct(&setting(scenarios, options, regressions)?, &options.campaign, former, console)
 }
 
 /// Runs the campaign of `run` or `explore`, reports it, and returns the exit code.
@@ -107,6 +117,10 @@ pub(crate) fn conduct(
     let no_bundles = BTreeMap::new();
     let hint = if setting.explored.is_some() { ReplayHint::Schedules(&no_bundles) } else { ReplayHint::Seed };
     let mut state_file = opened.state_file;
+    let regressions = campaign.try_regressions(&setting.regressions, directory)?;
+    if let Some(state_file) = &mut state_file {
+        state_file.set_regressions(&regressions);
+    }
     let mut meter = Meter::bar(console.live);
     let mut tick = |progress: &CampaignProgress| {
         if let Some(line) = meter.show(progress, hint.noun()) {
@@ -124,7 +138,7 @@ pub(crate) fn conduct(
         }
         ControlFlow::Continue(())
     };
-    let result = campaign.proceed(opened.state, &mut tick, &mut keep);
+    let result = campaign.proceed_after(&regressions, opened.state, &mut tick, &mut keep);
     meter.clear();
     let mut state = match result {
         Ok(state) => state,
@@ -136,6 +150,7 @@ pub(crate) fn conduct(
         }
     };
     let mut conclusion = Conclusion::of(campaign, state.clone());
+    conclusion.add_regressions(regressions);
     conclusion.apply_strictness(options.ci.strict);
     // The bundles that were written meanwhile lack their rates.
     bundles.saved.clear();
@@ -297,7 +312,11 @@ fn resume_command(setting: &RunSettings, options: &CampaignOptions, directory: &
 }
 
 /// Derives the settings from the command line.
-fn setting(scenarios: &[&'static dyn Scenario], options: &RunArgs) -> Result<RunSettings, UserError> {
+fn setting(
+    scenarios: &[&'static dyn Scenario],
+    options: &RunArgs,
+    regressions: Option<&Path>,
+) -> Result<RunSettings, UserError> {
     let mut chosen: Vec<&'static dyn Scenario> = Vec::new();
     for name in &options.scenarios {
         let scenario = scenarios::find(scenarios, name)?;
@@ -313,7 +332,16 @@ fn setting(scenarios: &[&'static dyn Scenario], options: &RunArgs) -> Result<Run
             "every scenario has a planted bug, so none is run by default; name the scenarios to run",
         ));
     }
-    let (first, end, from_base) = seeds::bounds(options.seeds);
+    let ((first, end), base) = match seeds::bounds(options.seeds) {
+        _ if options.fresh => (super::fresh::bounds(options)?, SeedBase::Fresh),
+        (first, end, true) => ((first, end), SeedBase::Build),
+        (first, end, false) => ((first, end), SeedBase::Given),
+    };
+    let regressions = match regressions {
+        _ if options.no_regressions => Vec::new(),
+        Some(directory) => vec![directory.to_owned()],
+        None => chosen.iter().map(|scenario| regression::directory_of(scenario.name())).collect(),
+    };
     let mut campaign = options.campaign.over(chosen, first..end);
     if campaign.span.is_empty() {
         let shard = campaign.span.shard;
@@ -328,7 +356,9 @@ fn setting(scenarios: &[&'static dyn Scenario], options: &RunArgs) -> Result<Run
         options.scenarios.iter().map(|name| parameters::scenario_words(&parameters::with_given(name))),
     );
     words.extend(options.seeds.map(|_| format!("--seeds {first}..{end}")));
-    Ok(RunSettings { campaign, from_base, command: words.join(" "), explored: None })
+    words.extend((options.fresh && options.seeds.is_none()).then(|| "--fresh".to_owned()));
+    words.extend(options.no_regressions.then(|| "--no-regressions".to_owned()));
+    Ok(RunSettings { campaign, base, regressions, command: words.join(" "), explored: None })
 }
 
 /// Describes what is about to be run, and how to run the same again.
@@ -339,7 +369,11 @@ fn opening(setting: &RunSettings) -> String {
         several => count(several.len() as u64, "scenario"),
     };
     let from = BuildIdentity::current().origin().1;
-    let base = if setting.from_base { format!(" (the base of this {from})") } else { String::new() };
+    let base = match setting.base {
+        SeedBase::Given => String::new(),
+        SeedBase::Build => format!(" (the base of this {from})"),
+        SeedBase::Fresh => " (a fresh base)".to_owned(),
+    };
     let until = if span.end == u64::MAX { String::new() } else { format!(" to {}", span.end - 1) };
     let shard = if span.shard == Shard::WHOLE { String::new() } else { format!(", shard {}", span.shard) };
     let limit = limit.map_or_else(String::new, |limit| format!(", for {}", human(limit.as_nanos())));
@@ -376,7 +410,7 @@ impl<'a> BundleDirectory<'a> {
     }
 
     fn put(&mut self, bundle: &Bundle) {
-        if self.saved.contains_key(&bundle.plan_hash) {
+        if self.saved.contains_key(&bundle.key()) {
             return;
         }
         let directory = self.directory;
@@ -392,7 +426,7 @@ impl<'a> BundleDirectory<'a> {
             .and_then(|()| bundle.write(&path));
         match written {
             Ok(()) => {
-                self.saved.insert(bundle.plan_hash.clone(), path);
+                self.saved.insert(bundle.key(), path);
             }
             Err(problem) => {
                 self.problem.get_or_insert(problem);

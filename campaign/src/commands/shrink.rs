@@ -7,7 +7,8 @@ use crate::base::user_error::UserError;
 use crate::options::commands::{DEFAULT_DIRECTORY, Shrink};
 use crate::run::pool::processors;
 use crate::run::trial::Trial;
-use crate::shrink::{ShrinkError, ShrinkResources, pace, regression, shrink_case};
+use crate::shrink::{ShrinkError, ShrinkResources, pace, rate, regression, shrink_case};
+use crate::store::other_failures::SavedFailure;
 use crate::store::{scenario_files, target};
 use seedfast_sim::Scenario;
 use std::fmt::Write as _;
@@ -23,8 +24,7 @@ pub(crate) fn shrink(
     let case = target::find(scenarios, &options.what, options.seed.as_deref(), "shrink")?;
     if options.test && scenario_files::read_for(case.scenario).is_some() {
         return Err(UserError::new(
-            "--test prints a test in Rust, which cannot run a cluster file; keep the bundle, and let CI run: replay \
-             FILE.toml BUNDLE",
+            "--test prints a test in Rust, which cannot run a cluster file; `keep BUNDLE` makes it a regression",
         ));
     }
     if options.script && scenario_files::read_for(case.scenario).is_none() {
@@ -40,16 +40,23 @@ pub(crate) fn shrink(
         jobs: options.jobs.map_or_else(processors, usize::from),
         limit: options.limit,
         overtime: std::time::Duration::ZERO,
+        measuring: options.limit.min(rate::LIMIT),
         watchdog: options.watchdog,
     };
     let (scenario, seed) = (case.scenario, case.seed);
     let (mut meter, began) = (Meter::spinner(console.live), Instant::now());
-    let result = shrink_case(scenario, Trial { seed, plan: case.plan }, means, &mut |search_progress| {
-        let elapsed = began.elapsed();
-        if let Some(line) = meter.show_text(elapsed, pace::describe(search_progress)) {
-            console.note(&line);
-        }
-    });
+    let result = shrink_case(
+        scenario,
+        Trial { seed, plan: case.plan.clone() },
+        case.kind(),
+        means,
+        &mut |search_progress| {
+            let elapsed = began.elapsed();
+            if let Some(line) = meter.show_text(elapsed, pace::describe(search_progress)) {
+                console.note(&line);
+            }
+        },
+    );
     meter.clear();
     let name = scenario.name();
     let mut shrunk = match result {
@@ -80,16 +87,19 @@ pub(crate) fn shrink(
         }
     };
     files::write(&path, shrunk.text(&path)?.as_bytes())?;
+    let others = shrunk.save_others(scenario, path.parent().unwrap_or(&path), options.watchdog)?;
     let executor = scenario.executor().filter(|_| options.script);
     let script = executor.and_then(|executor| executor.script(shrunk.case.seed, &shrunk.case.plan));
     if options.json {
         let mut json = shrunk.json(&path)?;
+        json["other_kinds"] = serde_json::json!(others);
         if let Some(script) = script {
             json["script"] = script.into();
         }
         console.print_json(&format!("{json}\n"))?;
     } else {
         let mut text = shrunk.summary(Some(&path), console.paint());
+        text.extend(others.iter().map(SavedFailure::line));
         if options.test {
             let _ = write!(text, "\n{}", regression::test(&shrunk)?);
         }

@@ -14,7 +14,9 @@ use crate::base::user_error::UserError;
 use crate::commands::run::RunSettings;
 use crate::engine::campaign::{Campaign, CampaignState, Stuck, Sums};
 use crate::engine::refusal::Refusals;
+use crate::engine::regressions::TriedRegression;
 use crate::explore::census::Census;
+use crate::store::bundle;
 use crate::store::inputs::{self, FileHashes, ScenarioInputs};
 use seedfast_sim::Scenario;
 use serde::de::IgnoredAny;
@@ -38,7 +40,7 @@ const FORMAT_WITH_REFUSALS: &str = "seedfast campaign, format 2";
 const FORMAT_WITH_INPUTS: &str = "seedfast campaign, format 3";
 /// The format that adds `evidence`, and whose failures have bundles of format 5.
 const FORMAT_WITH_EVIDENCE: &str = "seedfast campaign, format 4";
-/// The format whose failures have bundles of format 6.
+/// The format that adds known failures and regressions, and whose failures have bundles of format 6.
 const NEWEST_FORMAT: &str = "seedfast campaign, format 5";
 /// Minimum time between two saves.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
@@ -79,6 +81,10 @@ pub(crate) struct SavedCampaign {
     /// The seeds that could not be run.
     #[serde(default, skip_serializing_if = "Refusals::is_empty")]
     pub(crate) refusals: Refusals,
+    /// The regressions that were tried before the seeds.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(serialize_with = "crate::base::secrets::serialize_masked")]
+    pub(crate) regressions: Vec<TriedRegression>,
     /// The schedules, if the campaign is an exploration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) explored: Option<Census>,
@@ -118,6 +124,7 @@ impl SavedCampaign {
             stuck: None,
             sums: Sums::none(campaign.scenarios.len()),
             refusals: Refusals::default(),
+            regressions: Vec::new(),
             _guided: IgnoredAny,
         };
         for scenario in &campaign.scenarios {
@@ -135,9 +142,12 @@ impl SavedCampaign {
             .signatures
             .values()
             .flat_map(|signature| signature.examples.iter().chain([&signature.quickest]));
+        let is_newest = failures.clone().any(|failure| failure.bundle.format == bundle::NEWEST_FORMAT)
+            || self.sums.tallies.iter().any(|tally| !tally.known.is_empty() || tally.unlisted > 0)
+            || !self.regressions.is_empty();
         let of_failures = Vec::from_iter(failures.filter_map(|failure| failure.bundle.inputs.as_ref()));
         let has_evidence = self.sums.tallies.iter().any(|tally| !tally.evidence.is_empty());
-        let format = if of_failures.iter().any(|inputs| !inputs.unread.is_empty()) {
+        let format = if is_newest {
             NEWEST_FORMAT
         } else if has_evidence || of_failures.iter().any(|inputs| inputs.machine.is_some()) {
             FORMAT_WITH_EVIDENCE
@@ -178,9 +188,10 @@ impl SavedCampaign {
         if !path.exists() {
             return Ok(None);
         }
-        let text = files::read_text(&path)?;
         let name = path.display();
         let wrong = |why: String| UserError::new(format!("{name} cannot be read: {why}"));
+        // With the bundles of many kinds, it exceeds the limit of `files::read_text`.
+        let text = fs::read_to_string(&path).map_err(|error| wrong(files::plain(&error)))?;
         let head: Head = serde_json::from_str(&text)
             .map_err(|_| wrong("it is not the file of a campaign; name another directory".to_owned()))?;
         if ![FORMAT, FORMAT_WITH_REFUSALS, FORMAT_WITH_INPUTS, FORMAT_WITH_EVIDENCE, NEWEST_FORMAT]
@@ -360,6 +371,10 @@ impl StateFile {
         serde_json::to_vec(&self.kept)
             .map_err(|error| UserError::new(format!("the campaign's sums cannot be written: {error}")))
             .and_then(|bytes| files::write(&self.path, &bytes))
+    }
+
+    pub(crate) fn set_regressions(&mut self, regressions: &[TriedRegression]) {
+        self.kept.regressions = regressions.to_vec();
     }
 
     /// Whether it is time to save the state again.

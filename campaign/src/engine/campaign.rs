@@ -47,7 +47,7 @@ pub struct Campaign {
     pub watchdog: Duration,
 }
 
-/// Failures of the same kind: the same invariant of the same scenario.
+/// Failures of the same kind in the same scenario.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Signature {
     /// Number of seeds that failed like this.
@@ -83,7 +83,7 @@ impl Signature {
     }
 }
 
-/// Failures by scenario and kind: the invariant, and for a panic its place and message.
+/// Failures by scenario and kind.
 pub type Signatures = BTreeMap<(&'static str, String), Signature>;
 
 /// The sums over the seeds that have been merged so far. An interrupted campaign continues from here.
@@ -95,7 +95,7 @@ pub struct Sums {
     pub is_over: bool,
     /// The sums of each scenario, in the campaign's order.
     pub tallies: Vec<Tally>,
-    /// Failures by scenario and kind: the invariant, and for a panic its place and message.
+    /// Failures by scenario and kind.
     #[serde(with = "listed")]
     pub signatures: Signatures,
     /// Seeds of which two runs differed, the lowest ones first, a few for each scenario.
@@ -136,6 +136,8 @@ mod listed {
 
 /// Maximum number of failures of one signature that are kept.
 pub const EXAMPLES: usize = 3;
+/// Maximum number of new kinds that are listed for a scenario, and of known ones: those with the lowest seeds.
+pub(crate) const MOST_KINDS: usize = 100;
 
 /// A seed that did not end.
 #[derive(Clone, Copy)]
@@ -155,7 +157,7 @@ pub struct Findings {
     pub scenarios: Vec<(&'static str, Tally)>,
     /// The sums of all scenarios.
     pub total: Tally,
-    /// Failures by scenario and kind: the invariant, and for a panic its place and message.
+    /// Failures by scenario and kind.
     pub signatures: Signatures,
     /// Seeds of which two runs differed, the lowest ones first, a few for each scenario. The tallies count all of them.
     pub mismatches: Vec<Mismatch>,
@@ -193,6 +195,17 @@ impl Findings {
         self
     }
 
+    /// Returns why a kind is known, if it is.
+    pub(crate) fn known_reason(&self, signature: &Signature) -> Option<&str> {
+        let (_, tally) = self.scenarios.iter().find(|(name, _)| *name == signature.quickest.scenario)?;
+        tally.known.reason(&signature.quickest.kind())
+    }
+
+    /// Returns the signatures that are not known, with their keys.
+    pub(crate) fn new_kinds(&self) -> impl Iterator<Item = (&(&'static str, String), &Signature)> {
+        self.signatures.iter().filter(|(_, signature)| self.known_reason(signature).is_none())
+    }
+
     /// Stores in each bundle how often its kind of failure occurred.
     fn record_rates(&mut self) {
         for ((scenario, _), signature) in &mut self.signatures {
@@ -204,9 +217,9 @@ impl Findings {
         }
     }
 
-    /// Returns 0 if all invariants held, 1 if one broke, 3 if two runs of one seed differed or may differ.
+    /// Returns 0 without a new failure, 1 with one, 3 if two runs of one seed differed or may differ.
     pub fn exit_code(&self) -> u8 {
-        match (self.total.rerun_mismatches, self.total.failures) {
+        match (self.total.rerun_mismatches, self.total.new_failures()) {
             (1.., _) => 3,
             _ if self.signatures.values().any(|one| one.quickest.invariant == Violation::NONDETERMINISM) => 3,
             (0, 1..) => 1,

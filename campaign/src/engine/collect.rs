@@ -1,11 +1,16 @@
 //! Collects the reports of workers, which arrive in any order, and merges them in the order of the seeds.
 
 use crate::engine::board::Board;
-use crate::engine::campaign::{Campaign, CampaignError, CampaignProgress, CampaignState, Signature};
+use crate::engine::campaign::{
+    Campaign, CampaignError, CampaignProgress, CampaignState, MOST_KINDS, Signature, Sums,
+};
 use crate::engine::refusal::{RefusedSeed, RefusedSeeds};
-use crate::engine::worker::{FirstRun, WorkerReport};
+use crate::engine::worker::{FailedSeed, FirstRun, WorkerReport};
 use crate::run::executor::EXHAUSTED;
+use crate::run::failure_kind::FailureKind;
+use crate::run::known::KnownTally;
 use crate::run::rerun::Mismatch;
+use seedfast_sim::Violation;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -50,7 +55,7 @@ impl<'a> Collector<'a> {
     pub(crate) fn new(campaign: &'a Campaign, board: &'a Board, state: CampaignState) -> Self {
         let ran = state.sums.seeds;
         let failed =
-            state.sums.tallies.iter().map(|tally| tally.failures).sum::<u64>() + state.refusals.seeds();
+            state.sums.tallies.iter().map(|tally| tally.new_failures()).sum::<u64>() + state.refusals.seeds();
         Collector { campaign, board, open: BTreeMap::new(), state, ran, failed }
     }
 
@@ -74,7 +79,7 @@ impl<'a> Collector<'a> {
         let (index, is_bad) = match report {
             WorkerReport::Ran(ran) => {
                 let index = ran.item.index;
-                let is_bad = ran.failure.is_some() || ran.mismatch.is_some();
+                let is_bad = ran.is_new_failure() || ran.mismatch.is_some();
                 self.ran += 1;
                 self.failed += u64::from(is_bad);
                 self.open.entry(index).or_default().ran = Some(ran);
@@ -109,7 +114,7 @@ impl<'a> Collector<'a> {
 
     fn merge(&mut self, open: PendingSeed) {
         // A failure of the first run outranks a refusal of the second one.
-        let has_failed = open.ran.as_ref().is_some_and(|ran| ran.failure.is_some());
+        let has_failed = open.ran.as_ref().is_some_and(|ran| ran.is_new_failure());
         if let Some((scenario, refused)) = open.refused.filter(|_| !has_failed) {
             self.state.sums.is_over = refused.why.contains(EXHAUSTED) && !self.campaign.keep_going;
             return self.state.refusals.add(scenario, RefusedSeeds { seeds: 1, examples: vec![refused] });
@@ -119,9 +124,10 @@ impl<'a> Collector<'a> {
         let sums = &mut self.state.sums;
         let tally = &mut sums.tallies[ran.item.place];
         tally.add(&ran.outcome);
+        tally.known.merge(&ran.known);
         tally.rerun_checked += u64::from(ran.is_rechecked);
-        let mismatch = ran.mismatch.or(open.rechecked.flatten());
-        let (is_bad, repeats) = (ran.failure.is_some() || mismatch.is_some(), mismatch.is_none());
+        let mismatch = ran.mismatch.take().or(open.rechecked.flatten());
+        let (is_bad, repeats) = (ran.is_new_failure() || mismatch.is_some(), mismatch.is_none());
         if let Some(mismatch) = mismatch {
             tally.rerun_mismatches += 1;
             if tally.rerun_mismatches <= MISMATCHES {
@@ -129,10 +135,16 @@ impl<'a> Collector<'a> {
                 sums.mismatches.push(Mismatch { seed: ran.item.seed, ..mismatch });
             }
         }
-        if let Some(mut failure) = ran.failure {
+        let mut is_unlisted = false;
+        for mut failure in ran.failures {
             failure.repeats = repeats;
-            sums.add_failures(Signature::new(failure));
+            if has_room(sums, &ran.known, &failure) {
+                sums.add_failures(Signature::new(failure));
+            } else {
+                is_unlisted = true;
+            }
         }
+        sums.tallies[ran.item.place].unlisted += u64::from(is_unlisted);
         sums.is_over = is_bad && !self.campaign.keep_going;
     }
 
@@ -143,4 +155,18 @@ impl<'a> Collector<'a> {
         let of = (limit.is_none() || of < UNBOUNDED).then_some(of);
         CampaignProgress { seeds: self.ran, of, failures: self.failed, elapsed, limit }
     }
+}
+
+/// Whether the kind of a failure is listed, or can be. Known kinds have their own room, so that they displace no new one.
+fn has_room(sums: &Sums, known: &KnownTally, failure: &FailedSeed) -> bool {
+    // The exit code depends on a failure of determinism.
+    if sums.signatures.contains_key(&failure.key()) || failure.invariant == Violation::NONDETERMINISM {
+        return true;
+    }
+    let is_known = known.reason(&failure.kind()).is_some();
+    let rivals = sums.signatures.iter().filter(|((scenario, name), listed)| {
+        *scenario == failure.scenario
+            && known.reason(&FailureKind::named(&listed.quickest.invariant, name)).is_some() == is_known
+    });
+    rivals.count() < MOST_KINDS
 }

@@ -4,5 +4,6 @@ pub(crate) mod board;
 pub mod campaign;
 pub(crate) mod collect;
 pub(crate) mod refusal;
+pub(crate) mod regressions;
 pub mod tally;
 pub(crate) mod worker;

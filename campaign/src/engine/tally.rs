@@ -2,6 +2,7 @@
 //! on the order of their results.
 
 use crate::base::names::hexadecimal;
+use crate::run::known::KnownTally;
 use seedfast_sim::Outcome;
 use seedfast_sim::evidence::Evidence;
 use serde::{Deserialize, Serialize};
@@ -58,9 +59,25 @@ pub struct Tally {
     #[serde(default, skip_serializing_if = "Evidence::is_empty")]
     #[serde(serialize_with = "crate::base::secrets::serialize_masked")]
     pub evidence: Evidence,
+    /// The known ones among the failures.
+    #[serde(default, skip_serializing_if = "KnownTally::is_empty")]
+    #[serde(serialize_with = "crate::base::secrets::serialize_masked")]
+    pub known: KnownTally,
+    /// Number of seeds with a kind for which the list of kinds had no room.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub unlisted: u64,
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 impl Tally {
+    /// Returns the number of seeds with a failure that is not known.
+    pub(crate) fn new_failures(&self) -> u64 {
+        self.failures.saturating_sub(self.known.seeds)
+    }
+
     /// Adds the outcome of one run.
     pub fn add(&mut self, outcome: &Outcome) {
         self.seeds += 1;
@@ -91,6 +108,8 @@ impl Tally {
         self.rerun_checked += other.rerun_checked;
         self.rerun_mismatches += other.rerun_mismatches;
         self.evidence.merge(&other.evidence);
+        self.known.merge(&other.known);
+        self.unlisted += other.unlisted;
         for (name, frequency) in &other.effects {
             entry(&mut self.effects, name).merge(*frequency);
         }

@@ -5,11 +5,13 @@ use crate::base::panics;
 use crate::base::seeds::is_sampled;
 use crate::base::user_error::UserError;
 use crate::engine::board::{Board, Recheck, SeedItem, WorkerTask};
-use crate::engine::campaign::EXAMPLES;
+use crate::engine::campaign::{EXAMPLES, MOST_KINDS};
 use crate::explore::space::ScheduleSpace;
 use crate::run::events::{self, Descriptions};
 use crate::run::execute;
 use crate::run::executor::with_reads;
+use crate::run::failure_kind::FailureKind;
+use crate::run::known::KnownTally;
 use crate::run::rerun::{self, Capped, Mismatch, Reference, Subject};
 use crate::run::trial::Trial;
 use crate::store::bundle::Bundle;
@@ -53,7 +55,12 @@ pub struct FailedSeed {
 impl FailedSeed {
     /// Returns the scenario and the kind of the failure. Failures with equal keys are counted as one bug.
     pub(crate) fn key(&self) -> (&'static str, String) {
-        (self.scenario, crate::run::failure_kind::of(&self.invariant, &self.what))
+        (self.scenario, self.kind().name)
+    }
+
+    pub(crate) fn kind(&self) -> FailureKind {
+        let name = self.bundle.kind().map_or_else(|| self.invariant.clone(), |kind| kind.name);
+        FailureKind::named(&self.invariant, &name)
     }
 }
 
@@ -72,10 +79,18 @@ pub(crate) enum WorkerReport {
 pub(crate) struct FirstRun {
     pub(crate) item: SeedItem,
     pub(crate) outcome: Outcome,
-    pub(crate) failure: Option<FailedSeed>,
+    /// One for each kind.
+    pub(crate) failures: Vec<FailedSeed>,
+    pub(crate) known: KnownTally,
     pub(crate) mismatch: Option<Mismatch>,
     /// Whether the seed is run a second time by another worker.
     pub(crate) is_rechecked: bool,
+}
+
+impl FirstRun {
+    pub(crate) fn is_new_failure(&self) -> bool {
+        !self.failures.is_empty() && self.known.seeds == 0
+    }
 }
 
 /// Returns the run that an item stands for: a seed with its drawn plan, or a schedule of `space`.
@@ -107,7 +122,7 @@ pub(crate) fn work(
                     let result = first(&mut world, &mut wanted, board, space, item, percent);
                     board.watch(worker, None);
                     // The collector does this too, but by then this worker would have begun another seed.
-                    if !keeps_going && result.as_ref().is_ok_and(|(ran, _)| ran.failure.is_some()) {
+                    if !keeps_going && result.as_ref().is_ok_and(|(ran, _)| ran.is_new_failure()) {
                         board.stop_after(item.index);
                     }
                     let (report, again) = match result {
@@ -153,7 +168,7 @@ impl ReportBatcher<'_> {
 
     fn add(&mut self, report: WorkerReport) {
         let is_urgent = match &report {
-            WorkerReport::Ran(ran) => ran.failure.is_some() || ran.mismatch.is_some(),
+            WorkerReport::Ran(ran) => ran.is_new_failure() || ran.mismatch.is_some(),
             WorkerReport::Rechecked { mismatch, .. } => mismatch.is_some(),
             WorkerReport::Refused { .. } => false,
             WorkerReport::Panicked { .. } => true,
@@ -184,6 +199,10 @@ struct Wanted(BTreeMap<(&'static str, String), (usize, u64)>);
 
 impl Wanted {
     fn is(&mut self, failure: &FailedSeed) -> bool {
+        // Forgetting only costs time, and bounds the memory if each seed has its own kind.
+        if self.0.len() > 10 * MOST_KINDS {
+            self.0.clear();
+        }
         let (seen, fewest) = self.0.entry(failure.key()).or_insert((0, u64::MAX));
         *seen += 1;
         let is_quickest = failure.event < *fewest;
@@ -204,7 +223,7 @@ fn first(
     let trial = trial(world, space, item)?;
     let subject = Subject { scenario: item.scenario, seed: trial.seed, plan: &trial.plan };
     let is_sampled = is_sampled(item.seed, percent) || (item.is_first && percent > 0);
-    let (outcome, mut bytes) = if is_sampled {
+    let (mut outcome, mut bytes) = if is_sampled {
         let mut sink = Capped::new(board.room());
         let outcome = subject.run(world, &mut sink)?;
         (outcome, sink.bytes)
@@ -212,18 +231,35 @@ fn first(
         (subject.run(world, &mut NoTrace)?, None)
     };
     let hash = outcome.trace_hash;
-    let mut ran = FirstRun { item, outcome, failure: None, mismatch: None, is_rechecked: is_sampled };
+    let kinds = FailureKind::all(&outcome);
+    let known = KnownTally::of_seed(item.scenario, &kinds, &mut outcome.evidence);
+    let mut ran =
+        FirstRun { item, outcome, failures: Vec::new(), known, mismatch: None, is_rechecked: is_sampled };
     if ran.outcome.broken.is_some() {
-        let (confirmed, reads) = with_reads(|| confirm(world, item, trial, &ran.outcome, bytes.as_deref()));
-        let (mut failure, mismatch, replayed) = confirmed?;
-        failure.bundle.set_explored(space.map(|_| item.seed));
-        if failure.repeats && wanted.is(&failure) {
-            failure.bundle =
-                failure.bundle.with_events(&replayed).with_machine(item.scenario, reads.as_ref());
-        } else if !failure.repeats {
-            failure.bundle = failure.bundle.with_machine(item.scenario, reads.as_ref());
+        let (confirmed, reads) =
+            with_reads(|| confirm(world, item, trial.clone(), &ran.outcome, bytes.as_deref()));
+        let (first, mismatch, replayed) = confirmed?;
+        for (kind, ordinal) in kinds.iter().zip(1..) {
+            let mut failure = first.clone();
+            if ordinal > 1 && kind.select(&mut ran.outcome) {
+                failure.invariant.clone_from(&kind.invariant);
+                failure.what.clone_from(&ran.outcome.failures[0].what);
+                failure.bundle = Bundle::of(item.scenario, trial.seed, trial.plan.clone(), &ran.outcome)?;
+                failure.bundle.ordinal = Some(ordinal);
+            }
+            failure.bundle.set_explored(space.map(|_| item.seed));
+            if failure.repeats && wanted.is(&failure) {
+                failure.bundle =
+                    failure.bundle.with_events(&replayed).with_machine(item.scenario, reads.as_ref());
+            } else if !failure.repeats {
+                failure.bundle = failure.bundle.with_machine(item.scenario, reads.as_ref());
+            }
+            failure.bundle.raise_format();
+            ran.failures.push(failure);
         }
-        (ran.failure, ran.mismatch, ran.is_rechecked) = (Some(failure), mismatch, true);
+        ran.mismatch = mismatch;
+        // Known failures may be frequent, and have run twice by now.
+        ran.is_rechecked |= ran.is_new_failure();
         bytes = bytes.or(Some(replayed));
     }
     let again = ran.is_rechecked.then_some((item, bytes, hash));

@@ -15,7 +15,7 @@ use std::time::Duration;
 /// Maximum number of lines of a report. That leaves room in 60 for the lines of a command or a panic around it.
 const REPORT_LINES: usize = 53;
 /// Maximum number of lines before the account, without those of the violation, and after it.
-const FRAME_LINES: usize = 3 + 8;
+const FRAME_LINES: usize = 3 + 10;
 /// Maximum numbers of lines of the parts of a report.
 const VIOLATION_LINES: usize = 18;
 const SHRUNK_VIOLATION_LINES: usize = 5;
@@ -61,8 +61,9 @@ impl RunAccount<'_> {
         let schedule = &self.trial.plan.schedule;
         let names = EndpointNames::new(self.scenario.node_names(), schedule);
         let is_protocol = self.scenario.executor().is_none();
-        let drawing = is_protocol
-            .then(|| show::draw_guarded(self.scenario, self.trial.clone(), STORY_RECORDS, self.watchdog));
+        let drawing = is_protocol.then(|| {
+            show::draw_guarded(self.scenario, self.trial.clone(), None, STORY_RECORDS, self.watchdog)
+        });
         let struck = match &drawing {
             Some(Ok(drawing)) => drawing.faults.clone(),
             _ => faults::struck(schedule, self.trace, &names),

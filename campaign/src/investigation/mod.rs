@@ -1,4 +1,4 @@
-//! What is found out after a campaign, by further runs: the first failure of each kind is shrunk and explained.
+//! What is found out after a campaign, by further runs: the first failure of each new kind is shrunk and explained.
 //!
 //! The verdict depends on none of it, so whatever goes wrong here becomes a line of the report.
 
@@ -15,7 +15,7 @@ use crate::engine::worker::FailedSeed;
 use crate::explain;
 use crate::run::events;
 use crate::run::trial::Trial;
-use crate::shrink::{ShrinkError, ShrinkResources, Shrunk, pace, shrink_case};
+use crate::shrink::{ShrinkError, ShrinkResources, Shrunk, pace, rate, shrink_case};
 use account::RunAccount;
 use seedfast_sim::Scenario;
 use serde::{Deserialize, Serialize};
@@ -39,6 +39,8 @@ impl ShrinkBudget {
 
 /// All failures together are shrunk for this many times the time of one.
 const SHRINK_SHARES: u32 = 3;
+/// Maximum number of kinds that are shrunk and explained. `replay` explains the others.
+const MOST_INVESTIGATED: usize = 20;
 
 /// What was found out about one failure.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -47,9 +49,6 @@ pub(crate) struct Investigation {
     pub(crate) lines: Vec<String>,
     /// The bundle of the shrunk run, if it was written.
     pub(crate) shrunk_bundle: Option<PathBuf>,
-    /// Whether that bundle lists thread switches.
-    #[serde(default)]
-    pub(crate) lists_switches: bool,
     /// The result of the search, if this process has made it.
     #[serde(skip)]
     pub(crate) shrunk: Option<Shrunk>,
@@ -58,7 +57,7 @@ pub(crate) struct Investigation {
 /// Investigations by the hashes of the plans that failed.
 pub(crate) type Investigations = BTreeMap<String, Investigation>;
 
-/// Investigates the first failure of each kind, and writes the shrunk bundles into `directory`.
+/// Investigates the first failure of each new kind, and writes the shrunk bundles into `directory`.
 pub(crate) fn investigate(
     campaign: &Campaign,
     findings: &Findings,
@@ -68,7 +67,7 @@ pub(crate) fn investigate(
 ) -> Investigations {
     let began = Instant::now();
     let mut all = Investigations::new();
-    for failure in findings.signatures.values().map(|signature| signature.shown()) {
+    for failure in findings.new_kinds().map(|(_, signature)| signature.shown()).take(MOST_INVESTIGATED) {
         let scenario = campaign.scenarios.iter().find(|scenario| scenario.name() == failure.scenario);
         let Some(&scenario) = scenario.filter(|_| failure.repeats && interrupt::received().is_none()) else {
             continue;
@@ -78,7 +77,7 @@ pub(crate) fn investigate(
             let limit =
                 budget.each.min(budget.each.saturating_mul(SHRINK_SHARES).saturating_sub(began.elapsed()));
             match investigator.shrink(limit, limit * budget.overtime_factor, console) {
-                Ok(shrunk) => investigator.keep(shrunk, directory),
+                Ok(shrunk) => investigator.keep(shrunk, findings, directory),
                 Err(problem) => investigator.remark("not shrunk", &problem.to_string()),
             }
         }
@@ -87,7 +86,7 @@ pub(crate) fn investigate(
         {
             investigator.remark("unexplained", &problem.to_string());
         }
-        all.insert(failure.bundle.plan_hash.clone(), investigator.found);
+        all.insert(failure.bundle.key(), investigator.found);
     }
     all
 }
@@ -120,10 +119,16 @@ impl Investigator<'_> {
         if limit.is_zero() {
             return Err(UserError::new("other failures took all the time; the command `shrink` has its own"));
         }
-        let resources =
-            ShrinkResources { jobs: self.campaign.jobs, limit, overtime, watchdog: self.campaign.watchdog };
+        let resources = ShrinkResources {
+            jobs: self.campaign.jobs,
+            limit,
+            overtime,
+            measuring: limit.min(rate::LIMIT),
+            watchdog: self.campaign.watchdog,
+        };
         let scenario = self.scenario;
         let original = self.original();
+        let kind = Some(self.failure.kind());
         let began = Instant::now();
         let (sender, progress) = mpsc::channel();
         let mut meter = Meter::spinner(console.live);
@@ -135,7 +140,7 @@ impl Investigator<'_> {
         };
         // On a thread of its own, so that a signal does not have to wait for a long run.
         let search =
-            move || shrink_case(scenario, original, resources, &mut |latest| _ = sender.send(latest));
+            move || shrink_case(scenario, original, kind, resources, &mut |latest| _ = sender.send(latest));
         let result = watchdog::attended(Duration::MAX, &mut show_progress, search);
         meter.clear();
         result?.ok_or_else(|| UserError::new("the search was interrupted"))?.map_err(|error| match error {
@@ -144,7 +149,7 @@ impl Investigator<'_> {
         })
     }
 
-    fn keep(&mut self, mut shrunk: Shrunk, directory: &Path) {
+    fn keep(&mut self, mut shrunk: Shrunk, findings: &Findings, directory: &Path) {
         shrunk.inherit_rate(&self.failure.bundle);
         let path = directory.join(shrunk.file_name());
         match shrunk.text(&path).and_then(|text| files::write(&path, text.as_bytes())) {
@@ -160,7 +165,15 @@ impl Investigator<'_> {
                 ),
             );
         }
-        self.found.lists_switches = explain::faults::placed(&shrunk.case.plan.schedule).next().is_some();
+        shrunk.others.met.retain(|(kind, _)| {
+            !findings.signatures.contains_key(&(self.failure.scenario, kind.name.clone()))
+        });
+        match shrunk.save_others(self.scenario, directory, self.campaign.watchdog) {
+            Ok(others) => {
+                self.found.lines.extend(others.iter().map(|other| other.line().trim_end().to_owned()))
+            }
+            Err(problem) => self.remark("no bundle", &problem.to_string()),
+        }
         self.found.shrunk = Some(shrunk);
     }
 
@@ -173,7 +186,10 @@ impl Investigator<'_> {
         let bundle = shrunk.as_ref().map_or(&self.failure.bundle, |shrunk| &shrunk.bundle);
         let trial = Trial { seed: bundle.seed, plan: bundle.plan.clone() };
         let watchdog = self.campaign.watchdog;
-        let (explanation, trace) = explain::of_case(self.scenario, &trial, watchdog)?;
+        let (mut explanation, trace) = explain::of_case(self.scenario, &trial, watchdog)?;
+        if let Some(explanation) = &mut explanation {
+            self.failure.kind().select_in(&mut explanation.failures);
+        }
         if let (Some(explanation), Some(verdict)) = (&explanation, &bundle.verdict)
             && events::hash(explanation.trace_hash) != verdict.trace_hash
         {

@@ -6,6 +6,8 @@ use crate::base::user_error::UserError;
 use crate::engine::board::block_of;
 use crate::engine::campaign::Findings;
 use crate::engine::worker::FailedSeed;
+use crate::run::failure_kind::FailureKind;
+use crate::run::known::KnownTally;
 use crate::run::trial::Trial;
 use crate::run::{events, execute};
 use crate::show::{self, Drawing};
@@ -53,7 +55,7 @@ impl Illustrator<'_> {
         found: &Investigations,
         wants_sample: bool,
     ) -> CampaignPictures {
-        let failures = findings.signatures.values().map(|signature| signature.shown()).enumerate();
+        let failures = findings.new_kinds().map(|(_, signature)| signature.shown()).enumerate();
         let failures = failures.map(|(index, failure)| {
             let drawing = match index {
                 ..PICTURES => self.failure(failure, found),
@@ -61,17 +63,18 @@ impl Illustrator<'_> {
                     Err(UserError::new(format!("a page has at most {PICTURES}; the command `show` draws it")))
                 }
             };
-            (failure.bundle.plan_hash.clone(), drawing)
+            (failure.bundle.key(), drawing)
         });
         CampaignPictures { failures: failures.collect_map(), sample: wants_sample.then(|| self.sample()) }
     }
 
     fn failure(&self, failure: &FailedSeed, found: &Investigations) -> Result<Drawing, UserError> {
-        let shrunk = found.get(&failure.bundle.plan_hash).and_then(|found| found.shrunk_bundle.as_deref());
+        let shrunk = found.get(&failure.bundle.key()).and_then(|found| found.shrunk_bundle.as_deref());
         let bundle = shrunk.map_or_else(|| Ok(failure.bundle.clone()), Bundle::read)?;
         bundle.plan.schedule.check().map_err(UserError::new)?;
         let scenario = scenarios::of_bundle(self.known, &bundle)?;
-        let drawing = self.draw(scenario, Trial { seed: bundle.seed, plan: bundle.plan })?;
+        let drawing =
+            self.draw(scenario, Trial { seed: bundle.seed, plan: bundle.plan }, Some(failure.kind()))?;
         if bundle
             .verdict
             .is_some_and(|verdict| verdict.trace_hash != events::hash(drawing.outcome.trace_hash))
@@ -95,8 +98,8 @@ impl Illustrator<'_> {
         let best = candidates
             .max_by_key(|(scenario, trial)| (scenario.is_primary(), trial.plan.schedule.faults.len()));
         let (scenario, trial) = best.ok_or_else(|| UserError::new("no seed was run"))?;
-        let drawing = self.draw(scenario, trial)?;
-        match drawing.outcome.broken {
+        let drawing = self.draw(scenario, trial, None)?;
+        match KnownTally::of(scenario).first_new(&FailureKind::all(&drawing.outcome)) {
             Some(_) => {
                 Err(UserError::new("a seed that held fails here, so the build or the programs differ"))
             }
@@ -104,7 +107,12 @@ impl Illustrator<'_> {
         }
     }
 
-    fn draw(&self, scenario: &'static dyn Scenario, trial: Trial) -> Result<Drawing, UserError> {
-        show::draw_guarded(scenario, trial, RECORDS, self.watchdog)
+    fn draw(
+        &self,
+        scenario: &'static dyn Scenario,
+        trial: Trial,
+        kind: Option<FailureKind>,
+    ) -> Result<Drawing, UserError> {
+        show::draw_guarded(scenario, trial, kind, RECORDS, self.watchdog)
     }
 }

@@ -30,6 +30,12 @@ pub(crate) struct RunArgs {
     /// Run N seeds from a base that the build determines, or those from A to before B
     #[arg(long, value_name = "N | A..B")]
     pub(crate) seeds: Option<Seeds>,
+    /// Begin at a new base each time, and print it; for a nightly job
+    #[arg(long)]
+    pub(crate) fresh: bool,
+    /// Do not try the files in seedfast-regressions before the seeds
+    #[arg(long)]
+    pub(crate) no_regressions: bool,
     #[command(flatten)]
     pub(crate) campaign: CampaignOptions,
     #[command(flatten)]
@@ -65,7 +71,7 @@ pub(crate) struct CampaignOptions {
     /// Continue after a failure instead of stopping at the lowest seed or schedule that failed
     #[arg(long)]
     pub(crate) keep_going: bool,
-    /// Do not shrink the first failure of each kind afterwards, which takes 30 s each, and up to 120 s for slow programs
+    /// Do not shrink the first failure of each kind afterwards, which takes 30 s each, and up to 150 s for slow programs
     #[arg(long)]
     pub(crate) no_shrink: bool,
     /// Percentage of runs that are repeated and compared byte for byte; unless 0, the first of each scenario is too
@@ -193,15 +199,15 @@ pub(crate) struct FixedArgs {
     /// The failure rate before the fix, such as 3/200 [default: the one that the bundle records]
     #[arg(long, value_name = "FAILED/SEEDS")]
     pub(crate) rate: Option<FailureRate>,
-    /// Number of runs of the bundle's faults with other draws and times
-    #[arg(long, value_name = "N", default_value_t = 200)]
-    pub(crate) variations: u64,
+    /// Number of runs of the bundle's faults with other draws and nearby times; with 0, only fresh seeds decide [default: up to 200]
+    #[arg(long, value_name = "N")]
+    pub(crate) variations: Option<u64>,
     /// Directory for the bundle of a run that fails [default: seedfast-failures]
     #[arg(long, value_name = "DIR")]
     pub(crate) out: Option<PathBuf>,
-    /// Start no run after this time
-    #[arg(long = "for", value_name = "TIME", default_value = "10m", value_parser = nanoseconds)]
-    pub(crate) limit: Duration,
+    /// Start no run after this time, and use it for fresh seeds even if variations have decided [default: at most 10m]
+    #[arg(long = "for", value_name = "TIME", value_parser = nanoseconds)]
+    pub(crate) limit: Option<Duration>,
     /// Number of runs in parallel [default: one for each processor]
     #[arg(long, short, value_name = "N", value_parser = jobs)]
     pub(crate) jobs: Option<u16>,
@@ -211,6 +217,15 @@ pub(crate) struct FixedArgs {
     /// Real time after which a run counts as looping forever
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = nanoseconds)]
     pub(crate) watchdog: Duration,
+}
+
+/// The options of `keep`.
+#[cfg(feature = "cli")]
+#[derive(clap::Args)]
+pub(crate) struct KeepArgs {
+    /// The bundles of failures, preferably shrunk ones
+    #[arg(value_name = "BUNDLE", required = true)]
+    pub(crate) bundles: Vec<PathBuf>,
 }
 
 fn jobs(text: &str) -> Result<u16, UserError> {

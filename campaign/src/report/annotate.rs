@@ -37,9 +37,15 @@ pub(crate) fn lines(conclusion: &Conclusion, missing: &[String]) -> String {
         let line = hint.command(scenario, stuck.seed);
         found.push((format!("{scenario}: {noun} {} does not end", stuck.seed), format!("replay it: {line}")));
     }
-    for ((scenario, kind), signature) in &findings.signatures {
+    for (tried, failure) in conclusion.failed_regressions() {
+        found.push((
+            format!("{}: {} broke in {}", tried.scenario, failure.kind, tried.file),
+            abbreviated(&failure.what),
+        ));
+    }
+    for ((scenario, kind), signature) in findings.new_kinds() {
         let shown = &signature.examples[0];
-        let path = conclusion.saved.get(&shown.bundle.plan_hash);
+        let path = conclusion.saved.get(&shown.bundle.key());
         let bundle = path.map_or_else(String::new, |path| format!("\nits bundle: {}", path.display()));
         found.push((
             format!("{scenario}: {kind} broke in {}", count(signature.seeds, noun)),

@@ -7,17 +7,19 @@ use crate::base::text::{Paint, count, grouped};
 use crate::base::user_error::UserError;
 use crate::engine::campaign::{Campaign, CampaignState, Findings, Signature};
 use crate::engine::refusal::Refusals;
+use crate::engine::regressions::{RegressionFailure, RegressionResult, TriedRegression};
 use crate::explore::coverage::ScheduleCoverage;
 use crate::investigation::{Investigation, Investigations};
 use crate::report;
 use crate::report::evidence::{self, ScenarioWarning};
 use seedfast_sim::Probe;
-use seedfast_sim::evidence::Evidence;
+use seedfast_sim::evidence::{Doubt, Evidence};
 
 /// Everything that the reports of a campaign, or of merged parts, contain.
 pub(crate) struct Conclusion {
     pub(crate) findings: Findings,
     pub(crate) refusals: Refusals,
+    pub(super) regressions: Vec<TriedRegression>,
     pub(crate) interruption: Option<Interruption>,
     /// What was covered, if the campaign is an exploration.
     pub(crate) coverage: Option<ScheduleCoverage>,
@@ -53,6 +55,7 @@ impl Conclusion {
         Conclusion {
             findings,
             refusals,
+            regressions: Vec::new(),
             interruption: None,
             coverage: None,
             effort,
@@ -62,6 +65,32 @@ impl Conclusion {
             is_lacking: false,
             test_command: None,
         }
+    }
+
+    /// Adds the results of the regressions, and a warning for each stale one.
+    pub(crate) fn add_regressions(&mut self, regressions: Vec<TriedRegression>) {
+        for TriedRegression { scenario, file, result } in &regressions {
+            if let RegressionResult::Stale { why } = result
+                && let Some((_, tally)) =
+                    self.findings.scenarios.iter_mut().find(|(name, _)| name == scenario)
+            {
+                let doubt =
+                    Doubt::new(format!("it was skipped: {why}"), "delete it, or keep its failure again");
+                tally.evidence.of(file).warn("stale-regression", doubt);
+            }
+        }
+        self.regressions = regressions;
+    }
+
+    pub(super) fn failed_regressions(&self) -> impl Iterator<Item = (&TriedRegression, &RegressionFailure)> {
+        self.regressions.iter().filter_map(|tried| Some((tried, tried.failure()?)))
+    }
+
+    /// Returns the exit code of the seeds and the regressions.
+    fn failure_code(&self) -> u8 {
+        self.failed_regressions()
+            .map(|(_, failure)| failure.exit_code())
+            .fold(self.findings.exit_code(), u8::max)
     }
 
     /// Returns how the runs that reports name are replayed.
@@ -99,7 +128,7 @@ impl Conclusion {
 
     /// Returns the evidence of the scenarios that held. A failure ends its run early, and leaves judges without work.
     pub(super) fn passes(&self) -> impl Iterator<Item = (&str, &Evidence)> {
-        let held = self.findings.scenarios.iter().filter(|(_, tally)| tally.failures == 0);
+        let held = self.findings.scenarios.iter().filter(|(_, tally)| tally.new_failures() == 0);
         held.map(|(scenario, tally)| (*scenario, &tally.evidence))
     }
 
@@ -111,13 +140,13 @@ impl Conclusion {
         self.warnings().iter().any(|warning| warning.is_strict)
     }
 
-    /// Whether every seed was run and held.
+    /// Whether every seed was run, and no failure is new.
     pub(crate) fn has_held(&self) -> bool {
-        self.findings.exit_code() == 0 && self.refusals.is_empty()
+        self.failure_code() == 0 && self.refusals.is_empty()
     }
 
     pub(super) fn investigation(&self, signature: &Signature) -> Option<&Investigation> {
-        self.investigations.get(&signature.shown().bundle.plan_hash)
+        self.investigations.get(&signature.shown().bundle.key())
     }
 
     /// Returns the probes that no seed reached. The small scope of an exploration is not meant to reach them all.
@@ -131,13 +160,13 @@ impl Conclusion {
             return self.verdict(paint);
         }
         let runs = count(self.findings.total.seeds, self.noun());
-        format!("{}  {runs}, no invariant broken in these\n", paint.bad("INCOMPLETE"))
+        format!("{}  {runs}, {} in these\n", paint.bad("INCOMPLETE"), report::claim(&self.findings))
     }
 
     /// Returns the code of the signal, or else that of the findings, or 2 if nothing broke but a seed was refused,
     /// or 1 for a strict warning.
     pub(crate) fn exit_code(&self) -> u8 {
-        match (&self.interruption, self.findings.exit_code()) {
+        match (&self.interruption, self.failure_code()) {
             (Some(interruption), _) => interruption.signal.exit_code,
             (None, 0) if !self.refusals.is_empty() => 2,
             (None, 0) => u8::from(self.has_strict_warning()),
@@ -186,9 +215,26 @@ impl Conclusion {
         if self.has_held() && !warnings.is_empty() {
             let word = if self.has_strict_warning() { paint.bad("DOUBTFUL") } else { paint.bold("HELD") };
             let seeds = count(self.seeds(), self.noun());
-            return format!("{word}  {seeds}, no invariant broken{}\n", evidence::clause(&warnings));
+            return format!(
+                "{word}  {seeds}, {}{}\n",
+                report::claim(&self.findings),
+                evidence::clause(&warnings)
+            );
         }
         let verdict = report::verdict(&self.findings, self.noun(), paint);
+        let regressed = Vec::from_iter(
+            self.failed_regressions()
+                .map(|(tried, failure)| format!("{} in {}", failure.kind, tried.scenario)),
+        );
+        if !regressed.is_empty() {
+            let start = if self.findings.exit_code() == 0 {
+                paint.bad("BROKEN") + " "
+            } else {
+                format!("{};", verdict.trim_end())
+            };
+            let all = count(self.regressions.len() as u64, "regression");
+            return format!("{start} {} of {all}: {}\n", regressed.len(), regressed.join(", "));
+        }
         if self.refusals.is_empty() {
             return verdict;
         }
@@ -201,7 +247,11 @@ impl Conclusion {
                 count(refused, &format!("other {}", self.noun()))
             );
         }
-        let others = if refused == self.seeds() { "" } else { "; no invariant broken in the others" };
+        let others = if refused == self.seeds() {
+            String::new()
+        } else {
+            format!("; {} in the others", report::claim(&self.findings))
+        };
         let (refused, seeds) = (grouped(refused), count(self.seeds(), self.noun()));
         format!("{}  {refused} of {seeds} could not be run, in {scenarios}{others}\n", paint.bad("REFUSED"))
     }

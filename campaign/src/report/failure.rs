@@ -1,12 +1,13 @@
 //! The report of a failure: what broke, the account of its run, and the next commands.
 
 use super::conclusion::Conclusion;
-use super::with_more;
+use super::{kinds, with_more};
 use crate::base::identity::BuildIdentity;
 use crate::base::text::{Paint, count};
 use crate::engine::campaign::Signature;
 use crate::explain::{seconds, section};
 use crate::investigation::account::{halts, violation_lines};
+use seedfast_sim::Violation;
 
 /// Formats what broke. `run` names the scenario and the seed, and `when` is the line below the violation.
 pub(crate) fn head(run: &str, invariant: &str, what: &str, when: &str, paint: Paint) -> String {
@@ -45,33 +46,35 @@ pub(crate) fn report(conclusion: &Conclusion, signature: &Signature, paint: Pain
 fn next_steps(conclusion: &Conclusion, signature: &Signature, paint: Paint) -> Vec<(&'static str, String)> {
     let failure = signature.shown();
     let hint = conclusion.hint();
-    let bundle = conclusion.saved.get(&failure.bundle.plan_hash);
+    let bundle = conclusion.saved.get(&failure.bundle.key());
     let found = conclusion.investigation(signature);
     let shrunk = found.and_then(|found| found.shrunk_bundle.as_ref());
-    let mut steps = vec![("replay it", paint.bold(&hint.command(failure.scenario, failure.seed)))];
+    // A seed alone stands for its first kind.
+    let is_further = failure.bundle.ordinal.is_some();
+    let replay = match bundle.filter(|_| is_further) {
+        Some(path) => hint.replay_of(path),
+        None => hint.command(failure.scenario, failure.seed),
+    };
+    let mut steps = vec![("replay it", paint.bold(&replay))];
     steps.extend(shrunk.map(|path| ("shrunk", hint.replay_of(path))));
     if !failure.repeats {
         steps
             .push(("unreliable", "the bundle: its replay may fail in another way, or not at all".to_owned()));
     } else if let Some(path) = bundle {
-        steps.push(("its cause", hint.on_bundle("why", failure.seed, path)));
-        // Only the shrunk bundle lists the thread switches, of which `fixed` notices when an edit has removed one.
-        let fixed = match shrunk.filter(|_| found.is_some_and(|found| found.lists_switches)) {
-            Some(shrunk) => hint.on_file("fixed", shrunk),
-            None => hint.on_bundle("fixed", failure.seed, path),
+        let command = |verb| {
+            if is_further { hint.on_file(verb, path) } else { hint.on_bundle(verb, failure.seed, path) }
         };
-        steps.push(("after a fix", fixed));
-        // One failure says little about the rate, and the seeds of a cluster file are slow.
-        if signature.seeds == 1 && failure.scenario.contains(".toml") {
-            let advice = "run more seeds with --keep-going; a second failure makes `fixed` much shorter";
-            steps.push(("before it", advice.to_owned()));
-        }
+        steps.push(("its cause", command("why")));
+        steps.push(("after a fix", command("fixed")));
+        steps.push(("keep it", hint.on_file("keep", shrunk.unwrap_or(path))));
+    }
+    if failure.repeats && failure.invariant != Violation::NONDETERMINISM {
+        steps.push(("if known", kinds::known_line(failure.scenario, &failure.kind().name)));
     }
     steps.extend(bundle.map(|path| ("its bundle", path.display().to_string())));
     let quickest = &signature.quickest;
     if quickest.seed != failure.seed {
-        let path =
-            conclusion.saved.get(&quickest.bundle.plan_hash).map(|path| format!(": {}", path.display()));
+        let path = conclusion.saved.get(&quickest.bundle.key()).map(|path| format!(": {}", path.display()));
         let after = count(quickest.event, "event");
         steps.push((
             "soonest",

@@ -5,12 +5,12 @@ use crate::base::seeds::SeedRange;
 use crate::engine::campaign::{Signature, Stuck};
 use crate::engine::tally::{Frequency, Tally};
 use crate::engine::worker::FailedSeed;
-use crate::report::Saved;
 use crate::report::conclusion::Conclusion;
 use crate::report::evidence::{self, ScenarioWarning};
+use crate::report::{Saved, kinds};
 use crate::store::bundle;
 use serde_json::{Map, Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Returns the name that a probe had in an earlier release.
@@ -31,6 +31,7 @@ pub(crate) fn shrunk(conclusion: &Conclusion) -> Value {
             "scenario": failure.scenario,
             "seed": failure.bundle.seed,
             "invariant": failure.invariant,
+            "kind": failure.kind().name,
             "faults": shrunk.faults,
             "settings": shrunk.settings,
             "whole": shrunk.is_whole,
@@ -57,6 +58,9 @@ fn joined(mut object: Value, fields: Value) -> Value {
 fn object(conclusion: &Conclusion, former: FormerName) -> Value {
     let Conclusion { findings, refusals, saved, .. } = conclusion;
     let hint = conclusion.hint();
+    // A seed with several kinds is still one entry of `failed`.
+    let mut listed = BTreeSet::new();
+    let beside_seeds = u64::from(findings.stuck.is_some()) + conclusion.failed_regressions().count() as u64;
     let mut fields = json!({
         "warnings": conclusion.warnings().iter().map(ScenarioWarning::json).collect::<Vec<_>>(),
         "refused": refusals.seeds(),
@@ -64,16 +68,22 @@ fn object(conclusion: &Conclusion, former: FormerName) -> Value {
             "scenario": scenario, "seeds": refused.seeds, "examples": refused.examples,
             "replay": hint.command(scenario, refused.examples[0].seed),
         })).collect::<Vec<_>>(),
-        "failures": findings.total.failures + u64::from(findings.stuck.is_some()),
+        "failures": findings.total.failures + beside_seeds,
+        "new_failures": findings.total.new_failures() + beside_seeds,
+        "known": known(conclusion),
+        "regressions": conclusion.regressions,
         "scenario": if let [(one, _)] = findings.scenarios.as_slice() { one } else { "mixed" },
         "wall_seconds": findings.wall.as_secs_f64(),
         "probes_not_reached": findings.unreached.iter().flat_map(|probe| names(probe.name, former)).collect::<Vec<_>>(),
         "failed": findings.signatures.values().flat_map(|signature| &signature.examples)
+            .filter(|one| listed.insert((one.scenario, one.seed)))
             .map(|one| failure(one, saved, hint)).collect::<Vec<_>>(),
         "signatures": findings.signatures.iter()
             .map(|((scenario, kind), signature)| json!({
                 "scenario": scenario, "invariant": signature.quickest.invariant, "kind": kind,
                 "seeds": signature.seeds, "soonest": failure(&signature.quickest, saved, hint),
+                "bundle": saved.get(&signature.shown().bundle.key()),
+                "known": findings.known_reason(signature), "known_line": kinds::known_line(scenario, kind),
             })).collect::<Vec<_>>(),
         "mismatches": findings.mismatches.iter().map(|one| json!({
             "scenario": one.scenario, "seed": one.seed, "between": one.between,
@@ -93,6 +103,18 @@ fn object(conclusion: &Conclusion, former: FormerName) -> Value {
         fields["exploration"] = coverage.json();
     }
     joined(tally(&findings.total, findings.wall, former), fields)
+}
+
+/// Returns the patterns of known failures, with how often each was seen.
+fn known(conclusion: &Conclusion) -> Vec<Value> {
+    let mut all = Vec::new();
+    for (scenario, tally) in &conclusion.findings.scenarios {
+        for entry in &tally.known.entries {
+            let regressions = kinds::regressions_with(conclusion, scenario, entry);
+            all.push(joined(json!(entry), json!({ "scenario": scenario, "regressions": regressions })));
+        }
+    }
+    all
 }
 
 /// Returns the name of a probe and its former name. Only the output has both, so nothing that is saved or added up
@@ -120,6 +142,9 @@ fn tally(tally: &Tally, wall: Duration, former: FormerName) -> Value {
     json!({
         "seeds": tally.seeds,
         "failures": tally.failures,
+        "new_failures": tally.new_failures(),
+        "known_failures": tally.known.seeds,
+        "unlisted": tally.unlisted,
         "events": tally.events,
         "delivered": tally.delivered,
         "trace_bytes": tally.trace_bytes,
@@ -141,12 +166,13 @@ fn failure(failure: &FailedSeed, saved: &Saved, hint: ReplayHint<'_>) -> Value {
         "scenario": scenario,
         "seed": seed,
         "invariant": invariant,
+        "kind": failure.kind().name,
         "what": what,
         "at": at,
         "event": event,
         "repeats": repeats,
         "trace_hash": bundle.verdict.as_ref().map(|verdict| &verdict.trace_hash),
-        "bundle": saved.get(&bundle.plan_hash),
+        "bundle": saved.get(&bundle.key()),
         "replay": hint.command(scenario, *seed),
         "format": if bundle.explored.is_some() { bundle.format } else { bundle::FORMAT },
     })

@@ -5,6 +5,7 @@
 //! `holds` contains the reports of all its signatures, because readers keep only one failure of a case. Refused seeds
 //! make `holds` an error, unless it has failed. An interruption, and parts that are missing from a merge, are an error
 //! in a suite of their own. Evidence and warnings are the output of a `holds` that has passed; a strict warning fails it.
+//! A failed regression fails `holds` too. Each known kind is a further, skipped case, as pytest reports an expected failure.
 
 use crate::base::text::{Paint, abbreviated, count};
 use crate::base::{markup, secrets};
@@ -30,7 +31,7 @@ enum JunitOutcome {
 }
 
 struct JunitCase {
-    name: &'static str,
+    name: String,
     outcome: JunitOutcome,
 }
 
@@ -57,7 +58,7 @@ pub(crate) fn file(conclusion: &Conclusion, missing: &[String]) -> String {
         )),
     };
     if let Some(outcome) = outcome {
-        let cases = vec![JunitCase { name: "complete", outcome }];
+        let cases = vec![JunitCase { name: "complete".into(), outcome }];
         suites.push(Suite { name: CAMPAIGN.to_owned(), properties: Vec::new(), cases });
     }
     xml(&suites, Some(findings.wall.as_secs_f64()))
@@ -68,7 +69,7 @@ pub(crate) fn file(conclusion: &Conclusion, missing: &[String]) -> String {
 pub(crate) fn unfinished() -> String {
     let text = "the campaign did not finish: it was killed or stopped by an error; see its log";
     let outcome = JunitOutcome::Erred(text.to_owned(), "unfinished".to_owned(), String::new());
-    let cases = vec![JunitCase { name: "complete", outcome }];
+    let cases = vec![JunitCase { name: "complete".into(), outcome }];
     xml(&[Suite { name: CAMPAIGN.to_owned(), properties: Vec::new(), cases }], None)
 }
 
@@ -84,17 +85,27 @@ fn suite(conclusion: &Conclusion, name: &str, tally: &Tally) -> Suite {
     properties.extend(conclusion.coverage.as_ref().map(|coverage| ("covered", coverage.claim())));
     let warnings = conclusion.warnings().into_iter().filter(|warning| warning.scenario == name);
     properties.extend(warnings.map(|warning| ("warning", warning.sentence())));
-    let cases = vec![
-        JunitCase { name: "holds", outcome: holds(conclusion, name, tally) },
-        JunitCase { name: "repeats", outcome: repeats(conclusion, name, tally) },
+    let mut cases = vec![
+        JunitCase { name: "holds".into(), outcome: holds(conclusion, name, tally) },
+        JunitCase { name: "repeats".into(), outcome: repeats(conclusion, name, tally) },
     ];
+    for row in report::kinds::rows(conclusion).iter().filter(|row| row.scenario == name) {
+        let text = format!("{}: {}", row.status, row.text().trim_start());
+        properties.push(("kind", text.clone()));
+        if row.reason.is_some() {
+            cases.push(JunitCase {
+                name: format!("{}: {}", row.status, row.kind),
+                outcome: JunitOutcome::Skipped(text),
+            });
+        }
+    }
     Suite { name: name.to_owned(), properties, cases }
 }
 
 fn holds(conclusion: &Conclusion, name: &str, tally: &Tally) -> JunitOutcome {
     let (findings, noun) = (&conclusion.findings, conclusion.noun());
     let (mut short, mut kinds, mut screens) = (Vec::new(), Vec::new(), String::new());
-    for ((scenario, kind), signature) in &findings.signatures {
+    for ((scenario, kind), signature) in findings.new_kinds() {
         if scenario != &name {
             continue;
         }
@@ -107,6 +118,11 @@ fn holds(conclusion: &Conclusion, name: &str, tally: &Tally) -> JunitOutcome {
         ));
         kinds.push(first.invariant.as_str());
         screens.push_str(&failure::report(conclusion, signature, Paint(false)));
+    }
+    for (tried, failure) in conclusion.failed_regressions().filter(|(tried, _)| tried.scenario == name) {
+        short.push(format!("{} in {}", failure.kind, tried.file));
+        kinds.push(&failure.invariant);
+        screens.push_str(&report::regressions::report(conclusion, tried, failure, Paint(false)));
     }
     let stuck = findings.stuck.as_ref().filter(|stuck| stuck.scenario.name() == name);
     if let Some(stuck) = stuck {
@@ -200,6 +216,7 @@ fn xml(suites: &[Suite], seconds: Option<f64>) -> String {
             text.push_str("    </properties>\n");
         }
         for JunitCase { name: case, outcome } in &suite.cases {
+            let case = attribute(case);
             let _ = write!(text, "    <testcase classname=\"seedfast.{name}\" name=\"{case}\"");
             match outcome {
                 JunitOutcome::Passed(output) if output.is_empty() => text.push_str("/>\n"),
@@ -256,8 +273,8 @@ mod tests {
             name: text.to_owned(),
             properties: vec![("seeds", text.to_owned())],
             cases: vec![
-                JunitCase { name: "holds", outcome },
-                JunitCase { name: "repeats", outcome: JunitOutcome::Skipped(text.to_owned()) },
+                JunitCase { name: "holds".into(), outcome },
+                JunitCase { name: "repeats".into(), outcome: JunitOutcome::Skipped(text.to_owned()) },
             ],
         }]
     }

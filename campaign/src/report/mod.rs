@@ -9,7 +9,9 @@ pub(crate) mod evidence;
 pub(crate) mod failure;
 pub(crate) mod json;
 pub(crate) mod junit;
+pub(crate) mod kinds;
 pub(crate) mod page;
+mod regressions;
 mod summary;
 
 use crate::base::duration::human;
@@ -24,7 +26,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
-/// The paths of written bundles, by the hashes of their plans.
+/// The paths of written bundles, by their keys.
 pub(crate) type Saved = BTreeMap<String, PathBuf>;
 
 /// Formats the whole result. `is_verbose` puts all counters in the place of the summary, and adds the last events.
@@ -49,18 +51,23 @@ pub(crate) fn problems(conclusion: &Conclusion) -> String {
 
 fn failures(conclusion: &Conclusion, is_verbose: bool, paint: Paint) -> String {
     let mut text = irregular_seeds(conclusion, paint);
-    for signature in conclusion.findings.signatures.values() {
+    for (_, signature) in conclusion.findings.new_kinds() {
         text += &failure::report(conclusion, signature, paint);
         text.extend(is_verbose.then(|| failure::details(conclusion, signature, paint)));
     }
-    text
+    text + &kinds::text(conclusion, paint)
 }
 
-/// Formats the seeds that were refused, differed when run again, or did not end.
+/// Formats the regressions that failed, and the seeds that were refused, differed when run again, or did not end.
 fn irregular_seeds(conclusion: &Conclusion, paint: Paint) -> String {
     let Conclusion { findings, refusals, .. } = conclusion;
     let again = conclusion.hint();
     let mut text = String::new();
+    text.extend(
+        conclusion
+            .failed_regressions()
+            .map(|(tried, failure)| regressions::report(conclusion, tried, failure, paint)),
+    );
     for (scenario, seeds) in &refusals.0 {
         text.push_str(&refused(scenario, seeds, paint, again));
     }
@@ -83,6 +90,8 @@ fn irregular_seeds(conclusion: &Conclusion, paint: Paint) -> String {
 
 /// Maximum number of further seeds that are listed for each kind of failure.
 const OTHERS: usize = 2;
+/// Maximum number of kinds in the last line. The list above it has all.
+const KINDS_IN_VERDICT: usize = 10;
 
 /// Lists some seeds, and how many more there are of `all`: `seeds 7, 8 and 998 more`.
 fn with_more(seeds: &[u64], all: u64, noun: &str) -> String {
@@ -210,21 +219,33 @@ pub(crate) fn harness_panic(at: Option<(&'static str, u64)>, message: &str, agai
     format!("the harness panicked ({message}){line}")
 }
 
+/// Words what seeds without a new failure have shown.
+fn claim(findings: &Findings) -> String {
+    match findings.total.known.seeds {
+        0 => "no invariant broken".to_owned(),
+        known => format!("no new failure ({} known)", grouped(known)),
+    }
+}
+
 /// Formats the last line, which is the verdict.
 pub(crate) fn verdict(findings: &Findings, noun: &str, paint: Paint) -> String {
-    let Findings { total, signatures, stuck, .. } = findings;
+    let Findings { total, stuck, .. } = findings;
     let seeds = count(total.seeds, noun);
-    let kinds: Vec<String> =
-        signatures.keys().map(|(scenario, kind)| format!("{kind} in {scenario}")).collect();
+    let mut kinds: Vec<String> =
+        findings.new_kinds().map(|((scenario, kind), _)| format!("{kind} in {scenario}")).collect();
+    if kinds.len() > KINDS_IN_VERDICT {
+        let more = kinds.split_off(KINDS_IN_VERDICT).len();
+        kinds.push(format!("and {more} more"));
+    }
+    let claim = claim(findings);
     // A seed that does not end is not among those that were counted.
     let stuck = stuck
         .as_ref()
         .map(|stuck| format!("{noun} {} of {} does not end", stuck.seed, stuck.scenario.name()));
-    match (total.rerun_mismatches, total.failures, stuck) {
-        (0, 0, None) => format!("{}  {seeds}, no invariant broken\n", paint.good("HELD")),
+    match (total.rerun_mismatches, total.new_failures(), stuck) {
+        (0, 0, None) => format!("{}  {seeds}, {claim}\n", paint.good("HELD")),
         (0, 0, Some(stuck)) => {
-            let others =
-                if total.seeds == 0 { String::new() } else { format!("; no invariant broken in {seeds}") };
+            let others = if total.seeds == 0 { String::new() } else { format!("; {claim} in {seeds}") };
             format!("{}  {stuck}{others}\n", paint.bad("BROKEN"))
         }
         (0, broken, stuck) => {

@@ -1,7 +1,7 @@
 //! A campaign on one screen: what ran, which faults struck, what was checked, and the warnings.
 
 use super::conclusion::Conclusion;
-use super::{effects, evidence};
+use super::{effects, evidence, regressions};
 use crate::base::duration::human;
 use crate::base::text::{Paint, clipped, count, grouped, wrapped};
 use crate::engine::campaign::Findings;
@@ -44,6 +44,11 @@ pub(super) fn extent(conclusion: &Conclusion) -> String {
 /// Formats the summary. Before the report of a failure, it has only the extent and the warnings of other scenarios.
 pub(super) fn text(conclusion: &Conclusion, paint: Paint) -> String {
     let mut lines = labelled("ran", vec![extent(conclusion)], paint);
+    lines.extend(labelled(
+        "regressions",
+        Vec::from_iter(regressions::counts(&conclusion.regressions)),
+        paint,
+    ));
     let warnings = evidence::brief_warnings(&conclusion.warnings(), conclusion.noun(), WARNING_LINES, paint);
     let has_held = conclusion.has_held();
     if let Some(coverage) = &conclusion.coverage {

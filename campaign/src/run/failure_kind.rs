@@ -10,11 +10,6 @@ use std::fmt;
 /// Maximum number of characters of an error that a bundle stores.
 const LONGEST_ERROR: usize = 500;
 
-/// Returns the name of the kind of a violation that has no record.
-pub(crate) fn of(invariant: &str, what: &str) -> String {
-    FailureKind::of_sentence(invariant, what).name
-}
-
 /// One bug, as far as its failures show.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct FailureKind {

@@ -4,6 +4,7 @@ pub(crate) mod events;
 pub mod execute;
 pub mod executor;
 pub(crate) mod failure_kind;
+pub(crate) mod known;
 pub(crate) mod pool;
 pub(crate) mod replayed;
 pub mod rerun;

@@ -7,11 +7,14 @@ use crate::run::execute;
 use crate::run::pool::PooledRun;
 use crate::run::trial::Trial;
 use seedfast_sim::draw::{Branch, KeyedDraws};
+use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{Fault, Nanos, Scenario, Schedule, Timed};
 
 /// The purposes of the draws.
 const BRANCHES: u64 = 0;
 const SHIFTS: u64 = 1;
+const OFFSETS: u64 = 2;
+const REDRAWS: u64 = 3;
 /// A fault moves by up to a half, a quarter, and so on, of its time: this is the number of those scales.
 const SCALES: u64 = 10;
 
@@ -64,13 +67,17 @@ pub(crate) fn branch(scenario: &dyn Scenario, case: &Trial, after: Option<Nanos>
 }
 
 /// Returns variation `number` of a case: the same faults in the same order, with other draws, at other times, or both.
-pub(crate) fn nearby(case: &Trial, number: u64) -> Trial {
+pub(crate) fn nearby(scenario: &dyn Scenario, case: &Trial, number: u64) -> Trial {
     let draws = KeyedDraws::of(case.seed, SHIFTS).part(number);
     let (keeps_times, keeps_draws) = (number % 4 == 1, number % 4 == 2);
     let mut plan = case.plan.clone();
     let end = heal_time(&plan.schedule).unwrap_or(plan.schedule.end);
-    let (halvings, mut earliest) = (draws.between(0, 1, SCALES), 1);
-    for timed in plan.schedule.faults.iter_mut().filter(|timed| !keeps_times && (1..end).contains(&timed.at))
+    let halvings = draws.between(0, 1, SCALES);
+    // No seed has a fault during the warm-up, so a correct program need not survive one.
+    let start = warm_up(scenario).unwrap_or(0).max(1);
+    let mut earliest = start;
+    for timed in
+        plan.schedule.faults.iter_mut().filter(|timed| !keeps_times && (start..end).contains(&timed.at))
     {
         // Keyed by the time, so that simultaneous faults stay simultaneous.
         let reach = timed.at >> halvings;
@@ -79,4 +86,56 @@ pub(crate) fn nearby(case: &Trial, number: u64) -> Trial {
         earliest = timed.at;
     }
     Trial { seed: if keeps_draws && plan != case.plan { case.seed } else { draws.bits(1) }, plan }
+}
+
+/// Returns the time at which the faults of a cluster of programs begin.
+pub(crate) fn warm_up(scenario: &dyn Scenario) -> Option<Nanos> {
+    scenario.executor()?.faults_begin()
+}
+
+/// Returns the same plan with other draws.
+pub(crate) fn redrawn(case: &Trial, number: u64) -> Trial {
+    Trial { seed: KeyedDraws::of(case.seed, REDRAWS).bits(number) >> 32, plan: case.plan.clone() }
+}
+
+/// Returns variation `number` of a case of programs: it has other draws, and its faults keep their distances but begin
+/// anywhere in the time of the faults, wrapping around at the heal.
+///
+/// The offset is uniform, so an edit that only moves a program's events within that time does not change how many fail.
+pub(crate) fn shifted(scenario: &dyn Scenario, case: &Trial, number: u64) -> Option<Trial> {
+    let start = warm_up(scenario)?;
+    let Trial { seed, mut plan } = redrawn(case, number);
+    let drawn = execute::plan(scenario, seed).ok()?;
+    let heal = heal_time(&drawn.schedule).unwrap_or(drawn.schedule.end);
+    let length = heal.checked_sub(start).filter(|length| *length > 0)?;
+    let offset = KeyedDraws::of(case.seed, OFFSETS).between(number, 0, length - 1);
+    // What two seeds have in common is the heal, or was placed by a rule or a script. It stays where it is.
+    let mut placed = execute::plan(scenario, seed + 1).ok()?.schedule.faults;
+    placed.retain(|timed| drawn.schedule.faults.contains(timed));
+
+    let own_heal = heal_time(&plan.schedule).unwrap_or(Nanos::MAX);
+    let mut faults =
+        Vec::from_iter(drawn.schedule.faults.iter().filter(|timed| timed.fault == Fault::Heal).cloned());
+    for Timed { at, fault } in std::mem::take(&mut plan.schedule.faults) {
+        let at = if fault == Fault::Heal {
+            continue;
+        } else if let Some(index) = placed.iter().position(|timed| timed.fault == fault) {
+            placed.remove(index).at
+        } else if at == 0 && matches!(fault, Fault::Control { .. }) {
+            // A listed thread switch is counted from the start and fits only its own run, so switches are drawn again.
+            plan.workload.clone_from(&drawn.workload);
+            continue;
+        } else if at >= own_heal {
+            heal + (at - own_heal)
+        } else if fault.lasts().is_some_and(|lasts| lasts >= length) {
+            start
+        } else {
+            start + (at + offset) % length
+        };
+        faults.push(Timed { at, fault });
+    }
+    faults.shared_sort_by_key(|timed| timed.at);
+    plan.schedule.faults = faults;
+    plan.schedule.end = drawn.schedule.end;
+    plan.schedule.check().is_ok().then_some(Trial { seed, plan })
 }

@@ -30,6 +30,8 @@ use crate::explain::operations::{self, PlottedOperation};
 use crate::options::Show;
 use crate::run::events::{self, Descriptions};
 use crate::run::execute;
+use crate::run::failure_kind::FailureKind;
+use crate::run::known;
 use crate::run::trial::Trial;
 use crate::store::bundle;
 use crate::store::target;
@@ -108,7 +110,8 @@ impl Drawing {
     /// Runs and draws a case.
     pub(crate) fn of(case: &target::ReplayTarget, watchdog: Duration) -> Result<Self, UserError> {
         let (scenario, seed, plan) = (case.scenario, case.seed, case.plan.clone());
-        watchdog::guarded(watchdog, move || draw(scenario, seed, &plan, MOST_RECORDS))?.ok_or_else(|| {
+        let kind = case.kind();
+        watchdog::guarded(watchdog, move || draw(scenario, seed, &plan, kind, MOST_RECORDS))?.ok_or_else(|| {
             UserError::new(format!(
                 "seed {seed} of scenario `{}` took longer than {watchdog:?}, so there is no complete run to draw; use \
                  a longer --watchdog, or see how far it gets with replay --until",
@@ -138,21 +141,30 @@ impl Drawing {
 pub(crate) fn draw_guarded(
     scenario: &'static dyn Scenario,
     trial: Trial,
+    kind: Option<FailureKind>,
     most: usize,
     limit: Duration,
 ) -> Result<Drawing, UserError> {
-    let work =
-        move || panics::quietly(|| draw(scenario, trial.seed, &trial.plan, most)).map_err(UserError::new)?;
+    let work = move || {
+        panics::quietly(|| draw(scenario, trial.seed, &trial.plan, kind, most)).map_err(UserError::new)?
+    };
     watchdog::guarded(limit.saturating_mul(explain::DIAGNOSIS_SLOWDOWN), work)?
         .ok_or_else(|| UserError::new("the replay was interrupted, or took too long"))?
 }
 
-/// Runs a plan and draws at most its last `most` records.
-fn draw(scenario: &'static dyn Scenario, seed: u64, plan: &Plan, most: usize) -> Result<Drawing, UserError> {
+/// Runs a plan and draws at most its last `most` records. Of several failures, it shows that of `kind`.
+fn draw(
+    scenario: &'static dyn Scenario,
+    seed: u64,
+    plan: &Plan,
+    kind: Option<FailureKind>,
+    most: usize,
+) -> Result<Drawing, UserError> {
     let mut memory = Memory::default();
     let request = RunRequest { events: true, history: true, ..RunRequest::whole(seed, plan) };
-    let RunOutput { outcome, events: lines, history, is_judged_at_end, .. } =
+    let RunOutput { mut outcome, events: lines, history, is_judged_at_end, .. } =
         execute::run(&mut World::new(), scenario, request, &mut memory)?;
+    let kind = known::select(scenario, kind.as_ref(), &mut outcome);
     let words = Descriptions::of(scenario, seed, plan);
     let ran = RunResults {
         trace: &memory.0,
@@ -165,10 +177,13 @@ fn draw(scenario: &'static dyn Scenario, seed: u64, plan: &Plan, most: usize) ->
     let (picture, mut actions, mut programs) = (Picture::of(&ran, most), Vec::new(), Vec::new());
     let mut operations = operations::of_history(&history);
     if let Some(executor) = scenario.executor()
-        && let Some(explanation) =
+        && let Some(mut explanation) =
             executor.explain(ExplanationRequest::of(request), &mut NoTrace).map_err(UserError::new)?
         && explanation.trace_hash == outcome.trace_hash
     {
+        if let Some(kind) = kind {
+            kind.select_in(&mut explanation.failures);
+        }
         actions = actions::of(&explanation, &picture);
         if operations.is_empty() {
             operations = explain::client_requests(&explanation);

@@ -255,7 +255,7 @@ fn a_page_is_reproducible_and_small() {
     let scenario = scenario("everything");
     let plan = scenario.plan(5);
     let [first, second] =
-        [(); 2].map(|()| draw(scenario, 5, &plan, usize::MAX).expect("it can be drawn").page(None));
+        [(); 2].map(|()| draw(scenario, 5, &plan, None, usize::MAX).expect("it can be drawn").page(None));
     assert_eq!(first, second);
     assert!(first.len() < 2 << 20, "{} bytes", first.len());
 }

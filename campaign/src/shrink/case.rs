@@ -3,7 +3,7 @@
 
 use seedfast_boundary::Duration;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Outcome, Place, Plan, Schedule, Target};
+use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Place, Plan, Schedule, Target};
 use std::collections::BTreeMap;
 use twox_hash::XxHash3_128;
 
@@ -29,22 +29,6 @@ impl Trial {
     /// before. (Judges that require a cluster to recover measure from the heal.)
     pub(crate) fn may_follow(&self, other: &Trial) -> bool {
         self.late() <= other.late() && self.plan.schedule.check().is_ok()
-    }
-}
-
-/// What broke: the invariant and, for a panic, its place and message. Two failures are the same only if all are equal.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct FailureKind {
-    pub(crate) invariant: String,
-    kind: String,
-}
-
-impl FailureKind {
-    /// Returns the signature of a run; `None` if no invariant broke.
-    pub(crate) fn of(outcome: &Outcome) -> Option<Self> {
-        let violation = &outcome.broken.as_ref()?.violation;
-        let kind = crate::run::failure_kind::of(&violation.invariant, &violation.what);
-        Some(FailureKind { invariant: violation.invariant.clone(), kind })
     }
 }
 

@@ -139,9 +139,9 @@ impl Search<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::case::FailureKind;
     use super::super::lab::{TrialRunner, same_failure};
     use super::*;
+    use crate::run::failure_kind::FailureKind;
     use crate::run::pool::{PooledRun, RunPool};
     use seedfast_scenarios::toy::TOY;
     use seedfast_sim::{Broken, Outcome, Scenario, Target, Violation};
@@ -168,7 +168,7 @@ mod tests {
         let kind = FailureKind::of(&run(&case)).unwrap();
         let seen = same_failure(Ok(run(&case)), &kind).unwrap();
         let pool = RunPool::of(move |_, (case, _): &PooledRun| Ok(run(case)), jobs, Duration::MAX).unwrap();
-        let mut lab = TrialRunner::new(pool, kind, jobs);
+        let mut lab = TrialRunner::new(pool, kind, jobs, Default::default());
         let mut tick = |_| ();
         let mut search = Search::new(&mut lab, &TOY, TOY.calm(), case, seen, &mut tick);
         search.large_cuts().unwrap();

@@ -1,10 +1,12 @@
 //! Tries cases on several workers at once and takes the first one in order that still breaks, so that the result
 //! depends neither on the number of workers nor on their speed.
 
-use super::case::{FailureKind, Trial, TrialResult};
+use super::case::{Trial, TrialResult};
 use crate::base::user_error::UserError;
 use crate::base::watchdog::is_overdue;
+use crate::run::failure_kind::FailureKind;
 use crate::run::pool::{PooledResult, RunPool};
+use crate::store::other_failures::OtherFailures;
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
@@ -23,6 +25,10 @@ pub(crate) struct TrialRunner {
     /// The numbers and the keys of the tasks that have neither ended nor been given up.
     running: Vec<(usize, u128)>,
     tried: HashMap<u128, Option<TrialResult>>,
+    /// The kinds of the tried cases that were not looked at yet.
+    kinds: HashMap<u128, Vec<FailureKind>>,
+    /// The other kinds among the cases that were looked at.
+    pub(super) others: OtherFailures,
     /// Number of cases that were looked at, up to each one that was taken. It does not depend on what the workers did
     /// ahead.
     pub(crate) looked_at: u64,
@@ -40,7 +46,7 @@ pub(crate) struct Hit {
 impl TrialRunner {
     /// Creates a lab that looks for `signature`, without a time limit. A run that exceeds the pool's watchdog counts as
     /// not breaking the same way.
-    pub(crate) fn new(pool: RunPool, signature: FailureKind, workers: usize) -> Self {
+    pub(crate) fn new(pool: RunPool, signature: FailureKind, workers: usize, others: OtherFailures) -> Self {
         TrialRunner {
             pool,
             signature,
@@ -49,6 +55,8 @@ impl TrialRunner {
             next: 0,
             running: Vec::new(),
             tried: HashMap::new(),
+            kinds: HashMap::new(),
+            others,
             looked_at: 0,
             is_late: false,
         }
@@ -93,6 +101,7 @@ impl TrialRunner {
         let mut open: HashMap<usize, (usize, Trial)> = HashMap::new();
         let mut best: Option<Hit> = None;
         let (mut index, mut is_over) = (0, false);
+        let mut in_order = Vec::new();
         let mut last_reply = Instant::now();
         loop {
             while !is_over && best.is_none() && open.len() < self.workers {
@@ -102,7 +111,9 @@ impl TrialRunner {
                 };
                 let place = index;
                 index += 1;
-                match self.tried.get(&case.key()) {
+                let key = case.key();
+                in_order.push((key, case.clone()));
+                match self.tried.get(&key) {
                     Some(None) => {}
                     Some(Some(seen)) => best = Some(Hit { index: place, case, seen: seen.clone() }),
                     None => _ = open.entry(self.start(&case)).or_insert((place, case)),
@@ -112,7 +123,11 @@ impl TrialRunner {
             let awaited = |best: &Option<Hit>, place| best.as_ref().is_none_or(|hit| place < hit.index);
             if !open.values().any(|(place, _)| awaited(&best, *place)) && (is_over || best.is_some()) {
                 // The workers finish by themselves, and a later call collects their replies.
-                self.looked_at += best.as_ref().map_or(index, |hit| hit.index + 1) as u64;
+                in_order.truncate(best.as_ref().map_or(index, |hit| hit.index + 1));
+                self.looked_at += in_order.len() as u64;
+                for (key, case) in &in_order {
+                    self.others.add(&self.signature, &self.kinds.remove(key).unwrap_or_default(), case);
+                }
                 return Ok(best);
             }
             match self.pool.next_result(TICK) {
@@ -121,6 +136,10 @@ impl TrialRunner {
                     let Some(task) = self.running.iter().position(|(own, _)| *own == number) else {
                         continue;
                     };
+                    self.kinds.insert(
+                        self.running[task].1,
+                        result.as_ref().map(FailureKind::all).unwrap_or_default(),
+                    );
                     let seen = same_failure(result, &self.signature);
                     self.tried.insert(self.running.remove(task).1, seen.clone());
                     let Some((place, case)) = open.remove(&number) else { continue };
@@ -147,7 +166,8 @@ impl TrialRunner {
 
 /// Returns what was seen if a run broke the same way. A refused plan or a panic of the harness is another failure.
 pub(super) fn same_failure(result: PooledResult, signature: &FailureKind) -> Option<TrialResult> {
-    let outcome = result.ok()?;
-    let broken = outcome.broken.as_ref().filter(|_| FailureKind::of(&outcome).as_ref() == Some(signature))?;
-    Some(TrialResult { at: broken.at, what: broken.violation.what.clone(), hash: outcome.trace_hash })
+    let mut outcome = result.ok()?;
+    let is_same = signature.select(&mut outcome);
+    let broken = outcome.broken.filter(|_| is_same)?;
+    Some(TrialResult { at: broken.at, what: broken.violation.what, hash: outcome.trace_hash })
 }

@@ -61,6 +61,12 @@ pub struct Bundle {
     /// How often the campaign that found the failure saw it; absent if the seed was chosen by hand.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<FailureRate>,
+    /// How many shifted variations of this case failed in the same way, if shrinking has measured that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub variation_rate: Option<FailureRate>,
+    /// Which of the kinds of its seed this one is, from 2 on; absent for the first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ordinal: Option<usize>,
     /// A hash of `scenario`, `seed` and `plan` as they were written.
     pub plan_hash: String,
     /// The build that ran the seed.
@@ -125,11 +131,15 @@ struct HeadText<'a> {
     seed: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     explored: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ordinal: Option<usize>,
     plan_hash: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     verdict: Option<&'a SavedVerdict>,
     #[serde(skip_serializing_if = "Option::is_none")]
     rate: Option<FailureRate>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    variation_rate: Option<FailureRate>,
     build: &'a BuildIdentity,
 }
 
@@ -172,6 +182,8 @@ impl Bundle {
             build: BuildIdentity::current().clone(),
             plan,
             rate: None,
+            variation_rate: None,
+            ordinal: None,
             inputs: None,
             events: None,
         })
@@ -241,6 +253,37 @@ impl Bundle {
         }
     }
 
+    /// Raises the format if the bundle has an ordinal or a rate of variations.
+    pub(crate) fn raise_format(&mut self) {
+        if self.ordinal.is_some() || self.variation_rate.is_some() {
+            self.format = NEWEST_FORMAT;
+        }
+    }
+
+    /// Returns what identifies the bundle within a campaign.
+    pub(crate) fn key(&self) -> String {
+        self.plan_hash.clone() + &self.ordinal_suffix()
+    }
+
+    fn ordinal_suffix(&self) -> String {
+        self.ordinal.map(|ordinal| format!("-kind{ordinal}")).unwrap_or_default()
+    }
+
+    /// Reads a bundle that has to record a failure, and returns it with the kind.
+    pub(crate) fn read_failure(path: &Path) -> Result<(Self, FailureKind), UserError> {
+        let bundle = Bundle::read(path)?;
+        let file = path.display();
+        let invalid =
+            |why| UserError::new(format!("{file}: its plan cannot be run: {why}; correct it by hand"));
+        bundle.plan.schedule.check().map_err(invalid)?;
+        match bundle.kind() {
+            Some(kind) => Ok((bundle, kind)),
+            None => Err(UserError::new(format!(
+                "{file} records no failure; name the bundle of a seed that failed"
+            ))),
+        }
+    }
+
     /// Writes the file. The replay of one seed measures no rate, so it keeps that of the same run in the former file.
     pub(crate) fn write(&self, path: &Path) -> Result<(), UserError> {
         let former = || Bundle::read(path).ok().filter(|former| former.plan_hash == self.plan_hash)?.rate;
@@ -258,6 +301,7 @@ impl Bundle {
     pub(crate) fn stem(&self, seed: u64) -> String {
         self.explored
             .map_or_else(|| file_stem(&self.scenario, seed), |number| schedule_stem(&self.scenario, number))
+            + &self.ordinal_suffix()
     }
 
     /// Returns the file's text.
@@ -273,6 +317,8 @@ impl Bundle {
             plan_hash: &self.plan_hash,
             verdict: self.verdict.as_ref(),
             rate: self.rate,
+            variation_rate: self.variation_rate,
+            ordinal: self.ordinal,
             build: &self.build,
         };
         let mut body = toml::to_string(&head).map_err(|error| unwritable(&error))?;
@@ -376,12 +422,12 @@ fn section(name: &str, contents: &impl Serialize) -> Result<String, UserError> {
     toml::to_string(&BTreeMap::from([(name, contents)])).map_err(|error| unwritable(&error))
 }
 
-fn unwritable(error: &toml::ser::Error) -> UserError {
+pub(super) fn unwritable(error: &toml::ser::Error) -> UserError {
     UserError::new(format!("the scenario drew a plan that a bundle cannot express: {error}"))
 }
 
 /// Formats an error and its location in one line.
-fn located(error: &toml::de::Error, text: &str) -> String {
+pub(super) fn located(error: &toml::de::Error, text: &str) -> String {
     let message = error.message().replace('\n', " ");
     match error.span() {
         Some(span) => {
@@ -393,93 +439,4 @@ fn located(error: &toml::de::Error, text: &str) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use seedfast_sim::{Clock, Cut, Fault, Loss, Network, Target, Timed};
-
-    /// A plan with every type of fault.
-    fn plan() -> Plan {
-        let mut plan = Plan::default();
-        plan.workload.insert("commands".to_owned(), u64::MAX);
-        plan.schedule.nodes = 3;
-        plan.schedule.clocks = vec![Clock { drift: -5, ..Clock::default() }];
-        let fault = |at, fault| Timed { at, fault };
-        plan.schedule.faults = vec![
-            fault(
-                1,
-                Fault::Crash {
-                    target: Target::Node(2),
-                    loss: Loss::Power,
-                    cut: Cut::AfterOutput(1),
-                    restart_after: Some(7),
-                },
-            ),
-            fault(
-                2,
-                Fault::Crash {
-                    target: Target::Focus,
-                    loss: Loss::Process,
-                    cut: Cut::Drawn,
-                    restart_after: None,
-                },
-            ),
-            fault(3, Fault::Partition { groups: vec![vec![0, 1], vec![2]], lasts: None }),
-            fault(
-                4,
-                Fault::Degrade {
-                    from: None,
-                    to: Some(1),
-                    network: Network { loss: 9, ..Network::default() },
-                    lasts: 5,
-                },
-            ),
-            fault(5, Fault::Step { target: Target::Node(0), by: -3 }),
-            fault(6, Fault::Starve { message: 3, to: None, lasts: 1 }),
-            fault(7, Fault::Heal),
-        ];
-        plan
-    }
-
-    #[test]
-    fn a_bundle_is_unchanged_by_writing_and_reading() {
-        let bundle = Bundle::new("everything", u64::MAX, plan(), Some(&Outcome::default())).expect("it fits");
-        let text = bundle.to_text().expect("it fits");
-        let again = Bundle::from_text(&text, "it").unwrap_or_else(|problem| panic!("{problem}\n{text}"));
-        assert_eq!(again, bundle);
-        assert!(!again.is_edited());
-        for (from, to) in [
-            ("loss = 9", "loss = 10"),
-            ("seed = 18446744073709551615", "seed = 4"),
-            ("scenario = \"everything\"", "scenario = \"steady\""),
-        ] {
-            let edited = text.replace(from, to);
-            assert_ne!(edited, text, "{from}");
-            assert!(Bundle::from_text(&edited, "it").expect("still a bundle").is_edited(), "{from}");
-        }
-    }
-
-    #[test]
-    fn every_fault_is_written_on_one_line() {
-        let text = Bundle::new("x", 1, plan(), None).and_then(|bundle| bundle.to_text()).expect("it fits");
-        let line = r#"    { at = 1, kind = "crash", target = { node = 2 }, loss = "power", cut = { after-output = 1 }, restart_after = 7 },"#;
-        assert!(text.lines().any(|found| found == line), "{text}");
-    }
-
-    #[test]
-    fn invalid_bundles_are_rejected_with_one_sentence() {
-        let text = Bundle::new("x", 1, plan(), None).and_then(|bundle| bundle.to_text()).expect("it fits");
-        let cases = [
-            ("<html>".to_owned(), "line 1"),
-            (String::new(), "is not a valid bundle"),
-            ("a = 1".to_owned(), "is not a valid bundle"),
-            (text.replace("format = 2", "format = 9"), "format 9, this build reads formats 1 to 6"),
-            (text.replace("seed = 1", "sede = 1"), "sede"),
-            (text.replace("\"heal\"", "\"hail\""), "hail"),
-            (text[..text.len() / 2].to_owned(), "it"),
-        ];
-        for (text, expected) in cases {
-            let sentence = Bundle::from_text(&text, "it").expect_err(expected).to_string();
-            assert!(sentence.contains(expected) && !sentence.contains('\n'), "{sentence}");
-        }
-    }
-}
+mod tests;

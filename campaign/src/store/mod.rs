@@ -3,9 +3,11 @@
 pub mod bundle;
 pub(crate) mod inputs;
 pub(crate) mod machine;
+pub(crate) mod other_failures;
 mod privacy;
 pub(crate) mod rate;
 pub mod recorded;
+pub(crate) mod regression;
 pub mod scenario_files;
 mod scenario_source;
 pub(crate) mod scenarios;

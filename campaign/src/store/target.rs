@@ -5,6 +5,7 @@ use crate::base::text::{Console, wrapped};
 use crate::base::user_error::UserError;
 use crate::base::{parameters, seeds};
 use crate::run::execute;
+use crate::run::failure_kind::FailureKind;
 use crate::store::bundle::{Bundle, SavedVerdict};
 use crate::store::{scenario_files, scenarios};
 use seedfast_sim::{Plan, Scenario};
@@ -17,6 +18,13 @@ pub(crate) struct ReplayTarget {
     pub(crate) plan: Plan,
     /// The bundle from which the run was read, if any.
     pub(crate) bundle: Option<Bundle>,
+}
+
+impl ReplayTarget {
+    /// Returns the kind of failure that the bundle is about.
+    pub(crate) fn kind(&self) -> Option<FailureKind> {
+        self.bundle.as_ref().filter(|bundle| !bundle.is_edited())?.kind()
+    }
 }
 
 /// Interprets the arguments `SCENARIO SEED`, `BUNDLE` or `FILE.toml BUNDLE` of a command.

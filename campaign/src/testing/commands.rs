@@ -63,7 +63,13 @@ impl Check {
     fn dispatch(&self, line: &str, console: &mut Console<'_>) -> Result<u8, UserError> {
         let (mut words, scenarios) = (CommandWords::split(line, cargo::as_typed)?, &[self.scenario]);
         match words.operand().unwrap_or_default().as_str() {
-            "run" => commands::run::run(scenarios, &self.run_options(words)?, |_| None, console),
+            "run" => commands::run::run(
+                scenarios,
+                &self.run_options(words)?,
+                Some(&self.regressions()),
+                |_| None,
+                console,
+            ),
             "explore" => explore::explore(scenarios, &self.explore_options(words)?, |_| None, console)
                 .map(|(code, _)| code),
             "merge" => commands::merge::merge(scenarios, &self.merge_options(words)?, |_| None, console),
@@ -73,8 +79,14 @@ impl Check {
             "play" => self.play(words, console),
             "why" => why::why(scenarios, &self.why_options(words)?, console),
             "fixed" => fixed::fixed(scenarios, &self.fixed_options(words)?, console),
+            "keep" => commands::keep::keep(
+                scenarios,
+                &[self.named_bundle(words)?],
+                Some(&self.regressions()),
+                console,
+            ),
             _ => Err(UserError::new(
-                "begin with one of the commands run, explore, merge, replay, shrink, show, play, why and fixed",
+                "begin with one of the commands run, explore, merge, replay, shrink, show, play, why, fixed and keep",
             )),
         }
     }
@@ -147,7 +159,9 @@ impl Check {
         self.place(&mut options.campaign);
         let seeds =
             match options.seeds.or(options.campaign.limit.is_none().then_some(Seeds::Count(self.seeds))) {
-                Some(Seeds::Count(count)) => Some(Seeds::Range(self.first, self.first.saturating_add(count))),
+                Some(Seeds::Count(count)) if !options.fresh => {
+                    Some(Seeds::Range(self.first, self.first.saturating_add(count)))
+                }
                 other => other,
             };
         let scenarios = vec![self.own_scenario(words, "--seeds selects the seeds")?];
@@ -223,13 +237,17 @@ impl Check {
         Ok(WhyArgs { what: run.what, seed: run.seed, out, ..options })
     }
 
-    fn fixed_options(&self, mut words: CommandWords) -> Result<FixedArgs, UserError> {
-        let options: FixedArgs = self.flags(&mut words)?;
-        // A seed stands for the bundle that the test saved when that seed failed.
-        let bundle = match self.named_run(words)? {
+    /// Reads a bundle's path. A seed stands for the bundle that the test saved when that seed failed.
+    fn named_bundle(&self, words: CommandWords) -> Result<PathBuf, UserError> {
+        Ok(match self.named_run(words)? {
             NamedRun { what, seed: None, .. } => what.into(),
             run => run.file(".repro"),
-        };
+        })
+    }
+
+    fn fixed_options(&self, mut words: CommandWords) -> Result<FixedArgs, UserError> {
+        let options: FixedArgs = self.flags(&mut words)?;
+        let bundle = self.named_bundle(words)?;
         Ok(FixedArgs { bundle, out: Some(self.own_directory(options.out)), ..options })
     }
 }

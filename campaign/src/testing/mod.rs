@@ -18,9 +18,10 @@
 //! | `SEEDFAST_SEED=26` | run this seed alone, twice, and write its events and its picture beside the bundle |
 //! | `SEEDFAST_SEED=a.repro` | replay this bundle, edited or not |
 //! | `SEEDFAST_SEEDS=20000` | run this number of seeds, or a range of them (`20000..40000`) |
-//! | `SEEDFAST='why 26'` | run this command instead: `run`, `explore`, `merge`, `replay`, `shrink`, `show`, `play`, `why` or `fixed`, with its flags |
+//! | `SEEDFAST='why 26'` | run this command instead: `run`, `explore`, `merge`, `replay`, `shrink`, `show`, `play`, `why`, `fixed` or `keep`, with its flags |
 //!
 //! All files are written to `seedfast/PACKAGE/TEST/` in cargo's target directory.
+//! A test first tries the regressions in `seedfast-regressions/TEST/` of its package.
 
 mod cargo;
 mod commands;
@@ -45,6 +46,7 @@ use crate::report::{self, Saved};
 use crate::run::pool::processors;
 use crate::show;
 use crate::store::bundle::Bundle;
+use crate::store::regression;
 use cargo::command;
 use seedfast_harness::inert;
 use seedfast_sim::Scenario;
@@ -211,7 +213,22 @@ impl Check {
         }
     }
 
+    /// Returns the directory of this test's regressions.
+    fn regressions(&self) -> PathBuf {
+        let package = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_default());
+        package.join(regression::DIRECTORY).join(subdirectory(&self.name()).file_name().unwrap_or_default())
+    }
+
     fn campaign(&self, first: u64, seeds: u64) -> Result<TestReport, UserError> {
+        self.campaign_after(&[self.regressions()], first, seeds)
+    }
+
+    fn campaign_after(
+        &self,
+        regressions: &[PathBuf],
+        first: u64,
+        seeds: u64,
+    ) -> Result<TestReport, UserError> {
         if seeds == 0 {
             return Err(UserError::new("0 seeds test nothing; run at least one"));
         }
@@ -227,7 +244,10 @@ impl Check {
         };
         let name = self.name();
         let again = ReplayHint::Test(&command(&name));
-        let state = campaign.proceed(campaign.start(), &mut |_| {}, &mut |_| ControlFlow::Continue(()));
+        let directory = directory(&name);
+        let regressions = campaign.try_regressions(regressions, &directory)?;
+        let state = campaign
+            .proceed_after(&regressions, campaign.start(), &mut |_| {}, &mut |_| ControlFlow::Continue(()));
         let mut conclusion = Conclusion::of(
             &campaign,
             state.map_err(|stopped| match stopped {
@@ -237,7 +257,7 @@ impl Check {
                 }
             })?,
         );
-        let directory = directory(&name);
+        conclusion.add_regressions(regressions);
         let (saved, unsaved) = save(&conclusion.findings, &directory);
         conclusion.saved = saved;
         conclusion.test_command = Some(command(&name));
@@ -273,7 +293,7 @@ impl Check {
     fn one(&self, seed: u64) -> Result<TestReport, UserError> {
         let name = self.scenario.name();
         self.with_files(
-            self.campaign(seed, 1)?,
+            self.campaign_after(&[], seed, 1)?,
             name,
             Some(seed),
             &crate::store::bundle::file_stem(name, seed),
@@ -383,7 +403,7 @@ fn save(findings: &Findings, directory: &Path) -> (Saved, Option<UserError>) {
         std::fs::create_dir_all(directory)
             .map_err(|error| UserError::new(format!("cannot create {}: {error}", directory.display())))?;
         bundle.write(&path)?;
-        saved.insert(bundle.plan_hash.clone(), path);
+        saved.insert(bundle.key(), path);
         Ok(())
     };
     for failure in findings.signatures.values().flat_map(|signature| &signature.examples) {
@@ -440,6 +460,15 @@ mod tests {
             let text = std::fs::read_to_string(path).expect("it was written").to_lowercase();
             assert!(text.contains(content), "{path}");
         }
+    }
+
+    #[test]
+    fn a_test_tries_its_regressions_before_its_seeds() {
+        let kept = tempfile::tempdir().expect("a temporary directory");
+        let case = crate::run::trial::Trial { seed: 26, plan: TOY_DOUBLE_VOTE.plan(26) };
+        regression::Regression::new(&TOY, "T1".into(), case).write(kept.path()).expect("it is writable");
+        let is_broken = |toy| check(toy).campaign_after(&[kept.path().into()], 0, 1).expect("it runs").broken;
+        assert_eq!([TOY_DOUBLE_VOTE, TOY].map(is_broken), [true, false]);
     }
 
     #[test]

@@ -13,18 +13,21 @@ use crate::base::files;
 use crate::base::progress::Meter;
 use crate::base::text::Console;
 use crate::base::user_error::UserError;
-use crate::options::commands::WhyArgs;
+use crate::options::commands::{DEFAULT_DIRECTORY, WhyArgs};
+use crate::run::failure_kind::FailureKind;
+use crate::run::known;
 use crate::run::pool::RunPool;
 use crate::run::pool::processors;
 use crate::run::trial::Trial;
 use crate::run::variation;
 use crate::show::Drawing;
-use crate::shrink::case::FailureKind;
+use crate::store::other_failures::{OtherFailures, SavedFailure};
 use crate::store::{bundle, target};
 use answer::WhyAnswer;
 use search::{BranchResults, BranchSearch, ExaminedFailure};
 use seedfast_sim::Scenario;
 use std::ops::ControlFlow;
+use std::path::Path;
 use std::time::Instant;
 
 /// The runs beside the search: the failure, its explanation, and its repetition.
@@ -42,6 +45,7 @@ pub(crate) fn why(
         target::warn_of_stand_ins(target.scenario, console);
     }
     let drawing = Drawing::of(&target, options.watchdog)?;
+    known::require(target.kind().as_ref(), &drawing.outcome)?;
     let (scenario, name, seed) = (target.scenario, target.scenario.name(), target.seed);
     let (Some(kind), Some(broken)) = (FailureKind::of(&drawing.outcome), &drawing.outcome.broken) else {
         return Err(UserError::new(format!(
@@ -65,7 +69,7 @@ pub(crate) fn why(
         && pool
             .run(&[(longer.clone(), None)])?
             .remove(0)
-            .is_ok_and(|outcome| outcome.broken.as_ref() == Some(broken))
+            .is_ok_and(|mut outcome| kind.select(&mut outcome) && outcome.broken.as_ref() == Some(broken))
     {
         case = longer;
     }
@@ -83,7 +87,11 @@ pub(crate) fn why(
     };
     let Drawing { ref instants, is_judged_at_end, .. } = drawing;
     let failure = ExaminedFailure { scenario, case: &case, kind, instants, is_judged_at_end };
-    let results = BranchResults { runs: OWN_RUNS, ..BranchResults::default() };
+    let results = BranchResults {
+        runs: OWN_RUNS,
+        other_kinds: OtherFailures::new(scenario),
+        ..BranchResults::default()
+    };
     let results = BranchSearch {
         failure,
         pool,
@@ -103,12 +111,22 @@ pub(crate) fn why(
     // The answer took many runs, so it is printed even if the picture cannot be written.
     let written = files::write(&path, drawing.page(Some(&json)).as_bytes());
     let picture = written.is_ok().then(|| path.display().to_string());
+    let directory = options.out.as_deref().and_then(Path::parent).unwrap_or(Path::new(DEFAULT_DIRECTORY));
+    let saved = answer.results.other_kinds.save(
+        scenario,
+        directory,
+        &bundle::file_stem(name, seed),
+        options.watchdog,
+    );
+    let others = saved.as_deref().unwrap_or_default();
     if options.json {
         json["picture"] = picture.into();
+        json["other_kinds"] = serde_json::json!(others);
         console.print_json(&format!("{json}\n"))?;
     } else {
         let picture = picture.map(|path| format!("  the picture  {path}\n")).unwrap_or_default();
         console.print(&(answer.text(console.paint()) + &picture))?;
+        console.print(&String::from_iter(others.iter().map(SavedFailure::line)))?;
     }
-    written.map(|()| 0)
+    written.and(saved).map(|_| 0)
 }

@@ -2,10 +2,11 @@
 
 use super::curve::{FailureCurve, FailureShare};
 use crate::base::user_error::UserError;
+use crate::run::failure_kind::FailureKind;
 use crate::run::pool::RunPool;
 use crate::run::trial::Trial;
 use crate::run::variation;
-use crate::shrink::case::FailureKind;
+use crate::store::other_failures::OtherFailures;
 use seedfast_sim::{Nanos, Scenario};
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -45,6 +46,7 @@ pub(super) struct BranchResults {
     /// Number of runs that broke something else, and of those whose plan was refused.
     pub(super) others: u64,
     pub(super) refused: u64,
+    pub(super) other_kinds: OtherFailures,
     /// Whether the time limit ended the search.
     pub(super) is_late: bool,
 }
@@ -137,13 +139,15 @@ impl BranchSearch<'_> {
         let numbers = self.results.runs..self.results.runs + runs.min(self.remaining());
         let batch: Vec<_> = numbers.map(|number| variation::branch(scenario, case, after, number)).collect();
         let mut times = Vec::new();
-        for result in self.pool.run(&batch)? {
+        for (result, (trial, _)) in self.pool.run(&batch)?.into_iter().zip(&batch) {
             self.results.runs += 1;
             let Ok(outcome) = result else {
                 self.results.refused += 1;
                 continue;
             };
-            let is_same = FailureKind::of(&outcome).as_ref() == Some(&self.failure.kind);
+            let is_same = self.failure.kind.is_in(&outcome);
+            // A bundle cannot change its draws in the middle, so it repeats a branch only if the faults alone suffice.
+            self.results.other_kinds.add(&self.failure.kind, &FailureKind::all(&outcome), trial);
             self.results.others += u64::from(outcome.broken.is_some() && !is_same);
             times.push(outcome.broken.filter(|_| is_same).map(|broken| broken.at));
         }

@@ -46,6 +46,7 @@ use seedfast_harness::judges::{Judged, Judges};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::warnings::WarningPolicy;
 use seedfast_harness::workloads::ReadyWorkload;
+use seedfast_sim::KnownFailures;
 use seedfast_sim::{Scenario, Seen, Violation};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -128,6 +129,7 @@ pub struct Cluster {
     pub(crate) judges: Judges,
     models: Vec<seedfast_harness::printed::ModelJudge>,
     warnings: WarningPolicy,
+    known: KnownFailures,
     pub(crate) observers: Vec<Box<dyn Fn() -> RunObserver + Send + Sync>>,
     pub(crate) network: crate::kernel::NetworkSettings,
     pub(crate) outer: Option<OuterScenario>,
@@ -179,6 +181,7 @@ impl Cluster {
             judges: Judges::default(),
             models: Vec::new(),
             warnings: WarningPolicy::default(),
+            known: KnownFailures::default(),
             observers: Vec::new(),
             network: Default::default(),
             outer: None,

@@ -16,6 +16,7 @@ use crate::kernel::{
 use crate::platform::{FileContents, Launch, ProgramMain};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{Draws, MILLI};
+use seedfast_sim::KnownFailures;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::{Nanos, Plan, PlanExecutor, Probe, Scenario, Scene};
@@ -397,6 +398,10 @@ impl Scenario for Cluster {
 
     fn pinned(&self) -> Vec<&'static str> {
         vec![OPENING]
+    }
+
+    fn known_failures(&self) -> KnownFailures {
+        self.warnings.apply_to_known(self.known.clone())
     }
 
     fn exploration_scope(&self, seed: u64) -> ExplorationScope {

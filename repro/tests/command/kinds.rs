@@ -2,8 +2,9 @@
 
 use crate::fakes::{Scratch, seedfast_over};
 use seedfast_core::{Input, NodeId, Now, Outbox, Process};
-use seedfast_sim::{Plan, Scenario, Scene, Schedule};
+use seedfast_sim::{KnownFailures, Plan, Scenario, Scene, Schedule};
 use serde_json::{Value, json};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Panics at one place in every run: with one message if `variant` is 0, with another one otherwise. From 2 on,
 /// the message is so long that reports abbreviate it.
@@ -70,4 +71,66 @@ fn shrinking_keeps_the_message_and_the_pinned_numbers() {
     let scratch = Scratch::new("kinds-shrink");
     let shrunk = object(&["shrink", "two", "4", "--out", &scratch.file("small.repro")]);
     assert_eq!(shrunk["settings"], json!(["workload: pinned 7", "workload: variant 1"]));
+}
+
+/// Has another kind in each seed, of which the first 150 are known. From seed 1,000 on, no two runs are the same.
+struct ManyKinds;
+
+struct NamedFailure(String);
+
+impl Process for NamedFailure {
+    fn turn(&mut self, _: Now, _: Input, _: &mut Outbox) {
+        panic!("{}", self.0);
+    }
+}
+
+impl Scene for NamedFailure {
+    fn process(&mut self, _: NodeId) -> Box<dyn Process> {
+        Box::new(NamedFailure(self.0.clone()))
+    }
+}
+
+impl Scenario for ManyKinds {
+    fn name(&self) -> &'static str {
+        "many"
+    }
+
+    fn about(&self) -> &'static str {
+        "a panic for each seed"
+    }
+
+    fn plan(&self, _: u64) -> Plan {
+        TwoPanics.plan(0)
+    }
+
+    fn known_failures(&self) -> KnownFailures {
+        KnownFailures::default().known("later", "familiar")
+    }
+
+    fn scene(&self, _: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
+        static RUNS: AtomicU64 = AtomicU64::new(0);
+        let word = String::from_iter(seed.to_string().bytes().map(|digit| char::from(digit - b'0' + b'k')));
+        Ok(Box::new(NamedFailure(match seed {
+            ..150 => format!("familiar {word}"),
+            150..1000 => format!("novel {word}"),
+            _ => format!("familiar {}", RUNS.fetch_add(1, Ordering::Relaxed)),
+        })))
+    }
+}
+
+#[test]
+fn known_kinds_hide_neither_new_ones_nor_a_mismatch() {
+    let scratch = Scratch::new("kinds-many");
+    let run = |seeds| {
+        seedfast_over(
+            &[&ManyKinds],
+            &["run", "--seeds", seeds, "--no-shrink", "--json", "--out", scratch.path()],
+        )
+    };
+    let found = run("49..200").exits(1).json();
+    assert_eq!([&found["known_failures"], &found["unlisted"], &found["new_failures"]], [101, 1, 1]);
+    assert_eq!(found["signatures"].as_array().map(Vec::len), Some(101));
+    run("1000..1001").exits(3);
+    let explored = seedfast_over(&[&ManyKinds], &["explore", "many", "-k", "0", "--out", scratch.path()]);
+    explored.exits(0).prints("no new failure (1 known)");
 }

@@ -63,6 +63,11 @@ pub trait PlanExecutor {
         Err("its executor cannot change the draws in the middle of a run".to_owned())
     }
 
+    /// Returns the time from which faults are drawn, if they may strike at any time from then until the heal.
+    fn faults_begin(&self) -> Option<crate::Nanos> {
+        None
+    }
+
     /// Whether a job that has run one plan can run the other without booting again.
     fn shares_boot(&self, _one: &Plan, _other: &Plan) -> bool {
         true

@@ -62,12 +62,17 @@ pub(crate) fn file(conclusion: &Conclusion, pictures: &CampaignPictures) -> Stri
     let mut body = format!("<h1><span class=\"{class}\">{}</span> {}</h1>\n", text(word), text(&subject));
     body += &paragraph("claim", claim.trim_end());
     body += &paragraph("soft", &summary::extent(conclusion));
+    body.extend(
+        super::regressions::counts(&conclusion.regressions)
+            .map(|counts| paragraph("soft", &format!("Regressions: {counts}"))),
+    );
     if let Some(coverage) = &conclusion.coverage {
         body += &paragraph("soft", &format!("Covered {}: {}", coverage.claim(), coverage.scope()));
     }
     body.extend(conclusion.missing.iter().map(|what| paragraph("broken", &format!("Missing: {what}"))));
     let sample = pictures.sample.as_ref().map(run).unwrap_or_default();
     let sections = [
+        ("kinds", "Kinds of failure", kinds(conclusion)),
         ("properties", "Properties", properties(conclusion)),
         ("warnings", "Warnings", warnings(conclusion)),
         ("failures", "Failures", failures(conclusion, pictures)),
@@ -127,11 +132,19 @@ fn is_about(subject: &str, property: &str) -> bool {
         || subject.strip_prefix(property).is_some_and(|rest| rest.is_empty() || rest.starts_with(", in "))
 }
 
+fn kinds(conclusion: &Conclusion) -> String {
+    let rows = Vec::from_iter(super::kinds::rows(conclusion).iter().map(|row| {
+        let status = text(row.status) + &quoted(row.reason);
+        vec![subject(conclusion, &row.kind, row.scenario), status, text(&row.runs), text(&row.bundle)]
+    }));
+    table(&["kind", "status", "count", "bundle"], &rows)
+}
+
 fn properties(conclusion: &Conclusion) -> String {
     let findings = &conclusion.findings;
     let warnings = conclusion.warnings();
     let mut rows = Vec::new();
-    for (((scenario, kind), signature), number) in findings.signatures.iter().zip(1..) {
+    for (((scenario, kind), signature), number) in findings.new_kinds().zip(1..) {
         let seeds = count(signature.seeds, conclusion.noun());
         let result = format!("<a class=\"broken\" href=\"#failure-{number}\">broken in {seeds}</a>");
         rows.push(vec![
@@ -187,10 +200,10 @@ fn warnings(conclusion: &Conclusion) -> String {
 
 fn failures(conclusion: &Conclusion, pictures: &CampaignPictures) -> String {
     let mut html = preformatted(&super::irregular_seeds(conclusion, PLAIN));
-    for (((scenario, kind), signature), number) in conclusion.findings.signatures.iter().zip(1..) {
+    for (((scenario, kind), signature), number) in conclusion.findings.new_kinds().zip(1..) {
         let _ = writeln!(html, "<h3 id=\"failure-{number}\">{}</h3>", subject(conclusion, kind, scenario));
         html += &preformatted(&failure::report(conclusion, signature, PLAIN));
-        html.extend(pictures.failures.get(&signature.shown().bundle.plan_hash).map(run));
+        html.extend(pictures.failures.get(&signature.shown().bundle.key()).map(run));
     }
     html
 }

@@ -37,6 +37,17 @@ impl Cluster {
         self.changed()
     }
 
+    /// Counts the failures whose kind contains `pattern`, without failing or stopping the campaign. A report prints the
+    /// call for its failure.
+    ///
+    /// # Panics
+    /// If the reason or the pattern is empty.
+    #[track_caller]
+    pub fn known(mut self, reason: &str, pattern: &str) -> Self {
+        self.known = self.known.known(reason, pattern);
+        self
+    }
+
     /// Adds a client that runs [`once`](Self::once), under the faults.
     pub fn test<T: Termination>(
         self,

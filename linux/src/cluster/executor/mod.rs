@@ -158,6 +158,10 @@ impl PlanExecutor for Cluster {
         inputs
     }
 
+    fn faults_begin(&self) -> Option<u64> {
+        self.outer.is_none().then_some(self.times.warm_up.as_nanos() as u64)
+    }
+
     fn shares_boot(&self, one: &Plan, other: &Plan) -> bool {
         self.boot_of(one) == self.boot_of(other)
     }

@@ -9,7 +9,8 @@ use seedfast_containers::compose::join_path;
 use std::path::Path;
 
 /// What changes without a change of the project, or by a campaign itself.
-pub(super) const VOLATILE: [&str; 6] = [".git", ".hg", ".jj", "__pycache__", "seedfast-failures", "*.repro"];
+pub(super) const VOLATILE: [&str; 7] =
+    [".git", ".hg", ".jj", "__pycache__", "seedfast-failures", "seedfast-regressions", "*.repro"];
 const WILDCARDS: [char; 2] = ['*', '?'];
 
 type ReadFile = (Vec<u8>, Option<FileOrigin>);

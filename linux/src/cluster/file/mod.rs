@@ -26,8 +26,8 @@ use seedfast_campaign::names::kept;
 use seedfast_campaign::scenario_files::{ScenarioSource, decode, scenario_words};
 use seedfast_campaign::user_error::UserError;
 use seedfast_harness::sampler::generic::FaultFamily;
-use seedfast_sim::Scenario;
 use seedfast_sim::trace::Memory;
+use seedfast_sim::{KnownFailures, Scenario};
 use std::time::Duration;
 use toml::de::DeTable;
 use values::{Mistake, ParseResult, TomlEntry};
@@ -183,7 +183,30 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
         "roles" => entry.entries("[roles]")?.into_iter().try_fold(cluster, rules::add_role)?,
         "rules" => entry.entries("[rules]")?.into_iter().try_fold(cluster, rules::add_rule)?,
         "judges" => entry.entries("[judges]")?.into_iter().try_fold(cluster, judges::add)?,
+        "known" => entry
+            .entries("[known] with \"reason\" = \"part of a kind\"")?
+            .into_iter()
+            .try_fold(cluster, known)?,
         _ => return Err(entry.unknown(&keys_of("cluster"))),
+    })
+}
+
+fn known(cluster: Cluster, entry: TomlEntry<'_>) -> ParseResult<Cluster> {
+    let wanted = "a part of a kind in quotes, or a list of them";
+    if entry.elements().is_empty() {
+        return Err(entry.needs(wanted));
+    }
+    // Otherwise a setting at the end of the file would be taken for a reason.
+    if keys_of("cluster").contains(&entry.key) {
+        return Err(entry.mistake(format!(
+            "`{}` is a key of the whole cluster; move it above the first table, or choose another reason",
+            entry.key
+        )));
+    }
+    entry.elements().into_iter().try_fold(cluster, |cluster, element| {
+        let pattern = element.value.as_str().ok_or_else(|| element.needs(wanted))?;
+        KnownFailures::check(entry.key, pattern).map_err(|why| element.mistake(why))?;
+        Ok(cluster.known(entry.key, pattern))
     })
 }
 

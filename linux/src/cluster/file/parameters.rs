@@ -80,7 +80,11 @@ impl<'a> FileParameters<'a> {
             };
             return Err(Mistake { offset, what: format!("the file has no parameter `{unknown}`; {advice}") });
         }
-        document.iter_mut().for_each(|(_, value)| parameters.replace(value));
+        // The braces in a kind are those of a program's message.
+        document
+            .iter_mut()
+            .filter(|(key, _)| key.get_ref() != "known")
+            .for_each(|(_, value)| parameters.replace(value));
         Ok(parameters)
     }
 

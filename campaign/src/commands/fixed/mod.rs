@@ -1,0 +1,242 @@
+//! The `fixed` command: whether a failure is gone, by its bundle, by variations of it, and by fresh seeds.
+//!
+//! Any change of a program can move its events, so that the faults of a bundle miss the bug. A bundle that holds is
+//! therefore no evidence, and nor are the variations near it: they only search. A confidence comes from runs whose rate
+//! of failure does not depend on the program's timing: fresh seeds, and [shifted](variation::shifted) variations.
+
+mod baseline;
+mod trials;
+mod verdict;
+
+use crate::base::hint::ReplayHint;
+use crate::base::progress::Meter;
+use crate::base::seeds;
+use crate::base::text::{Console, Paint, abbreviated};
+use crate::base::user_error::UserError;
+use crate::options::commands::{DEFAULT_DIRECTORY, FixedArgs};
+use crate::report::evidence::{ScenarioWarning, clause, paragraphs};
+use crate::run::failure_kind::FailureKind;
+use crate::run::pool::{RunPool, processors};
+use crate::run::trial::Trial;
+use crate::run::{execute, variation};
+use crate::store::bundle::{self, Bundle};
+use crate::store::other_failures::{OtherFailures, SavedFailure, save_failure};
+use crate::store::scenarios;
+use baseline::FixBaseline;
+use seedfast_sim::Scenario;
+use serde_json::json;
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+use trials::FixTrials;
+use verdict::FixEvidence;
+
+/// The defaults of `--for` and `--variations`.
+const LIMIT: Duration = Duration::from_mins(10);
+const VARIATIONS: u64 = 200;
+/// Without `--for`, the time of all jobs together for the runs that the verdict does not need.
+const NEARBY_SEARCH: Duration = Duration::from_secs(15);
+const FRESH_SEARCH: Duration = Duration::from_secs(30);
+
+/// Judges a fix and returns the exit code: 0 if it is confirmed, 1 if a run failed, 2 if the evidence does not suffice.
+pub(crate) fn fixed(
+    scenarios: &[&'static dyn Scenario],
+    options: &FixedArgs,
+    console: &mut Console<'_>,
+) -> Result<u8, UserError> {
+    let (bundle, kind) = Bundle::read_failure(&options.bundle)?;
+    let scenario = scenarios::find(scenarios, &bundle.scenario)?;
+    if options.rate.or(bundle.rate).is_some_and(|rate| !rate.is_valid()) {
+        let file = options.bundle.display();
+        return Err(UserError::new(format!(
+            "{file}: `failed` of its rate is not between 1 and `seeds`; correct it by hand"
+        )));
+    }
+    let check =
+        FixCheck { scenario, bundle, options, jobs: options.jobs.map_or_else(processors, usize::from) };
+    let mut trials = FixTrials {
+        meter: Meter::spinner(console.live),
+        console,
+        began: Instant::now(),
+        pool: RunPool::start(scenario, check.jobs, options.watchdog)?,
+        batch: 1,
+        kind: baseline::exact_kind(&check.bundle, kind, options.watchdog),
+        same: None,
+        others: OtherFailures::new(scenario),
+    };
+    let evidence = check.gather(&mut trials);
+    trials.meter.clear();
+    let evidence = evidence?;
+
+    let directory = options.out.as_deref().unwrap_or(Path::new(DEFAULT_DIRECTORY));
+    let others =
+        trials.others.save(scenario, directory, &check.bundle.stem(check.bundle.seed), options.watchdog)?;
+    let found = match trials.same {
+        Some(case) => {
+            let path =
+                directory.join(format!("{}-unfixed.repro", bundle::file_stem(scenario.name(), case.seed)));
+            save_failure(scenario, &trials.kind, &[case], &path, options.watchdog)?.map(|_| path)
+        }
+        None => others.iter().find_map(|other| other.bundle.clone()),
+    };
+    check.report(&evidence, &trials.kind, found, &others, trials.console)
+}
+
+/// The failure that should be gone, and the current code.
+struct FixCheck<'a> {
+    scenario: &'static dyn Scenario,
+    bundle: Bundle,
+    options: &'a FixedArgs,
+    jobs: usize,
+}
+
+impl FixCheck<'_> {
+    /// Runs the stages.
+    fn gather(&self, trials: &mut FixTrials<'_, '_>) -> Result<FixEvidence, UserError> {
+        let FixCheck { scenario, ref bundle, options, jobs } = *self;
+        let case = Trial { seed: bundle.seed, plan: bundle.plan.clone() };
+        let first_seed = seeds::base(&bundle.plan_hash);
+        let mut evidence = FixEvidence {
+            bundle: trials
+                .stage("the bundle", (1, Duration::MAX), &|number| (number == 0).then(|| case.clone()))?,
+            rate: options.rate.or(bundle.rate),
+            confidence: options.confidence,
+            first_seed,
+            ..FixEvidence::default()
+        };
+        if trials.same.is_some() {
+            return Ok(evidence);
+        }
+        let beside = baseline::shrunk_beside(bundle, &options.bundle);
+        let shrunk = beside.as_ref().unwrap_or(bundle);
+        let stored = FixBaseline::of(shrunk);
+        if options.rate.is_none() {
+            let shrunk = &Trial { seed: shrunk.seed, plan: shrunk.plan.clone() };
+            evidence.lost_trigger = super::trigger::lost_place(scenario, shrunk, options.watchdog)?;
+        }
+        let fresh = |seed| execute::plan(scenario, seed).map(|plan| Trial { seed, plan });
+        let pace = trials.pool.measure(&fresh(first_seed)?, jobs)?;
+        trials.batch = pace.batch();
+        trials.began = Instant::now();
+        let limit = options.limit.unwrap_or(LIMIT);
+
+        let is_drawn_for_programs = scenario.executor().is_some() && bundle.explored.is_none();
+        let case = variation::uncut(scenario, &case).filter(|_| is_drawn_for_programs).unwrap_or(case);
+        let is_default = options.limit.is_none() && options.variations.is_none();
+        let until = if is_default { NEARBY_SEARCH / jobs as u32 } else { limit / 3 };
+        let variations = options.variations.unwrap_or(VARIATIONS);
+        evidence.nearby = trials.stage("variations", (variations, until), &|number| {
+            Some(variation::nearby(scenario, &case, number))
+        })?;
+
+        let seeds = evidence.seeds_needed();
+        let fresh_search = FRESH_SEARCH / jobs as u32;
+        let may_vary = is_drawn_for_programs
+            && variations > 0
+            && options.rate.is_none()
+            && evidence.lost_trigger.is_none();
+        if may_vary && trials.same.is_none() {
+            let cost = |baseline: &FixBaseline| baseline.rate.seeds_for(options.confidence);
+            let cheapest = stored.iter().map(cost).chain(evidence.rate.map(|_| seeds)).min();
+            let is_slow = cheapest.is_none_or(|runs| runs > pace.runs_in(baseline::STEP / jobs as u32));
+            let is_measured = stored.as_ref().is_some_and(FixBaseline::is_complete);
+            let measured = (is_slow && !is_measured && trials.others.met.is_empty())
+                .then(|| FixBaseline::measured(bundle, jobs, limit, options.watchdog, trials.console));
+            let baseline = measured.flatten().or(stored);
+            if let Some(baseline) =
+                baseline.filter(|baseline| evidence.rate.is_none() || cost(baseline) < seeds)
+            {
+                evidence.variation_rate = Some(baseline.rate);
+                trials.console.note(&pace.estimate(cost(&baseline), limit));
+                let shifted = |number| variation::shifted(scenario, &baseline.case, number);
+                evidence.shifted = trials.stage("shifted variations", (cost(&baseline), limit), &shifted)?;
+            }
+        }
+
+        // After another failure, no number of seeds would confirm the fix.
+        let is_decided = evidence.rules_out_variations() || !trials.others.met.is_empty();
+        let is_search = is_decided && options.limit.is_none();
+        if !is_search && trials.same.is_none() {
+            trials.console.note(&pace.estimate(seeds, limit));
+        }
+        let until = if is_search { trials.began.elapsed() + fresh_search } else { limit };
+        evidence.fresh =
+            trials.stage("fresh seeds", (seeds, until), &|number| fresh(first_seed + number).ok())?;
+        Ok(evidence)
+    }
+
+    /// Prints the verdict and returns its exit code. `found` is the bundle of the run that decided against the fix.
+    fn report(
+        &self,
+        evidence: &FixEvidence,
+        kind: &FailureKind,
+        found: Option<PathBuf>,
+        others: &[SavedFailure],
+        console: &mut Console<'_>,
+    ) -> Result<u8, UserError> {
+        // A change that silences the line of a judge also makes its failure disappear.
+        let warnings = ScenarioWarning::all_of(self.scenario.name(), &evidence.fresh.examined);
+        let (code, verdict, reason) = match evidence.verdict() {
+            (0, _, reason) if warnings.iter().any(|warning| warning.is_strict) => {
+                let remedy = "; a strict test needs it corrected, or named in `allow_warnings`";
+                (2, "UNDECIDED", reason + &clause(&warnings) + remedy)
+            }
+            (0, verdict, reason) => (0, verdict, reason + &clause(&warnings)),
+            other => other,
+        };
+        let found =
+            found.map(|path| Bundle::read(&path).map(|bundle| (violation(&bundle), path))).transpose()?;
+        if self.options.json {
+            let object = json!({
+                "scenario": self.bundle.scenario,
+                "invariant": kind.invariant,
+                "kind": kind.name,
+                "verdict": verdict.to_lowercase(),
+                "reason": reason,
+                "warnings": warnings.iter().map(ScenarioWarning::json).collect::<Vec<_>>(),
+                "rate": evidence.rate,
+                "variation_rate": evidence.variation_rate,
+                "ruled_out": { "rate": evidence.rules_out_seeds(), "variation_rate": evidence.rules_out_variations() },
+                "lost_trigger": evidence.lost_trigger,
+                "confidence": evidence.confidence,
+                "first_seed": evidence.first_seed,
+                "seeds_needed": evidence.seeds_needed(),
+                "shifted_needed": evidence.variations_needed(),
+                "replay": evidence.bundle.json(),
+                "variations": evidence.nearby.json(),
+                "shifted": evidence.shifted.json(),
+                "fresh": evidence.fresh.json(),
+                "failure": found.map(|(what, bundle)| json!({ "what": what, "bundle": bundle })),
+                "other_kinds": others,
+            });
+            console.print_json(&format!("{object}\n"))?;
+            return Ok(code);
+        }
+        let paint = console.paint();
+        let mut text =
+            format!("  old failure  {}\n{}", abbreviated(&violation(&self.bundle)), evidence.text());
+        if let Some((what, path)) = found {
+            let replay = ReplayHint::Seed.replay_of(&path);
+            let _ = writeln!(
+                text,
+                "  found        {}\n  replay it    {}",
+                abbreviated(&what),
+                paint.bold(&replay)
+            );
+        }
+        text.extend(others.iter().map(SavedFailure::line));
+        if code == 2 && !warnings.is_empty() {
+            let _ = writeln!(text, "\n{}", paragraphs(&warnings, "seed", paint).trim_end());
+        }
+        let style = if code == 0 { Paint::good } else { Paint::bad };
+        console.print(&format!("{text}\n{}  {reason}\n", style(paint, verdict)))?;
+        Ok(code)
+    }
+}
+
+/// Returns the invariant that a bundle broke, and how.
+fn violation(bundle: &Bundle) -> String {
+    let parts =
+        bundle.verdict.iter().flat_map(|verdict| [verdict.invariant.as_deref(), verdict.what.as_deref()]);
+    Vec::from_iter(parts.flatten()).join("  ")
+}

@@ -1,0 +1,120 @@
+//! Runs the stages of `fixed`, and counts their results.
+
+use crate::base::progress::Meter;
+use crate::base::text::{Console, count};
+use crate::base::user_error::UserError;
+use crate::run::failure_kind::FailureKind;
+use crate::run::pool::RunPool;
+use crate::run::trial::Trial;
+use crate::store::other_failures::OtherFailures;
+use seedfast_sim::Outcome;
+use seedfast_sim::evidence::Evidence;
+use serde_json::{Value, json};
+use std::time::{Duration, Instant};
+
+/// The runs of one stage, by their results.
+#[derive(Default)]
+pub(super) struct StageCounts {
+    pub(super) held: u64,
+    pub(super) same: u64,
+    pub(super) other: u64,
+    /// A known failure may hide the one that should be gone, so these runs are no evidence.
+    pub(super) known: u64,
+    pub(super) refused: u64,
+    /// What the judges examined in the runs that held.
+    pub(super) examined: Evidence,
+}
+
+impl StageCounts {
+    pub(super) fn text(&self) -> String {
+        let counts = [
+            (self.held, "held"),
+            (self.same, "failed in the same way"),
+            (self.other, "broke something else"),
+            (self.known, "ended in a known failure"),
+            (self.refused, "could not be run"),
+        ];
+        let parts: Vec<_> = counts
+            .iter()
+            .filter(|(runs, _)| *runs > 0)
+            .map(|(runs, what)| format!("{} {what}", count(*runs, "run")))
+            .collect();
+        if parts.is_empty() { "not run".to_owned() } else { parts.join(", ") }
+    }
+
+    pub(super) fn json(&self) -> Value {
+        json!({ "held": self.held, "same": self.same, "other": self.other, "known": self.known, "refused": self.refused })
+    }
+}
+
+/// The runs of all stages.
+pub(super) struct FixTrials<'a, 'c> {
+    pub(super) console: &'a mut Console<'c>,
+    pub(super) meter: Meter,
+    pub(super) began: Instant,
+    pub(super) pool: RunPool,
+    pub(super) batch: u64,
+    /// The kind of the failure that should be gone.
+    pub(super) kind: FailureKind,
+    /// The first run that failed in that way.
+    pub(super) same: Option<Trial>,
+    pub(super) others: OtherFailures,
+}
+
+/// A stage replaces the runs that end in known failures, until they are this many times as many as it needs.
+const MOST_KNOWN: u64 = 10;
+
+impl FixTrials<'_, '_> {
+    /// Runs numbered cases in order, until the failure recurs or `limit` has passed since the first stage.
+    pub(super) fn stage(
+        &mut self,
+        name: &str,
+        (runs, limit): (u64, Duration),
+        case: &dyn Fn(u64) -> Option<Trial>,
+    ) -> Result<StageCounts, UserError> {
+        let mut counts = StageCounts::default();
+        let mut done = 0;
+        while self.same.is_none() && self.began.elapsed() < limit {
+            let end = runs.saturating_add(counts.known.min(runs.saturating_mul(MOST_KNOWN)));
+            let batch =
+                Vec::from_iter((done..end.min(done + self.batch)).map_while(case).map(|case| (case, None)));
+            if batch.is_empty() {
+                break;
+            }
+            done += batch.len() as u64;
+            for (result, (case, _)) in self.pool.run(&batch)?.into_iter().zip(batch) {
+                match result {
+                    _ if self.same.is_some() => break,
+                    Ok(outcome) => self.count(case, outcome, &mut counts),
+                    Err(problem) => {
+                        if counts.refused == 0 {
+                            self.console.note(&format!("warning: {name}: {problem}\n"));
+                        }
+                        counts.refused += 1;
+                    }
+                }
+            }
+            let line = self.meter.show_text(self.began.elapsed(), format!("{name}: {done} of up to {end}"));
+            self.console.note(&line.unwrap_or_default());
+        }
+        Ok(counts)
+    }
+
+    fn count(&mut self, case: Trial, mut outcome: Outcome, counts: &mut StageCounts) {
+        let is_same = self.kind.select(&mut outcome);
+        let kinds = FailureKind::all(&outcome);
+        let has_other = self.others.add(&self.kind, &kinds[usize::from(is_same)..], &case);
+        if is_same {
+            counts.same += 1;
+            self.same = Some(case);
+        } else if has_other {
+            counts.other += 1;
+        } else if outcome.broken.is_some() {
+            counts.known += 1;
+        } else {
+            counts.held += 1;
+            outcome.evidence.set_seed(case.seed);
+            counts.examined.merge(&outcome.evidence);
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! Tries the regressions of a campaign against the current code, before its seeds.
+
+use crate::base::interrupt;
+use crate::base::user_error::UserError;
+use crate::engine::campaign::{Campaign, CampaignError, CampaignProgress, CampaignState};
+use crate::run::events;
+use crate::run::failure_kind::FailureKind;
+use crate::run::known::{KnownTally, short_id};
+use crate::run::pool::RunPool;
+use crate::run::trial::Trial;
+use crate::run::variation;
+use crate::store::bundle::file_stem;
+use crate::store::other_failures::save_failure;
+use crate::store::regression::Regression;
+use seedfast_sim::{Outcome, Scenario, Violation};
+use serde::{Deserialize, Serialize};
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+
+/// Any edit moves a program's events, so a regression also runs with other draws, and with its faults at other times.
+const REDRAWN: u64 = 2;
+const SHIFTED: u64 = 6;
+
+/// A regression with its result.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct TriedRegression {
+    pub(crate) scenario: String,
+    pub(crate) file: String,
+    #[serde(flatten)]
+    pub(crate) result: RegressionResult,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(tag = "result", rename_all = "lowercase")]
+pub(crate) enum RegressionResult {
+    Held,
+    /// It had only known failures, of these kinds.
+    Known {
+        kinds: Vec<String>,
+    },
+    /// It no longer fits its scenario.
+    Stale {
+        why: String,
+    },
+    Failed(RegressionFailure),
+}
+
+/// The first new failure of a regression.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct RegressionFailure {
+    pub(crate) kind: String,
+    pub(crate) invariant: String,
+    pub(crate) what: String,
+    /// Whether a second run had the same trace.
+    pub(crate) repeats: bool,
+    pub(crate) bundle: Option<PathBuf>,
+}
+
+impl TriedRegression {
+    pub(crate) fn failure(&self) -> Option<&RegressionFailure> {
+        match &self.result {
+            RegressionResult::Failed(failure) => Some(failure),
+            _ => None,
+        }
+    }
+}
+
+impl RegressionFailure {
+    pub(crate) fn exit_code(&self) -> u8 {
+        if self.repeats && self.invariant != Violation::NONDETERMINISM { 1 } else { 3 }
+    }
+}
+
+impl Campaign {
+    /// Tries this shard's part of the regressions, and writes the bundles of those that fail into `out`. Each scenario
+    /// has one of the `directories`.
+    pub(crate) fn try_regressions(
+        &self,
+        directories: &[PathBuf],
+        out: &Path,
+    ) -> Result<Vec<TriedRegression>, UserError> {
+        let mut tried = Vec::new();
+        for (&scenario, directory) in self.scenarios.iter().zip(directories) {
+            let all = Regression::read_all(directory)?;
+            if all.is_empty() {
+                continue;
+            }
+            let pool = RunPool::start(
+                scenario,
+                self.jobs.clamp(1, (1 + REDRAWN + SHIFTED) as usize),
+                self.watchdog,
+            )?;
+            let shard = self.span.shard;
+            for (path, regression) in all.iter().skip(shard.index as usize).step_by(shard.count as usize) {
+                let file = path.display().to_string();
+                let result = match regression.case(scenario) {
+                    Ok(case) => {
+                        let name = format!(
+                            "{}-regression-{}.repro",
+                            file_stem(scenario.name(), case.seed),
+                            short_id(&file)
+                        );
+                        self.try_case(scenario, &pool, &case, &out.join(name))
+                    }
+                    Err(why) => Ok(RegressionResult::Stale { why }),
+                };
+                if interrupt::received().is_some() {
+                    return Ok(tried);
+                }
+                let result = result.map_err(|problem| UserError::new(format!("{file}: {problem}")))?;
+                tried.push(TriedRegression { scenario: scenario.name().to_owned(), file, result });
+            }
+        }
+        Ok(tried)
+    }
+
+    /// [Proceeds](Self::proceed) with the seeds, unless a regression has ended the campaign.
+    pub(crate) fn proceed_after(
+        &self,
+        regressions: &[TriedRegression],
+        state: CampaignState,
+        tick: &mut dyn FnMut(&CampaignProgress),
+        keep: &mut dyn FnMut(&CampaignState) -> ControlFlow<()>,
+    ) -> Result<CampaignState, CampaignError> {
+        if !self.keep_going && regressions.iter().any(|tried| tried.failure().is_some()) {
+            return Ok(CampaignState { is_complete: true, ..state });
+        }
+        self.proceed(state, tick, keep)
+    }
+
+    fn try_case(
+        &self,
+        scenario: &'static dyn Scenario,
+        pool: &RunPool,
+        case: &Trial,
+        bundle: &Path,
+    ) -> Result<RegressionResult, UserError> {
+        let mut runs = vec![(case.clone(), None)];
+        for number in 0..REDRAWN + SHIFTED {
+            let shifted =
+                number.checked_sub(REDRAWN).and_then(|number| variation::shifted(scenario, case, number));
+            runs.push((shifted.unwrap_or_else(|| variation::redrawn(case, number)), None));
+        }
+        let known = KnownTally::of(scenario);
+        let mut seen = Vec::new();
+        for batch in runs.chunks(self.jobs.max(1)).take_while(|_| interrupt::received().is_none()) {
+            for (result, (trial, _)) in pool.run(batch)?.into_iter().zip(batch) {
+                let outcome = match result {
+                    Ok(outcome) => outcome,
+                    Err(problem) => return Ok(RegressionResult::Stale { why: problem.without_advice() }),
+                };
+                let kinds = FailureKind::all(&outcome);
+                if let Some(kind) = known.first_new(&kinds) {
+                    return self
+                        .confirm(scenario, trial, kind, outcome, bundle)
+                        .map(RegressionResult::Failed);
+                }
+                seen.extend(kinds.into_iter().map(|kind| kind.name));
+            }
+        }
+        seen.sort();
+        seen.dedup();
+        Ok(if seen.is_empty() { RegressionResult::Held } else { RegressionResult::Known { kinds: seen } })
+    }
+
+    fn confirm(
+        &self,
+        scenario: &'static dyn Scenario,
+        trial: &Trial,
+        kind: &FailureKind,
+        mut outcome: Outcome,
+        path: &Path,
+    ) -> Result<RegressionFailure, UserError> {
+        kind.select(&mut outcome);
+        let again = save_failure(scenario, kind, std::slice::from_ref(trial), path, self.watchdog)?
+            .and_then(|bundle| bundle.verdict);
+        let Violation { invariant, what } = outcome.broken.expect("a run with a kind has failed").violation;
+        Ok(RegressionFailure {
+            kind: kind.name.clone(),
+            invariant,
+            what,
+            bundle: again.is_some().then(|| path.to_owned()),
+            repeats: again.is_some_and(|verdict| verdict.trace_hash == events::hash(outcome.trace_hash)),
+        })
+    }
+}

@@ -1,0 +1,114 @@
+//! The failures of other kinds that `shrink`, `why` and `fixed` meet while they stay on their own.
+
+use crate::base::files;
+use crate::base::user_error::UserError;
+use crate::base::watchdog::guarded;
+use crate::run::executor::with_reads;
+use crate::run::failure_kind::FailureKind;
+use crate::run::known::{KnownTally, short_id};
+use crate::run::rerun::Subject;
+use crate::run::trial::Trial;
+use crate::store::bundle::Bundle;
+use seedfast_sim::{Scenario, World};
+use serde::Serialize;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// Maximum number of other kinds that one command keeps.
+const MOST_KINDS: usize = 8;
+/// Maximum number of runs that are tried for the bundle of one kind.
+const MOST_CANDIDATES: usize = 4;
+
+/// The new kinds in the order in which they were met, each with runs that may show it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct OtherFailures {
+    known: KnownTally,
+    pub(crate) met: Vec<(FailureKind, Vec<Trial>)>,
+}
+
+/// A failure of another kind.
+#[derive(Serialize)]
+pub(crate) struct SavedFailure {
+    pub(crate) kind: String,
+    /// Absent if none of its candidates shows it.
+    pub(crate) bundle: Option<PathBuf>,
+}
+
+impl SavedFailure {
+    pub(crate) fn line(&self) -> String {
+        match &self.bundle {
+            Some(path) => format!("  also met     {}  {}\n", self.kind, path.display()),
+            None => format!(
+                "  also met     {}  (no bundle repeats it; `run --keep-going` searches for one)\n",
+                self.kind
+            ),
+        }
+    }
+}
+
+impl OtherFailures {
+    pub(crate) fn new(scenario: &dyn Scenario) -> Self {
+        OtherFailures { known: KnownTally::of(scenario), met: Vec::new() }
+    }
+
+    /// Adds the kinds of a run, except for the command's `own` and the known ones. Returns whether there is any.
+    pub(crate) fn add(&mut self, own: &FailureKind, kinds: &[FailureKind], candidate: &Trial) -> bool {
+        let new = Vec::from_iter(
+            kinds.iter().filter(|kind| kind.name != own.name && self.known.reason(kind).is_none()),
+        );
+        for kind in &new {
+            let has_room = self.met.len() < MOST_KINDS;
+            match self.met.iter_mut().find(|(met, _)| met == *kind) {
+                Some((_, candidates)) if candidates.len() < MOST_CANDIDATES => {
+                    candidates.push(candidate.clone())
+                }
+                None if has_room => self.met.push(((*kind).clone(), vec![candidate.clone()])),
+                _ => {}
+            }
+        }
+        !new.is_empty()
+    }
+
+    /// Writes a bundle of each kind into `directory`, under a name that begins with `stem`.
+    pub(crate) fn save(
+        &self,
+        scenario: &'static dyn Scenario,
+        directory: &Path,
+        stem: &str,
+        watchdog: Duration,
+    ) -> Result<Vec<SavedFailure>, UserError> {
+        let mut saved = Vec::new();
+        for (kind, candidates) in &self.met {
+            let path = directory.join(format!("{stem}-other-{}.repro", short_id(&kind.name)));
+            let bundle = save_failure(scenario, kind, candidates, &path, watchdog)?;
+            saved.push(SavedFailure { kind: kind.name.clone(), bundle: bundle.map(|_| path) });
+        }
+        Ok(saved)
+    }
+}
+
+/// Runs the candidates, and writes and returns the bundle of the first that has a failure of this kind.
+pub(crate) fn save_failure(
+    scenario: &'static dyn Scenario,
+    kind: &FailureKind,
+    candidates: &[Trial],
+    path: &Path,
+    watchdog: Duration,
+) -> Result<Option<Bundle>, UserError> {
+    let kind = kind.clone();
+    let candidates = candidates.to_vec();
+    let limit = watchdog.saturating_mul(candidates.len() as u32);
+    let attempt = move |Trial { seed, plan }| {
+        let (recorded, reads) =
+            with_reads(|| Subject { scenario, seed, plan: &plan }.record(&mut World::new()));
+        let (mut outcome, trace) = recorded.ok()?;
+        let bundle = kind.select(&mut outcome).then(|| Bundle::of(scenario, seed, plan, &outcome))?;
+        Some(bundle.map(|bundle| bundle.with_events(&trace).with_machine(scenario, reads.as_ref())))
+    };
+    let found = guarded(limit, move || candidates.into_iter().find_map(attempt))?;
+    let Some(bundle) = found.flatten().transpose()? else { return Ok(None) };
+    path.parent().map_or(Ok(()), files::prepare_directory)?;
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    files::write(path, bundle.to_text()?.replacen(&bundle.file_name(), &name, 1).as_bytes())?;
+    Ok(Some(bundle))
+}

@@ -1,0 +1,163 @@
+//! A failure as a small file to commit. Unlike a bundle, it has nothing of the programs or of the build.
+
+use crate::base::user_error::UserError;
+use crate::base::{files, layout, parameters, secrets};
+use crate::run::known::short_id;
+use crate::run::trial::Trial;
+use crate::run::{execute, variation};
+use crate::store::bundle::{located, unwritable};
+use crate::store::scenario_files;
+use seedfast_sim::{Nanos, Plan, Scenario};
+use serde::{Deserialize, Serialize};
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+/// The directory that has one directory of regressions for each scenario or test.
+pub(crate) const DIRECTORY: &str = "seedfast-regressions";
+const EXTENSION: &str = "regression";
+const FORMAT: &str = "seedfast regression, format 1";
+/// Maximum number of words of the kind in the name of a file, and of characters of each.
+const NAME_WORDS: usize = 6;
+const WORD_LENGTH: usize = 20;
+
+/// The contents of a file.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Regression {
+    plan: Plan,
+    /// It comes last, so that a file which was cut off is not read as a plan with fewer faults.
+    failure: RegressionOrigin,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RegressionOrigin {
+    kind: String,
+    seed: u64,
+    /// The nodes for which the numbers in the plan stand.
+    nodes: Vec<String>,
+    /// The end of the warm-up, which moves when programs boot more slowly.
+    warm_up: Nanos,
+    format: String,
+}
+
+/// Returns the directory of a scenario's regressions: beside its file, or else below the working directory.
+pub(crate) fn directory_of(scenario: &str) -> PathBuf {
+    match scenario_files::stem(scenario) {
+        Some(stem) => Path::new(parameters::split(scenario).0).with_file_name(DIRECTORY).join(stem),
+        None => Path::new(DIRECTORY).join(scenario.replace(|c: char| !c.is_alphanumeric() && c != '-', "_")),
+    }
+}
+
+impl Regression {
+    pub(crate) fn new(scenario: &dyn Scenario, kind: String, Trial { seed, plan }: Trial) -> Self {
+        let warm_up = variation::warm_up(scenario).unwrap_or(0);
+        let failure =
+            RegressionOrigin { kind, seed, nodes: scenario.node_names(), warm_up, format: FORMAT.to_owned() };
+        Regression { plan, failure }
+    }
+
+    /// Writes the file into `directory`, and returns its path. Only the same case has the same name.
+    pub(crate) fn write(&self, directory: &Path) -> Result<PathBuf, UserError> {
+        let plan = layout::table("plan", &self.plan).map_err(|error| unwritable(&error))?;
+        if secrets::mask(&plan) != plan {
+            return Err(UserError::new(
+                "a fault of this failure quotes a secret, so it must not be committed; remove the secret from its rule",
+            ));
+        }
+        let failure = toml::to_string(&self.failure).map_err(|error| unwritable(&error))?;
+        let text = format!(
+            "# Seedfast tries this case before its seeds. Commit the file.\n\n{plan}\n[failure]\n{failure}"
+        );
+        let kind = self.failure.kind.to_lowercase();
+        let words = kind.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+        let name = String::from_iter(words.take(NAME_WORDS).map(|word| format!("{word:.WORD_LENGTH$}-")));
+        let path = directory.join(format!("{name}{}.{EXTENSION}", short_id(&text)));
+        std::fs::create_dir_all(directory).map_err(|error| {
+            UserError::new(format!("cannot create {}: {}", directory.display(), files::plain(&error)))
+        })?;
+        files::write(&path, text.as_bytes()).map(|()| path)
+    }
+
+    /// Reads the regressions of a directory, in the order of their names. Other and hidden files are ignored.
+    pub(crate) fn read_all(directory: &Path) -> Result<Vec<(PathBuf, Regression)>, UserError> {
+        let mut paths = match directory.read_dir() {
+            Ok(entries) => Vec::from_iter(entries.flatten().map(|entry| entry.path())),
+            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+            Err(error) => {
+                return Err(UserError::new(format!(
+                    "cannot list {}: {}",
+                    directory.display(),
+                    files::plain(&error)
+                )));
+            }
+        };
+        paths.retain(|path| !path.file_name().unwrap_or_default().to_string_lossy().starts_with('.'));
+        paths.sort();
+        let mut all = Vec::new();
+        for path in paths {
+            let wrong = |why: String| UserError::new(format!("{}: {why}", path.display()));
+            let extension = path.extension().unwrap_or_default();
+            if extension == "repro" {
+                return Err(wrong(
+                    "a bundle is no regression; convert it with `keep`, and remove it from here".to_owned(),
+                ));
+            } else if extension.eq_ignore_ascii_case(EXTENSION) {
+                let bytes = std::fs::read(&path).map_err(|error| wrong(files::plain(&error)))?;
+                all.push((path.clone(), Regression::parse(&bytes).map_err(wrong)?));
+            }
+        }
+        Ok(all)
+    }
+
+    fn parse(bytes: &[u8]) -> Result<Self, String> {
+        #[derive(Deserialize)]
+        struct AnyFile {
+            failure: AnyOrigin,
+        }
+        #[derive(Deserialize)]
+        struct AnyOrigin {
+            format: String,
+        }
+        let damaged = |why: String| format!("this is not a valid regression ({why}); restore or delete it");
+        let text = scenario_files::decode(bytes).ok_or_else(|| damaged("it is not text".to_owned()))?;
+        let invalid = |error: toml::de::Error| damaged(located(&error, &text));
+        let format = toml::from_str::<AnyFile>(&text).map_err(invalid)?.failure.format;
+        if format != FORMAT {
+            return Err(format!(
+                "it is `{format}`, and this build reads `{FORMAT}`; use the build that wrote it"
+            ));
+        }
+        let regression: Regression = toml::from_str(&text).map_err(invalid)?;
+        regression.plan.schedule.check().map_err(damaged)?;
+        Ok(regression)
+    }
+
+    /// Returns the case for the scenario as it is now, or why it no longer fits.
+    pub(crate) fn case(&self, scenario: &dyn Scenario) -> Result<Trial, String> {
+        let RegressionOrigin { seed, nodes, warm_up: former, .. } = &self.failure;
+        let present = scenario.node_names();
+        if *nodes != present {
+            return Err(format!(
+                "its faults are for the nodes [{}], not for [{}]",
+                nodes.join(", "),
+                present.join(", ")
+            ));
+        }
+        let mut case = Trial { seed: *seed, plan: self.plan.clone() };
+        let Some(warm_up) = variation::warm_up(scenario) else { return Ok(case) };
+
+        // Numbers may have been added to the cluster, or removed.
+        case.plan.workload = execute::plan(scenario, *seed).map_err(UserError::without_advice)?.workload;
+        for (name, value) in &mut case.plan.workload {
+            *value = self.plan.workload.get(name).copied().unwrap_or(*value);
+        }
+        let schedule = &mut case.plan.schedule;
+        for at in schedule.faults.iter_mut().map(|timed| &mut timed.at).chain([&mut schedule.end]) {
+            if *at > 0 && *at >= *former {
+                *at = *at - former + warm_up;
+            }
+        }
+        Ok(variation::uncut(scenario, &case).unwrap_or(case))
+    }
+}
