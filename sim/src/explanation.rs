@@ -107,6 +107,69 @@ pub enum ActionKind {
     Switch,
 }
 
+/// What an action is within its [`ActionKind`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ActionVerb {
+    /// None of the following.
+    #[default]
+    Other,
+    /// The setup of the program started.
+    StartSetup,
+    /// The program started.
+    Start,
+    /// It became ready.
+    Ready,
+    /// It, or its setup, exited with this status.
+    Exit(i32),
+    /// It was stopped at the end of its workload.
+    EndWorkload,
+    /// It was killed.
+    Kill,
+    /// Its node lost power.
+    LosePower,
+    /// A power loss took data from the object.
+    LoseData,
+    /// A power loss undid the creation, removal or rename of the object.
+    LoseName,
+    /// The kernel logged an HTTP response that the program read.
+    HttpResponse,
+    /// A file was opened, and kept its contents.
+    Open,
+    /// A file or a socket was read.
+    Read,
+    /// A file or a socket was written.
+    Write,
+    /// A file was synced.
+    Sync,
+    /// A file was renamed.
+    Rename,
+    /// A socket began to connect.
+    Connect,
+    /// A socket was shut down.
+    Shutdown,
+}
+
+/// The arguments and the result of an action. A string is empty if it does not apply.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ActionDetails {
+    /// The name of the call: `fdatasync`.
+    pub call: String,
+    /// The number of bytes that were transferred, or the new length.
+    pub bytes: Option<u64>,
+    /// The offset in the file.
+    pub offset: Option<u64>,
+    /// The second path, or the peer of a datagram.
+    pub target: String,
+    /// The options of the call: `append`.
+    pub options: Vec<String>,
+    /// The number of the error.
+    pub errno: Option<i32>,
+    /// Whether the timeout of a socket expired.
+    pub has_timed_out: bool,
+}
+
 /// One thing that a program did, or that happened to it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -121,7 +184,13 @@ pub struct ProgramAction {
     pub thread: String,
     /// The subject.
     pub kind: ActionKind,
-    /// What happened: `rename /data/state.new to /data/state`.
+    /// What happened.
+    #[serde(default)]
+    pub verb: ActionVerb,
+    /// The arguments and the result.
+    #[serde(default)]
+    pub details: ActionDetails,
+    /// The printed line, or what happened in words that may change: `rename /data/state.new to /data/state`.
     pub text: String,
     /// The file or the connection; empty if there is none.
     pub object: String,
@@ -136,6 +205,39 @@ pub struct ProgramAction {
     pub has_failed: bool,
 }
 
+impl ProgramAction {
+    /// Returns a call in words, with `object` in place of its object. Any other action gives its text.
+    pub fn describe(&self, object: &str) -> String {
+        let ActionDetails { call, bytes, offset, target, options, errno, has_timed_out } = &self.details;
+        let amount = match bytes {
+            None => String::new(),
+            Some(0) if self.verb == ActionVerb::Read => " 0 bytes (the end)".to_owned(),
+            Some(1) => " 1 byte".to_owned(),
+            Some(count) => format!(" {count} bytes"),
+        };
+        let mut text = match (self.kind, self.verb) {
+            _ if call.is_empty() => return self.text.clone(),
+            (ActionKind::Send | ActionKind::Receive, _) => format!("{call}{amount} on {object}"),
+            (_, ActionVerb::Write | ActionVerb::Connect) => format!("{call}{amount} to {object}"),
+            (_, ActionVerb::Read) => format!("{call}{amount} of {object}"),
+            _ if bytes.is_some() => format!("{call} {object} to{amount}"),
+            _ => format!("{call} {object}"),
+        };
+        text.extend(offset.map(|offset| format!(" at offset {offset}")));
+        if !target.is_empty() {
+            text += &format!(" {} {target}", if self.verb == ActionVerb::Read { "from" } else { "to" });
+        }
+        text.extend(options.iter().map(|option| format!(", {option}")));
+        if *has_timed_out {
+            text += " FAILS: its timeout expired";
+        } else if let Some(errno) = errno {
+            let error = std::io::Error::from_raw_os_error(*errno).to_string();
+            text += &format!(" FAILS: {}", error.split(" (os error").next().unwrap_or_default());
+        }
+        text
+    }
+}
+
 /// The state of one node.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -148,6 +250,32 @@ pub struct ProgramSnapshot {
     pub files: Vec<(String, u64)>,
     /// The open descriptors, and what they refer to.
     pub descriptors: Vec<(i32, String)>,
+    /// Whether its program is stuck, or a stuck one awaits its reply, directly or through other nodes.
+    #[serde(default)]
+    pub is_awaited: bool,
+}
+
+/// What a thread or a task waits for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum WaitKind {
+    /// None of the following, or unknown.
+    #[default]
+    Other,
+    /// Nothing: it can run.
+    Runnable,
+    /// A lock.
+    Lock,
+    /// Data from a descriptor.
+    Read,
+    /// Room to write.
+    Write,
+    /// Another thread's notification, as of a condition variable or a channel.
+    Notification,
+    /// A new connection, or any of several descriptors.
+    Poll,
+    /// A timer, a signal, or the end of a thread or a process.
+    Sleep,
 }
 
 /// A thread or an async task.
@@ -158,6 +286,9 @@ pub struct ThreadSnapshot {
     pub name: String,
     /// What it does: `waits in read of TCP :40001 to shop-0:8080`.
     pub state: String,
+    /// What it waits for.
+    #[serde(default)]
+    pub wait: WaitKind,
     /// The true time in nanoseconds since which it does that.
     pub since: u64,
     /// The backtrace, the innermost frame first.
@@ -174,6 +305,9 @@ pub struct SourceFrame {
     pub place: String,
     /// Whether it is the user's code, and not that of a dependency or the standard library.
     pub is_own: bool,
+    /// Whether it is a frame of Python or JavaScript.
+    #[serde(default)]
+    pub is_interpreted: bool,
 }
 
 /// A connection, or the way of a datagram.
@@ -210,6 +344,8 @@ pub enum TrafficKind {
     Reset,
     /// TCP gave the connection up.
     TimedOut,
+    /// The program waited for data on this socket alone, until its own timeout expired.
+    WaitExpired,
 }
 
 /// One event of a socket.

@@ -58,7 +58,7 @@ fn line(explanation: &Explanation, group: ActionGroup<'_>) -> String {
         [_, between @ .., last] => {
             let between =
                 if between.is_empty() { String::new() } else { format!("{} more; ", between.len()) };
-            text += format!("; {between}{} {}", last.text.replace(&last.object, "it"), last.data).trim_end();
+            text += format!("; {between}{} {}", last.describe("it"), last.data).trim_end();
         }
     }
     if !first.places.is_empty() {

@@ -6,7 +6,7 @@ use crate::kernel::progress::TestKind;
 use crate::kernel::{ClusterProgress, Kernel};
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_sim::RunOutput;
-use seedfast_sim::explanation::{ActionKind, Explanation, ProgramAction, StopPoint};
+use seedfast_sim::explanation::{ActionKind, ActionVerb, Explanation, ProgramAction, StopPoint};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::trace::{Actor, EventKind, TraceReader, TurnCause};
 use std::cell::RefCell;
@@ -28,13 +28,14 @@ fn read_trace(trace: &[u8], nodes: usize) -> (Vec<NodeTurns>, Vec<ProgramAction>
         vec![NodeTurns { times: vec![0], events: vec![0], outputs: vec![0], is_up: false }; nodes];
     let mut actions = Vec::new();
     for event in TraceReader::new(trace).into_iter().flatten().map_while(Result::ok) {
-        let mut add = |node, kind, text: &str| {
+        let mut add = |node, kind, verb, text: &str| {
             let action = actions.push_mut(ProgramAction::default());
+            action.verb = verb;
             (action.at, action.event) = (event.at.as_nanos(), event.index);
             (action.node, action.kind, action.text) = (node, kind, text.to_owned());
         };
         if let EventKind::Fault { target, text, .. } = event.what {
-            add(target, ActionKind::Fault, text);
+            add(target, ActionKind::Fault, ActionVerb::Other, text);
         }
         let Actor::Node(number) = event.who else { continue };
         let node = &mut turns[usize::from(number)];
@@ -54,9 +55,13 @@ fn read_trace(trace: &[u8], nodes: usize) -> (Vec<NodeTurns>, Vec<ProgramAction>
             | EventKind::Observe { .. } => *node.outputs.last_mut().expect("there is a turn 0") += 1,
             EventKind::Down { power, dropped } => {
                 node.is_up = false;
-                let end = if power { "LOSES POWER" } else { "IS KILLED" };
+                let (verb, end) = if power {
+                    (ActionVerb::LosePower, "LOSES POWER")
+                } else {
+                    (ActionVerb::Kill, "IS KILLED")
+                };
                 let cut = if dropped > 0 { "; what it sent last may not have left" } else { "" };
-                add(Some(number), ActionKind::Loss, &format!("{end}{cut}"));
+                add(Some(number), ActionKind::Loss, verb, &format!("{end}{cut}"));
             }
             _ => {}
         }

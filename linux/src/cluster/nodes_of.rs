@@ -4,7 +4,7 @@
 //! see several, and a device is a file.
 
 use crate::cluster::scene::ProgramScene;
-use crate::kernel::{NOTICE, ProgramEvent};
+use crate::kernel::ProgramEvent;
 use crate::platform::leave_nodes;
 use seedfast_boundary::{DeviceId, Geometry, Incarnation, Instant, NodeId, ObservationKind, Process};
 use seedfast_sim::evidence::Evidence;
@@ -88,8 +88,7 @@ impl Scene for ProgramsAsNodes {
 
     fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
         self.programs.observe(seen)?;
-        let notice = seen.bytes.strip_prefix(NOTICE.as_bytes()).filter(|_| seen.kind == ObservationKind::LOG);
-        if let Some(event) = notice.and_then(ProgramEvent::of_notice) {
+        if let Some(event) = ProgramEvent::of_line(seen.bytes).filter(|_| seen.kind == ObservationKind::LOG) {
             self.set_running(seen.at, seen.node, event == ProgramEvent::Started);
         }
         let incarnation = self.starts[usize::from(seen.node.0)].incarnation;

@@ -142,7 +142,7 @@ impl RunSteering {
         let Seen { at, node, incarnation, bytes, .. } = seen;
         if let Some(notice) = bytes.strip_prefix(NOTICE.as_bytes()) {
             progress.strikes.uncounted.take().iter().for_each(|rule| self.tracker.count(rule));
-            if ProgramEvent::of_notice(notice).is_some() {
+            if ProgramEvent::of_line(bytes).is_some() {
                 self.tracker.ended(node);
             }
             if let Some(path) = notice.strip_prefix(CHANGED_FILE.as_bytes()) {

@@ -2,12 +2,12 @@
 
 use super::episodes::is_invocation;
 use super::exchanges::{MessageFate, StoryExchange, StoryMoment};
-use super::steps::{PROMPT, RunSteps, StoryStep, contents, verb};
+use super::steps::{PROMPT, RunSteps, StoryStep, contents, is_same_call};
 use super::words::{excerpt, time};
 use crate::base::text::count;
 use crate::explain::call_chain;
 use crate::explain::wire::WireProtocol;
-use seedfast_sim::explanation::{ActionKind, ProgramAction, TrafficKind};
+use seedfast_sim::explanation::{ActionKind, ActionVerb, ProgramAction, TrafficKind};
 use seedfast_sim::sorting::SharedSort;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -249,18 +249,15 @@ impl<'a> StoryRows<'a> {
     fn calls(&self, calls: &[&ProgramAction]) -> String {
         let mut previous = "";
         let mut parts = Vec::new();
-        for alike in calls
-            .chunk_by(|one, next| verb(one) == verb(next) && one.object == next.object && !next.has_failed)
-        {
+        for alike in calls.chunk_by(|one, next| is_same_call(one, next) && !next.has_failed) {
             let first = alike[0];
-            let is_same = !previous.is_empty()
-                && first.object.ends_with(previous)
-                && !verb(first).starts_with("rename");
+            let is_same =
+                !previous.is_empty() && first.object.ends_with(previous) && first.verb != ActionVerb::Rename;
             let object = if is_same { "it" } else { &first.object };
             previous = &first.object;
             let text = match alike.len() {
-                1 => first.text.replacen(&format!(" {previous}"), &format!(" {object}"), 1),
-                times => format!("{} {object} {times} times", verb(first)),
+                1 => first.describe(object),
+                times => format!("{} {object} {times} times", first.details.call),
             };
             parts.push(match String::from_iter(alike.iter().map(|call| contents(call))) {
                 data if data.is_empty() && alike.len() == 1 && calls.len() <= 3 => {
@@ -273,11 +270,11 @@ impl<'a> StoryRows<'a> {
         parts.join("; ")
     }
 
-    fn text(&self, step: &StoryStep<'_>) -> String {
+    fn text(&self, step: &StoryStep<'_>, before_line: &str) -> String {
         let line = |text: &str| excerpt(&text.replace(['\n', '\t'], " "), self.values, TEXT_WIDTH);
         let text = match (step.kind, step.history()) {
             (_, Some(entry)) => format!("records: {}", line(&plain_entry(entry))),
-            (ActionKind::Log, _) => format!("logs: {}", line(&step.text)),
+            (ActionKind::Log, _) => format!("{before_line}{}", line(&step.text)),
             (ActionKind::Fault, _) => {
                 format!("FAULT {}", line(&step.text))
             }
@@ -342,7 +339,7 @@ impl<'a> StoryRows<'a> {
                     moment: step.moment,
                     follows_omission: false,
                     who: self.run.host(*node).into(),
-                    text: thread + &self.text(step),
+                    text: thread + &self.text(step, "logs: "),
                     outcome: String::new(),
                 });
             }
@@ -364,7 +361,7 @@ impl<'a> StoryRows<'a> {
             moment: step.moment,
             follows_omission: false,
             who: self.run.host(step.action.node).into(),
-            text: self.text(step).replacen("logs: ", "", 1),
+            text: self.text(step, ""),
             outcome: String::new(),
         };
         aligned(&Vec::from_iter(firsts.into_iter().map(row)))

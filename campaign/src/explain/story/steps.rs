@@ -5,7 +5,7 @@ use super::exchanges::{StoryExchange, StoryMoment, exchanges};
 use super::words::{shape, time, without_timestamp};
 use crate::explain::wire::{WireProtocol, printable};
 use seedfast_harness::judges::quoted;
-use seedfast_sim::explanation::{ActionKind, Explanation, ProgramAction};
+use seedfast_sim::explanation::{ActionKind, ActionVerb, Explanation, ProgramAction};
 use seedfast_sim::sorting::{CollectTree, SharedSort};
 use std::collections::BTreeMap;
 
@@ -77,7 +77,7 @@ impl<'a> StoryStep<'a> {
     }
 
     pub(super) fn is_file_loss(&self) -> bool {
-        self.kind == ActionKind::Loss && self.text.starts_with("power loss")
+        matches!(self.action.verb, ActionVerb::LoseData | ActionVerb::LoseName)
     }
 
     pub(super) fn is_fault(&self) -> bool {
@@ -91,9 +91,8 @@ impl<'a> StoryStep<'a> {
 
     /// Whether it gives new contents to a file that another step reads.
     pub(super) fn is_source_of(&self, read: &StoryStep<'_>) -> bool {
-        let is_change = |call: &&&ProgramAction| {
-            call.kind == ActionKind::FileChange && (verb(call) != "open" || call.text.contains(", truncate"))
-        };
+        let is_change =
+            |call: &&&ProgramAction| call.kind == ActionKind::FileChange && call.verb != ActionVerb::Open;
         let mut names = self.calls.iter().filter(is_change).map(|call| names_in(call)[1]);
         self.action.node == read.action.node
             && names.any(|name| read.calls.iter().any(|call| file_name(&call.object) == name))
@@ -101,20 +100,8 @@ impl<'a> StoryStep<'a> {
 
     /// Whether it is a call on a file that the account of a power loss names.
     pub(super) fn concerns(&self, loss: &StoryStep<'_>) -> bool {
-        let lost = loss
-            .text
-            .split(';')
-            .next()
-            .unwrap_or_default()
-            .split(' ')
-            .filter(|word| word.contains('/'))
-            .map(file_name);
-        self.action.node == loss.action.node
-            && self
-                .calls
-                .iter()
-                .flat_map(|call| names_in(call))
-                .any(|name| lost.clone().any(|lost| lost == name))
+        let mut names = self.calls.iter().flat_map(|call| names_in(call));
+        self.action.node == loss.action.node && names.any(|name| names_in(loss.action).contains(&name))
     }
 }
 
@@ -129,12 +116,12 @@ fn file_name(path: &str) -> &str {
 
 /// Returns the name of a call's file, and its new name.
 fn names_in(call: &ProgramAction) -> [&str; 2] {
-    let renamed = call.text.split_once(" to ").filter(|_| call.text.starts_with("rename"));
-    [call.object.as_str(), renamed.map_or(&*call.object, |(_, new)| new)].map(file_name)
+    let is_rename = matches!(call.verb, ActionVerb::Rename | ActionVerb::LoseName);
+    [file_name(&call.object), file_name(if is_rename { &call.details.target } else { &call.object })]
 }
 
-pub(super) fn verb(call: &ProgramAction) -> &str {
-    call.text.split(' ').next().unwrap_or_default()
+pub(super) fn is_same_call(one: &ProgramAction, other: &ProgramAction) -> bool {
+    one.details.call == other.details.call && one.object == other.object
 }
 
 /// Returns the text that a call wrote or read, as one line.
@@ -168,14 +155,10 @@ impl<'a> RunSteps<'a> {
             of_nodes.entry(action.node).or_default().push((StoryMoment::of_action(index, action), action));
         }
         for actions in of_nodes.values() {
-            let notice = |text: &str| {
-                actions
-                    .iter()
-                    .position(|(_, action)| action.kind == ActionKind::Lifecycle && action.text == text)
-            };
+            let notice = |verb| actions.iter().position(|(_, action)| action.verb == verb);
             // A server that became ready has a setup that succeeded.
-            let boot = notice("started")
-                .zip(notice("ready"))
+            let boot = notice(ActionVerb::Start)
+                .zip(notice(ActionVerb::Ready))
                 .map_or(0..0, |(started, ready)| started.min(ready)..ready);
             run.add_lines(&actions[boot.start..], boot.len(), what);
             run.add_calls(&actions[boot.start..]);
@@ -216,7 +199,7 @@ impl<'a> RunSteps<'a> {
                 // The exchanges show what an access log would.
                 let is_access = entry.text.contains("] STATEMENT: ")
                     || entry.text.contains(" HTTP/1.")
-                    || entry.text.starts_with("[seedfast] http");
+                    || line.verb == ActionVerb::HttpResponse;
                 let is_banner = banner.len() >= BANNER_LINES && banner.contains(&shape(&entry.text));
                 let remark = entry.place.map(|place| format!("  at {place}")).unwrap_or_default();
                 let is_excerpted = !entry.is_error && what.contains(&format!("\n    | {}", entry.text));
@@ -246,27 +229,27 @@ impl<'a> RunSteps<'a> {
     fn add_calls(&mut self, actions: &[(StoryMoment, &'a ProgramAction)]) {
         let changes = actions.iter().filter(|(_, action)| action.kind == ActionKind::FileChange);
         let changed = changes.flat_map(|(_, change)| names_in(change)).collect_set();
-        let mut previous = "";
+        let mut previous = ActionVerb::Other;
         for &(moment, call) in actions
             .iter()
             .filter(|(_, call)| matches!(call.kind, ActionKind::FileChange | ActionKind::FileRead))
         {
             // An application may keep its data there too, as in `/usr/src/app` of a container.
             let is_of_system = call.object.starts_with("/etc/") || call.object.starts_with("/usr/");
-            let is_telling = match (call.kind, verb(call)) {
+            let is_telling = match (call.kind, call.verb) {
                 (ActionKind::FileChange, _) => true,
                 _ if (call.places.is_empty() || is_of_system)
                     && !changed.contains(file_name(&call.object)) =>
                 {
                     false
                 }
-                (_, "open") => call.has_failed,
+                (_, ActionVerb::Open) => call.has_failed,
                 // The end of a file matters if it is its beginning too.
-                _ => call.has_failed || !call.data.is_empty() || previous == "open",
+                _ => call.has_failed || !call.data.is_empty() || previous == ActionVerb::Open,
             };
-            previous = verb(call);
+            previous = call.verb;
             if is_telling && !is_runtime_path(&call.object) {
-                let text = format!("{} {} {}", verb(call), names_in(call)[1], contents(call));
+                let text = format!("{} {} {}", call.details.call, names_in(call)[1], contents(call));
                 self.steps.push(StoryStep { text, calls: vec![call], ..StoryStep::new(moment, call) });
             }
         }
@@ -275,32 +258,30 @@ impl<'a> RunSteps<'a> {
     /// Adds faults, crashes, starts, ends and preemptions, and the failures of sockets that no exchange shows.
     fn add_events(&mut self, actions: &[(StoryMoment, &'a ProgramAction)]) {
         let first = self.steps.len();
-        let last_start = actions
-            .iter()
-            .rfind(|(_, action)| action.kind == ActionKind::Lifecycle && action.text == "started")
-            .map(|(moment, _)| *moment);
+        let last_start =
+            actions.iter().rfind(|(_, action)| action.verb == ActionVerb::Start).map(|(moment, _)| *moment);
         let mut is_setup = false;
         let mut crash: Option<usize> = None;
         for &(moment, action) in actions {
             let mut step = StoryStep::new(moment, action);
-            let text = &*action.text;
-            if action.kind == ActionKind::Lifecycle && text.starts_with("started") {
-                is_setup = text.ends_with("setup");
+            if matches!(action.verb, ActionVerb::Start | ActionVerb::StartSetup) {
+                is_setup = action.verb == ActionVerb::StartSetup;
             }
-            match (action.kind, crash) {
-                (ActionKind::Log | ActionKind::FileChange | ActionKind::FileRead, _) => continue,
-                (ActionKind::Send | ActionKind::Receive, _) if !text.ends_with("timeout expired") => continue,
-                (ActionKind::Connection, _)
-                    if !action.has_failed || matches!(verb(action), "connect" | "shutdown") =>
-                {
-                    continue;
-                }
+            let is_shown = match action.kind {
+                ActionKind::Log | ActionKind::FileChange | ActionKind::FileRead => false,
+                ActionKind::Send | ActionKind::Receive => action.details.has_timed_out,
+                ActionKind::Connection => action.has_failed,
                 // It never struck, or is a crash, which has an action of its own.
-                (ActionKind::Fault, _) if text.is_empty() => continue,
-                (ActionKind::Lifecycle, _) if text == "ready" || text.ends_with("end of its workload") => {
-                    continue;
-                }
-                (ActionKind::Lifecycle, Some(index)) if text == "started" => {
+                ActionKind::Fault => !action.text.is_empty(),
+                _ => !is_runtime_path(&action.object),
+            };
+            match (action.verb, crash) {
+                _ if !is_shown => continue,
+                (
+                    ActionVerb::Connect | ActionVerb::Shutdown | ActionVerb::Ready | ActionVerb::EndWorkload,
+                    _,
+                ) => continue,
+                (ActionVerb::Start, Some(index)) => {
                     let is_pending = |step: &&mut StoryStep<'_>| {
                         step.is_crash() && step.action.node == action.node && step.remark.is_empty()
                     };
@@ -310,17 +291,12 @@ impl<'a> RunSteps<'a> {
                     crash = None;
                     continue;
                 }
-                (ActionKind::Lifecycle, _)
-                    if text == "started"
-                        || (text == "exited with status 0" && (is_setup || last_start < Some(moment))) =>
-                {
-                    step.is_minor = true
-                }
-                (ActionKind::Lifecycle, _) if text.starts_with("exited ") => {
+                (ActionVerb::Start, _) => step.is_minor = true,
+                (ActionVerb::Exit(0), _) if is_setup || last_start < Some(moment) => step.is_minor = true,
+                (ActionVerb::Exit(_), _) => {
                     step.kind = ActionKind::Loss;
                     crash = Some(self.steps.len());
                 }
-                _ if step.is_file_loss() && is_runtime_path(text) => continue,
                 // The kernel reports a loss only when it mounts the disk again.
                 (_, Some(index)) if step.is_file_loss() => step.moment = self.steps[index].moment,
                 _ if step.is_crash() => crash = Some(self.steps.len()),
@@ -369,11 +345,7 @@ impl<'a> RunSteps<'a> {
                 && (&last.thread, &last.places, last.kind, last.has_failed)
                     == (thread, places, step.kind, false)
                 && step.moment.at < first.moment.at + PROMPT
-                && first
-                    .calls
-                    .chunk_by(|one, next| verb(one) == verb(next) && one.object == next.object)
-                    .count()
-                    < CALLS_OF_STEP
+                && first.calls.chunk_by(|one, next| is_same_call(one, next)).count() < CALLS_OF_STEP
                 && replies.range((*node, first.moment)..(*node, step.moment)).next().is_none()
             {
                 first.calls.push(step.action);
@@ -390,20 +362,22 @@ impl<'a> RunSteps<'a> {
     fn mark_unsynced_writes(&mut self) {
         for index in 0..self.steps.len() {
             let (before, [loss, ..]) = self.steps.split_at_mut(index) else { continue };
-            let Some(path) = loss.text.strip_prefix("power loss: /").filter(|_| loss.is_file_loss()) else {
+            if loss.action.verb != ActionVerb::LoseData {
                 continue;
-            };
-            let mut name = file_name(path.split(' ').next().unwrap_or_default());
+            }
+            let mut name = file_name(&loss.action.object);
             let earlier = before
                 .iter_mut()
                 .rev()
                 .filter(|step| step.action.node == loss.action.node && step.moment < loss.moment);
-            'file: for step in earlier.take_while(|step| !step.text.starts_with("LOSES POWER")) {
+            'file: for step in earlier.take_while(|step| step.action.verb != ActionVerb::LosePower) {
                 for &call in step.calls.iter().rev().filter(|call| !call.has_failed) {
-                    match verb(call) {
+                    match call.verb {
                         _ if names_in(call)[1] != name => {}
-                        "fsync" | "fdatasync" => break 'file,
-                        "write" => step.remark = "  (no fsync of it completes before the power loss)".into(),
+                        ActionVerb::Sync => break 'file,
+                        ActionVerb::Write => {
+                            step.remark = "  (no fsync of it completes before the power loss)".into()
+                        }
                         _ => name = names_in(call)[0],
                     }
                 }
@@ -418,22 +392,20 @@ impl<'a> RunSteps<'a> {
             .filter_map(|step| step.exchange.as_ref())
             .filter(|one| one.protocol == WireProtocol::Database && one.reply.is_some());
         let databases = queries.map(|query| Some(query.nodes[1])).collect_set();
-        let starts = self
-            .explanation
-            .actions
-            .iter()
-            .filter(|action| action.kind == ActionKind::Lifecycle && action.text == "started");
+        let starts = self.explanation.actions.iter().filter(|action| action.verb == ActionVerb::Start);
         let starts = starts.map(|start| (start.node, start.at)).collect_set();
         let mut shapes = BTreeMap::new();
         for index in 0..self.steps.len() {
             let program =
                 self.host(self.steps[index].action.node).trim_end_matches(|c: char| c.is_ascii_digit());
             let step = &mut self.steps[index];
-            let calls = step.calls.iter().map(|call| (verb(call), shape(&call.object))).collect_set();
-            let text = if calls.is_empty() { shape(&step.text) } else { String::new() };
+            let calls = step.calls.iter().map(|call| (&call.details.call, shape(&call.object))).collect_set();
+            let verb = step.action.verb;
+            let is_typed = !calls.is_empty() || (verb != ActionVerb::Other && step.kind != ActionKind::Log);
+            let text = shape(if is_typed { &step.action.object } else { &step.text });
             let place = if step.is_error() { step.remark.clone() } else { String::new() };
             let next = shapes.len();
-            step.shape = *shapes.entry((program, step.kind, text, calls, place)).or_insert(next);
+            step.shape = *shapes.entry((program, step.kind, verb, text, calls, place)).or_insert(next);
             // The queries say what a database did, and it recovers by itself from most losses.
             let is_internal =
                 databases.contains(&step.action.node) && step.action.node != self.explanation.failed_node;

@@ -169,7 +169,7 @@ impl Kernel {
         }
     }
 
-    pub(super) fn notice(&mut self, text: fmt::Arguments<'_>) {
+    pub(super) fn notice(&mut self, text: impl fmt::Display) {
         self.out.observe(ObservationKind::LOG, |to| {
             write!(to, "{NOTICE}{text}").expect("a vector takes all bytes")
         });

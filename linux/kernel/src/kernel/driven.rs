@@ -1,12 +1,10 @@
 //! A program that a driver of the cluster starts and stops in place of the supervisor, and feeds on its standard input.
 
 use super::Kernel;
+use super::notices::KernelNotice;
 use seedfast_boundary::ObservationKind;
 use std::fmt;
 use std::ops::RangeInclusive;
-
-/// The end of the notice about a program that has finished.
-pub const WORKLOAD_END: &str = "at the end of its workload";
 
 /// What drives the program of one node.
 pub trait ProgramDriver {
@@ -84,9 +82,13 @@ impl DrivenProgram<'_> {
 
     /// Ends all processes of the program, if it runs.
     pub fn stop(&mut self, why: &str) {
+        self.end(KernelNotice::Other(&format!("stopped {why}")));
+    }
+
+    fn end(&mut self, notice: KernelNotice<'_>) {
         if self.is_running() {
             self.0.end_program(false);
-            self.0.notice(format_args!("stopped {why}"));
+            self.0.notice(notice);
             // The next turn sends the ends of its connections.
             self.0.turn.is_cut_short = true;
         }
@@ -98,7 +100,7 @@ impl DrivenProgram<'_> {
 
     /// Stops the program, and counts it as a client that has succeeded.
     pub fn finish(&mut self) {
-        self.stop(WORKLOAD_END);
+        self.end(KernelNotice::WorkloadEnded);
         self.0.progress.unfinished.borrow_mut().retain(|(node, _)| *node != self.0.setup.node);
     }
 

@@ -29,6 +29,7 @@ mod machine;
 mod memory;
 mod netlink;
 mod network;
+pub mod notices;
 pub mod operator;
 mod optional;
 mod poll;

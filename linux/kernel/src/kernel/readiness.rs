@@ -42,7 +42,7 @@ impl Kernel {
         if !is_only_recovery {
             readiness.pending.update(|all| all.without(NodeId(node)));
             readiness.restarting.update(|all| all.without(NodeId(node)));
-            self.notice(format_args!("ready"));
+            self.notice(super::notices::KernelNotice::Ready);
         }
     }
 }

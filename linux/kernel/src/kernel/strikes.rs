@@ -1,6 +1,7 @@
 //! Executes the strikes that concern a program or its files, which the world knows nothing of.
 
 use super::Kernel;
+use super::notices::KillCause;
 use seedfast_boundary::NodeId;
 use seedfast_sim::Loss;
 use seedfast_sim::strike::{FileFault, PlannedStrike, StrikeEffect};
@@ -29,7 +30,7 @@ impl Kernel {
                 board.held_down.borrow_mut().insert(strike.node, self.caller.now() + lasts);
                 board.uncounted.borrow_mut().push(strike.rule);
                 board.kills.update(|kills| kills + 1);
-                self.kill("SIGKILL");
+                self.kill(KillCause::Signal(libc::SIGKILL));
             }
             StrikeEffect::File { path, fault: FileFault::FailedSync(skip) } => {
                 board.failing_syncs.borrow_mut().entry((strike.node, path)).or_insert((strike.rule, skip));

@@ -2,6 +2,7 @@
 
 use super::CallStop::{self, Ended};
 use super::judging::JUDGE_IS_DUE;
+use super::notices::{KernelNotice, KillCause};
 use super::operator::FailureCount;
 use super::settings::crashes::{AimedCrash, LAST_POINT};
 use super::{CallResult, Kernel, ProgramRole, SystemCall, pseudo};
@@ -29,9 +30,12 @@ pub enum ProgramEvent {
 
 impl ProgramEvent {
     /// Returns the event that a notice of the kernel reports.
-    pub fn of_notice(notice: &[u8]) -> Option<Self> {
-        let has_ended = notice.starts_with(b"exited ") || notice.starts_with(b"killed ");
-        (notice == b"started").then_some(Self::Started).or(has_ended.then_some(Self::Ended))
+    pub fn of_line(line: &[u8]) -> Option<Self> {
+        match KernelNotice::decode(str::from_utf8(line).ok()?)? {
+            KernelNotice::Started => Some(Self::Started),
+            KernelNotice::Exited(_) | KernelNotice::Killed(_) => Some(Self::Ended),
+            _ => None,
+        }
     }
 }
 
@@ -122,7 +126,7 @@ impl Kernel {
     pub(super) fn supervise(&mut self) {
         let now = self.caller.now();
         if self.supervisor.kill_at.is_some_and(|at| at <= now) {
-            self.kill("SIGKILL");
+            self.kill(KillCause::Signal(libc::SIGKILL));
         }
         if self.setup.audit.is_some() && self.supervisor.audit_at.is_none_or(|at| at <= now) {
             self.poll_audit(now);
@@ -168,8 +172,8 @@ impl Kernel {
             if is_judge {
                 self.open_judge_input();
             }
-            let purpose = if self.supervisor.is_preparing { " for its setup" } else { "" };
-            self.notice(format_args!("started{purpose}"));
+            let is_setup = self.supervisor.is_preparing;
+            self.notice(if is_setup { KernelNotice::SetupStarted } else { KernelNotice::Started });
         }
     }
 
@@ -205,7 +209,7 @@ impl Kernel {
         if self.supervisor.is_running {
             self.end_program(false);
         }
-        self.notice(format_args!("stopped for the audit of its disk"));
+        self.notice(KernelNotice::StoppedForAudit);
         (self.setup.launch, self.setup.preparation) = (self.setup.audit.take(), None);
         self.dismiss_operator();
         self.supervisor = Supervisor { start_at: Some(now), ..Supervisor::default() };
@@ -253,7 +257,8 @@ impl Kernel {
 
     pub(super) fn crash_in_call(&mut self, loss: Loss) -> CallStop {
         self.note_crash_in_call(loss);
-        let stop = if loss == Loss::Power { self.power_off() } else { self.kill("SIGKILL") };
+        let stop =
+            if loss == Loss::Power { self.power_off() } else { self.kill(KillCause::Signal(libc::SIGKILL)) };
         // Clients expect the servers to be up after the warm-up.
         if self.caller.now() < self.supervisor.warm_up_ends {
             self.supervisor.start_at = Some(self.caller.now());
@@ -267,23 +272,23 @@ impl Kernel {
         // Its descriptors are not closed, so peers receive nothing.
         self.discard_processes();
         self.sockets().reset_connections();
-        let stop = self.kill("a power loss");
+        let stop = self.kill(KillCause::PowerLoss);
         self.mount(true);
         stop
     }
 
-    pub(super) fn kill(&mut self, signal: &str) -> CallStop {
+    pub(super) fn kill(&mut self, cause: KillCause) -> CallStop {
         self.end_program(true);
-        self.notice(format_args!("killed by {signal}"));
+        self.notice(KernelNotice::Killed(cause));
         Ended
     }
 
     pub(super) fn end_by_signal(&mut self, signal: i32) {
         let was_asked = self.supervisor.kill_at.is_some();
-        let name = if signal == libc::SIGKILL { "SIGKILL".to_owned() } else { format!("signal {signal}") };
-        self.kill(&name);
+        let cause = KillCause::Signal(signal);
+        self.kill(cause);
         if !was_asked {
-            self.apply_restart_policy(true, &format!("was killed by {name}"));
+            self.apply_restart_policy(true, &format!("was {}", KernelNotice::Killed(cause)));
         }
     }
 
@@ -300,7 +305,7 @@ impl Kernel {
         }
         let has_met_disk_error = self.files.has_met_disk_error();
         self.end_program(status != 0 || was_asked);
-        self.notice(format_args!("exited with status {status}"));
+        self.notice(KernelNotice::Exited(status));
         if !was_asked && !was_preparing {
             self.apply_restart_policy(status != 0, &format!("exited with status {status}"));
         }
@@ -397,7 +402,9 @@ impl Kernel {
             (pseudo::REAL_CLOCK, _) => {
                 (Violation::NONDETERMINISM, "the real clock was read through the vDSO")
             }
-            (_, libc::SIGABRT) if self.cluster.supervision.allows_panics => return self.kill("SIGABRT"),
+            (_, libc::SIGABRT) if self.cluster.supervision.allows_panics => {
+                return self.kill(KillCause::Abort);
+            }
             (_, signal) => ("crash", crash_cause(signal)),
         };
         self.progress.findings.is_tainted.set(true);

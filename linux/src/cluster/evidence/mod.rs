@@ -6,7 +6,8 @@ mod program;
 mod runners;
 
 use crate::cluster::{Cluster, ProgramSpec};
-use crate::kernel::{Kernel, NOTICE, ProgramRole};
+use crate::kernel::notices::KernelNotice;
+use crate::kernel::{Kernel, ProgramRole};
 use crate::platform::in_kernel;
 use faults::FaultTimes;
 use program::ProgramWatch;
@@ -142,7 +143,7 @@ impl ClusterWatch {
         let node = &mut self.nodes[usize::from(seen.node.0)];
         let at = seen.at.as_nanos();
         let text = String::from_utf8_lossy(seen.bytes);
-        let Some(notice) = text.strip_prefix(NOTICE) else {
+        let Some(notice) = KernelNotice::decode(&text) else {
             node.line(at, &text);
             return Ok(());
         };

@@ -14,10 +14,15 @@ use std::ops::Range;
 /// Maximum time from a line about an error to the exit that it explains.
 const EXPLAINS_FOR: Nanos = 50 * MILLI;
 /// The ends of a program that `timeout` or a broken connection has stopped.
-const ENDS_BY_FAULTS: [&str; 3] = ["exited with status 124", "exited with status 141", "killed by signal 13"];
+const ENDS_BY_FAULTS: [KernelNotice<'_>; 3] = [
+    KernelNotice::Exited(124),
+    KernelNotice::Exited(141),
+    KernelNotice::Killed(KillCause::Signal(libc::SIGPIPE)),
+];
 /// The ends that a rule can cause in a client.
-const ENDS_BY_RULES: [&str; 3] = ["killed by SIGKILL", "killed by signal 15", "killed by a power loss"];
-const SUCCESS: &str = "exited with status 0";
+const ENDS_BY_RULES: [KillCause; 3] =
+    [KillCause::Signal(libc::SIGKILL), KillCause::Signal(libc::SIGTERM), KillCause::PowerLoss];
+const SUCCESS: KernelNotice<'_> = KernelNotice::Exited(0);
 
 /// What the description of a cluster says about a program.
 #[derive(Clone, Copy)]
@@ -141,43 +146,52 @@ impl ProgramWatch {
     }
 
     /// Follows a notice of the kernel. `is_calm` says whether no fault has struck yet.
-    pub(super) fn notice(&mut self, at: Nanos, notice: &str, is_calm: bool) -> Result<(), Violation> {
-        match notice.split_once(' ').unwrap_or((notice, "")) {
-            ("http", response) if response.starts_with(['4', '5']) => {
+    pub(super) fn notice(
+        &mut self,
+        at: Nanos,
+        notice: KernelNotice<'_>,
+        is_calm: bool,
+    ) -> Result<(), Violation> {
+        match notice {
+            KernelNotice::Http(response) if response.starts_with(['4', '5']) => {
                 self.http.errors += 1;
                 self.http.is_server_failing = response.starts_with('5');
                 self.http.first_error.get_or_insert_with(|| response.to_owned());
             }
-            ("http", _) => {
+            KernelNotice::Http(_) => {
                 self.http.successes += 1;
                 self.http.is_server_failing = false;
             }
-            ("started", purpose) => {
+            KernelNotice::Started | KernelNotice::SetupStarted => {
                 self.output.clear();
                 self.http.is_server_failing = false;
                 if self.phase != ProgramPhase::Audit {
-                    self.phase = if purpose.is_empty() { ProgramPhase::Main } else { ProgramPhase::Setup };
+                    self.phase = if notice == KernelNotice::Started {
+                        ProgramPhase::Main
+                    } else {
+                        ProgramPhase::Setup
+                    };
                 }
                 self.work.get_or_insert(at..Nanos::MAX);
             }
-            ("stopped", _) if !self.program.is_adapter => self.phase = ProgramPhase::Audit,
-            ("killed", _) if self.program.is_exposed && ENDS_BY_RULES.contains(&notice) => {}
-            ("killed", _) if self.program.role == ProgramRole::Server => {}
-            ("exited" | "killed", _) => return self.end(at, notice, is_calm),
+            KernelNotice::StoppedForAudit => self.phase = ProgramPhase::Audit,
+            KernelNotice::Killed(cause) if self.program.is_exposed && ENDS_BY_RULES.contains(&cause) => {}
+            KernelNotice::Killed(_) if self.program.role == ProgramRole::Server => {}
+            KernelNotice::Exited(_) | KernelNotice::Killed(_) => return self.end(at, notice, is_calm),
             _ => {}
         }
         Ok(())
     }
 
     /// Whether a notice reports that the work of a client is done.
-    pub(super) fn is_done(&self, notice: &str) -> bool {
+    pub(super) fn is_done(&self, notice: KernelNotice<'_>) -> bool {
         if self.program.is_adapter {
-            return notice.ends_with(WORKLOAD_END);
+            return notice == KernelNotice::WorkloadEnded;
         }
         notice == SUCCESS && self.phase == ProgramPhase::Main
     }
 
-    fn end(&mut self, at: Nanos, end: &str, is_calm: bool) -> Result<(), Violation> {
+    fn end(&mut self, at: Nanos, end: KernelNotice<'_>, is_calm: bool) -> Result<(), Violation> {
         let WatchedProgram { name, role, runs_once, is_executable, allows_panics, .. } = self.program;
         let violation = |invariant: &str, what: &str| {
             Err(Violation {
@@ -200,7 +214,7 @@ impl ProgramWatch {
             return Ok(());
         }
         if runs_once {
-            return violation(name, end);
+            return violation(name, &end.to_string());
         }
         // A client may assert that a request succeeds, and rely on its restart if a fault prevents that.
         let has_met_fault = ENDS_BY_FAULTS.contains(&end) || (self.http.is_server_failing && !is_calm);

@@ -4,7 +4,7 @@ use super::{ANCHORS, CARRIER, CLOSE, LEAST, NAMED, STRUCK, StepRating, UNUSUAL};
 use crate::explain::story::exchanges::StoryMoment;
 use crate::explain::story::steps::StoryStep;
 use crate::explain::story::words::words;
-use seedfast_sim::explanation::ActionKind;
+use seedfast_sim::explanation::{ActionKind, ActionVerb};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
@@ -18,7 +18,7 @@ impl StepRating<'_> {
         let met = faults.iter().copied().filter(|fault| involves(steps[*fault].action.node));
         let mut crashed = BTreeSet::new();
         for crash in met.clone().filter(|fault| *fault > episode[0] && steps[*fault].is_crash()) {
-            if crashed.insert((steps[crash].action.node, steps[crash].text.starts_with("LOSES"))) {
+            if crashed.insert((steps[crash].action.node, steps[crash].action.verb == ActionVerb::LosePower)) {
                 self.raise(crash, score);
             }
         }

@@ -5,12 +5,12 @@
 
 use super::BlockedTransfer;
 use super::narration::{direction, error_text};
-use super::snapshot::{ASYNC_LOCK, SOCKET_READ, SOCKET_WRITE};
+use super::snapshot::wait_kind;
 use crate::kernel::base::{ObjectId, READABLE, WRITABLE};
 use crate::kernel::threads::ThreadState;
 use crate::kernel::{Kernel, SystemCall};
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_sim::explanation::TrafficKind;
+use seedfast_sim::explanation::WaitKind;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The time in nanoseconds from which a wait or a loop counts as lasting.
@@ -34,8 +34,8 @@ struct ConnectionSide {
     is_read_endless: bool,
     /// Whether no other thread of the node accepts connections or polls, so that such a read holds up all requests.
     holds_up_node: bool,
-    /// When this end, which has opened the connection, sent a request to which nothing has replied.
-    requested_at: Option<u64>,
+    /// How long ago this end, which has opened the connection, sent a request to which nothing has replied.
+    request_age: Option<u64>,
 }
 
 /// A request on which a stuck program has waited without a timeout.
@@ -58,12 +58,14 @@ pub fn analyse_hang(kernels: &mut [(&mut Kernel, &[u64])], stuck: PeerSet, end: 
     // Each edge leads from a node to one that it waits for.
     let (mut sides, mut edges) = (Vec::new(), Vec::new());
     for (kernel, times) in kernels.iter_mut() {
-        let requests = kernel.unanswered_requests(times);
+        let now = kernel.caller.now() + end.saturating_sub(times[times.len() - 1]);
+        let pending = kernel.network.unanswered_requests().map(|request| (request.peer, request.since));
         // A client with timeouts closes the connection, and may be between two attempts.
-        let recent = requests.iter().filter(|(_, at)| **at + LONGEST_TIMEOUT >= end);
-        edges.extend(recent.map(|([(own, _), (peer, _)], _)| (*own, *peer)));
+        let requests = pending.chain(kernel.network.given_up_requests().iter().copied());
+        let recent = requests.filter(|(_, since)| since + LONGEST_TIMEOUT >= now);
+        edges.extend(recent.map(|(peer, _)| (kernel.setup.node, peer)));
         if kernel.supervisor.is_running {
-            sides.extend(kernel.connection_sides(&|turn| times[turn as usize] + LASTING <= end, &requests));
+            sides.extend(kernel.connection_sides(&|turn| times[turn as usize] + LASTING <= end, now));
         }
     }
     let is_stuck = |node: u8| stuck.contains(NodeId(node));
@@ -71,7 +73,7 @@ pub fn analyse_hang(kernels: &mut [(&mut Kernel, &[u64])], stuck: PeerSet, end: 
         let node = side.ends[0].0;
         let is_only_one = || sides.iter().filter(|other| other.ends[0].0 == node).count() == 1;
         side.writer.is_some()
-            || side.requested_at.is_some()
+            || side.request_age.is_some()
             || (side.is_in_read && (side.holds_up_node || is_stuck(node)))
             || (side.reader.is_some() && is_stuck(node) && is_only_one())
     };
@@ -96,8 +98,7 @@ pub fn analyse_hang(kernels: &mut [(&mut Kernel, &[u64])], stuck: PeerSet, end: 
     for side in waits.into_iter().filter(|side| awaited.contains(NodeId(side.ends[0].0))) {
         let [own, other] = side.ends;
         analysis.causes.extend(side.cause(sides.iter().find(|peer| peer.ends == [other, own])));
-        let is_endless =
-            side.is_read_endless || side.requested_at.is_some_and(|at| at + LONGEST_TIMEOUT < end);
+        let is_endless = side.is_read_endless || side.request_age.is_some_and(|age| age > LONGEST_TIMEOUT);
         if is_endless
             && is_stuck(own.0)
             && own.0 != other.0
@@ -125,15 +126,6 @@ impl ConnectionSide {
     }
 }
 
-/// Whether a call waits for new connections or for any of several descriptors.
-fn is_serving(call: &SystemCall) -> bool {
-    use libc::{SYS_accept, SYS_accept4, SYS_epoll_pwait, SYS_epoll_pwait2, SYS_epoll_wait};
-    use libc::{SYS_io_uring_enter, SYS_poll, SYS_ppoll, SYS_pselect6, SYS_select};
-    let polls =
-        [SYS_epoll_wait, SYS_epoll_pwait, SYS_epoll_pwait2, SYS_poll, SYS_ppoll, SYS_select, SYS_pselect6];
-    polls.contains(&call.number) || [SYS_accept, SYS_accept4, SYS_io_uring_enter].contains(&call.number)
-}
-
 impl Kernel {
     pub(super) fn host_label(&self) -> String {
         self.cluster.names[usize::from(self.setup.node)].clone()
@@ -153,36 +145,13 @@ impl Kernel {
         }
     }
 
-    /// Returns the connections that this node has opened and on which it has sent last, with the time of that. For
-    /// datagrams, the same holds of a pair of ports.
-    fn unanswered_requests(&mut self, times: &[u64]) -> BTreeMap<ConnectionEnds, u64> {
-        let (node, mut requests) = (self.setup.node, BTreeMap::new());
-        for recorded in &self.diagnosis().actions {
-            let Some(event) = &recorded.traffic else { continue };
-            let [first, second] = event.channel.ends;
-            let is_datagram = event.channel.stream.is_none();
-            match event.kind {
-                TrafficKind::Sent if event.is_opener => {
-                    requests.insert([first, second], times[recorded.turn as usize]);
-                }
-                TrafficKind::Received if is_datagram => _ = requests.remove(&[second, first]),
-                TrafficKind::Received | TrafficKind::Reset if event.is_opener => {
-                    requests.remove(&[first, second]);
-                }
-                _ => {}
-            }
-        }
-        requests.retain(|[(own, port), _], _| *own == node && *port != 0);
-        requests
-    }
-
     /// Returns the sockets that threads are reading with whether that has no timeout, and whether any thread serves.
     fn blocked_reads(&self) -> (BTreeMap<ObjectId, bool>, bool) {
         let (mut reads, mut serves) = (BTreeMap::new(), false);
         for process in self.processes() {
             for (_, record) in process.threads.records() {
                 let ThreadState::Waiting(call, state) = record.state else { continue };
-                serves |= is_serving(&call);
+                serves |= wait_kind(&call) == WaitKind::Poll;
                 let read = process.descriptors.open().find(|(fd, _)| *fd as usize == call.arguments[0]);
                 if let Some((_, id)) = read.filter(|_| direction(&call) == Some(false)) {
                     reads.insert(id, state.next_attempt().is_none());
@@ -192,11 +161,8 @@ impl Kernel {
         (reads, serves)
     }
 
-    fn connection_sides(
-        &mut self,
-        lasts: &dyn Fn(u64) -> bool,
-        requests: &BTreeMap<ConnectionEnds, u64>,
-    ) -> Vec<ConnectionSide> {
+    /// `end` is the end of the run by the node's monotonic clock.
+    fn connection_sides(&mut self, lasts: &dyn Fn(u64) -> bool, end: u64) -> Vec<ConnectionSide> {
         let open = self.processes().flat_map(|process| process.descriptors.open());
         let objects: BTreeSet<_> = open.map(|(_, id)| id).collect();
         let (reads, serves) = self.blocked_reads();
@@ -216,22 +182,22 @@ impl Kernel {
                     .get(&(id, event == WRITABLE))
                     .map(|call| (call.turn, call.stack));
                 // An async runtime does not attempt a call that it expects to block.
-                let task =
-                    tasks.iter().find(|task| task.awaited == awaited).map(|task| (task.turn, task.stack));
+                let task = tasks.iter().find(|task| task.wait == awaited).map(|task| (task.turn, task.stack));
                 let (_, stack) = call.or(task).filter(|(turn, _)| ready & event == 0 && lasts(*turn))?;
                 let doubt = if call.is_some() { "" } else { "probably " };
                 Some(format!("{host}, {object}, {doubt}{}", diagnosis.stacks.location(stack)))
             };
-            let reader = blocked(READABLE, SOCKET_READ);
+            let reader = blocked(READABLE, WaitKind::Read);
             let read = reads.get(&id).filter(|_| reader.is_some());
+            let request = self.network.unanswered_requests().find(|request| request.object == Some(id));
             sides.push(ConnectionSide {
                 ends,
                 is_in_read: read.is_some(),
                 is_read_endless: read == Some(&true),
                 holds_up_node: !serves,
-                requested_at: requests.get(&ends).copied().filter(|_| ready & READABLE == 0),
+                request_age: request.map(|request| end.saturating_sub(request.since)),
                 reader,
-                writer: blocked(WRITABLE, SOCKET_WRITE),
+                writer: blocked(WRITABLE, WaitKind::Write),
             });
         }
         sides
@@ -262,7 +228,7 @@ impl Kernel {
 
     fn async_deadlock(&mut self, lasts: &dyn Fn(u64) -> bool) -> Option<String> {
         let (mut seen, mut lines) = (BTreeSet::new(), String::new());
-        for task in self.task_waits().iter().filter(|task| task.awaited == ASYNC_LOCK && lasts(task.turn)) {
+        for task in self.task_waits().iter().filter(|task| task.wait == WaitKind::Lock && lasts(task.turn)) {
             let location = self.diagnosis().stacks.location(task.stack);
             if seen.insert(location.clone()) {
                 lines += &format!("\n  {location}");

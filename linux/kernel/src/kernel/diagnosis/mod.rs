@@ -27,7 +27,8 @@ pub use narration::error_text;
 pub use runtimes::{RuntimeErrors, is_io_error};
 pub use symptoms::{NotedSymptom, StartEnd, StartRecord, Symptom};
 
-use super::{CallResult, CallStop, Kernel, NOTICE, SystemCall, VIOLATION, pseudo};
+use super::notices::KernelNotice;
+use super::{CallResult, CallStop, Kernel, SystemCall, VIOLATION, pseudo};
 use crate::kernel::base::ObjectId;
 use seedfast_boundary::{ObservationKind, Output};
 use seedfast_sim::explanation::{ActionKind, ProgramAction, SourceFrame, TrafficEvent};
@@ -156,6 +157,7 @@ impl Kernel {
     pub fn account(&mut self) -> NodeAccount {
         let NodeDiagnosis { actions, stacks, causes, failure, steps, first_steps, .. } = self.diagnosis();
         for RecordedAction { stack, action, .. } in actions.iter_mut() {
+            action.text = action.describe(&action.object);
             action.places = stack.map(|stack| stacks.places(stack)).unwrap_or_default();
         }
         let failure = failure.map(|(stack, step)| (stacks.frames(stack).to_vec(), step));
@@ -340,6 +342,18 @@ impl Kernel {
         }
     }
 
+    /// Logs the text of an action as a notice, and records the action with its data in place of that line.
+    pub(super) fn log_action(&mut self, action: ProgramAction) {
+        if self.diagnosis.is_none() {
+            return self.notice(&action.text);
+        }
+        self.record_lines(None);
+        self.notice(&action.text);
+        let outputs = self.out.outputs().len();
+        self.diagnosis().scanned = outputs;
+        self.record(None, action, outputs);
+    }
+
     /// Records the lines that were logged since the last search.
     fn record_lines(&mut self, thread: Option<usize>) {
         self.record_traffic(None);
@@ -353,14 +367,17 @@ impl Kernel {
                 continue;
             };
             let (line, mut action) = (String::from_utf8_lossy(bytes), ProgramAction::default());
-            (action.kind, action.text) = match line.strip_prefix(NOTICE) {
-                _ if *kind == VIOLATION => (ActionKind::Lifecycle, line.replacen('\n', ": ", 1)),
-                Some(notice) if notice.starts_with("power loss") => (ActionKind::Loss, notice.into()),
-                Some(notice) if notice.starts_with("killed") => (ActionKind::Loss, notice.into()),
-                Some(notice) if !notice.starts_with("http") => (ActionKind::Lifecycle, notice.into()),
-                _ => (ActionKind::Log, line.into()),
-            };
-            if action.kind == ActionKind::Log && !action.text.starts_with(NOTICE) {
+            action.text = line.to_string();
+            if *kind == VIOLATION {
+                action.kind = ActionKind::Lifecycle;
+                action.text = line.replacen('\n', ": ", 1);
+            } else if let Some(notice) = KernelNotice::decode(&line) {
+                (action.kind, action.verb) = notice.action();
+                // A judge may quote a logged line, which therefore stays whole.
+                if action.kind != ActionKind::Log {
+                    action.text = notice.to_string();
+                }
+            } else {
                 self.diagnosis().starts.current.output.push(&action.text);
             }
             let origin = origin.get_or_insert_with(|| self.origin_of(thread)).clone();

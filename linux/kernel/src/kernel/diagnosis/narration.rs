@@ -6,7 +6,7 @@ use crate::kernel::base::{ObjectId, call_name};
 use crate::kernel::descriptors::{IoBuffers, ObjectKind};
 use crate::kernel::{Kernel, SystemCall, node_address, pseudo};
 use libc::*;
-use seedfast_sim::explanation::{ActionKind, ProgramAction};
+use seedfast_sim::explanation::{ActionKind, ActionVerb, ProgramAction};
 use std::mem::offset_of;
 
 /// Maximum number of bytes that are shown of text, and of other data.
@@ -14,6 +14,15 @@ const TEXT_BYTES: usize = 48;
 const BINARY_BYTES: usize = 12;
 /// The directories that runtimes read at each start, which explains nothing.
 const SYSTEM_DIRECTORIES: [&str; 2] = ["/proc/", "/sys/"];
+
+/// The flags of `open` that announce a change of the file.
+const OPEN_OPTIONS: [(i32, &str); 5] = [
+    (O_CREAT, "create"),
+    (O_EXCL, "exclusive"),
+    (O_TRUNC, "truncate"),
+    (O_APPEND, "append"),
+    (O_DSYNC, "synced"),
+];
 
 /// Returns whether a call writes (`true`) or reads data of its descriptor.
 pub(super) fn direction(call: &SystemCall) -> Option<bool> {
@@ -115,26 +124,22 @@ impl Kernel {
     fn describe_transfer(&mut self, call: &SystemCall, result: i64, writes: bool) -> Option<ProgramAction> {
         let [fd, _, _, offset, peer, _] = call.arguments;
         let ((id, is_socket), mut action) = (self.file_or_socket(fd)?, ProgramAction::default());
-        let (kind, verb, preposition) = match (is_socket, writes) {
-            (true, true) => (ActionKind::Send, "send", "on"),
-            (true, false) => (ActionKind::Receive, "receive", "on"),
-            (false, true) => (ActionKind::FileChange, "write", "to"),
-            (false, false) => (ActionKind::FileRead, "read", "of"),
+        let details = &mut action.details;
+        (action.kind, action.verb, details.call) = match (is_socket, writes) {
+            (true, true) => (ActionKind::Send, ActionVerb::Write, "send".into()),
+            (true, false) => (ActionKind::Receive, ActionVerb::Read, "receive".into()),
+            (false, true) => (ActionKind::FileChange, ActionVerb::Write, "write".into()),
+            (false, false) => (ActionKind::FileRead, ActionVerb::Read, "read".into()),
         };
-        let amount = match result {
-            ..0 => String::new(),
-            0 if !writes => " 0 bytes (the end)".to_owned(),
-            1 => " 1 byte".to_owned(),
-            count => format!(" {count} bytes"),
-        };
-        let detail = match call.number {
-            SYS_pread64 | SYS_pwrite64 | SYS_preadv | SYS_pwritev => Some(format!(" at offset {offset}")),
-            SYS_sendto => self.address_text(peer).map(|peer| format!(" to {peer}")),
-            SYS_recvfrom if result >= 0 => self.address_text(peer).map(|peer| format!(" from {peer}")),
-            _ => None,
-        };
-        (action.kind, action.object) = (kind, self.describe_object(id));
-        action.text = format!("{verb}{amount} {preposition} {}{}", action.object, detail.unwrap_or_default());
+        details.bytes = result.try_into().ok();
+        match call.number {
+            SYS_pread64 | SYS_pwrite64 | SYS_preadv | SYS_pwritev => details.offset = Some(offset as u64),
+            SYS_sendto | SYS_recvfrom if writes || result >= 0 => {
+                details.target.extend(self.address_text(peer))
+            }
+            _ => {}
+        }
+        action.object = self.describe_object(id);
         if result > 0 && !self.files.is_private(id) {
             let inode = self.followed_inode(id, writes);
             let most = if inode.is_some() { SEARCHED_BYTES } else { TEXT_BYTES };
@@ -149,66 +154,52 @@ impl Kernel {
 
     fn describe_other(&mut self, thread: usize, call: &SystemCall, result: i64) -> Option<ProgramAction> {
         use ActionKind::{Connection, FileChange, FileRead};
-        let ([a, b, c, d, ..], name) = (call.arguments, || call_name(call.number));
-        let (kind, verb, object, detail) = match call.number {
+        use ActionVerb::{Connect, Open, Other, Rename, Shutdown, Sync};
+        let [a, b, c, d, ..] = call.arguments;
+        let mut action = ProgramAction::default();
+        let details = &mut action.details;
+        (action.kind, action.verb, action.object) = match call.number {
             SYS_open | SYS_openat => {
                 let (directory, path, flags) =
-                    if call.number == SYS_open { (None, a, b) } else { (Some(a), b, c) };
-                let path = self.path_text(directory, path)?;
-                let known = [
-                    (O_CREAT, ", create"),
-                    (O_EXCL, ", exclusive"),
-                    (O_TRUNC, ", truncate"),
-                    (O_APPEND, ", append"),
-                    (O_DSYNC, ", synced"),
-                ];
-                let set: String = known
-                    .iter()
-                    .filter(|(flag, _)| flags as i32 & flag != 0)
-                    .map(|(_, word)| *word)
-                    .collect();
-                (if set.is_empty() { FileRead } else { FileChange }, "open".into(), path, set)
+                    if call.number == SYS_open { (None, a, b as i32) } else { (Some(a), b, c as i32) };
+                let set = OPEN_OPTIONS.iter().filter(|(flag, _)| flags & flag != 0);
+                details.options.extend(set.map(|(_, option)| (*option).to_owned()));
+                let kind = if details.options.is_empty() { FileRead } else { FileChange };
+                (kind, if flags & O_TRUNC == 0 { Open } else { Other }, self.path_text(directory, path)?)
             }
-            SYS_fsync | SYS_fdatasync | SYS_fallocate | SYS_sync_file_range | SYS_syncfs | SYS_flock => {
-                (FileChange, name(), self.named(a)?, String::new())
+            SYS_fsync | SYS_fdatasync => (FileChange, Sync, self.named(a)?),
+            SYS_fallocate | SYS_sync_file_range | SYS_syncfs | SYS_flock | SYS_ftruncate
+            | SYS_copy_file_range => (FileChange, Other, self.named(a)?),
+            SYS_msync => (FileChange, Other, "a mapping".into()),
+            SYS_rename => (FileChange, Rename, self.path_text(None, a)?),
+            SYS_renameat | SYS_renameat2 => (FileChange, Rename, self.path_text(Some(a), b)?),
+            SYS_truncate | SYS_link | SYS_symlink | SYS_unlink | SYS_mkdir | SYS_rmdir => {
+                (FileChange, Other, self.path_text(None, a)?)
             }
-            SYS_ftruncate => (FileChange, "resize".into(), self.named(a)?, format!(" to {b} bytes")),
-            SYS_truncate => (FileChange, "resize".into(), self.path_text(None, a)?, format!(" to {b} bytes")),
-            SYS_copy_file_range => {
-                (FileChange, "copy".into(), self.named(a)?, format!(" to {}", self.named(c)?))
-            }
-            SYS_msync => (FileChange, name(), "a mapping".into(), format!(", {b} bytes")),
-            SYS_rename | SYS_link | SYS_symlink => {
-                (FileChange, name(), self.path_text(None, a)?, format!(" to {}", self.path_text(None, b)?))
-            }
-            SYS_renameat | SYS_renameat2 | SYS_linkat => (
-                FileChange,
-                name(),
-                self.path_text(Some(a), b)?,
-                format!(" to {}", self.path_text(Some(c), d)?),
-            ),
-            SYS_unlink | SYS_mkdir | SYS_rmdir => {
-                (FileChange, name(), self.path_text(None, a)?, String::new())
-            }
-            SYS_unlinkat | SYS_mkdirat => (FileChange, name(), self.path_text(Some(a), b)?, String::new()),
-            SYS_listen | SYS_shutdown => (Connection, name(), self.named(a)?, String::new()),
-            SYS_bind if result < 0 => {
-                (Connection, name(), self.address_text(b).or(self.named(a))?, String::new())
-            }
-            SYS_connect => {
-                (Connection, "connect to".into(), self.address_text(b).or(self.named(a))?, String::new())
-            }
-            SYS_accept | SYS_accept4 => (
-                Connection,
-                "accept".into(),
-                self.named(usize::try_from(result).unwrap_or(a))?,
-                String::new(),
-            ),
-            SYS_close => (Connection, name(), self.activity(thread).closing.take()?, String::new()),
+            SYS_linkat | SYS_unlinkat | SYS_mkdirat => (FileChange, Other, self.path_text(Some(a), b)?),
+            SYS_listen => (Connection, Other, self.named(a)?),
+            SYS_shutdown => (Connection, Shutdown, self.named(a)?),
+            SYS_bind if result < 0 => (Connection, Other, self.address_text(b).or(self.named(a))?),
+            SYS_connect => (Connection, Connect, self.address_text(b).or(self.named(a))?),
+            SYS_accept | SYS_accept4 => (Connection, Other, self.named(result.try_into().unwrap_or(a))?),
+            SYS_close => (Connection, Other, self.activity(thread).closing.take()?),
             _ => return None,
         };
-        let mut action = ProgramAction::default();
-        (action.kind, action.text, action.object) = (kind, format!("{verb} {object}{detail}"), object);
+        match call.number {
+            SYS_truncate | SYS_ftruncate => details.bytes = Some(b as u64),
+            SYS_msync => details.options.push(format!("{b} bytes")),
+            SYS_copy_file_range => details.target = self.named(c)?,
+            SYS_rename | SYS_link | SYS_symlink => details.target = self.path_text(None, b)?,
+            SYS_renameat | SYS_renameat2 | SYS_linkat => details.target = self.path_text(Some(c), d)?,
+            _ => {}
+        }
+        details.call = match call.number {
+            SYS_openat => "open".into(),
+            SYS_accept4 => "accept".into(),
+            SYS_truncate | SYS_ftruncate => "resize".into(),
+            SYS_copy_file_range => "copy".into(),
+            number => call_name(number),
+        };
         Some(action)
     }
 
@@ -230,14 +221,8 @@ impl Kernel {
             return None;
         }
         action.has_failed = result < 0 && result != -i64::from(EINPROGRESS);
-        if action.has_failed {
-            let why = if result == -i64::from(EAGAIN) {
-                "its timeout expired".to_owned()
-            } else {
-                error_text(result)
-            };
-            action.text += &format!(" FAILS: {why}");
-        }
+        action.details.errno = action.has_failed.then_some(-result as i32);
+        action.details.has_timed_out = result == -i64::from(EAGAIN);
         Some(action)
     }
 }

@@ -3,42 +3,64 @@
 //! A task has no stack while it waits. But to be woken it has to clone its waker, at which moment its chain of `await`
 //! is on the stack of a thread. It waits there for as long as that waker exists.
 
+use super::narration::direction;
 use super::stacks::StackId;
 use crate::kernel::threads::ThreadState;
-use crate::kernel::{Kernel, pseudo};
+use crate::kernel::{Kernel, SystemCall, pseudo};
 use crate::platform::sys_wakers;
-use seedfast_sim::explanation::{ProgramSnapshot, SourceFrame, ThreadSnapshot};
+use seedfast_sim::explanation::{ProgramSnapshot, SourceFrame, ThreadSnapshot, WaitKind};
 use seedfast_sim::sorting::SharedSort;
 
 pub(super) const WAITS_FOR_LOCK: &str = "waits for a lock";
-pub(super) const ASYNC_LOCK: &str = "an async lock";
-pub(super) const SOCKET_WRITE: &str = "room to write to a socket";
-pub(super) const SOCKET_READ: &str = "data from a socket";
 
 /// What a task waits for, by a part of the name of a function or a file in the library that it called.
-const AWAITED: [(&[&str], &str); 8] = [
-    (&["mutex", "rwlock"], ASYNC_LOCK),
-    (&["mpsc", "oneshot", "broadcast", "watch", "channel"], "a channel"),
-    (&["semaphore"], "a semaphore"),
-    (&["notify"], "a notification"),
-    (&["sleep"], "a timer"),
-    (&["poll_write"], SOCKET_WRITE),
-    (&["poll_read"], SOCKET_READ),
-    (&["accept"], "a connection"),
+const AWAITED: [(&[&str], WaitKind, &str); 8] = [
+    (&["mutex", "rwlock"], WaitKind::Lock, "an async lock"),
+    (&["mpsc", "oneshot", "broadcast", "watch", "channel"], WaitKind::Notification, "a channel"),
+    (&["semaphore"], WaitKind::Notification, "a semaphore"),
+    (&["notify"], WaitKind::Notification, "a notification"),
+    (&["sleep"], WaitKind::Sleep, "a timer"),
+    (&["poll_write"], WaitKind::Write, "room to write to a socket"),
+    (&["poll_read"], WaitKind::Read, "data from a socket"),
+    (&["accept"], WaitKind::Poll, "a connection"),
 ];
 
-fn awaited(frames: &[SourceFrame]) -> &'static str {
+fn awaited(frames: &[SourceFrame]) -> (WaitKind, &'static str) {
     let called = frames.iter().take_while(|frame| !frame.is_own);
     let names: String = called.flat_map(|frame| [frame.function.as_str(), &frame.place]).collect();
-    let known = AWAITED.iter().find(|(parts, _)| parts.iter().any(|part| names.contains(part)));
-    known.map_or("an event", |(_, awaited)| awaited)
+    let known = AWAITED.iter().find(|(parts, ..)| parts.iter().any(|part| names.contains(part)));
+    known.map_or((WaitKind::Other, "an event"), |(_, wait, words)| (*wait, *words))
+}
+
+#[expect(non_upper_case_globals, reason = "libc names the system calls so")]
+pub(super) fn wait_kind(call: &SystemCall) -> WaitKind {
+    use libc::*;
+    match call.number {
+        SYS_epoll_wait | SYS_epoll_pwait | SYS_epoll_pwait2 | SYS_poll | SYS_ppoll | SYS_select
+        | SYS_pselect6 | SYS_accept | SYS_accept4 | SYS_io_uring_enter => WaitKind::Poll,
+        SYS_nanosleep
+        | SYS_clock_nanosleep
+        | SYS_pause
+        | SYS_rt_sigsuspend
+        | SYS_rt_sigtimedwait
+        | SYS_wait4
+        | SYS_waitid
+        | pseudo::JOIN => WaitKind::Sleep,
+        SYS_futex => WaitKind::Notification,
+        _ => match direction(call) {
+            Some(true) => WaitKind::Write,
+            Some(false) => WaitKind::Read,
+            None => WaitKind::Other,
+        },
+    }
 }
 
 /// One thing for which an async task waits.
 pub(super) struct TaskWait {
     pub(super) turn: u64,
     pub(super) stack: StackId,
-    pub(super) awaited: &'static str,
+    pub(super) wait: WaitKind,
+    awaited: &'static str,
 }
 
 impl Kernel {
@@ -62,7 +84,8 @@ impl Kernel {
             for &(turn, stack) in
                 wakers.chunk_by(|one, other| one.0 == other.0).next_back().unwrap_or_default()
             {
-                waits.push(TaskWait { turn, stack, awaited: awaited(diagnosis.stacks.frames(stack)) });
+                let (wait, awaited) = awaited(diagnosis.stacks.frames(stack));
+                waits.push(TaskWait { turn, stack, wait, awaited });
             }
         }
         waits.shared_sort_by_key(|wait| wait.turn);
@@ -77,30 +100,32 @@ impl Kernel {
         threads
     }
 
-    /// Returns the name, the state, the last turn and the stack of each thread of the current process.
-    fn thread_waits(&mut self) -> Vec<(String, String, u64, StackId)> {
-        let mut waits = Vec::new();
+    /// Returns the threads of the current process.
+    fn thread_snapshots(&mut self, times: &[u64]) -> Vec<ThreadSnapshot> {
+        let mut snapshots = Vec::new();
         for thread in self.started_threads() {
+            let snapshot = snapshots.push_mut(ThreadSnapshot::default());
             let state = self.caller.process.threads.get(thread).state;
-            let state = match state {
+            (snapshot.wait, snapshot.state) = match state {
                 _ if self.awaited_lock(thread).is_some() || self.is_in_lock(thread) => {
-                    WAITS_FOR_LOCK.to_owned()
+                    (WaitKind::Lock, WAITS_FOR_LOCK.to_owned())
                 }
-                ThreadState::Waiting(call, state) if call.number != pseudo::HELD => {
+                ThreadState::Waiting(call, state)
+                    if !matches!(call.number, pseudo::HELD | pseudo::ENDLESS_LOOP) =>
+                {
                     let verb = if state.paused.is_some() { "is in" } else { "waits in" };
                     let is_endless = state.next_attempt().is_none() && state.ticket.is_none();
-                    format!(
-                        "{verb} {}{}",
-                        self.call_label(&call),
-                        if is_endless { " without a timeout" } else { "" }
-                    )
+                    let timeout = if is_endless { " without a timeout" } else { "" };
+                    (wait_kind(&call), format!("{verb} {}{timeout}", self.call_label(&call)))
                 }
-                _ => "is runnable".to_owned(),
+                _ => (WaitKind::Runnable, "is runnable".to_owned()),
             };
-            let name = format!("thread {}", self.thread_label(thread));
-            waits.push((name, state, self.activity(thread).turn, self.stack_id(thread)));
+            snapshot.name = format!("thread {}", self.thread_label(thread));
+            snapshot.since = times[self.activity(thread).turn as usize];
+            let stack = self.stack_id(thread);
+            snapshot.frames = self.diagnosis().stacks.frames(stack).to_vec();
         }
-        waits
+        snapshots
     }
 
     /// Returns the state of the node. `times` has the true time of each of its turns.
@@ -113,19 +138,19 @@ impl Kernel {
         }
         snapshot.descriptors =
             self.caller.open_descriptors().map(|(fd, id)| (fd, self.describe_object(id))).collect();
-        let mut waits = Vec::new();
         for process in self.live_processes() {
             // The child of a function has overwritten the frames of a thread.
             if !self.program.processes.is_suspended(process.own) {
-                waits.extend(self.in_process(process.own, Self::thread_waits).into_iter().flatten());
+                let threads = self.in_process(process.own, |kernel| kernel.thread_snapshots(times));
+                snapshot.threads.extend(threads.unwrap_or_default());
             }
         }
-        for TaskWait { turn, stack, awaited } in self.task_waits() {
-            waits.push(("a task".to_owned(), format!("awaits {awaited}"), turn, stack));
-        }
-        for (name, state, turn, stack) in waits {
+        for TaskWait { turn, stack, wait, awaited } in self.task_waits() {
             let thread = snapshot.threads.push_mut(ThreadSnapshot::default());
-            (thread.name, thread.state, thread.since) = (name, state, times[turn as usize]);
+            thread.name = "a task".to_owned();
+            thread.state = format!("awaits {awaited}");
+            thread.wait = wait;
+            thread.since = times[turn as usize];
             thread.frames = self.diagnosis().stacks.frames(stack).to_vec();
         }
         snapshot

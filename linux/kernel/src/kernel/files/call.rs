@@ -139,8 +139,9 @@ impl Kernel {
 
     /// Prepares the file system after a crash, and logs what was lost.
     pub(in crate::kernel) fn mount(&mut self, is_same_incarnation: bool) {
-        for line in self.with_files(|call| call.mount(is_same_incarnation)) {
-            self.notice(format_args!("power loss: {line}"));
+        for mut loss in self.with_files(|call| call.mount(is_same_incarnation)) {
+            loss.text.insert_str(0, "power loss: ");
+            self.log_action(loss);
         }
     }
 

@@ -67,6 +67,8 @@ impl<'a> NameFootprint<'a> {
 pub(super) struct NameLoss {
     /// For example, "the creation of /data/log".
     pub(super) what: String,
+    /// The entry that it had changed first.
+    pub(super) source: String,
     /// The entry that it had set last, and its target.
     pub(super) path: String,
     pub(super) inode: Option<InodeId>,
@@ -274,11 +276,19 @@ impl Namespace {
     fn describe(&self, change: &NameChange, exceeds_ext4: bool) -> Option<NameLoss> {
         let (first, last) = (change.entries.first()?, change.entries.last()?);
         let path = self.path_of_entry(&last.key)?;
+        let source = self.path_of_entry(&first.key)?;
         let what = match (change.entries.len(), last.new) {
             (1, Some(_)) => format!("the creation of {path}"),
             (1, None) => format!("the removal of {path}"),
-            _ => format!("the rename of {} to {path}", self.path_of_entry(&first.key)?),
+            _ => format!("the rename of {source} to {path}"),
         };
-        Some(NameLoss { what, path, inode: last.new, directory: self.path_of(last.key.0)?, exceeds_ext4 })
+        Some(NameLoss {
+            what,
+            source,
+            path,
+            inode: last.new,
+            directory: self.path_of(last.key.0)?,
+            exceeds_ext4,
+        })
     }
 }

@@ -4,6 +4,7 @@ use super::leftovers::CrashRemains;
 use super::names::NameLoss;
 use super::store::{FileLoss, PAGE, PowerCut};
 use super::{FileCall, NodeFiles};
+use seedfast_sim::explanation::{ActionKind, ActionVerb, ProgramAction};
 
 /// Maximum number of lines in the account of one power loss.
 const LONGEST_ACCOUNT: usize = 12;
@@ -20,6 +21,15 @@ pub enum PowerDamage {
     Torn(String),
     /// A file lost its name or its end.
     Unsynced(String),
+}
+
+fn loss_action(verb: ActionVerb, path: &str, text: String) -> ProgramAction {
+    let mut action = ProgramAction::default();
+    action.kind = ActionKind::Loss;
+    action.verb = verb;
+    action.object = path.to_owned();
+    action.text = text;
+    action
 }
 
 impl FileLoss {
@@ -74,7 +84,11 @@ impl FileCall<'_> {
             cut.journal = stamps.first().copied().unwrap_or(cut.journal);
         }
         let mut lines = Vec::new();
-        for NameLoss { what, path, inode, directory, exceeds_ext4 } in names.lose_power(&cut) {
+        for NameLoss { what, source, path, inode, directory, exceeds_ext4 } in names.lose_power(&cut) {
+            let text = format!("undid {what}; the directory {directory} was not synced");
+            let mut undone = loss_action(ActionVerb::LoseName, &source, text);
+            undone.details.target.clone_from(&path);
+            lines.push((undone, exceeds_ext4));
             let has_entries =
                 inode.is_some_and(|inode| names.links(inode) == 0 && names.entries(inode).next().is_some());
             damage.push_back(if has_entries {
@@ -82,11 +96,10 @@ impl FileCall<'_> {
             } else {
                 PowerDamage::Unsynced(path)
             });
-            lines.push((format!("undid {what}; the directory {directory} was not synced"), exceeds_ext4));
         }
         for loss in store.lose_power(&cut, names) {
             let Some(path) = names.path_of(loss.inode) else { continue };
-            lines.push((loss.describe(&path), loss.exceeds_ext4));
+            lines.push((loss_action(ActionVerb::LoseData, &path, loss.describe(&path)), loss.exceeds_ext4));
             torn_pid_files.extend(path.ends_with(".pid").then_some(loss.inode));
             let is_torn = !loss.pages.is_empty() || loss.has_stale_data;
             damage.push_back(if is_torn { PowerDamage::Torn(path) } else { PowerDamage::Unsynced(path) });
@@ -95,15 +108,17 @@ impl FileCall<'_> {
         let host = &self.cluster.names[usize::from(self.node.setup.node)];
         let harsh = lines.iter().filter(|(_, exceeds_ext4)| *exceeds_ext4);
         let findings = &self.progress.findings.losses_beyond_ext4;
-        findings.borrow_mut().extend(harsh.map(|(line, _)| format!("{host}: {line}")));
+        findings.borrow_mut().extend(harsh.map(|(line, _)| format!("{host}: {}", line.text)));
         let omitted = lines.len().saturating_sub(LONGEST_ACCOUNT);
         store.account.extend(lines.into_iter().take(LONGEST_ACCOUNT).map(|(line, _)| line));
-        store.account.extend((omitted > 0).then(|| format!("and {omitted} more")));
+        store.account.extend(
+            (omitted > 0).then(|| loss_action(ActionVerb::LoseData, "", format!("and {omitted} more"))),
+        );
         self.empty_run_directories();
     }
 
     /// Prepares the file system after a crash, and returns the account of what was lost.
-    pub(super) fn mount(&mut self, is_same_incarnation: bool) -> Vec<String> {
+    pub(super) fn mount(&mut self, is_same_incarnation: bool) -> Vec<ProgramAction> {
         self.release_files();
         self.finish_format();
         self.files.store.abandon_tasks(is_same_incarnation);

@@ -400,6 +400,10 @@ impl SocketCall<'_> {
     /// Closes a socket as Linux does: in order, unless bytes were not read or it lingers for no time.
     pub(super) fn close_connection(&mut self, slot: SocketSlot) {
         self.network.tap_stream(slot, TrafficKind::Closed, &[]);
+        // A reset is a reply.
+        if self.network.sockets[slot].is_udp() || self.network.sockets[slot].open_connection().is_some() {
+            self.network.usage.requests.note_close(slot);
+        }
         let socket = &mut self.network.sockets[slot];
         let aborts = socket.options.is_on(SOL_SOCKET, SO_LINGER) && socket.options.linger_time == 0;
         socket.is_read_shut = true;
