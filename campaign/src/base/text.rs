@@ -159,14 +159,16 @@ pub(crate) fn clipped(text: &str, width: usize) -> String {
     }
 }
 
-/// Splits a text into at most `most` lines. Of too many, those in the middle share one, because a panic ends with its
-/// place and a test with its result.
+/// Splits a text into at most `most` lines. Of too many, those in the middle are left out, because a panic ends with
+/// its place and a test with its result.
 pub(crate) fn folded(text: &str, most: usize) -> Vec<String> {
     let mut lines = Vec::from_iter(text.split('\n').map(abbreviated));
     if lines.len() > most {
         let middle = most / 2..=lines.len() - most + most / 2;
-        let joined = abbreviated(&lines[middle.clone()].join(" "));
-        lines.splice(middle, [joined]);
+        let first = &lines[most / 2];
+        let margin = &first[..first.len() - first.trim_start().len()];
+        let omission = format!("{margin}[.. {} ..]", count(middle.clone().count() as u64, "line"));
+        lines.splice(middle, [omission]);
     }
     lines
 }

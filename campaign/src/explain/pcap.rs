@@ -121,6 +121,7 @@ fn encode(traffic: &[TrafficEvent]) -> Vec<u8> {
         match kind {
             TrafficKind::Sent | TrafficKind::Opened => {}
             TrafficKind::Received => own.read = own.read.wrapping_add(length as u32),
+            TrafficKind::WaitExpired => continue,
             _ if own.has_ended => continue,
             _ => own.has_ended = true,
         }

@@ -1,13 +1,16 @@
 //! Formats threads, tasks and their backtraces, with the user's frames first.
 
 use super::{at_most, call_chain, seconds};
-use seedfast_sim::explanation::{Explanation, SourceFrame, ThreadSnapshot};
+use seedfast_sim::explanation::{Explanation, SourceFrame, ThreadSnapshot, TrafficKind, WaitKind};
 use seedfast_sim::sorting::SharedSort;
 
 /// Maximum number of frames in the summary of a backtrace.
 const SUMMARY_FRAMES: usize = 5;
 
-/// Parts of the states and functions in which a thread waits for work, or for the end of another.
+/// Maximum number of the frames of libraries in the summary of a script.
+const LIBRARY_FRAMES: usize = 4;
+
+/// Parts of the names of functions in which a thread waits for work, or for the end of another.
 const IDLE_WAITS: [&str; 8] =
     ["accept", "Serve", "epoll", "sleep", "join", "WaitGroup", "run_forever", "serve_forever"];
 
@@ -27,8 +30,24 @@ pub(super) fn backtrace(frames: &[SourceFrame], most: usize) -> Vec<String> {
     own.chain(called).take(most).collect()
 }
 
+/// Formats the frames of a script as one line: those of the libraries, and the user's lines that called them.
+fn script_summary(frames: &[SourceFrame]) -> String {
+    let called = frames.iter().take_while(|frame| !frame.is_own).take(LIBRARY_FRAMES);
+    let called =
+        Vec::from_iter(called.map(|frame| format!("{} ({})", frame.function, frame.place))).join(" < ");
+    let own = frames.iter().filter(|frame| frame.is_own).map(|frame| &frame.place);
+    match call_chain(own.take(SUMMARY_FRAMES)) {
+        own if own.is_empty() => format!("  in {called}"),
+        own if called.is_empty() => format!("  at {own}"),
+        own => format!("  at {own}, inside {called}"),
+    }
+}
+
 /// Formats a backtrace as one line.
 fn summary(frames: &[SourceFrame]) -> String {
+    if frames.iter().any(|frame| frame.is_interpreted) {
+        return script_summary(frames);
+    }
     let Some(first) = frames.iter().position(|frame| frame.is_own) else {
         let functions: Vec<&str> =
             frames.iter().take(SUMMARY_FRAMES - 2).map(|frame| &*frame.function).collect();
@@ -53,11 +72,48 @@ pub(super) fn heading(thread: &ThreadSnapshot) -> String {
     format!("{} {}{since}", thread.name, thread.state)
 }
 
+fn has_own_frame(thread: &ThreadSnapshot) -> bool {
+    thread.frames.iter().any(|frame| frame.is_own)
+}
+
+/// Whether a thread has frames that the user can look up.
+fn has_source(thread: &ThreadSnapshot) -> bool {
+    thread.frames.iter().any(|frame| frame.is_own || frame.is_interpreted)
+}
+
+fn is_idle(thread: &ThreadSnapshot) -> bool {
+    let mut called = thread.frames.iter().take_while(|frame| !frame.is_own);
+    match thread.wait {
+        WaitKind::Lock | WaitKind::Runnable | WaitKind::Write => false,
+        WaitKind::Poll | WaitKind::Sleep => true,
+        // The pools of libraries wait like this. In the user's code it may be a lost wake-up.
+        WaitKind::Notification if !has_own_frame(thread) => true,
+        _ => called.any(|frame| IDLE_WAITS.iter().any(|wait| frame.function.contains(wait))),
+    }
+}
+
 /// Returns how unlikely a thread is to be the cause of a hang, as a key for sorting.
-fn idleness(thread: &ThreadSnapshot) -> [bool; 3] {
-    let called = thread.frames.iter().take_while(|frame| !frame.is_own).map(|frame| &frame.function);
-    let is_idle = called.chain([&thread.state]).any(|text| IDLE_WAITS.iter().any(|wait| text.contains(wait)));
-    [!thread.state.ends_with(" lock"), !thread.frames.iter().any(|frame| frame.is_own), is_idle]
+fn idleness(thread: &ThreadSnapshot) -> [bool; 4] {
+    [thread.wait != WaitKind::Lock, !has_own_frame(thread), !has_source(thread), is_idle(thread)]
+}
+
+/// Returns the threads of a node, without the idle ones that say nothing about a hang.
+fn telling_threads(explanation: &Explanation, number: u8) -> impl Iterator<Item = &ThreadSnapshot> {
+    let node = &explanation.nodes[usize::from(number)];
+    let has_failed = explanation.failed_node == Some(number);
+    let sent = explanation.traffic.iter().filter(|event| {
+        let [(opener, _), (peer, _)] = event.channel.ends;
+        event.origin.node == Some(number) && event.kind == TrafficKind::Sent && opener != peer
+    });
+    // A worker fetches its work itself, so its idle loop may be the bug.
+    let only_replies = sent.map(|event| event.is_opener).max() == Some(false);
+    let is_healthy = only_replies && !node.is_awaited && !has_failed;
+    let is_serving =
+        only_replies && !has_failed && node.threads.iter().any(|thread| thread.wait == WaitKind::Poll);
+    let needs_source = is_serving || node.threads.iter().any(has_source);
+    node.threads
+        .iter()
+        .filter(move |thread| !is_idle(thread) || (!is_healthy && (has_source(thread) || !needs_source)))
 }
 
 /// Formats the threads of all nodes in at most `most` lines. Threads of a node with the same backtrace share a line,
@@ -66,7 +122,7 @@ pub(super) fn waiting(explanation: &Explanation, most: usize) -> Vec<String> {
     let mut lines = Vec::new();
     for (node, number) in explanation.nodes.iter().zip(0..) {
         let mut threads: Vec<_> =
-            node.threads.iter().map(|thread| (summary(&thread.frames), thread)).collect();
+            telling_threads(explanation, number).map(|thread| (summary(&thread.frames), thread)).collect();
         threads.shared_sort_by_key(|(summary, thread)| (summary.clone(), idleness(thread), thread.since));
         for alike in threads.chunk_by(|one, other| one.0 == other.0 && idleness(one.1) == idleness(other.1)) {
             let (summary, thread) = &alike[0];

@@ -191,9 +191,10 @@ pub(crate) fn assemble(
     for (((kernel, turns), snapshot), node) in
         kernels.iter_mut().zip(&turns).zip(&mut explanation.nodes).zip(0..)
     {
+        snapshot.is_awaited = hang.awaited.contains(NodeId(node));
         if explanation.is_hang && turns.is_up {
             let cycles = kernel.ask_runtimes(snapshot);
-            if hang.awaited.contains(NodeId(node)) {
+            if snapshot.is_awaited {
                 explanation.causes.splice(..0, cycles);
             }
         }

@@ -20,6 +20,7 @@ mod image_writer;
 mod images;
 #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod init;
+mod interpreters;
 #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod judges;
 mod kinds;

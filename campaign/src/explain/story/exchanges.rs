@@ -1,5 +1,6 @@
 //! Joins the events of sockets into connections, and finds when each message was written and read.
 
+use super::steps::PROMPT;
 use crate::explain::wire::{self, ExchangeTraits, WireExchange, WireMessage, WireProtocol, printable};
 use seedfast_sim::explanation::{Explanation, ProgramAction, SocketChannel, TrafficEvent, TrafficKind};
 use std::collections::BTreeMap;
@@ -51,6 +52,10 @@ pub(super) struct StoryExchange<'a> {
     pub(super) protocol: WireProtocol,
     /// Whether it is the last of a connection that its client keeps open, although that is used no more.
     pub(super) is_left_open: bool,
+    /// When the client's last wait for the reply timed out.
+    pub(super) expired: Option<StoryMoment>,
+    /// When the client, which until then had awaited each reply, sent another request without having read this reply.
+    pub(super) abandoned: Option<StoryMoment>,
 }
 
 impl StoryExchange<'_> {
@@ -81,6 +86,8 @@ struct OneWayStream<'a> {
     reads: Vec<StreamPiece<'a>>,
     opened: Option<(StoryMoment, &'a TrafficEvent)>,
     end: Option<SideEnd>,
+    /// When the waits of this side for data timed out.
+    expiries: Vec<StoryMoment>,
 }
 
 impl<'a> OneWayStream<'a> {
@@ -189,6 +196,29 @@ fn lone(request: MessageFate<'_>, channel: SocketChannel) -> StoryExchange<'_> {
         traits: ExchangeTraits { is_one_way: channel.stream.is_none(), ..ExchangeTraits::default() },
         protocol: WireProtocol::Unknown,
         is_left_open: false,
+        expired: None,
+        abandoned: None,
+    }
+}
+
+/// Finds the requests of a connection for whose replies its client has stopped waiting.
+fn mark_abandoned(exchanges: &mut [StoryExchange<'_>], expiries: &[StoryMoment]) {
+    let mut requests = exchanges.iter_mut().filter(|exchange| !exchange.traits.is_one_way).peekable();
+    let mut has_overlapped = false;
+    while let Some(exchange) = requests.next() {
+        let sent = exchange.request.sent;
+        let next = requests.peek().map_or(StoryMoment::NEVER, |next| next.request.sent);
+        let read = exchange.completed().unwrap_or(StoryMoment::NEVER);
+        if read < next {
+            continue;
+        }
+        let before_next = &expiries[..expiries.partition_point(|expiry| *expiry < next)];
+        exchange.expired = before_next.last().copied().filter(|expiry| *expiry > sent);
+        // One write may hold a pipeline. A client that shares the connection overlaps its requests all the time.
+        if next < read && next != sent && !exchange.traits.is_routine && !has_overlapped {
+            exchange.abandoned = Some(next).filter(|next| next.at > sent.at + PROMPT);
+            has_overlapped = true;
+        }
     }
 }
 
@@ -219,13 +249,18 @@ fn of_connection<'a>(
         Some(exchange)
     };
     let mut exchanges = Vec::from_iter(decoded.into_iter().filter_map(located));
+    mark_abandoned(&mut exchanges, &sides[0].expiries);
     if let Some(last) = exchanges.iter_mut().max_by_key(|exchange| exchange.request.sent) {
         last.is_left_open = ends[0].is_none() && !last.traits.is_one_way;
     } else if let Some((moment, event)) = sides[0].opened
         && sides[1].opened.is_none_or(|(reached, _)| ends[0].is_some_and(|(end, _)| end < reached))
     {
         let attempt = unread(format!("connect to port {}", channel.ends[1].1), moment, event);
-        exchanges.push(StoryExchange { ends, ..lone(attempt, channel) });
+        exchanges.push(StoryExchange {
+            ends,
+            expired: sides[0].expiries.last().copied(),
+            ..lone(attempt, channel)
+        });
     }
     exchanges
 }
@@ -275,6 +310,7 @@ pub(super) fn exchanges<'a>(
                     event,
                 }));
             }
+            TrafficKind::WaitExpired => own.expiries.push(moment),
             _ => own.end = own.end.or(Some((moment, Some(kind)))),
         }
     }

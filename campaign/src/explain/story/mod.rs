@@ -16,6 +16,7 @@ mod rows;
 mod steps;
 #[cfg(test)]
 mod tests;
+mod untaken;
 mod values;
 mod violation;
 

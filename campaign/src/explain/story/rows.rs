@@ -117,9 +117,14 @@ impl<'a> StoryRows<'a> {
                 && exchange.reply.is_none()
                 && exchange.ends[0].is_none_or(|(own, _)| end < own)
         };
+        let after = |end: StoryMoment| time(end.at.saturating_sub(sent.at));
+        let is_closed = matches!(exchange.ends[0], Some((_, Some(TrafficKind::Closed))));
         match exchange.ends {
             [_, Some(end)] if has_hung_up(end) => {
                 format!("no reply: {server} closes the connection at {}", time(end.0.at))
+            }
+            _ if is_closed && let Some(expiry) = exchange.expired => {
+                format!("{client} gives up after {}", after(expiry))
             }
             [Some((_, Some(TrafficKind::Reset))), _] if exchange.request.length == 0 => "refused".into(),
             [Some((end, Some(TrafficKind::Reset))), _] => {
@@ -128,19 +133,24 @@ impl<'a> StoryRows<'a> {
             [Some((end, Some(TrafficKind::Closed))), _] if end.at < sent.at + PROMPT => {
                 format!("{client} closes the connection at once")
             }
-            [Some((end, Some(_))), _] => {
-                format!("{client} gives up after {}", time(end.at.saturating_sub(sent.at)))
+            // When an event loop stops waiting, no call shows that.
+            [Some((end, _)), _] if is_closed => {
+                format!("{client} closes the connection after {}", after(end))
             }
+            [Some((end, Some(_))), _] => format!("the connection times out after {}", after(end)),
             [Some(_), _] => format!("{client} has read no reply when it goes down"),
 
             [None, _] => "no reply by the end of the run".into(),
         }
     }
 
-    /// States, in a run that makes no progress, that a client has ceased to use a server or a connection.
+    /// States, in a run that makes no progress, that a job stays queued, or a client has ceased to use a server or a connection.
     fn silence(&self, index: usize, exchange: &StoryExchange<'_>) -> Option<String> {
         let [client, server] = self.hosts(exchange);
         let sent = self.run.steps[index].moment.at;
+        if self.is_stall && self.run.untaken.contains_key(&index) {
+            return Some(format!("no other host receives it from {server}"));
+        }
         if !self.is_stall || sent > self.run.end / 2 {
             return None;
         }
@@ -203,6 +213,12 @@ impl<'a> StoryRows<'a> {
         let is_unread = exchange.reply.is_some() && exchange.ends[0].is_none();
         if !exchange.traits.is_one_way && exchange.completed().is_none() && !is_unread {
             parts.push(self.failure(exchange));
+        }
+        if let Some(next) = exchange.abandoned {
+            parts.push(format!(
+                "{client} uses the connection again at {} without having read the reply",
+                time(next.at)
+            ));
         }
         if exchange.request.length > 0 {
             let overtaking = rivals
@@ -397,6 +413,7 @@ impl<'a> StoryRows<'a> {
             let read = alike.iter().filter(|(_, exchange)| exchange.request.read.is_some()).count();
             let outcome = match (alike.len(), read) {
                 (1, _) if exchange.ends[0].is_some() => self.failure(exchange),
+                (1, _) if exchange.reply.is_some() => format!("{client} never reads the reply"),
                 (1, 0) => format!("{server} has not read it"),
                 (1, _) => format!("{server} has read it"),
                 (all, _) => format!("the first of {all} like it, of which {server} has read {read}"),

@@ -2,6 +2,7 @@
 
 use super::errors;
 use super::exchanges::{StoryExchange, StoryMoment, exchanges};
+use super::untaken::untaken_jobs;
 use super::words::{shape, time, without_timestamp};
 use crate::explain::wire::{WireProtocol, printable};
 use seedfast_harness::judges::quoted;
@@ -17,8 +18,19 @@ const SLOW: u64 = 200_000_000;
 const BANNER_LINES: usize = 4;
 /// Maximum number of different calls on files that share a step.
 const CALLS_OF_STEP: usize = 8;
-/// Parts of the paths that runtimes use by themselves.
-const RUNTIME_PATHS: [&str; 4] = ["__pycache__", "hsperfdata", "/dev/", ".pytest_cache"];
+/// Parts of the paths that runtimes and test runners use by themselves.
+const RUNTIME_PATHS: [&str; 10] = [
+    "__pycache__",
+    "hsperfdata",
+    "/dev/",
+    ".pytest_cache",
+    "node_modules/.",
+    ".timestamp-",
+    "/tmp/jest_",
+    "-compile-cache",
+    "/go-build",
+    "/surefire",
+];
 
 /// An exchange, a printed line or traceback, consecutive calls on files, or what happened to a program.
 pub(super) struct StoryStep<'a> {
@@ -138,6 +150,8 @@ pub(super) struct RunSteps<'a> {
     pub(super) end: u64,
     /// When each node last sent anything to each other one, or tried to connect.
     pub(super) last_contacts: BTreeMap<[u8; 2], StoryMoment>,
+    /// The steps that queued a job which was never taken, each with a word of that.
+    pub(super) untaken: BTreeMap<usize, String>,
 }
 
 impl<'a> RunSteps<'a> {
@@ -148,6 +162,7 @@ impl<'a> RunSteps<'a> {
             explanation,
             steps: Vec::new(),
             last_contacts: BTreeMap::new(),
+            untaken: BTreeMap::new(),
             end: lasts.map(|last| last.at).max().unwrap_or(0),
         };
         let mut of_nodes = BTreeMap::<_, Vec<_>>::new();
@@ -169,6 +184,9 @@ impl<'a> RunSteps<'a> {
         run.join_calls();
         run.mark_unsynced_writes();
         run.classify();
+        if explanation.is_hang {
+            run.untaken = untaken_jobs(&run.steps);
+        }
         run
     }
 
@@ -394,6 +412,17 @@ impl<'a> RunSteps<'a> {
         let databases = queries.map(|query| Some(query.nodes[1])).collect_set();
         let starts = self.explanation.actions.iter().filter(|action| action.verb == ActionVerb::Start);
         let starts = starts.map(|start| (start.node, start.at)).collect_set();
+        let contacts = self.last_contacts.keys().filter(|[from, to]| from != to);
+        let mut clients = contacts.map(|[from, _]| Some(*from)).collect_set();
+        for step in &self.steps {
+            match &step.exchange {
+                Some(one) if one.reply.is_some() && one.nodes[0] != one.nodes[1] => {
+                    _ = clients.remove(&Some(one.nodes[1]))
+                }
+                None if step.is_file_loss() => _ = clients.remove(&step.action.node),
+                _ => {}
+            }
+        }
         let mut shapes = BTreeMap::new();
         for index in 0..self.steps.len() {
             let program =
@@ -414,6 +443,10 @@ impl<'a> RunSteps<'a> {
             let is_starting = starts.range((node, at.saturating_sub(PROMPT))..=(node, at)).next().is_some();
             step.is_minor |= is_internal && is_starting && step.kind == ActionKind::Log;
             step.is_minor |= step.kind == ActionKind::Switch;
+            // Runners keep transformed modules and captured output there, under random names.
+            let is_temporary =
+                !step.calls.is_empty() && step.calls.iter().all(|call| call.object.starts_with("/tmp/"));
+            step.is_minor |= is_temporary && clients.contains(&node);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Stories of runs that only print and change files. The tests of the command have those with traffic.
 
 use super::FailureStory;
-use seedfast_sim::explanation::{ActionKind, Explanation, ProgramAction};
+use seedfast_sim::explanation::{ActionKind, ActionVerb, Explanation, ProgramAction};
 
 fn printing(lines: impl Iterator<Item = String>) -> Explanation {
     let mut explanation = Explanation::default();
@@ -85,6 +85,39 @@ fn files_below_usr_are_followed_and_the_caches_of_a_runtime_are_not() {
     run.actions[0].object = "/usr/src/app/log".into();
     run.actions[1].kind = ActionKind::Loss;
     run.actions[2].kind = ActionKind::Loss;
+    run.actions[2].verb = ActionVerb::LoseName;
+    run.actions[2].object = "/srv/__pycache__".into();
     let text = story(&run, "a-0 logged \"bad\"", 40);
     assert!(text.contains(lines[0]) && !text.contains("pycache"), "{text}");
+}
+
+#[test]
+fn rewording_the_actions_changes_no_story() {
+    use ActionKind::{FileChange, Lifecycle, Loss};
+    let actions = [
+        (Lifecycle, ActionVerb::Start, "", "started"),
+        (Lifecycle, ActionVerb::Ready, "", "ready"),
+        (FileChange, ActionVerb::Write, "/my data/new", "write to /my data/new"),
+        (FileChange, ActionVerb::Rename, "/my data/new", "rename /my data/new to /my data/state"),
+        (Loss, ActionVerb::LosePower, "", "LOSES POWER"),
+        (Loss, ActionVerb::LoseData, "/my data/state", "power loss: /my data/state is empty"),
+        (Lifecycle, ActionVerb::Start, "", "started"),
+        (Lifecycle, ActionVerb::Exit(3), "", "exited with status 3"),
+    ];
+    let story_in = |reword: &dyn Fn(&str) -> String| {
+        let mut run = printing((0..90).map(|round| format!("round {round}")));
+        for (action, (kind, verb, object, text)) in run.actions[40..].iter_mut().zip(actions) {
+            action.kind = kind;
+            action.verb = verb;
+            action.object = object.into();
+            action.text = reword(text);
+        }
+        run.actions[43].details.target = "/my data/state".into();
+        story(&run, "a-0 logged \"round 49\"", 14)
+    };
+    let backwards = |text: &str| String::from_iter(text.chars().rev());
+    let usual = story_in(&str::to_owned);
+    assert!(usual.contains("(no fsync") && usual.contains("LOSES POWER; starts again"), "{usual}");
+    let expected = actions.iter().fold(usual, |story, (.., text)| story.replace(text, &backwards(text)));
+    assert_eq!(story_in(&backwards), expected);
 }

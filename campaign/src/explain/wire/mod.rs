@@ -3,6 +3,7 @@
 //! A protocol is recognised by its first bytes. The streams may end anywhere, because a fault may have cut them.
 
 mod http;
+mod lua;
 mod mysql;
 mod postgres;
 mod resp;

@@ -1,6 +1,6 @@
 //! The protocol of Redis, in versions 2 and 3.
 
-use super::{WireCursor, WireExchange, WireMessage, printable};
+use super::{WireCursor, WireExchange, WireMessage, lua, printable};
 
 /// Maximum depth of nested values.
 const DEEPEST: usize = 16;
@@ -43,6 +43,16 @@ impl RespElement {
             format!("[{}]", self.parts.join(", "))
         } else {
             self.parts.concat()
+        }
+    }
+
+    /// Returns which part of a command is a script.
+    fn script_index(&self) -> Option<usize> {
+        let second = self.parts.get(1)?;
+        match &*self.name() {
+            "EVAL" | "EVAL_RO" => Some(1),
+            "SCRIPT" | "FUNCTION" if second.eq_ignore_ascii_case("LOAD") => Some(self.parts.len() - 1),
+            _ => None,
         }
     }
 
@@ -96,10 +106,27 @@ impl RespReplies<'_> {
     }
 }
 
+/// Returns the bytes of one part of a command.
+fn argument(mut command: WireCursor<'_>, index: usize) -> Option<&[u8]> {
+    command.line()?;
+    for _ in 0..index {
+        RespElement::read(&mut command, 1)?;
+    }
+    let length = command.line()?.strip_prefix('$')?.parse().ok()?;
+    command.take(length)
+}
+
 /// Reads a command. One that is a plain line looks like that of any other protocol, and needs `may_be_inline`.
 fn command(client: &mut WireCursor<'_>, may_be_inline: bool) -> Option<RespElement> {
     if client.rest.starts_with(b"*") {
-        return RespElement::read(client, 0);
+        let start = *client;
+        let mut command = RespElement::read(client, 0)?;
+        if let Some(index) = command.script_index()
+            && let Some(script) = argument(start, index)
+        {
+            command.parts[index] = lua::abridged(script);
+        }
+        return Some(command);
     }
     client
         .rest

@@ -51,7 +51,7 @@ mod waits;
 
 pub use base::call_name;
 pub use console::{ANTITHESIS, ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, NOTICE, VIOLATION};
-pub use driven::{DrivenProgram, ProgramDriver, WORKLOAD_END};
+pub use driven::{DrivenProgram, ProgramDriver};
 pub use files::{PowerDamage, USUAL_GROUPS, USUAL_USERS, WORKING_DIRECTORY};
 pub(crate) use network::NetworkInterface;
 pub use network::{NetworkUse, describe, node_address};

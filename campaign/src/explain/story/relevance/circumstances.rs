@@ -5,6 +5,7 @@ use crate::explain::story::exchanges::StoryMoment;
 use crate::explain::story::steps::StoryStep;
 use crate::explain::story::words::words;
 use seedfast_sim::explanation::{ActionKind, ActionVerb};
+use seedfast_sim::sorting::SharedSort;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
@@ -134,7 +135,28 @@ impl StepRating<'_> {
         self.spread(&mut sources.into_iter(), 0.95 * CLOSE, &|_| true);
     }
 
+    /// Rates the requests that were abandoned on the connections that matter most, and the request after each. From there
+    /// on, a client may take each reply for that of the next request.
+    fn rate_abandoned(&mut self) {
+        let steps = self.steps;
+        let connection = |step: usize| steps[step].exchange.as_ref().and_then(|one| one.connection);
+        let mut found = Vec::new();
+        for request in self.find(&|step| step.exchange.as_ref().is_some_and(|one| one.abandoned.is_some())) {
+            let later = Vec::from_iter(
+                (request + 1..steps.len()).filter(|step| connection(*step) == connection(request)),
+            );
+            let score = self.score_of(&later);
+            found.extend(later.first().filter(|_| score >= UNUSUAL).map(|next| (score, request, *next)));
+        }
+        found.shared_sort_by(|one, other| other.0.total_cmp(&one.0));
+        for (_, request, next) in found.into_iter().take(2) {
+            self.raise(request, STRUCK);
+            self.raise(next, CARRIER);
+        }
+    }
+
     pub(super) fn rate_circumstances(&mut self) {
+        self.rate_abandoned();
         let faults = self.find(&|step| step.is_fault());
         let spans = Vec::from_iter(self.episodes.iter().map(|episode| self.span(episode)));
         for (rank, episode) in self.leading().into_iter().enumerate() {

@@ -1,13 +1,15 @@
-//! Parses the dumps of threads that Go, Java and Python print.
+//! Parses the dumps of threads that Go and Java print.
 
 use super::place::FrameOwner;
 use super::snapshot::WAITS_FOR_LOCK;
 use super::symbols::owners::{OwnedFrame, source_frame};
+use seedfast_sim::explanation::WaitKind;
 
 #[derive(Default)]
 pub(super) struct DumpedThread {
     pub(super) name: String,
     pub(super) state: String,
+    pub(super) wait: WaitKind,
     pub(super) frames: Vec<OwnedFrame>,
     /// The thread whose lock it waits for, if Java has found it in a deadlock.
     holder: Option<String>,
@@ -22,24 +24,27 @@ fn path_and_line(place: &str) -> Option<(&str, usize)> {
     Some((path, rest.split(' ').next()?.parse().ok()?))
 }
 
-/// Returns the name and the state of the thread that begins with a line, and is the one with this ordinal.
-fn heading(line: &str, ordinal: usize) -> Option<(String, String)> {
+/// Returns the thread that begins with a line. `deadlocks` is Java's account of them.
+fn heading(line: &str, deadlocks: &str) -> Option<DumpedThread> {
+    let mut thread = DumpedThread::default();
     if line.starts_with("goroutine ") {
         let reason = between(line, "[", "]")?.split(',').next()?;
-        let state = match reason {
-            "running" | "runnable" => "is runnable".to_owned(),
-            _ if reason.contains("Mutex") => WAITS_FOR_LOCK.to_owned(),
-            _ => format!("waits in {reason}"),
+        thread.name = format!("goroutine {}", between(line, " ", " ")?);
+        (thread.wait, thread.state) = match reason {
+            "running" | "runnable" => (WaitKind::Runnable, "is runnable".to_owned()),
+            _ if reason.contains("Mutex") => (WaitKind::Lock, WAITS_FOR_LOCK.to_owned()),
+            "sleep" => (WaitKind::Sleep, "waits in sleep".to_owned()),
+            _ => (WaitKind::Other, format!("waits in {reason}")),
         };
-        Some((format!("goroutine {}", between(line, " ", " ")?), state))
-    } else if line.starts_with('"') && line.contains(" tid=") {
-        let state = if line.contains("waiting for monitor entry") { WAITS_FOR_LOCK } else { "waits" };
-        Some((format!("thread {}", between(line, "\"", "\" ")?), state.to_owned()))
-    } else if line.starts_with("Current thread 0x") {
-        Some(("the main thread".to_owned(), "waits".to_owned()))
     } else {
-        line.starts_with("Thread 0x").then(|| (format!("Python thread {ordinal}"), "waits".to_owned()))
+        let (name, _) = line.strip_prefix('"').filter(|_| line.contains(" tid="))?.split_once("\" ")?;
+        let entry = deadlocks.split_once(&format!("\n\"{name}\":"));
+        let holder = entry.and_then(|(_, rest)| between(rest, "which is held by \"", "\""));
+        thread.name = format!("thread {name}");
+        thread.state = "waits".to_owned();
+        thread.holder = holder.map(|name| format!("thread {name}"));
     }
+    Some(thread)
 }
 
 /// Returns the frame that ends with a line. Go has the function on the line before.
@@ -48,10 +53,6 @@ fn frame(before: &str, line: &str) -> Option<OwnedFrame> {
         let (function, place) = call.strip_suffix(')')?.split_once('(')?;
         (!function.contains("$$Lambda"))
             .then(|| source_frame(function, place.rsplit('/').next().and_then(path_and_line)))
-    } else if let Some(rest) = line.strip_prefix("  File \"") {
-        let (path, rest) = rest.rsplit_once("\", line ")?;
-        let (number, function) = rest.split_once(" in ")?;
-        Some(source_frame(function, Some((path, number.parse().ok()?))))
     } else {
         let (function, _) =
             before.strip_suffix(')').filter(|call| !call.starts_with('\t'))?.rsplit_once('(')?;
@@ -64,19 +65,13 @@ pub(super) fn threads(dump: &str) -> Vec<DumpedThread> {
     let mut threads = Vec::<DumpedThread>::new();
     let mut before = "";
     for line in stacks.lines() {
-        if let Some((name, state)) = heading(line, threads.len() + 1) {
-            let entry = format!("\n\"{}\":", name.trim_start_matches("thread "));
-            let holder =
-                deadlocks.split_once(&entry).and_then(|(_, rest)| between(rest, "which is held by \"", "\""));
-            threads.push(DumpedThread {
-                name,
-                state,
-                frames: Vec::new(),
-                holder: holder.map(|name| format!("thread {name}")),
-            });
-        } else if let Some(thread) = threads.last_mut() {
+        threads.extend(heading(line, deadlocks));
+        if let Some(thread) = threads.last_mut() {
             thread.frames.extend(frame(before, line));
-            if line.contains("parking to wait for") && line.contains(".locks.Reentrant") {
+            if line.contains("waiting for monitor entry")
+                || (line.contains("parking to wait for") && line.contains(".locks.Reentrant"))
+            {
+                thread.wait = WaitKind::Lock;
                 thread.state = WAITS_FOR_LOCK.to_owned();
             }
         }
@@ -84,7 +79,7 @@ pub(super) fn threads(dump: &str) -> Vec<DumpedThread> {
     }
     // A runtime has many idle threads of its own.
     threads.retain(|thread| {
-        thread.state == WAITS_FOR_LOCK || thread.frames.iter().any(|(owner, _)| *owner != FrameOwner::Runtime)
+        thread.wait == WaitKind::Lock || thread.frames.iter().any(|(owner, _)| *owner != FrameOwner::Runtime)
     });
     threads
 }
@@ -116,16 +111,10 @@ mod tests {
                   main.pay(0x1)\n\t/shop/main.go:12 +0x1d fp=0x2\ncreated by main.main in goroutine 1\n\t/shop/main.go:30 +0x2";
         let java = "\"a\" #9 tid=0x1 waiting for monitor entry\n\tat Bank.pay(Bank.java:14)\n\t- locked <0x1> (a Bank)\n\
                     \tat java.lang.Thread.run(java.base@17/Thread.java:840)";
-        let python = "Thread 0x01 (most recent call first):\n  File \"/usr/lib/python3.11/queue.py\", line 171 in get\n  \
-                      File \"/data/app.py\", line 5 in __enter__";
-        for (dump, state, place) in [
-            (go, WAITS_FOR_LOCK, "main.go:12"),
-            (java, WAITS_FOR_LOCK, "Bank.java:14"),
-            (python, "waits", "app.py:5"),
-        ] {
+        for (dump, place) in [(go, "main.go:12"), (java, "Bank.java:14")] {
             let [thread] = &threads(dump)[..] else { panic!("{dump}") };
             let own = thread.frames.iter().filter(|(_, frame)| frame.is_own).map(|(_, frame)| &*frame.place);
-            assert_eq!((&*thread.state, Vec::from_iter(own)), (state, vec![place]));
+            assert_eq!((thread.wait, Vec::from_iter(own)), (WaitKind::Lock, vec![place]));
         }
     }
 }

@@ -1,13 +1,13 @@
-//! Asks the runtimes of Go, Java and Python for the stacks of their threads, of which native stacks show nothing.
+//! Asks the runtimes of Go and Java for the stacks of their threads, of which native stacks show nothing.
 //!
 //! That happens when a diagnostic replay has ended. The kernel runs on without the world, and discards its outputs.
 
 use super::dump_text::{self, DumpedThread};
 use super::place::relevant;
+use super::symbols::CodePlace;
 use crate::kernel::signals::SentSignal;
-use crate::kernel::threads::ThreadState;
 use crate::kernel::{CALLS_PER_TURN, Kernel, SystemCall};
-use libc::{REG_RDI, REG_RIP, REG_RSP, SIGQUIT, SIGSTKFLT, SYS_pause};
+use libc::{SIGQUIT, SIGSTKFLT, SYS_pause};
 use seedfast_boundary::Outbox;
 use seedfast_sim::explanation::{ProgramSnapshot, ThreadSnapshot};
 use std::collections::BTreeMap;
@@ -16,38 +16,34 @@ use std::collections::BTreeMap;
 const TURNS: usize = 200;
 const TURN_TIME: u64 = 500_000;
 const LONGEST_DUMP: usize = 4 << 20;
-/// The distance that keeps a forced call away from the red zone of its thread.
-const STACK_GAP: usize = 512;
 
 /// What each process that was asked has printed since.
 pub(super) type RuntimeDumps = BTreeMap<i32, Vec<u8>>;
 
 impl Kernel {
+    /// Returns the beginning of each mapping of code of the current process.
+    fn code_mappings(&self) -> impl Iterator<Item = (usize, CodePlace)> {
+        let starts = self.caller.process.mappings.regions().map(|region| region.range.start);
+        starts.filter_map(|start| Some((start, self.code_at(start)?)))
+    }
+
+    pub(super) fn function_address(&self, name: &str) -> Option<usize> {
+        self.code_mappings().find_map(|(start, file)| Some(start + file.distance_to(name)?))
+    }
+
     /// Makes the current process print its stacks. Returns the names of its threads, if it has a runtime that can.
     fn request_dump(&mut self) -> Option<Vec<String>> {
         self.caller.process.space.as_executable()?;
         let threads = self.started_threads();
-        let starts = self.caller.process.mappings.regions().map(|region| region.range.start);
-        let files = Vec::from_iter(starts.filter_map(|start| Some((start, self.code_at(start)?))));
-        let function = |name| files.iter().find_map(|(start, file)| Some(start + file.distance_to(name)?));
         let id = self.caller.process.id();
-        if let Some(fatal_error) = function("Py_FatalError") {
-            // Python has no signal for it, but this function prints all threads, and needs no lock.
-            let thread = *threads.first()?;
-            let context = self.caller.process.space.executable().context(thread);
-            let message = context[REG_RSP].checked_sub(STACK_GAP)? & !15;
-            context[REG_RIP] = fatal_error;
-            context[REG_RDI] = message;
-            context[REG_RSP] = message - size_of::<usize>();
-            self.caller.put(message, &[0]).ok()?;
-            self.caller.process.threads.set_state(thread, ThreadState::Ready(0));
+        // Unlike `SIGQUIT`, a Go program cannot take this signal over from its runtime.
+        let is_java = self.code_mappings().any(|(_, file)| file.file_name() == "libjvm.so");
+        let signal = if is_java {
+            SIGQUIT
         } else {
-            // Unlike `SIGQUIT`, a Go program cannot take this signal over from its runtime.
-            let is_java = files.iter().any(|(_, file)| file.file_name() == "libjvm.so");
-            let signal =
-                if is_java { SIGQUIT } else { function("runtime.sighandler").and(Some(SIGSTKFLT))? };
-            self.family().post_signal(id, SentSignal::from_kernel(signal));
-        }
+            self.function_address("runtime.sighandler").and(Some(SIGSTKFLT))?
+        };
+        self.family().post_signal(id, SentSignal::from_kernel(signal));
         self.diagnosis().program.dumps.insert(id, Vec::new());
         Some(threads.into_iter().map(|thread| format!("thread {}", self.thread_label(thread))).collect())
     }
@@ -55,6 +51,9 @@ impl Kernel {
     /// Takes over what a process prints for its dump, and returns the result of that call. The end that follows a dump
     /// becomes a wait, because it would end the node's other processes too.
     pub(super) fn capture_dump(&mut self, call: &mut SystemCall) -> Option<i64> {
+        if !self.diagnosis.as_ref()?.program.dumps.is_empty() && self.is_process_ruined() {
+            *call = SystemCall::new(SYS_pause, &[]);
+        }
         let dump = self.diagnosis.as_mut()?.program.dumps.get_mut(&self.caller.process.id())?;
         const ABORT: usize = libc::SIGABRT as usize;
         match (call.number, call.arguments) {
@@ -76,6 +75,9 @@ impl Kernel {
     /// The program cannot be examined afterwards.
     pub fn ask_runtimes(&mut self, snapshot: &mut ProgramSnapshot) -> Vec<String> {
         let ids = Vec::from_iter(self.active_processes().map(|process| process.id()));
+        for id in &ids {
+            snapshot.threads.extend(self.in_process(*id, Self::pending_work).unwrap_or_default());
+        }
         let asked = ids.into_iter().filter_map(|id| Some((id, self.in_process(id, Self::request_dump)??)));
         let asked = BTreeMap::from_iter(asked);
         for _ in (0..TURNS).filter(|_| !asked.is_empty()) {
@@ -96,10 +98,11 @@ impl Kernel {
                     .map(|lines| format!("a cycle of locks in {}:{lines}", snapshot.name)),
             );
             snapshot.threads.retain(|thread| threads.is_empty() || !native.contains(&thread.name));
-            for DumpedThread { name, state, frames, .. } in threads {
+            for DumpedThread { name, state, wait, frames, .. } in threads {
                 let thread = snapshot.threads.push_mut(ThreadSnapshot::default());
                 thread.name = name;
                 thread.state = state;
+                thread.wait = wait;
                 thread.frames = relevant(frames);
             }
         }

@@ -6,9 +6,10 @@
 use super::BlockedTransfer;
 use super::narration::{direction, error_text};
 use super::snapshot::wait_kind;
+use super::stacks::StackId;
 use crate::kernel::base::{ObjectId, READABLE, WRITABLE};
 use crate::kernel::threads::ThreadState;
-use crate::kernel::{Kernel, SystemCall};
+use crate::kernel::{Kernel, SystemCall, pseudo};
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_sim::explanation::WaitKind;
 use std::collections::{BTreeMap, BTreeSet};
@@ -145,6 +146,13 @@ impl Kernel {
         }
     }
 
+    /// Gives a blocked transfer the final stack of its thread, which has the frames of an interpreter.
+    pub(super) fn relocate_blocked(&mut self, call: &SystemCall, stack: StackId) {
+        if let (Some(writes), Some((id, _))) = (direction(call), self.file_or_socket(call.arguments[0])) {
+            self.diagnosis().program.blocked.entry((id, writes)).and_modify(|blocked| blocked.stack = stack);
+        }
+    }
+
     /// Returns the sockets that threads are reading with whether that has no timeout, and whether any thread serves.
     fn blocked_reads(&self) -> (BTreeMap<ObjectId, bool>, bool) {
         let (mut reads, mut serves) = (BTreeMap::new(), false);
@@ -174,6 +182,7 @@ impl Kernel {
             else {
                 continue;
             };
+            let request = self.network.unanswered_requests().find(|request| request.object == Some(id));
             let (object, diagnosis) = (self.describe_object(id), &*self.diagnosis());
             let blocked = |event, awaited| {
                 let call = diagnosis
@@ -189,7 +198,6 @@ impl Kernel {
             };
             let reader = blocked(READABLE, WaitKind::Read);
             let read = reads.get(&id).filter(|_| reader.is_some());
-            let request = self.network.unanswered_requests().find(|request| request.object == Some(id));
             sides.push(ConnectionSide {
                 ends,
                 is_in_read: read.is_some(),
@@ -207,7 +215,8 @@ impl Kernel {
         let mut causes = Vec::new();
         for thread in self.started_threads() {
             let activity = self.activity(thread);
-            if activity.streak < BUSY_CALLS || !lasts(activity.streak_turn) {
+            let is_busy = activity.streak >= BUSY_CALLS || activity.call.number == pseudo::ENDLESS_LOOP;
+            if !is_busy || !lasts(activity.streak_turn) {
                 continue;
             }
             let current = activity.call.number;
@@ -216,8 +225,9 @@ impl Kernel {
                     let result = if result < 0 { error_text(result) } else { result.to_string() };
                     format!("\n  it repeats {}, which returns {result}", self.call_label(&call))
                 });
-            let (host, name, location) =
-                (self.host_label(), self.thread_label(thread), self.location_of(thread));
+            let stack = self.final_stack_id(thread);
+            let location = self.diagnosis().stacks.location(stack);
+            let (host, name) = (self.host_label(), self.thread_label(thread));
             causes.push(format!(
                 "a busy loop: thread {name} of {host} never waits, {location}{}",
                 repeated.unwrap_or_default()

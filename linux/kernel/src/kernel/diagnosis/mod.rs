@@ -7,6 +7,7 @@ mod dump_text;
 mod dumps;
 mod hangs;
 mod images;
+mod interpreters;
 mod limits;
 mod locks;
 mod mutexes;
@@ -261,7 +262,10 @@ impl Kernel {
         if diagnosis.stop_after == Some(diagnosis.steps) {
             self.stop_for_debugger(thread);
         }
-        if matches!(call.number, pseudo::PANIC | pseudo::FAULT | pseudo::SPIN | pseudo::REAL_CLOCK) {
+        if call.number == pseudo::SPIN {
+            let stack = self.final_stack_id(thread);
+            self.diagnosis().failure = Some((stack, self.diagnosis().steps));
+        } else if matches!(call.number, pseudo::PANIC | pseudo::FAULT | pseudo::REAL_CLOCK) {
             self.record_failure(thread);
         }
     }
@@ -306,6 +310,7 @@ impl Kernel {
         };
         let would_block = result == -i64::from(libc::EAGAIN) && self.caller.call.deadline.is_none();
         self.record_blocked(thread, call, would_block);
+        self.record_expiry(thread, call, result);
         self.record_origin(thread, call, result);
         self.record_symptoms(call, result);
         let activity = self.activity(thread);

@@ -101,7 +101,7 @@ impl Kernel {
     }
 
     /// Returns the first `count` bytes that a call transferred.
-    fn transferred(&mut self, call: &SystemCall, count: usize) -> Option<Vec<u8>> {
+    pub(super) fn transferred(&mut self, call: &SystemCall, count: usize) -> Option<Vec<u8>> {
         let [_, address, length, ..] = call.arguments;
         let buffers = match call.number {
             SYS_read | SYS_write | SYS_pread64 | SYS_pwrite64 | SYS_sendto | SYS_recvfrom => {

@@ -1,8 +1,9 @@
 //! Records the data in which a report looks for a value: the traffic of sockets, and the text in files.
 
-use crate::kernel::Kernel;
+use super::narration::direction;
 use crate::kernel::base::ObjectId;
 use crate::kernel::descriptors::ObjectKind;
+use crate::kernel::{Kernel, SystemCall};
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_sim::explanation::{ProgramAction, TrafficKind};
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,6 +48,26 @@ impl Kernel {
         let files = &self.diagnosis.as_ref()?.written;
         let is_followed = (writes || files.texts.contains_key(&inode)) && files.kept < KEPT_BYTES;
         (is_followed && !self.supervisor.is_preparing).then_some(inode)
+    }
+
+    /// Records that a thread has waited in vain for data on one socket. It may close that only much later.
+    pub(super) fn record_expiry(&mut self, thread: usize, call: &SystemCall, result: i64) {
+        let [first, count, ..] = call.arguments;
+        let fd = match call.number {
+            _ if self.caller.call.deadline.is_none() || self.activity(thread).turn == self.caller.turn => {
+                None
+            }
+            libc::SYS_poll | libc::SYS_ppoll if result == 0 && count == 1 => {
+                self.caller.get_u32(first).ok().map(|fd| fd as usize)
+            }
+            _ => (direction(call) == Some(false) && result == -i64::from(libc::EAGAIN)).then_some(first),
+        };
+        if let Some((id, _)) = fd.and_then(|fd| self.file_or_socket(fd))
+            && let Some(ObjectKind::Socket(socket)) = self.objects.kind_of(id)
+        {
+            self.network.tap_expiry(socket);
+            self.record_traffic(Some(thread));
+        }
     }
 
     /// Records the traffic since the last call of this.

@@ -122,7 +122,10 @@ impl Kernel {
             };
             snapshot.name = format!("thread {}", self.thread_label(thread));
             snapshot.since = times[self.activity(thread).turn as usize];
-            let stack = self.stack_id(thread);
+            let stack = self.final_stack_id(thread);
+            if let ThreadState::Waiting(call, _) = state {
+                self.relocate_blocked(&call, stack);
+            }
             snapshot.frames = self.diagnosis().stacks.frames(stack).to_vec();
         }
         snapshots

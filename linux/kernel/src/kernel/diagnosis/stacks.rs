@@ -20,6 +20,7 @@ pub(super) type StackId = usize;
 enum CapturedStack {
     Function(Backtrace),
     Executable(Vec<CodePlace>),
+    Script(Vec<SourceFrame>),
 }
 
 #[derive(Default)]
@@ -37,6 +38,7 @@ impl StackTable {
             let mut frames = match captured {
                 CapturedStack::Function(backtrace) => place::frames(&resolve(backtrace)),
                 CapturedStack::Executable(places) => frames_of(places),
+                CapturedStack::Script(frames) => frames.clone(),
             };
             frames.dedup_by(|one, other| !one.place.is_empty() && one.place == other.place);
             frames.truncate(DEPTH);
@@ -83,6 +85,15 @@ impl Kernel {
         table.ids.insert(frames, table.stacks.len());
         table.stacks.push((CapturedStack::Function(backtrace), OnceCell::new()));
         table.stacks.len() - 1
+    }
+
+    /// Does the same if its process will not run again, so that an interpreter can be asked.
+    pub(super) fn final_stack_id(&mut self, thread: usize) -> StackId {
+        let native = self.stack_id(thread);
+        let Some(frames) = self.script_frames(thread) else { return native };
+        let stacks = &mut self.diagnosis().stacks.stacks;
+        stacks.push((CapturedStack::Script(frames), OnceCell::new()));
+        stacks.len() - 1
     }
 
     pub(super) fn location_of(&mut self, thread: usize) -> String {

@@ -1,10 +1,14 @@
 //! Identifies the connections and the datagrams that a diagnostic replay copies.
 
 use super::datagrams::Datagram;
-use super::{NetworkStack, SocketSlot, node_address};
+use super::{NetworkStack, SocketObject, SocketSlot, node_address};
 use seedfast_sim::explanation::{SocketChannel, TrafficKind};
 
 impl NetworkStack {
+    pub(in crate::kernel) fn tap_expiry(&mut self, socket: &SocketObject) {
+        self.tap_stream(socket.slot, TrafficKind::WaitExpired, &[]);
+    }
+
     #[inline]
     pub(super) fn tap_stream(&mut self, slot: SocketSlot, kind: TrafficKind, bytes: &[u8]) {
         let Some(tap) = &mut self.usage.tap else { return };

@@ -32,6 +32,8 @@ pub(in crate::kernel) struct ImageThread {
     pub(super) loop_switches: u32,
     /// The holds that it has had since its last call, in a loop that counts its rounds.
     pub(super) slices: u64,
+    /// What its interpreter printed when it was asked for the stack.
+    pub(in crate::kernel) dump: Option<String>,
     pub(in crate::kernel) pace: crate::kernel::time::ReadingPace,
 }
 

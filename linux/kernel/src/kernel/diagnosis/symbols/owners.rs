@@ -66,6 +66,27 @@ pub(in crate::kernel::diagnosis) fn source_frame(
     (owner, frame)
 }
 
+/// Does the same for Python and JavaScript. The place in a library begins with its package.
+pub(in crate::kernel::diagnosis) fn script_frame(function: &str, path: &str, line: usize) -> OwnedFrame {
+    let in_package = ["-packages/", "node_modules/"].iter().find_map(|directory| path.rsplit_once(directory));
+    let in_runtime = path.split_once("/lib/python").and_then(|(_, rest)| rest.split_once('/'));
+    // pip writes such a script for each command of a package.
+    let is_launcher = function == "<module>"
+        && path.rsplit_once("bin/").is_some_and(|(_, name)| !name.contains(['.', '/']));
+    let (owner, file) = match (in_package, in_runtime) {
+        (Some((_, file)), _) => (FrameOwner::Dependency, file),
+        (_, Some((_, file))) => (FrameOwner::Runtime, file),
+        _ if is_launcher || begins_with_any(path, "node: <frozen") => (FrameOwner::Runtime, portable(path)),
+        _ => (FrameOwner::User, portable(path)),
+    };
+    let mut frame = SourceFrame::default();
+    frame.function = function.to_owned();
+    frame.place = if line == 0 { file.to_owned() } else { format!("{file}:{line}") };
+    frame.is_own = owner == FrameOwner::User;
+    frame.is_interpreted = true;
+    (owner, frame)
+}
+
 /// Does the same for a function in the executable or the library `object`.
 pub(super) fn native_frame(object: &str, function: &str, source: Option<(&str, usize)>) -> OwnedFrame {
     let (mut owner, mut frame) = source_frame(function, source);

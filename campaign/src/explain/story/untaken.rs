@@ -1,0 +1,75 @@
+//! Finds the jobs that were never taken, without knowledge of any queue.
+//!
+//! A request is *passed on* if a word that it was the first to have is later in a message of its server to another host.
+//! If requests of one form were passed on up to some point and never again, the later ones are still in their queue.
+
+use super::steps::StoryStep;
+use super::words::{has_digit, is_small_number, words};
+use seedfast_sim::sorting::CollectTree;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Maximum number of forms of requests that are examined; those that were passed on last count.
+const FORMS: usize = 6;
+/// The percentage of a request's fixed words that another one of its form has.
+const SHARED_PERCENT: usize = 75;
+/// The length from which a word is likely to name a job.
+const SHORTEST_NAME: usize = 4;
+
+/// Returns the requests that were passed on, and for each request the new word that names it best.
+fn follow_new_words<'a>(steps: &'a [StoryStep<'_>]) -> (BTreeSet<usize>, BTreeMap<usize, &'a str>) {
+    let exchanges =
+        steps.iter().enumerate().filter_map(|(index, step)| Some((index, step, step.exchange.as_ref()?)));
+    let mut origins = BTreeMap::new();
+    let mut names = BTreeMap::new();
+    for (index, step, exchange) in exchanges.clone() {
+        let mut new = words(&step.text);
+        new.retain(|word| !is_small_number(word) && !origins.contains_key(word));
+        origins.extend(new.iter().map(|word| (*word, (index, exchange))));
+        let name = new.into_iter().min_by_key(|word| (word.len() < SHORTEST_NAME, word.len()));
+        names.extend(name.map(|name| (index, name)));
+    }
+    let mut passed_on = BTreeSet::new();
+    for (_, step, exchange) in exchanges {
+        let [client, server] = exchange.nodes;
+        for (text, from, to) in [(&*step.text, client, server), (step.reply(), server, client)] {
+            let sources = words(text).into_iter().filter_map(|word| origins.get(word));
+            let passed = sources.filter(|(_, source)| source.nodes[1] == from && source.nodes[0] != to);
+            passed_on.extend(passed.map(|(index, _)| *index));
+        }
+    }
+    (passed_on, names)
+}
+
+/// Returns the first and the last job of each queue that were accepted and never passed on, with a word of each.
+pub(super) fn untaken_jobs(steps: &[StoryStep<'_>]) -> BTreeMap<usize, String> {
+    let (passed_on, names) = follow_new_words(steps);
+    let acceptor = |index: usize| {
+        let exchange = steps[index].exchange.as_ref()?;
+        (exchange.completed().is_some() && !exchange.traits.is_error).then_some(exchange.nodes[1])
+    };
+    let mut shapes = BTreeSet::new();
+    let mut jobs = BTreeMap::new();
+    let models = passed_on
+        .iter()
+        .rev()
+        .filter(|model| acceptor(**model).is_some() && shapes.insert(steps[**model].shape));
+    for &model in models.take(FORMS) {
+        let fixed = words(&steps[model].text).into_iter().filter(|word| !has_digit(word)).collect_set();
+        let is_alike = |index: usize| {
+            let own = words(&steps[index].text).into_iter().collect_set();
+            !fixed.is_empty() && 100 * fixed.intersection(&own).count() >= SHARED_PERCENT * fixed.len()
+        };
+        let later = names
+            .range(model + 1..)
+            .rev()
+            .filter(|(index, _)| acceptor(**index) == acceptor(model) && is_alike(**index));
+        let mut left = later.take_while(|(index, _)| !passed_on.contains(*index));
+        jobs.extend(
+            [left.next(), left.last()]
+                .into_iter()
+                .flatten()
+                .map(|(index, name)| (*index, (*name).to_owned())),
+        );
+    }
+    jobs
+}
