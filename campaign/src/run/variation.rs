@@ -88,7 +88,7 @@ pub(crate) fn nearby(scenario: &dyn Scenario, case: &Trial, number: u64) -> Tria
     Trial { seed: if keeps_draws && plan != case.plan { case.seed } else { draws.bits(1) }, plan }
 }
 
-/// Returns the time at which the faults of a cluster of programs begin.
+/// Returns the time at which the faults of a cluster of programs begin, unless a rule or a script prescribes times.
 pub(crate) fn warm_up(scenario: &dyn Scenario) -> Option<Nanos> {
     scenario.executor()?.faults_begin()
 }
@@ -109,9 +109,6 @@ pub(crate) fn shifted(scenario: &dyn Scenario, case: &Trial, number: u64) -> Opt
     let heal = heal_time(&drawn.schedule).unwrap_or(drawn.schedule.end);
     let length = heal.checked_sub(start).filter(|length| *length > 0)?;
     let offset = KeyedDraws::of(case.seed, OFFSETS).between(number, 0, length - 1);
-    // What two seeds have in common is the heal, or was placed by a rule or a script. It stays where it is.
-    let mut placed = execute::plan(scenario, seed + 1).ok()?.schedule.faults;
-    placed.retain(|timed| drawn.schedule.faults.contains(timed));
 
     let own_heal = heal_time(&plan.schedule).unwrap_or(Nanos::MAX);
     let mut faults =
@@ -119,8 +116,6 @@ pub(crate) fn shifted(scenario: &dyn Scenario, case: &Trial, number: u64) -> Opt
     for Timed { at, fault } in std::mem::take(&mut plan.schedule.faults) {
         let at = if fault == Fault::Heal {
             continue;
-        } else if let Some(index) = placed.iter().position(|timed| timed.fault == fault) {
-            placed.remove(index).at
         } else if at == 0 && matches!(fault, Fault::Control { .. }) {
             // A listed thread switch is counted from the start and fits only its own run, so switches are drawn again.
             plan.workload.clone_from(&drawn.workload);

@@ -37,7 +37,7 @@ struct RegressionOrigin {
     /// The nodes for which the numbers in the plan stand.
     nodes: Vec<String>,
     /// The end of the warm-up, which moves when programs boot more slowly.
-    warm_up: Nanos,
+    warm_up: Option<Nanos>,
     format: String,
 }
 
@@ -51,7 +51,7 @@ pub(crate) fn directory_of(scenario: &str) -> PathBuf {
 
 impl Regression {
     pub(crate) fn new(scenario: &dyn Scenario, kind: String, Trial { seed, plan }: Trial) -> Self {
-        let warm_up = variation::warm_up(scenario).unwrap_or(0);
+        let warm_up = variation::warm_up(scenario);
         let failure =
             RegressionOrigin { kind, seed, nodes: scenario.node_names(), warm_up, format: FORMAT.to_owned() };
         Regression { plan, failure }
@@ -145,16 +145,19 @@ impl Regression {
             ));
         }
         let mut case = Trial { seed: *seed, plan: self.plan.clone() };
-        let Some(warm_up) = variation::warm_up(scenario) else { return Ok(case) };
+        if scenario.executor().is_none() {
+            return Ok(case);
+        }
 
         // Numbers may have been added to the cluster, or removed.
         case.plan.workload = execute::plan(scenario, *seed).map_err(UserError::without_advice)?.workload;
         for (name, value) in &mut case.plan.workload {
             *value = self.plan.workload.get(name).copied().unwrap_or(*value);
         }
+        let (former, warm_up) = former.zip(variation::warm_up(scenario)).unwrap_or_default();
         let schedule = &mut case.plan.schedule;
         for at in schedule.faults.iter_mut().map(|timed| &mut timed.at).chain([&mut schedule.end]) {
-            if *at > 0 && *at >= *former {
+            if *at > 0 && *at >= former {
                 *at = *at - former + warm_up;
             }
         }

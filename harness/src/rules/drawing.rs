@@ -34,6 +34,11 @@ impl RuleBook {
         self.roles.iter().find(|(own, _)| own == name).map(|(_, role)| role)
     }
 
+    /// Whether a rule prescribes a time during the faults.
+    pub fn has_timed_rules(&self) -> bool {
+        self.rules.iter().any(|(_, rule)| rule.at.is_some() && !rule.is_last())
+    }
+
     /// Whether a rule can damage the blocks of a device.
     pub fn damages_devices(&self) -> bool {
         self.rules.iter().any(|(_, rule)| rule.file.is_none() && rule.has_family(FaultFamily::DiskDamage))

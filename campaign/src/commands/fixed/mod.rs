@@ -132,6 +132,7 @@ impl FixCheck<'_> {
         let seeds = evidence.seeds_needed();
         let fresh_search = FRESH_SEARCH / jobs as u32;
         let may_vary = is_drawn_for_programs
+            && variation::warm_up(scenario).is_some()
             && variations > 0
             && options.rate.is_none()
             && evidence.lost_trigger.is_none();

@@ -159,7 +159,12 @@ impl PlanExecutor for Cluster {
     }
 
     fn faults_begin(&self) -> Option<u64> {
-        self.outer.is_none().then_some(self.times.warm_up.as_nanos() as u64)
+        #[cfg(feature = "cluster-file")]
+        if self.operators.script.is_some() {
+            return None;
+        }
+        let is_timed = self.outer.is_some() || self.book.has_timed_rules();
+        (!is_timed).then_some(self.times.warm_up.as_nanos() as u64)
     }
 
     fn shares_boot(&self, one: &Plan, other: &Plan) -> bool {
