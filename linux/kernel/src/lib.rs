@@ -5,11 +5,11 @@
 
 mod file_system;
 #[cfg(has_model)]
-#[allow(missing_docs, reason = "it is no interface")]
+#[allow(missing_docs, rustdoc::private_intra_doc_links, reason = "it is no interface")]
 mod kernel;
 mod lifecycle;
 #[cfg(has_model)]
-#[allow(missing_docs, reason = "it is no interface")]
+#[allow(missing_docs, rustdoc::private_intra_doc_links, reason = "it is no interface")]
 mod platform;
 
 #[doc(hidden)]
