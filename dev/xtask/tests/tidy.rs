@@ -245,6 +245,8 @@ fn paths_from_root(file: &str, code: &str) -> Vec<String> {
         let parents = &module[..module.len().saturating_sub(path.matches("super::").count())];
         Some([parents, &[rest]].concat().join("::"))
     };
+    // A visibility is no use of the module that it names.
+    let code = code.replace("pub(in crate::", "pub(in ");
     code.split(|c: char| !c.is_alphanumeric() && c != '_' && c != ':').filter_map(from_root).collect()
 }
 

@@ -97,11 +97,13 @@ pub fn remark_on_ext4(what: &mut String, losses: &[String]) {
 
 #[cfg(test)]
 mod tests {
+    use super::remark_on_ext4;
+
     #[test]
     fn the_remark_on_ext4_names_the_first_loss_apart_from_quoted_output() {
         let remarked = |what: &str| {
             let mut what = what.to_owned();
-            super::remark_on_ext4(&mut what, &["undid a".to_owned(), "undid b".to_owned()]);
+            remark_on_ext4(&mut what, &["undid a".to_owned(), "undid b".to_owned()]);
             what
         };
         assert!(remarked("lost").starts_with("lost; a power loss did this: (undid a) and 1 more."));

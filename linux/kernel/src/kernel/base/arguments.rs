@@ -156,7 +156,7 @@ macro_rules! flags {
             const VOCABULARY: Option<&$crate::kernel::base::arguments::Vocabulary> = Some(Self::WORDS);
 
             #[inline(always)]
-            fn decode(word: usize) -> $crate::kernel::CallResult<Self> {
+            fn decode(word: usize) -> $crate::kernel::base::CallResult<Self> {
                 const ACCEPTED: u32 = 0 $(| $modelled as u32)* $($($(| $ignored as u32)+)*)?;
                 match word as u32 & !ACCEPTED {
                     0 => Ok($name(word as u32)),
@@ -196,7 +196,7 @@ macro_rules! choices {
             const VOCABULARY: Option<&$crate::kernel::base::arguments::Vocabulary> = Some(Self::WORDS);
 
             #[inline]
-            fn decode(word: usize) -> $crate::kernel::CallResult<Self> {
+            fn decode(word: usize) -> $crate::kernel::base::CallResult<Self> {
                 match word as u32 {
                     $(value if value == $modelled as u32 => Ok(Self::$modelled),)*
                     $($($(value if value == $ignored as u32 => Ok(Self::$ignored),)+)*)?
