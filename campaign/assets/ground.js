@@ -121,7 +121,7 @@ class Ground {
           }
         }
       });
-    } else if (fault.target !== null) {
+    } else if (fault.target !== null && fault.kind !== 'crash') {
       const lane = layout.lanes[fault.target];
       if (!lane || lane.hidden) return;
       const stops = fault.kind === 'pause';
@@ -190,7 +190,7 @@ class Ground {
       if (x2 < -160 || x1 > scale.width) continue;
       const y = AXIS + fault.row * FAULT_ROW;
       const lasts = x2 - x1 > 3;
-      const colour = fault.kind === 'heal' ? colours.kept : fault.kind.includes('crash') ? colours.alarm : colours.pause;
+      const colour = fault.kind === 'heal' ? colours.kept : fault.kind === 'crash' ? colours.alarm : colours.pause;
       c.fillStyle = colour;
       if (lasts) {
         c.globalAlpha = 0.25; c.fillRect(x1, y + 1, x2 - x1, FAULT_ROW - 3); c.globalAlpha = 1;
@@ -204,7 +204,7 @@ class Ground {
     edges.forEach(([x, y, fault], i) => {
       const next = edges.slice(i + 1).find((other) => other[1] === y);
       const room = (next ? next[0] : scale.width) - x - 12;
-      const words = this.fitted(faultLabel(fault), room);
+      const words = this.fitted(fault.text, room);
       if (words) this.text(words, x + 7, y + 12, colours.ink, '10.5px system-ui, sans-serif');
     });
   }

@@ -8,7 +8,7 @@ function packFaults(run, scale, height) {
   for (const fault of run.faults) {
     const from = scale.placeOfTime(fault.at), to = scale.placeOfTime(fault.end ?? fault.at);
     // A label needs room even where the fault has none.
-    const end = Math.max(to, from + Math.min(260, 24 + 5.8 * faultLabel(fault).length) / scale.zoom);
+    const end = Math.max(to, from + Math.min(260, 24 + 5.8 * fault.text.length) / scale.zoom);
     let row = rows.findIndex((free) => free <= from);
     if (row < 0 && rows.length < MOST_FAULT_ROWS) { row = rows.length; rows.push(0); }
     if (row < 0) row = rows.indexOf(Math.min(...rows));
@@ -16,11 +16,6 @@ function packFaults(run, scale, height) {
     fault.row = row;
   }
   return Math.min(rows.length, height);
-}
-
-function faultLabel(fault) {
-  const named = fault.target === null || fault.text.includes(`n${fault.target}`);
-  return fault.text + (named ? '' : ` (n${fault.target})`);
 }
 
 function layLanes(run, filter, scale, room) {

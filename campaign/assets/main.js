@@ -104,7 +104,9 @@ class Page {
     if (this.run.leftOut) verdict.append(` (the first ${this.run.leftOut} events are left out)`);
     id('broke').hidden = !broken;
     if (broken) drawCycle(this.run, id('cycle'), broken.what, (k) => this.select(k));
-    id('help').append(element('h2', {}, 'Keys'), element('dl', {}, ...KEYS.flatMap(([key, what]) => [element('dt', {}, key), element('dd', {}, what)])),
+    id('slot').parentElement.hidden = !hasSlots(this.run);
+    const keys = KEYS.filter(([key]) => key !== 's' || hasSlots(this.run));
+    id('help').append(element('h2', {}, 'Keys'), element('dl', {}, ...keys.flatMap(([key, what]) => [element('dt', {}, key), element('dd', {}, what)])),
       element('button', { type: 'button', onclick: () => this.help(false) }, 'Close'));
   }
 
@@ -144,15 +146,16 @@ class Page {
       [line(grey, 'stroke-dasharray="5 3"') , 'second copy'],
       [line(grey) + `<path d="M8 9L13 2L17 10L22 3" fill="none" stroke="${colours.alarm}" stroke-width="2"/>`, 'damaged'],
       [`<rect x="2" y="4" width="12" height="4" fill="${colours.kept}"/><rect x="17.5" y="4.5" width="11" height="3" fill="none" stroke="${colours.kept}"/>`, 'write: durable, only visible'],
-      [`<path d="M10 10L10 4L13 7L15 2L17 7L20 4L20 10Z" fill="${colours.hues[0]}"/>`, 'becomes leader'],
-      [`<path d="M15 2L19 6L15 10L11 6Z" fill="${colours.select}"/>`, 'decides'],
+      [`<path d="M10 10L10 4L13 7L15 2L17 7L20 4L20 10Z" fill="${colours.hues[0]}"/>`, 'becomes leader', 'leader'],
+      [`<path d="M15 2L19 6L15 10L11 6Z" fill="${colours.select}"/>`, 'decides', 'decide'],
       [`<circle cx="15" cy="6" r="3.4" fill="none" stroke="${colours.ink}"/>`, 'timer'],
       [`<path d="M12 1L19 6L12 11Z" fill="${colours.kept}"/>`, 'start'],
       [cross, 'crash'],
       [`<rect x="3" y="1" width="24" height="10" fill="${colours.down}" opacity=".35"/>`, 'down'],
       [`<rect x="3" y="1" width="24" height="10" fill="${colours.pause}" opacity=".35"/>`, 'paused, other faults'],
       [line(colours.skew, 'stroke-dasharray="3 2"'), 'wall clock against true time']);
-    id('legend').replaceChildren(...items.map(([drawing, words]) => element('span', { class: 'entry' }, sample(drawing), words)));
+    const shown = items.filter(([, , step]) => !step || hasStep(run, step));
+    id('legend').replaceChildren(...shown.map(([drawing, words]) => element('span', { class: 'entry' }, sample(drawing), words)));
     for (const swatch of document.querySelectorAll('.swatch')) swatch.style.background = styles[Number(swatch.getAttribute('data-kind'))].colour;
   }
 

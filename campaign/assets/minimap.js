@@ -23,7 +23,7 @@ class Minimap {
     const x = (place) => place / scale.length * (width - 4) + 2;
     for (const fault of run.faults) {
       const from = x(scale.placeOfTime(fault.at)), to = x(scale.placeOfTime(fault.end ?? fault.at));
-      c.fillStyle = fault.kind.includes('crash') ? colours.alarm : fault.kind === 'heal' ? colours.kept : colours.pause;
+      c.fillStyle = fault.kind === 'crash' ? colours.alarm : fault.kind === 'heal' ? colours.kept : colours.pause;
       c.globalAlpha = fault.end === null ? 0.9 : 0.35;
       c.fillRect(from, 0, Math.max(1.5, to - from), fault.end === null ? 9 : 6);
     }

@@ -98,7 +98,8 @@ function imageTable(image) {
 /** A row for each node with its state, as derived from its observations up to here. */
 function stateTable(run, view, record) {
   const states = view.states = stateAt(run, record);
-  const columns = [['role', 'role', (s) => roleLine(s)]];
+  const label = run.steps.record.length ? 'role' : 'state';
+  const columns = [[label, label, (s) => roleLine(s)]];
   for (const key of ['promised', 'accepted', 'decided', 'applied']) {
     if (states.some((state) => state.kept[key] >= 0)) {
       columns.push([key, key, (s) => (s.kept[key] >= 0 ? (key === 'promised' ? ballotName(s.kept[key]) : String(s.kept[key])) : '')]);

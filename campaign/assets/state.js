@@ -57,6 +57,25 @@ function observeRaw(node, text) {
   if (found) node.raw[`kind ${found[1]}`] = found[2] || 'seen';
 }
 
+/**
+ * Whether the protocol of a run numbers slots. A service has none, whatever its packets contain.
+ * @param {Object} run
+ * @returns {boolean}
+ */
+function hasSlots(run) {
+  return !run.programs?.length && [run.steps, run.messages].some(({ slot }) => slot.some((number) => number >= 0));
+}
+
+/**
+ * Whether some node takes a step of the protocol with this name.
+ * @param {Object} run
+ * @param {string} name
+ * @returns {boolean}
+ */
+function hasStep(run, name) {
+  return run.steps.record.some((_, step) => run.steps.name(step) === name);
+}
+
 /** Spans in which a node led: `{ node, ballot, from, to }` in records. */
 function leadershipsOf(run) {
   const leaderships = [], open = new Map();

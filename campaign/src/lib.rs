@@ -105,3 +105,9 @@ pub use {
     run::{events::VIOLATION, executor, rerun},
     store::{recorded, scenario_files},
 };
+
+/// What the other crates of Seedfast need. It may change in any release.
+#[doc(hidden)]
+pub mod __private {
+    pub use crate::explain::faults::FaultWording;
+}

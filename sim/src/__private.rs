@@ -1,5 +1,7 @@
 //! What only the crates of Seedfast need of this one. It may change in any release.
 
+pub use crate::decoded::{AimedCrash, DecodedFault, SIGNAL_NAMES, SwitchTrigger, ThreadSwitch};
 pub use crate::failure::{
     CycleLink, FailureClass, FailureIdentity, FailureRecord, NamedOperation, QuotedLine,
 };
+pub use crate::strike::sentence::strike_sentence;

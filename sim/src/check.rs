@@ -1,6 +1,7 @@
 //! Validation of schedules. An invalid schedule is refused before anything runs: with a fault that can have no
 //! effect, or a probability above one, every run could pass without testing anything.
 
+use crate::decoded::DecodedFault;
 use crate::deviation::Deviation;
 use crate::schedule::{Clock, Disk, Fault, Impairment, Network, Place, Ppm, Schedule, Target, Timed, Turns};
 use crate::strike::PlannedStrike;
@@ -103,16 +104,12 @@ impl Schedule {
             Fault::Crash { restart_after, .. } | Fault::LoseDevices { restart_after, .. } => {
                 bounded("restart_after", restart_after.unwrap_or_default())
             }
-            Fault::Control { .. } if let Some(strike) = PlannedStrike::of(fault) => {
-                self.check_strike(&strike)
-            }
-            Fault::Control { command, .. } if Deviation::is_meant_by(command) => self.check_deviation(fault),
+            Fault::Control { .. } => self.check_command(fault),
             Fault::Restart { .. }
             | Fault::Pause { .. }
             | Fault::Isolate { .. }
             | Fault::Step { .. }
             | Fault::Freeze { .. }
-            | Fault::Control { .. }
             | Fault::FailSync { .. }
             | Fault::FailWrite { .. }
             | Fault::LoseWrite { .. }
@@ -134,17 +131,16 @@ impl Schedule {
         })
     }
 
-    fn check_deviation(&self, fault: &Fault) -> Checked {
-        match Deviation::of(fault) {
-            Some(Deviation::Message { from, to, delay, .. }) => {
+    fn check_command(&self, fault: &Fault) -> Checked {
+        match DecodedFault::of_process(fault) {
+            DecodedFault::Strike(strike) => self.check_strike(&strike),
+            DecodedFault::Deviation(Deviation::Message { from, to, delay, .. }) => {
                 self.check_link(from, to)?;
                 bounded("nanos", delay.unwrap_or_default())
             }
-            Some(Deviation::Crash { downtime, .. }) => bounded("nanos", downtime),
-            Some(Deviation::Timer { .. }) => Ok(()),
-            None => Err("a deviation needs a numbered node as its target, and one of the forms `lose from A to B skip N`, \
-                         `delay from A to B skip N nanos T`, `fire timer ID` and `crash|power|tear skip N outputs N nanos T`"
-                .into()),
+            DecodedFault::Deviation(Deviation::Crash { downtime, .. }) => bounded("nanos", downtime),
+            DecodedFault::Malformed { advice, .. } => Err(advice.into()),
+            _ => Ok(()),
         }
     }
 

@@ -1,8 +1,7 @@
-//! Textual descriptions of faults.
+//! The exact descriptions of faults that traces contain. Reports have their own wording.
 
-use crate::deviation::Deviation;
+use crate::decoded::DecodedFault;
 use crate::schedule::{Cut, Fault, Impairment, Loss, Place, Target};
-use crate::strike::PlannedStrike;
 use core::fmt;
 use seedfast_boundary::Duration;
 
@@ -126,12 +125,10 @@ impl fmt::Display for Fault {
             }
             Fault::Drift { target, drift } => write!(f, "drift {target}: {drift:+} ppb"),
             Fault::Step { target, by } => write!(f, "step {target}: wall clock {by:+} ns"),
-            Fault::Control { .. } if let Some(strike) = PlannedStrike::of(self) => {
-                f.write_str(&strike.sentence(&[], &Fault::to_string))
-            }
-            Fault::Control { target, command } => match Deviation::of(self) {
-                Some(deviation) => deviation.fmt(f),
-                None => write!(f, "send the command `{command}` to {target}"),
+            Fault::Control { target, .. } => match DecodedFault::of_process(self) {
+                DecodedFault::Strike(strike) => f.write_str(&strike.sentence(&[], &Fault::to_string)),
+                DecodedFault::Deviation(deviation) => deviation.fmt(f),
+                other => write!(f, "send the command `{}` to {target}", other.command()),
             },
             Fault::Freeze { target, .. } => write!(f, "freeze the clocks of {target}{}", For(self.lasts())),
             Fault::DiskDegrade { target, disk, .. } => {

@@ -3,12 +3,10 @@
 //! [`Fault`] never grows, so a schedule holds a deviation as a [`Fault::Control`] whose command begins with `world: `.
 //! The world executes such a command itself, and no process receives it.
 
+use crate::decoded::DecodedFault;
 use crate::schedule::{Fault, Loss, Nanos, Target};
 use core::fmt;
-use core::str::FromStr;
 use seedfast_boundary::Duration;
-
-const PREFIX: &str = "world: ";
 
 /// A fault that strikes one event. Messages and turns are counted from the time of the fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,52 +91,18 @@ impl fmt::Display for CrashSeverity {
 impl Deviation {
     /// Returns the fault that stands for it in a schedule.
     pub fn fault(self) -> Fault {
-        let (node, command) = match self {
+        let node = match self {
             // One end of every link is a node, and clients have higher numbers.
-            Self::Message { from, to, skip, delay: None } => {
-                (from.min(to), format!("{PREFIX}lose from {from} to {to} skip {skip}"))
-            }
-            Self::Message { from, to, skip, delay: Some(delay) } => {
-                (from.min(to), format!("{PREFIX}delay from {from} to {to} skip {skip} nanos {delay}"))
-            }
-            Self::Timer { node, id } => (node, format!("{PREFIX}fire timer {id}")),
-            Self::Crash { node, skip, outputs, severity, downtime } => {
-                (node, format!("{PREFIX}{} skip {skip} outputs {outputs} nanos {downtime}", severity.name()))
-            }
+            Self::Message { from, to, .. } => from.min(to),
+            Self::Timer { node, .. } | Self::Crash { node, .. } => node,
         };
-        Fault::Control { target: Target::Node(node), command }
+        DecodedFault::Deviation(self).encode(Target::Node(node))
     }
 
     /// Returns the deviation that a fault stands for, if any.
     pub fn of(fault: &Fault) -> Option<Self> {
-        fn number<T: FromStr>(word: &str) -> Option<T> {
-            word.parse().ok()
-        }
-        let &Fault::Control { target: Target::Node(node), ref command } = fault else { return None };
-        let words: Vec<&str> = command.strip_prefix(PREFIX)?.split_ascii_whitespace().collect();
-        let message = |from, to, skip, delay| {
-            Some(Self::Message { from: number(from)?, to: number(to)?, skip: number(skip)?, delay })
-        };
-        match words[..] {
-            ["lose", "from", from, "to", to, "skip", skip] => message(from, to, skip, None),
-            ["delay", "from", from, "to", to, "skip", skip, "nanos", delay] => {
-                message(from, to, skip, Some(number(delay)?))
-            }
-            ["fire", "timer", id] => Some(Self::Timer { node, id: number(id)? }),
-            [severity, "skip", skip, "outputs", outputs, "nanos", downtime] => Some(Self::Crash {
-                node,
-                skip: number(skip)?,
-                outputs: number(outputs)?,
-                severity: CrashSeverity::named(severity)?,
-                downtime: number(downtime)?,
-            }),
-            _ => None,
-        }
-    }
-
-    /// Whether a command is addressed to the world, even if it is malformed.
-    pub(crate) fn is_meant_by(command: &str) -> bool {
-        command.starts_with(PREFIX)
+        let DecodedFault::Deviation(deviation) = DecodedFault::of_process(fault) else { return None };
+        Some(deviation)
     }
 }
 

@@ -11,6 +11,7 @@ mod check;
 mod clients;
 mod compat;
 mod context;
+mod decoded;
 mod describe;
 pub mod deviation;
 mod disk;

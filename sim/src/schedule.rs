@@ -165,7 +165,7 @@ pub struct Timed {
     /// True time at which the fault strikes.
     pub at: Nanos,
     /// The fault.
-    #[serde(flatten, with = "crate::strike::stored")]
+    #[serde(flatten, with = "crate::decoded::stored")]
     pub fault: Fault,
 }
 

@@ -1,9 +1,9 @@
 //! The scope of an exploration: a run without faults, and the [deviations](crate::deviation) from it that are tried.
 
+use crate::decoded::DecodedFault;
 use crate::deviation::CrashSeverity;
 use crate::scene::Plan;
 use crate::schedule::{Disk, Fault, Nanos, Network, Timed};
-use crate::strike::PlannedStrike;
 use core::ops::Range;
 use core::str::FromStr;
 use serde::{Deserialize, Serialize};
@@ -13,8 +13,8 @@ const LATENCIES: u64 = 20;
 /// The minimum of that default, for a network without latency.
 const SHORTEST: Nanos = 1_000_000;
 
-/// The beginning of a probe by which a node offers a crash. A command follows, whose first word is the
-/// [name](CrashSeverity::name) of its severity. Sent to that node at time 0, it causes the crash.
+/// The beginning of a probe by which a node offers a crash. A command such as `tear at point 7` follows.
+/// Sent to that node at time 0, it causes the crash.
 #[doc(hidden)]
 pub const OFFERED_CRASH: &str = "offers ";
 
@@ -45,8 +45,11 @@ impl ExplorationScope {
     /// and its heal, and loses all other faults and every probability of one.
     pub fn without_faults(mut plan: Plan) -> Self {
         let schedule = &mut plan.schedule;
-        schedule.faults.retain(|timed| matches!(timed.fault, Fault::Heal | Fault::Control { .. }));
-        schedule.faults.retain(|timed| PlannedStrike::of(&timed.fault).is_none());
+        schedule.faults.retain(|timed| match DecodedFault::of_process(&timed.fault) {
+            DecodedFault::Plain(fault) => fault == Fault::Heal,
+            DecodedFault::Strike(_) => false,
+            _ => true,
+        });
         schedule.network = Network::between(schedule.network.latency_min, schedule.network.latency_max);
         schedule.disk = Disk { stall: 0, stall_max: 0, ..schedule.disk.sound() };
         (schedule.rdma.failure, schedule.rdma.unflushed) = (0, 0);

@@ -6,7 +6,8 @@ use crate::base::user_error::UserError;
 use crate::base::watchdog::guarded;
 use crate::run::execute;
 use crate::run::trial::Trial;
-use crate::shrink::drawn::{description, listed};
+use crate::shrink::drawn::listed;
+use seedfast_sim::__private::DecodedFault;
 use seedfast_sim::{Scenario, Timed};
 use std::time::Duration;
 
@@ -17,8 +18,9 @@ const SEEDS: u64 = 32;
 const PRIMITIVES: [&str; 9] =
     ["sync.", "sync::", "atomic", "mutex", "rwlock", "_lock", "lock_guard", "runtime.chan", "runtime.select"];
 
-fn place(switch: &Timed) -> Option<&str> {
-    Some(description(switch)?.split_once(", ")?.1)
+fn place(switch: &Timed) -> Option<String> {
+    let DecodedFault::Preemption { remark, .. } = DecodedFault::of(&switch.fault) else { return None };
+    Some(remark.split_once(", ")?.1.to_owned())
 }
 
 /// Removes the lines and addresses, which any edit moves, and the side of a call.
@@ -74,7 +76,7 @@ fn search(scenario: &dyn Scenario, case: &Trial) -> Result<Option<String>, UserE
         // Only a plan that lists switches has the places of all looked up.
         trial.plan.schedule.faults.extend(switches().cloned());
     }
-    Ok(missing.first().map(|place| (*place).to_owned()))
+    Ok(missing.first().cloned())
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ mod threads;
 mod timeline;
 mod wire;
 
+pub(crate) use story::FailureStory;
 pub(crate) use story::requests::client_requests;
 pub(crate) use timeline::action_lines;
 
@@ -132,41 +133,4 @@ fn call_chain<'a>(places: impl IntoIterator<Item = &'a String>) -> String {
     let mut places = Vec::from_iter(places);
     places.dedup();
     places.into_iter().map(abbreviate).collect::<Vec<_>>().join(" < ")
-}
-
-/// Replaces the numbers of nodes in the description of a fault with their host names.
-fn with_host_names(fault: &str, explanation: &Explanation) -> String {
-    let words: Vec<&str> = fault.split(' ').collect();
-    let mut is_in_list = false;
-    let named = words.iter().enumerate().map(|(index, word)| {
-        is_in_list |= word.starts_with("[[");
-        let is_end_of_link =
-            [index.wrapping_sub(1), index + 1].iter().any(|at| words.get(*at) == Some(&"->"));
-        let bare = word.trim_matches(['[', ']', ',', ':']);
-        let number = bare.strip_prefix('n').or((is_in_list || is_end_of_link).then_some(bare));
-        is_in_list &= !word.contains("]]");
-        let node = number.and_then(|number| explanation.nodes.get(number.parse::<usize>().ok()?));
-        node.map_or_else(|| (*word).to_owned(), |node| word.replace(bare, &node.name))
-    });
-    named.collect::<Vec<_>>().join(" ")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_numbers_of_nodes_become_host_names() {
-        let mut explanation = Explanation::default();
-        for name in ["shop-0", "bank-0"] {
-            explanation.nodes.push_mut(Default::default()).name = name.to_owned();
-        }
-        for (fault, named) in [
-            ("crash n1 after output 0 of a turn", "crash bank-0 after output 0 of a turn"),
-            ("partition [[0], [1]] for 1 s", "partition [[shop-0], [bank-0]] for 1 s"),
-            ("degrade 1 -> 0: loss 1 ppm", "degrade bank-0 -> shop-0: loss 1 ppm"),
-        ] {
-            assert_eq!(with_host_names(fault, &explanation), named);
-        }
-    }
 }

@@ -1,5 +1,6 @@
 //! What `replay` prints beside the summary of a run.
 
+use super::faults::{self, FaultWording};
 use super::{DIAGNOSIS_SLOWDOWN, action_lines, cut, explain, inputs, section};
 use crate::base::user_error::UserError;
 use crate::base::watchdog::guarded;
@@ -9,7 +10,7 @@ use crate::run::replayed::Replayed;
 use crate::store::target::ReplayTarget;
 use seedfast_boundary::Instant;
 use seedfast_sim::RunRequest;
-use seedfast_sim::explanation::{Explanation, ExplanationRequest, ProgramAction};
+use seedfast_sim::explanation::{ActionKind, Explanation, ExplanationRequest, ProgramAction};
 use seedfast_sim::trace::{Actor, Memory, NoTrace, TraceSink};
 
 /// Formats what the programs did, and the state that `--at` asks for. Also returns the result of the diagnostic replay.
@@ -32,7 +33,7 @@ pub(crate) fn details(
         let sink: &mut dyn TraceSink = if variables.is_empty() { &mut NoTrace } else { &mut trace };
         (explain(scenario, request, sink), trace.0, variables)
     })?;
-    let (explanation, trace, variables) = match diagnosed {
+    let (mut explanation, trace, variables) = match diagnosed {
         Some((Ok(explanation), trace, variables)) => (explanation, trace, variables),
         Some((Err(problem), ..)) => return Ok((format!("  unexplained  {problem}\n"), None)),
         None => {
@@ -42,24 +43,30 @@ pub(crate) fn details(
             ));
         }
     };
+    let trace = if trace.is_empty() { &replayed.trace } else { &trace };
     let mut lines = Vec::new();
-    if let Some(explanation) = &explanation {
+    if let Some(explanation) = &mut explanation {
+        let schedule = &case.plan.schedule;
+        faults::reword(
+            explanation,
+            &faults::injected(schedule, trace, &FaultWording::new(scenario, schedule)),
+        );
         if !variables.is_empty() {
-            lines.push(format!("  variables    {}", inputs::effect(&variables, &replayed.trace, &trace)));
+            lines.push(format!("  variables    {}", inputs::effect(&variables, &replayed.trace, trace)));
         }
         if options.verbose {
             let is_wanted = |action: &&ProgramAction| {
                 options.node.is_empty()
                     || action.node.is_none_or(|node| options.node.contains(&Lane(Actor::Node(node))))
             };
-            let actions: Vec<_> = explanation.actions.iter().filter(is_wanted).collect();
+            let mut actions: Vec<_> = explanation.actions.iter().filter(is_wanted).collect();
+            actions.retain(|action| action.kind != ActionKind::Fault || !action.text.is_empty());
             let mut all = action_lines(explanation, &actions, usize::MAX);
             all.retain(|line| options.kind.is_empty() || options.kind.iter().any(|word| line.contains(word)));
             lines.extend(section("all that the programs did", all));
         }
     }
     if options.at.is_some() {
-        let trace = if trace.is_empty() { &replayed.trace } else { &trace };
         lines.extend(cut::lines(
             trace,
             &Descriptions::of(scenario, seed, &case.plan),

@@ -1,6 +1,6 @@
 //! Formats all that the programs did, for `replay --verbose`.
 
-use super::{call_chain, seconds, with_host_names};
+use super::{call_chain, seconds};
 use seedfast_sim::explanation::{ActionKind, Explanation, ProgramAction};
 
 /// Maximum number of characters of an action's text.
@@ -41,7 +41,7 @@ fn line(explanation: &Explanation, group: ActionGroup<'_>) -> String {
     let group = &group[data.unwrap_or(0)..];
     let first = group[0];
     let mut text = match first.kind {
-        ActionKind::Fault => format!("FAULT {}", with_host_names(&first.text, explanation)),
+        ActionKind::Fault => format!("FAULT {}", first.text),
         ActionKind::Log => format!("logs: {}", first.text),
         _ => format!("{} {}", first.text, first.data).trim_end().replace('\n', " "),
     };

@@ -6,6 +6,7 @@ use crate::base::{panics, seeds};
 use crate::options::commands::CampaignOptions;
 use crate::options::words::FromWords;
 use crate::options::{moment, nanoseconds, number};
+use seedfast_sim::__private::DecodedFault;
 use seedfast_sim::scope::{DeviationKind, ExplorationScope};
 use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::{Fault, Nanos, Scenario};
@@ -118,7 +119,8 @@ impl ExplorationBounds {
         let schedule = &scope.plan.schedule;
         schedule.check()?;
         let mut faults = schedule.faults.iter().map(|timed| &timed.fault);
-        if let Some(fault) = faults.find(|fault| !matches!(fault, Fault::Heal | Fault::Control { .. })) {
+        let is_plain = |fault| matches!(DecodedFault::of(fault), DecodedFault::Plain(_));
+        if let Some(fault) = faults.find(|fault| **fault != Fault::Heal && is_plain(*fault)) {
             return Err(format!(
                 "the plan of its scope has the fault `{fault}`; leave only commands and the heal"
             ));

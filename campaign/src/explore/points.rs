@@ -7,11 +7,12 @@ use super::arrivals::ArrivalCounter;
 use super::options::ExplorationBounds;
 use super::volatile::VolatileState;
 use seedfast_boundary::{Instant, ObservationKind};
+use seedfast_sim::__private::DecodedFault;
 use seedfast_sim::deviation::{CrashSeverity, Deviation};
 use seedfast_sim::scope::{DeviationKind, OFFERED_CRASH};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
-use seedfast_sim::{Fault, Nanos, Target, Timed};
+use seedfast_sim::{Nanos, Target, Timed};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A place in a run. It is the same in all runs that are equal up to it.
@@ -33,7 +34,7 @@ enum EventPhase {
 #[derive(Clone, Debug)]
 pub(super) enum DeviationCause {
     World(Deviation),
-    Offered { node: u8, command: String },
+    Offered(Timed),
 }
 
 /// One way in which a run can deviate.
@@ -51,9 +52,7 @@ impl DeviationPoint {
     pub(super) fn fault(&self) -> Timed {
         match self.cause.clone() {
             DeviationCause::World(deviation) => Timed { at: self.at, fault: deviation.fault() },
-            DeviationCause::Offered { node, command } => {
-                Timed { at: 0, fault: Fault::Control { target: Target::Node(node), command } }
-            }
+            DeviationCause::Offered(crash) => crash,
         }
     }
 }
@@ -167,8 +166,9 @@ impl PointFinder<'_> {
             return None;
         }
         let command = str::from_utf8(bytes).ok()?.strip_prefix(OFFERED_CRASH)?;
-        let severity = CrashSeverity::named(command.split(' ').next()?)?;
-        let cause = DeviationCause::Offered { node, command: command.to_owned() };
+        let crash = DecodedFault::of_command(Target::Node(node), command);
+        let DecodedFault::CrashAtPoint { severity, .. } = crash else { return None };
+        let cause = DeviationCause::Offered(crash.timed(0, node));
         self.add(self.event, EventPhase::Event, severity.into(), cause, false);
         Some(())
     }

@@ -1,15 +1,14 @@
 //! The middle of a failure's report: the faults that struck, and the story of the run.
 
 use crate::base::text::{clipped, count, folded, wrapped};
-use crate::explain::faults::{self, EndpointNames, FaultCourse, StruckFault};
-use crate::explain::{self, HEADING_LINES, at_most, seconds, section};
+use crate::explain::faults::{self, FailureClue, FaultCourse, FaultWording, InjectedFault};
+use crate::explain::{self, FailureStory, HEADING_LINES, at_most, seconds, section};
 use crate::run::events;
 use crate::run::trial::Trial;
 use crate::show;
 use crate::shrink::Shrunk;
 use seedfast_sim::Scenario;
-use seedfast_sim::explanation::{ActionKind, Explanation};
-use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::explanation::Explanation;
 use std::time::Duration;
 
 /// Maximum number of lines of a report. That leaves room in 60 for the lines of a command or a panic around it.
@@ -59,15 +58,16 @@ impl RunAccount<'_> {
     /// Formats the account in at most `most` lines.
     pub(crate) fn lines(mut self, most: usize) -> Vec<String> {
         let schedule = &self.trial.plan.schedule;
-        let names = EndpointNames::new(self.scenario.node_names(), schedule);
+        let names = FaultWording::new(self.scenario, schedule);
         let is_protocol = self.scenario.executor().is_none();
         let drawing = is_protocol.then(|| {
             show::draw_guarded(self.scenario, self.trial.clone(), None, STORY_RECORDS, self.watchdog)
         });
-        let struck = match &drawing {
-            Some(Ok(drawing)) => drawing.faults.clone(),
-            _ => faults::struck(schedule, self.trace, &names),
+        let mut struck = match &drawing {
+            Some(Ok(drawing)) => drawing.faults().to_vec(),
+            _ => faults::injected(schedule, self.trace, &names),
         };
+        struck.retain(|fault| fault.has_effect);
         let what = self.shrunk.map_or(self.what, |shrunk| &shrunk.seen.what);
         let actions = self.explanation.as_ref().map_or(&[][..], |explanation| &explanation.actions);
         // A history is judged at the end of the run. A fault that shrinking could not remove is needed, however late.
@@ -76,6 +76,12 @@ impl RunAccount<'_> {
         let (struck, later): (Vec<_>, Vec<_>) =
             struck.into_iter().partition(|fault| end.is_none_or(|end| fault.at <= end));
         let later = later.iter().filter(|fault| fault.course != FaultCourse::Heal).count();
+        if let Some(explanation) = &mut self.explanation {
+            // In the story, a crash has an action of its own.
+            let shown =
+                struck.iter().filter(|fault| !matches!(fault.course, FaultCourse::Crash | FaultCourse::Heal));
+            faults::reword(explanation, &Vec::from_iter(shown.cloned()));
+        }
         let mut lines = halts(events::halts(self.trace));
         lines.extend(self.faults(&struck, &names, what));
         if let Some(end) = end.filter(|_| later > 0) {
@@ -87,8 +93,7 @@ impl RunAccount<'_> {
         }
 
         let room = most.saturating_sub(lines.len());
-        if let Some(explanation) = &mut self.explanation {
-            reword_faults(explanation, &struck);
+        if let Some(explanation) = &self.explanation {
             lines.extend(explain::sections(explanation, what, room));
         } else if let Some(drawing) = drawing {
             match drawing.map(|drawing| drawing.story(what, room.saturating_sub(HEADING_LINES))) {
@@ -100,13 +105,17 @@ impl RunAccount<'_> {
         lines.iter().map(|line| line.replace('\n', " ")).collect()
     }
 
-    fn faults(&self, struck: &[StruckFault], names: &EndpointNames, what: &str) -> Vec<String> {
+    fn faults(&self, struck: &[InjectedFault], names: &FaultWording<'_>, what: &str) -> Vec<String> {
         let schedule = &self.trial.plan.schedule;
-        let placed = Vec::from_iter(faults::placed(schedule).map(|text| clipped(text, WIDTH)));
+        let placed = schedule.faults.iter().filter(|timed| faults::is_placed(timed));
+        let placed = Vec::from_iter(placed.map(|timed| clipped(&names.of_planned(&timed.fault), WIDTH)));
         let number = placed.len() + struck.iter().filter(|fault| fault.course != FaultCourse::Heal).count();
         let placed = at_most(placed, FAULT_LINES - struck.len().min(FAULT_LINES / 2));
-        let mut rows =
-            if number == 0 { Vec::new() } else { timed_rows(struck, what, FAULT_LINES - placed.len()) };
+        let mut rows = if number == 0 {
+            Vec::new()
+        } else {
+            self.timed_rows(struck, names, what, FAULT_LINES - placed.len())
+        };
         rows.extend(placed);
         let mut conditions = names.conditions(schedule);
         conditions.extend(self.workload());
@@ -124,17 +133,50 @@ impl RunAccount<'_> {
         if rows.is_empty() { vec![String::new(), format!("  {heading}")] } else { section(&heading, rows) }
     }
 
+    fn end(&self) -> u64 {
+        events::read(self.trace).last().map_or(0, |event| event.at.as_nanos())
+    }
+
+    /// Lists faults in at most `most` lines: all of them, or those that are closest to the story.
+    fn timed_rows(
+        &self,
+        struck: &[InjectedFault],
+        names: &FaultWording<'_>,
+        what: &str,
+        most: usize,
+    ) -> Vec<String> {
+        let row =
+            |fault: &InjectedFault| format!("{:>10}  {}", seconds(fault.at), clipped(&fault.sentence, WIDTH));
+        let faults = struck.iter().filter(|fault| struck.len() <= most || fault.course != FaultCourse::Heal);
+        let all = faults.clone().count();
+        if all <= most {
+            return faults.map(row).collect();
+        }
+        let clues = match &self.explanation {
+            Some(explanation) => FailureStory::new(explanation, what).clues(),
+            None => {
+                // A protocol's scene reports only a sentence.
+                let is_named = |node: &u8| what.split([' ', ',', ':']).any(|word| word == names.of(*node));
+                let nodes = (0..self.trial.plan.schedule.nodes).filter(is_named).collect();
+                let end = self.end();
+                vec![FailureClue { nodes, during: end..=end, is_troubled: false, weight: 1.0 }]
+            }
+        };
+        let kept = faults::most_relevant(struck, &clues, most - 1);
+        let rest = format!("{:10}  and {} more that seem to matter less", "", all - kept.len());
+        kept.into_iter().map(row).chain([rest]).collect()
+    }
+
     /// Returns the rows on the first boot, and on what still acts at the violation.
-    fn lasting_conditions(&self, struck: &[StruckFault], names: &EndpointNames) -> Vec<String> {
+    fn lasting_conditions(&self, struck: &[InjectedFault], names: &FaultWording<'_>) -> Vec<String> {
         let plan = &self.trial.plan;
         let mut rows = Vec::new();
         let has_crashes = struck.iter().any(|fault| fault.course == FaultCourse::Crash);
         if has_crashes && plan.workload.get(UNSYNCED_BOOT) == Some(&1) {
             rows.push(format!("first boot  {UNSYNCED_BOOT_NOTE}"));
         }
-        let end = events::read(self.trace).last().map_or(0, |event| event.at.as_nanos());
-        let mut acting =
-            faults::wrong_clocks(&plan.schedule, struck, names, self.scenario.executor().is_some());
+        let end = self.end();
+        let mut acting = faults::wrong_clocks(&plan.schedule, struck, names);
         let lasting = struck.iter().filter(|fault| fault.acts_at(end));
         acting.extend(lasting.map(|fault| clipped(&fault.sentence, WIDTH)));
         for (line, label) in wrapped(&acting, CONDITION_LINES).iter().zip(["still acts", ""]) {
@@ -146,17 +188,15 @@ impl RunAccount<'_> {
     fn heading(&self, number: usize) -> String {
         let faults =
             if number == 0 { "no scheduled fault".to_owned() } else { count(number as u64, "fault") };
-        let Some(shrunk) = self.shrunk else { return format!("{faults} struck") };
+        let Some(shrunk) = self.shrunk else { return format!("{faults} injected") };
         let before =
             shrunk.before.faults.iter().filter(|timed| timed.fault != seedfast_sim::Fault::Heal).count();
         let from = if before > number { format!(" from {before}") } else { String::new() };
         if shrunk.is_whole || number == 0 {
             format!("it takes {faults} (shrunk{from}; all that follows is of the shrunk run)")
         } else {
-            let doubt = if number > 1 { ", and fewer may do" } else { "" };
-            format!(
-                "{faults} struck{doubt} (shrunk{from} until the time was up; all that follows is of that run)"
-            )
+            let doubt = if number > 1 { ", perhaps not minimal" } else { "" };
+            format!("{faults} injected{doubt} (shrinking{from} timed out; all that follows is of that run)")
         }
     }
 
@@ -176,47 +216,6 @@ impl RunAccount<'_> {
             _ => Some(format!("{name} = {value}")),
         };
         unusual.filter_map(clause).collect()
-    }
-}
-
-/// Lists faults in at most `most` lines. Of too many, crashes stay because their damage lasts, and then the latest.
-/// Among crashes, those of the hosts in the violation `what` come first.
-fn timed_rows(struck: &[StruckFault], what: &str, most: usize) -> Vec<String> {
-    let mut kept = Vec::from_iter(struck);
-    kept.retain(|fault| struck.len() <= most || fault.course != FaultCourse::Heal);
-    let all = kept.len();
-    if kept.len() > most {
-        let crashes = struck.iter().rev().filter(|fault| fault.course == FaultCourse::Crash);
-        let is_named = |crash: &&StruckFault| {
-            what.split([' ', ',', ':']).any(|word| crash.sentence.split(' ').next() == Some(word))
-        };
-        let last_crashes = Vec::from_iter(
-            crashes
-                .clone()
-                .filter(is_named)
-                .chain(crashes.filter(|crash| !is_named(crash)))
-                .take(most.saturating_sub(2)),
-        );
-        kept.shared_sort_by_key(|fault| {
-            (last_crashes.iter().any(|crash| crash.event == fault.event), fault.end)
-        });
-        kept.drain(..=all - most);
-        kept.shared_sort_by_key(|fault| (fault.at, fault.event));
-    }
-    let omitted = all - kept.len();
-    let rows =
-        kept.iter().map(|fault| format!("{:>10}  {}", seconds(fault.at), clipped(&fault.sentence, WIDTH)));
-    rows.chain((omitted > 0).then(|| format!("{:10}  and {omitted} more", ""))).collect()
-}
-
-/// Gives the faults among the actions their sentences. The story omits one without a text: that has not struck at its
-/// time, or is a crash, which has its own action.
-fn reword_faults(explanation: &mut Explanation, struck: &[StruckFault]) {
-    for action in explanation.actions.iter_mut().filter(|action| action.kind == ActionKind::Fault) {
-        let mut shown =
-            struck.iter().filter(|fault| !matches!(fault.course, FaultCourse::Crash | FaultCourse::Heal));
-        let fault = shown.find(|fault| fault.event == action.event && fault.at == action.at);
-        action.text = fault.map(|fault| fault.sentence.clone()).unwrap_or_default();
     }
 }
 

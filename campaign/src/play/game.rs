@@ -9,6 +9,7 @@ use super::outages::spares_a_majority;
 use super::run::{PlayedRun, watched};
 use crate::base::files;
 use crate::base::user_error::UserError;
+use crate::explain::faults::FaultWording;
 use crate::run::replayed;
 use crate::store::bundle::{self, Bundle};
 use seedfast_sim::deviation::Deviation;
@@ -162,9 +163,10 @@ impl Game {
             }
             LevelGoal::Violation => Value::Null,
         };
+        let wording = FaultWording::new(level.scenario, &run.plan.schedule);
         let scheduled: Vec<_> = (level.plan.schedule.faults.iter())
             .filter(|timed| is_disturbance(&timed.fault) && run.plan.schedule.faults.contains(timed))
-            .map(|timed| json!({ "at": timed.at, "text": timed.fault.to_string() }))
+            .map(|timed| json!({ "at": timed.at, "text": wording.of_planned(&timed.fault) }))
             .collect();
         json!({
             "title": level.title,

@@ -8,6 +8,7 @@ use super::outages::OutageKind;
 use super::run::PlayedRun;
 use crate::base::user_error::UserError;
 use crate::show::messages::Class;
+use seedfast_sim::__private::DecodedFault;
 use seedfast_sim::deviation::Deviation;
 use seedfast_sim::{Cut, Fault, Loss, Nanos, Schedule, Target, Timed};
 use serde::{Deserialize, Serialize};
@@ -56,7 +57,8 @@ impl PlayerMove {
 
 /// Whether a fault disturbs a run. The heal and the commands of operators belong to the scenario.
 pub(super) fn is_disturbance(fault: &Fault) -> bool {
-    !matches!(fault, Fault::Heal | Fault::Control { .. }) || Deviation::of(fault).is_some()
+    *fault != Fault::Heal
+        && matches!(DecodedFault::of(fault), DecodedFault::Plain(_) | DecodedFault::Deviation(_))
 }
 
 /// Returns the time of the first heal after `now`.

@@ -58,6 +58,7 @@ impl PlayedRun {
         let ahead = events::read(&self.trace).skip_while(|event| event.at.as_nanos() <= now).nth(WINDOW / 2);
         let trace = ahead.as_ref().map_or(&self.trace[..], |event| &self.trace[..event.offset as usize]);
         let results = RunResults {
+            scenario: level.scenario,
             trace,
             lines: &self.output.events,
             plan: &self.plan,

@@ -9,22 +9,20 @@ use serde::Serialize;
 #[derive(Serialize)]
 pub(crate) struct ShownAction {
     /// The record that begins its step.
-    pub(crate) record: u32,
-    pub(crate) lane: u8,
+    record: u32,
+    lane: u8,
     kind: ActionKind,
     /// The action in a few words, for a label.
     brief: String,
     /// The action with its thread and its line of code.
-    pub(crate) text: String,
+    text: String,
 }
 
 /// Returns the actions whose records the picture has.
 pub(crate) fn of(explanation: &Explanation, picture: &Picture) -> Vec<ShownAction> {
     let shown = |action: &ProgramAction| {
-        let record = action
-            .event
-            .checked_sub(picture.left_out + 1)
-            .filter(|record| *record < picture.records.len() as u64)?;
+        let is_hidden = action.kind == ActionKind::Fault && action.text.is_empty();
+        let record = picture.record_of(action.event).filter(|_| !is_hidden)?;
         let mut text = action.text.clone();
         text.extend((!text.contains(&action.data)).then(|| format!(" {}", action.data)));
         let origin: Vec<&str> = [&action.thread]

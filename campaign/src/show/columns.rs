@@ -116,7 +116,7 @@ pub(crate) fn encode(picture: &Picture, head: &Value) -> Value {
         "messages": messages,
         "edges": edges,
         "steps": steps,
-        "faults": picture.spans,
+        "faults": picture.spans(),
         "images": picture.images,
         "codes": codes.all,
         "texts": texts.all,

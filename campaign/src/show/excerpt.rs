@@ -2,10 +2,10 @@
 
 use super::Drawing;
 use super::picture::Picture;
-use super::record::WORLD;
+use super::record::{ShownRecord, WORLD};
+use crate::explain::FailureStory;
 use crate::shrink::case::time;
 use seedfast_sim::Nanos;
-use seedfast_sim::sorting::SharedSort;
 
 /// The records that are the simulator's own bookkeeping.
 const BOOKKEEPING: [&str; 6] =
@@ -14,6 +14,7 @@ const BOOKKEEPING: [&str; 6] =
 const WIDTH: usize = 170;
 
 /// The lines of a window, and of the events around it.
+#[derive(Default)]
 pub(crate) struct WindowExcerpt {
     pub(crate) before: Vec<String>,
     pub(crate) inside: Vec<String>,
@@ -35,45 +36,68 @@ pub(super) fn causal_past(picture: &Picture) -> Vec<bool> {
 }
 
 impl Drawing {
-    /// Returns at most `most` lines from the time `first` to `last`, and `around` lines on either side.
-    pub(crate) fn excerpt(&self, (first, last): (Nanos, Nanos), most: usize, around: usize) -> WindowExcerpt {
-        let (records, past) = (&self.picture.records, causal_past(&self.picture));
-        let is_inside = |record: usize| (first..=last).contains(&records[record].at);
-        // Programs are described by their actions. A window without any, such as that of a retransmission, has its records.
-        let actions = &self.actions;
-        let mut events: Vec<_> = actions
-            .iter()
-            .map(|action| (action.record as usize, action.lane, action.text.as_str()))
-            .collect();
-        if !events.iter().any(|event| is_inside(event.0)) {
-            let shown = records.iter().enumerate().filter(|(number, record)| {
-                (actions.is_empty() || is_inside(*number)) && !BOOKKEEPING.contains(&record.code.as_str())
-            });
-            events.extend(shown.map(|(number, record)| (number, record.lane, record.text.as_str())));
-        }
-        events.shared_sort_by_key(|event| event.0);
-        let is_causal = events.iter().any(|event| is_inside(event.0) && past[event.0]);
-        events.retain(|event| past[event.0] || !is_causal);
+    /// Returns the story of the violation, if the run is one of programs.
+    pub(crate) fn story_of_programs(&self) -> Option<FailureStory<'_>> {
+        Some(FailureStory::new(self.explanation.as_ref()?, &self.outcome.broken.as_ref()?.violation.what))
+    }
 
+    /// Returns all faults and about `most` other lines from the time `first` to `last`, and `around` lines on either side.
+    pub(crate) fn excerpt(
+        &self,
+        story: Option<&FailureStory<'_>>,
+        (first, last): (Nanos, Nanos),
+        most: usize,
+        around: usize,
+    ) -> WindowExcerpt {
+        let (records, past) = (&self.picture.records, causal_past(&self.picture));
+        let mut events = Vec::from_iter(records.iter().zip(&past));
+        events.retain(|(record, _)| !BOOKKEEPING.contains(&record.code.as_str()));
+        let is_causal =
+            events.iter().any(|(record, is_past)| (first..=last).contains(&record.at) && **is_past);
+        events.retain(|(_, is_past)| **is_past || !is_causal);
+        let events = Vec::from_iter(events.into_iter().map(|(record, _)| record));
+        let begin = events.partition_point(|record| record.at < first);
+        let end = events.partition_point(|record| record.at <= last);
+        let mut excerpt = WindowExcerpt { is_causal, ..WindowExcerpt::default() };
+        if let Some(story) = story {
+            let is_wanted =
+                |event| !is_causal || self.picture.record_of(event).is_none_or(|record| past[record]);
+            for (at, row) in story.window((first, last), most, around, &is_wanted) {
+                match at {
+                    _ if at < first => excerpt.before.push(row),
+                    _ if at > last => excerpt.after.push(row),
+                    _ => excerpt.inside.push(row),
+                }
+            }
+        } else {
+            excerpt.before = self.record_lines(&events[begin.saturating_sub(around)..begin], around);
+            excerpt.after = self.record_lines(&events[end..events.len().min(end + around)], around);
+        }
+        // A window in which no program acts, such as that of a retransmission, has its records too.
+        if excerpt.inside.is_empty() {
+            excerpt.inside = self.record_lines(&events[begin..end], most);
+        }
+        excerpt
+    }
+
+    /// Formats records. Of more than `most`, those in the middle are only counted, unless they are faults.
+    fn record_lines(&self, records: &[&ShownRecord], most: usize) -> Vec<String> {
         let width = self.names.iter().map(String::len).max().unwrap_or(3);
-        let line = |&(record, lane, text): &(usize, u8, &str)| {
-            let (at, name) = (time(records[record].at).to_string(), self.lane_name(lane));
-            format!("{at:>14}  {name:<width$}  {text}").chars().take(WIDTH).collect::<String>()
-        };
-        let lines = |events: &[_]| events.iter().map(line).collect::<Vec<_>>();
-        let begin = events.partition_point(|event| records[event.0].at < first);
-        let end = events.partition_point(|event| records[event.0].at <= last);
-        let mut inside = lines(&events[begin..end]);
-        if inside.len() > most {
-            let omitted = most / 2..inside.len() - most / 2;
-            inside.splice(omitted.clone(), [format!("{:>14}  {} more", "...", omitted.len())]);
+        let middle = most.div_ceil(2)..records.len().saturating_sub(most / 2);
+        let mut lines = Vec::new();
+        let mut omitted = 0;
+        for (index, record) in records.iter().enumerate() {
+            if middle.contains(&index) && record.code != "fault" {
+                omitted += 1;
+                continue;
+            }
+            lines.extend((omitted > 0).then(|| format!("{:>14}  {omitted} more", "...")));
+            omitted = 0;
+            let at = time(record.at).to_string();
+            let line = format!("{at:>14}  {:<width$}  {}", self.lane_name(record.lane), record.text);
+            lines.push(line.chars().take(WIDTH).collect());
         }
-        WindowExcerpt {
-            before: lines(&events[begin.saturating_sub(around)..begin]),
-            inside,
-            after: lines(&events[end..events.len().min(end + around)]),
-            is_causal,
-        }
+        lines
     }
 
     pub(super) fn lane_name(&self, lane: u8) -> String {

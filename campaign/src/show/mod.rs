@@ -25,7 +25,7 @@ use crate::base::user_error::UserError;
 use crate::base::watchdog;
 use crate::base::{panics, secrets};
 use crate::explain;
-use crate::explain::faults::{self, EndpointNames, StruckFault};
+use crate::explain::faults::{self, InjectedFault};
 use crate::explain::operations::{self, PlottedOperation};
 use crate::options::Show;
 use crate::run::events::{self, Descriptions};
@@ -36,7 +36,7 @@ use crate::run::trial::Trial;
 use crate::store::bundle;
 use crate::store::target;
 use picture::{MOST_RECORDS, Picture, RunResults};
-use seedfast_sim::explanation::{ExplanationRequest, ProgramSnapshot};
+use seedfast_sim::explanation::{Explanation, ExplanationRequest};
 use seedfast_sim::trace::Memory;
 use seedfast_sim::{Nanos, NoTrace, Outcome, Plan, RunOutput, RunRequest, Scenario, World};
 use serde_json::{Value, json};
@@ -96,12 +96,10 @@ pub(crate) struct Drawing {
     /// The distinct times of all events, also of those that the picture leaves out.
     pub(crate) instants: Vec<Nanos>,
     picture: Picture,
-    actions: Vec<actions::ShownAction>,
-    /// The threads and files of programs at the end.
-    programs: Vec<ProgramSnapshot>,
+    /// What the programs did; `None` for a protocol.
+    explanation: Option<Explanation>,
     names: Vec<String>,
     pub(crate) operations: Vec<PlottedOperation>,
-    pub(crate) faults: Vec<StruckFault>,
     pub(crate) title: String,
     head: Value,
 }
@@ -120,6 +118,10 @@ impl Drawing {
         })?
     }
 
+    pub(crate) fn faults(&self) -> &[InjectedFault] {
+        &self.picture.faults
+    }
+
     /// Returns the page, with the result of `why` if there is one.
     pub(crate) fn page(&self, why: Option<&Value>) -> String {
         let mut data = self.data(why);
@@ -129,8 +131,10 @@ impl Drawing {
 
     fn data(&self, why: Option<&Value>) -> Value {
         let mut data = columns::encode(&self.picture, &self.head);
-        data["actions"] = json!(self.actions);
-        data["programs"] = json!(self.programs);
+        let none = Explanation::default();
+        let explanation = self.explanation.as_ref().unwrap_or(&none);
+        data["actions"] = json!(actions::of(explanation, &self.picture));
+        data["programs"] = json!(explanation.nodes);
         data["why"] = why.cloned().into();
         data
     }
@@ -167,6 +171,7 @@ fn draw(
     let kind = known::select(scenario, kind.as_ref(), &mut outcome);
     let words = Descriptions::of(scenario, seed, plan);
     let ran = RunResults {
+        scenario,
         trace: &memory.0,
         lines: &lines,
         plan,
@@ -174,54 +179,34 @@ fn draw(
         broken: outcome.broken.as_ref(),
         is_judged_at_end,
     };
-    let (picture, mut actions, mut programs) = (Picture::of(&ran, most), Vec::new(), Vec::new());
+    let picture = Picture::of(&ran, most);
     let mut operations = operations::of_history(&history);
-    if let Some(executor) = scenario.executor()
-        && let Some(mut explanation) =
-            executor.explain(ExplanationRequest::of(request), &mut NoTrace).map_err(UserError::new)?
-        && explanation.trace_hash == outcome.trace_hash
-    {
+    let mut explanation = explain::explain(scenario, ExplanationRequest::of(request), &mut NoTrace)?
+        .filter(|explanation| explanation.trace_hash == outcome.trace_hash);
+    if let Some(explanation) = &mut explanation {
         if let Some(kind) = kind {
             kind.select_in(&mut explanation.failures);
         }
-        actions = actions::of(&explanation, &picture);
+        faults::reword(explanation, &picture.faults);
         if operations.is_empty() {
-            operations = explain::client_requests(&explanation);
+            operations = explain::client_requests(explanation);
         }
-        programs = explanation.nodes;
     }
     let mut instants: Vec<_> = events::read(&memory.0).map(|event| event.at.as_nanos()).collect();
     instants.dedup();
     let head = head(scenario, seed, plan, &outcome, is_judged_at_end);
     let title = format!("{} {seed}", scenario.name());
-    let names = EndpointNames::new(scenario.node_names(), &plan.schedule);
-    let mut faults = faults::struck(&plan.schedule, &memory.0, &names);
-    name_message_kinds(&mut faults, &picture);
     Ok(Drawing {
         outcome,
         is_judged_at_end,
         instants,
         picture,
-        actions,
-        programs,
+        explanation,
         names: scenario.node_names(),
         operations,
-        faults,
         title,
         head,
     })
-}
-
-/// Replaces the numbers by which a plan selects messages with the protocol's words for them.
-fn name_message_kinds(faults: &mut [StruckFault], picture: &Picture) {
-    for (class, name) in columns::kinds(picture) {
-        let messages::Class::Kind(number) = class else { continue };
-        for fault in &mut *faults {
-            fault.sentence = fault
-                .sentence
-                .replace(&format!("messages of kind {number} "), &format!("`{name}` messages "));
-        }
-    }
 }
 
 /// Returns the data that identify the run and its outcome. Nothing here depends on where the file is or how the program

@@ -1,18 +1,20 @@
 //! Everything that a picture shows, collected from the trace in one pass.
 
 use super::causes::{Causes, Edge};
-use super::messages::{Messages, ShownMessage};
+use super::messages::{Class, Messages, ShownMessage};
 use super::record::{self, ShownRecord, WORLD};
-use super::spans::{FaultSpan, Spans};
 use super::steps::{self, ExplainedStep, RawObservation};
+use super::{columns, spans};
+use crate::explain::faults::{self, FaultWording, InjectedFault};
 use crate::run::events::{Descriptions, EventFormatter};
 use seedfast_sim::trace::{Actor, Event, EventKind, TraceReader, TurnCause};
-use seedfast_sim::{Broken, Plan, WALL_EPOCH};
+use seedfast_sim::{Broken, Plan, Scenario, WALL_EPOCH};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
 /// The results of one run from which a picture is made.
 pub(crate) struct RunResults<'a> {
+    pub(crate) scenario: &'a dyn Scenario,
     pub(crate) trace: &'a [u8],
     /// The scene's protocol trace.
     pub(crate) lines: &'a str,
@@ -37,7 +39,8 @@ pub(crate) struct Picture {
     pub(crate) messages: Vec<ShownMessage>,
     pub(crate) edges: Vec<Edge>,
     pub(crate) steps: BTreeMap<u32, ExplainedStep>,
-    pub(crate) spans: Vec<FaultSpan>,
+    /// The faults of the whole run.
+    pub(crate) faults: Vec<InjectedFault>,
     pub(crate) images: Vec<CrashImage>,
     /// The record in which the run broke.
     pub(crate) broke: Option<u32>,
@@ -108,7 +111,6 @@ impl Picture {
             formatter: EventFormatter::new(ran.words),
             messages: Messages::new(ran.words, nodes),
             causes: Causes::default(),
-            spans: Spans::new(ran.plan),
             seen: Vec::new(),
             heads: [0; 256],
         };
@@ -121,12 +123,40 @@ impl Picture {
         picture.end = picture.records.last().map_or(0, |record| record.at);
         picture.messages = gather.messages.into_all();
         picture.edges = gather.causes.into_edges();
-        picture.spans = gather.spans.finish(picture.end);
+        picture.add_faults(ran);
         picture.steps = steps::explain(ran.lines, &gather.seen);
         for (record, step) in &picture.steps {
             picture.records[*record as usize].text = format!("  observe     {}", step.text);
         }
         picture
+    }
+
+    /// Returns the record of an event of the trace, unless it is left out.
+    pub(super) fn record_of(&self, event: u64) -> Option<usize> {
+        let record = event.checked_sub(self.left_out + 1)? as usize;
+        (record < self.records.len()).then_some(record)
+    }
+
+    fn add_faults(&mut self, ran: &RunResults<'_>) {
+        let mut wording = FaultWording::new(ran.scenario, &ran.plan.schedule);
+        for (class, name) in columns::kinds(self) {
+            if let Class::Kind(number) = class {
+                wording.message_names.push((number, name));
+            }
+        }
+        self.faults = faults::injected(&ran.plan.schedule, ran.trace, &wording);
+        for fault in &self.faults {
+            let Some(number) = self.record_of(fault.event) else { continue };
+            let record = &mut self.records[number];
+            record.text = format!("fault {:<7} {}", fault.number, fault.label(record.at));
+        }
+    }
+
+    /// Returns the bars of the faults that are in effect during its records.
+    pub(super) fn spans(&self) -> Vec<serde_json::Value> {
+        let begin = self.records.first().map_or(0, |record| record.at);
+        let shown = self.faults.iter().filter(|fault| fault.has_effect && fault.end >= begin);
+        shown.map(|fault| spans::span(fault, self.end)).collect()
     }
 }
 
@@ -134,7 +164,6 @@ struct PictureBuilder<'a> {
     formatter: EventFormatter<'a>,
     messages: Messages<'a>,
     causes: Causes,
-    spans: Spans<'a>,
     seen: Vec<RawObservation>,
     /// The record that began the current step, by lane.
     heads: [u32; 256],
@@ -147,7 +176,6 @@ impl<'a> PictureBuilder<'a> {
         self.messages.add_event(number, lane, event);
         let message = named(&event.what).and_then(|name| self.messages.named(name));
         self.causes.add_event(number, lane, event, message, picture.broke);
-        self.spans.add_event(number, event);
         match &event.what {
             EventKind::Turn { local, .. } => picture.clocks.push(Clocks {
                 record: number,

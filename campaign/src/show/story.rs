@@ -121,10 +121,9 @@ impl Drawing {
                 }
                 "fault" => {
                     let event = picture.left_out + number as u64 + 1;
-                    let fault = self
-                        .faults
-                        .iter()
-                        .find(|fault| fault.event == event && fault.course != FaultCourse::Crash);
+                    let fault = picture.faults.iter().find(|fault| {
+                        fault.event == event && fault.has_effect && fault.course != FaultCourse::Crash
+                    });
                     let Some(fault) = fault else { continue };
                     ProtocolRow {
                         is_fault: fault.course != FaultCourse::Heal,

@@ -32,6 +32,7 @@ fn example(name: &str, seed: u64, most: usize) -> Example {
     let words = Descriptions::of(scenario, seed, &plan);
     let picture = Picture::of(
         &RunResults {
+            scenario,
             trace: &memory.0,
             lines: &lines,
             plan: &plan,

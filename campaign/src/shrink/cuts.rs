@@ -16,7 +16,7 @@ type FaultFilter = fn(&Timed) -> bool;
 
 /// Without the heal, a run takes longer and its last judges never start.
 const SCHEDULED: FaultFilter = |timed| timed.fault != Fault::Heal && !DRAWN(timed);
-const DRAWN: FaultFilter = |timed| drawn::description(timed).is_some();
+const DRAWN: FaultFilter = drawn::is_placed;
 
 const OWN_SEED: SearchEffort = SearchEffort::Quick { neighbours: 0 };
 const FEW_SEEDS: SearchEffort = SearchEffort::Quick { neighbours: 2 };

@@ -2,7 +2,7 @@
 
 use super::case::Trial;
 use crate::base::user_error::UserError;
-pub(crate) use crate::explain::faults::placed_description as description;
+pub(crate) use crate::explain::faults::is_placed;
 use seedfast_sim::Scenario;
 
 /// Maximum number of such faults that are removed one by one. A case with more goes on drawing them.

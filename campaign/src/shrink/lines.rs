@@ -2,84 +2,69 @@
 //! that of a calm run.
 
 use super::case::{CALM_NETWORK, Trial, calm_disk, time};
+use crate::explain::faults::{self, FaultCourse, FaultWording, InjectedFault};
 use seedfast_boundary::Media;
+use seedfast_sim::__private::DecodedFault;
 use seedfast_sim::trace::{Actor, Event, EventKind, ImageWrite, TurnCause};
-use seedfast_sim::{Clock, Disk, Fault, Network, Schedule};
+use seedfast_sim::{Clock, Cut, Disk, Fault, Nanos, Network, Scenario, Schedule, Timed};
 use std::collections::BTreeMap;
 
 /// Returns a line for every fault of a case; `trace` is that of its run.
-pub(crate) fn faults(case: &Trial, trace: &[u8]) -> Vec<String> {
-    let struck = struck(trace);
-    let faults = &case.plan.schedule.faults;
-    let line = |(number, timed): (usize, &seedfast_sim::Timed)| {
-        if let Some(description) = super::drawn::description(timed) {
-            return description.to_owned();
+pub(crate) fn faults(scenario: &dyn Scenario, case: &Trial, trace: &[u8]) -> Vec<String> {
+    let schedule = &case.plan.schedule;
+    let wording = FaultWording::new(scenario, schedule);
+    let injected = faults::injected(schedule, trace, &wording);
+    // Turns and devices mean nothing to the author of a program.
+    let details =
+        if scenario.executor().is_none() { crash_details(&injected, trace) } else { BTreeMap::new() };
+    let line = |(index, timed): (usize, &Timed)| {
+        let fault = injected.iter().find(|fault| fault.index == index);
+        let mut text = fault.map_or_else(|| wording.of_planned(&timed.fault), |fault| fault.label(timed.at));
+        if fault.is_some_and(|fault| fault.course == FaultCourse::Crash && fault.end == Nanos::MAX) {
+            text += "; the node stays down";
         }
-        let mut text = words(&timed.fault);
-        if let Some(struck) = struck.get(&(number as u32)) {
-            text = with_effect(&text, struck);
-        }
-        format!("t={} {text}", time(timed.at))
+        text.extend(details.get(&index).map(|details| format!(" ({})", details.join(", "))));
+        if faults::is_placed(timed) { text } else { format!("t={} {text}", time(timed.at)) }
     };
-    faults.iter().enumerate().map(line).collect()
-}
-
-/// Describes a fault; of the network or device that it changes, only the settings that differ from those of a calm run.
-fn words(fault: &Fault) -> String {
-    let text = fault.to_string();
-    let unlike = match fault {
-        Fault::Degrade { network, .. } => of_network(network),
-        Fault::DiskDegrade { disk, .. } => of_disk(disk),
-        _ => return text,
-    };
-    let head = text.split_once(": ").map_or(text.as_str(), |(head, _)| head);
-    let unlike = if unlike.is_empty() { "calm".to_owned() } else { unlike.join(", ") };
-    format!("{head}: {unlike}")
-}
-
-/// The effect of a fault in a run.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Struck {
-    /// The node that the fault struck.
-    node: Option<u8>,
-    /// The turn of the node's incarnation in which a crash fell, from 1, and the number of its effects before the
-    /// crash.
-    cut: Option<(u64, u64)>,
-    /// Descriptions of what the devices kept after a power loss.
-    kept: Vec<String>,
+    schedule.faults.iter().enumerate().map(line).collect()
 }
 
 /// The progress of a node.
 #[derive(Default)]
-struct NodeProgress {
+struct NodeProgress<'a> {
     turns: u64,
     /// Number of effects in the present turn.
     effects: u64,
     /// The crash that waits for its place in a turn, or that fell last.
-    crash: Option<u32>,
+    crash: Option<&'a InjectedFault>,
     /// The types of its devices.
     media: Vec<Media>,
 }
 
-/// Returns the effect of each fault of a run, by the fault's number.
-fn struck(trace: &[u8]) -> BTreeMap<u32, Struck> {
-    let mut found: BTreeMap<u32, Struck> = BTreeMap::new();
-    let mut nodes: BTreeMap<u8, NodeProgress> = BTreeMap::new();
+/// Describes where each crash fell and what the devices kept, by its index in the schedule.
+fn crash_details(injected: &[InjectedFault], trace: &[u8]) -> BTreeMap<usize, Vec<String>> {
+    let mut found = BTreeMap::<_, Vec<_>>::new();
+    let mut nodes = BTreeMap::<u8, NodeProgress<'_>>::new();
     for event in crate::run::events::read(trace) {
-        if let EventKind::Fault { number, target, text } = event.what {
-            found.insert(number, Struck { node: target, ..Struck::default() });
-            let crashes = ["crash ", "power loss "].iter().any(|head| text.starts_with(head));
-            if let Some(node) = target.filter(|_| crashes || text.contains(" loses its devices")) {
-                nodes.entry(node).or_default().crash = Some(number);
-            }
+        if let EventKind::Fault { target: Some(node), .. } = event.what
+            && let Some(fault) = injected.iter().find(|fault| fault.event == event.index)
+            && fault.course == FaultCourse::Crash
+        {
+            nodes.entry(node).or_default().crash = Some(fault);
         }
         let Actor::Node(number) = event.who else { continue };
-        note(&event, nodes.entry(number).or_default(), &mut found);
+        let node = nodes.entry(number).or_default();
+        if let Some((detail, crash)) = follow(&event, node).zip(node.crash)
+            && crash.at == event.at.as_nanos()
+        {
+            found.entry(crash.index).or_default().push(detail);
+        }
     }
     found
 }
 
-fn note(event: &Event<'_>, node: &mut NodeProgress, found: &mut BTreeMap<u32, Struck>) {
+/// Counts an event of a node, and returns what it shows of a crash.
+fn follow(event: &Event<'_>, node: &mut NodeProgress<'_>) -> Option<String> {
     match &event.what {
         EventKind::Turn { reason, .. } => {
             node.turns += 1;
@@ -98,18 +83,20 @@ fn note(event: &Event<'_>, node: &mut NodeProgress, found: &mut BTreeMap<u32, St
         | EventKind::Peer { .. }
         | EventKind::Halt { .. } => node.effects += 1,
         EventKind::Down { .. } => {
-            if let Some(struck) = node.crash.and_then(|crash| found.get_mut(&crash)) {
-                struck.cut = Some((node.turns, node.effects));
-            }
+            let is_between_turns = matches!(
+                node.crash?.what,
+                DecodedFault::Plain(Fault::Crash { cut: Cut::Now, .. } | Fault::LoseDevices { .. })
+            );
+            return (!is_between_turns)
+                .then(|| format!("down after output {} of turn {}", node.effects, node.turns));
         }
         EventKind::Image { device, writes } => {
             let is_nvm = node.media.get(usize::from(*device)) == Some(&Media::Nvm);
-            if let Some(struck) = node.crash.and_then(|crash| found.get_mut(&crash)) {
-                struck.kept.extend(kept(writes, if is_nvm { "words" } else { "sectors" }));
-            }
+            return kept(writes, if is_nvm { "words" } else { "sectors" });
         }
         _ => {}
     }
+    None
 }
 
 /// Maximum number of writes that are described one by one.
@@ -149,29 +136,6 @@ fn kept(writes: &[ImageWrite<'_>], units: &str) -> Option<String> {
 fn survived_bits(write: &ImageWrite<'_>) -> String {
     let bit = |unit: u32| if write.survived[unit as usize / 8] >> (unit % 8) & 1 == 1 { '1' } else { '0' };
     (0..write.units.min(64)).rev().map(bit).collect()
-}
-
-/// Returns a fault's description with its effect inserted.
-fn with_effect(words: &str, struck: &Struck) -> String {
-    let mut text = words.to_owned();
-    if let Some(node) = struck.node {
-        text = text.replacen("focus", &format!("n{node} (in focus)"), 1);
-    }
-    if let Some((turn, effects)) = struck.cut {
-        let place = format!(" after output {effects} of turn {turn}");
-        let general = [" inside a turn", " with a write in flight", " tearing a write"];
-        if let Some(at) = text.find(" of a turn") {
-            text.replace_range(at..at + " of a turn".len(), &format!(" of turn {turn}"));
-        } else if let Some(found) = general.iter().find(|general| text.contains(**general)) {
-            let more = if *found == " inside a turn" { "" } else { found };
-            text = text.replacen(*found, &format!("{place}{more}"), 1);
-        }
-    }
-    for kept in &struck.kept {
-        text.push_str(", ");
-        text.push_str(kept);
-    }
-    text
 }
 
 /// Returns a line for every setting of a case that differs from that of a calm run.
@@ -217,23 +181,8 @@ fn range(name: &str, (least, most): (u64, u64), calm: u64) -> Option<String> {
 }
 
 fn of_network(network: &Network) -> Vec<String> {
-    let (n, calm) = (network, CALM_NETWORK);
-    let mut lines = Vec::new();
-    lines.extend(range("latency", (n.latency_min, n.latency_max), calm.latency_min));
-    if n.tail > 0 {
-        lines.push(format!("{} ppm up to {} later", n.tail, time(n.tail_max)));
-    }
-    let troubles = [
-        ("loss", n.loss),
-        ("duplication", n.duplication),
-        ("reordering", n.reordering),
-        ("corruption", n.corruption),
-    ];
-    lines.extend(troubles.iter().filter(|(_, ppm)| *ppm > 0).map(|(name, ppm)| format!("{name} {ppm} ppm")));
-    if n.throttle > 0 {
-        lines.push(format!("{} bytes a second", n.throttle));
-    }
-    lines
+    let latency = range("latency", (network.latency_min, network.latency_max), CALM_NETWORK.latency_min);
+    latency.into_iter().chain(faults::of_network(network, Nanos::MAX)).collect()
 }
 
 fn of_disk(disk: &Disk) -> Vec<String> {
@@ -241,18 +190,7 @@ fn of_disk(disk: &Disk) -> Vec<String> {
     let mut lines = Vec::new();
     lines.extend(range("write", (d.write_min, d.write_max), calm.write_min));
     lines.extend(range("sync", (d.sync_min, d.sync_max), calm.sync_min));
-    if d.stall > 0 {
-        lines.push(format!("stall {} ppm of {}", d.stall, time(d.stall_max)));
-    }
-    let failures = [
-        ("sync_failure", d.sync_failure),
-        ("write_error", d.write_error),
-        ("no_space", d.no_space),
-        ("read_error", d.read_error),
-        ("lost_write", d.lost_write),
-        ("misdirected", d.misdirected),
-    ];
-    lines.extend(failures.iter().filter(|(_, ppm)| *ppm > 0).map(|(name, ppm)| format!("{name} {ppm} ppm")));
+    lines.extend(faults::of_disk(disk, Nanos::MAX));
     if d.caches != calm.caches {
         lines.push(format!("caches {:?}", d.caches));
     }
@@ -280,38 +218,5 @@ mod tests {
         assert_eq!(all(&[write(2, &[1])]), "keeping words 0b01 of 2 at 4096");
         let many = [write(1, &[1]), write(1, &[0]), write(2, &[2]), write(1, &[0])];
         assert_eq!(all(&many), "keeping 1 of the last 4 writes and parts of 1 more");
-    }
-
-    #[test]
-    fn only_the_impairments_of_a_link_are_listed() {
-        let network = Network { loss: 9, ..CALM_NETWORK };
-        let fault = Fault::Degrade { from: Some(1), to: None, network, lasts: 1_000_000_000 };
-        assert_eq!(words(&fault), "degrade 1 -> all for 1.000s: loss 9 ppm");
-        let (disk, target) = (calm_disk(), seedfast_sim::Target::Node(2));
-        let fault = Fault::DiskDegrade { target, disk, lasts: 1_000_000_000 };
-        assert_eq!(words(&fault), "degrade the devices of n2 for 1.000s: calm");
-    }
-
-    #[test]
-    fn a_crash_is_described_with_its_turn() {
-        let struck = Struck { node: Some(2), cut: Some((118, 3)), kept: vec!["keeping words 0b01".into()] };
-        let cases = [
-            (
-                "crash focus after output 3 of a turn, no restart",
-                "crash n2 (in focus) after output 3 of turn 118, no restart",
-            ),
-            (
-                "power loss n2 inside a turn, no restart",
-                "power loss n2 after output 3 of turn 118, no restart",
-            ),
-            (
-                "power loss n2 tearing a write, no restart",
-                "power loss n2 after output 3 of turn 118 tearing a write, no restart",
-            ),
-            ("crash n2, no restart", "crash n2, no restart"),
-        ];
-        for (words, expected) in cases {
-            assert_eq!(with_effect(words, &struck), format!("{expected}, keeping words 0b01"));
-        }
     }
 }

@@ -133,7 +133,7 @@ pub(crate) fn shrink_case(
     }
     search.run()?;
     let Search { mut case, seen, .. } = search;
-    if case.plan.schedule.faults.iter().any(|timed| drawn::description(timed).is_some()) {
+    if case.plan.schedule.faults.iter().any(drawn::is_placed) {
         // The descriptions are still those of the first run.
         case = drawn::listed(scenario, &case)?.unwrap_or(case);
     }
@@ -153,7 +153,7 @@ pub(crate) fn shrink_case(
     Ok(Shrunk {
         seed,
         before,
-        faults: lines::faults(&case, &trace),
+        faults: lines::faults(scenario, &case, &trace),
         settings: lines::settings(&case, &calm),
         case,
         signature,

@@ -97,11 +97,12 @@ impl WhyAnswer<'_> {
         if results.is_late && rises.is_empty() {
             text += &self.shares_so_far();
         }
+        let story = self.drawing.story_of_programs();
         for (rank, rise) in rises.iter().enumerate() {
             let (also, around) = if rank == 0 { ("", AROUND) } else { (" also", 0) };
             let (when, before, after) = (self.when(rise), share(rise.before), share(rise.after));
             let _ = writeln!(text, "\n  The share{also} rises {when}, from {before} to {after}:");
-            let events = self.drawing.excerpt(self.window(rise), INSIDE, around);
+            let events = self.drawing.excerpt(story.as_ref(), self.window(rise), INSIDE, around);
             for (mark, lines) in [(' ', &events.before), ('>', &events.inside), (' ', &events.after)] {
                 text.extend(lines.iter().map(|line| format!("  {mark} {line}\n")));
             }
@@ -120,9 +121,10 @@ impl WhyAnswer<'_> {
 
     pub(super) fn json(&self) -> Value {
         let share = |share: FailureShare| json!({ "failed": share.failed, "runs": share.runs });
+        let story = self.drawing.story_of_programs();
         let window = |rise: &Rise| {
             let (from, to) = self.window(rise);
-            let events = self.drawing.excerpt((from, to), INSIDE, 0);
+            let events = self.drawing.excerpt(story.as_ref(), (from, to), INSIDE, 0);
             json!({
                 "from": from,
                 "to": to,

@@ -222,6 +222,19 @@ fn core_and_sim_use_no_clock_thread_random_map_or_float() {
 }
 
 #[test]
+fn one_module_reads_and_writes_the_commands_of_faults() {
+    let sources = files(|name| {
+        ["sim/", "harness/", "campaign/", "linux/"].iter().any(|folder| name.starts_with(folder))
+            && name.contains("/src/")
+            && !name.starts_with("sim/src/decoded/")
+    });
+    let found = lines(sources, |_, code| {
+        code.contains("Fault::Control") && words(code).any(|word| word == "command")
+    });
+    none(found, "use `DecodedFault`");
+}
+
+#[test]
 fn sim_does_not_depend_on_paxos() {
     let known = ["paxos", "Ballot", "Acceptor", "StateMachine", "ChunkedMachine", "Replica"];
     let found = lines(files(|name| name.starts_with("sim/src/") && name.ends_with(".rs")), |_, code| {

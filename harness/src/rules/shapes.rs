@@ -3,6 +3,7 @@
 use super::{FaultSurface, HostKind};
 use crate::sampler::generic::FaultFamily;
 use crate::sampler::{Draw, MICRO, MILLI, SECOND, environment};
+use seedfast_sim::__private::DecodedFault;
 use seedfast_sim::strike::{FileFault, StrikeEffect};
 use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Place, Target};
 
@@ -205,7 +206,7 @@ impl StrikeSite<'_> {
     fn crash(&self, shape: FaultShape, draw: &mut Draw) -> StrikeEffect {
         let target = Target::Node(self.node);
         if let Some(command) = self.surface.kernel_command.and_then(|command| command(shape, draw)) {
-            return one(Fault::Control { target, command });
+            return one(DecodedFault::Command(command).encode(target));
         }
         let loss = if shape.family() == FaultFamily::Crashes { Loss::Process } else { Loss::Power };
         let cut = match shape {

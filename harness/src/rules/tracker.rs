@@ -3,6 +3,7 @@
 use super::{FaultRole, FaultSurface, RuleTrigger};
 use crate::judges::{LineSelector, LogLine};
 use seedfast_boundary::{Instant, NodeId, PeerSet};
+use seedfast_sim::__private::DecodedFault;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{Cut, Fault, Nanos, Schedule};
@@ -63,14 +64,12 @@ fn choose(
 fn needs_disk_use(fault: &Fault) -> bool {
     match fault {
         Fault::Crash { cut, .. } => *cut == Cut::AfterWrite,
-        // The other commands for kernels are crashes within a write.
-        Fault::Control { command, .. } => !command.starts_with("signal "),
         Fault::FailSync { .. }
         | Fault::FailWrite { .. }
         | Fault::LoseWrite { .. }
         | Fault::Misdirect { .. }
         | Fault::Rot { .. } => true,
-        _ => false,
+        _ => matches!(DecodedFault::of(fault), DecodedFault::CrashInWrite(_)),
     }
 }
 

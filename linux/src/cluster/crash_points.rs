@@ -5,8 +5,8 @@
 
 use crate::cluster::Cluster;
 use crate::kernel::ProgramRole;
-use crate::kernel::settings::crashes::{LAST_POINT, OFFER, command};
 use seedfast_harness::sampler::generic::FaultFamily;
+use seedfast_sim::__private::DecodedFault;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::{Fault, Plan};
 
@@ -17,7 +17,7 @@ impl Cluster {
         // A kernel has one timer for all deadlines, so that an early one would only be a jump of the clock.
         let families = self.families.iter().filter(|family| **family != FaultFamily::Clocks);
         scope.kinds = families.flat_map(FaultFamily::deviations).copied().collect();
-        scope.request_for_offers = Some(command(0, 0, OFFER));
+        scope.request_for_offers = Some(DecodedFault::OfferCrashPoints.timed(0, 0));
         if self.crashes.spares_first_start {
             scope.window.start = self.times.warm_up.as_nanos().try_into().unwrap_or(u64::MAX);
         }
@@ -26,7 +26,7 @@ impl Cluster {
         let last = scope.window.end.saturating_sub(1);
         let faults = &mut scope.plan.schedule.faults;
         faults.retain(|timed| timed.fault == Fault::Heal);
-        faults.splice(0..0, servers.map(|(_, node)| command(last, node, LAST_POINT)));
+        faults.splice(0..0, servers.map(|(_, node)| DecodedFault::LastCrashPoint.timed(last, node)));
         scope
     }
 }

@@ -3,13 +3,13 @@
 use crate::cluster::Cluster;
 use crate::kernel::ProgramRole;
 use crate::kernel::file_system::{CrashRules, FileSystem};
-use crate::kernel::settings::crashes::AimedCrash;
 use crate::platform::ProgramMain;
 use seedfast_harness::rules::FaultShape;
 use seedfast_harness::sampler::{Draw, Draws};
+use seedfast_sim::__private::{AimedCrash, DecodedFault};
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Loss, Schedule, Target, Timed};
+use seedfast_sim::strike::StrikeEffect;
+use seedfast_sim::{Fault, Loss, Schedule, Timed};
 use std::collections::BTreeMap;
 use std::process::Termination;
 
@@ -32,36 +32,42 @@ pub(crate) struct CrashSettings {
 }
 
 /// Draws a crash for a start, which makes a few changes in some programs and dozens in others.
-fn crash_in_start(loss: Loss, is_for_next_start: bool, draw: &mut Draw) -> AimedCrash {
+fn crash_in_start(loss: Loss, is_for_next_start: bool, draw: &mut Draw) -> DecodedFault {
     let most = draw.one_of(&[4, 8, 16, 64]);
-    AimedCrash { loss, changes: draw.between(1, most) as u8, is_for_next_start }
+    DecodedFault::CrashInWrite(AimedCrash { loss, changes: draw.between(1, most) as u8, is_for_next_start })
 }
 
 /// Draws the command for a shape that falls within a call, or that the program can react to.
 pub(super) fn kernel_command(shape: FaultShape, draw: &mut Draw) -> Option<String> {
     let loss = match shape {
-        FaultShape::Terminate => return Some(format!("signal {}", libc::SIGTERM)),
+        FaultShape::Terminate => return Some(DecodedFault::Terminate.command()),
         FaultShape::KillInWrite => Loss::Process,
         FaultShape::PowerLossInWrite => Loss::Power,
         _ => return None,
     };
     let most = draw.one_of(&[3, 6, 6, 16]);
-    Some(AimedCrash { loss, changes: draw.between(0, most) as u8, is_for_next_start: false }.to_string())
+    Some(crash_in_write(loss, most, draw).command())
 }
 
 /// Returns what is lost, if a fault is a crash of the default rules.
 fn loss_of(fault: &Fault) -> Option<Loss> {
-    match (fault, PlannedStrike::of(fault)) {
-        (_, Some(strike)) => (strike.rule.is_empty() && matches!(strike.effect, StrikeEffect::Kill { .. }))
-            .then_some(Loss::Process),
-        (Fault::Crash { loss, .. }, _) => Some(*loss),
-        (Fault::Control { command, .. }, _) => AimedCrash::parse(command).map(|crash| crash.loss),
+    match DecodedFault::of(fault) {
+        DecodedFault::Strike(strike) if strike.rule.is_empty() => {
+            matches!(strike.effect, StrikeEffect::Kill { .. }).then_some(Loss::Process)
+        }
+        DecodedFault::Plain(Fault::Crash { loss, .. })
+        | DecodedFault::CrashInWrite(AimedCrash { loss, .. }) => Some(loss),
         _ => None,
     }
 }
 
-fn command(at: u64, target: Target, command: impl ToString) -> Timed {
-    Timed { at, fault: Fault::Control { target, command: command.to_string() } }
+/// Draws a crash of the running program after at most `most` changes.
+fn crash_in_write(loss: Loss, most: u64, draw: &mut Draw) -> DecodedFault {
+    DecodedFault::CrashInWrite(AimedCrash {
+        loss,
+        changes: draw.between(0, most) as u8,
+        is_for_next_start: false,
+    })
 }
 
 impl Cluster {
@@ -124,11 +130,11 @@ impl Cluster {
             // The kernel outlasts a process, and has to reset its connections at once. The supervisor adds the delay.
             if let Fault::Crash { loss: Loss::Process, restart_after, .. } = &mut timed.fault {
                 *restart_after = Some(0);
-                let text = match draw.between(0, 2) {
-                    0 => format!("signal {}", libc::SIGTERM),
-                    _ => format!("kill after {}", draw.between(0, 6)),
+                let fault = match draw.between(0, 2) {
+                    0 => DecodedFault::Terminate,
+                    _ => crash_in_write(Loss::Process, 6, draw),
                 };
-                commands.push(command(timed.at / 2, Target::Node(draw.one_of(&targets)), text));
+                commands.push(fault.timed(timed.at / 2, draw.one_of(&targets)));
             }
         }
         schedule.faults.splice(0..0, commands);
@@ -165,13 +171,13 @@ impl Cluster {
         let (mut draw, mut commands) = (draws.of("starts"), Vec::new());
         if draw.percent(FIRST_START_PERCENT) && has_unsynced_boot && !self.crashes.spares_first_start {
             let (_, target, loss) = draw.one_of(&crashes);
-            commands.push(command(1, target, crash_in_start(loss, false, &mut draw)));
+            commands.push(Timed { at: 1, fault: crash_in_start(loss, false, &mut draw).encode(target) });
         }
         let percent = draw.one_of(&RECOVERY_PERCENTS);
         for &(at, target, _) in &crashes {
             if draw.percent(percent) {
                 let (.., loss) = draw.one_of(&crashes);
-                commands.push(command(at, target, crash_in_start(loss, true, &mut draw)));
+                commands.push(Timed { at, fault: crash_in_start(loss, true, &mut draw).encode(target) });
             }
         }
         schedule.faults.splice(0..0, commands);

@@ -24,15 +24,15 @@ pub(crate) struct LifecycleSpec {
 /// Returns the number of a signal such as `SIGINT`, `int`, `2` or `SIGRTMIN+3`.
 #[cfg(feature = "cluster-file")]
 pub(crate) fn signal_number(text: &str) -> Option<i32> {
-    const NAMES: &str = "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT CHLD CONT STOP \
-                         TSTP TTIN TTOU URG XCPU XFSZ VTALRM PROF WINCH IO PWR SYS";
+    use seedfast_sim::__private::SIGNAL_NAMES;
     let text = text.trim().to_uppercase();
     let name = text.strip_prefix("SIG").unwrap_or(&text);
     let real_time = [("RTMIN", 34), ("RTMAX", 64)].into_iter().find_map(|(end, number)| {
         let distance = name.strip_prefix(end)?;
         if distance.is_empty() { Some(number) } else { distance.parse::<i32>().ok()?.checked_add(number) }
     });
-    let named = NAMES.split(' ').zip(1..).find_map(|(known, number)| (known == name).then_some(number));
+    let named =
+        SIGNAL_NAMES.split(' ').zip(1..).find_map(|(known, number)| (known == name).then_some(number));
     named.or(real_time).or(text.parse().ok()).filter(|number| (1..=64).contains(number))
 }
 

@@ -308,6 +308,7 @@ impl Cluster {
             nodes[adapter.node].is_driven = true;
         }
         let (readiness_rules, readiness) = self.readiness(&nodes);
+        let (switches, crash_points) = self.placed_faults(plan)?;
         let settings = ClusterSettings {
             names: self.node_names(),
             further_names: self.nodes().map(|(program, instance)| program.host_names_of(instance)).collect(),
@@ -322,7 +323,7 @@ impl Cluster {
                     .unwrap_or(plan.workload.get(UNSYNCED_BOOT) == Some(&0)),
                 file_system: self.crashes.file_system,
                 crash_rules: self.crash_rules(variant.crash_model.unwrap_or(self.crashes.file_system)),
-                crash_points: crate::kernel::settings::crashes::CrashPointPlan::of(plan)?,
+                crash_points,
             },
             supervision: SupervisionRules {
                 readiness: readiness_rules,
@@ -344,7 +345,7 @@ impl Cluster {
             switches: SwitchPlan {
                 loops: variant.loops.to_vec(),
                 is_recorded: variant.records_switches,
-                ..self.switch_plan(plan)?
+                ..switches
             },
         };
         let operations = self.operations(plan, &nodes);

@@ -13,6 +13,7 @@ use seedfast_boundary::{Instant, NodeId, PeerSet};
 use seedfast_harness::judges::LogLine;
 use seedfast_harness::rules::{FaultHost, FaultRole, FaultRule, FaultSurface, HostKind, StrikeTracker};
 use seedfast_harness::sampler::generic::{FaultFamily, FaultMix};
+use seedfast_sim::__private::DecodedFault;
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::strike::{FileFault, PlannedStrike, StrikeEffect};
 use seedfast_sim::{Fault, Scenario, Schedule, Seen};
@@ -130,9 +131,11 @@ impl RunSteering {
 
     pub(crate) fn evidence(&self, progress: &ClusterProgress, evidence: &mut Evidence) {
         let board = &progress.strikes;
-        self.tracker.evidence(evidence, &|node, fault| match fault {
-            Fault::Control { .. } => board.crashed_in_calls.get().contains(node),
-            Fault::FailSync { .. } | Fault::FailWrite { .. } => board.failed_disks.get().contains(node),
+        self.tracker.evidence(evidence, &|node, fault| match DecodedFault::of(fault) {
+            DecodedFault::CrashInWrite(_) => board.crashed_in_calls.get().contains(node),
+            DecodedFault::Plain(Fault::FailSync { .. } | Fault::FailWrite { .. }) => {
+                board.failed_disks.get().contains(node)
+            }
             _ => self.damage.has_struck(node),
         });
     }

@@ -1,10 +1,11 @@
 //! Thread switches as a family of faults: how a plan asks for them, and how drawn ones become lines of its schedule.
 
 use crate::cluster::Cluster;
-use crate::kernel::settings::crashes::is_read_by_kernels;
-use crate::kernel::settings::switches::{PREEMPT, REACH, REACHES_WAKES, SwitchPlan, is_switch};
+use crate::kernel::settings::crashes::CrashPointPlan;
+use crate::kernel::settings::switches::{PREEMPT, REACH, REACHES_WAKES, SwitchPlan};
 use seedfast_harness::sampler::Draws;
-use seedfast_sim::{Plan, Timed};
+use seedfast_sim::__private::DecodedFault;
+use seedfast_sim::{Plan, Target, Timed};
 use std::borrow::Cow;
 
 const PERCENTS: [u64; 6] = [0, 25, 35, 50, 70, 100];
@@ -41,17 +42,47 @@ impl Cluster {
         [(PREEMPT.to_owned(), percent), (REACH.to_owned(), reach)]
     }
 
-    pub(crate) fn switch_plan(&self, plan: &Plan) -> Result<SwitchPlan, String> {
+    /// Returns the faults that the kernels read from a plan themselves.
+    pub(crate) fn placed_faults(&self, plan: &Plan) -> Result<(SwitchPlan, CrashPointPlan), String> {
         let stepped =
             self.nodes().zip(0..).filter(|((program, _), _)| self.stepped_programs.contains(&program.name));
-        Ok(SwitchPlan { stepped_nodes: stepped.map(|(_, node)| node).collect(), ..SwitchPlan::of(plan)? })
+        let mut switches = SwitchPlan {
+            percent: plan.workload.get(PREEMPT).copied().unwrap_or_default(),
+            reach: plan.workload.get(REACH).copied().unwrap_or_default(),
+            stepped_nodes: stepped.map(|(_, node)| node).collect(),
+            ..SwitchPlan::default()
+        };
+        let mut points = CrashPointPlan::default();
+        for Timed { at, fault } in &plan.schedule.faults {
+            let node = match fault.target() {
+                Some(Target::Node(node)) if *at == 0 && node < plan.schedule.nodes => Some(node),
+                _ => None,
+            };
+            match (DecodedFault::of(fault), node) {
+                (DecodedFault::Malformed { advice, .. }, _) => {
+                    return Err(format!("cannot {fault}: {advice}"));
+                }
+                (decoded, None) if decoded.is_placed() => {
+                    return Err(format!("cannot {fault}: send it at time 0, to a node that exists"));
+                }
+                (DecodedFault::Preemption { switch, .. }, _) => {
+                    _ = switches.listed.insert(switch.trigger, switch)
+                }
+                (DecodedFault::CrashAtPoint { severity, point, .. }, Some(node)) => {
+                    _ = points.crashes.insert((node, point), severity)
+                }
+                (DecodedFault::OfferCrashPoints, _) => points.offers = true,
+                _ => {}
+            }
+        }
+        Ok((switches, points))
     }
 }
 
 /// Returns a plan without its listed switches and crash points, which the kernels read themselves. As inputs they would cause turns that
 /// a run with the same switches, drawn, does not have.
 pub(crate) fn for_world(plan: &Plan) -> Cow<'_, Plan> {
-    let is_listed = |timed: &Timed| is_switch(timed) || is_read_by_kernels(timed);
+    let is_listed = |timed: &Timed| DecodedFault::of(&timed.fault).is_placed();
     if plan.schedule.faults.iter().any(is_listed) {
         let mut plan = plan.clone();
         plan.schedule.faults.retain(|timed| !is_listed(timed));
@@ -66,7 +97,9 @@ pub(crate) fn for_world(plan: &Plan) -> Cow<'_, Plan> {
 pub(crate) fn with_listed(plan: &Plan, switches: Vec<Timed>) -> Plan {
     let mut plan = plan.clone();
     plan.workload.entry(PREEMPT.to_owned()).and_modify(|percent| *percent = 0);
-    plan.schedule.faults.retain(|timed| !is_switch(timed));
+    plan.schedule
+        .faults
+        .retain(|timed| !matches!(DecodedFault::of(&timed.fault), DecodedFault::Preemption { .. }));
     plan.schedule.faults.extend(switches);
     plan
 }

@@ -13,6 +13,7 @@ mod durable_election;
 mod evidence;
 mod explore;
 mod fakes;
+mod fault_wording;
 mod former;
 #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod image_writer;

@@ -203,7 +203,7 @@ fn faults_after_a_complete_anomaly_are_not_listed() {
     let faults = text.split("what the programs did").next().unwrap();
     assert_in_order(
         faults,
-        &["1 fault struck", "paused", "the operations that it names have ended; not listed: 1 later fault"],
+        &["1 fault injected", "paused", "the operations that it names have ended; not listed: 1 later fault"],
     );
     assert!(!faults.contains("is killed"), "{text}");
 }

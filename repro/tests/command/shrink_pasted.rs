@@ -2,7 +2,7 @@
 //! its bug, so the test passes. `shrink.rs` compares it with the present output.
 
 // T1 breaks at 0.004339575s with 3 nodes and 1 fault.
-// t=0.000s power loss n0 after output 2 of turn 5, restart after 0.000s, keeping nothing of the last write
+// t=0.000s in 2.2 ms: n0 loses power (down after output 2 of turn 5, keeping nothing of the last write)
 #[test]
 fn toy_double_vote_26_t1() {
     seedfast::replay_bundle(

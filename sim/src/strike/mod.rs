@@ -1,15 +1,15 @@
 //! Strikes: the entries of a schedule that [`Fault`] cannot express, such as a fault of whichever node leads.
 //!
-//! `Fault` and `Schedule` never grow, so a schedule in memory holds a strike as a [`Fault::Control`]. Only `stored.rs`
-//! knows that encoding. In a file it is a table of the kind `strike`, with a version.
+//! `Fault` and `Schedule` never grow, so a schedule in memory holds a strike as a [`Fault::Control`]. In a file
+//! it is a table of the kind `strike`, with a version.
 
 mod action;
-mod sentence;
-pub(crate) mod stored;
+pub(crate) mod sentence;
 
 pub use action::OperatorAction;
 
-use crate::schedule::{Fault, Nanos, Schedule};
+use crate::decoded::DecodedFault;
+use crate::schedule::{Fault, Nanos, Schedule, Target};
 use serde::{Deserialize, Serialize};
 
 /// What happens to which node, and at which moment after the time of its entry.
@@ -161,6 +161,17 @@ impl PlannedStrike {
     /// Creates a strike of a fixed node, at the time of its entry.
     pub fn new(node: u8, effect: StrikeEffect) -> Self {
         PlannedStrike { rule: String::new(), node, role: None, moment: None, is_last: false, effect }
+    }
+
+    /// Returns the fault that stands for it in a schedule.
+    pub fn fault(&self) -> Fault {
+        DecodedFault::Strike(self.clone()).encode(Target::Node(self.node))
+    }
+
+    /// Returns the strike that a fault stands for, if any.
+    pub fn of(fault: &Fault) -> Option<Self> {
+        let DecodedFault::Strike(strike) = DecodedFault::of_process(fault) else { return None };
+        Some(strike)
     }
 
     /// Returns the strike of another node. The two change places everywhere, so that a partition keeps its shape.

@@ -1,61 +1,67 @@
-//! Strikes in plain words.
+//! Strikes in plain words, for reports and for traces. A change of a released sentence changes traces.
 
 use super::{FileFault, OperatorAction, PlannedStrike, StrikeEffect};
-use crate::schedule::Fault;
+use crate::schedule::{Fault, Nanos};
 use seedfast_boundary::Duration;
 
 impl PlannedStrike {
     /// Describes it with the names of the nodes. `describe` does that for the faults that it contains.
     pub fn sentence(&self, names: &[String], describe: &dyn Fn(&Fault) -> String) -> String {
-        let name = |node: &u8| names.get(usize::from(*node)).cloned().unwrap_or_else(|| format!("n{node}"));
-        let list = |nodes: &[u8]| match nodes {
-            [first @ .., last] if !first.is_empty() => {
-                format!("{} and {}", Vec::from_iter(first.iter().map(name)).join(", "), name(last))
-            }
-            _ => nodes.iter().map(name).collect(),
-        };
-        let host = name(&self.node);
-        let lasts = Duration::from_nanos(self.lasts().unwrap_or_default());
-        let what = match &self.effect {
-            StrikeEffect::Faults(faults) => Vec::from_iter(faults.iter().map(describe)).join(", and "),
-            StrikeEffect::Split { sides: [near, far], .. } => {
-                let verb = if near.len() == 1 { "is" } else { "are" };
-                format!(
-                    "{} {verb} cut off from {} for {lasts}, but from no other host",
-                    list(near),
-                    list(far)
-                )
-            }
-            StrikeEffect::Ring { order, .. } => {
-                format!("{} form a ring for {lasts}, in which each reaches only its neighbours", list(order))
-            }
-            StrikeEffect::Quiet { .. } => format!("all faults end for {lasts}"),
-            StrikeEffect::Kill { lasts: 0 } => format!("{host} is killed"),
-            StrikeEffect::Kill { .. } => format!("{host} is killed and stays down for {lasts}"),
-            StrikeEffect::Wipe { .. } => format!("the disk of {host} is wiped"),
-            StrikeEffect::Action { action, lasts: end } => match action {
-                OperatorAction::Stop if end.is_some() => format!("{host} is stopped for {lasts}"),
-                OperatorAction::Stop => format!("{host} is stopped"),
-                OperatorAction::Start => format!("{host} is started"),
-                OperatorAction::Restart => format!("{host} is restarted"),
-                OperatorAction::Upgrade => format!("{host} is upgraded"),
-                OperatorAction::Run(name) | OperatorAction::Test(name) => format!("`{name}` runs on {host}"),
-            },
-            StrikeEffect::File { path, fault } => match fault {
-                FileFault::FailedSync(0) => format!("the next sync of {path} on {host} fails"),
-                FileFault::FailedSync(skip) => format!("a sync of {path} on {host} fails, after {skip} more"),
-                FileFault::Damage(_) => format!("a bit flips in {path} on {host}"),
-                FileFault::Truncation(_) => format!("{path} on {host} loses its end"),
-            },
-        };
-        let role = self.role.as_ref().map(|role| format!("{host} is `{role}`"));
-        let moment = self.moment.as_ref().map(|moment| match moment.delay {
-            0 => format!("right after {}", moment.event),
-            delay => format!("{} after {}", Duration::from_nanos(delay), moment.event),
-        });
-        let reasons = Vec::from_iter(
-            role.into_iter().chain(moment).chain(self.is_last.then(|| "before the final read".to_owned())),
-        );
-        if reasons.is_empty() { what } else { format!("{what} ({})", reasons.join("; ")) }
+        strike_sentence(self, names, describe, |nanos| Duration::from_nanos(nanos).to_string())
     }
+}
+
+/// Returns [`PlannedStrike::sentence`] with the durations as `time` formats them.
+pub fn strike_sentence(
+    strike: &PlannedStrike,
+    names: &[String],
+    describe: &dyn Fn(&Fault) -> String,
+    time: fn(Nanos) -> String,
+) -> String {
+    let name = |node: &u8| names.get(usize::from(*node)).cloned().unwrap_or_else(|| format!("n{node}"));
+    let list = |nodes: &[u8]| match nodes {
+        [first @ .., last] if !first.is_empty() => {
+            format!("{} and {}", Vec::from_iter(first.iter().map(name)).join(", "), name(last))
+        }
+        _ => nodes.iter().map(name).collect(),
+    };
+    let host = name(&strike.node);
+    let lasts = time(strike.lasts().unwrap_or_default());
+    let what = match &strike.effect {
+        StrikeEffect::Faults(faults) => Vec::from_iter(faults.iter().map(describe)).join(", and "),
+        StrikeEffect::Split { sides: [near, far], .. } => {
+            let verb = if near.len() == 1 { "is" } else { "are" };
+            format!("{} {verb} cut off from {} for {lasts}, but from no other host", list(near), list(far))
+        }
+        StrikeEffect::Ring { order, .. } => {
+            format!("{} form a ring for {lasts}, in which each reaches only its neighbours", list(order))
+        }
+        StrikeEffect::Quiet { .. } => format!("all faults end for {lasts}"),
+        StrikeEffect::Kill { lasts: 0 } => format!("{host} is killed"),
+        StrikeEffect::Kill { .. } => format!("{host} is killed and stays down for {lasts}"),
+        StrikeEffect::Wipe { .. } => format!("the disk of {host} is wiped"),
+        StrikeEffect::Action { action, lasts: end } => match action {
+            OperatorAction::Stop if end.is_some() => format!("{host} is stopped for {lasts}"),
+            OperatorAction::Stop => format!("{host} is stopped"),
+            OperatorAction::Start => format!("{host} is started"),
+            OperatorAction::Restart => format!("{host} is restarted"),
+            OperatorAction::Upgrade => format!("{host} is upgraded"),
+            OperatorAction::Run(name) | OperatorAction::Test(name) => format!("`{name}` runs on {host}"),
+        },
+        StrikeEffect::File { path, fault } => match fault {
+            FileFault::FailedSync(0) => format!("the next sync of {path} on {host} fails"),
+            FileFault::FailedSync(skip) => format!("a sync of {path} on {host} fails, after {skip} more"),
+            FileFault::Damage(_) => format!("a bit flips in {path} on {host}"),
+            FileFault::Truncation(_) => format!("{path} on {host} loses its end"),
+        },
+    };
+    let role = strike.role.as_ref().map(|role| format!("{host} is `{role}`"));
+    let moment = strike.moment.as_ref().map(|moment| match moment.delay {
+        0 => format!("right after {}", moment.event),
+        delay => format!("{} after {}", time(delay), moment.event),
+    });
+    let reasons = Vec::from_iter(
+        role.into_iter().chain(moment).chain(strike.is_last.then(|| "before the final read".to_owned())),
+    );
+    if reasons.is_empty() { what } else { format!("{what} ({})", reasons.join("; ")) }
 }

@@ -7,7 +7,7 @@ use crate::context::QueuedEvent;
 use crate::scene::Scene;
 use crate::schedule::{Fault, Loss};
 use crate::strike::{PlannedStrike, StrikeEffect};
-use seedfast_boundary::{Buffer, NodeId};
+use seedfast_boundary::NodeId;
 
 impl World {
     /// Offers a strike whose time has come to the scene.
@@ -71,7 +71,7 @@ impl World {
                 self.crash(node.0.into(), Loss::Power, Some(*lasts), 0, scene);
                 self.storage.replace_devices(node.0.into(), scene, &mut self.cx);
             }
-            _ => self.command(node.0.into(), Buffer::copy_from(strike.command().as_bytes()), scene),
+            _ => self.execute_fault(number, strike.fault(), scene),
         }
     }
 }

@@ -80,8 +80,7 @@ pub trait PlanExecutor {
     fn execute(&self, request: RunRequest<'_>, trace: &mut dyn TraceSink) -> Result<RunOutput, String>;
 
     /// Returns a plan for the same run whose schedule lists the faults that are otherwise drawn during the run, so that
-    /// shrinking can remove them one by one. They are commands that end with ` # ` and their description. Returns `None`
-    /// if there are no such faults.
+    /// shrinking can remove them one by one. Returns `None` if there are no such faults.
     ///
     /// # Errors
     /// As [`execute`](Self::execute).
@@ -100,6 +99,11 @@ pub trait PlanExecutor {
         _trace: &mut dyn TraceSink,
     ) -> Result<Option<Explanation>, String> {
         Ok(None)
+    }
+
+    /// Returns the signal that asks the program of a node to stop; by default SIGTERM.
+    fn stop_signal_of(&self, _node: u8) -> u8 {
+        15
     }
 
     /// Returns the text that makes the scenario's file run exactly this seed and plan, if it has such a file.

@@ -2,6 +2,7 @@
 
 use super::World;
 use crate::context::QueuedEvent;
+use crate::decoded::DecodedFault;
 use crate::deviation::Deviation;
 use crate::nodes::{CrashPosition, PendingCrash};
 use crate::scene::Scene;
@@ -47,9 +48,9 @@ impl World {
             Fault::Restart { node } => self.start(usize::from(*node), scene),
             Fault::Drift { drift, .. } => self.nodes[n].drift_clocks(*drift, &mut self.cx),
             Fault::Step { by, .. } => self.nodes[n].step_wall_clock(*by),
-            Fault::Control { command, .. } => match Deviation::of(&fault) {
-                Some(deviation) => self.deviate(n, deviation, scene),
-                None => self.command(n, Buffer::copy_from(command.as_bytes()), scene),
+            Fault::Control { .. } => match DecodedFault::of_process(&fault) {
+                DecodedFault::Deviation(deviation) => self.deviate(n, deviation, scene),
+                other => self.command(n, Buffer::copy_from(other.command().as_bytes()), scene),
             },
             Fault::Heal => {
                 self.end_faults(scene);

@@ -2,6 +2,7 @@
 
 use crate::common::*;
 use seedfast_boundary::{Buffer, Input, NodeId, SessionId};
+use seedfast_sim::__private::DecodedFault;
 use seedfast_sim::deviation::{CrashSeverity, Deviation};
 use seedfast_sim::*;
 
@@ -64,5 +65,33 @@ fn a_deviation_is_read_back_and_a_wrong_one_is_refused() {
         let fault = Fault::Control { target: Target::Node(0), command: command.into() };
         let refusal = with(calm(2), 0, fault).check().expect_err(command);
         assert!(refusal.contains(why), "{refusal}");
+    }
+}
+
+#[test]
+fn released_commands_are_decoded_and_keep_their_bytes() {
+    for (command, variant) in [
+        ("signal 15", "Terminate"),
+        ("signal 9", "Signal(9)"),
+        ("signal 65", "Command"),
+        ("kill after 3", "CrashInWrite"),
+        ("kill after 256", "Command"),
+        ("power off after 0 in the next start", "CrashInWrite"),
+        ("tear at point 7 # a # b", "CrashAtPoint"),
+        ("tear at point 0", "Malformed"),
+        ("offer crash points", "OfferCrashPoints"),
+        ("last crash point", "LastCrashPoint"),
+        ("preempt before 1 depth 2 pass 3 start 4 nanos 5 build 6 # main", "Preemption"),
+        ("preempt soon", "Malformed"),
+        ("world: delay from 1 to 2 skip 3 nanos 4", "Deviation"),
+        (r#"world: strike {"rule":"a \u0023 b","node":1,"effect":{"kill":{"lasts":2}}}"#, "Strike"),
+        ("world: strike {}", "Malformed"),
+    ] {
+        let fault = Fault::Control { target: Target::Node(1), command: command.into() };
+        let decoded = DecodedFault::of(&fault);
+        assert!(format!("{decoded:?}").starts_with(variant), "{command}: {decoded:?}");
+        assert_eq!(decoded.encode(Target::Node(1)), fault);
+        let is_opaque = DecodedFault::of_process(&fault) == DecodedFault::Command(command.into());
+        assert_eq!(is_opaque, !command.starts_with("world: "));
     }
 }

@@ -1,38 +1,38 @@
 //! What still acts when a run ends.
 
-use super::{EndpointNames, FaultCourse, StruckFault};
+use super::{FaultCourse, FaultWording, InjectedFault};
 use crate::base::duration::approximate;
+use seedfast_sim::__private::DecodedFault;
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{Nanos, Schedule};
+use seedfast_sim::{Fault, Nanos, Schedule};
 use std::cmp::Reverse;
 
 /// Offsets of clocks below this are not worth a mention.
 const NOTICEABLE: Nanos = 5_000_000;
 
-impl StruckFault {
+impl InjectedFault {
     pub(crate) fn acts_at(&self, time: Nanos) -> bool {
         self.at <= time && time < self.end
     }
 }
 
-/// Describes the wall clocks that are wrong after these faults, beginning with the one that is furthest off. `heal_undoes`
-/// says whether the heal sets them right, as it does for programs.
+/// Describes the wall clocks that are wrong after these faults, beginning with the one that is furthest off. For programs,
+/// the heal sets them right.
 pub(crate) fn wrong_clocks(
     schedule: &Schedule,
-    struck: &[StruckFault],
-    names: &EndpointNames,
-    heal_undoes: bool,
+    struck: &[InjectedFault],
+    names: &FaultWording<'_>,
 ) -> Vec<String> {
     let mut offsets = Vec::from_iter(schedule.clocks.iter().map(|clock| clock.wall_offset));
     offsets.resize(schedule.nodes.into(), 0);
     let mut has_steps = false;
     for fault in struck {
-        if let Some((node, by)) = fault.step
+        if let (Some(node), &DecodedFault::Plain(Fault::Step { by, .. })) = (fault.target, &fault.what)
             && let Some(offset) = offsets.get_mut(usize::from(node))
         {
             *offset = offset.saturating_add(by);
             has_steps = true;
-        } else if heal_undoes && fault.course == FaultCourse::Heal {
+        } else if names.executor.is_some() && fault.course == FaultCourse::Heal {
             offsets.fill(0);
         }
     }

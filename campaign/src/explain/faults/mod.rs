@@ -3,22 +3,24 @@
 //! A plan is not enough. A run may end before a fault, and a crash that waits for a write may wait forever.
 
 mod lasting;
+mod ranking;
 mod sentences;
 
 pub(crate) use lasting::wrong_clocks;
-pub(crate) use sentences::EndpointNames;
+pub(crate) use ranking::{FailureClue, most_relevant};
+pub use sentences::FaultWording;
+pub(crate) use sentences::{of_disk, of_network};
 
 use crate::base::duration::approximate;
 use crate::run::events;
+use seedfast_sim::__private::DecodedFault;
 use seedfast_sim::deviation::Deviation;
-use seedfast_sim::sorting::CollectTree;
-use seedfast_sim::strike::{FileFault, PlannedStrike, StrikeEffect};
+use seedfast_sim::explanation::{ActionKind, Explanation};
+use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::strike::{FileFault, StrikeEffect};
 use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
 use seedfast_sim::{Fault, Loss, Nanos, Schedule, Timed};
 use std::collections::BTreeMap;
-
-/// The command by which an exploration of programs marks the end of its window. It does nothing by itself.
-const LAST_CRASH_POINT: &str = "last crash point";
 
 /// How a fault acts.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -34,18 +36,38 @@ pub(crate) enum FaultCourse {
     Other,
 }
 
-/// A fault that struck.
+/// A fault that a run has injected.
 #[derive(Clone)]
-pub(crate) struct StruckFault {
+pub(crate) struct InjectedFault {
+    /// Its index in the schedule.
+    pub(crate) index: usize,
+    /// Its number in the trace.
+    pub(crate) number: u32,
     /// The index of its record in the trace.
     pub(crate) event: u64,
+    /// What it does. For a strike that consists of one fault, it is that fault.
+    pub(crate) what: DecodedFault,
+    /// The node, unless it has no single one.
+    pub(crate) target: Option<u8>,
+    /// When it took effect, which may be after its record.
     pub(crate) at: Nanos,
     /// When it ended, which may be after the run. It equals `at` for a fault without a duration.
     pub(crate) end: Nanos,
+    /// Whether it took effect, and does not still wait for a write or the like.
+    pub(crate) has_effect: bool,
     pub(crate) course: FaultCourse,
     pub(crate) sentence: String,
-    /// The node whose wall clock it steps, and by how many nanoseconds.
-    step: Option<(u8, i64)>,
+}
+
+impl InjectedFault {
+    /// Describes its record, which has the time `recorded`.
+    pub(crate) fn label(&self, recorded: Nanos) -> String {
+        match self.at.saturating_sub(recorded) {
+            _ if !self.has_effect => format!("armed without effect: {}", self.sentence),
+            0 => self.sentence.clone(),
+            delay => format!("in {}: {}", approximate(delay), self.sentence),
+        }
+    }
 }
 
 /// The event of a node with which an armed fault strikes.
@@ -60,17 +82,22 @@ enum AwaitedEvent {
 }
 
 impl AwaitedEvent {
-    fn by(fault: &Fault) -> Option<Self> {
-        match fault {
-            Fault::Crash { .. } | Fault::LoseDevices { .. } => Some(Self::Down),
-            Fault::FailSync { .. } | Fault::FailWrite { .. } => Some(Self::DiskError),
-            _ if matches!(Deviation::of(fault), Some(Deviation::Crash { .. })) => Some(Self::Down),
-            Fault::Control { command, .. } => Some(match sentences::aimed_loss(command)? {
-                Loss::Process => Self::Kill,
-                Loss::Power => Self::PowerLossInCall,
-            }),
-            _ => None,
-        }
+    fn by(fault: &DecodedFault) -> Option<Self> {
+        Some(match fault {
+            DecodedFault::Plain(Fault::Crash { .. } | Fault::LoseDevices { .. })
+            | DecodedFault::Deviation(Deviation::Crash { .. }) => Self::Down,
+            DecodedFault::Plain(Fault::FailSync { .. } | Fault::FailWrite { .. }) => Self::DiskError,
+            DecodedFault::CrashInWrite(crash) if crash.loss == Loss::Power => Self::PowerLossInCall,
+            DecodedFault::CrashInWrite(_) => Self::Kill,
+            DecodedFault::Strike(strike) => match strike.effect {
+                // It affects only a program that runs.
+                StrikeEffect::Kill { .. } => Self::Kill,
+                StrikeEffect::File { fault: FileFault::FailedSync(_), .. } => Self::FailedFileSync,
+                StrikeEffect::File { .. } => Self::FileDamage,
+                _ => return None,
+            },
+            _ => return None,
+        })
     }
 
     fn of(event: &Event<'_>) -> Option<Self> {
@@ -93,54 +120,66 @@ impl AwaitedEvent {
     }
 }
 
-fn begun(fault: &Fault, event: &Event<'_>, sentence: String) -> StruckFault {
-    let (course, usual) = match fault {
-        Fault::Heal => (FaultCourse::Heal, 0),
-        Fault::Partition { .. } => (FaultCourse::Partition, Nanos::MAX),
-        Fault::Impair { .. } => (FaultCourse::Impairment, Nanos::MAX),
-        _ => (FaultCourse::Other, 0),
-    };
-    let step = match (fault, &event.what) {
-        (Fault::Step { by, .. }, EventKind::Fault { target, .. }) => target.map(|node| (node, *by)),
+fn course_of(fault: &DecodedFault) -> FaultCourse {
+    match (fault, AwaitedEvent::by(fault)) {
+        (_, Some(AwaitedEvent::Down | AwaitedEvent::Kill | AwaitedEvent::PowerLossInCall)) => {
+            FaultCourse::Crash
+        }
+        (DecodedFault::Plain(Fault::Heal), _) => FaultCourse::Heal,
+        (DecodedFault::Strike(strike), _) if matches!(strike.effect, StrikeEffect::Quiet { .. }) => {
+            FaultCourse::Heal
+        }
+        (DecodedFault::Plain(Fault::Partition { .. }), _) => FaultCourse::Partition,
+        (DecodedFault::Plain(Fault::Impair { .. }), _) => FaultCourse::Impairment,
+        _ => FaultCourse::Other,
+    }
+}
+
+/// Returns the fault that an event injects, if any. `planned` has the world's faults with their indices in the schedule.
+fn begun(
+    event: &Event<'_>,
+    planned: &[(usize, DecodedFault)],
+    wording: &FaultWording<'_>,
+) -> Option<InjectedFault> {
+    let EventKind::Fault { number, target, .. } = event.what else { return None };
+    let (index, mut what) = planned.get(number as usize)?.clone();
+    if let (DecodedFault::Strike(strike), Some(node)) = (&what, target) {
+        what = DecodedFault::Strike(strike.clone().aimed_at(node));
+    }
+    let sentence = wording.sentence(&what, target);
+    if let DecodedFault::Strike(strike) = &what
+        && let [only] = &strike.effect.world_faults()[..]
+    {
+        what = wording.decode(only);
+    }
+    let course = course_of(&what);
+    let lasts = match &what {
+        // It only marks the end of an exploration's window.
+        DecodedFault::LastCrashPoint => return None,
+        DecodedFault::Plain(fault) => fault.lasts(),
+        DecodedFault::Strike(strike) => strike.lasts(),
         _ => None,
     };
-    StruckFault { step, ..lasting(event, fault.lasts().unwrap_or(usual), course, sentence) }
-}
-
-fn begun_strike(
-    strike: &PlannedStrike,
-    event: &Event<'_>,
-    names: &EndpointNames,
-) -> (StruckFault, Option<AwaitedEvent>) {
-    let sentence = names.of_strike(strike);
-    let course = match &strike.effect {
-        StrikeEffect::Faults(faults) if faults.len() == 1 => {
-            return (begun(&faults[0], event, sentence), AwaitedEvent::by(&faults[0]));
-        }
-        StrikeEffect::Quiet { .. } => FaultCourse::Heal,
-        // It strikes only a program that runs.
-        StrikeEffect::Kill { lasts } => {
-            return (lasting(event, *lasts, FaultCourse::Crash, sentence), Some(AwaitedEvent::Kill));
-        }
-        StrikeEffect::File { fault, .. } => {
-            let awaited = match fault {
-                FileFault::FailedSync(_) => AwaitedEvent::FailedFileSync,
-                _ => AwaitedEvent::FileDamage,
-            };
-            return (lasting(event, 0, FaultCourse::Other, sentence), Some(awaited));
-        }
-        _ => FaultCourse::Other,
-    };
-    (lasting(event, strike.lasts().unwrap_or_default(), course, sentence), None)
-}
-
-fn lasting(event: &Event<'_>, lasts: Nanos, course: FaultCourse, sentence: String) -> StruckFault {
+    let is_endless = matches!(course, FaultCourse::Partition | FaultCourse::Impairment);
     let at = event.at.as_nanos();
-    StruckFault { event: event.index, at, end: at.saturating_add(lasts), course, sentence, step: None }
+    let end = at.saturating_add(lasts.unwrap_or(if is_endless { Nanos::MAX } else { 0 }));
+    let has_effect = AwaitedEvent::by(&what).is_none();
+    Some(InjectedFault {
+        index,
+        number,
+        event: event.index,
+        what,
+        target,
+        at,
+        end,
+        has_effect,
+        course,
+        sentence,
+    })
 }
 
 /// Ends the faults that `next` heals or replaces.
-fn supersede(earlier: &mut [StruckFault], next: &StruckFault) {
+fn supersede(earlier: &mut [InjectedFault], next: &InjectedFault) {
     for fault in earlier.iter_mut().filter(|fault| fault.end > next.at) {
         if let (FaultCourse::Partition, FaultCourse::Partition | FaultCourse::Heal)
         | (FaultCourse::Other, FaultCourse::Heal) = (fault.course, next.course)
@@ -150,55 +189,38 @@ fn supersede(earlier: &mut [StruckFault], next: &StruckFault) {
     }
 }
 
-/// Returns the faults that struck in a run, in their order.
-pub(crate) fn struck(schedule: &Schedule, trace: &[u8], names: &EndpointNames) -> Vec<StruckFault> {
-    // An executor may take faults out of the plan, so the numbers in the trace are not always those of the plan.
-    let planned = schedule.faults.iter().map(|timed| (timed.fault.to_string(), &timed.fault)).collect_map();
-    let strikes = Vec::from_iter(schedule.faults.iter().filter_map(|timed| PlannedStrike::of(&timed.fault)));
-    let mut all: Vec<StruckFault> = Vec::new();
+/// Returns the faults of a run, in the order in which they took effect.
+pub(crate) fn injected(schedule: &Schedule, trace: &[u8], wording: &FaultWording<'_>) -> Vec<InjectedFault> {
+    let decoded = schedule.faults.iter().map(|timed| wording.decode(&timed.fault));
+    // A trace numbers only the faults that the world gets.
+    let planned = Vec::from_iter(decoded.enumerate().filter(|(_, fault)| !fault.is_placed()));
+    let mut all: Vec<InjectedFault> = Vec::new();
     let mut armed = BTreeMap::new();
     let mut down = Vec::new();
     for event in events::read(trace) {
         let at = event.at.as_nanos();
-        if let EventKind::Fault { target, text, .. } = event.what
-            && !text.contains(LAST_CRASH_POINT)
-        {
-            let node = target.unwrap_or_default();
-            let mut aimed = strikes.iter().map(|strike| strike.clone().aimed_at(node));
-            let strike = aimed.find(|strike| strike.sentence(&[], &Fault::to_string) == text);
-            let (next, awaited) = match (strike, planned.get(text)) {
-                (Some(strike), _) => begun_strike(&strike, &event, names),
-                (None, Some(fault)) => {
-                    (begun(fault, &event, names.sentence(fault, node)), AwaitedEvent::by(fault))
-                }
-                (None, None) => (lasting(&event, 0, FaultCourse::Other, text.to_owned()), None),
-            };
+        if let Some(next) = begun(&event, &planned, wording) {
             supersede(&mut all, &next);
             if next.course == FaultCourse::Heal {
                 armed.clear();
             }
-            match awaited {
-                Some(awaited) => _ = armed.insert((node, awaited), next),
-                None => all.push(next),
+            if let Some(awaited) = next.target.zip(AwaitedEvent::by(&next.what)) {
+                armed.insert(awaited, all.len());
             }
+            all.push(next);
         }
         let Actor::Node(node) = event.who else { continue };
         if let Some(awaited) = AwaitedEvent::of(&event)
-            && let Some(fault) = armed.remove(&(node, awaited))
+            && let Some(index) = armed.remove(&(node, awaited))
         {
-            let course = match awaited {
-                AwaitedEvent::DiskError | AwaitedEvent::FailedFileSync | AwaitedEvent::FileDamage => {
-                    FaultCourse::Other
-                }
-                _ => FaultCourse::Crash,
-            };
-            let end = if awaited == AwaitedEvent::Down {
-                Nanos::MAX
-            } else {
-                at.saturating_add(fault.end - fault.at)
-            };
-            down.extend((awaited == AwaitedEvent::Down).then_some((node, all.len())));
-            all.push(StruckFault { at, end, course, ..fault });
+            let fault = &mut all[index];
+            fault.end = fault.end.saturating_add(at - fault.at);
+            fault.at = at;
+            fault.has_effect = true;
+            if awaited == AwaitedEvent::Down {
+                fault.end = Nanos::MAX;
+                down.push((node, index));
+            }
         }
         if let EventKind::Turn { reason: TurnCause::Start { .. }, .. } = event.what {
             for (_, index) in down.extract_if(.., |(crashed, _)| *crashed == node) {
@@ -210,18 +232,21 @@ pub(crate) fn struck(schedule: &Schedule, trace: &[u8], names: &EndpointNames) -
             }
         }
     }
+    all.shared_sort_by_key(|fault| (fault.at, fault.event));
     all
 }
 
-/// Returns the faults that a plan places in the code and not in time, such as thread switches. No trace records them.
-pub(crate) fn placed(schedule: &Schedule) -> impl Iterator<Item = &str> {
-    schedule.faults.iter().filter_map(placed_description)
+/// Whether a plan places a fault in the code and not in time, as it does a thread switch. No trace records those.
+pub(crate) fn is_placed(timed: &Timed) -> bool {
+    DecodedFault::of(&timed.fault).is_placed()
 }
 
-/// Returns the description of a fault, if it is one of these.
-pub(crate) fn placed_description(timed: &Timed) -> Option<&str> {
-    let Timed { at: 0, fault: Fault::Control { command, .. } } = timed else { return None };
-    command.split_once(" # ").map(|(_, description)| description)
+/// Gives the actions of these faults their wording, and hides those of all others by an empty text.
+pub(crate) fn reword(explanation: &mut Explanation, faults: &[InjectedFault]) {
+    for action in explanation.actions.iter_mut().filter(|action| action.kind == ActionKind::Fault) {
+        let fault = faults.iter().find(|fault| fault.event == action.event);
+        action.text = fault.map(|fault| fault.label(action.at)).unwrap_or_default();
+    }
 }
 
 #[cfg(test)]
@@ -243,9 +268,10 @@ mod tests {
         // A node writes only its vote, early in the run.
         plan.schedule.faults = [1, 200_000_000].map(|at| Timed { at, fault: fault.clone() }).into();
         let (_, trace) = Subject { scenario: &TOY, seed: 1, plan: &plan }.record(&mut World::new()).unwrap();
-        let found = struck(&plan.schedule, &trace, &EndpointNames::new(Vec::new(), &plan.schedule));
-        let [only] = &found[..] else { panic!("{} faults", found.len()) };
+        let found = injected(&plan.schedule, &trace, &FaultWording::new(&TOY, &plan.schedule));
+        let [only, idle] = &found[..] else { panic!("{} faults", found.len()) };
         assert_eq!(only.sentence, "n1 loses power with a write in flight; the node is back after 2 ms");
+        assert_eq!(idle.label(idle.at), "armed without effect: n1 loses power with a write in flight");
         assert!(only.at > 1 && only.end == only.at + 2_000_000);
     }
 }

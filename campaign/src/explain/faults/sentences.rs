@@ -1,38 +1,99 @@
-//! Describes faults and the conditions of a run in plain words, with the names of hosts.
+//! The wording of faults and of the conditions of a run, for reports, `shrink`, `why`, pictures and scripts.
 
 use crate::base::duration::approximate;
 use crate::base::text::count;
-use seedfast_boundary::Duration;
+use seedfast_sim::__private::{DecodedFault, SIGNAL_NAMES, strike_sentence};
 use seedfast_sim::deviation::Deviation;
-use seedfast_sim::strike::PlannedStrike;
-use seedfast_sim::{Clock, Cut, Disk, Fault, Impairment, Loss, Nanos, Network, Ppm, Schedule, Target};
+use seedfast_sim::{
+    Clock, Cut, Disk, Fault, Impairment, Loss, Nanos, Network, PlanExecutor, Ppm, Scenario, Schedule, Target,
+};
 
 /// Latencies and errors of clocks below this are not worth a mention.
 const NOTICEABLE: Nanos = 5_000_000;
 
-/// The names of the nodes of a run, and then those of its clients.
-pub(crate) struct EndpointNames(pub(crate) Vec<String>);
+/// Describes the faults of one run with the names of its hosts.
+pub struct FaultWording<'a> {
+    /// The names of the nodes, and then those of the clients.
+    names: Vec<String>,
+    /// What runs the programs; `None` for a protocol.
+    pub(super) executor: Option<&'a dyn PlanExecutor>,
+    /// The protocol's names for its kinds of messages, as far as a run has shown them.
+    pub(crate) message_names: Vec<(u8, String)>,
+}
 
-impl EndpointNames {
+impl<'a> FaultWording<'a> {
     /// Completes the names that a scenario gives to its nodes.
-    pub(crate) fn new(mut names: Vec<String>, schedule: &Schedule) -> Self {
+    pub fn new(scenario: &'a dyn Scenario, schedule: &Schedule) -> Self {
+        let mut names = scenario.node_names();
         names.truncate(schedule.nodes.into());
         names.extend((names.len()..schedule.nodes.into()).map(|node| format!("n{node}")));
         names.extend((0..schedule.clients).map(|client| format!("c{client}")));
-        EndpointNames(names)
+        FaultWording { names, executor: scenario.executor(), message_names: Vec::new() }
     }
 
     pub(crate) fn of(&self, endpoint: u8) -> &str {
-        self.0.get(usize::from(endpoint)).map_or("an unknown host", String::as_str)
+        self.names.get(usize::from(endpoint)).map_or("an unknown host", String::as_str)
     }
 
     fn link(&self, from: u8, to: u8) -> String {
         format!("from {} to {}", self.of(from), self.of(to))
     }
 
-    /// Describes a fault. `struck` is the node that was in focus.
-    pub(super) fn sentence(&self, fault: &Fault, struck: u8) -> String {
-        let host = self.of(if let Some(Target::Node(node)) = fault.target() { node } else { struck });
+    pub(super) fn decode(&self, fault: &Fault) -> DecodedFault {
+        if self.executor.is_some() { DecodedFault::of(fault) } else { DecodedFault::of_process(fault) }
+    }
+
+    /// Describes a fault as its schedule has it, in one line.
+    pub fn of_planned(&self, fault: &Fault) -> String {
+        let node = if let Some(Target::Node(node)) = fault.target() { Some(node) } else { None };
+        self.sentence(&self.decode(fault), node)
+    }
+
+    /// Describes a fault of a node in one line. Without a run, the node in focus is not known.
+    pub(super) fn sentence(&self, fault: &DecodedFault, node: Option<u8>) -> String {
+        let host = node.map_or("the node in focus", |node| self.of(node));
+        let receives =
+            |signal: u8| match SIGNAL_NAMES.split(' ').zip(1..).find(|(_, number)| *number == signal) {
+                Some((name, _)) => format!("{host} receives SIG{name}"),
+                None => format!("{host} receives signal {signal}"),
+            };
+        let sentence = match fault {
+            DecodedFault::Plain(fault) => self.plain(fault, host),
+            DecodedFault::Strike(strike) => {
+                strike_sentence(strike, &self.names, &|part| self.of_planned(part), approximate)
+            }
+            DecodedFault::Deviation(deviation) => self.deviation(*deviation, host),
+            DecodedFault::Command(command) | DecodedFault::Malformed { command, .. } => {
+                format!("{host} receives the command `{command}`")
+            }
+            DecodedFault::Terminate => match self.executor.zip(node) {
+                Some((executor, node)) => receives(executor.stop_signal_of(node)),
+                None => format!("{host} receives its stop signal"),
+            },
+            DecodedFault::Signal(signal) => receives(*signal),
+            DecodedFault::CrashInWrite(crash) => {
+                let start = if crash.is_for_next_start { " after a restart" } else { "" };
+                format!("{host} {} while it changes files{start}", crashes(crash.loss))
+            }
+            DecodedFault::CrashAtPoint { severity, point, .. } => {
+                format!("{host} loses {severity} at its crash point {point}")
+            }
+            DecodedFault::OfferCrashPoints => "the servers list their crash points".to_owned(),
+            DecodedFault::LastCrashPoint => format!("{host} reaches its last crash point"),
+            DecodedFault::Preemption { switch, remark } if remark.is_empty() => {
+                format!("preempt a thread of {host} for {}", approximate(switch.hold))
+            }
+            DecodedFault::Preemption { remark, .. } => remark.clone(),
+        };
+        // Paths and commands are the user's, and the sentence becomes a comment in bundles, scripts and tests.
+        sentence.replace(char::is_control, " ")
+    }
+
+    fn plain(&self, fault: &Fault, host: &str) -> String {
+        let disk = |device| match device {
+            0 => format!("the disk of {host}"),
+            _ => format!("device {device} of {host}"),
+        };
         let lasts = fault.lasts().map(|lasts| format!(" for {}", approximate(lasts))).unwrap_or_default();
         match fault {
             Fault::Crash { loss, cut, .. } => {
@@ -44,6 +105,9 @@ impl EndpointNames {
                 format!("{host} {}{moment}", crashes(*loss))
             }
             Fault::Restart { node } => format!("{} is started", self.of(*node)),
+            Fault::Pause { sampled: true, .. } if self.executor.is_none() => {
+                format!("{host} is paused{lasts}, right after reading its clock")
+            }
             Fault::Pause { .. } => format!("{host} is paused{lasts}"),
             Fault::Slow { turn, .. } => {
                 format!("{host} is slow{lasts}: each step takes {}", approximate(*turn))
@@ -71,7 +135,10 @@ impl EndpointNames {
             }
             Fault::Starve { message, to, .. } => {
                 let to = to.map(|to| format!(" to {}", self.of(to))).unwrap_or_default();
-                format!("all messages of kind {message}{to} are lost{lasts}")
+                match self.message_names.iter().find(|(kind, _)| kind == message) {
+                    Some((_, name)) => format!("all `{name}` messages{to} are lost{lasts}"),
+                    None => format!("all messages of kind {message}{to} are lost{lasts}"),
+                }
             }
             Fault::Drift { drift, .. } => format!("the clock of {host} runs {}", pace(*drift)),
             Fault::Step { by, .. } => {
@@ -82,30 +149,20 @@ impl EndpointNames {
             Fault::DiskDegrade { disk, .. } => {
                 format!("the disk of {host} changes{lasts}: {}", of_disk(disk, 0).join(", "))
             }
-            Fault::FailSync { .. } => format!("a sync fails on {host}"),
-            Fault::FailWrite { .. } => format!("a write fails on {host}"),
-            Fault::LoseWrite { .. } => format!("the disk of {host} silently drops its next write"),
-            Fault::Misdirect { .. } => format!("the disk of {host} puts its next write in the wrong place"),
-            Fault::DiskFull { .. } => format!("the disk of {host} is full{lasts}"),
-            Fault::Unreadable { .. } => format!("a part of the disk of {host} is unreadable{lasts}"),
-            Fault::Rot { .. } => format!("bits flip on the disk of {host}"),
+            Fault::FailSync { device, .. } => format!("a sync fails on {}", disk(*device)),
+            Fault::FailWrite { device, .. } => format!("a write fails on {}", disk(*device)),
+            Fault::LoseWrite { device, .. } => format!("{} silently drops its next write", disk(*device)),
+            Fault::Misdirect { device, .. } => {
+                format!("{} puts its next write in the wrong place", disk(*device))
+            }
+            Fault::DiskFull { device, .. } => format!("{} is full{lasts}", disk(*device)),
+            Fault::Unreadable { device, .. } => format!("a part of {} is unreadable{lasts}", disk(*device)),
+            Fault::Rot { device, .. } => format!("bits flip on {}", disk(*device)),
             Fault::LoseDevices { .. } => format!("{host} loses its disk"),
             Fault::Impair { how, .. } => format!("{host} {}{lasts}", self.impairment(*how)),
-            Fault::Control { command, .. } => match Deviation::of(fault) {
-                Some(deviation) => self.deviation(deviation, host),
-                None => of_command(command, host),
-            },
+            Fault::Control { .. } => self.of_planned(fault),
             Fault::Heal => "the faults end".to_owned(),
         }
-    }
-
-    pub(super) fn of_strike(&self, strike: &PlannedStrike) -> String {
-        let mut sentence = strike.sentence(&self.0, &|fault| self.sentence(fault, strike.node));
-        // The same sentence is in the trace, and so has exact times.
-        for nanos in strike.lasts().into_iter().chain(strike.moment.as_ref().map(|moment| moment.delay)) {
-            sentence = sentence.replace(&Duration::from_nanos(nanos).to_string(), &approximate(nanos));
-        }
-        sentence
     }
 
     fn sides(&self, groups: &[Vec<u8>]) -> String {
@@ -113,7 +170,7 @@ impl EndpointNames {
             |group: &Vec<u8>| Vec::from_iter(group.iter().map(|endpoint| self.of(*endpoint))).join(", ");
         let listed = groups.concat();
         // An endpoint in no group is alone.
-        let alone = self.0.iter().zip(0..).filter(|(_, endpoint)| !listed.contains(endpoint));
+        let alone = self.names.iter().zip(0..).filter(|(_, endpoint)| !listed.contains(endpoint));
         let sides = groups.iter().filter(|group| !group.is_empty()).map(side);
         Vec::from_iter(sides.chain(alone.map(|(name, _)| name.clone()))).join(" | ")
     }
@@ -147,7 +204,7 @@ impl EndpointNames {
     pub(crate) fn conditions(&self, schedule: &Schedule) -> Vec<String> {
         let mut all =
             [of_network(&schedule.network, NOTICEABLE), of_disk(&schedule.disk, NOTICEABLE)].concat();
-        let clocks = schedule.clocks.iter().zip(&self.0);
+        let clocks = schedule.clocks.iter().zip(&self.names);
         // The clock that is furthest off stands for all.
         let others = |error: fn(&Clock) -> i64| match schedule
             .clocks
@@ -185,24 +242,6 @@ fn crashes(loss: Loss) -> &'static str {
     if loss == Loss::Power { "loses power" } else { "is killed" }
 }
 
-/// Returns what a program loses by a command that makes its kernel crash it at a later change of a file.
-pub(super) fn aimed_loss(command: &str) -> Option<Loss> {
-    match command.split_once(" after ")?.0 {
-        "kill" => Some(Loss::Process),
-        "power off" => Some(Loss::Power),
-        _ => None,
-    }
-}
-
-fn of_command(command: &str, host: &str) -> String {
-    match (aimed_loss(command), command.strip_prefix("signal ")) {
-        (Some(loss), _) => format!("{host} {} while it changes files", crashes(loss)),
-        (_, Some("15")) => format!("{host} receives SIGTERM"),
-        (_, Some(_)) => format!("{host} receives {command}"),
-        _ => format!("{host} receives the command `{command}`"),
-    }
-}
-
 /// Formats parts per million as a percentage with two significant digits.
 fn share(parts: u64) -> String {
     let unit = 10_u64.pow(parts.max(10).ilog10() - 1);
@@ -219,7 +258,7 @@ fn chances(all: &[(Ppm, &str)]) -> Vec<String> {
 }
 
 /// Lists the flaws of a network, and its latency if that reaches `least`.
-fn of_network(network: &Network, least: Nanos) -> Vec<String> {
+pub(crate) fn of_network(network: &Network, least: Nanos) -> Vec<String> {
     let mut flaws = chances(&[
         (network.loss, "lost"),
         (network.duplication, "duplicated"),
@@ -240,7 +279,7 @@ fn of_network(network: &Network, least: Nanos) -> Vec<String> {
 }
 
 /// Lists the flaws of a disk, and the duration of a sync if that reaches `least`.
-fn of_disk(disk: &Disk, least: Nanos) -> Vec<String> {
+pub(crate) fn of_disk(disk: &Disk, least: Nanos) -> Vec<String> {
     let mut flaws = chances(&[
         (disk.stall, &format!("of disk operations stall for up to {}", approximate(disk.stall_max))),
         (disk.sync_failure, "of syncs fail"),
@@ -263,12 +302,16 @@ mod tests {
 
     #[test]
     fn faults_have_host_names_and_everyday_units() {
-        let schedule = Schedule { nodes: 2, clients: 1, ..Schedule::default() };
-        let names = EndpointNames::new(vec!["api-0".into(), "db-0".into()], &schedule);
+        let names = ["api-0", "db-0", "c0"].map(String::from).into();
+        let wording = FaultWording { names, executor: None, message_names: Vec::new() };
         let network = Network { loss: 25_432, duplication: 9, ..Network::lan() };
         for (fault, expected) in [
             (
-                Fault::Pause { target: Target::Focus, lasts: 1_114_000_000, sampled: true },
+                DecodedFault::Command("signal 9 # a\nb".into()).encode(Target::Focus),
+                "the node in focus receives the command `signal 9 # a b`",
+            ),
+            (
+                Fault::Pause { target: Target::Node(1), lasts: 1_114_000_000, sampled: false },
                 "db-0 is paused for 1.11 s",
             ),
             (
@@ -285,7 +328,7 @@ mod tests {
                  takes up to 500 µs",
             ),
         ] {
-            assert_eq!(names.sentence(&fault, 1), expected);
+            assert_eq!(wording.of_planned(&fault), expected);
         }
     }
 }

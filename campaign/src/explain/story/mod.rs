@@ -21,6 +21,7 @@ mod values;
 mod violation;
 
 pub(crate) use violation::{anomaly_end, summary};
+mod window;
 mod words;
 
 use super::{HEADING_LINES, at_most, section};
@@ -40,7 +41,7 @@ const REPETITION: f64 = 0.7;
 /// The number of steps of mere context after which no more is added to the story of a value.
 const CONTEXT_STEPS: usize = 14;
 
-pub(super) struct FailureStory<'a> {
+pub(crate) struct FailureStory<'a> {
     run: RunSteps<'a>,
     episodes: Vec<Vec<usize>>,
     relevance: Relevance,
@@ -48,7 +49,7 @@ pub(super) struct FailureStory<'a> {
 
 impl<'a> FailureStory<'a> {
     /// Finds the story of the violation `what`.
-    pub(super) fn new(explanation: &'a Explanation, what: &str) -> Self {
+    pub(crate) fn new(explanation: &'a Explanation, what: &str) -> Self {
         let run = RunSteps::new(explanation, what);
         let episodes = episodes::group(&run);
         let relevance = Relevance::new(&run, &episodes, what);

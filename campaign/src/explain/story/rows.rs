@@ -50,8 +50,8 @@ fn plain_entry(entry: &str) -> String {
         .replace(",value:", " ")
 }
 
-struct StoryRow {
-    moment: StoryMoment,
+pub(super) struct StoryRow {
+    pub(super) moment: StoryMoment,
     follows_omission: bool,
     who: String,
     text: String,
@@ -308,6 +308,10 @@ impl<'a> StoryRows<'a> {
     }
 
     pub(super) fn story(&self, shown: &BTreeSet<usize>) -> Vec<String> {
+        aligned(&self.rows(shown))
+    }
+
+    pub(super) fn rows(&self, shown: &BTreeSet<usize>) -> Vec<StoryRow> {
         let steps = &self.run.steps;
         let mut connections = BTreeMap::new();
         let mut threads = BTreeMap::<_, BTreeSet<_>>::new();
@@ -363,7 +367,7 @@ impl<'a> StoryRows<'a> {
             next = index + 1;
         }
         rows.shared_sort_by_key(|row| row.moment);
-        aligned(&rows)
+        rows
     }
 
     /// Lists the errors that the story does not show, those with a frame of the user first.
@@ -433,7 +437,7 @@ impl<'a> StoryRows<'a> {
     }
 }
 
-fn aligned(rows: &[StoryRow]) -> Vec<String> {
+pub(super) fn aligned(rows: &[StoryRow]) -> Vec<String> {
     let hosts = rows.iter().map(|row| row.who.len()).max().unwrap_or(0);
     let texts = rows.iter().filter(|row| !row.outcome.is_empty()).map(|row| row.text.len());
     let width = texts.filter(|width| *width <= ALIGNED).max().unwrap_or(0);

@@ -3,7 +3,7 @@
 use super::text;
 use crate::base::duration::approximate;
 use crate::base::text::{clipped, grouped};
-use crate::explain::faults::{FaultCourse, StruckFault};
+use crate::explain::faults::{FailureClue, FaultCourse, InjectedFault, most_relevant};
 use crate::explain::operations::{PlottedOperation, PlottedResult};
 use crate::explain::seconds;
 use crate::show::Drawing;
@@ -17,8 +17,8 @@ const RIGHT: f64 = 1060.0;
 const TOP: f64 = 22.0;
 const BOTTOM: f64 = 222.0;
 const ROW: f64 = 24.0;
-/// Maximum number of faults, the latest ones, that have a row.
-const FAULT_ROWS: usize = 24;
+/// Maximum number of faults that have a row.
+const FAULT_ROWS: usize = 10;
 /// The size of a cell in which operations with the same result share one mark. That bounds the size of the chart.
 const CELL: f64 = 4.0;
 /// Shorter latencies are drawn as this one, because the axis is logarithmic.
@@ -101,16 +101,17 @@ impl RunChart {
         }
     }
 
-    /// Shades the time of each fault, and gives the latest a row each. Returns the height of the whole chart.
-    fn faults(&mut self, faults: &[StruckFault]) -> f64 {
-        let omitted = faults.len().saturating_sub(FAULT_ROWS);
+    /// Shades the time of each fault, and gives those closest to the clues a row each. Returns the height of the whole chart.
+    fn faults(&mut self, faults: &[InjectedFault], clues: &[FailureClue]) -> f64 {
+        let labelled = most_relevant(faults, clues, FAULT_ROWS);
+        let omitted = faults.len() - labelled.len();
         let mut y = self.axis + 18.0;
-        for (index, fault) in faults.iter().enumerate() {
+        for fault in faults {
             let x = self.x(fault.at);
             let width = (self.x(fault.end) - x).max(3.0);
             let title = format!("{} {}", seconds(fault.at), fault.sentence);
             self.path("band", &format!("M{x:.1} {TOP}h{width:.1}V{}H{x:.1}z", self.axis), &title);
-            if index < omitted {
+            if labelled.iter().all(|other| other.event != fault.event) {
                 continue;
             }
             y += ROW;
@@ -120,17 +121,34 @@ impl RunChart {
         }
         if omitted > 0 {
             y += ROW;
-            self.label(LEFT, y, "soft", &format!("and {omitted} earlier"));
+            self.label(LEFT, y, "soft", &format!("and {omitted} more, which are only shaded"));
         }
         y + 12.0
     }
 }
 
+/// Returns the story of a failure of programs, or else the operations that did not succeed.
+fn clues(drawing: &Drawing) -> Vec<FailureClue> {
+    let troubled = drawing.operations.iter().filter(|operation| operation.result != PlottedResult::Succeeded);
+    let clue = |operation: &PlottedOperation| FailureClue {
+        nodes: Vec::new(),
+        during: operation.began..=operation.ended.unwrap_or(operation.began),
+        is_troubled: true,
+        weight: 1.0,
+    };
+    drawing.story_of_programs().map_or_else(|| troubled.map(clue).collect(), |story| story.clues())
+}
+
 /// Returns the chart with its legend; nothing if the run has neither operations nor faults.
 pub(super) fn figure(drawing: &Drawing) -> String {
     let Drawing { operations, outcome, .. } = drawing;
-    let faults =
-        Vec::from_iter(drawing.faults.iter().filter(|fault| fault.course != FaultCourse::Heal).cloned());
+    let faults = Vec::from_iter(
+        drawing
+            .faults()
+            .iter()
+            .filter(|fault| fault.has_effect && fault.course != FaultCourse::Heal)
+            .cloned(),
+    );
     let broke = outcome.broken.as_ref().map(|broken| broken.at);
     // The boot before the first operation and the quiet after the last may be most of the run.
     let mut times = Vec::from_iter(operations.iter().map(|operation| operation.began));
@@ -146,7 +164,7 @@ pub(super) fn figure(drawing: &Drawing) -> String {
         axis,
     };
     chart.time_axis();
-    let height = chart.faults(&faults);
+    let height = chart.faults(&faults, &clues(drawing));
     chart.operations(operations, outcome.sim_nanos);
     if let Some(at) = broke {
         let x = chart.x(at);

@@ -78,7 +78,7 @@ pub(crate) fn file(conclusion: &Conclusion, pictures: &CampaignPictures) -> Stri
         ("failures", "Failures", failures(conclusion, pictures)),
         ("sample", "One of the runs", sample),
         ("unreached", "Never reached", unreached(conclusion)),
-        ("faults", "Faults that struck", faults(conclusion)),
+        ("faults", "Injected faults", faults(conclusion)),
         ("activity", "What ran", activity(conclusion)),
     ];
     let sections = sections.iter().filter(|(.., contents)| !contents.is_empty());
@@ -228,28 +228,28 @@ fn unreached(conclusion: &Conclusion) -> String {
         conclusion.unreached().iter().map(|probe| vec![text(probe.name), text(probe.meaning)]),
     );
     let mut html = table(&["probe or assertion", "meaning"], &rows);
-    let kinds = effects::by_frequency(&conclusion.findings.total).into_iter();
-    let absent = Vec::from_iter(kinds.filter(|(_, found)| found.seeds == 0).map(|(name, _)| name));
     let scenarios = conclusion.findings.scenarios.iter();
     let idle = Vec::from_iter(scenarios.filter(|(_, tally)| tally.seeds == 0).map(|(name, _)| *name));
-    for (label, names) in
-        [("Faults of which no effect was counted", absent), ("Scenarios without a finished run", idle)]
-    {
-        if !names.is_empty() {
-            html += &paragraph("", &format!("{label}: {}.", names.join(", ")));
-        }
+    if !idle.is_empty() {
+        html += &paragraph("", &format!("Scenarios without a finished run: {}.", idle.join(", ")));
     }
     html
 }
 
 fn faults(conclusion: &Conclusion) -> String {
     let total = &conclusion.findings.total;
-    let struck = effects::by_frequency(total).into_iter().filter(|(_, found)| found.seeds > 0);
-    let rows = Vec::from_iter(struck.map(|(name, found)| {
+    let (struck, absent): (Vec<_>, Vec<_>) =
+        effects::by_frequency(total).into_iter().partition(|(_, found)| found.seeds > 0);
+    let rows = Vec::from_iter(struck.into_iter().map(|(name, found)| {
         let bar = format!("<progress max=\"{}\" value=\"{}\"></progress>", total.seeds, found.seeds);
         vec![name.to_owned(), grouped(found.seeds), format!("{bar} {}", percent(found.seeds, total.seeds))]
     }));
-    table(&["fault", &format!("{}s", conclusion.noun()), "share"], &rows)
+    let mut html = table(&["fault", &format!("{}s", conclusion.noun()), "share"], &rows);
+    if !absent.is_empty() {
+        let names = Vec::from_iter(absent.iter().map(|(name, _)| *name)).join(", ");
+        let _ = writeln!(html, "<details><summary>Turned off, or without effect</summary>{names}</details>");
+    }
+    html
 }
 
 fn activity(conclusion: &Conclusion) -> String {

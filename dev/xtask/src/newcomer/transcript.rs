@@ -8,7 +8,7 @@ const OF_THE_BUILD: &str = ", contracts o";
 /// Parts of the lines whose wording or presence depends on the seeds that failed, or on the speed of the machine.
 const OF_THE_SEED: [&str; 8] = [
     "It takes ",
-    " struck",
+    " injected",
     "it also broke in",
     "what the programs did (",
     "  soonest ",

@@ -1,8 +1,8 @@
 //! Numbers the crash points of a server, offers them to an exploration, and crashes at those that the plan names.
 
 use super::{ClusterProgress, ClusterSettings, NodeSetup, ProgramRole};
-use crate::kernel::settings::crashes::{AimedCrash, crash_command};
 use seedfast_boundary::{ObservationKind, Outbox};
+use seedfast_sim::__private::{AimedCrash, DecodedFault};
 use seedfast_sim::Loss;
 use seedfast_sim::deviation::CrashSeverity;
 use seedfast_sim::scope::OFFERED_CRASH;
@@ -66,7 +66,9 @@ impl CrashCounter<'_> {
         }
         if self.cluster.files.crash_points.offers {
             for &severity in CrashSeverity::ALL {
-                let command = crash_command(severity, point, &self.cluster.names[usize::from(node)]);
+                let host = &self.cluster.names[usize::from(node)];
+                let remark = format!("{host} loses {severity} at its crash point {point}");
+                let command = DecodedFault::CrashAtPoint { severity, point, remark }.command();
                 // No judge receives a probe, so the run is the same without it.
                 self.out.observe(ObservationKind::PROBE, |to| {
                     to.extend(OFFERED_CRASH.bytes().chain(command.bytes()))

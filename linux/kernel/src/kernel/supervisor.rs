@@ -4,13 +4,12 @@ use super::CallStop::{self, Ended};
 use super::judging::JUDGE_IS_DUE;
 use super::notices::{KernelNotice, KillCause};
 use super::operator::FailureCount;
-use super::settings::crashes::{AimedCrash, LAST_POINT};
 use super::{CallResult, Kernel, ProgramRole, SystemCall, pseudo};
 use crate::kernel::base::MILLI;
 
 use crate::platform::{PANICKED, ProgramMain};
-use seedfast_sim::strike::PlannedStrike;
-use seedfast_sim::{Formatted, Loss, Violation};
+use seedfast_sim::__private::{AimedCrash, DecodedFault};
+use seedfast_sim::{Formatted, Loss, Target, Violation};
 
 /// The interval in which a program that waits for the heal checks for it.
 const POLL: u64 = 250 * MILLI;
@@ -215,23 +214,21 @@ impl Kernel {
         self.supervisor = Supervisor { start_at: Some(now), ..Supervisor::default() };
     }
 
-    /// Carries out a command of the schedule: a strike, `signal NUMBER`, or an [`AimedCrash`].
+    /// Carries out a command of the schedule.
     pub(super) fn command(&mut self, command: &[u8]) {
         // A node that was paused receives the commands of that time only when the quiet stretch resumes it.
         if self.progress.strikes.is_quiet.get() {
             return;
         }
-        if let Some(strike) = PlannedStrike::of_command(command) {
-            return self.strike(strike);
-        }
         let command = String::from_utf8_lossy(command);
-        let signal = command.strip_prefix("signal ").and_then(|number| number.parse::<u8>().ok());
-        match (signal, AimedCrash::parse(&command)) {
-            (_, Some(crash)) if crash.is_for_next_start => self.supervisor.next_crash = Some(crash),
-            _ if command == LAST_POINT => self.with_files(|call| call.pass_crash_point()),
+        match DecodedFault::of_command(Target::Node(self.setup.node), &command) {
+            DecodedFault::Strike(strike) => self.strike(strike),
+            DecodedFault::CrashInWrite(crash) if crash.is_for_next_start => self.supervisor.next_crash = Some(crash),
+            DecodedFault::LastCrashPoint => self.with_files(|call| call.pass_crash_point()),
             _ if !self.supervisor.is_running => {}
-            (Some(signal @ 1..=64), _) => self.signal_program(signal.into()),
-            (_, Some(crash)) => self.supervisor.crash = Some(crash),
+            DecodedFault::Terminate => self.signal_program(libc::SIGTERM),
+            DecodedFault::Signal(signal) => self.signal_program(signal.into()),
+            DecodedFault::CrashInWrite(crash) => self.supervisor.crash = Some(crash),
             _ => self.violate(
                 "schedule",
                 &format!("`{command}` is neither `signal NUMBER` nor `kill after COUNT` nor `power off after COUNT`"),

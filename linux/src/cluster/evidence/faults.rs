@@ -3,7 +3,7 @@
 use crate::cluster::Cluster;
 use crate::cluster::plan::nanos;
 use seedfast_harness::printed::PrintedHistory;
-use seedfast_sim::strike::PlannedStrike;
+use seedfast_sim::__private::DecodedFault;
 use seedfast_sim::{Fault, Nanos, Schedule};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,8 +28,7 @@ impl FaultTimes {
         // the deviations of an exploration.
         let drawn = faults.clone().filter(|timed| {
             timed.at > warm_up
-                && (!matches!(timed.fault, Fault::Control { .. })
-                    || PlannedStrike::of(&timed.fault).is_some())
+                && matches!(DecodedFault::of(&timed.fault), DecodedFault::Plain(_) | DecodedFault::Strike(_))
         });
         FaultTimes {
             drawn: drawn.map(|timed| timed.at).collect(),

@@ -127,6 +127,11 @@ impl PlanExecutor for Cluster {
         Some(crate::cluster::file::script::print(self, seed, plan))
     }
 
+    fn stop_signal_of(&self, node: u8) -> u8 {
+        let program = self.nodes().nth(node.into());
+        program.map_or(libc::SIGTERM, |(program, _)| program.lifecycle.policy.stop_signal) as u8
+    }
+
     fn inputs(&self) -> Vec<(String, Vec<u8>)> {
         let mut inputs = Vec::new();
         for program in &self.programs {

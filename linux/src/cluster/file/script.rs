@@ -7,6 +7,7 @@ use super::keys::keys_of;
 use super::values::{ParseResult, TomlEntry, suggestion};
 use crate::Cluster;
 use crate::cluster::plan::nanos;
+use seedfast_campaign::__private::FaultWording;
 use seedfast_harness::sampler::environment::calm_disk;
 use seedfast_sim::sorting::{CollectTree, SharedSort};
 use seedfast_sim::strike::{OperatorAction, PlannedStrike, StrikeEffect};
@@ -267,10 +268,11 @@ pub(crate) fn print(cluster: &Cluster, seed: u64, plan: &Plan) -> String {
     let number =
         |number: u64| if i64::try_from(number).is_ok() { json!(number) } else { json!(number.to_string()) };
     let mut lines = vec!["[script]".to_owned(), "steps = [".to_owned()];
+    let wording = FaultWording::new(cluster, &plan.schedule);
     for timed in &plan.schedule.faults {
         let mut step = step_of(&timed.fault);
         step["at"] = time(timed.at);
-        lines.push(format!("    {},", written("", &step, &hosts)));
+        lines.push(format!("    {},  # {}", written("", &step, &hosts), wording.of_planned(&timed.fault)));
     }
     lines.push(format!("]\nend = {}", time(plan.schedule.end)));
     let [own, calm] = [&plan.schedule, &calm_schedule(hosts.len())].map(|schedule| json!(schedule));

@@ -9,6 +9,7 @@ use super::ThreadState;
 use crate::kernel::base::arguments::Dependent;
 use crate::kernel::calls::calls;
 use crate::kernel::{CallState, Kernel, SystemCall, pseudo};
+use seedfast_sim::__private::DecodedFault;
 
 use crate::kernel::settings::switches::{SwitchTrigger, ThreadSwitch};
 use crate::platform::{CodeOrigin, CodeSite, SiteKind};
@@ -394,6 +395,10 @@ impl Kernel {
             }
             remark.extend(self.place_of(thread).map(|place| format!(", {place}")));
         }
-        self.progress.switches.borrow_mut().recorded.push(switch.to_fault(&remark));
+        self.progress
+            .switches
+            .borrow_mut()
+            .recorded
+            .push(DecodedFault::Preemption { switch, remark }.timed(0, switch.trigger.node));
     }
 }

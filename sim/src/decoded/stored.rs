@@ -1,0 +1,43 @@
+//! How a file holds a strike: as a table with a version.
+
+use crate::schedule::Fault;
+use crate::strike::PlannedStrike;
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::{Map, Value};
+
+/// The version of the table. Any change of its fields or of their meaning after a release needs the next one.
+const VERSION: u64 = 1;
+const KIND: &str = "strike";
+
+#[derive(Serialize)]
+struct StoredStrike {
+    kind: &'static str,
+    version: u64,
+    #[serde(flatten)]
+    strike: PlannedStrike,
+}
+
+pub(crate) fn serialize<S: Serializer>(fault: &Fault, to: S) -> Result<S::Ok, S::Error> {
+    match PlannedStrike::of(fault) {
+        Some(strike) => StoredStrike { kind: KIND, version: VERSION, strike }.serialize(to),
+        None => fault.serialize(to),
+    }
+}
+
+pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Fault, D::Error> {
+    of_table(Map::deserialize(from)?).map_err(Error::custom)
+}
+
+fn of_table(mut table: Map<String, Value>) -> serde_json::Result<Fault> {
+    if table.get("kind").is_none_or(|kind| kind != KIND) {
+        return serde_json::from_value(table.into());
+    }
+    table.remove("kind");
+    if table.remove("version").is_none_or(|version| version != VERSION) {
+        return Err(Error::custom(format!(
+            "this build reads only strikes with `version = {VERSION}`; use the build that wrote the file"
+        )));
+    }
+    serde_json::from_value(table.into()).map(|strike: PlannedStrike| strike.fault())
+}
