@@ -82,7 +82,7 @@ pub(crate) fn sections(explanation: &Explanation, what: &str, most: usize) -> Ve
     lines.extend(section("what may help", at_most(explanation.remedies.clone(), REMEDY_LINES)));
     lines.extend(section("its backtrace", threads::backtrace(&explanation.backtrace, BACKTRACE_LINES)));
     let story = story::FailureStory::new(explanation, what);
-    if story.is_stall() {
+    if story.has_stuck_program() {
         let room = most.saturating_sub(lines.len()) / 4;
         lines.extend(section("where the programs wait", threads::waiting(explanation, room)));
     }

@@ -111,9 +111,14 @@ fn telling_threads(explanation: &Explanation, number: u8) -> impl Iterator<Item 
     let is_serving =
         only_replies && !has_failed && node.threads.iter().any(|thread| thread.wait == WaitKind::Poll);
     let needs_source = is_serving || node.threads.iter().any(has_source);
-    node.threads
-        .iter()
-        .filter(move |thread| !is_idle(thread) || (!is_healthy && (has_source(thread) || !needs_source)))
+    node.threads.iter().filter(move |thread| {
+        if is_idle(thread) {
+            !is_healthy && (has_source(thread) || !needs_source)
+        } else {
+            // A server with a thread for each connection awaits the next request in a read.
+            !is_healthy || thread.wait != WaitKind::Read
+        }
+    })
 }
 
 /// Formats the threads of all nodes in at most `most` lines. Threads of a node with the same backtrace share a line,
@@ -128,7 +133,10 @@ pub(super) fn waiting(explanation: &Explanation, most: usize) -> Vec<String> {
             let (summary, thread) = &alike[0];
             let others =
                 if alike.len() > 1 { format!(" (and {} more)", alike.len() - 1) } else { String::new() };
-            let order = (idleness(thread), explanation.failed_node != Some(number), number, thread.since);
+            // The long chains of an event loop are its work, and the short ones its housekeeping.
+            let depth = std::cmp::Reverse(thread.frames.len());
+            let order =
+                (idleness(thread), explanation.failed_node != Some(number), number, thread.since, depth);
             lines.push((order, format!("{}: {}{others}{summary}", node.name, heading(thread))));
         }
     }

@@ -1,7 +1,7 @@
 //! Joins what the kernels recorded in a diagnostic replay with its trace, which has the true times and the faults.
 
 use super::remedies::FailedRun;
-use crate::kernel::diagnosis::{HangAnalysis, analyse_hang};
+use crate::kernel::diagnosis::{HangAnalysis, LOSES_POWER, analyse_hang};
 use crate::kernel::progress::TestKind;
 use crate::kernel::{ClusterProgress, Kernel};
 use seedfast_boundary::{NodeId, PeerSet};
@@ -56,7 +56,7 @@ fn read_trace(trace: &[u8], nodes: usize) -> (Vec<NodeTurns>, Vec<ProgramAction>
             EventKind::Down { power, dropped } => {
                 node.is_up = false;
                 let (verb, end) = if power {
-                    (ActionVerb::LosePower, "LOSES POWER")
+                    (ActionVerb::LosePower, LOSES_POWER)
                 } else {
                     (ActionVerb::Kill, "IS KILLED")
                 };

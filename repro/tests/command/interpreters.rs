@@ -119,5 +119,5 @@ fn a_stuck_worker_is_shown_with_the_first_job_that_it_never_took() {
     let Some(text) = with_queue("untaken", client, cluster) else { return };
     assert!(text.contains("PUT /j-23 => 200; no other host receives it from queue-0"));
     assert!(text.contains("worker-0: thread main waits in") && text.contains("at client.py:11"));
-    assert!(!text.contains("waits in accept"));
+    assert!(!text.contains("queue-0: thread"));
 }

@@ -96,6 +96,13 @@ pub(super) fn group(run: &RunSteps<'_>) -> Vec<Vec<usize>> {
         };
         let parent = match step.history() {
             _ if matches!(step.kind, ActionKind::Fault | ActionKind::Loss | ActionKind::Lifecycle) => None,
+            // An event loop abandons many requests at once, of which few matter.
+            None if requests.is_empty()
+                && operations.is_empty()
+                && step.exchange.as_ref().is_some_and(|one| one.abandoned.is_some()) =>
+            {
+                None
+            }
             Some(entry) if is_invocation(entry) => {
                 operations.insert(thread, index);
                 None

@@ -57,8 +57,16 @@ impl<'a> FailureStory<'a> {
     }
 
     /// Whether the failure is a lack of progress, and not a wrong result that was found at the end.
-    pub(super) fn is_stall(&self) -> bool {
+    fn is_stall(&self) -> bool {
         self.relevance.is_stall
+    }
+
+    /// Whether a program is stuck. A result may also be missing because a consumer runs, but takes no more jobs.
+    pub(super) fn has_stuck_program(&self) -> bool {
+        let runs = |node: u8| {
+            self.run.explanation.nodes.get(usize::from(node)).is_some_and(|node| !node.threads.is_empty())
+        };
+        self.is_stall() || self.run.untaken.values().any(|job| runs(job.consumer))
     }
 
     /// Formats the story, the requests without a reply and the errors in at most `most` lines.

@@ -148,7 +148,7 @@ impl<'a> StoryRows<'a> {
     fn silence(&self, index: usize, exchange: &StoryExchange<'_>) -> Option<String> {
         let [client, server] = self.hosts(exchange);
         let sent = self.run.steps[index].moment.at;
-        if self.is_stall && self.run.untaken.contains_key(&index) {
+        if self.run.untaken.contains_key(&index) {
             return Some(format!("no other host receives it from {server}"));
         }
         if !self.is_stall || sent > self.run.end / 2 {

@@ -2,7 +2,7 @@
 
 use super::errors;
 use super::exchanges::{StoryExchange, StoryMoment, exchanges};
-use super::untaken::untaken_jobs;
+use super::untaken::{UntakenJob, untaken_jobs};
 use super::words::{shape, time, without_timestamp};
 use crate::explain::wire::{WireProtocol, printable};
 use seedfast_harness::judges::quoted;
@@ -150,8 +150,8 @@ pub(super) struct RunSteps<'a> {
     pub(super) end: u64,
     /// When each node last sent anything to each other one, or tried to connect.
     pub(super) last_contacts: BTreeMap<[u8; 2], StoryMoment>,
-    /// The steps that queued a job which was never taken, each with a word of that.
-    pub(super) untaken: BTreeMap<usize, String>,
+    /// The steps that queued a job which was never taken.
+    pub(super) untaken: BTreeMap<usize, UntakenJob>,
 }
 
 impl<'a> RunSteps<'a> {
@@ -184,7 +184,8 @@ impl<'a> RunSteps<'a> {
         run.join_calls();
         run.mark_unsynced_writes();
         run.classify();
-        if explanation.is_hang {
+        // The checker of a history names what was lost.
+        if explanation.is_hang && run.steps.iter().all(|step| step.history().is_none()) {
             run.untaken = untaken_jobs(&run.steps);
         }
         run

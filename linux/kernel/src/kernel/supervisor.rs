@@ -394,6 +394,8 @@ impl Kernel {
     pub(super) fn stopped(&mut self, thread: usize, call: &SystemCall) -> CallStop {
         let (invariant, what) = match (call.number, call.arguments[0] as i32) {
             (pseudo::SPIN, _) => {
+                // The place of the failure is then a line of the script, and not one of its interpreter.
+                self.script_frames(thread);
                 ("spin", "a thread computes without a system call, so that no other thread can run")
             }
             (pseudo::REAL_CLOCK, _) => {

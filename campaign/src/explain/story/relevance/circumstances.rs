@@ -145,13 +145,14 @@ impl StepRating<'_> {
             let later = Vec::from_iter(
                 (request + 1..steps.len()).filter(|step| connection(*step) == connection(request)),
             );
-            let score = self.score_of(&later);
+            let score: f64 =
+                later.iter().map(|step| self.scores[*step]).filter(|score| *score >= UNUSUAL).sum();
             found.extend(later.first().filter(|_| score >= UNUSUAL).map(|next| (score, request, *next)));
         }
         found.shared_sort_by(|one, other| other.0.total_cmp(&one.0));
         for (_, request, next) in found.into_iter().take(2) {
             self.raise(request, STRUCK);
-            self.raise(next, CARRIER);
+            self.raise(next, CLOSE);
         }
     }
 

@@ -283,9 +283,9 @@ impl<'a> StepRating<'a> {
                 .into_iter()
                 .for_each(|last| self.raise(last, CLOSE));
         }
-        for (job, name) in &self.run.untaken {
-            self.raise(*job, NAMED);
-            self.values.push(name.clone());
+        for (step, job) in &self.run.untaken {
+            self.raise(*step, NAMED);
+            self.values.push(job.name.clone());
         }
         for (nodes, onset) in onsets {
             // The first failure may still be that of the fault, so the last shows what has remained.

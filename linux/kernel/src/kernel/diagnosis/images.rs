@@ -94,7 +94,8 @@ impl Kernel {
         if let Some(function) = self.caller.process.space.as_function() {
             return in_program(&function.backtrace(thread));
         }
-        let frames = frames_of(&self.code_places(thread));
+        let of_script = if self.is_process_ruined() { self.script_frames(thread) } else { None };
+        let frames = of_script.unwrap_or_else(|| frames_of(&self.code_places(thread)));
         let Some(first) = frames.iter().position(|frame| frame.is_own) else {
             let functions = Vec::from_iter(frames.iter().take(3).map(|frame| frame.function.as_str()));
             return (!functions.is_empty()).then(|| format!("in {}", functions.join(", called from ")));

@@ -32,7 +32,7 @@ use super::notices::KernelNotice;
 use super::{CallResult, CallStop, Kernel, SystemCall, VIOLATION, pseudo};
 use crate::kernel::base::ObjectId;
 use seedfast_boundary::{ObservationKind, Output};
-use seedfast_sim::explanation::{ActionKind, ProgramAction, SourceFrame, TrafficEvent};
+use seedfast_sim::explanation::{ActionKind, ActionVerb, ProgramAction, SourceFrame, TrafficEvent};
 use stacks::{StackId, StackTable};
 use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
@@ -41,6 +41,9 @@ use std::path::PathBuf;
 const MOST_ACTIONS: usize = 200_000;
 /// Number of calls that transfer nothing after which such calls are left out, until their thread makes progress.
 const FRUITLESS_SHOWN: u64 = 200;
+
+/// The text of a power loss, whether it strikes within a call or between two.
+pub const LOSES_POWER: &str = "LOSES POWER";
 
 /// Where a process of an executable and its program are written for a debugger.
 pub struct CorePaths {
@@ -378,9 +381,11 @@ impl Kernel {
                 action.text = line.replacen('\n', ": ", 1);
             } else if let Some(notice) = KernelNotice::decode(&line) {
                 (action.kind, action.verb) = notice.action();
-                // A judge may quote a logged line, which therefore stays whole.
-                if action.kind != ActionKind::Log {
-                    action.text = notice.to_string();
+                match action.verb {
+                    // A judge may quote a logged line, which therefore stays whole.
+                    ActionVerb::HttpResponse => {}
+                    ActionVerb::LosePower => action.text = LOSES_POWER.to_owned(),
+                    _ => action.text = notice.to_string(),
                 }
             } else {
                 self.diagnosis().starts.current.output.push(&action.text);

@@ -16,10 +16,10 @@ def print_task(task: "Any") -> None:
         frame = getattr(awaited, "cr_frame", None) or getattr(awaited, "gi_frame", None)
         if frame is not None:
             code = frame.f_code
-            frames.append('  File "%s", line %s in %s\n' % (code.co_filename, frame.f_lineno, code.co_name))
+            frames.append(f'  File "{code.co_filename}", line {frame.f_lineno} in {code.co_name}\n')
         awaited = getattr(awaited, "cr_await", None) or getattr(awaited, "gi_yieldfrom", None)
     name = task.get_name() if hasattr(task, "get_name") else ""
-    os.write(2, ("Task %s\n%s" % (name, "".join(reversed(frames)))).encode(errors="replace"))
+    os.write(2, "".join([f"Task {name}\n", *reversed(frames)]).encode(errors="replace"))
 
 
 asyncio = sys.modules.get("asyncio")
