@@ -88,7 +88,8 @@ fn a_busy_loop_is_located_in_its_script() {
         (NODE, "clock.js", "function wait() { while (Date.now()); }\nwait();"),
         (PYTHON, "count.py", "def count(n):\n while n: n += 1\ncount(1)"),
     ] {
-        let cluster = format!("spin_limit = '1s'\nclient.c = {{ run = '{name}' }}");
+        let cluster =
+            format!("spin_limit = '1s'\nserver.s = {{ run = '{name}' }}\njudges.done.at_end = 'done'");
         let Some(text) = report("script-loop", interpreter, &[(name, script)], &cluster) else { continue };
         assert!(text.contains(&format!("{name}:{}", script.lines().count() - 1)));
     }
