@@ -386,7 +386,10 @@ const LARGE_TYPES: [(&str, &str); 6] = [
         "Cluster Config Disk Options ProgramSpec ReplayArgs Serve TortureSettings TestCluster",
         "independent settings, which users set by name",
     ),
-    ("LogReport ShownMessage TortureReport", "results that are printed, one field for each item"),
+    (
+        "LogReport ProgramAction ShownMessage TortureReport",
+        "results that are printed, one field for each item",
+    ),
     (
         "DutyTurn Judge Kernel LoneReplica PaxosScene Machine MeshState ServiceState",
         "owns parts that have their own types and methods",
