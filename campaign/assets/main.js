@@ -103,7 +103,7 @@ class Page {
       ` ${broken ? broken.what : `${head.events.toLocaleString('en')} events, ${clock(this.run.end, 1e6)} simulated`}`);
     if (this.run.leftOut) verdict.append(` (the first ${this.run.leftOut} events are left out)`);
     id('broke').hidden = !broken;
-    if (broken) drawCycle(this.run, id('cycle'), broken.what, (k) => this.select(k));
+    if (broken) drawCycle(this.run, id('cycle'), broken.cycle, (k) => this.select(k));
     id('slot').parentElement.hidden = !hasSlots(this.run);
     const keys = KEYS.filter(([key]) => key !== 's' || hasSlots(this.run));
     id('help').append(element('h2', {}, 'Keys'), element('dl', {}, ...keys.flatMap(([key, what]) => [element('dt', {}, key), element('dd', {}, what)])),

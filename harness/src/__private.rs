@@ -1,6 +1,9 @@
 //! What only the crates of Seedfast need of this one. It may change in any release.
 
+use crate::judges::{LogJudge, LogLine};
 use crate::printed::PrintedHistory;
+use seedfast_boundary::Instant;
+use seedfast_sim::__private::FailureRecord;
 use std::ops::Range;
 
 pub use crate::workloads::ending::{EndingProgress, WorkloadEnding};
@@ -9,4 +12,19 @@ pub use crate::workloads::source::WorkloadSource;
 /// Returns the node and the times of each operation that has completed.
 pub fn operation_times(history: &PrintedHistory) -> Vec<(u16, Range<u64>)> {
     history.operation_times()
+}
+
+/// Judges a line as [`LogJudge::line`] does, and returns a record for each judge that is violated.
+pub fn line_failures(judge: &mut LogJudge, line: LogLine) -> Vec<FailureRecord> {
+    judge.failures_by(line)
+}
+
+/// Judges the end of a run as [`LogJudge::finish`] does, and adds a record for each judge that is violated.
+pub fn add_final_failures(judge: &LogJudge, end: Instant, failures: &mut Vec<FailureRecord>) {
+    judge.add_final_failures(end, failures);
+}
+
+/// Judges a history as [`PrintedHistory::judge`] does, and returns the anomalies that each judge finds.
+pub fn history_failures(history: &mut PrintedHistory) -> Vec<FailureRecord> {
+    history.failures()
 }

@@ -7,6 +7,7 @@ use crate::sampler::generic::{FaultFamily, FaultMix};
 use crate::sampler::{Draws, MILLI, SECOND};
 use crate::warnings::{FAULTS, WarningPolicy, idle_faults};
 use seedfast_boundary::{Geometry, Incarnation, Instant, NodeId, ObservationKind, PeerSet, Process};
+use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::KnownFailures;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::scope::ExplorationScope;
@@ -221,6 +222,7 @@ impl Scenario for ProcessCluster {
             factory: self.factory.clone(),
             setup: ProcessSetup { nodes, workload: plan.workload.clone() },
             judge: LogJudge::new(&self.judges),
+            failures: Vec::new(),
             strikes: StrikeTracker::new(&self.surface(), &plan.schedule)?,
             end: Instant::from_nanos(plan.schedule.end),
             // An edit may add any fault.
@@ -235,6 +237,7 @@ struct ProcessClusterScene {
     factory: ProcessFactory,
     setup: ProcessSetup,
     judge: LogJudge,
+    failures: Vec<FailureRecord>,
     strikes: StrikeTracker,
     end: Instant,
     idle_faults: Option<Doubt>,
@@ -261,7 +264,10 @@ impl Scene for ProcessClusterScene {
         let text = String::from_utf8_lossy(bytes).into_owned();
         let line = LogLine { at, node, name: node.to_string(), incarnation, text };
         self.strikes.line(&line);
-        self.judge.line(line)
+        if self.failures.is_empty() {
+            self.failures = self.judge.failures_by(line);
+        }
+        FailureRecord::verdict(&self.failures)
     }
 
     fn lifecycle(&mut self, _at: Instant, node: NodeId, _incarnation: Incarnation, _up: bool) {
@@ -289,7 +295,12 @@ impl Scene for ProcessClusterScene {
     }
 
     fn finish(&mut self, _at: Instant) -> Result<(), Violation> {
-        self.judge.finish(self.end)
+        self.judge.add_final_failures(self.end, &mut self.failures);
+        FailureRecord::verdict(&self.failures)
+    }
+
+    fn take_failures(&mut self) -> Vec<FailureRecord> {
+        std::mem::take(&mut self.failures)
     }
 
     fn evidence(&self, _at: Instant, evidence: &mut Evidence) {

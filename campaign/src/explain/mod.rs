@@ -29,7 +29,6 @@ use seedfast_sim::explanation::{Explanation, ExplanationRequest};
 use seedfast_sim::trace::Memory;
 use seedfast_sim::{RunRequest, Scenario, TraceSink, World};
 use std::time::Duration;
-pub(crate) use story::{anomaly_end, summary};
 
 /// A diagnostic replay may take this many times as long as a seed, because it boots again and records every call.
 pub(crate) const DIAGNOSIS_SLOWDOWN: u32 = 4;
@@ -74,14 +73,15 @@ pub(crate) fn of_case(
     })
 }
 
-/// Formats the explanation of the violation `what` in at most `most` lines.
-pub(crate) fn sections(explanation: &Explanation, what: &str, most: usize) -> Vec<String> {
+/// Formats the explanation of its first failure in at most `most` lines.
+pub(crate) fn sections(explanation: &Explanation, most: usize) -> Vec<String> {
     let causes = explanation.causes.iter().flat_map(|cause| cause.lines()).map(str::to_owned).collect();
     let mut lines = section("the cause", at_most(causes, CAUSE_LINES));
     lines.extend(section("its last start printed", last_start(explanation)));
     lines.extend(section("what may help", at_most(explanation.remedies.clone(), REMEDY_LINES)));
     lines.extend(section("its backtrace", threads::backtrace(&explanation.backtrace, BACKTRACE_LINES)));
-    let story = story::FailureStory::new(explanation, what);
+    let story =
+        story::FailureStory::new(explanation, &explanation.failures.first().cloned().unwrap_or_default());
     if story.has_stuck_program() {
         let room = most.saturating_sub(lines.len()) / 4;
         lines.extend(section("where the programs wait", threads::waiting(explanation, room)));

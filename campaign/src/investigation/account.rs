@@ -7,6 +7,7 @@ use crate::run::events;
 use crate::run::trial::Trial;
 use crate::show;
 use crate::shrink::Shrunk;
+use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::Scenario;
 use seedfast_sim::explanation::Explanation;
 use std::time::Duration;
@@ -69,9 +70,10 @@ impl RunAccount<'_> {
         };
         struck.retain(|fault| fault.has_effect);
         let what = self.shrunk.map_or(self.what, |shrunk| &shrunk.seen.what);
-        let actions = self.explanation.as_ref().map_or(&[][..], |explanation| &explanation.actions);
         // A history is judged at the end of the run. A fault that shrinking could not remove is needed, however late.
-        let end = explain::anomaly_end(what, actions)
+        let end = self
+            .failure()
+            .and_then(|failure| failure.illegal_at)
             .filter(|_| !self.shrunk.is_some_and(|shrunk| shrunk.is_whole));
         let (struck, later): (Vec<_>, Vec<_>) =
             struck.into_iter().partition(|fault| end.is_none_or(|end| fault.at <= end));
@@ -94,7 +96,7 @@ impl RunAccount<'_> {
 
         let room = most.saturating_sub(lines.len());
         if let Some(explanation) = &self.explanation {
-            lines.extend(explain::sections(explanation, what, room));
+            lines.extend(explain::sections(explanation, room));
         } else if let Some(drawing) = drawing {
             match drawing.map(|drawing| drawing.story(what, room.saturating_sub(HEADING_LINES))) {
                 Ok(story) => lines.extend(section("what led to it (`..`: after an omission)", story)),
@@ -124,7 +126,7 @@ impl RunAccount<'_> {
         }
         rows.extend(self.lasting_conditions(struck, names));
         if let Some(Shrunk { seen, .. }) = self.shrunk {
-            let what = explain::summary(&seen.what);
+            let what = self.failure().and_then(|failure| failure.headline.as_ref()).unwrap_or(&seen.what);
             let how =
                 if seen.what == self.what { " in the same way".to_owned() } else { format!(": {what}") };
             rows.extend(folded(&format!("{:>10}  it breaks{how}", seconds(seen.at)), SHRUNK_VIOLATION_LINES));
@@ -152,8 +154,8 @@ impl RunAccount<'_> {
         if all <= most {
             return faults.map(row).collect();
         }
-        let clues = match &self.explanation {
-            Some(explanation) => FailureStory::new(explanation, what).clues(),
+        let clues = match self.explanation.as_ref().zip(self.failure()) {
+            Some((explanation, failure)) => FailureStory::new(explanation, failure).clues(),
             None => {
                 // A protocol's scene reports only a sentence.
                 let is_named = |node: &u8| what.split([' ', ',', ':']).any(|word| word == names.of(*node));
@@ -165,6 +167,10 @@ impl RunAccount<'_> {
         let kept = faults::most_relevant(struck, &clues, most - 1);
         let rest = format!("{:10}  and {} more that seem to matter less", "", all - kept.len());
         kept.into_iter().map(row).chain([rest]).collect()
+    }
+
+    fn failure(&self) -> Option<&FailureRecord> {
+        self.explanation.as_ref()?.failures.first()
     }
 
     /// Returns the rows on the first boot, and on what still acts at the violation.

@@ -7,7 +7,7 @@ use seedfast_sim::Outcome;
 use std::borrow::Cow;
 use std::fmt;
 
-/// Maximum number of characters of an error that a bundle stores.
+/// Maximum number of bytes of an error that a bundle stores with its values.
 const LONGEST_ERROR: usize = 500;
 
 /// One bug, as far as its failures show.
@@ -22,10 +22,11 @@ pub(crate) struct FailureKind {
 
 /// Returns an identity as it may be stored.
 pub(crate) fn masked(identity: &FailureIdentity) -> FailureIdentity {
+    let error = mask_data(&identity.error);
     FailureIdentity {
         rule: mask(&identity.rule),
         test: mask(&identity.test),
-        error: mask_data(&identity.error).chars().take(LONGEST_ERROR).collect(),
+        error: if error.len() > LONGEST_ERROR { template(&error) } else { error },
         frames: identity.frames.iter().map(|frame| mask(frame)).collect(),
         ..identity.clone()
     }

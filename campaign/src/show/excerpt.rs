@@ -38,7 +38,7 @@ pub(super) fn causal_past(picture: &Picture) -> Vec<bool> {
 impl Drawing {
     /// Returns the story of the violation, if the run is one of programs.
     pub(crate) fn story_of_programs(&self) -> Option<FailureStory<'_>> {
-        Some(FailureStory::new(self.explanation.as_ref()?, &self.outcome.broken.as_ref()?.violation.what))
+        Some(FailureStory::new(self.explanation.as_ref()?, self.outcome.failures.first()?))
     }
 
     /// Returns all faults and about `most` other lines from the time `first` to `last`, and `around` lines on either side.

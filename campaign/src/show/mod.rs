@@ -219,8 +219,17 @@ pub(crate) fn head(
     at_end: bool,
 ) -> Value {
     let identity = BuildIdentity::current();
+    let links =
+        outcome.failures.iter().take(1).flat_map(|failure| failure.cycle.iter().zip(&failure.operations));
+    let cycle = Vec::from_iter(links.map(|(link, operation)| {
+        let mut link = json!(link);
+        link["node"] = operation.node.into();
+        link["at"] = operation.completed.unwrap_or(operation.invoked).into();
+        link
+    }));
     let broken = outcome.broken.as_ref().map(|broken| {
         json!({
+            "cycle": cycle,
             "invariant": broken.violation.invariant,
             "what": broken.violation.what,
             "at": broken.at,

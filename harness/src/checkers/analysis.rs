@@ -1,6 +1,7 @@
 //! What a checker found, and what it examined.
 
 use super::ConsistencyModel;
+use seedfast_sim::__private::CycleLink;
 use seedfast_sim::Violation;
 use std::collections::BTreeMap;
 
@@ -17,6 +18,8 @@ pub struct Anomaly {
     pub what: String,
     /// The numbers of the operations that conflict.
     pub operations: Vec<u32>,
+    /// The cycle that they form, for the picture.
+    pub(crate) cycle: Vec<CycleLink>,
 }
 
 /// The result of [`check`](super::check).
@@ -54,9 +57,20 @@ impl Analysis {
 
     /// Counts an anomaly that the model forbids, and explains it if it is among the first of its name.
     pub(crate) fn report(&mut self, name: &'static str, operations: &[u32], what: &dyn Fn() -> String) {
+        self.report_cycle(name, operations, &|| (what(), Vec::new()));
+    }
+
+    /// Does the same for an anomaly whose explanation has a cycle of transactions.
+    pub(crate) fn report_cycle(
+        &mut self,
+        name: &'static str,
+        operations: &[u32],
+        explain: &dyn Fn() -> (String, Vec<CycleLink>),
+    ) {
         self.add(name, 1);
         if self.count(name) <= EXPLAINED {
-            self.anomalies.push(Anomaly { name, what: what(), operations: operations.to_vec() });
+            let (what, cycle) = explain();
+            self.anomalies.push(Anomaly { name, what, cycle, operations: operations.to_vec() });
         }
     }
 
@@ -65,8 +79,13 @@ impl Analysis {
         let Some(first) = self.anomalies.first() else {
             return self.undecided.clone().map(|what| Violation { invariant: "undecided".into(), what });
         };
-        let mut what = format!("{}: {}", first.name, first.what);
-        if self.anomalies.len() > 1 || self.count(first.name) > 1 {
+        Some(Violation { invariant: self.model.name().into(), what: self.describe(first) })
+    }
+
+    /// Returns the explanation of an anomaly, with the counts of all.
+    pub(crate) fn describe(&self, anomaly: &Anomaly) -> String {
+        let mut what = format!("{}: {}", anomaly.name, anomaly.what);
+        if self.anomalies.len() > 1 || self.count(anomaly.name) > 1 {
             let found = self
                 .counts
                 .iter()
@@ -74,6 +93,6 @@ impl Analysis {
             let found: Vec<String> = found.map(|(name, count)| format!("{count} {name}")).collect();
             what += &format!("; in all: {}", found.join(", "));
         }
-        Some(Violation { invariant: self.model.name().into(), what })
+        what
     }
 }

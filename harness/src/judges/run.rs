@@ -1,12 +1,14 @@
 //! Applies the judges to the lines of one run.
 
 use super::numbers::PrintedNumber;
-use super::selector::SelectedLine;
+use super::selector::{LineMatcher, LineSelector, SelectedLine};
 use super::{AskedMarkers, Judges, KeyScope, LineRule, LogLine, LogPredicate, LogRule, NOTICE, RunLog};
 use seedfast_boundary::{Incarnation, Instant, NodeId};
+use seedfast_sim::__private::{FailureClass, FailureRecord, QuotedLine};
 use seedfast_sim::Violation;
 use seedfast_sim::evidence::Evidence;
 use std::collections::{BTreeMap, BTreeSet};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 /// A key, after the number of its [`KeyScope`].
@@ -43,8 +45,18 @@ impl RuleState {
         result
     }
 
+    /// Whether a predicate is false. It may rely on the judges before it, so that its panic after theirs is no finding.
+    fn is_false(&self, holds: &LogPredicate, log: &RunLog, earlier: &[FailureRecord]) -> bool {
+        let is_false = || !self.evaluate(holds, log);
+        if earlier.is_empty() {
+            is_false()
+        } else {
+            catch_unwind(AssertUnwindSafe(is_false)).unwrap_or(false)
+        }
+    }
+
     /// Judges the last line of the log, and returns what is wrong with it.
-    fn line(&mut self, rule: &LineRule, log: &RunLog, scope: usize) -> Option<String> {
+    fn line(&mut self, rule: &LineRule, log: &RunLog, scope: usize) -> Option<FailureRecord> {
         let line = log.lines.last()?;
         let wrong =
             rule.selector().select(line).and_then(|selected| self.selected(rule, log, scope, selected));
@@ -60,10 +72,13 @@ impl RuleState {
         log: &RunLog,
         scope: usize,
         selected: SelectedLine<'_>,
-    ) -> Option<String> {
+    ) -> Option<FailureRecord> {
         let number = log.lines.len() - 1;
         let line = &log.lines[number];
-        let after = |earlier: usize| format!("{}, and then {}", log.lines[earlier].logged(), line.logged());
+        let after = |earlier: usize| {
+            let earlier = &log.lines[earlier];
+            quoting(&[earlier, line], format!("{}, and then {}", earlier.logged(), line.logged()))
+        };
         self.matched += 1;
         self.is_met = log.before_heal.is_some();
         match rule {
@@ -72,13 +87,18 @@ impl RuleState {
                 self.recoveries += u64::from(self.quiet_since.take().is_some());
                 None
             }
-            LineRule::Never(_) => Some(line.logged()),
+            LineRule::Never(_) => {
+                // One judge of `ERROR` finds many bugs. The lines of the other rules differ only in their keys.
+                let mut failure = quoting(&[line], line.logged());
+                failure.identity.error.clone_from(&line.text);
+                Some(failure)
+            }
             LineRule::Unique(_) | LineRule::Has(..) => {
                 let first = *self.first.entry((scope, whole_key(selected))).or_insert(number);
                 (first != number && matches!(rule, LineRule::Unique(_))).then(|| after(first))
             }
             LineRule::Follows(..) => (!self.counterparts.contains(&(scope, whole_key(selected))))
-                .then(|| format!("{}, and no earlier line matches it", line.logged())),
+                .then(|| quoting(&[line], format!("{}, and no earlier line matches it", line.logged()))),
             LineRule::Agree(selector) => {
                 let first = *self.first.entry((scope, selected.key.into_owned())).or_insert(number);
                 self.compared += u64::from(first != number);
@@ -104,14 +124,15 @@ impl RuleState {
     }
 
     /// Describes the keys that have no counterpart.
-    fn unmatched(&self, log: &RunLog) -> Option<String> {
+    fn unmatched(&self, log: &RunLog) -> Option<FailureRecord> {
         let unmatched = self.first.iter().filter(|(key, _)| !self.counterparts.contains(*key));
         let lines = Vec::from_iter(unmatched.map(|(_, line)| *line));
-        let what = format!("{}, and no line of the run matches it", log.lines[*lines.iter().min()?].logged());
-        Some(match lines.len() {
-            1 => what,
-            count => format!("{what}; {count} of {} keys have no match", self.first.len()),
-        })
+        let line = &log.lines[*lines.iter().min()?];
+        let mut what = format!("{}, and no line of the run matches it", line.logged());
+        if lines.len() > 1 {
+            what += &format!("; {} of {} keys have no match", lines.len(), self.first.len());
+        }
+        Some(FailureRecord { class: FailureClass::Unmatched, ..quoting(&[line], what) })
     }
 }
 
@@ -124,8 +145,30 @@ fn whole_key(SelectedLine { key, value }: SelectedLine<'_>) -> String {
     }
 }
 
-fn verdict(name: &str, wrong: Option<String>) -> Result<(), Violation> {
-    wrong.map_or(Ok(()), |what| Err(Violation { invariant: name.to_owned(), what }))
+/// Returns a failure that these lines show, still without the name of its judge.
+fn quoting(lines: &[&LogLine], what: String) -> FailureRecord {
+    let lines =
+        Vec::from_iter(lines.iter().map(|line| QuotedLine { node: line.node.0, text: line.text.clone() }));
+    FailureRecord { what, node: lines.first().map(|line| line.node), lines, ..FailureRecord::default() }
+}
+
+fn false_condition(lines: &[&LogLine], what: String) -> FailureRecord {
+    FailureRecord { class: FailureClass::Condition, node: None, ..quoting(lines, what) }
+}
+
+/// Adds to a failure what the line that is missing would contain.
+fn lacking(selector: &LineSelector, failure: FailureRecord) -> FailureRecord {
+    let text = match &selector.matcher {
+        LineMatcher::Text(text, _) => text.as_str(),
+        LineMatcher::Pattern(pattern) => pattern.as_str(),
+        LineMatcher::Function(_) => return failure,
+    };
+    FailureRecord { remark: format!(": no line matches `{text}`"), values: vec![text.to_owned()], ..failure }
+}
+
+fn of_judge(name: &str, mut failure: FailureRecord) -> FailureRecord {
+    name.clone_into(&mut failure.identity.invariant);
+    failure
 }
 
 /// Applies [`Judges`] to one run.
@@ -149,15 +192,22 @@ impl LogJudge {
     /// # Errors
     /// The first judge that it violates, or whose deadline passed before it.
     pub fn line(&mut self, line: LogLine) -> Result<(), Violation> {
-        self.check_deadlines(line.at)?;
+        FailureRecord::verdict(&self.failures_by(line))
+    }
+
+    pub(crate) fn failures_by(&mut self, line: LogLine) -> Vec<FailureRecord> {
+        let mut failures = self.missed_deadlines(line.at);
+        if !failures.is_empty() {
+            return failures;
+        }
         let number = self.log.lines.len();
         self.log.lines.push(line);
         let line = &self.log.lines[number];
         for (name, rule, state) in &mut self.rules {
             let wrong = match rule {
-                LogRule::Always(holds) => {
-                    (!state.evaluate(holds, &self.log)).then(|| format!("false after {}", line.logged()))
-                }
+                LogRule::Always(holds) => state
+                    .is_false(holds, &self.log, &failures)
+                    .then(|| false_condition(&[line], format!("false after {}", line.logged()))),
                 LogRule::Lines(rule) => {
                     let scope = match rule.scope() {
                         KeyScope::Cluster => 0,
@@ -176,10 +226,12 @@ impl LogJudge {
                 }
                 LogRule::AtEnd(_) | LogRule::Eventually(..) => None,
             };
-            verdict(name, wrong)?;
+            failures.extend(wrong.map(|failure| of_judge(name, failure)));
         }
-        self.evaluate_liveness();
-        Ok(())
+        if failures.is_empty() {
+            self.evaluate_liveness();
+        }
+        failures
     }
 
     /// Notes that all faults have ended.
@@ -227,18 +279,25 @@ impl LogJudge {
     /// # Errors
     /// The first judge that is violated.
     pub fn finish(&self, end: Instant) -> Result<(), Violation> {
-        self.check_deadlines(end)?;
-        let unless = |holds: bool| (!holds).then(|| "false at the end of the run".to_owned());
+        let mut failures = Vec::new();
+        self.add_final_failures(end, &mut failures);
+        FailureRecord::verdict(&failures)
+    }
+
+    pub(crate) fn add_final_failures(&self, end: Instant, failures: &mut Vec<FailureRecord>) {
+        failures.extend(self.missed_deadlines(end));
+        let at_end = || false_condition(&[], "false at the end of the run".to_owned());
         for (name, rule, state) in &self.rules {
             let wrong = match rule {
-                LogRule::AtEnd(holds) => unless(state.evaluate(holds, &self.log)),
-                LogRule::Lines(rule) if matches!(**rule, LineRule::AtEnd(_)) => unless(state.matched > 0),
+                LogRule::AtEnd(holds) => state.is_false(holds, &self.log, failures).then(at_end),
+                LogRule::Lines(rule) if matches!(**rule, LineRule::AtEnd(_)) => {
+                    (state.matched == 0).then(|| lacking(rule.selector(), at_end()))
+                }
                 LogRule::Lines(rule) if matches!(**rule, LineRule::Has(..)) => state.unmatched(&self.log),
                 _ => None,
             };
-            verdict(name, wrong)?;
+            failures.extend(wrong.map(|failure| of_judge(name, failure)));
         }
-        Ok(())
     }
 
     /// Reports what each judge examined, and what makes its pass doubtful. It calls no function of a judge.
@@ -277,26 +336,24 @@ impl LogJudge {
         open.filter_map(|(name, rule, _)| Some((*name, rule.deadline()?)))
     }
 
-    fn check_deadlines(&self, now: Instant) -> Result<(), Violation> {
+    fn missed_deadlines(&self, now: Instant) -> Vec<FailureRecord> {
+        let mut failures = Vec::new();
         for (name, rule, state) in &self.rules {
             if let Some(since) = state.quiet_since
                 && let Some(within) = rule.recovery()
                 && Duration::from_nanos(now.since(since).as_nanos()) > within
             {
                 let since = Duration::from_millis(since.as_nanos() / 1_000_000);
-                return verdict(
-                    name,
-                    Some(format!("still false {within:?} into the quiet stretch that began at {since:?}")),
-                );
+                let what = format!("still false {within:?} into the quiet stretch that began at {since:?}");
+                failures.push(FailureRecord::new(name, what));
             }
         }
-        let Some(healed) = self.healed else { return Ok(()) };
+        let Some(healed) = self.healed else { return failures };
         let waited = Duration::from_nanos(now.since(healed).as_nanos());
-        self.deadlines().try_for_each(|(name, within)| {
-            verdict(
-                name,
-                (waited > within).then(|| format!("still false {within:?} after all faults had ended")),
-            )
-        })
+        for (name, within) in self.deadlines().filter(|(_, within)| waited > *within) {
+            failures
+                .push(FailureRecord::new(name, format!("still false {within:?} after all faults had ended")));
+        }
+        failures
     }
 }

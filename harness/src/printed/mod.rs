@@ -14,6 +14,7 @@ use crate::checkers::{CheckSettings, ConsistencyModel, EntrySource};
 use assemble::AssembledHistory;
 use envelope::Marking;
 use seedfast_boundary::{Instant, NodeId};
+use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::Violation;
 use seedfast_sim::evidence::Evidence;
 use std::ops::Range;
@@ -105,11 +106,18 @@ impl PrintedHistory {
     /// # Errors
     /// The first judge that is violated, or `history` for a line that begins with the marker and is no entry.
     pub fn judge(&mut self) -> Result<(), Violation> {
+        FailureRecord::verdict(&self.failures())
+    }
+
+    pub(crate) fn failures(&mut self) -> Vec<FailureRecord> {
         let mut evidence = Evidence::default();
-        let named = self.judges.iter().try_for_each(|judge| self.apply(judge, evidence.of(judge.name)));
-        let result = named.and_then(|()| self.apply_default(&mut evidence));
+        let mut failures = Vec::new();
+        for judge in &self.judges {
+            failures.extend(self.apply(judge, evidence.of(judge.name)).err().unwrap_or_default());
+        }
+        failures.extend(self.apply_default(&mut evidence).err().unwrap_or_default());
         self.evidence = evidence;
-        result
+        failures
     }
 
     /// Reports what [`judge`](Self::judge) has examined.

@@ -172,3 +172,17 @@ fn a_read_of_the_initial_value_is_not_the_illegal_line() {
     let what = history.judge().unwrap_err().what;
     assert!(what.ends_with(r#"logged "[history] c ok 0""#), "{what}");
 }
+
+#[test]
+fn a_record_has_the_anomaly_its_operations_and_the_time_of_its_proof() {
+    let mut history = PrintedHistory::new(vec![("c-0".into(), "c")], Vec::new(), false);
+    let entries =
+        [("invoke", "add", "1"), ("ok", "add", "1"), ("invoke", "read", "null"), ("ok", "read", "[2]")];
+    for ((step, f, value), at) in entries.into_iter().zip(1..) {
+        let line = format!(r#"[history] {{"process":0,"type":"{step}","f":"{f}","value":{value}}}"#);
+        history.line(Instant::from_nanos(at), NodeId(0), &line);
+    }
+    let failures = history.failures();
+    let found = failures.iter().map(|one| (&*one.identity.rule, one.operations.len(), one.illegal_at));
+    assert_eq!(Vec::from_iter(found), [("unexpected", 1, None), ("lost", 2, Some(4))]);
+}

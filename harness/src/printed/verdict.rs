@@ -4,10 +4,11 @@ use super::assemble::AssembledHistory;
 use super::envelope::Marking;
 use super::{HistoryLine, ModelJudge, PrintedHistory};
 use crate::checkers::{
-    Analysis, CheckSettings, ClientHistory, ClientOperation, ConsistencyModel, Datum, HistoryKind, check_with,
+    Analysis, Anomaly, CheckSettings, ClientHistory, ClientOperation, ConsistencyModel, Datum, EntrySource,
+    HistoryKind, check_with,
 };
 use crate::judges::quoted;
-use seedfast_sim::Violation;
+use seedfast_sim::__private::{FailureClass, FailureRecord, NamedOperation, QuotedLine};
 use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence};
 use std::collections::BTreeMap;
 
@@ -15,13 +16,17 @@ use std::collections::BTreeMap;
 const HISTORY: &str = "history";
 
 impl PrintedHistory {
-    pub(super) fn apply(&self, judge: &ModelJudge, evidence: &mut SubjectEvidence) -> Result<(), Violation> {
+    pub(super) fn apply(
+        &self,
+        judge: &ModelJudge,
+        evidence: &mut SubjectEvidence,
+    ) -> Result<(), Vec<FailureRecord>> {
         let assembled = self.assemble(&|line| self.selects(judge, line.node));
         self.report_unread(&assembled, evidence)?;
         self.check(&assembled, judge, evidence)
     }
 
-    pub(super) fn apply_default(&self, evidence: &mut Evidence) -> Result<(), Violation> {
+    pub(super) fn apply_default(&self, evidence: &mut Evidence) -> Result<(), Vec<FailureRecord>> {
         if self.lines.is_empty() {
             return Ok(());
         }
@@ -32,11 +37,11 @@ impl PrintedHistory {
         }
         let evidence = evidence.of(HISTORY);
         self.report_unread(&assembled, evidence)?;
-        let Err(violation) = self.check_by_kind(&assembled, evidence) else { return Ok(()) };
+        let Err(failures) = self.check_by_kind(&assembled, evidence) else { return Ok(()) };
         let is_plain = |line: &HistoryLine| line.marking == Marking::Plain;
-        let is_understood = assembled.unread.is_empty() && violation.invariant != HISTORY;
+        let is_understood = assembled.unread.is_empty() && failures[0].identity.invariant != HISTORY;
         if is_understood || assembled.sources.iter().all(|line| is_plain(line)) {
-            return Err(violation);
+            return Err(failures);
         }
         // No judge asked for the lines of a logger, and one that was not understood may be the missing write. So a
         // correct program fails only by its plain lines.
@@ -44,7 +49,7 @@ impl PrintedHistory {
             "is illegal as far as its lines were understood",
             "correct the lines, and run it again",
         );
-        evidence.warn("incomplete-history", doubt.with_example(&violation.what));
+        evidence.warn("incomplete-history", doubt.with_example(&failures[0].what));
         let plain = self.assemble(&|line| is_unjudged(line) && is_plain(line));
         self.check_by_kind(&plain, &mut SubjectEvidence::default())
     }
@@ -53,7 +58,7 @@ impl PrintedHistory {
         &self,
         assembled: &AssembledHistory<'_>,
         evidence: &mut SubjectEvidence,
-    ) -> Result<(), Violation> {
+    ) -> Result<(), Vec<FailureRecord>> {
         let history = &assembled.history;
         let kind = assembled
             .key_numbers
@@ -74,11 +79,11 @@ impl PrintedHistory {
             Doubt::new("its operations do not show which model applies", "add a judge with a `model`")
         });
         let Some(model) = kind.map(HistoryKind::default_model) else { return Ok(()) };
-        self.check(assembled, &ModelJudge::new(model.name(), model), evidence).map_err(|mut violation| {
+        self.check(assembled, &ModelJudge::new(model.name(), model), evidence).map_err(|mut failures| {
             if model != ConsistencyModel::Linearizable {
-                append(&mut violation, &format!("no judge names a `model`, so {model} was assumed"));
+                append(&mut failures, &format!("no judge names a `model`, so {model} was assumed"));
             }
-            violation
+            failures
         })
     }
 
@@ -86,10 +91,14 @@ impl PrintedHistory {
         &self,
         assembled: &AssembledHistory<'_>,
         evidence: &mut SubjectEvidence,
-    ) -> Result<(), Violation> {
+    ) -> Result<(), Vec<FailureRecord>> {
         if let Some((line, why)) = assembled.unread.iter().find(|(line, _)| line.marking == Marking::Plain) {
             let what = format!("{}: {why}: {}", self.host(line), quoted(&line.text));
-            return Err(Violation { invariant: HISTORY.into(), what });
+            return Err(vec![FailureRecord {
+                node: Some(line.node),
+                lines: vec![quote(line)],
+                ..FailureRecord::new(HISTORY, what)
+            }]);
         }
         if let Some((line, why)) = assembled.unread.first() {
             let doubt = Doubt::new(
@@ -107,38 +116,46 @@ impl PrintedHistory {
         assembled: &AssembledHistory<'_>,
         judge: &ModelJudge,
         evidence: &mut SubjectEvidence,
-    ) -> Result<(), Violation> {
+    ) -> Result<(), Vec<FailureRecord>> {
         let history = &assembled.history;
         let analysis = check_with(history, judge.model, &judge.settings)
-            .map_err(|malformed| Violation { invariant: HISTORY.into(), what: malformed.what })?;
+            .map_err(|malformed| vec![FailureRecord::new(HISTORY, malformed.what)])?;
         for (label, number) in &analysis.counts {
             evidence.count(label, *number);
         }
-        let Some(mut violation) = analysis.violation() else {
+        let Some(violation) = analysis.violation() else {
             if expect_results(history, evidence) {
                 expect_substance(history, &analysis, evidence);
             }
             return Ok(());
         };
-        if let Some(anomaly) = analysis.anomalies.first() {
-            violation.invariant = judge.name.into();
+        let mut failures = Vec::<FailureRecord>::new();
+        for anomaly in &analysis.anomalies {
+            let mut failure = record(history, anomaly, judge, analysis.describe(anomaly));
+            if failures.iter().any(|earlier| earlier.identity == failure.identity) {
+                continue;
+            }
             let last = anomaly.operations.last().map(|last| &history.operations()[*last as usize]);
             if let Some(last) = last.filter(|_| judge.model.kind() == HistoryKind::Register) {
-                self.name_line(assembled, last, &judge.settings, &mut violation);
+                self.name_line(assembled, last, &judge.settings, &mut failure);
             }
+            failures.push(failure);
+        }
+        if failures.is_empty() {
+            failures.push(FailureRecord::new(&violation.invariant, violation.what));
         }
         if let Some((line, why)) = assembled.unread.first() {
             append(
-                &mut violation,
+                &mut failures,
                 &format!("the cause may be that {} was not read ({why})", quoted(&line.text)),
             );
         }
         let is_instant =
             |one: &&ClientOperation| one.completed.is_some_and(|end| end.time == one.invoked.time);
         if history.operations().iter().filter(is_instant).count() * 2 > history.operations().len() {
-            append(&mut violation, "most operations took no time, so check that the clients flush each line");
+            append(&mut failures, "most operations took no time, so check that the clients flush each line");
         }
-        Err(violation)
+        Err(failures)
     }
 
     /// Names the printed key, and the line with which the history has ceased to be linearizable.
@@ -147,18 +164,20 @@ impl PrintedHistory {
         assembled: &AssembledHistory<'_>,
         last: &ClientOperation,
         settings: &CheckSettings,
-        violation: &mut Violation,
+        failure: &mut FailureRecord,
     ) {
         let key = last.key.as_text().unwrap_or_default();
         let number = key.rsplit('-').next().and_then(|number| number.parse::<usize>().ok());
         if let Some((name, _)) = assembled.key_numbers.iter().flatten().find(|(_, own)| Some(**own) == number)
         {
-            violation.what =
-                violation.what.replace(&format!("key {}", last.key), &format!("{key} ({name:?})"));
+            failure.values.push(name.to_string());
+            failure.what = failure.what.replace(&format!("key {}", last.key), &format!("{key} ({name:?})"));
         }
         let line = assembled.sources[first_illegal(&assembled.history, &last.key, settings)];
+        failure.illegal_at = Some(line.at);
+        failure.lines.push(quote(line));
         append(
-            violation,
+            std::slice::from_mut(failure),
             &format!("the history was legal until {} logged {}", self.host(line), quoted(&line.text)),
         );
     }
@@ -195,10 +214,62 @@ fn first_illegal(history: &ClientHistory, key: &Datum, settings: &CheckSettings)
     entries[entries[..entries.len() - 1].partition_point(|(index, _)| holds_through(*index))].0
 }
 
-/// Adds a remark. The lines of a cycle stay as they are, because the picture is drawn from them.
-fn append(violation: &mut Violation, remark: &str) {
-    violation.what += if violation.what.contains('\n') { "\n" } else { "; " };
-    violation.what += remark;
+fn quote(line: &HistoryLine) -> QuotedLine {
+    QuotedLine { node: line.node, text: line.text.to_string() }
+}
+
+/// Returns the name under which an anomaly counts as a bug. One defect shows as several of a family, by chance.
+fn family(name: &'static str, kind: HistoryKind) -> &'static str {
+    match (name, kind) {
+        ("stale" | "lost-update" | "reordered" | "diverged", HistoryKind::Register) => "stale or lost",
+        ("vanished", _) => "lost",
+        _ if name.starts_with("G-") || name.starts_with("G2") || name == "lost-update" => {
+            "anti-dependency cycle"
+        }
+        _ => name.trim_end_matches("-realtime").trim_end_matches("-process"),
+    }
+}
+
+fn record(history: &ClientHistory, anomaly: &Anomaly, judge: &ModelJudge, what: String) -> FailureRecord {
+    let mut failure = FailureRecord::new(judge.name, what);
+    // `linearizable` also applies to sets and transactions.
+    let kind = match judge.model.kind() {
+        HistoryKind::Register => HistoryKind::of(history).unwrap_or(HistoryKind::Register),
+        kind => kind,
+    };
+    failure.identity.rule = family(anomaly.name, kind).to_owned();
+    failure.cycle.clone_from(&anomaly.cycle);
+    for number in &anomaly.operations {
+        let ClientOperation { key, argument, result, invoked, completed, .. } =
+            &history.operations()[*number as usize];
+        failure
+            .values
+            .extend([key, argument, result].into_iter().filter(|value| !value.is_null()).map(Datum::brief));
+        if let EntrySource::Node(node) = invoked.source {
+            failure.operations.push(NamedOperation {
+                node: node as u8,
+                invoked: invoked.time,
+                completed: completed.map(|end| end.time),
+            });
+        }
+    }
+    if failure.operations.len() > 1 {
+        // An operation without a completion may take effect at any time.
+        failure.illegal_at =
+            failure.operations.iter().try_fold(0, |end, operation| Some(operation.completed?.max(end)));
+        if kind == HistoryKind::Transactions {
+            failure.class = FailureClass::Transactions;
+        }
+    }
+    failure
+}
+
+/// Adds a remark to the description of each failure.
+fn append(failures: &mut [FailureRecord], remark: &str) {
+    for FailureRecord { what, .. } in failures {
+        *what += if what.contains('\n') { "\n" } else { "; " };
+        *what += remark;
+    }
 }
 
 /// Expects that some operation succeeds, and returns whether one did.

@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::kernel::{ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, ClusterProgress, antithesis};
-use seedfast_sim::Violation;
+use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use std::collections::BTreeSet;
 
@@ -32,12 +32,7 @@ impl AssertionJudge {
         AssertionJudge { redirected, ..AssertionJudge::default() }
     }
 
-    pub(crate) fn line(
-        &mut self,
-        host: &str,
-        line: &str,
-        progress: &ClusterProgress,
-    ) -> Result<(), Violation> {
+    pub(crate) fn line(&mut self, line: &str, progress: &ClusterProgress) -> Option<FailureRecord> {
         for assertion in antithesis::parse(line.as_bytes()) {
             let Some(assertion) = assertion else {
                 self.unread.get_or_insert_with(|| line.to_owned());
@@ -45,7 +40,10 @@ impl AssertionJudge {
             };
             self.evaluated += u64::from(assertion.is_evaluated);
             if let Some(what) = assertion.failure {
-                return Err(Violation { invariant: assertion.message, what: format!("{host}: {what}") });
+                return Some(FailureRecord {
+                    values: Vec::from_iter(assertion.details),
+                    ..FailureRecord::new(&assertion.message, what)
+                });
             }
             if assertion.has_to_be_reached {
                 progress.findings.declared.borrow_mut().insert(assertion.message.clone());
@@ -54,7 +52,7 @@ impl AssertionJudge {
                 self.were_true.insert(assertion.message);
             }
         }
-        Ok(())
+        None
     }
 
     pub(crate) fn evidence(&self, progress: &ClusterProgress, evidence: &mut Evidence) {

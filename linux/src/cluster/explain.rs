@@ -1,12 +1,15 @@
 //! Joins what the kernels recorded in a diagnostic replay with its trace, which has the true times and the faults.
 
 use super::remedies::FailedRun;
-use crate::kernel::diagnosis::{HangAnalysis, LOSES_POWER, analyse_hang};
+use crate::kernel::diagnosis::{HangAnalysis, LOSES_POWER, analyse_hang, waiting_functions};
 use crate::kernel::progress::TestKind;
 use crate::kernel::{ClusterProgress, Kernel};
 use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_sim::__private::{FailureClass, FailureRecord};
 use seedfast_sim::RunOutput;
-use seedfast_sim::explanation::{ActionKind, ActionVerb, Explanation, ProgramAction, StopPoint};
+use seedfast_sim::explanation::{
+    ActionKind, ActionVerb, Explanation, ProgramAction, ProgramSnapshot, StopPoint,
+};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::trace::{Actor, EventKind, TraceReader, TurnCause};
 use std::cell::RefCell;
@@ -96,6 +99,15 @@ fn stuck_nodes(progress: &ClusterProgress, output: &RunOutput, invariant: &str, 
     }
 }
 
+/// Adds to each hang the functions in which its program waits.
+pub(crate) fn locate_hangs(failures: &mut [FailureRecord], snapshot_of: impl Fn(usize) -> ProgramSnapshot) {
+    for failure in failures.iter_mut().filter(|failure| failure.class == FailureClass::Hang) {
+        if let Some(node) = failure.node {
+            failure.identity.frames = waiting_functions(&snapshot_of(node.into()));
+        }
+    }
+}
+
 /// Returns the explanation of a run that has just ended, and the node and its step at which `stop` lies.
 pub(crate) fn assemble(
     kernels: &[Rc<RefCell<Kernel>>],
@@ -116,11 +128,10 @@ pub(crate) fn assemble(
         .map(|(kernel, turns)| kernel.snapshot(&turns.times, turns.is_up))
         .collect();
     let mut hang = HangAnalysis::default();
-    if let Some(broken) = &output.outcome.broken {
-        let first_word = broken.violation.what.split([':', ' ']).next();
-        let failed = explanation.nodes.iter().position(|node| Some(node.name.as_str()) == first_word);
-        explanation.failed_node = failed.map(|node| node as u8);
-        let invariant = broken.violation.invariant.as_str();
+    if let Some(failure) = output.outcome.failures.first() {
+        explanation.failed_node = failure.node;
+        let failed = failure.node.map(usize::from);
+        let invariant = failure.identity.invariant.as_str();
         explanation.is_hang = output.is_judged_at_end || is_pile_up(output);
         if let Some(failed) = explanation.failed_node.filter(|_| explanation.is_hang) {
             let stuck = stuck_nodes(kernels[0].progress(), output, invariant, failed);
@@ -199,6 +210,7 @@ pub(crate) fn assemble(
             }
         }
     }
+    locate_hangs(&mut explanation.failures, |node| explanation.nodes[node].clone());
     let wanted = stop.node.or(explanation.failed_node.filter(|_| stop.at.is_none()));
     let stops = stops.into_iter().filter(|(_, node, _)| wanted.is_none_or(|wanted| wanted == *node));
     let chosen = if stop.at.is_some() { stops.min() } else { stops.max() };

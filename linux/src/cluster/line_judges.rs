@@ -4,18 +4,20 @@ use crate::cluster::Cluster;
 use crate::cluster::assertions::AssertionJudge;
 use crate::cluster::judge_programs::RunTranscript;
 use crate::kernel::judging::JUDGE_IS_DUE;
-use crate::kernel::{ANTITHESIS, ClusterProgress, NOTICE, ProgramRole};
+use crate::kernel::{ClusterProgress, NOTICE, ProgramRole};
 use crate::platform::leave_nodes;
+use seedfast_harness::__private::line_failures;
 use seedfast_harness::judges::{LogJudge, LogLine};
 use seedfast_harness::printed::PrintedHistory;
+use seedfast_sim::__private::FailureRecord;
+use seedfast_sim::Seen;
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::{Seen, Violation};
 
 pub(crate) struct LineJudges {
     /// `None` if the cluster has no rules, so that no line has to be kept.
     pub(crate) rules: Option<LogJudge>,
     pub(crate) history: PrintedHistory,
-    assertions: AssertionJudge,
+    pub(crate) assertions: AssertionJudge,
     /// `None` if no program is a judge.
     transcript: Option<RunTranscript>,
     servers: Vec<&'static str>,
@@ -39,36 +41,33 @@ impl LineJudges {
         self.rules.as_mut().inspect(|_| leave_nodes())
     }
 
-    /// Judges a line of a program, of its kernel, or of an Antithesis SDK.
+    /// Judges a line of a program or of its kernel.
     pub(crate) fn line(
         &mut self,
         seen: Seen<'_>,
         names: &[String],
         progress: &ClusterProgress,
-    ) -> Result<(), Violation> {
+    ) -> Vec<FailureRecord> {
         let Seen { at, node, incarnation, .. } = seen;
         let is_notice = seen.bytes.starts_with(NOTICE.as_bytes());
         if is_notice && self.rules.is_none() && self.transcript.is_none() {
-            return Ok(());
+            return Vec::new();
         }
         let text = String::from_utf8_lossy(seen.bytes);
         let name = &names[usize::from(node.0)];
-        if seen.kind == ANTITHESIS {
-            return self.assertions.line(name, &text, progress);
-        }
         if let Some(transcript) = &mut self.transcript {
             // A judge may quote what it has read, so no other judge gets its lines.
             if transcript.is_judge(node.0) {
                 if text.strip_prefix(NOTICE) == Some(JUDGE_IS_DUE) {
                     progress.judge_input.files.get_or_init(|| transcript.deliver(&self.history));
                 }
-                return Ok(());
+                return Vec::new();
             }
             transcript.push(seen, name, &text, is_notice);
         }
         self.history.line(at, node, &text);
-        let Some(rules) = self.loaded_rules() else { return Ok(()) };
-        rules.line(LogLine { at, node, name: name.clone(), incarnation, text: text.into() })
+        let Some(rules) = self.loaded_rules() else { return Vec::new() };
+        line_failures(rules, LogLine { at, node, name: name.clone(), incarnation, text: text.into() })
     }
 
     pub(crate) fn evidence(&self, progress: &ClusterProgress, evidence: &mut Evidence) {

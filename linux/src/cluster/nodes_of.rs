@@ -7,6 +7,7 @@ use crate::cluster::scene::ProgramScene;
 use crate::kernel::ProgramEvent;
 use crate::platform::leave_nodes;
 use seedfast_boundary::{DeviceId, Geometry, Incarnation, Instant, NodeId, ObservationKind, Process};
+use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, Damage, DamageKind, Formatted, Progress, Scenario, Scene, Seen,
@@ -136,6 +137,10 @@ impl Scene for ProgramsAsNodes {
     fn finish(&mut self, at: Instant) -> Result<(), Violation> {
         self.outer().finish(at)?;
         self.programs.finish(at)
+    }
+
+    fn take_failures(&mut self) -> Vec<FailureRecord> {
+        self.programs.take_failures()
     }
 
     fn effects(&self) -> BTreeMap<&'static str, u64> {

@@ -10,7 +10,7 @@ use seedfast_harness::sampler::{Draws, SECOND};
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{OperatorAction, PlannedStrike, StrikeEffect};
-use seedfast_sim::{Nanos, Plan, Timed, Violation};
+use seedfast_sim::{Nanos, Plan, Timed};
 use std::collections::VecDeque;
 use std::process::Termination;
 use std::sync::OnceLock;
@@ -248,18 +248,6 @@ impl LastStrikes {
         }
         self.0.pop_front()
     }
-}
-
-/// Fails a run whose time is up while a test command of this kind still runs.
-pub(super) fn judge_test(
-    names: &[String],
-    progress: &ClusterProgress,
-    kind: TestKind,
-) -> Result<(), Violation> {
-    let tests = progress.operations.tests.borrow();
-    let Some((node, command)) = tests.unfinished(kind) else { return Ok(()) };
-    let what = format!("{}: {command} did not end, although no fault was left", names[usize::from(node)]);
-    Err(Violation { invariant: command.to_owned(), what })
 }
 
 /// Reports how often each command has succeeded.

@@ -4,7 +4,7 @@ use crate::cluster::boot::BOOT_SEED;
 use crate::cluster::test_templates::OPENING;
 use crate::cluster::workloads::NO_REPLY;
 use crate::cluster::{Cluster, ProgramSpec};
-use crate::kernel::operator::composer::NO_SETUP;
+use crate::kernel::operator::composer::{NO_SETUP, SETUP_RULE};
 use crate::kernel::progress::RunReadiness;
 use crate::kernel::settings::ReadinessRules;
 use crate::kernel::{NOTICE, NodeSetup, ProgramRole, ReadySign};
@@ -147,8 +147,10 @@ impl Cluster {
         plan.workload.entry(OPENING.to_owned()).and_modify(|number| *number = opening);
         plan.schedule.end = self.times.warm_up.as_nanos() as u64;
         let outcome = self.execute(RunRequest::whole(BOOT_SEED, &plan), &mut NoTrace)?.outcome;
-        let Some(broken) = outcome.broken else { return Ok(Duration::from_nanos(outcome.sim_nanos)) };
-        if broken.violation.what.ends_with(NO_SETUP) {
+        let Some(failure) = outcome.failures.first() else {
+            return Ok(Duration::from_nanos(outcome.sim_nanos));
+        };
+        if failure.identity.rule == SETUP_RULE {
             return Err(NO_SETUP.to_owned());
         }
         // The trace of a boot can be long, so it is recorded only now.
@@ -161,8 +163,8 @@ impl Cluster {
                 self.execute(request, trace).map(|_| Explanation::default())?
             }
         };
-        let what = broken.violation.what;
-        let node = self.node_names().iter().position(|name| what.split(':').next() == Some(name));
+        let what = &failure.what;
+        let node = failure.node.map(usize::from);
         let events = TraceReader::new(&trace.0).into_iter().flatten().map_while(Result::ok);
         let events = events.filter(|event| node.is_none_or(|node| event.who == Actor::Node(node as u8)));
         let lines = Vec::from_iter(events.filter_map(|event| match event.what {
@@ -183,7 +185,7 @@ impl Cluster {
         if program.is_some_and(|(program, _)| self.workloads.contains_key(program.name)) {
             // Every attempt prints the same, and the sentence has what the notices report.
             let attempt = lines.rsplit(|line| line.starts_with(NOTICE)).find(|lines| !lines.is_empty());
-            let blame = match broken.violation.invariant.as_str() {
+            let blame = match failure.identity.invariant.as_str() {
                 NO_REPLY => "a server does not reply",
                 _ => "an adapter does not work",
             };

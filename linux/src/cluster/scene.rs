@@ -1,5 +1,7 @@
 //! One run of a cluster: a kernel as the process of each node, and the judges of what the programs log.
 
+mod failures;
+
 use crate::FileSystem;
 use crate::cluster::evidence::ClusterWatch;
 use crate::cluster::healing::RunHealing;
@@ -7,7 +9,6 @@ use crate::cluster::line_judges::LineJudges;
 use crate::cluster::rules::RunSteering;
 use crate::cluster::workloads::AdapterDriver;
 use crate::cluster::{Cluster, RunObserver, operators};
-use crate::kernel::progress::TestKind;
 use crate::kernel::settings::switches::CountingLoop;
 use crate::kernel::{
     self, ANTITHESIS, ClusterProgress, ClusterSettings, Kernel, NodeSetup, ProgramDriver, ProgramRole,
@@ -18,6 +19,7 @@ use seedfast_boundary::{
     DeviceId, Geometry, Incarnation, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Process,
 };
 use seedfast_harness::judges::LogJudge;
+use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
@@ -77,6 +79,8 @@ pub(crate) struct ProgramScene {
     steering: RunSteering,
     adapters: Vec<Rc<AdapterDriver>>,
     watch: ClusterWatch,
+    /// What was found wrong first.
+    failures: Vec<FailureRecord>,
 }
 
 impl ProgramScene {
@@ -117,6 +121,7 @@ impl ProgramScene {
             steering,
             adapters,
             watch: ClusterWatch::new(cluster, schedule),
+            failures: Vec::new(),
         })
     }
 
@@ -149,35 +154,6 @@ impl ProgramScene {
         let awaits =
             |judge: &LogJudge| judge.is_waiting() || (self.healing.has_faults && judge.lacks_lines());
         self.lines.rules.as_ref().is_some_and(awaits)
-    }
-
-    /// Judges whether the threads of a program wait for each other, or asks for a second run that can decide it.
-    fn judge_locks(&self) -> Result<(), Violation> {
-        let mut deadlock = None;
-        for (node, kernel) in self.kernels.iter().enumerate() {
-            match in_kernel(node as u8, || kernel.borrow_mut().deadlock()) {
-                Ok(found) => deadlock = deadlock.or(found),
-                Err(locks) => self.progress.findings.suspect_locks.borrow_mut().push((node, locks)),
-            }
-        }
-        deadlock.map_or(Ok(()), |what| Err(Violation { invariant: "deadlock".into(), what }))
-    }
-
-    /// Names a server that has never been ready, although it did not wait for another, or an adapter that is stuck.
-    fn judge_readiness(&self) -> Result<(), Violation> {
-        self.adapters.iter().try_for_each(|adapter| adapter.judge_overdue(&self.settings.names))?;
-        for (name, kernel) in self.settings.names.iter().zip(&self.kernels) {
-            let kernel = kernel.borrow();
-            if let Some(sign) = kernel.missing_sign().filter(|_| !kernel.is_held_back()) {
-                let failure = kernel.health_failure();
-                let cause = failure.map(|failure| format!(", which {failure}")).unwrap_or_default();
-                return Err(Violation {
-                    invariant: "ready".into(),
-                    what: format!("{name}: has never {sign}{cause}"),
-                });
-            }
-        }
-        Ok(())
     }
 }
 
@@ -311,26 +287,17 @@ impl Scene for ProgramScene {
             leave_nodes();
             observer(seen)?;
         }
-        if seen.kind == ObservationKind::LOG {
-            if !self.steering.line(seen, &self.settings.names, &self.progress) {
-                return Ok(());
+        let failures = match seen.kind {
+            ObservationKind::LOG if self.steering.line(seen, &self.settings.names, &self.progress) => {
+                self.judge_line(seen)
             }
-            let node = usize::from(seen.node.0);
-            self.watch.line(seen, &self.settings.names[node], &self.kernels[node])?;
-        }
-        match seen.kind {
-            ANTITHESIS if self.steering.quiet.take_request(seen) => Ok(()),
-            ANTITHESIS | ObservationKind::LOG => self.lines.line(seen, &self.settings.names, &self.progress),
-            VIOLATION
-                if let Some((invariant, what)) = String::from_utf8_lossy(seen.bytes).split_once('\n') =>
-            {
-                let name = &self.settings.names[usize::from(seen.node.0)];
-                let output =
-                    if invariant == "crash" { self.watch.output_of_test(seen.node.0) } else { String::new() };
-                Err(Violation { invariant: invariant.into(), what: format!("{name}: {what}{output}") })
+            ANTITHESIS if !self.steering.quiet.take_request(seen) => {
+                Vec::from_iter(self.judge_assertion(seen))
             }
-            _ => Ok(()),
-        }
+            VIOLATION => Vec::from_iter(self.reported_failure(seen)),
+            _ => return Ok(()),
+        };
+        self.conclude(failures)
     }
 
     fn progress(&self) -> Progress {
@@ -358,36 +325,12 @@ impl Scene for ProgramScene {
 
     fn finish(&mut self, _at: Instant) -> Result<(), Violation> {
         leave_nodes();
-        if self.settings.supervision.readiness.ends_the_run {
-            return self.judge_readiness().and(operators::judge_test(
-                &self.settings.names,
-                &self.progress,
-                TestKind::First,
-            ));
-        }
-        let locks = self.judge_locks();
-        self.watch.find_unflushed(&self.kernels);
-        self.lines.history.judge()?;
-        self.adapters.iter().try_for_each(|adapter| adapter.judge_durability(&self.settings.names))?;
-        let had_time = self.had_time();
-        if had_time {
-            operators::judge_test(&self.settings.names, &self.progress, TestKind::Eventually)?;
-        }
-        // Shrinking may have cut the run short. The final state was not examined then, and nothing is overdue.
-        if let Some((node, _)) = self.progress.unfinished.borrow().first() {
-            if !had_time {
-                return locks;
-            }
-            self.judge_readiness()?;
-            let (name, waited) = (
-                &self.settings.names[usize::from(*node)],
-                std::time::Duration::from_nanos(self.healing.patience()),
-            );
-            let output = self.watch.restart_of(*node) + &self.watch.output_of_test(*node);
-            let what = format!("{name}: had not succeeded {waited:?} after all faults had ended{output}");
-            return Err(Violation { invariant: "clients finish".into(), what });
-        }
-        self.lines.rules.as_ref().map_or(Ok(()), |judge| judge.finish(self.healing.end())).and(locks)
+        let failures = self.judge_end();
+        self.conclude(failures)
+    }
+
+    fn take_failures(&mut self) -> Vec<FailureRecord> {
+        std::mem::take(&mut self.failures)
     }
 
     fn effects(&self) -> BTreeMap<&'static str, u64> {

@@ -4,7 +4,7 @@ use crate::fakes::{Scratch, read_text, seedfast, seedfast_over};
 use serde_json::json;
 
 /// Returns the first block of a language on the manual's page about transactions.
-pub(crate) fn example(language: &str) -> String {
+fn example(language: &str) -> String {
     let page = read_text(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/simulating/transactions.md"));
     let block = page.split("```").find_map(|block| block.strip_prefix(language));
     block.expect("the page has the example").trim_start().into()

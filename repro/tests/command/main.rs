@@ -12,6 +12,8 @@ mod durable_election;
 #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod evidence;
 mod explore;
+#[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+mod failure_records;
 mod fakes;
 mod fault_wording;
 mod former;

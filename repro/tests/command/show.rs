@@ -154,14 +154,12 @@ fn a_page_with_fifty_thousand_events_opens_and_responds() {
 }
 
 #[test]
-fn a_cycle_of_transactions_is_drawn_from_its_explanation() {
+fn a_cycle_of_transactions_is_drawn_from_its_links() {
     let scratch = Scratch::new("show-cycle");
-    let history = scratch.put("skew.jsonl", crate::check::example("json"));
-    let report = seedfast_over(&[], &["check", &history, "--json"]).exits(1).json();
+    let link = "{ steps: 'r(1)', place: 'n0', dependency: 'rw', reason: 'missed it', node: 0, at: 0 }";
     let look = format!(
-        "drawCycle(window.seedfast.run, document.getElementById('cycle'), {}, () => {{}});
-         return [...document.querySelectorAll('#cycle:not([hidden]) b')].map((label) => label.textContent).join();",
-        report["anomalies"][0]["what"]
+        "drawCycle(window.seedfast.run, document.getElementById('cycle'), [{link}, {link}], () => {{}});
+         return [...document.querySelectorAll('#cycle:not([hidden]) b')].map((label) => label.textContent).join();"
     );
     let Some(labels) = opened(&scratch, &picture(&scratch, "broken", 3), &look) else { return };
     assert_eq!(labels, "T1,rw,T2,rw");

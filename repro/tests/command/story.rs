@@ -99,3 +99,10 @@ fn a_lost_value_is_followed_into_its_file() {
     let (_, after) = text.split_once(&format!("\"/pay/{order}\\n\" (no fsync")).unwrap();
     assert!(after.contains("LOSES POWER") && after.contains("power loss: /srv/log"));
 }
+
+#[test]
+fn a_line_that_looks_like_a_cycle_of_transactions_has_the_story_of_any_other() {
+    let client = "./shop order-1 order-2; echo double charge order-1 T2 = 2";
+    let text = report(&Scratch::new("story-label"), "", client, "judges.once.never = 'double charge'");
+    assert!(text.contains("POST /pay/order-1"), "{text}");
+}

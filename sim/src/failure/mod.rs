@@ -149,15 +149,4 @@ impl FailureRecord {
     pub fn verdict(failures: &[FailureRecord]) -> Result<(), Violation> {
         failures.first().map_or(Ok(()), |first| Err(first.violation()))
     }
-
-    /// Returns the nodes that are involved, possibly more than once.
-    pub fn nodes(&self) -> impl Iterator<Item = u8> {
-        let of_lines = self.lines.iter().map(|line| line.node);
-        self.node.into_iter().chain(of_lines).chain(self.operations.iter().map(|operation| operation.node))
-    }
-
-    /// Returns the description without the output that it quotes.
-    pub fn summary(&self) -> String {
-        self.headline.as_ref().unwrap_or(&self.what).clone()
-    }
 }

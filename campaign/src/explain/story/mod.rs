@@ -18,15 +18,13 @@ mod steps;
 mod tests;
 mod untaken;
 mod values;
-mod violation;
-
-pub(crate) use violation::{anomaly_end, summary};
 mod window;
 mod words;
 
 use super::{HEADING_LINES, at_most, section};
 use relevance::Relevance;
 use rows::StoryRows;
+use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::explanation::Explanation;
 use seedfast_sim::sorting::{CollectTree, SharedSort};
 use std::collections::BTreeSet;
@@ -48,11 +46,11 @@ pub(crate) struct FailureStory<'a> {
 }
 
 impl<'a> FailureStory<'a> {
-    /// Finds the story of the violation `what`.
-    pub(crate) fn new(explanation: &'a Explanation, what: &str) -> Self {
-        let run = RunSteps::new(explanation, what);
+    /// Finds the story of a failure.
+    pub(crate) fn new(explanation: &'a Explanation, failure: &FailureRecord) -> Self {
+        let run = RunSteps::new(explanation, failure);
         let episodes = episodes::group(&run);
-        let relevance = Relevance::new(&run, &episodes, what);
+        let relevance = Relevance::new(&run, &episodes, failure);
         FailureStory { run, episodes, relevance }
     }
 

@@ -5,7 +5,7 @@ use super::exchanges::{StoryExchange, StoryMoment, exchanges};
 use super::untaken::{UntakenJob, untaken_jobs};
 use super::words::{shape, time, without_timestamp};
 use crate::explain::wire::{WireProtocol, printable};
-use seedfast_harness::judges::quoted;
+use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::explanation::{ActionKind, ActionVerb, Explanation, ProgramAction};
 use seedfast_sim::sorting::{CollectTree, SharedSort};
 use std::collections::BTreeMap;
@@ -155,7 +155,7 @@ pub(super) struct RunSteps<'a> {
 }
 
 impl<'a> RunSteps<'a> {
-    pub(super) fn new(explanation: &'a Explanation, what: &str) -> Self {
+    pub(super) fn new(explanation: &'a Explanation, failure: &FailureRecord) -> Self {
         let lasts =
             explanation.actions.last().into_iter().chain(explanation.traffic.last().map(|last| &last.origin));
         let mut run = RunSteps {
@@ -175,7 +175,7 @@ impl<'a> RunSteps<'a> {
             let boot = notice(ActionVerb::Start)
                 .zip(notice(ActionVerb::Ready))
                 .map_or(0..0, |(started, ready)| started.min(ready)..ready);
-            run.add_lines(&actions[boot.start..], boot.len(), what);
+            run.add_lines(&actions[boot.start..], boot.len(), failure);
             run.add_calls(&actions[boot.start..]);
             run.add_events(&actions[boot.start..]);
         }
@@ -195,18 +195,18 @@ impl<'a> RunSteps<'a> {
         node.and_then(|node| self.explanation.nodes.get(usize::from(node))).map_or("", |node| &node.name)
     }
 
-    fn add_lines(&mut self, actions: &[(StoryMoment, &'a ProgramAction)], booted: usize, what: &str) {
+    fn add_lines(
+        &mut self,
+        actions: &[(StoryMoment, &'a ProgramAction)],
+        booted: usize,
+        failure: &FailureRecord,
+    ) {
         let is_line = |(_, action): &&(StoryMoment, &ProgramAction)| action.kind == ActionKind::Log;
         let banner =
             actions[..booted].iter().filter(is_line).map(|(_, line)| shape(&line.text)).collect_set();
         let mut of_threads = BTreeMap::<_, Vec<_>>::new();
         for &(moment, line) in actions.iter().filter(is_line) {
-            let host = self.host(line.node);
-            let quote = quoted(&line.text);
-            if what.contains(&quote)
-                && (what.contains(&format!("{host} logged {quote}"))
-                    || what.starts_with(&format!("{host}: ")))
-            {
+            if failure.lines.iter().any(|quote| line.node == Some(quote.node) && line.text == quote.text) {
                 self.steps.push(StoryStep { is_quoted: true, ..StoryStep::new(moment, line) });
             }
             of_threads.entry(&line.thread).or_default().push((moment, line));
@@ -221,9 +221,11 @@ impl<'a> RunSteps<'a> {
                     || line.verb == ActionVerb::HttpResponse;
                 let is_banner = banner.len() >= BANNER_LINES && banner.contains(&shape(&entry.text));
                 let remark = entry.place.map(|place| format!("  at {place}")).unwrap_or_default();
-                let is_excerpted = !entry.is_error && what.contains(&format!("\n    | {}", entry.text));
-                let may_be_quoted =
-                    quoted.contains(&moment) || (!remark.is_empty() && what.contains(&entry.text));
+                let is_excerpted =
+                    !entry.is_error && failure.output.iter().any(|shown| shown.starts_with(&entry.text));
+                let may_be_quoted = quoted.contains(&moment)
+                    || (!remark.is_empty()
+                        && failure.lines.iter().any(|quote| quote.text.contains(&entry.text)));
                 let is_same = |step: &&mut StoryStep<'_>| {
                     step.is_quoted && step.moment >= moment && entry.text.starts_with(&step.text)
                 };

@@ -1,6 +1,7 @@
 //! Stories of runs that only print and change files. The tests of the command have those with traffic.
 
 use super::FailureStory;
+use seedfast_sim::__private::{FailureClass, FailureRecord, QuotedLine};
 use seedfast_sim::explanation::{ActionKind, ActionVerb, Explanation, ProgramAction};
 
 fn printing(lines: impl Iterator<Item = String>) -> Explanation {
@@ -14,8 +15,15 @@ fn printing(lines: impl Iterator<Item = String>) -> Explanation {
     explanation
 }
 
-fn story(explanation: &Explanation, what: &str, most: usize) -> String {
-    let lines = FailureStory::new(explanation, what).lines(most);
+fn logged(text: &str) -> FailureRecord {
+    FailureRecord { lines: vec![QuotedLine { node: 0, text: text.into() }], ..FailureRecord::default() }
+}
+
+/// Returns the story, and checks that it does not depend on the wording of the failure.
+fn story(explanation: &Explanation, mut failure: FailureRecord, most: usize) -> String {
+    let lines = FailureStory::new(explanation, &failure).lines(most);
+    failure.what = "false T2 = 2, and no line of the run matches; its output:\n    | round 7".into();
+    assert_eq!(lines, FailureStory::new(explanation, &failure).lines(most));
     assert!(lines.len() <= most, "{lines:#?}");
     lines.join("\n")
 }
@@ -24,7 +32,10 @@ fn story(explanation: &Explanation, what: &str, most: usize) -> String {
 fn the_line_that_lacks_its_counterpart_is_selected() {
     let found = (0..300).filter(|order| *order != 123).map(|order| format!("found order-{order}"));
     let run = printing((0..300).map(|order| format!("confirmed order-{order}")).chain(found));
-    assert!(story(&run, "false at the end of the run", 5).contains("confirmed order-123"));
+    assert!(
+        story(&run, FailureRecord { class: FailureClass::Condition, ..FailureRecord::default() }, 5)
+            .contains("confirmed order-123")
+    );
 }
 
 #[test]
@@ -36,7 +47,7 @@ fn a_long_loop_does_not_displace_the_change_before_a_fault_or_a_quoted_line() {
         run.actions[index].kind = kind;
         run.actions[index].text = text.into();
     }
-    let text = story(&run, "a-0 logged \"round 77\"", 8);
+    let text = story(&run, logged("round 77"), 8);
     assert!(["round 77", "rename a to b", "LOSES POWER"].iter().all(|part| text.contains(part)), "{text}");
 }
 
@@ -64,7 +75,7 @@ fn a_traceback_appears_once_as_its_message_and_the_innermost_frame_of_the_user()
         ("thread 'main' panicked at src/a.rs:1:2:\nno entry", "src/a.rs:1:2: no entry"),
     ] {
         let run = printing([printed; 3].into_iter().flat_map(str::lines).chain(["bad"]).map(str::to_owned));
-        let text = story(&run, "a-0 logged \"bad\"", 40);
+        let text = story(&run, logged("bad"), 40);
         assert!(
             text.contains(&format!("{expected}  (3 times")) && text.matches(" a-0 ").count() == 2,
             "{text}"
@@ -87,7 +98,7 @@ fn files_below_usr_are_followed_and_the_caches_of_a_runtime_are_not() {
     run.actions[2].kind = ActionKind::Loss;
     run.actions[2].verb = ActionVerb::LoseName;
     run.actions[2].object = "/srv/__pycache__".into();
-    let text = story(&run, "a-0 logged \"bad\"", 40);
+    let text = story(&run, logged("bad"), 40);
     assert!(text.contains(lines[0]) && !text.contains("pycache"), "{text}");
 }
 
@@ -113,7 +124,7 @@ fn rewording_the_actions_changes_no_story() {
             action.text = reword(text);
         }
         run.actions[43].details.target = "/my data/state".into();
-        story(&run, "a-0 logged \"round 49\"", 14)
+        story(&run, logged("round 49"), 14)
     };
     let backwards = |text: &str| String::from_iter(text.chars().rev());
     let usual = story_in(&str::to_owned);

@@ -25,6 +25,15 @@ pub(super) fn words<'a>(text: &'a str) -> Vec<&'a str> {
     words
 }
 
+/// Returns the words of a failure's values, without places in the code and without long lists, which are only context.
+pub(super) fn value_words(values: &[String]) -> Vec<&str> {
+    let is_place =
+        |part: &&str| part.split_once(':').is_some_and(|(file, line)| file.contains('.') && has_digit(line));
+    let parts =
+        values.iter().flat_map(|text| text.split(['[', ']'])).filter(|part| part.matches(',').count() <= 4);
+    parts.flat_map(|part| part.split(' ')).filter(|part| !is_place(part)).flat_map(words).collect()
+}
+
 /// Removes the date and the time of day with which a logger begins a line.
 pub(super) fn without_timestamp(line: &str) -> &str {
     let is_time =

@@ -1,10 +1,10 @@
-//! Describes anomalies in sentences. The picture of a run draws a cycle from the lines `T1 = ..` and `T1 -rw-> T2: ..`
-//! (`campaign/assets/cycle.js`), because a violation consists only of text.
+//! Describes anomalies in sentences.
 
 use super::graph::{Basis, Dependency, DependencyEdge, DependencyKind};
 use super::keys::{self, INITIAL, KeyAccess, KeyAccesses, StepFunction};
 use super::registers::{ExternalAccess, Precedence};
 use crate::checkers::{ClientHistory, CompletionType, Datum};
+use seedfast_sim::__private::CycleLink;
 
 /// Maximum number of steps of a transaction, and of transactions of a cycle, that are spelt out.
 const SHOWN: usize = 16;
@@ -17,33 +17,50 @@ fn short(value: &Datum) -> String {
     }
 }
 
+/// Returns the reads and writes of a transaction, and its outcome unless it has committed.
+fn steps_of(history: &ClientHistory, number: u32) -> String {
+    let operation = &history.operations()[number as usize];
+    let steps = keys::steps(operation).map(|(_, steps)| steps).unwrap_or_default();
+    let shown = steps.iter().take(SHOWN).map(|step| match step.f {
+        StepFunction::Read if operation.is_ok() => {
+            format!("r({})={}", step.key.brief(), short(step.value))
+        }
+        StepFunction::Read => format!("r({})", step.key.brief()),
+        StepFunction::Write => format!("w({},{})", step.key.brief(), short(step.value)),
+        StepFunction::Append => format!("append({},{})", step.key.brief(), short(step.value)),
+    });
+    let more = if steps.len() > SHOWN { " .." } else { "" };
+    let outcome = match operation.outcome {
+        CompletionType::Ok => "",
+        CompletionType::Fail => ", failed",
+        CompletionType::Info => ", in doubt but observed",
+    };
+    format!("{}{more}{outcome}", Vec::from_iter(shown).join(" "))
+}
+
 /// Returns a line for each transaction, which names them `T1`, `T2` and so on.
 pub(super) fn legend(history: &ClientHistory, transactions: &[u32]) -> String {
-    let mut text = String::new();
-    for (label, number) in (1..).zip(transactions) {
-        let operation = &history.operations()[*number as usize];
-        let steps = keys::steps(operation).map(|(_, steps)| steps).unwrap_or_default();
-        let shown = steps.iter().take(SHOWN).map(|step| match step.f {
-            StepFunction::Read if operation.is_ok() => {
-                format!("r({})={}", step.key.brief(), short(step.value))
-            }
-            StepFunction::Read => format!("r({})", step.key.brief()),
-            StepFunction::Write => format!("w({},{})", step.key.brief(), short(step.value)),
-            StepFunction::Append => format!("append({},{})", step.key.brief(), short(step.value)),
-        });
-        let more = if steps.len() > SHOWN { " .." } else { "" };
-        let outcome = match operation.outcome {
-            CompletionType::Ok => "",
-            CompletionType::Fail => ", failed",
-            CompletionType::Info => ", in doubt but observed",
-        };
-        text += &format!(
-            "\n    T{label} = {}{more}{outcome}  ({})",
-            Vec::from_iter(shown).join(" "),
-            history.locate(*number)
-        );
+    let line = |(label, &number)| {
+        format!("\n    T{label} = {}  ({})", steps_of(history, number), history.locate(number))
+    };
+    (1..).zip(transactions).map(line).collect()
+}
+
+fn link(history: &ClientHistory, from: u32, dependency: &str, reason: String) -> CycleLink {
+    CycleLink {
+        steps: steps_of(history, from),
+        place: history.locate(from),
+        dependency: dependency.to_owned(),
+        reason,
     }
-    text
+}
+
+/// Returns a line for each dependency of a cycle.
+fn edges(cycle: &[CycleLink]) -> String {
+    let line = |(from, link): (usize, &CycleLink)| {
+        format!("\n    T{from} -{}-> T{}: {}", link.dependency, from % cycle.len() + 1, link.reason)
+    };
+    (1..).zip(cycle).map(line).collect()
 }
 
 pub(super) fn lost_update(
@@ -51,19 +68,23 @@ pub(super) fn lost_update(
     key: &KeyAccesses<'_>,
     read: &Datum,
     writes: [&KeyAccess<'_>; 2],
-) -> String {
+) -> (String, Vec<CycleLink>) {
     let [first, second] = writes.map(|write| write.value.brief());
-    format!(
-        "two transactions read {key} as {}, and both wrote to it{}\
-         \n    T1 -rw-> T2: T1 read {key} and missed T2's write of {second}\
-         \n    T2 -rw-> T1: T2 read {key} and missed T1's write of {first}\
-         \n    so the later write ignored the earlier one",
-        short(read),
-        legend(history, &writes.map(|write| write.transaction))
-    )
+    let transactions = writes.map(|write| write.transaction);
+    let links = vec![
+        link(history, transactions[0], "rw", format!("T1 read {key} and missed T2's write of {second}")),
+        link(history, transactions[1], "rw", format!("T2 read {key} and missed T1's write of {first}")),
+    ];
+    let lines = legend(history, &transactions) + &edges(&links);
+    let start = format!("two transactions read {key} as {}, and both wrote to it", short(read));
+    (format!("{start}{lines}\n    so the later write ignored the earlier one"), links)
 }
 
-pub(super) fn cycle(history: &ClientHistory, keys: &[KeyAccesses<'_>], cycle: &[DependencyEdge]) -> String {
+pub(super) fn cycle(
+    history: &ClientHistory,
+    keys: &[KeyAccesses<'_>],
+    cycle: &[DependencyEdge],
+) -> (String, Vec<CycleLink>) {
     let shown = &cycle[..cycle.len().min(SHOWN)];
     let mut named: Vec<u32> = cycle.iter().take(SHOWN + 1).map(|edge| edge.from).collect();
     // Transactions that only prove an order of versions are named after those of the cycle.
@@ -74,23 +95,17 @@ pub(super) fn cycle(history: &ClientHistory, keys: &[KeyAccesses<'_>], cycle: &[
         });
         format!("T{}", place + 1)
     };
-    let mut edges = String::new();
+    let mut links = Vec::new();
     for edge in shown {
         let (arrow, reason) = reason(history, keys, edge, &mut label);
-        edges += &format!("\n    {} -{arrow}-> {}: {reason}", label(edge.from), label(edge.to));
+        links.push(link(history, edge.from, arrow, reason));
     }
-    if cycle.len() > SHOWN {
-        edges += &format!(
-            "\n    T{} -path-> T1: the remaining {} of the dependencies",
-            SHOWN + 1,
-            cycle.len() - SHOWN
-        );
+    if let Some(edge) = cycle.get(SHOWN) {
+        let reason = format!("the remaining {} of the dependencies", cycle.len() - SHOWN);
+        links.push(link(history, edge.from, "path", reason));
     }
-    format!(
-        "a cycle of {} transactions{}{edges}\n    so T1 would have to precede itself",
-        cycle.len(),
-        legend(history, &named)
-    )
+    let lines = legend(history, &named) + &edges(&links);
+    (format!("a cycle of {} transactions{lines}\n    so T1 would have to precede itself", cycle.len()), links)
 }
 
 /// Returns the label of an edge, and the sentence that justifies it.

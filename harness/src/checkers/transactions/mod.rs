@@ -232,7 +232,7 @@ impl TransactionChecker<'_> {
                     self.analysis.add("lost-update", 1);
                     continue;
                 }
-                self.analysis.report("lost-update", &[first, second], &|| {
+                self.analysis.report_cycle("lost-update", &[first, second], &|| {
                     explain::lost_update(self.history, key, steps[0].value, [other, write])
                 });
             }
@@ -293,8 +293,9 @@ impl TransactionChecker<'_> {
         let mut report = |analysis: &mut Analysis, class, basis| {
             for cycle in search.find(class, basis) {
                 let transactions: Vec<u32> = cycle.iter().map(|edge| edge.from).collect();
-                analysis
-                    .report(cycles::name(&cycle), &transactions, &|| explain::cycle(history, keys, &cycle));
+                analysis.report_cycle(cycles::name(&cycle), &transactions, &|| {
+                    explain::cycle(history, keys, &cycle)
+                });
             }
         };
         // Forbidden cycles come first, because a transaction closes only the first cycle that is found for it.

@@ -17,6 +17,8 @@ pub struct SdkAssertion {
     pub is_true: bool,
     /// What happened, if it failed.
     pub failure: Option<String>,
+    /// The values that the program has attached to a failure, as JSON.
+    pub details: Option<String>,
 }
 
 /// Returns the assertions of a line, and `None` for what may have been one. Other events are left out.
@@ -113,6 +115,7 @@ impl SdkAssertion {
             has_to_be_reached: must_hit,
             is_evaluated,
             is_true: is_evaluated && holds,
+            details: fields.get("details").filter(|_| is_evaluated && !holds).map(Value::to_string),
             failure: failure.filter(|_| is_evaluated && !holds).map(|what| describe(what, fields)),
         })
     }

@@ -5,6 +5,7 @@ use super::diagnosis::RuntimeErrors;
 use super::operator::composer::STOP_REQUEST;
 use super::{Kernel, ProgramDriver, ReadySign};
 use seedfast_boundary::{ObservationKind, Outbox};
+use seedfast_sim::__private::FailureRecord;
 use std::fmt;
 use std::io::Write;
 
@@ -59,6 +60,8 @@ pub(super) struct NodeConsole {
     /// The standard input of the latest program that had a driver.
     pub(super) input: Option<InputPipe>,
     pub(super) errors: RuntimeErrors,
+    /// The first failure that this incarnation has reported. The trace has only its invariant and its description.
+    pub(super) failure: Option<FailureRecord>,
 }
 
 impl NodeConsole {
@@ -176,8 +179,20 @@ impl Kernel {
     }
 
     pub(super) fn violate(&mut self, invariant: &str, what: &str) {
-        self.out
-            .observe(VIOLATION, |to| write!(to, "{invariant}\n{what}").expect("a vector takes all bytes"));
+        self.report(FailureRecord::new(invariant, what));
+    }
+
+    pub(super) fn report(&mut self, failure: FailureRecord) {
+        let FailureRecord { identity, what, .. } = &failure;
+        self.out.observe(VIOLATION, |to| {
+            write!(to, "{}\n{what}", identity.invariant).expect("a vector takes all bytes")
+        });
+        self.console.failure.get_or_insert(failure);
+    }
+
+    /// Returns the record that belongs to an observation of the kind [`VIOLATION`].
+    pub fn take_failure(&mut self) -> Option<FailureRecord> {
+        self.console.failure.take()
     }
 }
 

@@ -3,6 +3,7 @@
 use super::Kernel;
 use super::notices::KernelNotice;
 use seedfast_boundary::ObservationKind;
+use seedfast_sim::__private::FailureRecord;
 use std::fmt;
 use std::ops::RangeInclusive;
 
@@ -104,7 +105,7 @@ impl DrivenProgram<'_> {
         self.0.progress.unfinished.borrow_mut().retain(|(node, _)| *node != self.0.setup.node);
     }
 
-    pub fn violate(&mut self, invariant: &str, what: &str) {
-        self.0.violate(invariant, what);
+    pub fn report(&mut self, failure: FailureRecord) {
+        self.0.report(failure);
     }
 }

@@ -8,7 +8,7 @@ use super::{CallResult, Kernel, ProgramRole, SystemCall, pseudo};
 use crate::kernel::base::MILLI;
 
 use crate::platform::{PANICKED, ProgramMain};
-use seedfast_sim::__private::{AimedCrash, DecodedFault};
+use seedfast_sim::__private::{AimedCrash, DecodedFault, FailureRecord, QuotedLine};
 use seedfast_sim::{Formatted, Loss, Target, Violation};
 
 /// The interval in which a program that waits for the heal checks for it.
@@ -72,7 +72,18 @@ impl Supervisor {
     }
 }
 
-pub(super) fn crash_cause(signal: i32) -> &'static str {
+fn signal_name(signal: i32) -> &'static str {
+    match signal {
+        libc::SIGABRT => "SIGABRT",
+        libc::SIGBUS => "SIGBUS",
+        libc::SIGFPE => "SIGFPE",
+        libc::SIGSEGV => "SIGSEGV",
+        libc::SIGTRAP => "SIGTRAP",
+        _ => "SIGILL",
+    }
+}
+
+fn crash_cause(signal: i32) -> &'static str {
     match signal {
         libc::SIGABRT => "the program aborted",
         libc::SIGBUS => "an access to a mapping beyond the end of its file (SIGBUS)",
@@ -93,7 +104,7 @@ impl Kernel {
         self.supervisor =
             Supervisor { next_crash: self.supervisor.next_crash, warm_up_ends, ..Supervisor::default() };
         // A crash may have dropped the report of this node.
-        self.progress.findings.place.borrow_mut().take_if(|(node, _)| *node == self.setup.node);
+        self.console.failure = None;
         self.sockets().reset_connections();
         self.mount(false);
         self.note_end();
@@ -379,14 +390,25 @@ impl Kernel {
         };
     }
 
-    pub(super) fn panic(&mut self, text: usize, length: usize) -> CallResult {
-        let text = String::from_utf8_lossy(self.caller.bytes(text, length)?).into_owned();
+    pub(super) fn panic(
+        &mut self,
+        message: [usize; 2],
+        path: [usize; 2],
+        line: usize,
+        column: usize,
+    ) -> CallResult {
+        let message = String::from_utf8_lossy(self.caller.bytes(message[0], message[1])?).into_owned();
+        let path = String::from_utf8_lossy(self.caller.bytes(path[0], path[1])?).into_owned();
+        let text = format!("{message} ({path}:{line})");
         if self.cluster.supervision.allows_panics {
             self.notice(format_args!("panicked: {text}"));
             return Ok(0);
         }
         self.end_program(false);
-        self.violate("panic", &text);
+        let mut failure = FailureRecord::new("panic", text);
+        failure.identity.set_panic(&message, &path, Some(column as u32));
+        failure.values.push(message);
+        self.report(failure);
         Err(Ended)
     }
 
@@ -407,25 +429,37 @@ impl Kernel {
             (_, signal) => ("crash", crash_cause(signal)),
         };
         self.progress.findings.is_tainted.set(true);
-        self.stop_at(thread, invariant, what);
+        let mut failure = FailureRecord::new(invariant, what);
+        if invariant == "crash" {
+            failure.identity.rule = signal_name(call.arguments[0] as i32).to_owned();
+        }
+        self.stop_at(thread, failure);
         Ended
     }
 
     /// Reports a process of an executable that a fault or an abort ends.
-    pub(super) fn crashed(&mut self, cause: &str) -> CallStop {
+    pub(super) fn crashed(&mut self, signal: i32) -> CallStop {
         if self.diagnosis.is_some() {
             self.record_failure(self.caller.process.signals.caller);
         }
-        let what = self.with_process_name(cause);
-        self.stop_at(self.caller.process.signals.caller, "crash", &what);
+        let message = self.abort_message();
+        let after = message.as_ref().map(|message| format!(" after {message:?}")).unwrap_or_default();
+        let mut failure =
+            FailureRecord::new("crash", self.with_process_name(&format!("{}{after}", crash_cause(signal))));
+        failure.identity.rule = signal_name(signal).to_owned();
+        failure.identity.error = message.clone().unwrap_or_default();
+        failure.lines.extend(message.map(|text| QuotedLine { node: self.setup.node, text }));
+        self.stop_at(self.caller.process.signals.caller, failure);
         Ended
     }
 
     /// Reports a process that its runtime ends. The place of its last call would only be that of `exit`.
     pub(super) fn crashed_in_runtime(&mut self, message: &str) -> CallStop {
-        let what = self.with_process_name(message);
+        let mut failure = FailureRecord::new("crash", self.with_process_name(message));
+        failure.identity.error = message.to_owned();
+        failure.values.push(message.to_owned());
         self.end_program(false);
-        self.violate("crash", &what);
+        self.report(failure);
         Ended
     }
 
@@ -437,16 +471,24 @@ impl Kernel {
     }
 
     pub(super) fn refuse(&mut self, thread: usize, call: &SystemCall, what: &str) {
-        let what = format!("asked for {what} that is not simulated (in `{}`)", super::call_name(call.number));
-        self.stop_at(thread, "unsupported", &what);
+        let name = super::call_name(call.number);
+        let mut failure = FailureRecord::new(
+            "unsupported",
+            format!("asked for {what} that is not simulated (in `{name}`)"),
+        );
+        failure.identity.rule = name.to_string();
+        self.stop_at(thread, failure);
     }
 
-    fn stop_at(&mut self, thread: usize, invariant: &str, what: &str) {
-        if self.progress.findings.place.borrow().is_none() {
-            let place = self.place_of(thread);
-            self.progress.findings.place.replace(place.map(|place| (self.setup.node, place)));
+    fn stop_at(&mut self, thread: usize, mut failure: FailureRecord) {
+        if self.console.failure.is_none() {
+            failure.remark = self.place_of(thread).map(|place| format!(", {place}")).unwrap_or_default();
+            // Real time decides where the watchdog stops a thread that spins.
+            if failure.identity.invariant != "spin" {
+                failure.identity.frames = self.top_functions(thread);
+            }
         }
         self.end_program(false);
-        self.violate(invariant, what);
+        self.report(failure);
     }
 }

@@ -1,5 +1,6 @@
 //! What a run shows about its programs and its faults, beside what the judges examined (`docs/simulating/evidence.md`).
 
+mod failed_tests;
 mod faults;
 mod output;
 mod program;
@@ -14,8 +15,9 @@ use program::ProgramWatch;
 use seedfast_campaign::duration::human;
 use seedfast_harness::printed::PrintedHistory;
 use seedfast_harness::warnings::{FAULTS, WarningPolicy, idle_faults};
+use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::evidence::{Doubt, Evidence};
-use seedfast_sim::{Nanos, Schedule, Seen, Violation};
+use seedfast_sim::{Nanos, Schedule, Seen};
 use std::cell::RefCell;
 use std::process::Termination;
 use std::rc::Rc;
@@ -105,8 +107,9 @@ impl ClusterWatch {
         ClusterWatch {
             nodes: cluster
                 .nodes()
-                .map(|(program, _)| {
-                    ProgramWatch::new(program, cluster.allows_panics, !cluster.book.rules.is_empty())
+                .zip(0..)
+                .map(|((program, _), node)| {
+                    ProgramWatch::new(node, program, cluster.allows_panics, !cluster.book.rules.is_empty())
                 })
                 .collect(),
             faults: FaultTimes::new(cluster, schedule),
@@ -134,18 +137,13 @@ impl ClusterWatch {
     }
 
     /// Follows a line of a program or of its kernel.
-    pub(crate) fn line(
-        &mut self,
-        seen: Seen<'_>,
-        host: &str,
-        kernel: &RefCell<Kernel>,
-    ) -> Result<(), Violation> {
+    pub(crate) fn line(&mut self, seen: Seen<'_>, kernel: &RefCell<Kernel>) -> Vec<FailureRecord> {
         let node = &mut self.nodes[usize::from(seen.node.0)];
         let at = seen.at.as_nanos();
         let text = String::from_utf8_lossy(seen.bytes);
         let Some(notice) = KernelNotice::decode(&text) else {
             node.line(at, &text);
-            return Ok(());
+            return Vec::new();
         };
         if node.is_done(notice)
             && let Some(work) = &mut node.work
@@ -154,22 +152,20 @@ impl ClusterWatch {
             work.end = at.saturating_sub(kernel.borrow().time_since_network_use()).max(work.start);
         }
         node.notice(at, notice, at < self.faults.first)
-            .map_err(|failure| Violation { what: format!("{host}: {}", failure.what), ..failure })
     }
 
-    /// Formats the output of a node for the end of a violation, if it is a test.
-    pub(crate) fn output_of_test(&self, node: u8) -> String {
-        let node = &self.nodes[usize::from(node)];
-        if node.program.runs_once { node.output.excerpt() } else { String::new() }
+    pub(crate) fn program_of(&self, node: u8) -> &'static str {
+        self.nodes[usize::from(node)].program.name
     }
 
-    /// Formats the failure after which an executable was started again, for the end of a violation.
-    pub(crate) fn restart_of(&self, node: u8) -> String {
-        let node = &self.nodes[usize::from(node)];
-        let failure = node.first_failure().filter(|_| node.program.is_executable && !node.program.runs_once);
-        failure.map_or_else(String::new, |failure| {
-            format!("; it {failure}, and was started again, unlike a [test]")
-        })
+    /// Adds what a node has printed to a failure that its kernel has reported.
+    pub(crate) fn add_output(&self, node: u8, failure: &mut FailureRecord) {
+        self.nodes[usize::from(node)].add_output(failure);
+    }
+
+    /// Returns the failures of a node whose program has not finished, beginning with `hang`.
+    pub(crate) fn unfinished(&self, node: u8, hang: FailureRecord) -> Vec<FailureRecord> {
+        self.nodes[usize::from(node)].unfinished(hang)
     }
 
     /// Looks for the lines that servers have kept from the judges, when the run ends.

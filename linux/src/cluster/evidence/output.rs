@@ -1,7 +1,9 @@
 //! The last lines of a program, and the part of them that explains its failure.
 
+use super::failed_tests::failed_tests;
 use super::runners::begins_failure;
-use crate::kernel::diagnosis::is_io_error;
+use crate::kernel::diagnosis::{PrintedError, is_io_error};
+use seedfast_sim::__private::FailureRecord;
 
 /// The number of bytes that are kept at least: of a test, and of another program.
 const TEST_BYTES: usize = 256 << 10;
@@ -31,6 +33,15 @@ fn is_assertion(line: &str) -> bool {
     ["assertionerror", "assertionfailederror", "assertion failed", "assertion `left"]
         .iter()
         .any(|mark| line.contains(mark))
+}
+
+/// Whether a line may show the values of a failed assertion.
+fn has_values(line: &str) -> bool {
+    let lower = line.to_ascii_lowercase();
+    line.starts_with("E ")
+        || ["assert", "expect", "error", "want", "left", "right", "_test.go"]
+            .iter()
+            .any(|sign| lower.contains(sign))
 }
 
 impl OutputTail {
@@ -82,24 +93,62 @@ impl OutputTail {
             .map(str::trim)
     }
 
-    /// Formats the first failed test and the last lines, to follow the first line of a violation.
-    pub(super) fn excerpt(&self) -> String {
+    /// Returns the error with which the output ends.
+    pub(super) fn last_error(&self, is_server: bool) -> PrintedError {
+        PrintedError::last(&Vec::from_iter(self.text.lines()), self.recent, is_server)
+    }
+
+    /// Returns the error that the last line with this beginning of a message reports.
+    pub(super) fn error_of(&self, message: &str) -> Option<PrintedError> {
+        let lines = Vec::from_iter(self.text.lines());
+        let index =
+            lines.iter().rposition(|line| !line.trim().is_empty() && message.starts_with(line.trim()))?;
+        Some(PrintedError::at(&lines, index))
+    }
+
+    /// Returns a copy of the failure of a suite for each test that its runner reports as failed.
+    pub(super) fn failed_tests(&self, suite: &FailureRecord) -> Vec<FailureRecord> {
+        let mut failures = Vec::new();
+        for test in failed_tests(&Vec::from_iter(self.text.lines())) {
+            let mut failure = suite.clone();
+            test.error.add_to(&mut failure);
+            // The name of the test is its place.
+            failure.identity.frames.clear();
+            failure.identity.test = test.name;
+            self.quote(&mut failure, (!failures.is_empty()).then_some(test.line));
+            failures.push(failure);
+        }
+        failures
+    }
+
+    /// Adds the last lines to a failure, and those around the line `focus` or else around the first failed test.
+    pub(super) fn quote(&self, failure: &mut FailureRecord, focus: Option<usize>) {
         let lines = Vec::from_iter(self.text.lines());
         if lines.is_empty() {
-            return ", and printed nothing".to_owned();
+            failure.what += ", and printed nothing";
+            return;
         }
+        let message = failure.values.first().filter(|message| !failure.what.contains(*message));
+        failure.headline = Some(
+            message.map_or_else(|| failure.what.clone(), |message| format!("{}: {message}", failure.what)),
+        );
         let last = lines.len().saturating_sub(LAST_LINES);
-        let failure = lines.iter().position(|line| begins_failure(line)).unwrap_or(last);
-        let around = failure.saturating_sub(LINES_BEFORE)..failure + LINES_AFTER;
+        let first = lines.iter().position(|line| begins_failure(line)).unwrap_or(last);
+        // The lines before a later test are those of another.
+        let around =
+            focus.unwrap_or(first.saturating_sub(LINES_BEFORE))..focus.unwrap_or(first) + LINES_AFTER;
         let is_shown = |index: usize| around.contains(&index) || index >= last;
-        let mut text = "; its output:".to_owned();
+        failure.what += "; its output:";
         for (index, line) in lines.iter().enumerate().filter(|(index, _)| is_shown(*index)) {
             if index > 0 && !is_shown(index - 1) {
-                text += "\n    | ..";
+                failure.what += "\n    | ..";
             }
-            text += "\n    | ";
-            text += line;
+            failure.what += "\n    | ";
+            failure.what += line;
+            failure.output.push((*line).to_owned());
+            if around.contains(&index) && has_values(line) {
+                failure.values.push((*line).to_owned());
+            }
         }
-        text
     }
 }

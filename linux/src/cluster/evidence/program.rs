@@ -3,13 +3,14 @@
 use super::output::OutputTail;
 use super::runners::RunnerResults;
 use crate::cluster::ProgramSpec;
-use crate::kernel::diagnosis::RuntimeErrors;
+use crate::kernel::diagnosis::{PrintedError, RuntimeErrors};
 use crate::kernel::notices::{KernelNotice, KillCause};
 use crate::kernel::{NetworkUse, ProgramRole, ReadySign};
 use crate::platform::ProgramMain;
 use seedfast_harness::sampler::MILLI;
+use seedfast_sim::__private::{FailureRecord, QuotedLine};
+use seedfast_sim::Nanos;
 use seedfast_sim::evidence::{Doubt, SubjectEvidence};
-use seedfast_sim::{Nanos, Violation};
 use std::ops::Range;
 
 /// Maximum time from a line about an error to the exit that it explains.
@@ -50,6 +51,8 @@ enum ProgramPhase {
 struct FailedExits {
     count: u64,
     first: Option<String>,
+    /// The line that `first` quotes.
+    first_line: Option<String>,
     /// The first that no fault explains.
     unexplained: Option<String>,
     /// The last result of the setup.
@@ -67,6 +70,7 @@ struct HttpResults {
 }
 
 pub(super) struct ProgramWatch {
+    node: u8,
     pub(super) program: WatchedProgram,
     phase: ProgramPhase,
     lines: u64,
@@ -94,9 +98,10 @@ fn is_missing_command(line: &str) -> bool {
 }
 
 impl ProgramWatch {
-    pub(super) fn new(spec: &ProgramSpec, allows_panics: bool, has_rules: bool) -> Self {
+    pub(super) fn new(node: u8, spec: &ProgramSpec, allows_panics: bool, has_rules: bool) -> Self {
         let is_executable = matches!(spec.main, ProgramMain::Executable(_));
         ProgramWatch {
+            node,
             program: WatchedProgram {
                 name: spec.name,
                 role: spec.role,
@@ -152,7 +157,7 @@ impl ProgramWatch {
         at: Nanos,
         notice: KernelNotice<'_>,
         is_calm: bool,
-    ) -> Result<(), Violation> {
+    ) -> Vec<FailureRecord> {
         match notice {
             KernelNotice::Http(response) if response.starts_with(['4', '5']) => {
                 self.http.errors += 1;
@@ -181,7 +186,7 @@ impl ProgramWatch {
             KernelNotice::Exited(_) | KernelNotice::Killed(_) => return self.end(at, notice, is_calm),
             _ => {}
         }
-        Ok(())
+        Vec::new()
     }
 
     /// Whether a notice reports that the work of a client is done.
@@ -192,13 +197,15 @@ impl ProgramWatch {
         notice == SUCCESS && self.phase == ProgramPhase::Main
     }
 
-    fn end(&mut self, at: Nanos, end: KernelNotice<'_>, is_calm: bool) -> Result<(), Violation> {
+    fn end(&mut self, at: Nanos, end: KernelNotice<'_>, is_calm: bool) -> Vec<FailureRecord> {
         let WatchedProgram { name, role, runs_once, is_executable, allows_panics, .. } = self.program;
-        let violation = |invariant: &str, what: &str| {
-            Err(Violation {
-                invariant: invariant.to_owned(),
-                what: format!("{what}{}", self.output.excerpt()),
-            })
+        let failed = |invariant: &str, what: &str, error: PrintedError| {
+            let mut failure = FailureRecord::new(invariant, what);
+            error.add_to(&mut failure);
+            // Each caller of a failing check would otherwise be a bug of its own.
+            failure.identity.frames.truncate(1);
+            self.output.quote(&mut failure, None);
+            failure
         };
         let described = || match self.output.last_message() {
             Some(line) => format!("{end} after {line:?}"),
@@ -206,16 +213,24 @@ impl ProgramWatch {
         };
         if self.phase == ProgramPhase::Setup {
             self.failures.setup = Some(if end == SUCCESS { Ok(()) } else { Err(described()) });
-            return Ok(());
+            return Vec::new();
         }
         if runs_once && self.runner.ran_nothing() {
-            return violation(name, &format!("ran no test, and {end}"));
+            let mut failure = failed(name, &format!("ran no test, and {end}"), PrintedError::default());
+            failure.identity.rule = "no tests".to_owned();
+            return vec![failure];
         }
         if end == SUCCESS {
-            return Ok(());
+            return Vec::new();
         }
         if runs_once {
-            return violation(name, &end.to_string());
+            let end = &end.to_string();
+            let tests = self.output.failed_tests(&FailureRecord::new(name, end));
+            return if tests.is_empty() {
+                vec![failed(name, end, self.output.last_error(false))]
+            } else {
+                tests
+            };
         }
         // A client may assert that a request succeeds, and rely on its restart if a fault prevents that.
         let has_met_fault = ENDS_BY_FAULTS.contains(&end) || (self.http.is_server_failing && !is_calm);
@@ -226,10 +241,19 @@ impl ProgramWatch {
             && !has_met_fault
             && let Some(line) = self.output.failed_assertion()
         {
-            return violation("assertion", &format!("{end} after {line:?}"));
+            let mut failure = failed(
+                "assertion",
+                &format!("{end} after {line:?}"),
+                self.output.error_of(line).unwrap_or_default(),
+            );
+            failure.lines.push(QuotedLine { node: self.node, text: line.to_owned() });
+            return vec![failure];
         }
         self.failures.count += 1;
-        self.failures.first.get_or_insert_with(described);
+        if self.failures.first.is_none() {
+            self.failures.first = Some(described());
+            self.failures.first_line = self.output.last_message().map(str::to_owned);
+        }
         let is_server = role == ProgramRole::Server && self.phase == ProgramPhase::Main;
         let is_explained = (is_server && !is_calm)
             || has_met_fault
@@ -237,12 +261,40 @@ impl ProgramWatch {
         if !is_explained && !allows_panics {
             self.failures.unexplained.get_or_insert_with(described);
         }
-        Ok(())
+        Vec::new()
     }
 
-    /// Describes the first exit with a failure.
-    pub(super) fn first_failure(&self) -> Option<&str> {
-        self.failures.first.as_deref()
+    /// Adds what the program has printed to a failure that its kernel has reported.
+    pub(super) fn add_output(&self, failure: &mut FailureRecord) {
+        let identity = &mut failure.identity;
+        if identity.invariant == "crash loop" {
+            self.output.last_error(self.program.role.is_in_boot()).add_to(failure);
+        } else if identity.invariant == "crash" {
+            if let Some(error) = self.output.error_of(&identity.error) {
+                identity.error = error.essence;
+                if !error.frames.is_empty() {
+                    identity.frames = error.frames;
+                }
+            }
+            if self.program.runs_once {
+                self.output.quote(failure, None);
+            }
+        }
+    }
+
+    /// Completes the failure of a program that has not finished, and adds those of its tests that had failed by then.
+    pub(super) fn unfinished(&self, mut hang: FailureRecord) -> Vec<FailureRecord> {
+        if self.program.runs_once {
+            self.output.quote(&mut hang, None);
+            let suite = FailureRecord::new(self.program.name, "reported a failed test, and did not end");
+            return [vec![hang], self.output.failed_tests(&suite)].concat();
+        }
+        if let Some(end) = self.failures.first.as_ref().filter(|_| self.program.is_executable) {
+            hang.what += &format!("; it {end}, and was started again, unlike a [test]");
+            hang.lines
+                .extend(self.failures.first_line.clone().map(|text| QuotedLine { node: self.node, text }));
+        }
+        vec![hang]
     }
 
     pub(super) fn report(&self, errors: &RuntimeErrors, to: &mut SubjectEvidence) {

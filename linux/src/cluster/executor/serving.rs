@@ -272,7 +272,7 @@ impl Cluster {
         let run =
             RunRequest { until, history: request.wants_history, ..RunRequest::whole(request.seed, &plan) };
         let run_rest = if self.times.boots_once { World::run_booted } else { World::run_branch };
-        let output = run_rest(world, run, request.branch, &mut *scene, sink);
+        let mut output = run_rest(world, run, request.branch, &mut *scene, sink);
         if job_status().has_kernel_panicked() {
             abandon_after_panic(
                 output.outcome.broken.as_ref().map_or("a panic", |broken| &broken.violation.what),
@@ -303,6 +303,17 @@ impl Cluster {
             leave_nodes();
             explanation
         });
+        // A run with late clients and no overtime is repeated.
+        if explanation.is_none() && (request.overtime.is_some() || !progress.findings.has_late_clients.get())
+        {
+            explain::locate_hangs(&mut output.outcome.failures, |node| {
+                let snapshot = kernels[node].borrow_mut().final_snapshot();
+                leave_nodes();
+                // What a runtime reads for its dump is no input of this run or the next.
+                drop(machine_files::take_reads());
+                snapshot
+            });
+        }
         // The world keeps the kernels until its next run.
         kernels
             .iter()
@@ -317,9 +328,7 @@ impl Cluster {
             ));
         }
         let RunOutput { mut outcome, history, is_cut, is_judged_at_end, .. } = output;
-        let place = progress.findings.place.take().map(|(_, place)| format!(", {place}")).unwrap_or_default();
         for failure in &mut outcome.failures {
-            failure.what += &place;
             failure.what += limits::advice(&failure.identity.invariant);
         }
         Ok(JobResponse {

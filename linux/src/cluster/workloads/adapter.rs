@@ -11,7 +11,8 @@ use seedfast_harness::checkers::{CompletionType, Datum};
 use seedfast_harness::printed::MARKER;
 use seedfast_harness::sampler::{MICRO, MILLI, SECOND};
 use seedfast_harness::workloads::{NextOperation, WorkloadRequest};
-use seedfast_sim::{Nanos, Violation};
+use seedfast_sim::__private::FailureRecord;
+use seedfast_sim::Nanos;
 use std::cell::RefCell;
 use std::time::Duration;
 
@@ -91,7 +92,7 @@ pub(super) struct AdapterStep<'a, 'k> {
 
 impl AdapterStep<'_, '_> {
     /// Handles the results that the adapter has printed.
-    pub(super) fn receive(&mut self) -> Result<(), Violation> {
+    pub(super) fn receive(&mut self) -> Result<(), Box<FailureRecord>> {
         let results = std::mem::take(&mut self.output.borrow_mut().results);
         for printed in results {
             let Some(sent) = self.state.sent.take_if(|_| !self.program.has_unread_input()) else {
@@ -99,7 +100,7 @@ impl AdapterStep<'_, '_> {
                 let what = format!(
                     "printed {printed} without an operation: print one result for each line that it reads"
                 );
-                return Err(Violation { invariant: ADAPTER.into(), what });
+                return Err(Box::new(FailureRecord::new(ADAPTER, what)));
             };
             let request = &sent.request;
             let knows_form = self.run.tally.well_formed.contains(request.f);

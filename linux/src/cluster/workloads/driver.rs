@@ -5,7 +5,7 @@ use super::ending::never_succeeded;
 use super::output;
 use super::run::WorkloadRun;
 use crate::kernel::{DrivenProgram, ProgramDriver};
-use seedfast_sim::Violation;
+use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::evidence::Evidence;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -51,21 +51,20 @@ impl AdapterDriver {
         }
     }
 
-    pub(crate) fn judge_durability(&self, names: &[String]) -> Result<(), Violation> {
-        let client = self.state.borrow().client;
-        let Some(loss) = self.run.borrow().source.ending.lost_writes(client) else { return Ok(()) };
-        Err(Violation { invariant: "durability".into(), what: format!("{}: {loss}", names[self.node]) })
+    pub(crate) fn judge_durability(&self) -> Option<(u8, FailureRecord)> {
+        let loss = self.run.borrow().source.ending.lost_writes(self.state.borrow().client)?.to_string();
+        Some((self.node as u8, FailureRecord::new("durability", loss)))
     }
 
     /// Judges a run whose time is up: it fails if the setup, the final write or the final read has been attempted in vain.
-    pub(crate) fn judge_overdue(&self, names: &[String]) -> Result<(), Violation> {
+    pub(crate) fn judge_overdue(&self) -> Option<(u8, FailureRecord)> {
         const TOO_SHORT: &str = "the run ended first, so raise `settle`";
         let state = self.state.borrow();
         let what = match (&state.last_failure, &state.sent) {
             (Some(failure), _) => failure.clone(),
             (None, Some(_)) if state.phase == AdapterPhase::Setup => TOO_SHORT.to_owned(),
             (None, Some(sent)) => never_succeeded(&sent.request, TOO_SHORT),
-            (None, None) => return Ok(()),
+            (None, None) => return None,
         };
         let (invariant, what) = match state.phase {
             AdapterPhase::Setup => (
@@ -79,9 +78,9 @@ impl AdapterDriver {
                 (FINAL_WRITE, format!("{what}; no adapter completed its final write"))
             }
             AdapterPhase::FinalRead => (FINAL_READ, what),
-            _ => return Ok(()),
+            _ => return None,
         };
-        Err(Violation { invariant: invariant.into(), what: format!("{}: {what}", names[self.node]) })
+        Some((self.node as u8, FailureRecord::new(invariant, what)))
     }
 }
 
@@ -113,8 +112,8 @@ impl ProgramDriver for AdapterDriver {
             run.tally.stray_line.clone_from(&self.output.borrow().stray_line);
         }
         let mut step = AdapterStep { state, run, output: &self.output, program, now, begins };
-        if let Err(violation) = step.receive() {
-            step.program.violate(&violation.invariant, &violation.what);
+        if let Err(failure) = step.receive() {
+            step.program.report(*failure);
             step.state.phase = AdapterPhase::Finished;
             return None;
         }

@@ -8,6 +8,7 @@ use seedfast_harness::__private::EndingProgress;
 use seedfast_harness::checkers::Datum;
 use seedfast_harness::sampler::MILLI;
 use seedfast_harness::workloads::{NextOperation, WorkloadKind, WorkloadRequest};
+use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::Nanos;
 
 /// The time by which the pause of each adapter exceeds that of the one before, so that conflicts do not repeat.
@@ -93,7 +94,8 @@ impl AdapterStep<'_, '_> {
             let what = format!(
                 "{{{request}}} still returned {value} after {reads} operations, and so never reaches the end"
             );
-            self.program.violate(FINAL_READ, &what);
+            self.program
+                .report(FailureRecord { values: vec![value], ..FailureRecord::new(FINAL_READ, what) });
         }
     }
 

@@ -3,7 +3,7 @@
 use super::driver::{ADAPTER, WRONG_ANSWER};
 use seedfast_harness::checkers::{CompletionType, Datum};
 use seedfast_harness::workloads::{WorkloadKind, WorkloadRequest};
-use seedfast_sim::Violation;
+use seedfast_sim::__private::FailureRecord;
 
 /// How an operation has ended.
 pub(super) struct AdapterResult {
@@ -22,9 +22,9 @@ pub(super) fn parse(line: &str) -> Option<Datum> {
         .filter(|object: &Datum| object.get("type").is_some())
 }
 
-fn mistake(printed: &Datum, request: &WorkloadRequest, rule: &str) -> Violation {
+fn mistake(printed: &Datum, request: &WorkloadRequest, rule: &str) -> Box<FailureRecord> {
     let what = format!("printed {} for {{{request}}}, but {rule}", printed.brief());
-    Violation { invariant: ADAPTER.into(), what }
+    Box::new(FailureRecord { values: vec![printed.brief()], ..FailureRecord::new(ADAPTER, what) })
 }
 
 /// Whether a result has anything that was read from the store.
@@ -57,7 +57,7 @@ fn wrong_value(
     kind: WorkloadKind,
     wanted: &str,
     knows_form: bool,
-) -> Violation {
+) -> Box<FailureRecord> {
     let rule = format!(r#""value" has to be {wanted}"#);
     let Some(value) = printed.get("value") else { return mistake(printed, request, &rule) };
     // An adapter that takes the offset for the first one to return gets its first `poll` right.
@@ -74,7 +74,10 @@ fn wrong_value(
              the result of another request",
             value.brief()
         );
-        return Violation { invariant: WRONG_ANSWER.into(), what };
+        return Box::new(FailureRecord {
+            values: vec![request.to_string(), value.brief()],
+            ..FailureRecord::new(WRONG_ANSWER, what)
+        });
     }
     // These are usual mistakes of a conversion.
     if matches!(value, Datum::Text(_) | Datum::Bool(_)) {
@@ -92,7 +95,7 @@ impl AdapterResult {
         request: &WorkloadRequest,
         kind: WorkloadKind,
         knows_form: bool,
-    ) -> Result<Self, Violation> {
+    ) -> Result<Self, Box<FailureRecord>> {
         let name = printed.get("type").and_then(Datum::as_text);
         let outcome = [CompletionType::Ok, CompletionType::Fail, CompletionType::Info]
             .into_iter()

@@ -9,8 +9,8 @@ use super::exchanges::{StoryExchange, StoryMoment};
 use super::oddities::oddities;
 use super::steps::{RunSteps, StoryStep};
 use super::values::{SoughtValue, ValueIndex};
-use super::violation::{message, operations};
-use super::words::{has_digit, is_small_number, words};
+use super::words::{has_digit, is_small_number, value_words, words};
+use seedfast_sim::__private::{FailureClass, FailureRecord, NamedOperation};
 use seedfast_sim::explanation::ActionKind;
 use seedfast_sim::sorting::SharedSort;
 use std::collections::{BTreeMap, BTreeSet};
@@ -113,20 +113,19 @@ impl<'a> StepRating<'a> {
     }
 
     /// Returns the lines that a violation quotes, and the entries of the operations that it names.
-    fn named(&self, what: &str) -> Vec<usize> {
+    fn named(&self, failure: &FailureRecord) -> Vec<usize> {
         let mut named = Vec::<usize>::new();
         for step in self.find(&|step| step.is_quoted).into_iter().rev() {
             let text = &self.steps[step].text;
-            let quotes = what.matches(&seedfast_harness::judges::quoted(text)).count();
+            let quotes = failure.lines.iter().filter(|quote| quote.text == *text).count();
             if named.iter().filter(|other| self.steps[**other].text == *text).count() < quotes {
                 named.push(step);
             }
         }
-        for (host, span) in operations(what) {
+        for &NamedOperation { node, invoked, completed } in &failure.operations {
+            let span = invoked..=completed.unwrap_or(invoked);
             let entries = self.find(&|step| {
-                span.contains(&step.moment.at)
-                    && self.run.host(step.action.node) == host
-                    && step.history().is_some()
+                span.contains(&step.moment.at) && step.action.node == Some(node) && step.history().is_some()
             });
             let begins =
                 |step: &&usize| self.steps[**step].history().is_some_and(super::episodes::is_invocation);
@@ -165,7 +164,7 @@ impl<'a> StepRating<'a> {
     }
 
     /// Rates what a violation names and its values. Returns whether those lead anywhere.
-    fn follow_violation(&mut self, anchors: &[usize], what: &'a str) -> bool {
+    fn follow_violation(&mut self, anchors: &[usize], failure: &'a FailureRecord) -> bool {
         let steps = self.steps;
         let mut is_followed = false;
         for &anchor in anchors {
@@ -184,7 +183,7 @@ impl<'a> StepRating<'a> {
                     && steps[*step].action.thread == line.action.thread
             });
             // A test runner reports only after all its tests.
-            let asserted = if what.contains("; its output:") { message(what) } else { Vec::new() };
+            let asserted = if failure.output.is_empty() { Vec::new() } else { value_words(&failure.values) };
             let is_asserted = |step: &usize| {
                 words(steps[*step].reply())
                     .iter()
@@ -200,14 +199,14 @@ impl<'a> StepRating<'a> {
             .iter()
             .filter(|anchor| steps[**anchor].kind == ActionKind::Log && steps[**anchor].history().is_none())
         {
-            if steps[anchor].is_quoted || what.starts_with("false ") {
+            if steps[anchor].is_quoted || failure.class == FailureClass::Condition {
                 is_quoted = true;
                 is_followed |= self.follow(&self.index.values_of(anchor), anchor, CARRIER);
             }
         }
         if let (false, Some(last)) = (is_quoted, anchors.iter().max()) {
             let hosts = &self.run.explanation.nodes;
-            let mut found = message(what);
+            let mut found = value_words(&failure.values);
             found.retain(|word| {
                 hosts.iter().all(|host| host.name != *word) && (has_digit(word) || word.len() > 3)
             });
@@ -306,7 +305,7 @@ impl<'a> StepRating<'a> {
 }
 
 impl Relevance {
-    pub(super) fn new(run: &RunSteps<'_>, episodes: &[Vec<usize>], what: &str) -> Self {
+    pub(super) fn new(run: &RunSteps<'_>, episodes: &[Vec<usize>], failure: &FailureRecord) -> Self {
         let steps = &run.steps[..];
         let mut rating = StepRating {
             run,
@@ -316,11 +315,11 @@ impl Relevance {
             scores: vec![0.0; steps.len()],
             values: Vec::new(),
         };
-        let mut anchors = rating.named(what);
-        if what.starts_with("false ") {
+        let mut anchors = rating.named(failure);
+        if failure.class == FailureClass::Condition {
             anchors.extend(rating.index.unmatched_lines());
         }
-        if what.contains("T2 = ") && !anchors.is_empty() {
+        if failure.class == FailureClass::Transactions && !anchors.is_empty() {
             // A cycle names all the transactions that matter, and others would only stand between their queries.
             anchors.iter().for_each(|anchor| rating.raise(*anchor, NAMED));
             let between = anchors.iter().min()..anchors.iter().max();
@@ -351,9 +350,9 @@ impl Relevance {
         } else if anchors.is_empty() {
             anchors.extend(last);
         }
-        let is_followed = rating.follow_violation(&anchors, what);
+        let is_followed = rating.follow_violation(&anchors, failure);
 
-        if what.contains("no line of the run matches") {
+        if failure.class == FailureClass::Unmatched {
             // The program that ended last has most likely listed what there is.
             let lister = run
                 .explanation

@@ -11,6 +11,7 @@ use crate::kernel::threads::ThreadState;
 use crate::kernel::{Kernel, SystemCall, pseudo};
 use crate::platform::{KnownFunction, symbols};
 use libc::{FUTEX_CMD_MASK, FUTEX_WAIT, FUTEX_WAIT_BITSET, FUTEX_WAKE, SYS_futex};
+use seedfast_sim::__private::FailureRecord;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The words of a mutex of the standard library or of glibc.
@@ -228,22 +229,28 @@ impl Kernel {
     ///
     /// # Errors
     /// The locks that a repetition of the run has to watch in order to decide that.
-    pub fn deadlock(&mut self) -> Result<Option<String>, Vec<LockAddress>> {
+    pub fn deadlock(&mut self) -> Result<Option<FailureRecord>, Vec<LockAddress>> {
         self.find_in_processes(|kernel| kernel.process_deadlock().transpose()).transpose()
     }
 
-    fn process_deadlock(&mut self) -> Result<Option<String>, Vec<LockAddress>> {
+    fn process_deadlock(&mut self) -> Result<Option<FailureRecord>, Vec<LockAddress>> {
         let (edges, locks) = self.wait_for_graph();
         let cycle = cycle(edges);
         if self.locks.suspects.is_empty() && locks.values().any(|is_known| !is_known || !cycle.is_empty()) {
             return Err(locks.into_keys().collect());
         }
         let names: Vec<String> = cycle.iter().map(|edge| self.thread_label(edge.waiter)).collect();
-        Ok(match names.as_slice() {
-            [] => None,
-            [name] => Some(format!("{}: thread {name} waits for a lock that it holds", self.host_label())),
-            _ => Some(format!("{}: threads {} wait for each other", self.host_label(), names.join(", "))),
-        })
+        let what = match names.as_slice() {
+            [] => return Ok(None),
+            [name] => format!("thread {name} waits for a lock that it holds"),
+            _ => format!("threads {} wait for each other", names.join(", ")),
+        };
+        let mut failure = FailureRecord::new("deadlock", what);
+        let functions = BTreeSet::from_iter(
+            cycle.iter().filter_map(|edge| self.top_functions(edge.waiter).into_iter().next()),
+        );
+        failure.identity.frames.extend(functions);
+        Ok(Some(failure))
     }
 
     pub(super) fn explain_deadlock(&mut self) -> Option<String> {

@@ -5,6 +5,7 @@
 
 mod dump_text;
 mod dumps;
+mod functions;
 mod hangs;
 mod images;
 mod interpreters;
@@ -15,6 +16,7 @@ mod narration;
 mod output;
 mod payloads;
 pub(crate) mod place;
+mod printed_error;
 mod runtimes;
 mod snapshot;
 mod stacks;
@@ -22,9 +24,11 @@ mod symbols;
 mod symptoms;
 mod unflushed;
 
+pub use functions::waiting_functions;
 pub use hangs::{EndlessWait, HangAnalysis, analyse_hang};
 pub(crate) use locks::LockWatch;
 pub use narration::error_text;
+pub use printed_error::PrintedError;
 pub use runtimes::{RuntimeErrors, is_io_error};
 pub use symptoms::{NotedSymptom, StartEnd, StartRecord, Symptom};
 

@@ -10,7 +10,7 @@ const LONGEST_LINE: usize = 300;
 /// The ends of the words that mark a line as an error, as in `ValueError`.
 const MARKS: [&str; 8] = ["error", "exception", "fatal", "panic", "emerg", "sigsegv", "sigabrt", "sigbus"];
 /// Phrases that occur in errors, but also in warnings.
-const HINTS: [&str; 14] = [
+pub(super) const HINTS: [&str; 14] = [
     "already",
     "bad ",
     "can't",
@@ -37,7 +37,7 @@ pub struct StartOutput {
 }
 
 /// Whether a line in lower case is marked as an error. A field such as `error=none` is no mark.
-fn is_marked(line: &str) -> bool {
+pub(super) fn is_marked(line: &str) -> bool {
     let mut pieces =
         line.split_inclusive(|letter: char| !letter.is_alphanumeric() && !"_-/".contains(letter));
     !line.starts_with([' ', '\t'])

@@ -97,7 +97,7 @@ pub struct RuntimeErrors {
 }
 
 /// Returns the class with which a line such as `java.io.IOException: closed` begins, without its package.
-fn exception_class(line: &str) -> Option<&str> {
+pub(super) fn exception_class(line: &str) -> Option<&str> {
     let class = line.split([':', ' ']).next()?.rsplit('.').next()?;
     (class.ends_with("Error") || class.ends_with("Exception")).then_some(class)
 }

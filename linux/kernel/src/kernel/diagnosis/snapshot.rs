@@ -12,6 +12,7 @@ use seedfast_sim::explanation::{ProgramSnapshot, SourceFrame, ThreadSnapshot, Wa
 use seedfast_sim::sorting::SharedSort;
 
 pub(super) const WAITS_FOR_LOCK: &str = "waits for a lock";
+pub(super) const TASK: &str = "a task";
 
 /// What a task waits for, by a part of the name of a function or a file in the library that it called.
 const AWAITED: [(&[&str], WaitKind, &str); 8] = [
@@ -150,7 +151,7 @@ impl Kernel {
         }
         for TaskWait { turn, stack, wait, awaited } in self.task_waits() {
             let thread = snapshot.threads.push_mut(ThreadSnapshot::default());
-            thread.name = "a task".to_owned();
+            thread.name = TASK.to_owned();
             thread.state = format!("awaits {awaited}");
             thread.wait = wait;
             thread.since = times[turn as usize];

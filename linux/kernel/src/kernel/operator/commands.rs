@@ -102,7 +102,9 @@ impl Kernel {
         };
         match command.purpose {
             CommandPurpose::HealthCheck => self.end_health_check(result),
-            CommandPurpose::Test(name) => self.end_test(&name, result),
+            CommandPurpose::Test(name) => {
+                self.end_test(&name, result, &String::from_utf8_lossy(&command.last_output))
+            }
             CommandPurpose::Action(name) => {
                 let outcome = if result.is_ok() { "success" } else { "no success" };
                 self.notice(format_args!("action `{name}` has ended with {outcome}"));

@@ -4,13 +4,17 @@
 use super::commands::CommandPurpose;
 use crate::kernel::Kernel;
 use crate::kernel::base::MILLI;
+use crate::kernel::diagnosis::PrintedError;
 use crate::kernel::progress::TestRequest;
+use seedfast_sim::__private::FailureRecord;
 
 pub const TEMPLATES: &str = "/opt/antithesis/test/v1";
 /// The beginning of the line with which a program asks for some seconds without faults.
 pub const STOP_REQUEST: &str = "stop faults for ";
 /// The failure of a boot that has waited for `setup_complete` in vain.
 pub const NO_SETUP: &str = "no program has reported `setup_complete`";
+/// The rule in the record of that failure.
+pub const SETUP_RULE: &str = "setup_complete";
 /// The time that programs have for that after all servers are ready.
 const SETUP_TIME: u64 = 30_000 * MILLI;
 
@@ -42,7 +46,9 @@ impl Kernel {
             if self.cluster.supervision.readiness.ends_the_run
                 && *tests.setup_deadline.get_or_insert(now + SETUP_TIME) <= now
             {
-                self.violate("ready", NO_SETUP);
+                let mut failure = FailureRecord::new("ready", NO_SETUP);
+                failure.identity.rule = SETUP_RULE.to_owned();
+                self.report(failure);
             }
             return;
         }
@@ -68,7 +74,7 @@ impl Kernel {
         }
     }
 
-    pub(super) fn end_test(&mut self, command: &str, result: Result<(), String>) {
+    pub(super) fn end_test(&mut self, command: &str, result: Result<(), String>, output: &str) {
         let progress = self.progress.clone();
         let operations = &progress.operations;
         let mut tests = operations.tests.borrow_mut();
@@ -86,7 +92,12 @@ impl Kernel {
                 tests.has_cut_driver |= request.kind.is_driver();
                 self.notice(format_args!("test command {command} was cut short"));
             }
-            Err(failure) => self.violate(command, &format!("{command} {failure}")),
+            Err(end) => {
+                let mut failure = FailureRecord::new(command, format!("{command} {end}"));
+                let lines = Vec::from_iter(output.lines());
+                PrintedError::last(&lines, lines.len(), false).add_to(&mut failure);
+                self.report(failure);
+            }
         }
     }
 }

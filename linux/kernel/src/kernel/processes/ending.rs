@@ -6,7 +6,6 @@ use crate::kernel::base::arguments::{Address, Signed, choices, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::process::ProcessAttributes;
 use crate::kernel::signals::SentSignal;
-use crate::kernel::supervisor::crash_cause;
 use crate::kernel::{Awaited, CallResult, CallStop, Kernel};
 use libc::*;
 use seedfast_sim::sorting::CollectTree;
@@ -126,9 +125,7 @@ impl Kernel {
             // That is how databases stop when they cannot write their log.
             && !(signal == SIGABRT && self.files.has_met_disk_error())
         {
-            let message =
-                self.abort_message().map(|message| format!(" after {message:?}")).unwrap_or_default();
-            return self.crashed(&format!("{}{message}", crash_cause(signal)));
+            return self.crashed(signal);
         }
         if let ProcessEnd::Exited(status @ 1..) = end
             && let Some(message) = self.fatal_error(status)

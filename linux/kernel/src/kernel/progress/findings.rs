@@ -11,9 +11,6 @@ pub struct RunFindings {
     pub executed: RefCell<BTreeSet<PathBuf>>,
     /// The `sometimes` assertions that programs have declared.
     pub declared: RefCell<BTreeSet<String>>,
-    /// The first node whose program was stopped, and the place in its code. It depends on the debug information and, for a
-    /// loop, on the real time, so it is kept out of the trace.
-    pub place: RefCell<Option<(u8, String)>>,
     /// Whether a thread was interrupted at an arbitrary instruction, so that the process should not be used again.
     pub is_tainted: Cell<bool>,
     /// The locks of each node that a repetition of the run has to watch, to decide whether there is a deadlock.

@@ -105,12 +105,20 @@ fn report_panic(info: &PanicHookInfo<'_>) {
         // The simulator panicked while a node's statics were loaded, so it cannot unwind reliably.
         crate::platform::sys_status::abandon_after_panic(&info.to_string());
     }
-    let mut text = info.payload_as_str().unwrap_or("a panic without a message").to_owned();
-    if let Some(place) = info.location() {
-        text += &format!(" ({}:{})", crate::platform::portable(place.file()), place.line());
-    }
-    // SAFETY: the kernel only reads the text.
-    unsafe { call(fiber, SystemCall::new(pseudo::PANIC, &[text.as_ptr() as usize, text.len()])) };
+    let text = info.payload_as_str().unwrap_or("a panic without a message").to_owned();
+    let (file, line, column) =
+        info.location().map_or(("unknown", 0, 0), |place| (place.file(), place.line(), place.column()));
+    let path = crate::platform::portable(file).to_owned();
+    let arguments = [
+        text.as_ptr() as usize,
+        text.len(),
+        path.as_ptr() as usize,
+        path.len(),
+        line as usize,
+        column as usize,
+    ];
+    // SAFETY: the kernel only reads the text and the path.
+    unsafe { call(fiber, SystemCall::new(pseudo::PANIC, &arguments)) };
 }
 
 /// An element of a list of what has to be destroyed when a thread or the program ends.

@@ -1,0 +1,130 @@
+//! Collects the failures of a run from its kernels and judges, and judges its progress at the end.
+
+use super::ProgramScene;
+use crate::kernel::progress::TestKind;
+use crate::platform::in_kernel;
+use seedfast_harness::__private::{add_final_failures, history_failures};
+use seedfast_sim::__private::{FailureClass, FailureRecord};
+use seedfast_sim::{Seen, Violation};
+use std::time::Duration;
+
+fn hang(invariant: &str, what: String) -> FailureRecord {
+    FailureRecord { class: FailureClass::Hang, ..FailureRecord::new(invariant, what) }
+}
+
+impl ProgramScene {
+    /// Returns the verdict for the world, and keeps the records if they are the first.
+    pub(super) fn conclude(&mut self, failures: Vec<FailureRecord>) -> Result<(), Violation> {
+        let verdict = FailureRecord::verdict(&failures);
+        if self.failures.is_empty() {
+            self.failures = failures;
+        }
+        verdict
+    }
+
+    /// Attributes a failure to a node.
+    fn at_node(&self, node: u8, mut failure: FailureRecord) -> FailureRecord {
+        let host = &self.settings.names[usize::from(node)];
+        failure.what = format!("{host}: {}", failure.what);
+        failure.headline = failure.headline.map(|headline| format!("{host}: {headline}"));
+        failure.node = Some(node);
+        failure.identity.program = self.watch.program_of(node).to_owned();
+        failure
+    }
+
+    pub(super) fn judge_line(&mut self, seen: Seen<'_>) -> Vec<FailureRecord> {
+        let failures = self.watch.line(seen, &self.kernels[usize::from(seen.node.0)]);
+        if failures.is_empty() {
+            return self.lines.line(seen, &self.settings.names, &self.progress);
+        }
+        failures.into_iter().map(|failure| self.at_node(seen.node.0, failure)).collect()
+    }
+
+    pub(super) fn judge_assertion(&mut self, seen: Seen<'_>) -> Option<FailureRecord> {
+        let failure = self.lines.assertions.line(&String::from_utf8_lossy(seen.bytes), &self.progress)?;
+        Some(self.at_node(seen.node.0, failure))
+    }
+
+    /// Returns the failure that a kernel reports, or the watchdog in its place.
+    pub(super) fn reported_failure(&self, seen: Seen<'_>) -> Option<FailureRecord> {
+        let observed = String::from_utf8_lossy(seen.bytes);
+        let (invariant, what) = observed.split_once('\n')?;
+        let record = self.kernel(seen.node).borrow_mut().take_failure();
+        let mut failure = record.unwrap_or_else(|| FailureRecord::new(invariant, what));
+        self.watch.add_output(seen.node.0, &mut failure);
+        Some(self.at_node(seen.node.0, failure))
+    }
+
+    /// Asks all judges, so that a failure which is known hides no other.
+    pub(super) fn judge_end(&mut self) -> Vec<FailureRecord> {
+        if self.settings.supervision.readiness.ends_the_run {
+            return Vec::from_iter(self.judge_readiness().or_else(|| self.judge_test(TestKind::First)));
+        }
+        let deadlocks = self.judge_locks();
+        self.watch.find_unflushed(&self.kernels);
+        let mut failures = history_failures(&mut self.lines.history);
+        // An anomaly is the better account of the same loss.
+        if failures.is_empty()
+            && let Some((node, loss)) = self.adapters.iter().find_map(|adapter| adapter.judge_durability())
+        {
+            failures.push(self.at_node(node, loss));
+        }
+        // Shrinking may have cut the run short. The final state was not examined then, and nothing is overdue.
+        let overdue = if self.had_time() { self.judge_progress() } else { Vec::new() };
+        if overdue.is_empty()
+            && self.progress.unfinished.borrow().is_empty()
+            && let Some(rules) = self.lines.loaded_rules()
+        {
+            add_final_failures(rules, self.healing.end(), &mut failures);
+        }
+        [failures, overdue, deadlocks].concat()
+    }
+
+    fn judge_progress(&self) -> Vec<FailureRecord> {
+        if let Some(failure) = self.judge_test(TestKind::Eventually) {
+            return vec![failure];
+        }
+        let Some((node, _)) = self.progress.unfinished.borrow().first().copied() else { return Vec::new() };
+        if let Some(failure) = self.judge_readiness() {
+            return vec![failure];
+        }
+        let waited = Duration::from_nanos(self.healing.patience());
+        let hang = hang("clients finish", format!("had not succeeded {waited:?} after all faults had ended"));
+        self.watch.unfinished(node, hang).into_iter().map(|failure| self.at_node(node, failure)).collect()
+    }
+
+    /// Fails a run whose time is up while a test command of this kind still runs.
+    fn judge_test(&self, kind: TestKind) -> Option<FailureRecord> {
+        let tests = self.progress.operations.tests.borrow();
+        let (node, command) = tests.unfinished(kind)?;
+        let mut failure = hang(command, format!("{command} did not end, although no fault was left"));
+        failure.identity.rule = "hang".to_owned();
+        Some(self.at_node(node, failure))
+    }
+
+    /// Judges whether the threads of a program wait for each other, or asks for a second run that can decide it.
+    fn judge_locks(&self) -> Vec<FailureRecord> {
+        let mut deadlocks = Vec::new();
+        for (kernel, node) in self.kernels.iter().zip(0..) {
+            match in_kernel(node, || kernel.borrow_mut().deadlock()) {
+                Ok(found) => deadlocks.extend(found.map(|failure| self.at_node(node, failure))),
+                Err(locks) => self.progress.findings.suspect_locks.borrow_mut().push((node.into(), locks)),
+            }
+        }
+        deadlocks
+    }
+
+    /// Names a server that has never been ready, although it did not wait for another, or an adapter that is stuck.
+    fn judge_readiness(&self) -> Option<FailureRecord> {
+        if let Some((node, failure)) = self.adapters.iter().find_map(|adapter| adapter.judge_overdue()) {
+            return Some(self.at_node(node, failure));
+        }
+        self.kernels.iter().zip(0..).find_map(|(kernel, node)| {
+            let kernel = kernel.borrow();
+            let sign = kernel.missing_sign().filter(|_| !kernel.is_held_back())?;
+            let failure = kernel.health_failure();
+            let cause = failure.map(|failure| format!(", which {failure}")).unwrap_or_default();
+            Some(self.at_node(node, hang("ready", format!("has never {sign}{cause}"))))
+        })
+    }
+}
