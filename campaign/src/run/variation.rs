@@ -17,6 +17,10 @@ const OFFSETS: u64 = 2;
 const REDRAWS: u64 = 3;
 /// A fault moves by up to a half, a quarter, and so on, of its time: this is the number of those scales.
 const SCALES: u64 = 10;
+/// The factors by which a shifted variation lengthens outages. Those of a shrunk failure are barely long enough.
+const STRETCHES: [u64; 4] = [2, 1, 4, 2];
+/// Number of seeds whose plans show how long an outage may be.
+const SAMPLED_PLANS: u64 = 64;
 
 fn heal_time(schedule: &Schedule) -> Option<Nanos> {
     schedule.faults.iter().filter(|timed| timed.fault == Fault::Heal).map(|timed| timed.at).min()
@@ -99,7 +103,7 @@ pub(crate) fn redrawn(case: &Trial, number: u64) -> Trial {
 }
 
 /// Returns variation `number` of a case of programs: it has other draws, and its faults keep their distances but begin
-/// anywhere in the time of the faults, wrapping around at the heal.
+/// anywhere in the time of the faults, wrapping around at the heal. Most have longer outages.
 ///
 /// The offset is uniform, so an edit that only moves a program's events within that time does not change how many fail.
 pub(crate) fn shifted(scenario: &dyn Scenario, case: &Trial, number: u64) -> Option<Trial> {
@@ -122,15 +126,43 @@ pub(crate) fn shifted(scenario: &dyn Scenario, case: &Trial, number: u64) -> Opt
             continue;
         } else if at >= own_heal {
             heal + (at - own_heal)
-        } else if fault.lasts().is_some_and(|lasts| lasts >= length) {
-            start
+        } else if let Some(lasts) = fault.lasts().filter(|lasts| *lasts > length / 2) {
+            // It is a condition of most of the run, and stays one.
+            start + (at + offset) % length.saturating_sub(lasts).max(1)
         } else {
             start + (at + offset) % length
         };
         faults.push(Timed { at, fault });
     }
+    stretch(scenario, &mut faults, STRETCHES[number as usize % STRETCHES.len()], heal);
     faults.shared_sort_by_key(|timed| timed.at);
     plan.schedule.faults = faults;
     plan.schedule.end = drawn.schedule.end;
     plan.schedule.check().is_ok().then_some(Trial { seed, plan })
+}
+
+/// Lengthens outages, but not beyond the heal, or beyond what the scenario draws: a correct program may rely on that.
+fn stretch(scenario: &dyn Scenario, faults: &mut [Timed], factor: u64, heal: Nanos) {
+    let plans = (0..SAMPLED_PLANS).filter_map(|seed| execute::plan(scenario, seed).ok());
+    let mut drawn = Vec::from_iter(plans.flat_map(|plan| plan.schedule.faults).map(|timed| timed.fault));
+    let class = |fault: &Fault| (std::mem::discriminant(fault), fault.target());
+    for Timed { at, fault } in faults {
+        let similar = drawn.iter_mut().filter(|other| class(other) == class(fault));
+        let longest = similar.filter_map(|other| outage(other).copied()).max().unwrap_or(0);
+        if let Some(lasts) = outage(fault) {
+            *lasts = lasts.saturating_mul(factor).min(longest).min(heal.saturating_sub(*at)).max(*lasts);
+        }
+    }
+}
+
+/// Returns how long a fault makes a node or a link unavailable.
+fn outage(fault: &mut Fault) -> Option<&mut Nanos> {
+    match fault {
+        Fault::Pause { lasts, .. }
+        | Fault::Isolate { lasts, .. }
+        | Fault::Sever { lasts, .. }
+        | Fault::Clog { lasts, .. } => Some(lasts),
+        Fault::Partition { lasts, .. } | Fault::Crash { restart_after: lasts, .. } => lasts.as_mut(),
+        _ => None,
+    }
 }

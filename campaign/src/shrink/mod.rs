@@ -9,7 +9,7 @@ mod cast;
 mod cuts;
 pub(crate) mod drawn;
 mod faults;
-mod lab;
+pub(crate) mod lab;
 pub(crate) mod lines;
 mod numbers;
 pub(crate) mod pace;
@@ -148,7 +148,9 @@ pub(crate) fn shrink_case(
         .with_machine(scenario, reads.as_ref());
     let TrialRunner { looked_at, is_late, .. } = lab;
     let wall = began.elapsed();
-    bundle.variation_rate = rate::measure(&mut lab, scenario, &case, means.measuring)?;
+    bundle.variation_rate = rate::measure(&mut lab, None, means.measuring, &|number| {
+        variation::shifted(scenario, &case, number)
+    })?;
     bundle.raise_format();
     Ok(Shrunk {
         seed,

@@ -3,35 +3,34 @@
 use super::lab::TrialRunner;
 use crate::base::user_error::UserError;
 use crate::run::trial::Trial;
-use crate::run::variation;
 use crate::store::bundle::FailureRate;
-use seedfast_sim::Scenario;
 use std::time::{Duration, Instant};
 
 /// With this many failures, measuring a rate and ruling it out with 99 % confidence take the fewest runs together.
 pub(crate) const ENOUGH_FAILURES: u64 = 5;
-pub(crate) const MOST_RUNS: u64 = 300;
+const MOST_RUNS: u64 = 300;
 /// Maximum time for measuring after a case was shrunk.
 pub(crate) const LIMIT: Duration = Duration::from_secs(30);
 
-/// Returns the rate among the [shifted](variation::shifted) variations of a case; `None` if none failed in the time.
-pub(super) fn measure(
+/// Adds numbered cases to the rate `so_far`, until enough have failed or the time is up. Returns `None` if none has.
+pub(crate) fn measure(
     lab: &mut TrialRunner,
-    scenario: &dyn Scenario,
-    case: &Trial,
+    so_far: Option<FailureRate>,
     limit: Duration,
+    case: &dyn Fn(u64) -> Option<Trial>,
 ) -> Result<Option<FailureRate>, UserError> {
     lab.deadline = Some(Instant::now() + limit);
     lab.is_late = false;
-    let before = lab.looked_at;
-    let mut failed = 0;
-    while failed < ENOUGH_FAILURES {
-        let mut rest = (lab.looked_at - before..MOST_RUNS)
-            .map_while(|number| variation::shifted(scenario, case, number));
-        if lab.first(&mut rest, &mut |_| ())?.is_none() {
+    let mut rate = so_far.unwrap_or(FailureRate { failed: 0, seeds: 0 });
+    let end = rate.seeds.saturating_add(MOST_RUNS);
+    while rate.failed < ENOUGH_FAILURES {
+        let before = lab.looked_at;
+        let hit = lab.first(&mut (rate.seeds..end).map_while(case), &mut |_| ())?;
+        rate.seeds += lab.looked_at - before;
+        if hit.is_none() {
             break;
         }
-        failed += 1;
+        rate.failed += 1;
     }
-    Ok((failed > 0).then_some(FailureRate { failed, seeds: lab.looked_at - before }))
+    Ok(rate.is_valid().then_some(rate))
 }

@@ -1,66 +1,102 @@
-//! Finds out how many variations of the shrunk failure failed before the fix.
+//! Finds out how often the failure occurred before the fix: among seeds, and among variations of its shrunk case.
 
 use crate::base::identity::BuildIdentity;
 use crate::base::parameters;
-use crate::base::text::Console;
+use crate::base::seeds;
 use crate::run::failure_kind::FailureKind;
 use crate::run::pool::RunPool;
 use crate::run::trial::Trial;
+use crate::run::{execute, variation};
+use crate::shrink::lab::TrialRunner;
 use crate::shrink::{ShrinkResources, rate, shrink_case};
 use crate::store::bundle::{Bundle, FailureRate};
-use crate::store::{scenario_files, scenarios};
+use crate::store::scenarios;
 use seedfast_sim::Scenario;
 use std::path::Path;
 use std::time::Duration;
 
-/// The time for shrinking on the former code, and again for measuring.
-pub(super) const STEP: Duration = Duration::from_secs(60);
+/// The time for shrinking on the former code, and again for a first measurement. The second gets twice as much.
+const STEP: Duration = Duration::from_secs(20);
 
-/// A shrunk failure, and the rate among its shifted variations.
+/// The former rates, as far as they are known.
 pub(super) struct FixBaseline {
+    pub(super) of_seeds: Option<FailureRate>,
+    /// The rate among the shifted variations of `case`.
+    pub(super) of_variations: Option<FailureRate>,
+    /// The simplest known case of the failure.
     pub(super) case: Trial,
-    pub(super) rate: FailureRate,
 }
 
 impl FixBaseline {
-    pub(super) fn of(bundle: &Bundle) -> Option<Self> {
-        let rate = bundle.variation_rate.filter(|rate| rate.is_valid() && !bundle.is_edited())?;
-        Some(FixBaseline { case: Trial { seed: bundle.seed, plan: bundle.plan.clone() }, rate })
+    /// Returns what the bundle at `path` records, with the shrunk bundle beside it.
+    pub(super) fn stored(bundle: &Bundle, path: &Path) -> Self {
+        let beside = shrunk_beside(bundle, path);
+        let shrunk = beside.as_ref().unwrap_or(bundle);
+        FixBaseline {
+            of_seeds: bundle.rate,
+            of_variations: shrunk.variation_rate.filter(|rate| rate.is_valid() && !shrunk.is_edited()),
+            case: Trial { seed: shrunk.seed, plan: shrunk.plan.clone() },
+        }
     }
 
-    /// Whether the measurement ended before its time did.
+    /// Returns the fewest runs that rule out one of the rates.
+    pub(super) fn runs_for(&self, confidence: f64) -> Option<u64> {
+        self.of_seeds.iter().chain(&self.of_variations).map(|rate| rate.seeds_for(confidence)).min()
+    }
+
+    /// Whether more runs of the former code would save none of the current one.
     pub(super) fn is_complete(&self) -> bool {
-        self.rate.failed >= rate::ENOUGH_FAILURES || self.rate.seeds >= rate::MOST_RUNS
+        self.of_variations.is_some_and(|rate| rate.failed >= rate::ENOUGH_FAILURES)
     }
 
-    /// Measures it with the bundle's own files and parameters, if the failure still occurs with those.
-    pub(super) fn measured(
+    /// Measures with the bundle's own files and parameters, for at most half of `limit`. Returns `None` if the failure
+    /// does not occur with those any more.
+    pub(super) fn improve(
+        &mut self,
         bundle: &Bundle,
+        kind: &FailureKind,
         jobs: usize,
         limit: Duration,
         watchdog: Duration,
-        console: &mut Console<'_>,
-    ) -> Option<Self> {
-        scenario_files::stem(&bundle.scenario)?;
-        console.note("shrinking and measuring the failure with the files and parameters of its bundle\n");
-        let step = STEP.min(limit / 4);
-        // The first, large cuts remove most faults, and finer ones would not raise the rate.
-        let means =
-            ShrinkResources { jobs, limit: Duration::ZERO, overtime: step, measuring: step, watchdog };
-        let case = Trial { seed: bundle.seed, plan: bundle.plan.clone() };
-        let shrunk = former_scenario(bundle)
-            .and_then(|former| shrink_case(former, case, bundle.kind(), means, &mut |_| ()).ok());
-        if shrunk.is_none() {
-            console.note(
-                "note: the code that failed cannot be run any more; next time, run `shrink` before the fix\n",
-            );
+    ) -> Option<()> {
+        let former = former_scenario(bundle)?;
+        let step = STEP.min(limit / 8);
+        if self.of_variations.is_none() && variation::warm_up(former).is_some() {
+            // The first, large cuts remove most faults, and finer ones would not raise the rate.
+            let means =
+                ShrinkResources { jobs, limit: Duration::ZERO, overtime: step, measuring: step, watchdog };
+            let shrunk =
+                shrink_case(former, self.case.clone(), Some(kind.clone()), means, &mut |_| ()).ok()?;
+            self.of_variations = shrunk.bundle.variation_rate;
+            self.case = shrunk.case;
         }
-        FixBaseline::of(&shrunk?.bundle)
+        if self.is_complete() {
+            return Some(());
+        }
+        let mut lab = TrialRunner::new(
+            RunPool::start(former, jobs, watchdog).ok()?,
+            kind.clone(),
+            jobs,
+            Default::default(),
+        );
+        lab.first(&mut std::iter::once(self.case.clone()), &mut |_| ()).ok()??;
+        if self.of_variations.is_some_and(|rate| rate.failed > 1) {
+            let shifted = |number| variation::shifted(former, &self.case, number);
+            self.of_variations = rate::measure(&mut lab, self.of_variations, 2 * step, &shifted).ok()?;
+        } else {
+            // The case depends on luck, so seeds fail as often as its variations do, and prove more.
+            let drawn = |number| {
+                let seed = seeds::base(&bundle.plan_hash).wrapping_add(number);
+                Some(Trial { seed, plan: execute::plan(former, seed).ok()? })
+            };
+            self.of_seeds = rate::measure(&mut lab, self.of_seeds, 2 * step, &drawn).ok()?;
+        }
+        Some(())
     }
 }
 
 /// Returns the shrunk bundle that lies beside the one at `path`.
-pub(super) fn shrunk_beside(bundle: &Bundle, path: &Path) -> Option<Bundle> {
+fn shrunk_beside(bundle: &Bundle, path: &Path) -> Option<Bundle> {
     let (shrunk, _) =
         Bundle::read_failure(&path.with_file_name(format!("{}-shrunk.repro", path.file_stem()?.display())))
             .ok()?;

@@ -35,8 +35,10 @@ use verdict::FixEvidence;
 const LIMIT: Duration = Duration::from_mins(10);
 const VARIATIONS: u64 = 200;
 /// Without `--for`, the time of all jobs together for the runs that the verdict does not need.
-const NEARBY_SEARCH: Duration = Duration::from_secs(15);
-const FRESH_SEARCH: Duration = Duration::from_secs(30);
+const NEARBY_SEARCH: Duration = Duration::from_secs(10);
+const FRESH_SEARCH: Duration = Duration::from_secs(20);
+/// If the runs that it needs take longer than this, the former code is measured first.
+const SLOW: Duration = Duration::from_secs(60);
 
 /// Judges a fix and returns the exit code: 0 if it is confirmed, 1 if a run failed, 2 if the evidence does not suffice.
 pub(crate) fn fixed(
@@ -60,6 +62,7 @@ pub(crate) fn fixed(
         began: Instant::now(),
         pool: RunPool::start(scenario, check.jobs, options.watchdog)?,
         batch: 1,
+        search_until: Duration::MAX,
         kind: baseline::exact_kind(&check.bundle, kind, options.watchdog),
         same: None,
         others: OtherFailures::new(scenario),
@@ -107,12 +110,9 @@ impl FixCheck<'_> {
         if trials.same.is_some() {
             return Ok(evidence);
         }
-        let beside = baseline::shrunk_beside(bundle, &options.bundle);
-        let shrunk = beside.as_ref().unwrap_or(bundle);
-        let stored = FixBaseline::of(shrunk);
+        let mut baseline = FixBaseline::stored(bundle, &options.bundle);
         if options.rate.is_none() {
-            let shrunk = &Trial { seed: shrunk.seed, plan: shrunk.plan.clone() };
-            evidence.lost_trigger = super::trigger::lost_place(scenario, shrunk, options.watchdog)?;
+            evidence.lost_trigger = super::trigger::lost_place(scenario, &baseline.case, options.watchdog)?;
         }
         let fresh = |seed| execute::plan(scenario, seed).map(|plan| Trial { seed, plan });
         let pace = trials.pool.measure(&fresh(first_seed)?, jobs)?;
@@ -129,38 +129,42 @@ impl FixCheck<'_> {
             Some(variation::nearby(scenario, &case, number))
         })?;
 
-        let seeds = evidence.seeds_needed();
-        let fresh_search = FRESH_SEARCH / jobs as u32;
         let may_vary = is_drawn_for_programs
-            && variation::warm_up(scenario).is_some()
             && variations > 0
             && options.rate.is_none()
             && evidence.lost_trigger.is_none();
         if may_vary && trials.same.is_none() {
-            let cost = |baseline: &FixBaseline| baseline.rate.seeds_for(options.confidence);
-            let cheapest = stored.iter().map(cost).chain(evidence.rate.map(|_| seeds)).min();
-            let is_slow = cheapest.is_none_or(|runs| runs > pace.runs_in(baseline::STEP / jobs as u32));
-            let is_measured = stored.as_ref().is_some_and(FixBaseline::is_complete);
-            let measured = (is_slow && !is_measured && trials.others.met.is_empty())
-                .then(|| FixBaseline::measured(bundle, jobs, limit, options.watchdog, trials.console));
-            let baseline = measured.flatten().or(stored);
-            if let Some(baseline) =
-                baseline.filter(|baseline| evidence.rate.is_none() || cost(baseline) < seeds)
-            {
-                evidence.variation_rate = Some(baseline.rate);
-                trials.console.note(&pace.estimate(cost(&baseline), limit));
+            let is_slow = baseline
+                .runs_for(options.confidence)
+                .is_none_or(|runs| runs > pace.runs_in(SLOW / jobs as u32));
+            if is_slow && !baseline.is_complete() && trials.others.met.is_empty() {
+                trials.console.note("measuring the failure with the files and parameters of its bundle\n");
+                if baseline.improve(bundle, &trials.kind, jobs, limit, options.watchdog).is_none() {
+                    trials.console.note(
+                        "note: the former code cannot be run; next time, run `shrink` before the fix\n",
+                    );
+                }
+            }
+            evidence.rate = baseline.of_seeds;
+            let fewest = baseline.runs_for(options.confidence);
+            evidence.variation_rate =
+                baseline.of_variations.filter(|rate| Some(rate.seeds_for(options.confidence)) == fewest);
+            if let Some(runs) = evidence.variations_needed() {
+                trials.console.note(&pace.estimate(runs, limit));
                 let shifted = |number| variation::shifted(scenario, &baseline.case, number);
-                evidence.shifted = trials.stage("shifted variations", (cost(&baseline), limit), &shifted)?;
+                evidence.shifted = trials.stage("shifted variations", (runs, limit), &shifted)?;
             }
         }
 
-        // After another failure, no number of seeds would confirm the fix.
+        let seeds = evidence.seeds_needed();
         let is_decided = evidence.rules_out_variations() || !trials.others.met.is_empty();
-        let is_search = is_decided && options.limit.is_none();
-        if !is_search && trials.same.is_none() {
+        if !is_decided && trials.same.is_none() {
             trials.console.note(&pace.estimate(seeds, limit));
         }
-        let until = if is_search { trials.began.elapsed() + fresh_search } else { limit };
+        if options.limit.is_none() {
+            trials.search_until = trials.began.elapsed() + FRESH_SEARCH / jobs as u32;
+        }
+        let until = if is_decided { limit.min(trials.search_until) } else { limit };
         evidence.fresh =
             trials.stage("fresh seeds", (seeds, until), &|number| fresh(first_seed + number).ok())?;
         Ok(evidence)

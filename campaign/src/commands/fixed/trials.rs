@@ -54,6 +54,8 @@ pub(super) struct FixTrials<'a, 'c> {
     pub(super) began: Instant,
     pub(super) pool: RunPool,
     pub(super) batch: u64,
+    /// When the runs end if another kind was met, after which no number of them would confirm the fix.
+    pub(super) search_until: Duration,
     /// The kind of the failure that should be gone.
     pub(super) kind: FailureKind,
     /// The first run that failed in that way.
@@ -78,7 +80,8 @@ impl FixTrials<'_, '_> {
             let end = runs.saturating_add(counts.known.min(runs.saturating_mul(MOST_KNOWN)));
             let batch =
                 Vec::from_iter((done..end.min(done + self.batch)).map_while(case).map(|case| (case, None)));
-            if batch.is_empty() {
+            if batch.is_empty() || (!self.others.met.is_empty() && self.began.elapsed() >= self.search_until)
+            {
                 break;
             }
             done += batch.len() as u64;
