@@ -134,10 +134,10 @@ fn is_about(subject: &str, property: &str) -> bool {
 
 fn kinds(conclusion: &Conclusion) -> String {
     let rows = Vec::from_iter(super::kinds::rows(conclusion).iter().map(|row| {
-        let status = text(row.status) + &quoted(row.reason);
-        vec![subject(conclusion, &row.kind, row.scenario), status, text(&row.runs), text(&row.bundle)]
+        let status = text(&format!("{}, {}", row.status, row.runs)) + &quoted(row.reason);
+        vec![subject(conclusion, &row.kind, row.scenario), status, text(&row.bundle)]
     }));
-    table(&["kind", "status", "count", "bundle"], &rows)
+    table(&["kind", "status", "bundle"], &rows)
 }
 
 fn properties(conclusion: &Conclusion) -> String {
