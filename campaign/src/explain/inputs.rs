@@ -17,23 +17,32 @@ pub(crate) fn passed_variables() -> Vec<(String, String)> {
     ["RUST_LOG", "RUST_BACKTRACE"].into_iter().filter_map(with_value).collect()
 }
 
-/// Describes the effect of `variables`, given the traces without and with them.
-pub(crate) fn effect(variables: &[(String, String)], without: &[u8], with: &[u8]) -> String {
+/// Returns the time from which two traces differ in more than their logs.
+pub(super) fn divergence(without: &[u8], with: &[u8]) -> Option<u64> {
     let behaviour = |trace| {
         let events = events::read(trace).filter(|event| !matches!(event.what, EventKind::Observe { .. }));
         events.map(|event| (event.at.as_nanos(), event.who, event.what))
     };
-    let effect = match behaviour(without).zip(behaviour(with)).find(|(one, other)| one != other) {
+    let (one, other) = behaviour(without).zip(behaviour(with)).find(|(one, other)| one != other)?;
+    Some(one.0.min(other.0))
+}
+
+/// Describes the effect of `variables`, given the traces without and with them.
+pub(crate) fn effect(variables: &[(String, String)], without: &[u8], with: &[u8]) -> String {
+    let effect = match divergence(without, with) {
         None if without == with => "changed nothing".to_owned(),
         None => "changed only what they logged".to_owned(),
-        Some(((one, ..), (other, ..))) => {
+        Some(at) => {
             let verdict = match events::read(with).last().map(|event| event.what) {
                 Some(EventKind::Verdict { invariant, .. }) if !invariant.is_empty() => {
                     format!("breaks `{invariant}`")
                 }
                 _ => "holds".to_owned(),
             };
-            format!("CHANGED THE RUN from {} on; the run that is shown {verdict}", seconds(one.min(other)))
+            format!(
+                "CHANGED THE RUN from {} on; that run {verdict}, and only --verbose lists its actions",
+                seconds(at)
+            )
         }
     };
     let names: Vec<&str> = variables.iter().map(|(name, _)| name.as_str()).collect();

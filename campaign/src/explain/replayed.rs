@@ -13,46 +13,64 @@ use seedfast_sim::RunRequest;
 use seedfast_sim::explanation::{ActionKind, Explanation, ExplanationRequest, ProgramAction};
 use seedfast_sim::trace::{Actor, Memory, NoTrace, TraceSink};
 
+/// The explanation and the trace of a diagnostic replay, or why there are none.
+type DiagnosticRun = Result<(Option<Explanation>, Vec<u8>), String>;
+
+/// Runs a diagnostic replay in which the programs receive `variables`.
+fn diagnose(
+    case: &ReplayTarget,
+    options: &ReplayArgs,
+    replayed: &Replayed,
+    variables: Vec<(String, String)>,
+) -> Result<DiagnosticRun, UserError> {
+    let ReplayTarget { scenario, seed, .. } = *case;
+    let plan = case.plan.clone();
+    let until = options.until_time()?.map(|until| Instant::from_nanos(until.as_nanos() as u64));
+    let diagnosed = guarded(options.watchdog.saturating_mul(DIAGNOSIS_SLOWDOWN), move || {
+        let mut trace = Memory::default();
+        let mut request = ExplanationRequest::of(RunRequest { until, ..RunRequest::whole(seed, &plan) });
+        request.environment = &variables;
+        // Without variables, the trace is the one of the first run.
+        let sink: &mut dyn TraceSink = if variables.is_empty() { &mut NoTrace } else { &mut trace };
+        (explain(scenario, request, sink), trace.0)
+    })?;
+    let (mut explanation, trace) = match diagnosed {
+        Some((Ok(explanation), trace)) => (explanation, trace),
+        Some((Err(problem), _)) => return Ok(Err(problem.to_string())),
+        None => return Ok(Err("the diagnostic replay took too long; use a longer --watchdog".into())),
+    };
+    let trace = if trace.is_empty() { replayed.trace.clone() } else { trace };
+    if let Some(explanation) = &mut explanation {
+        let schedule = &case.plan.schedule;
+        faults::reword(
+            explanation,
+            &faults::injected(schedule, &trace, &FaultWording::new(scenario, schedule)),
+        );
+    }
+    Ok(Ok((explanation, trace)))
+}
+
 /// Formats what the programs did, and the state that `--at` asks for. Also returns the result of the diagnostic replay.
 pub(crate) fn details(
     case: &ReplayTarget,
     options: &ReplayArgs,
     replayed: &Replayed,
 ) -> Result<(String, Option<Explanation>), UserError> {
-    let (scenario, seed, plan) = (case.scenario, case.seed, case.plan.clone());
-    let until = options.until_time()?.map(|until| Instant::from_nanos(until.as_nanos() as u64));
+    let ReplayTarget { scenario, seed, .. } = *case;
+    let variables = inputs::passed_variables();
     let has_nothing_to_show = replayed.outcome.broken.is_none() && !options.verbose && options.at.is_none();
-    if has_nothing_to_show && inputs::passed_variables().is_empty() {
+    if has_nothing_to_show && variables.is_empty() {
         return Ok((String::new(), None));
     }
-    let diagnosed = guarded(options.watchdog.saturating_mul(DIAGNOSIS_SLOWDOWN), move || {
-        let (variables, mut trace) = (inputs::passed_variables(), Memory::default());
-        let mut request = ExplanationRequest::of(RunRequest { until, ..RunRequest::whole(seed, &plan) });
-        request.environment = &variables;
-        // Without variables, the trace is the one of the first run.
-        let sink: &mut dyn TraceSink = if variables.is_empty() { &mut NoTrace } else { &mut trace };
-        (explain(scenario, request, sink), trace.0, variables)
-    })?;
-    let (mut explanation, trace, variables) = match diagnosed {
-        Some((Ok(explanation), trace, variables)) => (explanation, trace, variables),
-        Some((Err(problem), ..)) => return Ok((format!("  unexplained  {problem}\n"), None)),
-        None => {
-            return Ok((
-                "  unexplained  the diagnostic replay took too long; use a longer --watchdog\n".into(),
-                None,
-            ));
-        }
+    let unexplained = |problem: String| Ok((format!("  unexplained  {problem}\n"), None));
+    let (mut explanation, mut trace) = match diagnose(case, options, replayed, variables.clone())? {
+        Ok(run) => run,
+        Err(problem) => return unexplained(problem),
     };
-    let trace = if trace.is_empty() { &replayed.trace } else { &trace };
     let mut lines = Vec::new();
-    if let Some(explanation) = &mut explanation {
-        let schedule = &case.plan.schedule;
-        faults::reword(
-            explanation,
-            &faults::injected(schedule, trace, &FaultWording::new(scenario, schedule)),
-        );
+    if let Some(explanation) = &explanation {
         if !variables.is_empty() {
-            lines.push(format!("  variables    {}", inputs::effect(&variables, &replayed.trace, trace)));
+            lines.push(format!("  variables    {}", inputs::effect(&variables, &replayed.trace, &trace)));
         }
         if options.verbose {
             let is_wanted = |action: &&ProgramAction| {
@@ -66,9 +84,17 @@ pub(crate) fn details(
             lines.extend(section("all that the programs did", all));
         }
     }
+    // Even a variable that no program reads moves addresses, and with them the order of some hash tables. The story and
+    // the state must belong to the run whose verdict is printed.
+    if trace != replayed.trace && inputs::divergence(&replayed.trace, &trace).is_some() {
+        (explanation, trace) = match diagnose(case, options, replayed, Vec::new())? {
+            Ok(run) => run,
+            Err(problem) => return unexplained(problem),
+        };
+    }
     if options.at.is_some() {
         lines.extend(cut::lines(
-            trace,
+            &trace,
             &Descriptions::of(scenario, seed, &case.plan),
             &replayed.states,
             explanation.as_ref(),

@@ -1,5 +1,6 @@
 //! The story of a failure, from the traffic and the files of executables.
 
+use crate::binary::{ended, seedfast};
 use crate::cluster_file::in_directory;
 use crate::fakes::{Scratch, read};
 use std::process::Command;
@@ -105,4 +106,26 @@ fn a_line_that_looks_like_a_cycle_of_transactions_has_the_story_of_any_other() {
     let client = "./shop order-1 order-2; echo double charge order-1 T2 = 2";
     let text = report(&Scratch::new("story-label"), "", client, "judges.once.never = 'double charge'");
     assert!(text.contains("POST /pay/order-1"), "{text}");
+}
+
+#[test]
+fn a_variable_of_the_shell_that_changes_the_run_does_not_change_its_story() {
+    let scratch = Scratch::new("story-variable");
+    scratch.put("t.sh", "sleep 1$RUST_BACKTRACE; echo level-0$RUST_BACKTRACE; sleep 1; echo bad");
+    scratch.put(
+        "c.toml",
+        "faults = []\nclient.c = { command = 'sh t.sh', files = ['t.sh'] }\njudges.good.never = 'bad'",
+    );
+    let replay = |flags: &[&str]| {
+        let mut command = seedfast(&["replay", "c.toml", "0"]);
+        ended(command.args(flags).env("RUST_BACKTRACE", "1").current_dir(scratch.path()).output())
+            .exits(1)
+            .out
+    };
+    let text = replay(&[]);
+    assert!(
+        text.contains("CHANGED THE RUN") && text.contains("level-0") && !text.contains("level-01"),
+        "{text}"
+    );
+    assert!(replay(&["--verbose"]).contains("level-01"));
 }
