@@ -14,6 +14,8 @@ const LIBRARY_FRAMES: usize = 4;
 const IDLE_WAITS: [&str; 8] =
     ["accept", "Serve", "epoll", "sleep", "join", "WaitGroup", "run_forever", "serve_forever"];
 
+const MAIN_THREAD: &str = "thread main";
+
 fn frame_line(frame: &SourceFrame) -> String {
     if frame.place.is_empty() {
         frame.function.clone()
@@ -81,6 +83,11 @@ fn has_source(thread: &ThreadSnapshot) -> bool {
     thread.frames.iter().any(|frame| frame.is_own || frame.is_interpreted)
 }
 
+/// Whether an entry only says why a runtime has reported no task.
+fn is_remark(thread: &ThreadSnapshot) -> bool {
+    thread.frames.is_empty() && thread.since == 0 && thread.wait == WaitKind::Other
+}
+
 fn is_idle(thread: &ThreadSnapshot) -> bool {
     let mut called = thread.frames.iter().take_while(|frame| !frame.is_own);
     match thread.wait {
@@ -112,7 +119,12 @@ fn telling_threads(explanation: &Explanation, number: u8) -> impl Iterator<Item 
         only_replies && !has_failed && node.threads.iter().any(|thread| thread.wait == WaitKind::Poll);
     let needs_source = is_serving || node.threads.iter().any(has_source);
     node.threads.iter().filter(move |thread| {
-        if is_idle(thread) {
+        if is_remark(thread) {
+            has_failed
+        } else if has_failed && thread.name == MAIN_THREAD && thread.wait == WaitKind::Notification {
+            // It belongs to no pool, even if its frames are unknown.
+            true
+        } else if is_idle(thread) {
             !is_healthy && (has_source(thread) || !needs_source)
         } else {
             // A server with a thread for each connection awaits the next request in a read.

@@ -80,6 +80,7 @@ fn an_idle_event_loop_shows_its_awaits_and_timers() {
     let Some(text) = report("node-waits", NODE, &files, "client.c = { run = 'main.js' }") else { return };
     assert!(text.contains("a task awaits at main.js:3, inside acquire (pool/index.js:3)"));
     assert!(text.contains("a timer is pending at main.js:6") && !text.contains("futex"));
+    assert!(!text.contains("the event loop"));
 }
 
 #[test]
@@ -121,4 +122,58 @@ fn a_stuck_worker_is_shown_with_the_first_job_that_it_never_took() {
     assert!(text.contains("PUT /j-23 => 200; no other host receives it from queue-0"));
     assert!(text.contains("worker-0: thread main waits in") && text.contains("at client.py:11"));
     assert!(!text.contains("queue-0: thread"));
+}
+
+#[test]
+fn a_request_is_abandoned_after_a_short_timeout_and_an_earlier_pipeline() {
+    // The second wait is like that of an event loop, whose timeout belongs to no socket.
+    for wait in ["peer.settimeout(0.015)\ntry: peer.recv(1)\nexcept OSError: pass", "time.sleep(0.019)"] {
+        let client = format!(
+            "peer.send(b'GET /k-00 HTTP/1.1\\r\\n\\r\\n'); ask('GET /k-01'); peer.recv(43)\n\
+            for n in range(10, 20): ask(f'GET /k-{{n}}')\n\
+            peer.send(b'GET /slow HTTP/1.1\\r\\n\\r\\n')\n{wait}\npeer.settimeout(9)\n\
+            for n in range(20, 70): reply = ask(f'GET /k-{{n}}')\nassert reply == '/k-69', reply"
+        );
+        let Some(text) = with_queue("short-timeout", &client, "test.c = { run = 'client.py' }") else {
+            return;
+        };
+        assert!(text.contains("GET /slow c-0 uses the connection again at"));
+    }
+}
+
+#[test]
+fn the_main_thread_is_found_among_more_than_python_dumps() {
+    let main = "import threading, time\n\
+        for _ in range(105): threading.Thread(target=lambda: time.sleep(999)).start()\nthreading.Event().wait()";
+    let Some(text) = report("many-threads", PYTHON, &[("main.py", main)], "client.c = { run = 'main.py' }")
+    else {
+        return;
+    };
+    assert!(text.contains("at main.py:3, inside wait") && text.contains("(and 104 more) at main.py:2"));
+}
+
+#[test]
+fn a_chain_of_awaits_passes_through_async_generators() {
+    let main = "import asyncio, contextlib\n@contextlib.asynccontextmanager\n\
+        async def connection(): yield await asyncio.Event().wait()\n\
+        async def listen():\n async with connection(): yield\n\
+        async def consume():\n async for _ in listen(): pass\nasyncio.run(consume())";
+    let Some(text) = report("generators", PYTHON, &[("main.py", main)], "client.c = { run = 'main.py' }")
+    else {
+        return;
+    };
+    assert!(text.contains("awaits at main.py:3"));
+}
+
+#[test]
+fn an_event_loop_without_tasks_has_a_reason() {
+    for (setup, reason) in [("", "a callback was dropped"), ("JSON.parse = null;", "heap snapshot failed")] {
+        let main =
+            format!("{setup} setInterval(() => {{}}, 900); (async () => await new Promise(() => {{}}))();");
+        let Some(text) = report("no-task", NODE, &[("main.js", &main)], "client.c = { run = 'main.js' }")
+        else {
+            return;
+        };
+        assert!(text.contains(reason));
+    }
 }

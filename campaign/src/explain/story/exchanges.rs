@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 const DNS_PORT: u16 = 53;
+/// The number of consecutive awaited replies from which a client is taken to await each one.
+const MANY_TURNS: usize = 8;
 
 /// A place in the order of all actions and events of sockets.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -204,20 +206,36 @@ fn lone(request: MessageFate<'_>, channel: SocketChannel) -> StoryExchange<'_> {
 /// Finds the requests of a connection for whose replies its client has stopped waiting.
 fn mark_abandoned(exchanges: &mut [StoryExchange<'_>], expiries: &[StoryMoment]) {
     let mut requests = exchanges.iter_mut().filter(|exchange| !exchange.traits.is_one_way).peekable();
-    let mut has_overlapped = false;
+    let mut is_overlapping = false;
+    let mut was_abandoned = false;
+    // The durations of the exchanges since the last overlap.
+    let mut turns = Vec::new();
     while let Some(exchange) = requests.next() {
         let sent = exchange.request.sent;
         let next = requests.peek().map_or(StoryMoment::NEVER, |next| next.request.sent);
         let read = exchange.completed().unwrap_or(StoryMoment::NEVER);
         if read < next {
+            is_overlapping = false;
+            turns.push(read.at.saturating_sub(sent.at));
             continue;
         }
         let before_next = &expiries[..expiries.partition_point(|expiry| *expiry < next)];
         exchange.expired = before_next.last().copied().filter(|expiry| *expiry > sent);
-        // One write may hold a pipeline. A client that shares the connection overlaps its requests all the time.
-        if next < read && next != sent && !exchange.traits.is_routine && !has_overlapped {
-            exchange.abandoned = Some(next).filter(|next| next.at > sent.at + PROMPT);
-            has_overlapped = true;
+        // One write may hold a pipeline.
+        if next < read && next != sent && !exchange.traits.is_routine {
+            // The timeouts of an event loop are invisible, so an unusually long wait stands for one. It counts only once,
+            // because a client that shares the connection overlaps its requests all the time.
+            let waited = next.at.saturating_sub(sent.at);
+            let is_long = waited > PROMPT
+                || turns
+                    .last_chunk::<MANY_TURNS>()
+                    .is_some_and(|last| last.iter().all(|turn| waited > *turn));
+            if exchange.expired.is_some() || (is_long && !is_overlapping && !was_abandoned) {
+                exchange.abandoned = Some(next);
+                was_abandoned = true;
+            }
+            is_overlapping = true;
+            turns.clear();
         }
     }
 }

@@ -4,6 +4,7 @@ use super::errors;
 use super::exchanges::{StoryExchange, StoryMoment, exchanges};
 use super::untaken::{UntakenJob, untaken_jobs};
 use super::words::{shape, time, without_timestamp};
+use crate::base::secrets::looks_generated;
 use crate::explain::wire::{WireProtocol, printable};
 use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::explanation::{ActionKind, ActionVerb, Explanation, ProgramAction};
@@ -119,6 +120,12 @@ impl<'a> StoryStep<'a> {
 
 fn is_runtime_path(text: &str) -> bool {
     RUNTIME_PATHS.iter().any(|part| text.contains(part))
+}
+
+/// Whether a file is in `/tmp` and has a generated name.
+pub(super) fn is_scratch_path(path: &str) -> bool {
+    // The random part of a name from Python's `tempfile` may have only lowercase letters.
+    path.strip_prefix("/tmp/").is_some_and(|name| name.starts_with("tmp") || looks_generated(name))
 }
 
 /// A program may name one file by an absolute and by a relative path.
@@ -446,9 +453,9 @@ impl<'a> RunSteps<'a> {
             let is_starting = starts.range((node, at.saturating_sub(PROMPT))..=(node, at)).next().is_some();
             step.is_minor |= is_internal && is_starting && step.kind == ActionKind::Log;
             step.is_minor |= step.kind == ActionKind::Switch;
-            // Runners keep transformed modules and captured output there, under random names.
+            // Runners keep transformed modules and captured output in such files.
             let is_temporary =
-                !step.calls.is_empty() && step.calls.iter().all(|call| call.object.starts_with("/tmp/"));
+                !step.calls.is_empty() && step.calls.iter().all(|call| is_scratch_path(&call.object));
             step.is_minor |= is_temporary && clients.contains(&node);
         }
     }

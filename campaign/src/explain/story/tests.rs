@@ -1,6 +1,7 @@
 //! Stories of runs that only print and change files. The tests of the command have those with traffic.
 
 use super::FailureStory;
+use super::steps::is_scratch_path;
 use seedfast_sim::__private::{FailureClass, FailureRecord, QuotedLine};
 use seedfast_sim::explanation::{ActionKind, ActionVerb, Explanation, ProgramAction};
 
@@ -131,4 +132,12 @@ fn rewording_the_actions_changes_no_story() {
     assert!(usual.contains("(no fsync") && usual.contains("LOSES POWER; starts again"), "{usual}");
     let expected = actions.iter().fold(usual, |story, (.., text)| story.replace(text, &backwards(text)));
     assert_eq!(story_in(&backwards), expected);
+}
+
+#[test]
+fn only_generated_names_in_tmp_are_scratch_files() {
+    assert!(["/tmp/tmpab_cdefg", "/tmp/V1StGXR8_Z5jdHi6B-myT/ssr/a"].into_iter().all(is_scratch_path));
+    assert!(
+        !["/tmp/lock", "/tmp/worker-1/checkpoint.json", "/srv/a81f03bc"].into_iter().any(is_scratch_path)
+    );
 }

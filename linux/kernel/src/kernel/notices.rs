@@ -1,6 +1,7 @@
 //! The lines in which a kernel reports to the scene and the diagnosis.
 //!
-//! They are part of the trace, and users' judges match them, so their bytes are a format. Only this file has it.
+//! They are part of the trace, and users' judges match them, so their bytes are a format. The judges of
+//! `seedfast-harness` and the list of faults in `seedfast-campaign` also match some of them.
 
 use super::NOTICE;
 use seedfast_sim::explanation::{ActionKind, ActionVerb};
@@ -26,7 +27,7 @@ pub enum KernelNotice<'a> {
     WorkloadEnded,
     /// The status of a response that the program has read, and its request.
     Http(&'a str),
-    /// A remark on which nothing depends.
+    /// Any other line. Some of these are matched too: a changed file, a judge that is due, and the faults of a disk.
     Other(&'a str),
 }
 

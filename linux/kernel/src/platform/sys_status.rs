@@ -64,6 +64,17 @@ impl JobStatus {
         self.tick_limit.store((limit.div_duration_f64(TICK).ceil() as u32).saturating_add(1));
     }
 
+    /// Runs `work` with a spin limit that is longer by `extra`, unless the run is overdue.
+    pub(crate) fn with_longer_spin_limit<T>(&self, extra: Duration, work: impl FnOnce() -> T) -> T {
+        let former = self.tick_limit();
+        self.set_spin_limit(TICK * former + extra);
+        let result = work();
+        if !self.is_overdue() {
+            self.tick_limit.store(former);
+        }
+        result
+    }
+
     #[inline]
     pub fn is_overdue(&self) -> bool {
         self.is_overdue.load()
@@ -197,5 +208,21 @@ impl<T> OrExhausted<T> for io::Result<T> {
 impl OrExhausted<usize> for i64 {
     fn or_exhausted(self, action: &str) -> usize {
         usize::try_from(self).unwrap_or_else(|_| fail(action, -self as i32))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_longer_spin_limit_is_temporary_and_yields_to_the_watchdog() {
+        let status = StatusPage::new().unwrap();
+        status.set_spin_limit(TICK * 10);
+        let usual = status.tick_limit();
+        assert!(status.with_longer_spin_limit(TICK * 100, || status.tick_limit()) >= usual + 100);
+        assert_eq!(status.tick_limit(), usual);
+        status.with_longer_spin_limit(TICK * 100, || status.set_overdue());
+        assert!(status.tick_limit() < usual);
     }
 }

@@ -75,9 +75,7 @@ impl Kernel {
     /// The program cannot be examined afterwards.
     pub fn ask_runtimes(&mut self, snapshot: &mut ProgramSnapshot) -> Vec<String> {
         let ids = Vec::from_iter(self.active_processes().map(|process| process.id()));
-        for id in &ids {
-            snapshot.threads.extend(self.in_process(*id, Self::pending_work).unwrap_or_default());
-        }
+        self.add_pending_work(&mut snapshot.threads);
         let asked = ids.into_iter().filter_map(|id| Some((id, self.in_process(id, Self::request_dump)??)));
         let asked = BTreeMap::from_iter(asked);
         for _ in (0..TURNS).filter(|_| !asked.is_empty()) {

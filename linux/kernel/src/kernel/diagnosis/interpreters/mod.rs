@@ -9,8 +9,10 @@ use super::place::{FrameOwner, relevant};
 use super::symbols::owners::{OwnedFrame, script_frame};
 use crate::kernel::Kernel;
 use crate::kernel::threads::ThreadState;
+use crate::platform::job_status;
 use forced::{ForcedThread, RETURN_ADDRESS};
 use seedfast_sim::explanation::{SourceFrame, ThreadSnapshot, WaitKind};
+use std::time::Duration;
 
 /// This function prints the stacks of all threads, and needs no lock.
 const PYTHON_DUMP: &str = "Py_FatalError";
@@ -25,6 +27,13 @@ const RUN: &str = "_ZN2v86Script3RunENS_5LocalINS_7ContextEEE";
 const NEW_SCOPE: [&str; 2] = ["_ZN2v811HandleScopeC1EPNS_7IsolateE", "_ZN2v811HandleScopeC2EPNS_7IsolateE"];
 /// An upper bound of its size.
 const SCOPE_BYTES: usize = 64;
+/// The line with which Python ends its dump after 100 threads. The main thread would be the last.
+const MORE_THREADS: &str = "...";
+/// The CPU time of a heap snapshot beyond `spin_limit`. It is generous, because the kind of a hang depends on the result.
+const SNAPSHOT_TIME: Duration = Duration::from_secs(120);
+/// The lines before and after the pending work of an event loop. `pending.js` prints the second.
+const LOOP_START: &str = "Loop";
+const LOOP_END: &str = "End";
 
 /// Reads `File "app.py", line 12 in pay`.
 fn frame(line: &str) -> Option<OwnedFrame> {
@@ -54,8 +63,9 @@ impl ForcedThread<'_> {
     fn run_python(&mut self, script: &str) -> Option<usize> {
         // With globals of its own, the script does not see the names that the program has redefined.
         let source = self.push(format!("exec({script:?}, {{}})").as_bytes())?;
-        self.call("PyGILState_Ensure", &[])?;
-        self.call("PyRun_SimpleStringFlags", &[source, 0])
+        let state = self.call("PyGILState_Ensure", &[])?;
+        self.call("PyRun_SimpleStringFlags", &[source, 0])?;
+        self.call("PyGILState_Release", &[state])
     }
 
     /// Lets a thread that is amid compiled code continue to a point at which V8 can walk its stack.
@@ -104,10 +114,7 @@ impl Kernel {
             .find_map(|(_, record)| record.image.dump.clone());
         let dump = match known {
             Some(dump) => dump,
-            None if is_python => self.force(thread, &|forced| {
-                let message = forced.push(b"")?;
-                forced.call(PYTHON_DUMP, &[message])
-            }),
+            None if is_python => self.python_dump(thread),
             None => {
                 self.function_address(CURRENT_ISOLATE)?;
                 self.force(thread, &|forced| forced.run_javascript(include_str!("stack.js")))
@@ -121,13 +128,48 @@ impl Kernel {
         frames.filter(|frames| !frames.is_empty())
     }
 
+    fn python_dump(&mut self, thread: usize) -> String {
+        let mut dump = self.force(thread, &|forced| {
+            let message = forced.push(b"")?;
+            forced.call(PYTHON_DUMP, &[message])
+        });
+        if dump.lines().any(|line| line == MORE_THREADS) {
+            dump += &self.force(thread, &|forced| forced.run_python(include_str!("threads.py")));
+        }
+        dump
+    }
+
     /// Whether an interpreter in the current process was made to print its frames.
     pub(super) fn is_process_ruined(&self) -> bool {
         self.caller.process.threads.records().any(|(_, record)| record.image.dump.is_some())
     }
 
-    /// Returns the asyncio tasks of the current process, or the pending promises and timers of its idle event loops.
-    pub(super) fn pending_work(&mut self) -> Vec<ThreadSnapshot> {
+    /// Adds the tasks and timers of all processes or, if an event loop shows no task, the reason.
+    pub(super) fn add_pending_work(&mut self, threads: &mut Vec<ThreadSnapshot>) {
+        let ids = Vec::from_iter(self.active_processes().map(|process| process.id()));
+        let dump =
+            String::from_iter(ids.into_iter().filter_map(|id| self.in_process(id, Self::pending_work)));
+        threads.extend(stacks(&dump).into_iter().filter_map(|(heading, frames)| task(heading, frames)));
+
+        let [started, ended] =
+            [LOOP_START, LOOP_END].map(|mark| dump.lines().filter(|line| *line == mark).count());
+        let is_in_script = |thread: &ThreadSnapshot| {
+            thread.wait != WaitKind::Sleep && thread.frames.iter().any(|frame| frame.is_interpreted)
+        };
+        let state = if ended < started {
+            "has unknown tasks: its heap snapshot failed or took too long"
+        } else if started > 0 && !threads.iter().any(is_in_script) {
+            "awaits no reachable promise: unless it waits for I/O or a timer, a callback was dropped"
+        } else {
+            return;
+        };
+        let remark = threads.push_mut(ThreadSnapshot::default());
+        remark.name = "the event loop".to_owned();
+        remark.state = state.to_owned();
+    }
+
+    /// Returns a dump of the current process's asyncio tasks, or of the promises and timers of its idle event loops.
+    fn pending_work(&mut self) -> String {
         let mut dump = String::new();
         for thread in self.started_threads() {
             let record = self.caller.process.threads.get(thread);
@@ -139,9 +181,12 @@ impl Kernel {
                 dump = self.force(thread, &|forced| forced.run_python(include_str!("tasks.py")));
                 break;
             }
-            dump += &self.force(thread, &|forced| forced.run_javascript(include_str!("pending.js")));
+            let pending = job_status().with_longer_spin_limit(SNAPSHOT_TIME, || {
+                self.force(thread, &|forced| forced.run_javascript(include_str!("pending.js")))
+            });
+            dump += &format!("{LOOP_START}\n{pending}\n");
         }
-        stacks(&dump).into_iter().filter_map(|(heading, frames)| task(heading, frames)).collect()
+        dump
     }
 }
 

@@ -114,4 +114,5 @@
   for (const timer of timers.filter((one) => field(field(one, '_idleNext'), '_idlePrev') === one).slice(0, MOST_CHAINS)) {
     print('Timer%s', frame(field(timer, '_onTimeout')));
   }
+  print('End');
 })();
