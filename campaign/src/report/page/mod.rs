@@ -144,11 +144,11 @@ fn properties(conclusion: &Conclusion) -> String {
     let findings = &conclusion.findings;
     let warnings = conclusion.warnings();
     let mut rows = Vec::new();
-    for (((scenario, kind), signature), number) in findings.new_kinds().zip(1..) {
+    for (((scenario, _), signature), number) in findings.new_kinds().zip(1..) {
         let seeds = count(signature.seeds, conclusion.noun());
         let result = format!("<a class=\"broken\" href=\"#failure-{number}\">broken in {seeds}</a>");
         rows.push(vec![
-            subject(conclusion, kind, scenario),
+            subject(conclusion, &signature.shown().invariant, scenario),
             result,
             text(&clipped(&signature.shown().what, FINDING_WIDTH)),
         ]);
