@@ -28,40 +28,24 @@
 //!                    | pattern block | typed u8 | [type block]
 //! 21 keys            pattern block                      KEYS
 //! 22 flush           nothing                            FLUSHALL, FLUSHDB
+//! 23 delete-if       flags u8 | key block | old block   DELEX
+//! 24 digest          key block                          DIGEST
 //! ```
-//! The flags of a set: bits 0 and 1 are the condition (0 always, 1 if absent, 2 if present, 3 if equal). The old value
-//! follows if and only if the condition is 3. Bit 2 requests the old value in the reply. Bits 3 and 4 are the
-//! [`Expiry`] (0 never, 1 keep, 2 after, 3 at); for the last two, a time i64 ends the command. An expire has the same
-//! bits
-//! 3 and 4, and its [`ExpireIf`] below them. All other bits are zero.
+//! The flags of a set: bits 0 and 1 are the condition (0 always, 1 if absent, 2 if present, 3 a comparison, which bit 5
+//! negates and bit 6 applies to the digest). `old` follows only for a comparison. Bit 2 requests the old value in the
+//! reply. Bits 3 and 4 are the [`Expiry`] (0 never, 1 keep, 2 after, 3 at); for the last two, a time i64 ends the command.
+//! An expire has the same bits 3 and 4, and its [`ExpireIf`] below them. A delete-if has a comparison. Other bits are zero.
 //!
 //! A command on several keys or elements has at least one of them; a multi-set has an even number of blocks.
-//!
-//! # Transactions
-//! A transaction is one command in one slot of the log, so its parts are executed without interleaving. A watched block
-//! is a revision of the store in eight bytes, followed by a key. If any of these keys was set, changed or removed after
-//! its revision, the transaction is aborted and changes nothing. Otherwise its commands are executed in order; as in
-//! Redis, the failure of one does not prevent the others. Each command block encodes a command other than a
-//! transaction; the list may be empty.
 
 use crate::blocks::Blocks;
+use crate::condition::CONDITION_BITS;
 use crate::cursor::ScanCursor;
 use crate::expiry::{ExpireIf, Expiry};
 use alloc::vec::Vec;
 use seedfast_core::codec::{Malformed, Reader, Write};
 
-/// The condition under which a [`Command::Set`] takes effect.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Condition<'a> {
-    /// The value is always set.
-    Always,
-    /// The value is set only if the key does not exist.
-    IfAbsent,
-    /// The value is set only if the key exists, with a value of any type.
-    IfPresent,
-    /// The value is set only if the key holds exactly this string: compare-and-set.
-    IfEqual(&'a [u8]),
-}
+pub use crate::condition::Condition;
 
 /// A command, which may be read-only. A decoded command borrows from the bytes that it was decoded from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -179,7 +163,7 @@ pub enum Command<'a> {
     Transaction {
         /// The keys on which it depends, as [`watched`] encodes them.
         watched: Blocks<'a>,
-        /// The encoded commands.
+        /// The encoded commands, none of which is a transaction. There may be none.
         commands: Blocks<'a>,
     },
     /// Returns a `List` of the next cursor in decimal form, followed by the matching keys before it.
@@ -200,6 +184,18 @@ pub enum Command<'a> {
     },
     /// Removes all keys: `Ok`.
     Flush,
+    /// Removes the string at `key` if a comparison holds. Returns the `Integer` 1, or 0 if it is kept or absent.
+    DeleteIf {
+        /// The key.
+        key: &'a [u8],
+        /// The comparison. With any other condition the command is malformed.
+        condition: Condition<'a>,
+    },
+    /// Returns the XXH3-64 of the string at `key` in 16 hexadecimal digits: `Bytes` or `Nil`.
+    Digest {
+        /// The key.
+        key: &'a [u8],
+    },
 }
 
 /// Appends a watched key of a transaction, which must not have changed since this revision of the store.
@@ -237,6 +233,8 @@ const TIME_TO_LIVE: u8 = 19;
 const SCAN: u8 = 20;
 const KEYS: u8 = 21;
 const FLUSH: u8 = 22;
+const DELETE_IF: u8 = 23;
+const DIGEST: u8 = 24;
 
 const RETURN_OLD: u8 = 1 << 2;
 /// The position of the expiry in a command's flags.
@@ -274,11 +272,13 @@ impl<'a> Command<'a> {
             | Command::Count
             | Command::TimeToLive { .. }
             | Command::Type { .. }
+            | Command::Digest { .. }
             | Command::Scan { .. }
             | Command::Keys { .. }
             | Command::Revision => true,
             Command::Set { .. }
             | Command::Take { .. }
+            | Command::DeleteIf { .. }
             | Command::Expire { .. }
             | Command::Delete { .. }
             | Command::IncrementBy { .. }
@@ -297,19 +297,12 @@ impl<'a> Command<'a> {
         match *self {
             Command::Get { key } => one_key(out, GET, key),
             Command::Set { key, value, condition, return_old, expiry } => {
-                let (code, old) = match condition {
-                    Condition::Always => (0, None),
-                    Condition::IfAbsent => (1, None),
-                    Condition::IfPresent => (2, None),
-                    Condition::IfEqual(old) => (3, Some(old)),
-                };
+                let code = condition.code();
                 out.u8(SET);
                 out.u8(code | expiry.code() << EXPIRY_SHIFT | if return_old { RETURN_OLD } else { 0 });
                 out.block(key);
                 out.block(value);
-                if let Some(old) = old {
-                    out.block(old);
-                }
+                condition.operand().into_iter().for_each(|old| out.block(old));
                 expiry.encode(out);
             }
             Command::Expire { key, expiry, condition } => {
@@ -365,6 +358,12 @@ impl<'a> Command<'a> {
             }
             Command::Keys { pattern } => one_key(out, KEYS, pattern),
             Command::Flush => out.u8(FLUSH),
+            Command::DeleteIf { key, condition } => {
+                out.bytes(&[DELETE_IF, condition.code()]);
+                out.block(key);
+                out.block(condition.operand().unwrap_or_default());
+            }
+            Command::Digest { key } => one_key(out, DIGEST, key),
         }
     }
 
@@ -380,13 +379,8 @@ impl<'a> Command<'a> {
             SET => {
                 let flags = fields.u8()?;
                 let (key, value) = (fields.block()?, fields.block()?);
-                let condition = match flags & 3 {
-                    0 => Condition::Always,
-                    1 => Condition::IfAbsent,
-                    2 => Condition::IfPresent,
-                    _ => Condition::IfEqual(fields.block()?),
-                };
-                let expiry = Expiry::decode(flags >> EXPIRY_SHIFT, &mut fields)?;
+                let condition = Condition::decode(flags & CONDITION_BITS, &mut fields)?;
+                let expiry = Expiry::decode((flags & !CONDITION_BITS) >> EXPIRY_SHIFT, &mut fields)?;
                 Command::Set { key, value, condition, return_old: flags & RETURN_OLD != 0, expiry }
             }
             EXPIRE => {
@@ -432,6 +426,11 @@ impl<'a> Command<'a> {
             SCAN => scan(&mut fields)?,
             KEYS => Command::Keys { pattern: fields.block()? },
             FLUSH => Command::Flush,
+            DELETE_IF => {
+                let (flags, key) = (fields.u8()?, fields.block()?);
+                Command::DeleteIf { key, condition: Condition::decode_comparison(flags, &mut fields)? }
+            }
+            DIGEST => Command::Digest { key: fields.block()? },
             _ => return Err(Malformed),
         };
         fields.end()?;
@@ -473,7 +472,7 @@ fn scan<'a>(fields: &mut Reader<'a>) -> Result<Command<'a>, Malformed> {
     }
 }
 
-/// Returns whether encoded bytes begin as a set without an expiry. Most commands do, and this saves decoding them.
+/// Returns whether encoded bytes begin as a set of version 1. Most commands do, and this saves decoding them.
 #[inline]
 pub(crate) fn is_plain_set(command: &[u8]) -> bool {
     matches!(command, [SET, flags, ..] if flags >> EXPIRY_SHIFT == 0)

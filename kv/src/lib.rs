@@ -24,6 +24,7 @@ extern crate alloc;
 pub mod blocks;
 pub mod command;
 mod compat;
+mod condition;
 mod cursor;
 pub mod expiry;
 mod glob;

@@ -76,6 +76,8 @@ impl GroupSlots {
             | Command::ListRange { key, .. }
             | Command::ListLength { key }
             | Command::Take { key }
+            | Command::DeleteIf { key, .. }
+            | Command::Digest { key }
             | Command::Type { key }
             | Command::Expire { key, .. }
             | Command::TimeToLive { key, .. } => is_own(key),

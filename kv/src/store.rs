@@ -8,9 +8,11 @@ mod expire;
 mod machine;
 mod scan;
 mod size;
+mod transaction;
 
 use crate::blocks::Blocks;
-use crate::command::{Command, Condition, watched_key};
+use crate::command::{Command, Condition};
+use crate::condition::digest_of;
 use crate::expiry::{Expiry, NEVER};
 use crate::integer::{self, Decimal};
 use crate::limits::{KEYS_EXAMINED, Limits, PAGE_KEYS};
@@ -21,13 +23,14 @@ use crate::value::{self, List, StoredValue, Text};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use scan::ScanBudget;
-use seedfast_core::codec::Malformed;
 
 /// The complete state of the key-value service.
 #[derive(Clone, Debug, Default)]
 pub struct Store {
     table: Table,
     limits: Limits,
+    /// Whether the version of the group refuses all of a transaction for a part of which there is no room.
+    has_whole_transactions: bool,
     /// The snapshot that is being restored, if there is one.
     restoring: Option<Box<Restoring>>,
 }
@@ -95,6 +98,7 @@ impl Store {
             Command::PushRight { key, elements } => self.push(key, elements, reply),
             Command::MultiSet { pairs } => self.set_all(pairs, reply),
             Command::Take { key } => self.take(key, reply),
+            Command::DeleteIf { key, condition } => self.delete_if(key, condition, reply),
             Command::Flush => {
                 self.table.flush();
                 return Reply::Ok.encode(reply);
@@ -114,6 +118,10 @@ impl Store {
         let result = match *question {
             Command::Get { key } => self.text(key).map(|text| match text {
                 Some(text) => Reply::Bytes(text).encode(reply),
+                None => Reply::Nil.encode(reply),
+            }),
+            Command::Digest { key } => self.text(key).map(|text| match text {
+                Some(text) => Reply::Bytes(&digest_of(text)).encode(reply),
                 None => Reply::Nil.encode(reply),
             }),
             Command::Exists { keys } => {
@@ -147,62 +155,6 @@ impl Store {
         };
         if let Err(error) = result {
             Reply::Error(error).encode(reply);
-        }
-    }
-
-    /// Executes a transaction unless a watched key has changed.
-    fn transact(&mut self, watched: Blocks<'_>, commands: Blocks<'_>, reply: &mut Vec<u8>) {
-        if self.has_changed(watched) {
-            return Reply::Aborted.encode(reply);
-        }
-        let (start, mut budget) = (reply.len(), ScanBudget::FULL);
-        reply::encode_several(reply, commands.len(), commands.iter(), |command, reply| {
-            let replied = reply.len() - start;
-            match self.part(command, replied) {
-                Ok(command @ (Command::Scan { .. } | Command::Keys { .. })) => {
-                    self.list_keys(&command, &mut budget, replied, reply);
-                }
-                Ok(command) => self.execute(&command, reply),
-                Err(error) => Reply::Error(error).encode(reply),
-            }
-        });
-    }
-
-    /// Executes a read-only transaction unless a watched key has changed.
-    fn answer_all(&self, watched: Blocks<'_>, commands: Blocks<'_>, reply: &mut Vec<u8>) {
-        if self.has_changed(watched) {
-            return Reply::Aborted.encode(reply);
-        }
-        let (start, mut budget) = (reply.len(), ScanBudget::FULL);
-        reply::encode_several(reply, commands.len(), commands.iter(), |command, reply| {
-            let replied = reply.len() - start;
-            match self.part(command, replied) {
-                Ok(command @ (Command::Scan { .. } | Command::Keys { .. })) => {
-                    self.list_keys(&command, &mut budget, replied, reply);
-                }
-                Ok(command) => self.answer(&command, reply),
-                Err(error) => Reply::Error(error).encode(reply),
-            }
-        });
-    }
-
-    fn has_changed(&self, watched: Blocks<'_>) -> bool {
-        let changed = |(revision, key): (u64, &[u8])| self.table.has_changed(key, revision);
-        watched.iter().any(|block| watched_key(block).is_ok_and(changed))
-    }
-
-    /// Decodes a command of a transaction whose replies have `replied` bytes so far, and checks the size of its reply.
-    /// A command whose reply has no stored data is never refused, so that a transaction does not execute half of its
-    /// writes.
-    fn part<'a>(&self, command: &'a [u8], replied: usize) -> Result<Command<'a>, Error> {
-        match Command::decode(command) {
-            Ok(Command::Transaction { .. }) | Err(Malformed) => Err(Error::Malformed),
-            // These check their replies themselves, because only an estimate is known beforehand.
-            Ok(command @ (Command::Scan { .. } | Command::Keys { .. })) => Ok(command),
-            Ok(command) => match self.size_of_reply(&command) {
-                0 => Ok(command),
-                size => fits(replied + size, self.limits.reply).map(|()| command),
-            },
         }
     }
 
@@ -258,6 +210,11 @@ impl Store {
         Ok(())
     }
 
+    fn delete_if(&mut self, key: &[u8], condition: Condition<'_>, reply: &mut Vec<u8>) -> Result<(), Error> {
+        let holds = self.text(key)?.is_some_and(|text| condition.holds(true, Some(text)));
+        integer(usize::from(holds && self.table.remove(key)), reply)
+    }
+
     fn text(&self, key: &[u8]) -> Result<Option<&[u8]>, Error> {
         match self.table.get(key) {
             None => Ok(None),
@@ -294,17 +251,12 @@ impl Store {
             None => None,
             Some(StoredValue::String(text)) => Some(text.as_bytes()),
             // The type of the old value matters only to a set that reads this value.
-            Some(StoredValue::List(_)) if return_old || matches!(condition, Condition::IfEqual(_)) => {
+            Some(StoredValue::List(_)) if return_old || condition.operand().is_some() => {
                 return Err(Error::WrongType);
             }
             Some(StoredValue::List(_)) => None,
         };
-        let holds = match condition {
-            Condition::Always => true,
-            Condition::IfAbsent => found.is_none(),
-            Condition::IfPresent => found.is_some(),
-            Condition::IfEqual(expected) => old == Some(expected),
-        };
+        let holds = condition.holds(found.is_some(), old);
         if holds {
             let added = if found.is_some() { bytes.len() } else { overhead + key.len() + bytes.len() };
             let gone = found.as_ref().map_or(0, |found| found.value().size());

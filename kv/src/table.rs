@@ -17,6 +17,7 @@
 
 mod bulk;
 mod deadlines;
+mod excerpt;
 mod flush;
 
 pub(crate) use bulk::BulkLoad;

@@ -3,6 +3,7 @@
 mod alarms;
 mod capacity;
 mod changes;
+mod clocks;
 mod document;
 mod metrics;
 mod refusals;

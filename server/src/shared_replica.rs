@@ -5,7 +5,7 @@ use crate::readiness::{self, LagMeter};
 use crate::roster::{self, Roster};
 use crate::unfinished::GroupProgress;
 use seedfast_core::machine::BoxedMachine;
-use seedfast_core::paxos::{Members, Replica, ReplicaProgress, ReplicaStatus};
+use seedfast_core::paxos::{ClockStatus, Members, Replica, ReplicaProgress, ReplicaStatus};
 use seedfast_core::{Duration, GroupId, Input, NodeId, Now, Outbox, Process};
 use seedfast_kv::Store;
 use seedfast_kv::server::RespService;
@@ -30,6 +30,8 @@ struct ServedReplica {
     /// The leader at the end of the last burst.
     leader: Cell<Option<NodeId>>,
     lag: RefCell<LagMeter>,
+    /// When the last burst ended.
+    now: Cell<Now>,
 }
 
 impl SharedReplica {
@@ -49,6 +51,7 @@ impl SharedReplica {
             epoch,
             leader,
             lag: RefCell::default(),
+            now: Cell::default(),
         }))
     }
 
@@ -81,6 +84,11 @@ impl SharedReplica {
         self.get().members().cloned()
     }
 
+    /// Compares the clocks as of the last burst, once the replica has read its journal.
+    pub(crate) fn clocks(&self) -> Option<ClockStatus> {
+        self.get().clocks(self.0.now.get())
+    }
+
     /// Returns a statistic of the store, which is zero for any other machine.
     pub(crate) fn store<T: Default>(&self, look: impl FnOnce(&Store) -> T) -> T {
         of_store(self.get().machine(), look)
@@ -96,6 +104,7 @@ impl SharedReplica {
         let ends_burst = matches!(input, Input::EndOfBurst);
         self.0.replica.borrow_mut().turn(now, input, out);
         if ends_burst {
+            self.0.now.set(now);
             self.update_lag(now);
         }
     }

@@ -2,7 +2,7 @@
 
 use super::{Chunk, ChunkedMachine, CommandSupport};
 use crate::codec::Malformed;
-use crate::time::WallTime;
+use crate::time::{Duration, WallTime};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::any::Any;
@@ -95,6 +95,14 @@ impl ChunkedMachine for BoxedMachine {
 
     fn migrate(&mut self) {
         self.0.migrate();
+    }
+
+    fn set_version(&mut self, version: u8) {
+        self.0.set_version(version);
+    }
+
+    fn rewind(&mut self, by: Duration) -> bool {
+        self.0.rewind(by)
     }
 
     fn digest(&self) -> u64 {

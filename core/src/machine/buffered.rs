@@ -2,7 +2,7 @@
 
 use super::{Chunk, ChunkedMachine, CommandSupport, StateMachine};
 use crate::codec::Malformed;
-use crate::time::WallTime;
+use crate::time::{Duration, WallTime};
 use alloc::vec::Vec;
 use core::cell::OnceCell;
 
@@ -60,6 +60,10 @@ impl<M: StateMachine> ChunkedMachine for Buffered<M> {
 
     fn refusal(&self, reply: &mut Vec<u8>) {
         self.machine.refusal(reply);
+    }
+
+    fn rewind(&mut self, by: Duration) -> bool {
+        self.machine.rewind(by)
     }
 
     fn snapshot_len(&self) -> Option<u64> {

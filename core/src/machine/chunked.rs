@@ -2,7 +2,7 @@
 
 use super::CommandSupport;
 use crate::codec::Malformed;
-use crate::time::WallTime;
+use crate::time::{Duration, WallTime};
 use alloc::vec::Vec;
 
 /// Whether a snapshot has more chunks.
@@ -43,7 +43,7 @@ pub trait ChunkedMachine {
     fn advance(&mut self, _time: WallTime) {}
 
     /// Returns whether an [`advance`](Self::advance) to `now` would change the reply to `query` or, without a query,
-    /// has work to do. The leader asks with its own clock, for each query and each heartbeat. If so, it proposes a
+    /// has work to do. The leader asks with its own time, for each query and each heartbeat. If so, it proposes a
     /// slot, and the query waits for it. A reply that depended on the leader's clock directly could be contradicted by
     /// the next leader, whose clock may be behind.
     fn is_outdated(&self, _now: WallTime, _query: Option<&[u8]>) -> bool {
@@ -118,6 +118,15 @@ pub trait ChunkedMachine {
     /// Is called after each slot that raises the version of the group. No replica of release 0.1.0 has applied such a
     /// slot, so a [legacy](Self::is_legacy) machine may change its rules at the first one.
     fn migrate(&mut self) {}
+
+    /// Receives the version of the group under which the next commands are applied: after each slot with settings, and
+    /// after a snapshot was restored. Until the first call it is 1. The machine's snapshot need not contain it.
+    fn set_version(&mut self, _version: u8) {}
+
+    /// See [`StateMachine::rewind`](super::StateMachine::rewind).
+    fn rewind(&mut self, _by: Duration) -> bool {
+        false
+    }
 
     /// Returns a digest of the whole state: equal states have equal digests on every machine. A freeze or a restore in
     /// progress is not part of the state.

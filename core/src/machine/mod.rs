@@ -14,7 +14,7 @@ pub use buffered::Buffered;
 pub use chunked::{Chunk, ChunkedMachine};
 
 use crate::codec::Malformed;
-use crate::time::WallTime;
+use crate::time::{Duration, WallTime};
 use alloc::vec::Vec;
 
 /// Whether a command may be applied to a state. A leader responds with
@@ -70,6 +70,12 @@ pub trait StateMachine: Sized {
     /// Appends the reply to a command that is not applied. It has to equal what [`apply`](Self::apply) replies to an
     /// invalid command, because that is what a build without the command stores in the client's session.
     fn refusal(&self, _reply: &mut Vec<u8>) {}
+
+    /// Subtracts a duration from every time in the state, and returns true. `restore` calls it to found a new cluster
+    /// from one whose time has run ahead. A machine that returns false keeps that time.
+    fn rewind(&mut self, _by: Duration) -> bool {
+        false
+    }
 
     /// Returns the length in bytes of a snapshot of the current state, or a close upper bound, in constant time. Without
     /// it, the replica measures the state by its snapshots to enforce the quota.

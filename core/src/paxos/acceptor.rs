@@ -9,6 +9,7 @@
 //! decided (I3, `is_settled`).
 
 use super::batch;
+use super::clocks::GroupClock;
 use super::config::Config;
 use super::leader::FRAME_BYTES;
 use super::log::{Log, Value};
@@ -66,8 +67,7 @@ pub(crate) struct Acceptor {
     /// The highest ballot seen in any message. A new ballot must be above it. It is not durable and restricts no votes:
     /// after a restart, a ballot that is too low is rejected, and the reject reports the higher one.
     pub(crate) highest_seen: Ballot,
-    /// The highest hybrid timestamp of all batches known.
-    pub(crate) last_time: WallTime,
+    pub(crate) clock: GroupClock,
     /// Whether the device replaced a lost one. What this node has promised is then unknown, so it only learns (I20).
     pub(crate) amnesiac: bool,
     /// Whether the state machine has a state: the initial one, or that of a snapshot that was read. Without one, this
@@ -89,7 +89,7 @@ impl Acceptor {
             log,
             promised,
             highest_seen: promised,
-            last_time: WallTime(0),
+            clock: GroupClock::new(&start.entropy),
             amnesiac: false,
             has_state: true,
             reported: None,
@@ -131,16 +131,16 @@ impl Acceptor {
         }
     }
 
-    /// Returns the next hybrid timestamp: higher than every earlier one, and at least the wall-clock time.
+    /// Returns the next hybrid timestamp: higher than every earlier one, and at least the [time](Self::time).
     pub(crate) fn tick(&mut self, now: Now) -> WallTime {
-        self.last_time = WallTime(self.last_time.0.saturating_add(1)).max(now.wall);
-        self.last_time
+        self.clock.last = WallTime(self.clock.last.0.saturating_add(1)).max(self.time(now));
+        self.clock.last
     }
 
     /// Records the timestamp of a batch, so that later ones get a higher one.
     pub(crate) fn note_time(&mut self, batch: &[u8]) {
         if let Ok(time) = batch::time_of(batch) {
-            self.last_time = self.last_time.max(time);
+            self.clock.last = self.clock.last.max(time);
         }
     }
 

@@ -346,6 +346,8 @@ impl Paxos {
         if candidate.ballot != ballot || candidate.promises.contains(self.acceptor.me) {
             return;
         }
+        // On an ordered link the reply arrives before the promise, so the first batch of this leader has a time.
+        self.acceptor.request_clocks(turn.now, turn.out);
         // The prepare comes first, because it determines from which slot on votes count, those of this node included.
         candidate.send_prepare(&self.acceptor, turn);
         // The peers get a full timeout from here on, as this node's own device did.

@@ -30,6 +30,9 @@ use crate::outbox::Outbox;
 use crate::time::WallTime;
 use alloc::vec::Vec;
 
+/// The newest version of release 0.1.2. No build has executed a command of a later one before its upgrade.
+const LAST_AMBIGUOUS_VERSION: usize = 3;
+
 /// Returns the incarnation with which a replica writes, if it needs at least `lowest`. Releases up to 0.1.2 count in
 /// steps of one, so a round number marks a run that kept refused commands refused.
 pub(crate) fn strict_incarnation(lowest: u32) -> u32 {
@@ -86,8 +89,8 @@ impl EarlierReplays {
 pub(crate) struct CommandGate {
     /// The version in force at the next slot.
     pub(crate) version: u8,
-    /// For each version that is not in force yet, the first slot with a command that needs it.
-    refused: [Option<Slot>; NEWEST_VERSION as usize + 1],
+    /// For each ambiguous version that is not in force yet, the first slot with a command that needs it.
+    refused: [Option<Slot>; LAST_AMBIGUOUS_VERSION + 1],
     /// Whether the snapshot that the state began with may have lost its settings.
     pub(crate) may_lack_settings: bool,
     /// Why the state must not be used any more.
@@ -111,7 +114,9 @@ impl CommandGate {
         reply: &mut Vec<u8>,
     ) {
         if let Some(needed) = missing_version(machine, command, self.version) {
-            self.refused[usize::from(needed.min(NEWEST_VERSION))].get_or_insert(slot);
+            if let Some(first) = self.refused.get_mut(usize::from(needed)) {
+                first.get_or_insert(slot);
+            }
             return machine.refusal(reply);
         }
         match machine.support_of(command) {

@@ -11,6 +11,7 @@ mod acceptor;
 mod batch;
 mod candidate;
 mod candidate_wait;
+mod clocks;
 mod config;
 pub mod control;
 mod device_check;
@@ -40,6 +41,7 @@ mod region;
 mod replica;
 mod requests;
 mod restart;
+mod rewind;
 mod running;
 mod service;
 mod sessions;
@@ -60,12 +62,18 @@ pub use crate::compat::names::paxos::*;
 pub use crate::journal::format;
 #[doc(hidden)]
 pub use batch::commands_of;
+pub use clocks::ClockStatus;
 pub use config::{Config, ConfigError};
 pub use members::{MemberChange, Members};
 pub use quota::QuotaStatus;
 pub use replica::{Replica, ReplicaProgress, ReplicaStatus, SteeringStatus};
 pub use storage::founding;
 pub use versions::{FIRST_VERSION, NEWEST_VERSION};
+
+#[doc(hidden)]
+pub mod __private {
+    pub use super::rewind::{latest_timestamp, rewind_snapshot};
+}
 
 /// A ballot: a round and the node that owns it, in one number that orders them. `Ballot(0)` is below every real one.
 ///

@@ -235,6 +235,10 @@ impl Paxos {
 
     /// Processes one of the protocol's timers.
     pub(crate) fn on_timer(&mut self, turn: &mut Turn<'_>, timer: Timer) {
+        // In every role, one of these two timers runs.
+        if matches!(timer, Timer::Election | Timer::Heartbeat) {
+            self.acceptor.request_clocks(turn.now, turn.out);
+        }
         match timer {
             Timer::Election => self.on_election_timer(turn),
             Timer::Repair => self.on_repair_timer(turn),
@@ -251,7 +255,10 @@ impl Paxos {
             Timer::Transfer => self.steering.expects_leader = false,
             Timer::Retransmit => match &mut self.role {
                 Role::Follower | Role::PreVote(_) => {}
-                Role::Candidate(candidate) => candidate.retransmit(&self.acceptor, turn),
+                Role::Candidate(candidate) => {
+                    self.acceptor.request_clocks(turn.now, turn.out);
+                    candidate.retransmit(&self.acceptor, turn);
+                }
                 Role::Leader(leader) => leader.retransmit(&mut self.acceptor, turn),
             },
             // The end of this burst proposes the open batch.

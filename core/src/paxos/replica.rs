@@ -7,6 +7,7 @@
 //! | [`Snapshots`](super::snapshots::Snapshots) | the snapshot task, and transfers between replicas |
 //! | [`Service`] | the state machine, the sessions, and the requests that wait for a response |
 
+use super::clocks::ClockStatus;
 use super::config::{Config, ConfigError};
 use super::ended::HaltReason;
 use super::protocol::{Paxos, Role};
@@ -22,14 +23,14 @@ use crate::input::Input;
 use crate::machine::ChunkedMachine;
 use crate::outbox::Outbox;
 use crate::process::{Process, Room};
-use crate::time::{Duration, Instant, Now};
+use crate::time::{Duration, Instant, Now, WallTime};
 use alloc::boxed::Box;
 use alloc::string::String;
 
 /// One member of a replicated group, driven by inputs alone.
 pub struct Replica<M> {
     config: Config,
-    service: Service<M>,
+    pub(super) service: Service<M>,
     state: ReplicaState,
     has_quota: bool,
 }
@@ -176,9 +177,26 @@ impl<M: ChunkedMachine> Replica<M> {
         self.paxos().map_or(PeerSet::EMPTY, |paxos| paxos.digests.differing.and(paxos.acceptor.members.all()))
     }
 
-    /// The first slot that this incarnation applied with a command that the group's version still lacks. It was refused.
+    /// The first slot that this incarnation applied with a command that the group's version still lacks, and that
+    /// release 0.1.2 would execute. It was refused.
     pub fn first_refused_slot(&self) -> Option<Slot> {
         self.service.definition.gate.first_refused()
+    }
+
+    /// The time with which the replica would stamp a batch: its wall clock, or that of its peers if they outvote it. It
+    /// is 0 while the replica waits for a reading of their clocks.
+    pub fn time(&self, now: Now) -> WallTime {
+        self.paxos().map_or(WallTime(0), |paxos| paxos.acceptor.time(now))
+    }
+
+    /// The highest timestamp of all batches that the replica has stored or proposed.
+    pub fn last_timestamp(&self) -> WallTime {
+        self.paxos().map_or(WallTime(0), |paxos| paxos.acceptor.clock.last)
+    }
+
+    /// Compares the clocks of the voters. Returns `None` before the replica has read its journal and after it halted.
+    pub fn clocks(&self, now: Now) -> Option<ClockStatus> {
+        Some(self.paxos()?.acceptor.clock_status(now))
     }
 
     /// For how long another voter has not replied to this replica, or `None` if this replica does not lead.

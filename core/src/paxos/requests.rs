@@ -52,7 +52,8 @@ pub(super) fn request<M: ChunkedMachine>(
             // elected before the read arrived (I16), and slots that are decided later need not be applied for it.
             let mut point = leader.read_point(acceptor, turn);
             // A new leader's state may lack slots of its predecessor, whose deadlines only its barrier covers.
-            if (leader.lacks_barrier(acceptor) || service.machine.is_outdated(turn.now.wall, Some(&query)))
+            if (leader.lacks_barrier(acceptor)
+                || service.machine.is_outdated(acceptor.time(turn.now), Some(&query)))
                 && let Some(slot) = leader.advance_time(acceptor, turn)
             {
                 turn.out.sometimes(true, "read-waited-for-time");

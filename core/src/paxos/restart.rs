@@ -203,7 +203,7 @@ fn restore_all(start: &Start, config: &Config, restored: &Restored, found: Vec<R
     // Restored votes of an earlier configuration help no candidate of this one.
     acceptor.log.trim(acceptor.members.first.min(acceptor.log.base()));
     // If this node leads later, its batches must have later timestamps than those that it has voted for.
-    acceptor.last_time = last_time;
+    acceptor.clock.last = last_time;
     // Without a snapshot, the log begins at slot 0 and the initial state is complete. With one, its state must be
     // installed first.
     acceptor.has_state = snapshot.is_none();

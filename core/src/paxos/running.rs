@@ -12,7 +12,7 @@ use super::snapshots::Snapshots;
 use super::storage::Storage;
 use super::timer::Timer;
 use super::turn::{Effects, StorageTurn, Turn};
-use super::wire::{DigestFrame, FrameError, Message, epoch_of};
+use super::wire::{ClockFrame, DigestFrame, FrameError, Message, epoch_of};
 use crate::buffer::Buffer;
 use crate::client::Status;
 use crate::id::{Kind, NodeId, OperationId};
@@ -81,6 +81,9 @@ impl Running {
                 digests.receive(acceptor, limits, from, &frame);
                 limits.apply(acceptor, &mut snapshots.quota, &mut turn.storage.reservation);
                 digests.compare(acceptor, limits, &service.machine, service.applied(), turn.out);
+            }
+            Input::Receive { from, kind: ClockFrame::KIND, frame, .. } => {
+                paxos.acceptor.on_clock_frame(now, from, &frame, turn.out);
             }
             Input::Receive { from, kind, frame, .. } => receive(paxos, snapshots, turn, from, kind, &frame),
             Input::Request { group, connection, session, sequence, bytes } => {
@@ -153,7 +156,7 @@ fn on_timer(paxos: &mut Paxos, service: &Service<impl ChunkedMachine>, turn: &mu
     paxos.on_timer(turn, timer);
     if let (Timer::Heartbeat, Role::Leader(leader)) = (timer, &mut paxos.role)
         && leader.next() <= paxos.acceptor.log.decided()
-        && machine.is_outdated(turn.now.wall, None)
+        && machine.is_outdated(paxos.acceptor.time(turn.now), None)
     {
         leader.advance_time(&paxos.acceptor, turn);
     }
@@ -354,6 +357,7 @@ impl Running {
                 self.take_snapshot(service, now, out);
             }
         }
+        self.paxos.acceptor.clock.version = service.version();
         service.definition.gate.check_history()
     }
 

@@ -168,6 +168,7 @@ impl<M: ChunkedMachine> Service<M> {
         self.definition.settings.clone_from(&head.settings);
         self.definition.inherited.clone_from(&head.inherited);
         self.definition.gate = CommandGate::new(head.settings.as_ref().or(head.inherited.as_ref()));
+        self.machine.set_version(self.definition.gate.version);
         // Releases up to 0.1.2 left inherited settings out. A table that is not migrated shows that there were none.
         self.definition.gate.may_lack_settings = self.definition.is_restored && !self.sessions.is_legacy();
     }
@@ -196,6 +197,7 @@ impl<M: ChunkedMachine> Service<M> {
             None => {}
         }
         gate.version = settings.as_ref().or(inherited.as_ref()).map_or(FIRST_VERSION, |found| found.version);
+        self.machine.set_version(gate.version);
     }
 }
 

@@ -7,12 +7,14 @@
 //! the configuration's number, and `newest` the newest version of a group that the sender supports (0 stands for 1).
 //! `docs/internals/paxos.md` has the table of messages.
 
+mod clock;
 mod describe;
 mod digest;
 mod entries;
 mod fields;
 mod messages;
 
+pub use clock::ClockFrame;
 pub use describe::describe;
 pub use digest::{DigestFrame, DigestPurpose};
 pub(crate) use entries::Filling;

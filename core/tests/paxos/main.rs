@@ -2,6 +2,7 @@
 
 mod batches;
 mod catch_up;
+mod clocks;
 mod common;
 mod control;
 mod decided;

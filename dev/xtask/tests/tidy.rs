@@ -356,7 +356,10 @@ const LARGE_TYPES: [(&str, &str); 6] = [
         "Journal Leader Snapshots Fetching ConnectionState Pipe Link Node Submission",
         "one state machine, whose invariants span its fields",
     ),
-    ("Auditor Call Explorer WorkloadClient", "a model or driver, with the state that it checks"),
+    (
+        "Auditor Call Explorer ReferenceStore WorkloadClient",
+        "a model or driver, with the state that it checks",
+    ),
 ];
 
 #[test]

@@ -22,12 +22,7 @@ pub fn request(command: &Command<'_>, out: &mut Vec<u8>) {
     match *command {
         Command::Get { key } => words(&[b"GET", key], out),
         Command::Set { key, value, condition, return_old, expiry } => {
-            let condition: &[&[u8]] = match condition {
-                Condition::Always => &[],
-                Condition::IfAbsent => &[b"NX"],
-                Condition::IfPresent => &[b"XX"],
-                Condition::IfEqual(old) => &[b"IFEQ", old],
-            };
+            let condition = &options(condition)[..];
             let get: &[&[u8]] = if return_old { &[b"GET"] } else { &[] };
             let mut set =
                 |expiry: &[&[u8]]| words(&[&[b"SET", key, value], condition, get, expiry].concat(), out);
@@ -80,6 +75,12 @@ pub fn request(command: &Command<'_>, out: &mut Vec<u8>) {
         Command::Keys { pattern } => words(&[b"KEYS", pattern], out),
         Command::Flush => words(&[b"FLUSHALL"], out),
         Command::Count => words(&[b"DBSIZE"], out),
+        // Without a comparison the request has to be invalid too, and must not remove the key.
+        Command::DeleteIf { key, condition: Condition::Always } => words(&[b"DELEX", key, b""], out),
+        Command::DeleteIf { key, condition } => {
+            several(&[b"DELEX", key], options(condition).into_iter(), out)
+        }
+        Command::Digest { key } => words(&[b"DIGEST", key], out),
         Command::Take { key } => words(&[b"GETDEL", key], out),
         Command::Type { key } => words(&[b"TYPE", key], out),
         // Any key will do, because the revision is that of the whole store.
@@ -93,6 +94,20 @@ pub fn request(command: &Command<'_>, out: &mut Vec<u8>) {
             words(&[b"EXEC"], out);
         }
     }
+}
+
+/// Returns the words that state a condition.
+fn options(condition: Condition<'_>) -> Vec<&[u8]> {
+    let name: &[u8] = match condition {
+        Condition::Always => return Vec::new(),
+        Condition::IfAbsent => b"NX",
+        Condition::IfPresent => b"XX",
+        Condition::IfEqual(_) => b"IFEQ",
+        Condition::IfNotEqual(_) => b"IFNE",
+        Condition::IfDigestEqual(_) => b"IFDEQ",
+        Condition::IfDigestNotEqual(_) => b"IFDNE",
+    };
+    [name].into_iter().chain(condition.operand()).collect()
 }
 
 fn several<'a>(first: &[&'a [u8]], rest: impl Iterator<Item = &'a [u8]>, out: &mut Vec<u8>) {
@@ -119,6 +134,10 @@ mod tests {
             set(Condition::IfAbsent, false),
             set(Condition::IfPresent, true),
             set(Condition::IfEqual(b"GET"), true),
+            set(Condition::IfNotEqual(b"NX"), false),
+            set(Condition::IfDigestEqual(&[b'a'; 16]), true),
+            Command::DeleteIf { key, condition: Condition::IfDigestNotEqual(&[b'0'; 16]) },
+            Command::Digest { key },
             Command::Delete { keys: blocks() },
             Command::Exists { keys: blocks() },
             Command::IncrementBy { key, by: i64::MIN },

@@ -41,6 +41,9 @@ pub fn write(encoded: &[u8], form: ReplyForm, out: &mut ReplyWriter<'_>) -> Resu
         (Reply::Integer(_), ReplyForm::Watch) => out.ok(),
         (Reply::Error(Error::TooLarge), ReplyForm::Keys) => out.error(TOO_MANY_KEYS),
         (Reply::Error(Error::TooLarge), ReplyForm::Page) => out.error(PAGE_TOO_LARGE),
+        (Reply::Error(Error::WrongType), ReplyForm::ConditionalDelete) => {
+            out.error("ERR Key should be of string type if conditions are specified");
+        }
         (Reply::Bytes(name), ReplyForm::Line) => {
             out.simple(core::str::from_utf8(name).map_err(|_| Malformed)?)
         }
@@ -93,7 +96,13 @@ pub fn write_transaction(
     parts: &[TransactionReply],
     out: &mut ReplyWriter<'_>,
 ) -> Result<(), Malformed> {
-    let [SEVERAL, replies @ ..] = encoded else { return write(encoded, ReplyForm::Plain, out) };
+    let [SEVERAL, replies @ ..] = encoded else {
+        if Reply::decode(encoded)? == Reply::Error(Error::Full) {
+            write_transaction_without_room(out);
+            return Ok(());
+        }
+        return write(encoded, ReplyForm::Plain, out);
+    };
     let mut fields = Reader::new(replies);
     let asked = parts.iter().filter(|part| matches!(part, TransactionReply::Replicas(_))).count();
     if fields.u32()? as usize != asked {
@@ -107,6 +116,11 @@ pub fn write_transaction(
         }
     }
     fields.end()
+}
+
+/// Writes the reply to an `EXEC` of which nothing was executed for lack of space. It begins like that of Redis.
+pub(crate) fn write_transaction_without_room(out: &mut ReplyWriter<'_>) {
+    out.error(format_args!("EXECABORT Transaction discarded because of: {}", words(Error::Full)));
 }
 
 fn write_plain(reply: &Reply<'_>, out: &mut ReplyWriter<'_>) -> Result<(), Malformed> {

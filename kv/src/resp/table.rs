@@ -65,6 +65,8 @@ pub enum CommandName {
     Keys,
     FlushAll,
     FlushDb,
+    DelEx,
+    Digest,
 }
 
 /// The description of a command.
@@ -126,11 +128,13 @@ const fn several(argument: Argument) -> Argument {
 const KEY: Argument = argument("key", "key");
 const VALUE: Argument = argument("value", "string");
 const PAIR: [Argument; 2] = [KEY, VALUE];
-const CONDITION: [Argument; 3] = [
-    token("nx", "NX"),
-    token("xx", "XX"),
-    Argument { token: Some("IFEQ"), ..argument("ifeq-value", "string") },
-];
+const IFEQ: Argument = Argument { token: Some("IFEQ"), ..argument("ifeq-value", "string") };
+const IFNE: Argument = Argument { token: Some("IFNE"), ..argument("ifne-value", "string") };
+const IFDEQ: Argument = Argument { token: Some("IFDEQ"), ..argument("ifdeq-digest", "string") };
+const IFDNE: Argument = Argument { token: Some("IFDNE"), ..argument("ifdne-digest", "string") };
+const CONDITION: [Argument; 6] = [token("nx", "NX"), token("xx", "XX"), IFEQ, IFNE, IFDEQ, IFDNE];
+const COMPARISON: Argument =
+    optional(Argument { inner: &[IFEQ, IFNE, IFDEQ, IFDNE], ..argument("condition", "oneof") });
 const SECONDS: Argument = argument("seconds", "integer");
 const MILLISECONDS: Argument = argument("milliseconds", "integer");
 const UNIX_SECONDS: Argument = argument("unix-time-seconds", "unix-time");
@@ -214,7 +218,7 @@ impl Spec {
         Spec { flags: &["write"], group: "server", arguments: &[FLUSH_MODE], ..self }
     }
 
-    /// A command that changes when a key expires.
+    /// A command that removes a key, or changes when it expires.
     const fn expire(self, arguments: &'static [Argument]) -> Self {
         Spec { flags: &["write", "fast"], keys: ONE, group: "generic", arguments, ..self }
     }
@@ -225,7 +229,7 @@ const ONE: (i64, i64, i64) = (1, 1, 1);
 const ALL: (i64, i64, i64) = (1, -1, 1);
 
 /// Every command, the most frequent ones first.
-pub const COMMANDS: [Spec; 56] = [
+pub const COMMANDS: [Spec; 58] = [
     spec(Get, "get", 2, "Returns the string at a key.").read(ONE, &[KEY]),
     spec(Set, "set", -3, "Sets a key to a string, optionally under a condition.").write(
         ONE,
@@ -345,6 +349,11 @@ pub const COMMANDS: [Spec; 56] = [
     spec(Keys, "keys", 2, "Returns all keys that match a pattern.").list(&[PATTERN]),
     spec(FlushAll, "flushall", -1, "Removes all keys.").flush(),
     spec(FlushDb, "flushdb", -1, "Removes all keys of database 0, the only one.").flush(),
+    spec(DelEx, "delex", -2, "Removes a key, optionally only if its string passes a comparison.")
+        .expire(&[KEY, COMPARISON])
+        .group("string")
+        .since("8.4.0"),
+    spec(Digest, "digest", 2, "Returns the hash of the string at a key.").read(ONE, &[KEY]).since("8.4.0"),
 ];
 
 /// Returns the command with this name, ignoring case.

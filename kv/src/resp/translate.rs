@@ -6,6 +6,7 @@ use super::slot::slot_of;
 use super::table::CommandName;
 use crate::blocks::Blocks;
 use crate::command::{Command, Condition};
+use crate::condition::DIGEST_LEN;
 use crate::expiry::{ExpireIf, Expiry};
 use crate::integer;
 use alloc::borrow::Cow;
@@ -45,6 +46,8 @@ pub enum ReplyForm {
     Page,
     /// An array, or an error that advises `SCAN`: `KEYS`.
     Keys,
+    /// An integer, or an error of its own for a list: `DELEX`.
+    ConditionalDelete,
 }
 
 const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
@@ -100,6 +103,9 @@ pub fn translate(
             let condition = Condition::Always;
             Command::Set { key, value: args.get(2), condition, return_old: true, expiry: Expiry::Never }
         }
+        CommandName::DelEx if args.len() == 2 => Command::Delete { keys: row(args.from(1), scratch) },
+        CommandName::DelEx => delete_if(args)?,
+        CommandName::Digest => Command::Digest { key },
         CommandName::GetDel => Command::Take { key },
         CommandName::Type => Command::Type { key },
         CommandName::Watch => Command::Revision,
@@ -143,6 +149,7 @@ pub fn translate(
     let form = match verb {
         CommandName::SetNx => ReplyForm::Flag,
         CommandName::Type => ReplyForm::Line,
+        CommandName::DelEx => ReplyForm::ConditionalDelete,
         CommandName::Watch => ReplyForm::Watch,
         _ => ReplyForm::Plain,
     };
@@ -238,7 +245,39 @@ fn expire<'a>(
     Ok(Command::Expire { key: args.get(1), expiry: time(args.get(2), format, i64::MIN, invalid)?, condition })
 }
 
-/// `SET key value [NX | XX | IFEQ old] [GET] [EX seconds | ... | KEEPTTL]`, the options in any order.
+/// Returns the comparison that an option names.
+fn comparison<'a>(option: &[u8]) -> Option<fn(&'a [u8]) -> Condition<'a>> {
+    let index = ["IFEQ", "IFNE", "IFDEQ", "IFDNE"]
+        .iter()
+        .position(|name| option.eq_ignore_ascii_case(name.as_bytes()))?;
+    Some(
+        [Condition::IfEqual, Condition::IfNotEqual, Condition::IfDigestEqual, Condition::IfDigestNotEqual]
+            [index],
+    )
+}
+
+/// Checks the length of a digest. As in Redis, other characters than hexadecimal digits merely match no string.
+fn checked(condition: Condition<'_>) -> Result<Condition<'_>, &'static str> {
+    match condition {
+        Condition::IfDigestEqual(digest) | Condition::IfDigestNotEqual(digest)
+            if digest.len() != DIGEST_LEN =>
+        {
+            Err("ERR must be exactly 16 hexadecimal characters")
+        }
+        _ => Ok(condition),
+    }
+}
+
+/// `DELEX key IFEQ value`, and the other comparisons.
+fn delete_if(args: Args<'_>) -> Result<Command<'_>, &'static str> {
+    if args.len() != 4 {
+        return Err("ERR wrong number of arguments for 'delex' command");
+    }
+    let compare = comparison(args.get(2)).ok_or("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE")?;
+    Ok(Command::DeleteIf { key: args.get(1), condition: checked(compare(args.get(3)))? })
+}
+
+/// `SET key value [NX | XX | IFEQ old | ...] [GET] [EX seconds | ... | KEEPTTL]`, the options in any order.
 fn set(args: Args<'_>) -> Result<Command<'_>, &'static str> {
     let (mut condition, mut return_old) = (Condition::Always, false);
     let formats =
@@ -251,8 +290,8 @@ fn set(args: Args<'_>) -> Result<Command<'_>, &'static str> {
             Condition::IfAbsent
         } else if is("XX") {
             Condition::IfPresent
-        } else if is("IFEQ") {
-            Condition::IfEqual(options.next().ok_or(SYNTAX)?)
+        } else if let Some(compare) = comparison(option) {
+            compare(options.next().ok_or(SYNTAX)?)
         } else if is("GET") {
             return_old = true;
             continue;
@@ -269,11 +308,18 @@ fn set(args: Args<'_>) -> Result<Command<'_>, &'static str> {
         } else {
             return Err(SYNTAX);
         };
-        // As in Redis, a repeated condition is accepted, and two different ones are an error.
-        if condition != Condition::Always && condition != wanted {
+        // As in Redis, a repeated condition is accepted with its last operand, and two different ones are an error.
+        if condition != Condition::Always && condition.code() != wanted.code() {
             return Err(SYNTAX);
         }
         condition = wanted;
     }
-    Ok(Command::Set { key: args.get(1), value: args.get(2), condition, return_old, expiry: expiry? })
+    let expiry = expiry?;
+    Ok(Command::Set {
+        key: args.get(1),
+        value: args.get(2),
+        condition: checked(condition)?,
+        return_old,
+        expiry,
+    })
 }

@@ -338,7 +338,12 @@ impl RequestHandler {
             self.reply(|out| out.error(format_args!("{}; the connection ends here", Unknown(args))));
             return After::Close;
         }
-        self.reply(|out| out.error(Unknown(args)));
+        match SCRIPT_COMMANDS.iter().find(|known| name.eq_ignore_ascii_case(known.as_bytes())) {
+            Some(name) => {
+                self.reply(|out| out.error(format_args!("ERR unknown command '{name}', {NO_SCRIPTS}")))
+            }
+            None => self.reply(|out| out.error(Unknown(args))),
+        }
         After::KeepOpen
     }
 
@@ -387,6 +392,12 @@ impl Drop for RequestHandler {
 /// The client may have pipelined further commands, none of which must be executed, so the connection is closed.
 const MODAL_COMMANDS: [&str; 7] =
     ["subscribe", "psubscribe", "ssubscribe", "monitor", "swapdb", "sync", "psync"];
+
+/// The commands that run Lua. Client libraries send them above all for their locks.
+const SCRIPT_COMMANDS: [&str; 8] =
+    ["EVAL", "EVALSHA", "EVAL_RO", "EVALSHA_RO", "SCRIPT", "FCALL", "FCALL_RO", "FUNCTION"];
+const NO_SCRIPTS: &str = "because this server runs no scripts: release a lock with DELEX key IFEQ token, and extend \
+                          it with SET key token IFEQ token PX milliseconds (docs/operating/commands.md#locks)";
 
 struct WrongWords(&'static str);
 

@@ -337,9 +337,10 @@ fn write(
             };
         }
         Status::NotLeader => redirect(answer.leader, asked, service, out),
-        Status::Overloaded if answer.frame[answer.start..] == *OVER_QUOTA => {
-            out.error(reply::words(crate::Error::Full))
-        }
+        Status::Overloaded if answer.frame[answer.start..] == *OVER_QUOTA => match parts {
+            None => out.error(reply::words(crate::Error::Full)),
+            Some(_) => reply::write_transaction_without_room(out),
+        },
         Status::Overloaded => {
             service.add(Counter::Busy, 1);
             out.error("BUSY too many requests are under way; this one was not carried out, try again");

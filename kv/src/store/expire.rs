@@ -46,6 +46,7 @@ impl Store {
             | Command::StringLength { key }
             | Command::ListRange { key, .. }
             | Command::ListLength { key }
+            | Command::Digest { key }
             | Command::Type { key } => expires(key),
             Command::Exists { keys } | Command::MultiGet { keys } => keys.iter().any(expires),
             Command::TimeToLive { key, .. } => now > self.table.now() && self.time_to_live(key, false) >= 0,
@@ -63,6 +64,7 @@ impl Store {
             | Command::PushRight { .. }
             | Command::MultiSet { .. }
             | Command::Take { .. }
+            | Command::DeleteIf { .. }
             | Command::Flush
             | Command::Expire { .. } => false,
         }

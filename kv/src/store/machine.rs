@@ -2,6 +2,7 @@
 
 use super::Store;
 use crate::command::{Command, is_plain_set, lists_keys};
+use crate::condition::Condition::{IfDigestEqual, IfDigestNotEqual, IfNotEqual};
 use crate::limits::Limits;
 use crate::lineage::Lineage;
 use crate::reply::{Error, Reply};
@@ -9,10 +10,10 @@ use crate::snapshot;
 use crate::table::millis;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
-use seedfast_core::WallTime;
 use seedfast_core::codec::Malformed;
 use seedfast_core::machine::{Chunk, ChunkedMachine};
 use seedfast_core::paxos::FIRST_VERSION;
+use seedfast_core::{Duration, WallTime};
 
 /// If neither a value nor the command exceeds this size, in bytes, the reply is small: the command names few keys.
 const SMALL: usize = 256;
@@ -20,6 +21,10 @@ const SMALL: usize = 256;
 const WITH_EXPIRY: u8 = 2;
 /// The first version in which replicas execute commands on all keys. Queries need no version: only one replica does.
 const WITH_KEYSPACE: u8 = 3;
+/// The first version with comparisons other than the equality of a set.
+const WITH_COMPARISONS: u8 = 4;
+/// The first version in which a lack of space never splits a transaction.
+const WITH_WHOLE_TRANSACTIONS: u8 = 4;
 
 impl Store {
     /// Returns the empty store of a cluster that release 0.1.0 created. It applies that release's log with the same
@@ -38,6 +43,11 @@ fn needed_version(command: &[u8], added: u8) -> u8 {
         return FIRST_VERSION;
     }
     match Command::decode(command) {
+        Ok(
+            Command::Set { condition: IfNotEqual(_) | IfDigestEqual(_) | IfDigestNotEqual(_), .. }
+            | Command::DeleteIf { .. }
+            | Command::Digest { .. },
+        ) => WITH_COMPARISONS,
         Ok(Command::Set { .. } | Command::Expire { .. } | Command::TimeToLive { .. }) => WITH_EXPIRY,
         Ok(Command::Scan { .. } | Command::Keys { .. } | Command::Flush) => WITH_KEYSPACE,
         Ok(Command::Take { .. } | Command::Type { .. } | Command::Revision) => added,
@@ -135,6 +145,15 @@ impl ChunkedMachine for Store {
         if self.table.lineage() == Lineage::Legacy {
             self.table.set_lineage(Lineage::Migrated);
         }
+    }
+
+    fn set_version(&mut self, version: u8) {
+        self.has_whole_transactions = version >= WITH_WHOLE_TRANSACTIONS;
+    }
+
+    fn rewind(&mut self, by: Duration) -> bool {
+        self.table.rewind(by);
+        true
     }
 
     fn digest(&self) -> u64 {

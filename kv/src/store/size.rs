@@ -56,7 +56,8 @@ impl Store {
             Ok(Command::Transaction { commands, .. }) => {
                 commands.iter().map(|part| self.growth_of_part(part, true)).sum()
             }
-            Ok(Command::Delete { .. } | Command::Take { .. } | Command::Flush) | Err(_) => 0,
+            Ok(Command::Delete { .. } | Command::DeleteIf { .. } | Command::Take { .. } | Command::Flush)
+            | Err(_) => 0,
             Ok(other) if other.is_read_only() => 0,
             Ok(_) => OVERHEAD + command.len(),
         }

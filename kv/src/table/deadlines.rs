@@ -3,9 +3,9 @@
 //! A key whose deadline has come is absent for every command, although its entry may remain for a while: each advance
 //! of the clock removes a limited number, so that a million keys with the same deadline do not hold up a replica.
 
-use super::{Table, hash_of};
+use super::{OccupiedEntry, Table, hash_of};
 use crate::expiry::NEVER;
-use seedfast_core::WallTime;
+use seedfast_core::{Duration, WallTime};
 
 /// Maximum number of expired entries that one advance of the clock removes.
 const SWEEP: usize = 1024;
@@ -37,6 +37,21 @@ impl Table {
             if self.has_detached() {
                 self.free_detached();
             }
+        }
+    }
+
+    /// Sets the clock and all deadlines back, so that each key keeps its time to live.
+    pub(crate) fn rewind(&mut self, by: Duration) {
+        let before = self.now();
+        self.clock.0 = self.clock.0.saturating_sub_unsigned(by.as_nanos());
+        let shift = before - self.now();
+        for (old, place) in core::mem::take(&mut self.deadlines) {
+            let deadline = old.saturating_sub(shift);
+            let entry = self.entries.find_mut(place.hash, &place.key).expect("a deadline has its entry");
+            let mut found =
+                OccupiedEntry { entry, totals: &mut self.totals, frozen: self.frozen.as_deref_mut() };
+            found.revise(|content| content.deadline = deadline);
+            self.deadlines.insert((deadline, place));
         }
     }
 

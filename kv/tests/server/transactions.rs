@@ -6,6 +6,7 @@ use allocation_counter::measure;
 use proptest::prelude::*;
 use seedfast_core::NodeId;
 use seedfast_core::client::{Status, Verb};
+use seedfast_core::machine::ChunkedMachine;
 use seedfast_kv::Store;
 use seedfast_kv::server::Limits;
 use std::cell::RefCell;
@@ -206,5 +207,37 @@ proptest! {
             }
         }
         prop_assert_eq!(clients[0].0.ask("INCRBY n 0"), format!(r":{added}\r\n"));
+    }
+}
+
+/// I49.
+#[test]
+fn from_version_4_on_a_full_store_executes_all_of_a_transaction_or_nothing() {
+    let outcome = |version, commands: &[&str]| {
+        let mut store = Store::with_limits(seedfast_kv::Limits { total: 42, ..seedfast_kv::Limits::DEFAULT });
+        store.set_version(version);
+        let mut bench = Bench::with(service(Limits::DEFAULT), Rc::new(RefCell::new(store)), 64);
+        bench.pipeline(&[&["MSET a 100 z 100", "MULTI"], commands].concat());
+        let is_refused = bench.ask("EXEC").starts_with("-EXECABORT Transaction discarded because of: OOM");
+        (is_refused, bench.ask("GET a"))
+    };
+    let (refused, executed) = ((true, r"$3\r\n100\r\n".to_owned()), (false, r"$2\r\n70\r\n".to_owned()));
+    assert_eq!(outcome(3, &["DECRBY a 30", "INCRBY b 30"]), executed);
+    assert_eq!(outcome(4, &["DECRBY a 30", "INCRBY b 30"]), refused);
+    assert_eq!(outcome(4, &["DECRBY a 30", "INCRBY z 30"]), executed);
+    assert_eq!(outcome(4, &["DECRBY a 30", "DELEX z IFEQ 100", "INCRBY b 30"]), executed);
+    assert_eq!(outcome(4, &["DECRBY a 30", "DELEX z IFEQ 99", "INCRBY b 30"]), refused);
+    assert_eq!(outcome(4, &["FLUSHALL", "MSET a 70 b 30"]), executed);
+    assert_eq!(outcome(4, &["FLUSHALL", "MSET a 70 b 30", "SET c 1"]), refused);
+}
+
+#[test]
+fn the_error_for_a_script_names_the_commands_for_locks() {
+    for request in ["EVAL return 0", "evalsha 00 1 lock secret", "SCRIPT LOAD return"] {
+        let reply = bench().ask(request);
+        assert!(
+            reply.starts_with("-ERR unknown command") && reply.contains("DELEX key IFEQ token"),
+            "{reply}"
+        );
     }
 }

@@ -103,6 +103,7 @@ fn play_in_pieces(text: &str) {
 #[test]
 fn replies_equal_those_of_redis_byte_for_byte() {
     play_in_pieces(include_str!("../transcripts/redis-7.0.15.txt"));
+    play_in_pieces(include_str!("../transcripts/redis-8.8.0.txt"));
 }
 
 #[test]

@@ -156,6 +156,12 @@ fn encoded(reply: &RespValue, shape: &ReplyType) -> Option<Vec<u8>> {
     match (reply, shape) {
         // The store refused the command because of its size.
         (RespValue::Error(text), _) => {
+            let text = match shape {
+                ReplyType::Transaction(_) => {
+                    text.strip_prefix("EXECABORT Transaction discarded because of: ")?
+                }
+                _ => text,
+            };
             let error = [Error::TooLarge, Error::Full].into_iter().find(|error| text == words(*error))?;
             write(&Reply::Error(error));
         }

@@ -57,6 +57,14 @@ macro_rules! forward_state_to {
             self.$inner.migrate();
         }
 
+        fn set_version(&mut self, version: u8) {
+            self.$inner.set_version(version);
+        }
+
+        fn rewind(&mut self, by: seedfast_core::Duration) -> bool {
+            self.$inner.rewind(by)
+        }
+
         fn digest(&self) -> u64 {
             self.$inner.digest()
         }

@@ -1,4 +1,5 @@
-//! A replica that stands for an older build: release 0.1.0 for version 1, and 0.1.1 for version 2.
+//! A replica that stands for an older build: release 0.1.0 for version 1, 0.1.1 for version 2, and 0.1.2 and
+//! 0.1.3 for version 3.
 //!
 //! It runs the current code without the messages, requests and settings that the release lacks. The table of these is in
 //! `docs/internals/paxos.md`, "Features in campaigns".
@@ -8,12 +9,12 @@ use crate::workload::Workload;
 use seedfast_core::client::{Request, Response, Status, Verb};
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::observe::{HaltCause, Observation};
-use seedfast_core::paxos::wire::{Address, Message, kind};
+use seedfast_core::paxos::wire::{Address, DigestFrame, Message, kind};
 use seedfast_core::paxos::{Config, FIRST_VERSION};
 use seedfast_core::{
     Buffer, GroupId, Input, Kind, NodeId, Now, ObservationKind, Outbox, Output, Process, WallTime,
 };
-use seedfast_kv::{Command, Expiry, Store};
+use seedfast_kv::{Command, Condition, Expiry, Store};
 use seedfast_sim::CLUSTER;
 
 /// An older build. It reports a violation of I38 if it continues after an upgrade.
@@ -93,7 +94,11 @@ fn excuse_halt_at_upgrade(output: &mut Output) {
 impl Process for OldBuild {
     fn turn(&mut self, now: Now, mut input: Input, out: &mut Outbox) {
         let version = self.audited.replica.machine().version;
-        let last = if version == FIRST_VERSION { kind::PIECE } else { kind::REGION_BROKEN };
+        let last = match version {
+            FIRST_VERSION => kind::PIECE,
+            2 => kind::REGION_BROKEN,
+            _ => DigestFrame::KIND,
+        };
         match input {
             Input::Control(_) if version == FIRST_VERSION => return,
             Input::Receive { kind, .. } if kind > last => return,
@@ -150,10 +155,13 @@ impl OldStore {
 
 /// Returns the first version whose log may contain a command. The store's own `version_of` is under test.
 pub(crate) fn first_version_with(command: &[u8]) -> u8 {
+    use Condition::{IfDigestEqual, IfDigestNotEqual, IfNotEqual};
     match Command::decode(command) {
         Ok(Command::Transaction { commands, .. }) => {
             commands.iter().map(first_version_with).max().unwrap_or(1)
         }
+        Ok(Command::DeleteIf { .. } | Command::Digest { .. }) => 4,
+        Ok(Command::Set { condition: IfNotEqual(_) | IfDigestEqual(_) | IfDigestNotEqual(_), .. }) => 4,
         Ok(Command::Scan { .. } | Command::Keys { .. } | Command::Flush) => 3,
         Ok(Command::Expire { .. } | Command::TimeToLive { .. }) => 2,
         Ok(Command::Set { expiry, .. }) if expiry != Expiry::Never => 2,
@@ -202,11 +210,12 @@ mod tests {
         let lacking = |command: Command<'_>| {
             let mut payload = Vec::new();
             command.encode(&mut payload);
-            [1, 2].map(|version| lacks_command(version, true, &payload))
+            [1, 2, 3].map(|version| lacks_command(version, true, &payload))
         };
-        assert_eq!(lacking(Command::Count), [false, false]);
-        assert_eq!(lacking(Command::Take { key: b"k" }), [true, false]);
-        assert_eq!(lacking(Command::Keys { pattern: b"*" }), [true, true]);
+        assert_eq!(lacking(Command::Count), [false; 3]);
+        assert_eq!(lacking(Command::Take { key: b"k" }), [true, false, false]);
+        assert_eq!(lacking(Command::Keys { pattern: b"*" }), [true, true, false]);
+        assert_eq!(lacking(Command::Digest { key: b"k" }), [true; 3]);
     }
 
     #[test]

@@ -8,7 +8,8 @@
 
 use crate::paxos_scene::GROUP;
 use seedfast_core::paxos::wire::{
-    Accept, Accepted, Address, CatchUp, Entry, HEADER, Heartbeat, Learn, Message, PreVote, Prepare, kind,
+    Accept, Accepted, Address, CatchUp, ClockFrame, Entry, HEADER, Heartbeat, Learn, Message, PreVote,
+    Prepare, kind,
 };
 use seedfast_core::paxos::{Ballot, Slot, ValueId};
 use seedfast_core::random::Random;
@@ -132,6 +133,15 @@ impl Straying {
 
     /// Sends a message that its receivers have to refuse. `sent` is one that they have to accept.
     fn forge(&mut self, (to, kind, frame): (PeerSet, Kind, Buffer), out: &mut Outbox) {
+        if let Ok(mut clock) = ClockFrame::decode(&frame) {
+            match self.random.below(3) {
+                0 => clock.address.cluster.0 ^= 1,
+                1 => clock.address.group.0 += 1,
+                _ => clock.sender.0 ^= 1,
+            }
+            let frame = clock.encode(out);
+            return out.send(to, kind, self.group, frame);
+        }
         let own = Address { cluster: self.cluster, group: GROUP, epoch: 0 };
         let Ok(message) = Message::decode(&own, self.me, kind, &frame) else { return };
         let near_the_end = |random: &mut Random| u64::MAX - random.below(4);

@@ -1,6 +1,6 @@
 //! Alarms: conditions of a group that need an operator. Each appears in the log, the metrics and the status.
 
-use super::capacity;
+use super::{capacity, clocks};
 use crate::shared_replica::SharedReplica;
 use seedfast_core::{Duration, Instant};
 use std::collections::BTreeMap;
@@ -10,11 +10,13 @@ use tracing::{info, warn};
 type AlarmCheck = fn(&SharedReplica) -> Option<String>;
 
 /// The name and the condition of each alarm.
-pub(super) const ALARMS: [(&str, AlarmCheck); 4] = [
+pub(super) const ALARMS: [(&str, AlarmCheck); 6] = [
     ("state_differs", state_differs),
     ("quota", capacity::near_quota),
     ("store_full", capacity::store_full),
     ("snapshot_too_large", capacity::snapshot_too_large),
+    ("clock_differs", clocks::clock_differs),
+    ("time_ahead", clocks::time_ahead),
 ];
 
 /// Minimum interval between two warnings of one alarm, because a condition may come and go.

@@ -1,4 +1,5 @@
-//! Condenses a history into one snapshot, for a cluster whose journals have another size than the original ones.
+//! Condenses a history into one snapshot, for a cluster whose journals have another size than the original ones, or
+//! whose time is set back.
 //!
 //! The limits of the store follow from the journal's size (`docs/operating/server.md`), and a command that exceeded them was
 //! refused. Under other limits a replay could accept a refused command, or refuse an acknowledged one, and so reach
@@ -180,6 +181,7 @@ mod tests {
             found: Some("larger".into()),
             replace: false,
             size: Some(mebibytes << 20),
+            keep_time: false,
             nvm: false,
         };
         restore::run(&options, &machine)?;

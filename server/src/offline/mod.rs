@@ -22,6 +22,7 @@ mod history;
 mod medium;
 mod report;
 mod restore;
+mod rewind;
 mod startup;
 mod text;
 

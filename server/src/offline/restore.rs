@@ -9,7 +9,7 @@ use super::archive::{Archive, Unusable};
 use super::dry::SyncDriver;
 use super::history::{self, MergedBackups};
 use super::medium::{Fresh, GroupJournal, LockedFile};
-use super::{cli, decode, former, startup};
+use super::{cli, decode, former, rewind, startup};
 use crate::cli::MemberArgs;
 use crate::exit_error::ExitError;
 use crate::format;
@@ -57,7 +57,13 @@ pub(crate) fn run(options: &cli::Restore, machine: &ServedMachine) -> Result<(),
     if source.version < NEWEST_VERSION {
         options.backups.iter().try_for_each(|path| check_meaning(path, &machine.for_cluster(&source)))?;
     }
-    let identity = identity(options, &source, &archives)?;
+    let may_rewind = !options.replace && !options.keep_time && rewind::is_supported(machine, &source);
+    // A history that cannot be read is reported below.
+    let ahead = |index| rewind::seconds_ahead(&history::read(&archives, index).ok()?, &archives);
+    let rewinds = Vec::from_iter(
+        (0..source.journals().count()).map(|index| may_rewind.then_some(index).and_then(ahead)),
+    );
+    let identity = identity(options, &source, &archives, &rewinds)?;
     let mut summaries = Vec::new();
     format::make_with(&identity, &options.data, |directory| {
         let journal = journal(directory);
@@ -70,8 +76,12 @@ pub(crate) fn run(options: &cli::Restore, machine: &ServedMachine) -> Result<(),
             }
             let founding = identity.origin == DeviceOrigin::Founding;
             let mut history = if founding { history } else { history.decided_only() };
-            if identity.size != source.size {
+            let ahead = rewind::seconds_ahead(&history, &archives);
+            if identity.size != source.size || rewinds[index].is_some() {
                 former::condense(&mut history, &source, group, directory, identity.size, machine)?;
+            }
+            if let Some(seconds) = rewinds[index] {
+                rewind::set_back(&mut history, seconds, &source, group, machine)?;
             }
             let file = OpenOptions::new().read(true).write(true).open(&journal);
             let file = file.map_err(|why| ExitError::usage(format!("{at} cannot be written: {why}")))?;
@@ -92,6 +102,12 @@ pub(crate) fn run(options: &cli::Restore, machine: &ServedMachine) -> Result<(),
                 history.end,
                 times(&archives)
             ));
+            if let Some(seconds) = ahead {
+                let outcome = if may_rewind { "it is set back, with all deadlines" } else { "it is kept" };
+                summaries.push(format!(
+                    "{label}the time of the log is {seconds} s ahead of the backups: {outcome}"
+                ));
+            }
             summaries.extend(founding.then(|| label + &completeness(&source, &history)));
         }
         Ok(())
@@ -123,6 +139,7 @@ fn identity(
     options: &cli::Restore,
     source: &DirectoryIdentity,
     archives: &[Archive],
+    rewinds: &[Option<u64>],
 ) -> Result<DirectoryIdentity, ExitError> {
     let cli::Restore { who, found, replace, size, nvm, .. } = options;
     who.replica()?;
@@ -134,7 +151,7 @@ fn identity(
             return Err(ExitError::usage(format!("--found: a name has at most {NAME} letters here")));
         }
         let (name, size, machine) =
-            (founded(name, archives), size.unwrap_or(source.size), source.machine.as_deref());
+            (founded(name, archives, rewinds), size.unwrap_or(source.size), source.machine.as_deref());
         let founder = DirectoryIdentity::founder(*id, cluster, Some(&name), size, source.groups, machine);
         return Ok(DirectoryIdentity { media, ..founder.with_legacy(source.legacy) });
     }
@@ -161,11 +178,12 @@ fn identity(
 }
 
 /// Returns the name of the new cluster. It contains a digest of the backups, so that replicas restored from other files
-/// belong to another cluster.
-fn founded(name: &str, archives: &[Archive]) -> String {
+/// belong to another cluster. So do those whose groups are set back by other numbers of seconds.
+fn founded(name: &str, archives: &[Archive], rewinds: &[Option<u64>]) -> String {
     let mut contents: Vec<u64> = archives.iter().map(|archive| archive.content).collect();
     contents.sort_unstable();
     contents.dedup();
+    contents.extend(rewinds.iter().flatten());
     let bytes: Vec<u8> = contents.into_iter().flat_map(u64::to_le_bytes).collect();
     format!("{name}-{:016x}", xxh3_64(&bytes))
 }

@@ -262,7 +262,7 @@ impl Snapshots {
         let acceptor = &mut paxos.acceptor;
         acceptor.has_state = true;
         // If this node leads later, its batches must have later timestamps than those in the snapshot.
-        acceptor.last_time = acceptor.last_time.max(head.time);
+        acceptor.clock.last = acceptor.clock.last.max(head.time);
         acceptor.log.reached.clone_from(&head.members);
         // The log keeps the votes from this slot on: a leader may have counted them (I4).
         acceptor.log.install(head.slot);

@@ -3,9 +3,10 @@
 use super::entries::Entry;
 use super::fields::BodyReader;
 use super::{
-    Accept, Accepted, CatchUp, DigestFrame, DigestPurpose, Fetch, HEADER, Heartbeat, HeartbeatReply, Learn,
-    LeaseGrant, LeaseRelease, Message, Nominate, PreVote, PreVoteReply, Prepare, Promise, ReadIndex,
-    RegionBroken, RegionOffer, Reject, SlowSnapshot, SnapshotOffer, SnapshotPiece, TakeOver, Volunteer,
+    Accept, Accepted, CatchUp, ClockFrame, DigestFrame, DigestPurpose, Fetch, HEADER, Heartbeat,
+    HeartbeatReply, Learn, LeaseGrant, LeaseRelease, Message, Nominate, PreVote, PreVoteReply, Prepare,
+    Promise, ReadIndex, RegionBroken, RegionOffer, Reject, SlowSnapshot, SnapshotOffer, SnapshotPiece,
+    TakeOver, Volunteer,
 };
 use crate::buffer::Buffer;
 use crate::codec::Reader;
@@ -111,6 +112,11 @@ pub fn describe(as_kind: Kind, frame: &[u8]) -> Option<alloc::string::String> {
             DigestPurpose::Area => alloc::format!("digest area={bytes} window={window}"),
             _ => alloc::format!("digest slot={slot} state={digest:016x}"),
         });
+    }
+    if let Ok(ClockFrame { wall, .. }) = ClockFrame::decode(frame) {
+        return Some(
+            wall.map_or_else(|| "clock request".into(), |wall| alloc::format!("clock wall={}", wall.0)),
+        );
     }
     if frame.len() < HEADER || frame[9] != as_kind.0 {
         return None;

@@ -58,13 +58,18 @@ impl UpgradeClient {
         };
         // No step of a clock lets such a key expire.
         let (condition, expiry) = (Condition::Always, Expiry::After(1 << 42));
-        match self.below(14) {
+        let other = Condition::IfNotEqual(b"2");
+        match self.below(18) {
             0 => encoded(Command::Flush),
             1 => transaction(Command::Flush),
             2 => transaction(Command::Count),
             3 => encoded(Command::Take { key }),
             4 => encoded(Command::Set { key, value: b"100", condition, return_old: false, expiry }),
             5 => vec![u8::MAX],
+            6 => encoded(Command::DeleteIf { key, condition: other }),
+            7 => transaction(Command::DeleteIf { key, condition: Condition::IfEqual(b"1") }),
+            8 => encoded(Command::Set { key, value: b"200", condition: other, return_old: true, expiry }),
+            9 => transaction(Command::Digest { key }),
             _ => increment,
         }
     }

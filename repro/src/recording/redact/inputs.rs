@@ -7,8 +7,8 @@ use seedfast_core::client::Request;
 use seedfast_core::codec::{Malformed, Reader};
 use seedfast_core::paxos::control::Control;
 use seedfast_core::paxos::wire::{
-    Accept, Address, DigestFrame, Entry, Fetch, HEADER, Learn, Message, Promise, SnapshotName, SnapshotOffer,
-    SnapshotPiece, newest_of,
+    Accept, Address, ClockFrame, DigestFrame, Entry, Fetch, HEADER, Learn, Message, Promise, SnapshotName,
+    SnapshotOffer, SnapshotPiece, newest_of,
 };
 use seedfast_core::paxos::{MemberChange, Members, Slot, ValueId};
 use seedfast_core::{Buffer, ClusterId, Completion, GroupId, Input, Kind, NodeId, Range};
@@ -95,6 +95,9 @@ impl Learned<'_> {
         if let Ok(mut compared) = DigestFrame::decode(frame) {
             compared.digest ^= self.secret.mask();
             return compared.encode(&mut self.out);
+        }
+        if ClockFrame::decode(frame).is_ok() {
+            return frame.clone();
         }
         let Some((address, sender, mut message)) = message(frame) else { return blank(frame) };
         match &mut message {

@@ -200,6 +200,14 @@ impl<M: ChunkedMachine> ChunkedMachine for ResultRecorder<M> {
         self.machine.migrate();
     }
 
+    fn set_version(&mut self, version: u8) {
+        self.machine.set_version(version);
+    }
+
+    fn rewind(&mut self, by: seedfast_core::Duration) -> bool {
+        self.machine.rewind(by)
+    }
+
     fn digest(&self) -> u64 {
         let digest = self.machine.digest();
         let answers = &mut *self.answers.borrow_mut();

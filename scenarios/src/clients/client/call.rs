@@ -134,8 +134,10 @@ impl Call {
 
     /// Whether the quota must not give this `refusal`: it admits queries, new sessions and removals.
     pub(super) fn is_exempt_from(&self, refusal: &[u8], workload: &Workload) -> bool {
-        let is_removal =
-            matches!(Command::decode(&self.payload), Ok(Command::Delete { .. } | Command::Flush));
+        let is_removal = matches!(
+            Command::decode(&self.payload),
+            Ok(Command::Delete { .. } | Command::DeleteIf { .. } | Command::Flush)
+        );
         // Without sizes, a removal may have to wait for a measurement. Without copies too, it has to be short.
         let is_excused = (workload.sizeless > 0 && refusal == NEAR_QUOTA)
             || (workload.sizeless == 2 && self.payload.len() > SHORT_REMOVAL);

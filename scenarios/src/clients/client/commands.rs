@@ -4,6 +4,7 @@
 //! ([`replay`](crate::oracles::replay)) and, for keys that only one connection uses, by `own`.
 
 use crate::workload::Workload;
+use seedfast_core::checksum::xxh3_64;
 use seedfast_core::random::Random;
 use seedfast_kv::command::{Condition, watched};
 use seedfast_kv::{Command, ExpireIf, Expiry, ScanCursor, integer::Decimal};
@@ -17,6 +18,8 @@ pub const LARGE_KEYS: u64 = 4;
 const MASS_EXPIRY_PERCENT: u64 = 4;
 /// The percentage of the commands of obstinate clients that no build can decode.
 const UNKNOWN_PERCENT: u64 = 8;
+/// The percentage of commands that compare a string, from version 4 on.
+const COMPARISON_PERCENT: u64 = 15;
 
 /// The commands that may be drawn.
 #[derive(Clone, Copy, Debug)]
@@ -75,9 +78,45 @@ impl CommandScope<'_> {
             let longer = [self.small(random, fresh).payload, vec![1]].concat();
             let payload = if random.below(2) == 0 { vec![u8::MAX] } else { longer };
             DrawnCommand { payload, is_read: false, too_long: false }
+        } else if workload.version >= 4 && random.below(100) < COMPARISON_PERCENT {
+            self.comparing(random, fresh)
         } else {
             self.draw(random, fresh)
         }
+    }
+
+    /// Draws a comparison, or a transaction with several among other commands.
+    pub(crate) fn comparing(&self, random: &mut Random, fresh: u64) -> DrawnCommand {
+        // With few keys and values, comparisons hold about as often as they fail.
+        let few = CommandScope { keys: self.keys.min(3), ..*self };
+        if random.below(2) == 0 {
+            return few.comparison(random);
+        }
+        let count = 2 + random.below(4);
+        let part = |_| if random.below(2) == 0 { few.comparison(random) } else { few.small(random, fresh) };
+        self.in_transaction(&[], &Vec::from_iter((0..count).map(part).map(|part| part.payload)))
+    }
+
+    fn comparison(&self, random: &mut Random) -> DrawnCommand {
+        let key = &self.key(random, 0)[..];
+        let [value, other] = [(); 2].map(|()| ["7", "1234567"][random.below(2) as usize].as_bytes());
+        let hash = xxh3_64(other);
+        let digest = if random.below(2) == 0 { format!("{hash:016x}") } else { format!("{hash:016X}") };
+        let condition = match random.below(4) {
+            0 => Condition::IfEqual(other),
+            1 => Condition::IfNotEqual(other),
+            2 => Condition::IfDigestEqual(digest.as_bytes()),
+            _ => Condition::IfDigestNotEqual(digest.as_bytes()),
+        };
+        let expiry = if self.wild { expiry(random) } else { Expiry::Never };
+        let command = match random.below(8) {
+            0 => Command::Digest { key },
+            1..=3 => Command::DeleteIf { key, condition },
+            choice => Command::Set { key, value, condition, return_old: choice == 4, expiry },
+        };
+        let mut payload = Vec::new();
+        command.encode(&mut payload);
+        DrawnCommand { payload, is_read: command.is_read_only(), too_long: false }
     }
 
     /// Draws several commands in a transaction. Some transactions are conditional on a key's revision, which may be old
@@ -240,6 +279,7 @@ mod tests {
         for fresh in 0..4_000 {
             let drawn = match fresh % 10 {
                 0 => SCOPE.on_all_keys(&mut random, fresh, true),
+                1 => SCOPE.comparing(&mut random, fresh),
                 _ => SCOPE.draw(&mut random, fresh),
             };
             let command = Command::decode(&drawn.payload).expect("the payload is a command");
@@ -249,7 +289,7 @@ mod tests {
             long += usize::from(drawn.payload.len() == SCOPE.longest);
             too_long += usize::from(drawn.too_long);
         }
-        assert_eq!(verbs, (1..=22).collect(), "every command of the store must be drawn here");
+        assert_eq!(verbs, (1..=24).collect(), "every command of the store must be drawn here");
         assert!(long > 100 && too_long > 20, "{long} {too_long}");
     }
 }

@@ -372,7 +372,7 @@ impl WorkloadClient {
         let (fresh, longest) = (self.verbs.fresh(), self.longest);
         let (drawn, what) = if self.anonymous {
             let generation = self.own.generation();
-            (self.own.draw(&mut self.random, fresh, longest, large_percent), CallKind::Own { generation })
+            (self.own.draw(&mut self.random, fresh, longest, &self.workload), CallKind::Own { generation })
         } else {
             let scope = CommandScope {
                 prefix: "key-",

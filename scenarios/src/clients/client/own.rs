@@ -8,6 +8,7 @@
 
 use super::commands::{CommandScope, DrawnCommand};
 use crate::words::{self, short};
+use crate::workload::Workload;
 use seedfast_core::random::Random;
 use seedfast_kv::{Command, Error, Limits, Reply, Store};
 
@@ -49,11 +50,12 @@ impl Own {
         random: &mut Random,
         fresh: u64,
         longest: usize,
-        large_percent: u64,
+        workload: &Workload,
     ) -> DrawnCommand {
         let prefix = format!("own-{}-{}-", self.client, self.generation);
+        let large_percent = workload.large_percent;
         let scope = CommandScope { prefix: &prefix, keys: KEYS, longest, large_percent, wild: false };
-        match scope.draw(random, fresh) {
+        match scope.draw_for(workload, random, fresh) {
             drawn if drawn.too_long => scope.small(random, fresh),
             drawn => drawn,
         }

@@ -61,6 +61,7 @@ pub const STORE: Component = Component {
     numbers: store::numbers,
     optional: &[
         "all-keys-percent",
+        "comparisons",
         "edge-percent",
         "exact-percent",
         "large-case",

@@ -13,6 +13,7 @@ mod history;
 mod limits;
 mod listing;
 mod relations;
+mod transactions;
 
 use super::{ComponentResult, EffectCounts, Numbers, broken};
 use crate::client::commands::CommandScope;
@@ -70,6 +71,7 @@ pub(super) fn numbers(seed: u64) -> Numbers {
         ("commands", 300 + (bits >> 8) % 700),
         ("edge-percent", [5, 30][(bits >> 5 & 1) as usize]),
         ("exact-percent", 8),
+        ("comparisons", 200),
         ("small-cases", 1),
         ("large-case", (mix(bits) % (LARGE_CASES.len() as u64 + 2)).saturating_sub(1)),
         ("legacy", u64::from(bits >> 60 < 5)),
@@ -156,6 +158,7 @@ pub(super) fn test(numbers: &Numbers, seed: u64) -> ComponentResult {
     if !test.store.audit() {
         return Err(broken(STORE, "the incremental digest differs from the digest of the contents"));
     }
+    transactions::near_the_limit(&mut Random::new(&entropy), numbers["comparisons"])?;
     let small = SMALL_CASES.iter().filter(|_| numbers["small-cases"] > 0);
     let large = numbers["large-case"].checked_sub(1).and_then(|index| LARGE_CASES.get(index as usize));
     // Each has its own draws, so that a failure remains when a plan is shrunk to fewer commands.

@@ -10,6 +10,7 @@
 //! - [`proposals`], [`remote`]: what a leader sends and decides; [`tenure`]: why it resigns; [`room`]: which requests it refuses
 //! - [`stored`], [`ring`], [`timestamps`]: the bytes on the devices; [`excuses`]: doubts and halts
 //! - [`exchange`]: what an input obliges to, in [`replies`], [`timers`], [`election`] and [`catch_up`]
+//! - [`clocks`]: the time and the alarms that follow from the clocks of the voters
 //! - [`duties`]: that no request and no peer waits in vain
 //!
 //! A rule states a property, or a bound that leaves [`SLACK`] to the core's heuristics. It never repeats their formulas.
@@ -26,6 +27,7 @@ macro_rules! require {
 
 mod catch_up;
 mod changes;
+mod clocks;
 mod duties;
 mod election;
 mod exchange;
@@ -46,6 +48,7 @@ mod timestamps;
 mod voter;
 
 use crate::oracles::{Verdict, broken};
+use clocks::ClockAudit;
 use duties::DutyAudit;
 use exchange::{ExchangeAudits, TurnMessages};
 use excuses::ExcuseAudit;
@@ -55,7 +58,9 @@ use seedfast_core::client::{Request, Response};
 use seedfast_core::machine::{ChunkedMachine, CommandSupport};
 use seedfast_core::paxos::observe::Observation;
 use seedfast_core::paxos::timer::Timer;
-use seedfast_core::paxos::wire::{Address, DigestFrame, DigestPurpose, HEADER, Message, kind, newest_of};
+use seedfast_core::paxos::wire::{
+    Address, ClockFrame, DigestFrame, DigestPurpose, HEADER, Message, kind, newest_of,
+};
 use seedfast_core::paxos::{Config, Members, Replica, ReplicaStatus, Slot};
 use seedfast_core::process::Room;
 use seedfast_core::{
@@ -99,6 +104,7 @@ enum AuditEvent<'a> {
 
 /// The turn that is judged.
 struct AuditedTurn<'a, M> {
+    /// Its wall clock is the replica's time, which [`clocks`] judges.
     now: Now,
     me: NodeId,
     input: &'a Input,
@@ -195,6 +201,7 @@ struct RoleAudits {
     stored: StorageAudit,
     excuses: ExcuseAudit,
     follower: FollowerAudit,
+    clocks: ClockAudit,
     term: Option<TermAudit>,
 }
 
@@ -207,7 +214,7 @@ impl RoleAudits {
         messages: &mut TurnMessages,
     ) -> Verdict {
         match *turn.input {
-            Input::Receive { kind: kind::PIECE | DigestFrame::KIND, .. } => {}
+            Input::Receive { kind: kind::PIECE | DigestFrame::KIND | ClockFrame::KIND, .. } => {}
             Input::Receive { .. } if is_refusal(outputs) => {}
             Input::Receive { from, kind, ref frame, .. } => match turn.decode(from, kind, frame) {
                 Some(message) if turn.is_current(kind, frame) => {
@@ -242,6 +249,7 @@ impl RoleAudits {
                         "a replica reports that its state differs from its leader's"
                     );
                 }
+                Output::Send { kind: ClockFrame::KIND, .. } => {}
                 // These long frames would cost a second checksum, and the oracles judge the values in them.
                 Output::Send { kind: kind::PIECE, .. } => {}
                 Output::Send { kind: kind::ACCEPT, .. } if matches!(turn.input, Input::EndOfBurst) => {
@@ -295,6 +303,7 @@ impl RoleAudits {
             }
             _ => {}
         }
+        self.clocks.see(event);
         self.stored.see(turn, event)?;
         self.voter.see(turn, event)?;
         self.excuses.see(turn, event)?;
@@ -360,11 +369,13 @@ impl<M: ChunkedMachine> Audited<M> {
             }
             return audits.excuses.judge_halt(input, outputs);
         };
+        let (wall, now) = (now.wall, Now { wall: replica.time(now), ..now });
         let turn =
             AuditedTurn { now, me: *me, input, config, frame_limit: self.frame_limit, members, replica };
         exchanges.timers.update(input, outputs);
         let mut verdict =
             audits.judge(&turn, outputs, messages).and_then(|()| exchanges.judge(&turn, messages, audits));
+        verdict = verdict.and_then(|()| audits.clocks.judge(&turn, wall, outputs));
         if let Some(duties) = &mut self.duties {
             verdict =
                 verdict.and_then(|()| duties.judge(&turn, outputs, messages, &exchanges.timers, audits));
@@ -390,6 +401,7 @@ impl<M: ChunkedMachine> Process for Audited<M> {
             self.audits.follower.has_region = start.devices.len() > 1;
         }
         let is_admitted = self.room.admits(&self.replica, &self.config, &input);
+        self.audits.clocks.note_timestamp(self.replica.last_timestamp());
         let earlier = out.outputs().len();
         self.replica.turn(now, input.clone(), out);
         let outputs = &out.outputs()[earlier..];

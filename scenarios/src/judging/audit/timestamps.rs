@@ -1,4 +1,4 @@
-//! A leader's batch is not behind its wall clock, and later than every value that it has stored (I25).
+//! A leader's batch is not behind its time, and later than every value that it has stored (I25).
 
 use super::{AuditEvent, AuditedTurn};
 use crate::oracles::Verdict;

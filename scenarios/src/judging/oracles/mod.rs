@@ -19,6 +19,7 @@ pub mod amnesia;
 pub mod answers;
 mod by_slot;
 pub mod calm;
+mod clocks;
 pub mod configurations;
 pub mod digests;
 pub mod durability;
@@ -51,6 +52,7 @@ mod stranded;
 mod table;
 #[cfg(test)]
 pub(crate) mod testing;
+pub(crate) mod transactions;
 pub mod transfers;
 pub mod validity;
 pub mod voting;

@@ -9,6 +9,7 @@ mod scan;
 mod tests;
 
 use seedfast_core::WallTime;
+use seedfast_core::checksum::xxh3_64;
 use seedfast_kv::command::{Command, Condition};
 use seedfast_kv::{ExpireIf, Expiry};
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,6 +71,10 @@ fn block(bytes: &[u8]) -> Vec<u8> {
 
 fn text(bytes: &[u8]) -> Vec<u8> {
     [vec![3], block(bytes)].concat()
+}
+
+fn digest(text: &[u8]) -> Vec<u8> {
+    format!("{:016x}", xxh3_64(text)).into_bytes()
 }
 
 fn list<'a>(items: impl ExactSizeIterator<Item = Option<&'a [u8]>>) -> Vec<u8> {
@@ -194,9 +199,12 @@ impl StoreModel {
         let has_expired = |key: &[u8]| self.deadlines.get(key).is_some_and(|deadline| *deadline <= now);
         match Command::decode(read) {
             Ok(Command::TimeToLive { key, .. }) => self.now < now && self.deadlines.contains_key(key),
-            Ok(Command::Get { key } | Command::StringLength { key } | Command::Type { key }) => {
-                has_expired(key)
-            }
+            Ok(
+                Command::Get { key }
+                | Command::StringLength { key }
+                | Command::Type { key }
+                | Command::Digest { key },
+            ) => has_expired(key),
             Ok(Command::ListLength { key } | Command::ListRange { key, .. }) => has_expired(key),
             Ok(Command::Exists { keys } | Command::MultiGet { keys }) => keys.iter().any(has_expired),
             Ok(Command::Count | Command::Revision | Command::Keys { .. } | Command::Scan { .. }) => {
@@ -265,24 +273,36 @@ impl StoreModel {
             + 8 * self.deadlines.len()
     }
 
+    fn holds(&self, key: &[u8], condition: Condition<'_>) -> Result<bool, Vec<u8>> {
+        Ok(match condition {
+            Condition::Always => true,
+            Condition::IfAbsent => !self.values.contains_key(key),
+            Condition::IfPresent => self.values.contains_key(key),
+            Condition::IfEqual(other) => self.text(key)?.is_some_and(|text| text == other),
+            Condition::IfNotEqual(other) => !self.holds(key, Condition::IfEqual(other))?,
+            Condition::IfDigestEqual(other) => {
+                self.text(key)?.is_some_and(|text| digest(text) == other.to_ascii_lowercase())
+            }
+            Condition::IfDigestNotEqual(other) => !self.holds(key, Condition::IfDigestEqual(other))?,
+        })
+    }
+
     fn answer(&mut self, command: &Command<'_>) -> Result<Vec<u8>, Vec<u8>> {
         let or_nil = |found: Option<&Vec<u8>>| found.map_or(NIL.to_vec(), |found| text(found));
         Ok(match *command {
             Command::Get { key } => or_nil(self.text(key)?),
+            Command::Digest { key } => or_nil(self.text(key)?.map(|text| digest(text)).as_ref()),
+            Command::DeleteIf { key, condition } => {
+                integer((self.holds(key, condition)? && self.remove(key)).into())
+            }
             Command::Take { key } => {
                 let old = or_nil(self.text(key)?);
                 self.remove(key);
                 old
             }
             Command::Set { key, value, condition, return_old, expiry } => {
-                let looks = return_old || matches!(condition, Condition::IfEqual(_));
-                let old = if looks { self.text(key)?.cloned() } else { None };
-                let is_set = match condition {
-                    Condition::Always => true,
-                    Condition::IfAbsent => !self.values.contains_key(key),
-                    Condition::IfPresent => self.values.contains_key(key),
-                    Condition::IfEqual(expected) => old.as_deref() == Some(expected),
-                };
+                let old = if return_old { self.text(key)?.cloned() } else { None };
+                let is_set = self.holds(key, condition)?;
                 if is_set {
                     self.set(key, value, expiry);
                 }

@@ -1,6 +1,7 @@
 //! The state machine with which [`replay`](super::replay) executes the log: the key-value store, or a user's machine.
 
 use super::model::{REFUSED, StoreModel};
+use super::transactions::judge_space;
 use super::{Verdict, broken};
 use crate::replicas::old_build::{UNKNOWN_COMMAND, lacks_command};
 use crate::words::Notation;
@@ -59,6 +60,8 @@ pub(super) struct ModelledStore {
     transactions: u64,
     /// The version in force.
     version: u8,
+    /// The highest version in the settings of the log so far.
+    logged_version: u8,
     /// Number of commands in the log that are of a later version than their slot.
     too_new: u64,
     /// Number of keys that were flushed.
@@ -77,6 +80,7 @@ impl ModelledStore {
             store,
             model,
             version,
+            logged_version: FIRST_VERSION,
             too_new: 0,
             flushed: 0,
             migrated: 0,
@@ -146,6 +150,8 @@ impl ReferenceMachine for ModelledStore {
     fn upgrade(&mut self, version: u8) {
         self.version = self.version.max(version);
         self.store.migrate();
+        self.logged_version = self.logged_version.max(version);
+        self.store.set_version(self.logged_version);
         if std::mem::take(&mut self.model.lacks_revisions) {
             self.migrated = self.model.len() as u64;
         }
@@ -166,6 +172,7 @@ impl ReferenceMachine for ModelledStore {
         }
         self.store.apply(time, command, reply);
         self.compare(command, reply)?;
+        judge_space(&self.store, self.logged_version, self.model.backlog, command, reply)?;
         self.transactions += u64::from(matches!(Command::decode(command), Ok(Command::Transaction { .. })));
         let (counted, real, most) = (self.store.bytes(), self.model.bytes(), self.limits.total);
         let left = self.store.len().saturating_sub(self.model.len());

@@ -11,6 +11,7 @@
 //! - I35, expiry: without faults and with exact clocks, no read shows a key that had expired when it was sent
 
 use super::by_slot::BySlot;
+use super::clocks::TimeBound;
 use super::reference::{ModelledStore, ReferenceMachine};
 use super::table::SessionTable;
 use super::{By, ProtocolStep, Verdict, broken};
@@ -25,6 +26,7 @@ use seedfast_core::client::{Status, Verb};
 use seedfast_core::paxos::observe::{CommandSeen, VERSION_DECIDED};
 use seedfast_core::paxos::{Slot, ValueId};
 use seedfast_core::{ObservationKind, SessionId, WallTime};
+use seedfast_sim::Schedule;
 use std::collections::BTreeMap;
 
 /// A request, and the responses that the log allows for it.
@@ -46,6 +48,7 @@ pub struct ReferenceStore {
     pub(crate) machine: Box<dyn ReferenceMachine>,
     table: SessionTable,
     time: WallTime,
+    time_bound: Option<TimeBound>,
     /// The first slot that the copy has not executed.
     next: Slot,
     batches: BySlot<Vec<(ValueId, Vec<CommandSeen>)>>,
@@ -78,6 +81,7 @@ impl ReferenceStore {
             upgrade: None,
             table: SessionTable::new(workload.sessions as usize, old, generation),
             time: WallTime(i64::MIN),
+            time_bound: None,
             next: Slot(0),
             batches: BySlot::default(),
             decided: Vec::new(),
@@ -87,6 +91,11 @@ impl ReferenceStore {
             workload: *workload,
             bytes: 0,
         }
+    }
+
+    /// Also judges the time of each slot by the clocks of `schedule`.
+    pub(crate) fn with_clocks(self, schedule: &Schedule) -> Self {
+        ReferenceStore { time_bound: TimeBound::of(schedule, &self.workload), ..self }
     }
 
     /// Records a request that a client sends for the first time. `time` is given in runs that I35 applies to.
@@ -235,6 +244,7 @@ impl ReferenceStore {
                         ),
                     );
                 }
+                self.time_bound.iter().try_for_each(|bound| bound.judge(by, time))?;
                 self.time = time;
                 self.machine.advance(time);
                 self.next = slot.next();

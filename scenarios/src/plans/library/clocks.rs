@@ -5,7 +5,7 @@
 //! durability and linearizable reads hold under any clocks. The network and the devices work normally.
 
 use super::Mix;
-use crate::sampler::{Draws, MILLI, SECOND, Sketch, environment, faults};
+use crate::sampler::{Draws, MILLI, SECOND, Sketch, clocks, environment, faults};
 use seedfast_sim::Plan;
 
 /// The scenario of this module.
@@ -27,5 +27,9 @@ fn plan(seed: u64) -> Plan {
     let mut draw = draws.of("odd clocks");
     (0..draw.between(2, 8)).for_each(|_| faults::clock_fault(&mut sketch, &mut draw, &when, DRIFT));
     sketch.several(&mut draws.of("pauses"), 1..=4, faults::slow_process, &when);
+    let mut draw = draws.of("wrong clock");
+    if draw.percent(30) {
+        clocks::outlier(&mut sketch, &mut draw);
+    }
     sketch.plan()
 }

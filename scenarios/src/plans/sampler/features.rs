@@ -1,7 +1,7 @@
 //! Adds features to a run. Each has a stream of its own, so that any two of them meet.
 //! `scenarios/tests/simulated/pairs.rs` checks that, and lists the pairs that do not.
 
-use super::{Draw, Draws, MILLI, SECOND, Sketch, operator};
+use super::{Draw, Draws, MILLI, SECOND, Sketch, clocks, operator};
 use crate::stray;
 use seedfast_core::paxos::control::Control;
 use seedfast_sim::{Cut, Fault, Loss, Target, Timed};
@@ -44,6 +44,15 @@ pub(crate) fn cross(sketch: &mut Sketch, draws: &Draws, drift: u64) {
         operator::leases(sketch, draw, drift);
         operator::restarts_without_leases(sketch, draw);
     }
+    if let Some(draw) = &mut drawn("feature: wrong clock", 25) {
+        clocks::outlier(sketch, draw);
+    }
+    if let Some(draw) = &mut drawn("feature: unread clocks", 8) {
+        clocks::unread(sketch, draw);
+    }
+    if let Some(draw) = &mut drawn("feature: full store", 8) {
+        full_store(sketch, draw);
+    }
     if let Some(draw) = &mut drawn("feature: scans", 30) {
         sketch.workload.scan_percent = draw.between(5, 30);
     }
@@ -77,8 +86,11 @@ fn upgrade(sketch: &mut Sketch, draw: &mut Draw) {
     let (last_downgrade, end) = (draw.between(300, 4_000) * MILLI, sketch.heal - 200 * MILLI);
     sketch.workload.old_builds_millis = last_downgrade / MILLI;
     // A build of version 1 has neither regions nor several groups.
-    sketch.workload.old_version =
-        if sketch.workload.regions == 0 && sketch.workload.groups == 1 { draw.between(1, 2) } else { 2 };
+    sketch.workload.old_version = if sketch.workload.regions == 0 && sketch.workload.groups == 1 {
+        draw.one_of(&[1, 1, 2, 3])
+    } else {
+        draw.between(2, 3)
+    };
     let replaced = draw.one_of(&[last_downgrade + SECOND, end]);
     for target in (0..sketch.nodes).map(Target::Node) {
         let restart =
@@ -88,6 +100,14 @@ fn upgrade(sketch: &mut Sketch, draw: &mut Draw) {
     let force = draw.percent(50);
     for _ in 0..16 {
         operator::command(sketch, draw.between(SECOND, end), Target::Focus, Control::Upgrade { force });
+    }
+}
+
+/// Makes the store so small that short commands keep it at its limit, unless the run is about larger states.
+fn full_store(sketch: &mut Sketch, draw: &mut Draw) {
+    let workload = &mut sketch.workload;
+    if workload.keys > 0 && workload.expiring_keys == 0 && !workload.has_quota() {
+        workload.store_total = draw.between(60, 400);
     }
 }
 

@@ -6,6 +6,7 @@
 pub mod age;
 pub mod bounds;
 pub mod clients;
+pub(crate) mod clocks;
 pub mod faults;
 pub(crate) mod features;
 pub mod impaired;

@@ -176,7 +176,7 @@ impl PaxosScene {
         }
         Ok(PaxosScene {
             judge,
-            replay: ReferenceStore::new(&workload),
+            replay: ReferenceStore::new(&workload).with_clocks(schedule),
             held: LogSizes::new(nodes, config.log_bytes, config.tail_slots),
             calm,
             leases: ExclusiveLeases::of(schedule),

@@ -6,3 +6,4 @@ mod image;
 mod meaning;
 mod releases;
 mod unknown;
+mod versions;

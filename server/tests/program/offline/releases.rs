@@ -15,7 +15,7 @@ fn cases() -> impl Iterator<Item = Fixture> {
 }
 
 /// Returns the cluster of a fixture at free addresses, before its start.
-fn unpack(case: &Fixture) -> Cluster {
+pub(super) fn unpack(case: &Fixture) -> Cluster {
     println!("{case:?}");
     let mut cluster = Cluster::unformatted(0);
     case.unpack(&cluster.directory.0);
@@ -88,7 +88,7 @@ fn backups(cluster: &Cluster) -> Vec<String> {
 }
 
 /// Founds a cluster of one replica from backups, and starts it.
-fn found(backups: &[String], more: &str) -> Cluster {
+pub(super) fn found(backups: &[String], more: &str) -> Cluster {
     let mut new = Cluster::unformatted(1);
     let words = format!(
         "restore {} --found again --id 1 --cluster {} --data {{}} {more}",

@@ -7,7 +7,7 @@ use seedfast_core::client::{Request, Response, Status};
 use seedfast_core::journal::{DeviceOrigin, Identity, Options, format};
 use seedfast_core::paxos::observe::Observation;
 use seedfast_core::paxos::timer::Timer;
-use seedfast_core::paxos::wire::{Address, DigestFrame, HEADER, Learn, Message};
+use seedfast_core::paxos::wire::{Address, ClockFrame, DigestFrame, HEADER, Learn, Message};
 use seedfast_core::paxos::{Config, NEWEST_VERSION, Replica, ReplicaStatus, Slot, founding};
 use seedfast_core::{
     Buffer, ClusterId, Completion, ConnectionId, ControlCommand, DeviceId, Duration, Geometry, GroupId,
@@ -145,7 +145,7 @@ impl LoneReplica {
         };
         for output in self.out.outputs_mut().extract_if(.., |output| !stays(output)) {
             match output {
-                Output::Send { kind: DigestFrame::KIND, .. } => {}
+                Output::Send { kind: DigestFrame::KIND | ClockFrame::KIND, .. } => {}
                 Output::Send { to, kind, frame, .. } => {
                     self.outputs.receivers.entry(kind).or_default().0 |= to.0;
                     assert!(frame.len() <= self.start.frame_limit as usize, "a frame exceeds the limit");

@@ -1,0 +1,198 @@
+//! The time with which a leader stamps its batches. One wrong clock cannot move it (I50).
+//!
+//! Each voter reads the wall clocks of the others by a request and a reply, and carries the readings forward on its
+//! monotonic clock. A step of its own wall clock therefore shows in the very next turn. A replica with a wrong clock
+//! may lead like any other, so elections depend on no wall clock.
+//!
+//! | of the clocks that a replica has read, with its own | its time is |
+//! |---|---|
+//! | more than half agree with its own | its own clock |
+//! | otherwise | their [median](Acceptor::median) |
+//! | it has read none, and is the only voter or its peers may be older builds | its own clock |
+//! | it has read none otherwise | unknown: the group's time stands still |
+
+use super::acceptor::Acceptor;
+use super::versions::{FIRST_VERSION, WITH_CLOCKS};
+use super::wire::ClockFrame;
+use crate::checksum::xxh3_64;
+use crate::id::{NodeId, PeerSet};
+use crate::outbox::Outbox;
+use crate::time::{Duration, Instant, Now, WallTime};
+use alloc::vec::Vec;
+use core::iter::once;
+
+/// Clocks agree unless they certainly differ by more than this.
+const TOLERANCE: Duration = Duration::from_secs(1);
+/// A clock that is this far behind the group's time contradicts it. The tolerance and the delay of a reply are less.
+const FAR_BEHIND: Duration = Duration::from_secs(10);
+/// The age at which a reading is renewed, in multiples of `election_max`.
+const RENEWAL: u64 = 2;
+/// The age at which a reading no longer counts, in the same unit. It also limits what a monotonic clock that runs fast
+/// or jumps can add to one.
+const MAX_AGE: u64 = 8;
+
+/// What a replica has found by comparing the clocks of the voters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ClockStatus {
+    /// The other voters whose clocks it has read recently.
+    pub compared: PeerSet,
+    /// Those of them and itself whose clocks are within a second of no majority of these clocks.
+    pub outliers: PeerSet,
+    /// How far the group's time is ahead of the clocks that agree, if that is more than ten seconds.
+    pub time_ahead: Option<Duration>,
+}
+
+/// A peer's wall clock at some moment between a request and its reply.
+struct ClockReading {
+    peer: NodeId,
+    wall: WallTime,
+    asked: Instant,
+    received: Instant,
+}
+
+/// The bounds of what a replica's wall clock shows now.
+#[derive(Clone, Copy)]
+struct ClockEstimate {
+    node: NodeId,
+    earliest: WallTime,
+    latest: WallTime,
+}
+
+impl ClockEstimate {
+    fn agrees_with(&self, other: &ClockEstimate) -> bool {
+        lead(self.earliest, other.latest) <= TOLERANCE && lead(other.earliest, self.latest) <= TOLERANCE
+    }
+}
+
+/// Returns how far `time` is ahead of `other`, or zero.
+fn lead(time: WallTime, other: WallTime) -> Duration {
+    Duration::from_nanos(time.max(other).0.abs_diff(other.0))
+}
+
+/// A replica's view of the group's time.
+pub(crate) struct GroupClock {
+    /// The highest hybrid timestamp of all batches known.
+    pub(crate) last: WallTime,
+    readings: Vec<ClockReading>,
+    /// A token is the time of its request plus this number, so that replies to other incarnations seem too old.
+    token_offset: u64,
+    /// The version of the group as of the applied slots, which shows whether all peers can reply.
+    pub(crate) version: u8,
+}
+
+impl GroupClock {
+    pub(crate) fn new(entropy: &[u8; 32]) -> Self {
+        GroupClock {
+            last: WallTime(0),
+            readings: Vec::new(),
+            token_offset: xxh3_64(entropy),
+            version: FIRST_VERSION,
+        }
+    }
+}
+
+/// Reading the clocks.
+impl Acceptor {
+    /// Asks the voters of which there is no recent reading.
+    pub(crate) fn request_clocks(&mut self, now: Now, out: &mut Outbox) {
+        if self.config.newest_version < WITH_CLOCKS || !self.config.voters.contains(self.me) {
+            return;
+        }
+
+        let due = self
+            .readings(now, RENEWAL)
+            .fold(self.config.peers(self.me), |due, reading| due.without(reading.peer));
+        if !due.is_empty() {
+            let token = now.monotonic.as_nanos().wrapping_add(self.clock.token_offset);
+            ClockFrame { address: self.address(), sender: self.me, token, wall: None }.send(due, out);
+        }
+    }
+
+    /// Processes a frame of [its kind](ClockFrame::KIND). One that is not from a member of this group is ignored.
+    #[inline(never)]
+    pub(crate) fn on_clock_frame(&mut self, now: Now, from: NodeId, frame: &[u8], out: &mut Outbox) {
+        let Ok(frame) = ClockFrame::decode(frame) else { return };
+        let (own, theirs) = (self.address(), frame.address);
+        let is_peer = self.members.all().without(self.me).iter().any(|member| member == from);
+        if !is_peer || (frame.sender, theirs.cluster, theirs.group) != (from, own.cluster, own.group) {
+            return;
+        }
+        let Some(wall) = frame.wall else {
+            // This is the replica's own clock and not its estimate, or one wrong clock could count twice.
+            return ClockFrame { sender: self.me, wall: Some(now.wall), ..frame }
+                .send(PeerSet::one(from), out);
+        };
+        let asked = Instant::from_nanos(frame.token.wrapping_sub(self.clock.token_offset));
+        let readings = &mut self.clock.readings;
+        let is_overtaken = readings.iter().any(|reading| reading.peer == from && reading.asked >= asked);
+        if asked <= now.monotonic && !is_overtaken {
+            readings.retain(|reading| reading.peer != from);
+            readings.push(ClockReading { peer: from, wall, asked, received: now.monotonic });
+        }
+    }
+
+    /// The readings of voters that are younger than `timeouts` times `election_max`.
+    fn readings(&self, now: Now, timeouts: u64) -> impl Iterator<Item = &ClockReading> {
+        let (voters, max_age) = (self.config.voters, self.config.election_max.times(timeouts));
+        self.clock.readings.iter().filter(move |reading| {
+            voters.contains(reading.peer) && now.monotonic.since(reading.asked) < max_age
+        })
+    }
+}
+
+/// Comparing the clocks.
+impl Acceptor {
+    /// Returns the time for timestamps and deadlines. An unknown one is 0, which advances nothing.
+    pub(crate) fn time(&self, now: Now) -> WallTime {
+        if self.readings(now, MAX_AGE).next().is_none() {
+            let version = self.clock.version.max(self.config.least_version);
+            let awaits_reply = version >= WITH_CLOCKS && self.config.voters.len() > 1;
+            return if awaits_reply { WallTime(0) } else { now.wall };
+        }
+        if self.is_outlier(&self.own_clock(now), now) { self.median(now) } else { now.wall }
+    }
+
+    pub(crate) fn clock_status(&self, now: Now) -> ClockStatus {
+        let compared: PeerSet = self.readings(now, MAX_AGE).map(|reading| reading.peer).collect();
+        let outliers: PeerSet =
+            self.clocks(now).filter(|clock| self.is_outlier(clock, now)).map(|clock| clock.node).collect();
+        // The remedy is a restore, which a replica must not advise on the evidence of its own clock alone.
+        let is_agreed = compared.len() + 1 - outliers.len() >= self.config.voters.majority();
+        let ahead = lead(self.clock.last, self.time(now));
+        ClockStatus { compared, outliers, time_ahead: (is_agreed && ahead > FAR_BEHIND).then_some(ahead) }
+    }
+
+    fn own_clock(&self, now: Now) -> ClockEstimate {
+        ClockEstimate { node: self.me, earliest: now.wall, latest: now.wall }
+    }
+
+    /// This replica's clock, and those that it has read.
+    fn clocks(&self, now: Now) -> impl Iterator<Item = ClockEstimate> {
+        once(self.own_clock(now)).chain(self.readings(now, MAX_AGE).map(move |reading| {
+            let if_read_at =
+                |at| WallTime(reading.wall.0.saturating_add_unsigned(now.monotonic.since(at).as_nanos()));
+            ClockEstimate {
+                node: reading.peer,
+                earliest: if_read_at(reading.received),
+                latest: if_read_at(reading.asked),
+            }
+        }))
+    }
+
+    fn is_outlier(&self, clock: &ClockEstimate, now: Now) -> bool {
+        self.clocks(now).map(|other| if clock.agrees_with(&other) { 1 } else { -1 }).sum::<i32>() <= 0
+    }
+
+    /// Returns the middle one of the clocks. Of two in the middle it is the earlier one, because a time that is behind
+    /// can still be corrected. But a clock that was set far back would then stop all expiry, so the later one is taken
+    /// if the log clearly supports it.
+    #[cold]
+    fn median(&self, now: Now) -> WallTime {
+        let mut times: Vec<WallTime> = self.clocks(now).map(|clock| clock.earliest).collect();
+        times.sort_unstable();
+        let (earlier, later) = (times[(times.len() - 1) / 2], times[times.len() / 2]);
+        let last = self.clock.last;
+        if lead(last, earlier) > lead(later, last).max(FAR_BEHIND) { later } else { earlier }
+    }
+}

@@ -1,0 +1,60 @@
+//! The time of a leader whose clock is wrong. The nodes of a test cluster share one clock, so these tests ask a replica
+//! what it would do if its own showed another time.
+
+use crate::common::elected;
+use seedfast_core::paxos::wire::ClockFrame;
+use seedfast_core::{Duration, NodeId, Now, PeerSet, WallTime};
+use seedfast_testkit::cluster::TestCluster;
+
+const YEAR: Duration = Duration::from_secs(365 * 86_400);
+const AHEAD: i64 = YEAR.as_nanos() as i64;
+
+fn stepped(cluster: &TestCluster, by: i64) -> Now {
+    Now { wall: WallTime(cluster.now().wall.0 + by), ..cluster.now() }
+}
+
+/// I50.
+#[test]
+fn a_leader_whose_clock_jumps_keeps_the_time_of_the_others() {
+    for voters in 2..=5 {
+        let (cluster, leader) = elected(voters, |_| ());
+        let replica = &cluster.nodes[leader].replica;
+        for now in [AHEAD, -AHEAD, 1_100_000_000].map(|by| stepped(&cluster, by)) {
+            assert_eq!(replica.time(now), cluster.now().wall);
+            let suspects = if voters == 2 { PeerSet::first(2) } else { PeerSet::one(NodeId(leader as u8)) };
+            assert_eq!(replica.clocks(now).unwrap().outliers, suspects);
+        }
+        let near = stepped(&cluster, 900_000_000);
+        assert_eq!((replica.time(near), replica.clocks(near).unwrap().outliers), (near.wall, PeerSet::EMPTY));
+    }
+}
+
+#[test]
+fn a_jump_of_both_clocks_moves_no_time() {
+    let (cluster, leader) = elected(3, |config| config.least_version = 4);
+    let now = Now { monotonic: cluster.now().monotonic + YEAR, ..stepped(&cluster, AHEAD) };
+    assert_eq!(cluster.nodes[leader].replica.time(now), WallTime(0));
+}
+
+#[test]
+fn without_readings_a_leader_trusts_its_clock_only_alone_or_before_version_4() {
+    for (voters, version, is_trusted) in [(1, 4, true), (3, 3, true), (3, 4, false)] {
+        let mut cluster = TestCluster::new(voters, |config| config.least_version = version);
+        cluster.lost = Some(ClockFrame::KIND);
+        let leader = cluster.elect();
+        assert_eq!(cluster.nodes[leader].replica.last_timestamp() > WallTime(1_000), is_trusted);
+    }
+}
+
+#[test]
+fn the_first_batch_of_a_majority_that_was_off_for_a_year_has_the_new_time() {
+    let (mut cluster, _) = elected(3, |config| config.least_version = 4);
+    (0..3).for_each(|id| cluster.crash(id));
+    cluster.now += YEAR.as_nanos();
+    (0..2).for_each(|id| cluster.start(id));
+    let leader = cluster.elect();
+    let replica = &cluster.nodes[leader].replica;
+    assert!(replica.last_timestamp() > WallTime(AHEAD));
+    let clocks = replica.clocks(cluster.now()).unwrap();
+    assert_eq!((clocks.outliers, clocks.time_ahead), (PeerSet::EMPTY, None));
+}
