@@ -61,6 +61,10 @@ impl ChunkedMachine for BoxedMachine {
         self.0.growth(command)
     }
 
+    fn lengths_on_copy(&self, time: WallTime, command: &[u8]) -> Option<(u64, u64)> {
+        self.0.lengths_on_copy(time, command)
+    }
+
     fn growth_on_copy(&self, time: WallTime, command: &[u8]) -> Option<u64> {
         self.0.growth_on_copy(time, command)
     }

@@ -75,6 +75,10 @@ impl<M: StateMachine> ChunkedMachine for Buffered<M> {
     }
 
     fn growth_on_copy(&self, time: WallTime, command: &[u8]) -> Option<u64> {
+        self.lengths_on_copy(time, command).map(|(before, after)| after.saturating_sub(before))
+    }
+
+    fn lengths_on_copy(&self, time: WallTime, command: &[u8]) -> Option<(u64, u64)> {
         let mut bytes = Vec::new();
         self.machine.snapshot(&mut bytes);
         let before = bytes.len();
@@ -82,7 +86,7 @@ impl<M: StateMachine> ChunkedMachine for Buffered<M> {
         copy.apply(time, command, &mut Vec::new());
         bytes.clear();
         copy.snapshot(&mut bytes);
-        Some(bytes.len().saturating_sub(before) as u64)
+        Some((before as u64, bytes.len() as u64))
     }
 
     fn freeze(&mut self) {

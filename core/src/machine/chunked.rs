@@ -80,6 +80,12 @@ pub trait ChunkedMachine {
         None
     }
 
+    /// Returns the lengths of the snapshot of a copy of the state, before and after the command is applied to it. The
+    /// leader prefers this to [`growth_on_copy`](Self::growth_on_copy), because it distinguishes removals from updates.
+    fn lengths_on_copy(&self, _time: WallTime, _command: &[u8]) -> Option<(u64, u64)> {
+        None
+    }
+
     /// Returns the settings on which the results of commands depend, such as limits, in at most 4,000 bytes. Those of
     /// a group's first leader are stored in its log and its snapshots.
     fn settings(&self) -> Vec<u8> {

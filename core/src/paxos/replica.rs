@@ -10,6 +10,7 @@
 use super::clocks::ClockStatus;
 use super::config::{Config, ConfigError};
 use super::ended::HaltReason;
+use super::member_limits::MemberLimits;
 use super::protocol::{Paxos, Role};
 use super::quota::{Quota, QuotaStatus};
 use super::restart::Restart;
@@ -33,6 +34,7 @@ pub struct Replica<M> {
     pub(super) service: Service<M>,
     state: ReplicaState,
     has_quota: bool,
+    smallest_area: u64,
 }
 
 enum ReplicaState {
@@ -119,6 +121,7 @@ impl<M: ChunkedMachine> Replica<M> {
             service: Service::new(machine, sessions),
             state: ReplicaState::Created,
             has_quota: true,
+            smallest_area: u64::MAX,
         })
     }
 
@@ -126,6 +129,13 @@ impl<M: ChunkedMachine> Replica<M> {
     /// the state within the snapshot area, or the log fills for good.
     pub fn disable_quota(&mut self) {
         self.has_quota = false;
+    }
+
+    /// States, before the start, the smallest [`area_capacity`](crate::journal::Layout::area_capacity) of a group whose
+    /// journals are formatted with different options. The quota presumes it of each member whose area is not reported,
+    /// such as one that has been down since the others started. A capacity of 0, that of a journal without areas, is ignored.
+    pub fn set_smallest_area(&mut self, capacity: u64) {
+        self.smallest_area = if capacity == 0 { u64::MAX } else { capacity };
     }
 
     /// States, before the start, whether the journal was filled from the backups of another cluster. A snapshot of an
@@ -283,13 +293,12 @@ impl<M: ChunkedMachine> Replica<M> {
                         core::mem::replace(&mut self.state, ReplicaState::Created)
                 {
                     let mut running = Box::new(restart.finish(now, &self.config, out)?);
-                    running.paxos.limits.window = running.storage.reservation.window();
-                    let capacity = running.storage.journal.layout().area_capacity(self.config.piece_bytes);
-                    if capacity > 0 {
-                        running.paxos.limits.areas.insert(running.paxos.acceptor.me, capacity);
-                        if self.has_quota {
-                            running.snapshots.quota = Quota::new(capacity, &self.service.machine);
-                        }
+                    let Running { paxos, storage, snapshots, .. } = &mut *running;
+                    let (layout, window) = (storage.journal.layout(), storage.reservation.window());
+                    paxos.limits = MemberLimits::new(&paxos.acceptor, layout, window, self.smallest_area);
+                    let areas = paxos.limits.capacities(&paxos.acceptor);
+                    if self.has_quota && areas.own > 0 {
+                        snapshots.quota = Quota::new(areas, &self.service.machine);
                     }
                     // This installs the snapshot, and applies the decided slots after it.
                     running.follow_up(&mut self.service, now, out)?;

@@ -79,6 +79,7 @@ impl Running {
             Input::Receive { from, kind: DigestFrame::KIND, frame, .. } => {
                 let Paxos { acceptor, digests, limits, .. } = paxos;
                 digests.receive(acceptor, limits, from, &frame);
+                limits.pass_on(acceptor, turn.out);
                 limits.apply(acceptor, &mut snapshots.quota, &mut turn.storage.reservation);
                 digests.compare(acceptor, limits, &service.machine, service.applied(), turn.out);
             }

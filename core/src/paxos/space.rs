@@ -57,10 +57,11 @@ impl Config {
 pub(crate) fn check_ring(config: &Config, layout: &Layout, out: &mut Outbox) {
     let (ring, least) = (layout.lap(), config.least_ring_bytes(layout));
     if ring < least {
-        out.observe(ObservationKind::LOG, |line| {
-let warning = format!("the journal's log has {ring} bytes, and large batches can stall a group with less than {least}: lower \
-                 batch_bytes, or format a larger log");
-line.extend_from_slice(warning.as_bytes()); });
+        let warning = format!(
+            "the journal's log has {ring} bytes, and large batches can stall a group with less than {least}: \
+             lower batch_bytes, or format a larger log"
+        );
+        out.observe(ObservationKind::LOG, |line| line.extend_from_slice(warning.as_bytes()));
     }
 }
 
@@ -245,13 +246,16 @@ impl StorageTurn<'_> {
             return;
         }
         self.out.sometimes(true, "log-rewritten");
+        self.out.sometimes(acceptor.promised.0 > journal.metadata().promised, "rewrite-with-promise");
         for (cell, slot) in log.range(decided, log.end()).zip((decided.0..).map(Slot)) {
             if cell.ballot != Ballot::ZERO {
                 // A vote of an earlier configuration stays void (C1).
+                self.out.sometimes(cell.epoch != log.epoch, "rewrite-with-void-vote");
                 let vote = AcceptorRecord::Vote(slot, cell.ballot, cell.vote.clone());
                 self.storage.append(&vote, cell.epoch, decided, self.out);
             }
             if let Some(value) = cell.learned() {
+                self.out.sometimes(true, "rewrite-with-learned-value");
                 self.storage.append(
                     &AcceptorRecord::Learned(slot, value.clone()),
                     log.epoch,
@@ -260,6 +264,11 @@ impl StorageTurn<'_> {
                 );
             }
         }
+        invariant!(
+            "I46",
+            self.storage.journal.unsubmitted() == open,
+            "the copies do not take the {open} bytes that were reserved for them"
+        );
         self.storage.journal.rewrite(acceptor.promised.0, self.out);
     }
 }

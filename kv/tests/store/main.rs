@@ -11,5 +11,6 @@ mod memory;
 mod quota;
 mod replicated;
 mod scan;
+mod shrinking;
 mod snapshot;
 mod space;

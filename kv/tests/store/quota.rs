@@ -4,7 +4,7 @@ use crate::common::{Op, apply, ops, snapshot};
 use proptest::{prop_assert, proptest};
 use seedfast_core::client::{NEAR_QUOTA, OVER_QUOTA, Response, Status, Verb};
 use seedfast_core::codec::Malformed;
-use seedfast_core::journal::Options;
+use seedfast_core::journal::{Layout, Options};
 use seedfast_core::machine::{Buffered, Chunk, ChunkedMachine};
 use seedfast_core::paxos::{QuotaStatus, founding};
 use seedfast_core::{Duration, Geometry, NodeId, SessionId, WallTime};
@@ -213,6 +213,32 @@ fn the_smallest_area_of_the_members_sets_the_quota() {
 }
 
 #[test]
+fn an_absent_small_member_is_not_outgrown_after_the_others_have_restarted() {
+    for (small, is_declared) in [(0, false), (1, false), (2, false), (2, true)] {
+        let mut group = SmallGroup::<Store>::new();
+        let layout = Options { area: LAYOUT.area / 4, ..LAYOUT };
+        group.0.nodes[small].device =
+            MemoryDevice::formatted(&founding(CLUSTER, GROUP, NodeId(small as u8)), DEVICE, &layout);
+        let capacity = Layout::new(&DEVICE, &layout).expect("it fits").area_capacity(8 << 10);
+        group.0.elect();
+        group.0.crash(small);
+        for node in (0..3).filter(|node| *node != small) {
+            group.0.restart_with(node, |_| ());
+            // If all restart at once, no replica has the report any more.
+            if is_declared {
+                group.0.nodes[node].replica.set_smallest_area(capacity);
+            } else {
+                group.0.run(Duration::from_secs(1));
+            }
+        }
+        let stored = group.fill(set);
+        assert!(u64::from(stored) * 2_000 < layout.area, "{small}: {stored}");
+        group.0.start(small);
+        group.recovers(false, &set(stored), FLUSH);
+    }
+}
+
+#[test]
 fn a_machine_with_five_methods_is_measured_and_its_commands_are_tried() {
     // The second command is shorter than the one that shrinks, and adds twice what it takes in the log.
     for grow in [&[b'x'; 2_000][..], b"90"] {
@@ -324,8 +350,7 @@ fn followers_forget_a_small_area_that_was_replaced() {
 #[test]
 fn short_commands_have_room_of_their_own_after_a_long_one_has_passed_the_quota() {
     let mut group = SmallGroup::<ChunkedPile>::new();
-    assert!((0..3).all(|_| group.admits(&[b'x'; 8_000])));
-    assert!(group.admits(format!("{:08000}", 76_000).as_bytes()));
+    assert!(group.admits(format!("{:08000}", 100_000).as_bytes()));
     let before = group.quotas()[0];
     assert!(before.used > before.limit + LAYOUT.area / 16, "{before:?}");
     // Short commands that add something do not extend their own room.

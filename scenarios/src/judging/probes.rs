@@ -85,6 +85,9 @@ const PROTOCOL: &[(&str, &str)] = &[
         "reply-overtaken-by-promise",
         "A vote became durable after a higher ballot was promised, and was not sent.",
     ),
+    ("rewrite-with-learned-value", "A rewrite of the log copied a value that was learned above a gap."),
+    ("rewrite-with-promise", "A rewrite of the log moved a promise into the metadata."),
+    ("rewrite-with-void-vote", "A rewrite of the log copied a vote of an earlier configuration."),
     ("segments-released", "Segments of the journal were released without a new snapshot."),
     ("session-unknown", "A command named a session that is not in the table."),
     ("snapshot-checksum-wrong", "A snapshot from a peer did not have the announced checksum."),
@@ -119,6 +122,16 @@ const PROTOCOL: &[(&str, &str)] = &[
     ("votes-recovered", "A replica recovered votes from its journal."),
     ("votes-too-far-ahead", "An election failed because reported votes were too far ahead."),
     ("window-full", "A leader had as many open slots as its window allows."),
+];
+
+/// The probes of a log that is short of space, which the scenario `replica` reports too.
+pub(crate) const OF_SPACE: [&str; 6] = [
+    "candidate-without-room",
+    "log-rewritten",
+    "no-room-to-lead",
+    "rewrite-with-learned-value",
+    "rewrite-with-promise",
+    "rewrite-with-void-vote",
 ];
 
 /// Returns all probes: those of the protocol, and one for every row of the journal's recovery table.

@@ -4,7 +4,7 @@
 use super::old_build::OldBuild;
 use super::sizeless::SizelessStore;
 use crate::judging::audit::Audited;
-use crate::paxos_scene::store_limits;
+use crate::paxos_scene::{least_capacity, store_limits};
 use crate::replicated::TestedMachine;
 use crate::workload::Workload;
 use seedfast_core::machine::{BoxedMachine, ChunkedMachine};
@@ -81,7 +81,9 @@ fn current_build(
     workload: &Workload,
 ) -> Box<dyn Process> {
     let mut audited = Audited::new(config, machine);
-    if !workload.has_quota() {
+    if workload.has_quota() {
+        audited.capacity = Some(least_capacity(workload));
+    } else {
         audited.replica.disable_quota();
     }
     match workload.audited {

@@ -1,5 +1,6 @@
 //! A store that reports nothing about its size, like every state machine that was written before the quota existed.
 
+use crate::judging::audit::TRUE_LEN;
 use seedfast_core::WallTime;
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_kv::Store;
@@ -17,13 +18,16 @@ impl ChunkedMachine for SizelessStore {
     }
 
     fn query(&self, query: &[u8], reply: &mut Vec<u8>) {
+        if query == TRUE_LEN {
+            return reply.extend(self.store.snapshot_len().unwrap_or(0).to_le_bytes());
+        }
         self.store.query(query, reply);
     }
 
-    fn growth_on_copy(&self, time: WallTime, command: &[u8]) -> Option<u64> {
+    fn lengths_on_copy(&self, time: WallTime, command: &[u8]) -> Option<(u64, u64)> {
         let mut copy = self.has_copies.then(|| self.store.clone())?;
         copy.apply(time, command, &mut Vec::new());
-        Some(copy.snapshot_len()?.saturating_sub(self.store.snapshot_len()?))
+        self.store.snapshot_len().zip(copy.snapshot_len())
     }
 
     fn version_of(&self, command: &[u8]) -> u8 {

@@ -232,18 +232,17 @@ fn a_vote_that_a_rewrite_copies_has_not_left_the_region_too_early() {
     assert!(outcome.probes.contains_key("log-rewritten"));
 }
 
-/// Small commands never pause in these plans, so over 90 % of the responses are `near quota`. In the second, none is
-/// `over quota`.
+/// Small commands never pause in these plans, so the last snapshot seldom shows that the store is full.
 #[test]
 fn a_full_store_that_reports_no_size_is_not_taken_for_overloaded() {
-    for (seed, plan, is_found_full) in [
-        (22_485_893_016_339, include_str!("../plans/everything-22485893016339.json"), true),
-        (70_002_520_215_140, include_str!("../plans/everything-70002520215140.json"), false),
+    for (seed, plan) in [
+        (22_485_893_016_339, include_str!("../plans/everything-22485893016339.json")),
+        (70_002_520_215_140, include_str!("../plans/everything-70002520215140.json")),
     ] {
         let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
         let outcome = run_plan(&mut World::new(), &EVERYTHING, &plan, seed);
         assert_eq!(outcome.broken, None, "{seed}");
-        assert_eq!(outcome.probes.contains_key("over-quota"), is_found_full, "{seed}");
+        assert!(outcome.probes.contains_key("over-quota"), "{seed}");
     }
 }
 
@@ -316,4 +315,17 @@ fn stale_reads_are_caught_when_a_clock_breaks_the_bound_of_leases() {
         violations.iter().all(|found| ["I14", "I16", "I37"].contains(&found.violation.invariant.as_str())),
         "{violations:?}"
     );
+}
+
+#[test]
+fn a_small_member_that_is_absent_from_the_start_is_not_outgrown() {
+    let is_wanted =
+        |plan: Plan| plan.workload["piece-bytes"] == 920 && plan.schedule.faults[0].at == 1_000_000;
+    let seeds: Vec<u64> = (0..1_000).filter(|seed| is_wanted(SNAPSHOTS.plan(*seed))).take(4).collect();
+    assert_eq!(seeds.len(), 4);
+    for seed in seeds {
+        let outcome = run(&mut World::new(), &SNAPSHOTS, seed);
+        assert_eq!(outcome.broken, None, "{seed}");
+        assert!(outcome.probes.contains_key("over-quota"), "{seed}");
+    }
 }

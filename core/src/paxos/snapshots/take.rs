@@ -13,7 +13,7 @@ use crate::paxos::protocol::Paxos;
 use crate::paxos::service::Service;
 use crate::paxos::sessions::Sessions;
 use crate::paxos::snapshot::{SnapshotHeader, SnapshotWriter};
-use crate::paxos::storage::Storage;
+use crate::paxos::storage::{Storage, vote_of};
 use crate::paxos::turn::StorageTurn;
 use crate::time::{Duration, Instant};
 use alloc::vec::Vec;
@@ -96,7 +96,18 @@ impl Snapshots {
             || self.applied_bytes >= config.snapshot_bytes
             || (is_filled(2) && worth_it)
             || is_filled(3)
-            || self.quota.needs_measurement()
+            || (self.quota.is_watched() && self.is_measurement_due(paxos, storage, applied))
+    }
+
+    /// Any command may take a state of unknown size beyond its area. That has to be noticed while every replica still has
+    /// room for removals (I53), although their logs begin at different slots. So each measures after a quarter of its log.
+    #[inline(never)]
+    fn is_measurement_due(&self, paxos: &Paxos, storage: &Storage, applied: Slot) -> bool {
+        let slots = applied.0.saturating_sub(self.durable.0);
+        let padding = slots * storage.journal.layout().padded(vote_of(None));
+        let has_used_quarter = self.applied_bytes + padding >= storage.journal.lap() / 4
+            || self.applied_bytes >= paxos.acceptor.config.log_bytes / 4;
+        has_used_quarter || self.quota.needs_measurement()
     }
 
     /// Records that the slot before `applied` was applied, whose value is `batch`. Returns whether there is a

@@ -19,7 +19,8 @@ pub enum DigestPurpose {
     Equal = 1,
     /// A follower has another digest than its leader.
     Different = 2,
-    /// A replica reports its area and its window to the owner of a new ballot. Slot and digest are 0.
+    /// A replica reports its area and its window to the owner of a new ballot, or passes on the smallest area of the
+    /// members. Slot and digest are 0.
     Area = 3,
 }
 

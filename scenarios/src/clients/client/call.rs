@@ -138,10 +138,11 @@ impl Call {
             Command::decode(&self.payload),
             Ok(Command::Delete { .. } | Command::DeleteIf { .. } | Command::Flush)
         );
-        // Without sizes, a removal may have to wait for a measurement. Without copies too, it has to be short.
-        let is_excused = (workload.sizeless > 0 && refusal == NEAR_QUOTA)
-            || (workload.sizeless == 2 && self.payload.len() > SHORT_REMOVAL);
-        !refusal.is_empty() && (!self.is_command() || (is_removal && !is_excused))
+        // Without sizes, what needs a slot may have to wait for a measurement. Without copies too, a removal has to be short.
+        let needs_slot = !matches!(self.verb, Verb::Query | Verb::QueryAnywhere);
+        let may_wait = workload.sizeless > 0 && refusal == NEAR_QUOTA && needs_slot;
+        let is_too_long = workload.sizeless == 2 && self.payload.len() > SHORT_REMOVAL;
+        !refusal.is_empty() && !may_wait && (!self.is_command() || (is_removal && !is_too_long))
     }
 
     pub(super) fn command(&self) -> CommandSeen {

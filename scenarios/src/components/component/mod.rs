@@ -12,6 +12,7 @@ mod journal;
 mod replica;
 mod store;
 
+use crate::probes;
 use seedfast_core::{Input, NodeId, Now, ObservationKind, Outbox, Process};
 use seedfast_sim::{Plan, Progress, Scenario, Scene, Schedule, Seen, Violation};
 use std::cell::RefCell;
@@ -120,6 +121,9 @@ impl Process for Alone {
             return;
         }
         let result = (self.test)(&self.numbers, self.seed);
+        for name in probes::OF_SPACE {
+            out.sometimes(result.as_ref().is_ok_and(|effects| effects.contains_key(name)), name);
+        }
         out.observe(ENDED, |bytes| match &result {
             Ok(effects) => effects.iter().for_each(|(name, count)| {
                 bytes.extend_from_slice(name.as_bytes());
@@ -179,6 +183,14 @@ mod tests {
                 assert!(!outcome.effects.is_empty());
                 assert_eq!(run(component, seed).trace_hash, outcome.trace_hash, "{} {seed}", component.name);
             }
+        }
+    }
+
+    #[test]
+    fn a_replica_alone_reaches_every_probe_of_space() {
+        let outcomes = [0, 1, 2].map(|seed| run(&REPLICA, seed));
+        for name in probes::OF_SPACE {
+            assert!(outcomes.iter().any(|outcome| outcome.probes.contains_key(name)), "{name}");
         }
     }
 

@@ -7,7 +7,7 @@
 //!
 //! - [`voter`]: promises, votes and grants; [`follower`]: hints, elections and reads at followers
 //! - [`term`]: a leader's reads, leases, transfers and one-sided writes; [`changes`]: its stop-signs and upgrades
-//! - [`proposals`], [`remote`]: what a leader sends and decides; [`tenure`]: why it resigns; [`room`]: which requests it refuses
+//! - [`proposals`], [`remote`]: what a leader sends and decides; [`tenure`]: why it resigns; [`room`], [`quota`]: which requests it refuses
 //! - [`stored`], [`ring`], [`timestamps`]: the bytes on the devices; [`excuses`]: doubts and halts
 //! - [`exchange`]: what an input obliges to, in [`replies`], [`timers`], [`election`] and [`catch_up`]
 //! - [`clocks`]: the time and the alarms that follow from the clocks of the voters
@@ -34,6 +34,7 @@ mod exchange;
 mod excuses;
 mod follower;
 mod proposals;
+mod quota;
 mod remote;
 mod replies;
 mod ring;
@@ -46,6 +47,8 @@ mod tests;
 mod timers;
 mod timestamps;
 mod voter;
+
+pub(crate) use quota::TRUE_LEN;
 
 use crate::oracles::{Verdict, broken};
 use clocks::ClockAudit;
@@ -324,6 +327,8 @@ pub(crate) struct Audited<M> {
     audits: RoleAudits,
     exchanges: ExchangeAudits,
     room: RoomAudit,
+    /// The length of the longest snapshot that fits on every member, if the quota is judged.
+    pub(crate) capacity: Option<u64>,
     duties: Option<Box<DutyAudit>>,
     has_halted: bool,
     /// Empty between turns.
@@ -342,6 +347,7 @@ impl<M: ChunkedMachine> Audited<M> {
             audits: RoleAudits::default(),
             exchanges: ExchangeAudits::default(),
             room: RoomAudit::default(),
+            capacity: None,
             duties: None,
             has_halted: false,
             messages: TurnMessages::default(),
@@ -415,6 +421,9 @@ impl<M: ChunkedMachine> Process for Audited<M> {
         verdict = verdict.and_then(|()| self.room.judge_order(&input));
         if is_admitted {
             verdict = verdict.and_then(|()| room::judge_admitted(&self.replica, &input, outputs));
+        }
+        if let Some(capacity) = self.capacity {
+            verdict = verdict.and_then(|()| quota::judge_refusal(&self.replica, capacity, &input, outputs));
         }
         if let Err(violation) = verdict {
             // Nothing after a halt would be observed.

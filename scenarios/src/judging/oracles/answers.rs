@@ -122,7 +122,7 @@ impl Answers {
         }
     }
 
-    /// Counts the refusal of a request, unless the state may have no room for it.
+    /// Counts the refusal of a request, unless the state may have no room for it. The audit judges each `over quota`.
     fn note_refusal(&mut self, payload: &[u8], request_len: usize) {
         match (payload, &mut self.measured) {
             (OVER_QUOTA, Some(state)) => state.was_full = true,

@@ -313,9 +313,9 @@ impl Judge {
     }
 
     /// Configures the judge for the size of the state, which the leader has to measure if `workload` hides it.
-    pub(crate) fn plan_quota(&mut self, workload: &Workload, nodes: usize) {
+    pub(crate) fn plan_quota(&mut self, workload: &Workload) {
         if let Some(answers) = self.service.answers.as_mut().filter(|_| workload.sizeless > 0) {
-            answers.measured = Some(MeasuredState::new(least_capacity(workload, nodes)));
+            answers.measured = Some(MeasuredState::new(least_capacity(workload)));
         }
     }
 

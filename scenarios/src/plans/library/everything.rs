@@ -243,7 +243,7 @@ fn bounds(sketch: &mut Sketch, draws: &Draws) {
         0 => bounds::large(sketch, &mut draw),
         1..=10 => bounds::small_areas(sketch, &mut draw),
         11..=18 => bounds::slow_syncs(sketch, &mut draw),
-        380.. if sketch.workload.padding <= 1_500 => space::elections_without_decisions(sketch, &mut draw),
+        340.. if sketch.workload.padding <= 1_500 => space::elections_without_decisions(sketch, &mut draw),
         _ => {}
     }
     age::numbers(sketch, &mut draws.of("numbers"));

@@ -9,7 +9,7 @@ use seedfast_core::paxos::wire::least_frame_limit;
 use seedfast_core::transport;
 use seedfast_core::{GroupId, PeerSet};
 use seedfast_kv::Limits;
-use seedfast_sim::Nanos;
+use seedfast_sim::{Fault, Nanos, Target};
 
 /// The bytes of an append in a batch besides its padding: the headers of batch and command, the key and the number.
 const APPEND: u64 = 128;
@@ -104,10 +104,25 @@ pub fn large(sketch: &mut Sketch, draw: &mut Draw) {
 /// Makes the snapshot areas too small for what clients try to store, so that the state reaches its quota.
 pub fn small_areas(sketch: &mut Sketch, draw: &mut Draw) {
     sketch.workload.area_percent = draw.between(3, 25);
-    // Large sectors leave a fraction of what NVM holds, and the state may grow before the leader knows that.
-    if sketch.workload.nvm != ALL_NVM && sketch.workload.sector > 0 {
-        sketch.workload.nvm = 0;
+    if sketch.nodes >= 4 && draw.percent(40) {
+        absent_small_member(sketch, draw);
     }
+}
+
+/// Gives one node large sectors, on which short pieces leave a fraction of what the NVM of the others holds. It is absent
+/// while the state grows, in most runs before it has reported its area.
+fn absent_small_member(sketch: &mut Sketch, draw: &mut Draw) {
+    // The last node may be a spare.
+    let node = draw.node(sketch.nodes - 1);
+    let workload = &mut sketch.workload;
+    workload.nvm = ALL_NVM & !(1 << node);
+    workload.sector = 1;
+    workload.segment_kib = 16;
+    workload.journal_kib = 512;
+    workload.piece_bytes = 920;
+    // A node that had crashed would return with the next power loss of all.
+    let absence = Fault::Isolate { target: Target::Node(node), clients_too: false, lasts: 4_000 * MILLI };
+    sketch.fault(draw.one_of(&[MILLI, MILLI, 800 * MILLI]), absence);
 }
 
 /// Makes the store reach its quota without reporting its size. Appends have at least `padding` bytes, because the area

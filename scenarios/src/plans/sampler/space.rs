@@ -84,4 +84,8 @@ pub(crate) fn elections_without_decisions(sketch: &mut Sketch, draw: &mut Draw) 
             Fault::Crash { target: Target::Focus, loss: Loss::Power, cut: Cut::Now, restart_after },
         );
     }
+    // Votes above gaps keep the logs short of space while these elections take place.
+    if draw.percent(50) {
+        missed_accepts(sketch, draw, at - 500 * MILLI, SECOND);
+    }
 }

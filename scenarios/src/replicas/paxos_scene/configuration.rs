@@ -86,11 +86,10 @@ pub fn format_of(workload: &Workload) -> Options {
     Options { copy: workload.copy_bytes.max(unit), area, segment, segments }
 }
 
-/// Returns the length in bytes of the longest snapshot that fits into the area of each of `nodes` nodes.
-pub(crate) fn least_capacity(workload: &Workload, nodes: usize) -> u64 {
-    let layout = |node| Layout::new(&device_of(workload, NodeId(node)), &format_of(workload)).ok();
-    let capacity = |layout: Layout| layout.area_capacity(piece_of(workload) as u32);
-    (0..nodes as u8).filter_map(layout).map(capacity).min().unwrap_or(0)
+/// Returns the length in bytes of the longest snapshot that fits on every device which takes the workload's format.
+pub(crate) fn least_capacity(workload: &Workload) -> u64 {
+    let Options { copy, area, segment, segments } = format_of(workload);
+    Layout { unit: copy, copy, area, segment, segments }.area_capacity(piece_of(workload) as u32)
 }
 
 /// Returns the geometry of the device of node `node`.

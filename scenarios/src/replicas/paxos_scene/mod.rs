@@ -169,7 +169,7 @@ impl PaxosScene {
         if workload.spares == 0 {
             judge.plan_impairments(schedule);
         }
-        judge.plan_quota(&workload, nodes);
+        judge.plan_quota(&workload);
         judge.busy_until(Instant::from_nanos(until));
         if schedule.disk.atlas == Atlas::Off {
             judge.damage_may_affect_every_node();

@@ -49,6 +49,8 @@ pub(super) struct ReplicaOutputs {
     pub(super) sent: Vec<Message>,
     /// The nodes that have received a message of each kind.
     pub(super) receivers: BTreeMap<Kind, PeerSet>,
+    /// The frames that name an area and a window, with their receivers.
+    pub(super) limits: Vec<(PeerSet, DigestFrame)>,
     pub(super) responses: Vec<(ConnectionId, Buffer)>,
     pub(super) observed: Vec<Observation>,
     pub(super) probes: Vec<Buffer>,
@@ -145,7 +147,12 @@ impl LoneReplica {
         };
         for output in self.out.outputs_mut().extract_if(.., |output| !stays(output)) {
             match output {
-                Output::Send { kind: DigestFrame::KIND | ClockFrame::KIND, .. } => {}
+                Output::Send { kind: ClockFrame::KIND, .. } => {}
+                Output::Send { kind: DigestFrame::KIND, to, frame, .. } => {
+                    self.outputs
+                        .limits
+                        .push((to, DigestFrame::decode(&frame).expect("a replica sends valid frames")));
+                }
                 Output::Send { to, kind, frame, .. } => {
                     self.outputs.receivers.entry(kind).or_default().0 |= to.0;
                     assert!(frame.len() <= self.start.frame_limit as usize, "a frame exceeds the limit");
@@ -191,6 +198,16 @@ impl LoneReplica {
         };
         self.turn(Input::Completed { op, result });
         true
+    }
+
+    /// Ends the burst, and executes the first `count` steps of the oldest write, as before a crash.
+    pub(super) fn execute_some_steps(&mut self, count: usize) {
+        self.turn(Input::EndOfBurst);
+        if let Some(Output::Submit { chain, .. }) = self.out.outputs().first() {
+            for step in chain.iter().take(count) {
+                self.device.execute_step(step).expect("memory does not fail");
+            }
+        }
     }
 
     /// Gives the replica the turn that it requested for a snapshot or for reads, and returns whether it did request one.

@@ -16,20 +16,26 @@ mod late;
 mod leader;
 mod leases;
 mod machine;
+mod member_limits;
 mod model;
 mod offers;
 mod operator;
 mod peers;
 mod promises;
+mod quota;
 mod retries;
 mod rings;
 mod room;
+mod sizes;
+mod space;
 mod terms;
 mod throughput;
 mod values;
 
 use super::{ComponentResult, EffectCounts, Numbers, broken};
 use crate::judging::audit::broken_rule;
+use crate::probes;
+use seedfast_core::Buffer;
 use seedfast_core::random::{Random, mix};
 use seedfast_sim::Violation;
 use std::fmt::{Debug, Display};
@@ -40,6 +46,7 @@ const REPLICA: &str = "replica";
 
 type CaseVerdict = Result<(), Violation>;
 type CaseTest = fn(&mut Random) -> CaseVerdict;
+type ProbedTest = fn(&mut Random, &mut Vec<Buffer>) -> CaseVerdict;
 
 /// The kinds of case: the number in the plan that counts them, how many there are in ten runs, and the test.
 const CASES: &[(&str, u64, CaseTest)] = &[
@@ -100,14 +107,30 @@ const CASES: &[(&str, u64, CaseTest)] = &[
     ("busy-followers", 5, throughput::follower),
     ("busy-rings", 5, rings::laps),
     ("held-requests", 3, elections::held_requests),
+    ("filled-states", 40, quota::fill),
+    ("inherited-commands", 5, quota::inherited),
+    ("own-limits", 3, quota::own_limit),
+    ("steady-states", 3, quota::steady),
+    ("allowances", 5, quota::allowance),
+    ("oversized-states", 20, quota::oversized),
+    ("full-session-tables", 10, quota::sessions),
+    ("member-areas", 20, member_limits::areas),
+    ("outgrown-members", 5, member_limits::outgrown),
+    ("member-windows", 20, member_limits::windows),
+    ("small-rings", 5, space::small_ring),
+    ("shared-windows", 5, space::shared_window),
 ];
 
+/// The kinds of case whose probes a campaign counts, because whole clusters seldom reach them.
+const PROBED_CASES: &[(&str, u64, ProbedTest)] =
+    &[("rewrites", 30, space::rewrites), ("elections-without-room", 10, space::elections)];
+
 /// The names of the kinds. A plan that was saved before one was added has no such case.
-pub(super) const NAMES: [&str; CASES.len()] = {
-    let mut names = [""; CASES.len()];
+pub(super) const NAMES: [&str; CASES.len() + PROBED_CASES.len()] = {
+    let mut names = [""; _];
     let mut index = 0;
     while index < names.len() {
-        names[index] = CASES[index].0;
+        names[index] = if index < CASES.len() { CASES[index].0 } else { PROBED_CASES[index - CASES.len()].0 };
         index += 1;
     }
     names
@@ -118,20 +141,29 @@ const RETIRED: [&str; 2] = ["gaps", "partial-terms"];
 
 pub(super) fn numbers(seed: u64) -> Numbers {
     let rounding = mix(seed ^ u64::from_le_bytes(*b"replica.")) % 10;
-    let counts = CASES.iter().map(|&(name, in_ten, _)| (name, (in_ten + rounding) / 10));
+    let in_ten = CASES.iter().map(|case| case.1).chain(PROBED_CASES.iter().map(|case| case.1));
+    let counts = NAMES.into_iter().zip(in_ten).map(|(name, in_ten)| (name, (in_ten + rounding) / 10));
     counts.chain(RETIRED.map(|name| (name, 0))).map(|(name, count)| (name.to_owned(), count)).collect()
 }
 
 pub(super) fn test(numbers: &Numbers, seed: u64) -> ComponentResult {
     let mut effects = EffectCounts::new();
-    for (stream, &(name, _, test)) in (0..).zip(CASES) {
+    let mut reached = Vec::new();
+    for (index, name) in NAMES.into_iter().enumerate() {
         // Each kind has its own draws, so that a failure remains when a shrinker removes the other kinds.
-        let random = &mut Random::from_seed(mix(seed) ^ stream);
+        let random = &mut Random::from_seed(mix(seed) ^ index as u64);
         for case in 0..numbers[name] {
-            test(random)
-                .or_else(|error| broken_rule(REPLICA, name, format!("case {case}: {}", error.what)))?;
+            let verdict = match CASES.get(index) {
+                Some((_, _, test)) => test(random),
+                None => PROBED_CASES[index - CASES.len()].2(random, &mut reached),
+            };
+            verdict.or_else(|error| broken_rule(REPLICA, name, format!("case {case}: {}", error.what)))?;
         }
         effects.insert(name, numbers[name]);
+    }
+    for name in probes::OF_SPACE {
+        let count = reached.iter().filter(|probe| probe[..] == *name.as_bytes()).count();
+        effects.extend((count > 0).then_some((name, count as u64)));
     }
     Ok(effects)
 }

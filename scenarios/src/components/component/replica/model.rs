@@ -70,6 +70,7 @@ impl ServiceModel {
     /// Draws an initial state with limits that a few dozen commands reach.
     pub(super) fn draw(random: &mut Random) -> Self {
         let (is_legacy, mut machine) = (random.one_in(3), HashMachine::default());
+        machine.reports_len = true;
         (machine.is_legacy, machine.padding) = (is_legacy, 1 + random.below(40) as usize);
         let limits = [[1, 3, 4, 6], [1, 5, 8, 12], [16, 32, 50, 1_100]].map(|limits| random.pick(&limits));
         ServiceModel {
