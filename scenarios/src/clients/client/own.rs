@@ -9,6 +9,7 @@
 use super::commands::{CommandScope, DrawnCommand};
 use crate::words::{self, short};
 use crate::workload::Workload;
+use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::random::Random;
 use seedfast_kv::{Command, Error, Limits, Reply, Store};
 
@@ -21,14 +22,15 @@ pub(super) struct Own {
     generation: u32,
     store: Store,
     limits: Limits,
+    version: u8,
 }
 
 impl Own {
     /// The keys of client `client` in a store with these limits. The limit on the total size is left out, because how
     /// full the store is depends on all clients.
-    pub(super) fn new(client: u64, limits: Limits) -> Self {
+    pub(super) fn new(client: u64, limits: Limits, version: u8) -> Self {
         let limits = Limits { total: Limits::DEFAULT.total, ..limits };
-        Own { client, generation: 0, store: Store::with_limits(limits), limits }
+        Own { client, generation: 0, store: Store::with_limits(limits), limits, version }
     }
 
     /// The current generation of keys.
@@ -82,6 +84,7 @@ impl Own {
         let command =
             Command::decode(payload).map_err(|_| "a command of this client is malformed".to_owned())?;
         let mut expected = Vec::new();
+        self.store.set_version(self.version);
         self.store.execute(&command, &mut expected);
         if expected == reply {
             return Ok(());
