@@ -250,6 +250,13 @@ pub(super) fn small_ring(random: &mut Random) -> CaseVerdict {
     lone.follow(1, BOTH, BOTH);
     for _ in 0..12 {
         let bytes = random.pick(&[50, 600, LARGEST]);
+        // Short commands can take the room without making a snapshot due. That is the stall of which the start warns.
+        if !has_room_for(lone, LARGEST) {
+            let full = lone.status();
+            within("the bytes in use without room", full.log_used, full.log_bytes / 2..=full.log_bytes)?;
+            lone.control("snapshot");
+            lone.settle();
+        }
         same("whether the largest request has room", has_room_for(lone, LARGEST), true)?;
         lone.write(bytes);
         lone.follow(1, BOTH, BOTH);
