@@ -58,3 +58,9 @@ pub use expiry::{ExpireIf, Expiry};
 pub use limits::Limits;
 pub use reply::{Error, Reply};
 pub use store::Store;
+
+/// What only the crates of Seedfast need.
+#[doc(hidden)]
+pub mod __private {
+    pub use crate::store::machine::flip_bit;
+}

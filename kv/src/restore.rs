@@ -27,6 +27,8 @@ pub(crate) struct Restoring {
     has_clock: bool,
     /// The entries so far. They are moved into the table after the last one.
     entries: BulkLoad,
+    /// Whether the bytes have a known version and contradict themselves.
+    pub(crate) is_damaged: bool,
 }
 
 /// The next expected item.
@@ -130,12 +132,20 @@ impl Restoring {
         let (mut fields, mut last) = (Reader::new(removals), None);
         while fields.remaining() > 0 {
             let (group, revision) = (fields.u16()?, fields.u64()?);
-            require(last.is_none_or(|last| last < group) && group < GROUPS && revision <= self.revision)?;
+            self.require_intact(
+                last.is_none_or(|last| last < group) && group < GROUPS && revision <= self.revision,
+            )?;
             self.table.note_removal(group, revision);
             last = Some(group);
         }
         self.go_on();
         Ok(Some(end + after.position()))
+    }
+
+    /// Checks what holds in every snapshot of a known version, whatever the limits were.
+    fn require_intact(&mut self, condition: bool) -> Result<(), Malformed> {
+        self.is_damaged = !condition;
+        require(condition)
     }
 
     fn go_on(&mut self) {
@@ -153,8 +163,9 @@ impl Restoring {
         };
         let Some(revision) = revision else { return Ok(None) };
         let Some(length) = length_in(&mut fields, lineage)? else { return Ok(None) };
+        self.require_intact(kind <= LIST | VOLATILE && revision <= self.revision)?;
         // A length is checked before its bytes have arrived, so that no large invalid item is buffered.
-        require(kind <= LIST | VOLATILE && revision <= self.revision && length as usize <= limits.key)?;
+        require(length as usize <= limits.key)?;
         let Ok(key) = fields.bytes(length as usize) else { return Ok(None) };
         let Some(length) = length_in(&mut fields, lineage)? else { return Ok(None) };
         let (is_volatile, kind) = (kind & VOLATILE != 0, kind & !VOLATILE);
@@ -198,7 +209,8 @@ impl Restoring {
 
     fn insert(&mut self, key: &[u8], content: Revised, limits: &Limits) -> Result<(), Malformed> {
         let hash = hash_of(key);
-        require(self.entries.push(&mut self.table, hash, key, content))?;
+        let is_in_order = self.entries.push(&mut self.table, hash, key, content);
+        self.require_intact(is_in_order)?;
         require(self.table.bytes() <= limits.total)?;
         self.left -= 1;
         self.go_on();
@@ -209,7 +221,7 @@ impl Restoring {
         let Some(digest) = rest.get(..8) else { return Ok(None) };
         core::mem::take(&mut self.entries).finish(&mut self.table);
         self.table.set_revision(self.revision);
-        require(Reader::new(digest).u64()? == self.table.digest())?;
+        self.require_intact(Reader::new(digest).u64()? == self.table.digest())?;
         require(self.has_clock == self.table.saved_clock().is_some())?;
         self.expected = NextItem::Nothing;
         Ok(Some(8))

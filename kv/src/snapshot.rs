@@ -29,7 +29,7 @@
 
 use crate::expiry::NEVER;
 use crate::lineage::Lineage;
-use crate::table::{GROUPS, KeyPosition, OVERHEAD, Revised, Table};
+use crate::table::{GROUPS, KeyPosition, OVERHEAD, Revised, Table, fresh_share};
 use crate::value::StoredValue;
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
@@ -67,6 +67,8 @@ const PASSED_OVER: usize = 16;
 #[derive(Clone, Debug)]
 pub(crate) struct FrozenStore {
     digest: u64,
+    /// The sum of the shares in the digest of the entries that are not written yet. Anything left at the end is damage.
+    unwritten: u64,
     /// The lineage at the freeze, which selects the encoding.
     lineage: Lineage,
     part: StoreSection,
@@ -132,8 +134,9 @@ impl FrozenStore {
                 }
                 (Cow::Owned(place), is_whole)
             } else if let Some(place) = keys.next() {
-                let content = table.at(place).expect("the order names what is in the table");
-                (Cow::Borrowed(place), self.entry(place, content, room, out))
+                // Only damage hides an entry. Its share then remains unwritten.
+                let is_whole = table.at(place).is_none_or(|content| self.entry(place, content, room, out));
+                (Cow::Borrowed(place), is_whole)
             } else {
                 is_done = true;
                 break;
@@ -197,7 +200,11 @@ impl FrozenStore {
         }
         *room -= to - from;
         self.offset = length + to;
-        to == value.size()
+        let is_whole = to == value.size();
+        if is_whole {
+            self.unwritten = self.unwritten.wrapping_sub(fresh_share(&place.key, content));
+        }
+        is_whole
     }
 
     /// Appends at most `room` bytes. Returns whether the snapshot is complete.
@@ -259,6 +266,7 @@ pub(crate) fn freeze(table: &mut Table) {
     }
     table.frozen = Some(Box::new(FrozenStore {
         digest: table.digest(),
+        unwritten: table.sum_of_entries(),
         lineage: table.lineage(),
         part: StoreSection::Head,
         offset: 0,
@@ -270,11 +278,13 @@ pub(crate) fn freeze(table: &mut Table) {
     }));
 }
 
-/// Appends the next bytes of the snapshot, at most `most`.
-pub(crate) fn chunk(table: &mut Table, most: usize, out: &mut Vec<u8>) -> Chunk {
+/// Appends the next bytes of the snapshot, at most `most`. After the last ones, `is_damaged` states whether the entries
+/// contradict the digest.
+pub(crate) fn chunk(table: &mut Table, most: usize, out: &mut Vec<u8>, is_damaged: &mut bool) -> Chunk {
     let mut frozen = table.frozen.take().expect("chunk() needs a frozen machine");
     let flushed = frozen.flushed.take();
     let is_last = frozen.chunk(flushed.as_ref().unwrap_or(table), most, out);
+    *is_damaged = is_last && frozen.unwritten != 0;
     frozen.flushed = flushed;
     table.frozen = Some(frozen);
     if is_last {

@@ -5,7 +5,7 @@
 //! output buffer, and a replaced string keeps its allocation, so a command allocates only for the data that it stores.
 
 mod expire;
-mod machine;
+pub(crate) mod machine;
 mod scan;
 mod size;
 mod transaction;
@@ -33,6 +33,8 @@ pub struct Store {
     has_whole_transactions: bool,
     /// The snapshot that is being restored, if there is one.
     restoring: Option<Box<Restoring>>,
+    /// Whether the snapshot that was last written or read is damaged.
+    found_damage: bool,
 }
 
 impl Store {

@@ -16,11 +16,13 @@
 //! ([`FrozenStore`]), so that the walk sees every entry as it was at the freeze.
 
 mod bulk;
+mod damage;
 mod deadlines;
 mod excerpt;
 mod flush;
 
 pub(crate) use bulk::BulkLoad;
+pub(crate) use damage::fresh_share;
 pub(crate) use deadlines::millis;
 
 use crate::expiry::NEVER;
@@ -203,8 +205,13 @@ pub(crate) fn hash_of(key: &[u8]) -> u64 {
 /// values.
 #[inline]
 fn share(key_hash: u64, content: &Revised) -> u64 {
+    share_of(key_hash, content.value.hash(), content)
+}
+
+#[inline]
+fn share_of(key_hash: u64, value_hash: u64, content: &Revised) -> u64 {
     let version = mix(content.revision) ^ (content.deadline ^ NEVER).cast_unsigned();
-    mix(key_hash.wrapping_add(mix(content.value.hash().wrapping_add(version))))
+    mix(key_hash.wrapping_add(mix(value_hash.wrapping_add(version))))
 }
 
 /// An existing entry. It is changed only through [`revise`](Self::revise), which updates the totals.

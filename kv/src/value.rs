@@ -10,7 +10,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::ops::Range;
 use seedfast_core::checksum::xxh3_64_with_seed;
-use seedfast_core::codec::Write;
+use seedfast_core::codec::{Reader, Write};
 
 pub use crate::compat::names::value::*;
 
@@ -38,6 +38,34 @@ impl StoredValue {
         match self {
             StoredValue::String(text) => text.hash(),
             StoredValue::List(list) => list.hash,
+        }
+    }
+
+    /// Computes the [`hash`](Self::hash) anew from the bytes that a snapshot contains, which may be damaged.
+    pub(crate) fn fresh_hash(&self) -> u64 {
+        let extend = |chain, bytes| xxh3_64_with_seed(bytes, chain);
+        match self {
+            StoredValue::String(text) => {
+                let blocks = text.bytes.chunks_exact(BLOCK);
+                let rest = blocks.remainder();
+                extend(blocks.fold(STRING, extend), rest)
+            }
+            StoredValue::List(list) => {
+                let mut elements = Reader::new(&list.bytes);
+                (0..list.len()).map_while(|_| elements.block().ok()).fold(LIST, extend)
+            }
+        }
+    }
+
+    /// Flips a bit in the middle of the bytes, and leaves the stored hash as it is.
+    pub(crate) fn flip_bit(&mut self) {
+        let middle = self.size() / 2;
+        let bytes = match self {
+            StoredValue::String(text) => &mut text.bytes,
+            StoredValue::List(list) => &mut list.bytes,
+        };
+        if let Some(byte) = bytes.get_mut(middle) {
+            *byte ^= 1;
         }
     }
 

@@ -4,7 +4,7 @@
 //! report of the leader whose decided prefix is applied. A replica becomes ready with a short lag and stays ready up to
 //! a much longer one, so that readiness does not flap.
 
-use seedfast_core::paxos::{Members, ReplicaProgress, Slot};
+use seedfast_core::paxos::{Members, QuarantineCause, ReplicaProgress, Slot};
 use seedfast_core::{Duration, Instant, NodeId};
 
 /// Maximum lag with which a replica becomes ready: the shortest election timeout.
@@ -69,7 +69,7 @@ impl LagMeter {
     }
 }
 
-/// Checks the conditions of readiness that do not depend on a leader: `node` votes and has a state.
+/// Checks the conditions of readiness that do not depend on a leader: `node` votes and fetches no snapshot.
 ///
 /// # Errors
 /// A sentence with the condition that does not hold.
@@ -88,8 +88,6 @@ pub(crate) fn check_member(
         )
     } else if progress.is_fetching {
         Err("the replica is fetching a snapshot from a peer")
-    } else if progress.applied.is_none() {
-        Err("the replica has no state, because its snapshot is damaged: it waits for a peer that has one")
     } else if !members.voters.contains(node) {
         Err("the replica is a learner, and does not vote until it has caught up")
     } else if progress.is_bound_by_restart {
@@ -97,6 +95,11 @@ pub(crate) fn check_member(
     } else {
         Ok(())
     }
+}
+
+/// Returns why a quarantined replica is not ready.
+pub(crate) fn quarantined(cause: QuarantineCause) -> String {
+    format!("the replica is quarantined and has no state, because {cause}: it waits for a peer that has one")
 }
 
 /// Why a removed replica is not ready.

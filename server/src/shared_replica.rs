@@ -5,16 +5,19 @@ use crate::readiness::{self, LagMeter};
 use crate::roster::{self, Roster};
 use crate::unfinished::GroupProgress;
 use seedfast_core::machine::BoxedMachine;
-use seedfast_core::paxos::{ClockStatus, Members, Replica, ReplicaProgress, ReplicaStatus};
-use seedfast_core::{Duration, GroupId, Input, NodeId, Now, Outbox, Process};
+use seedfast_core::paxos::{ClockStatus, Members, QuarantineCause, Replica, ReplicaProgress, ReplicaStatus};
+use seedfast_core::{Duration, GroupId, Input, Instant, NodeId, Now, Outbox, Process};
 use seedfast_kv::Store;
 use seedfast_kv::server::RespService;
 use std::cell::{Cell, Ref, RefCell};
 use std::rc::Rc;
-use tracing::info;
+use tracing::{info, warn};
 
 /// Time without a reply after which a voter counts as not responding. It is longer than the pauses of a busy machine.
 const LONGEST_SILENCE: Duration = Duration::from_secs(2);
+/// How long a quarantine is reported after its end. A repair can take less time than lies between two scrapes of the
+/// metrics, and its cause still needs an operator.
+const QUARANTINE_REPORTED: Duration = Duration::from_secs(60);
 
 /// A shared replica. Clones refer to the same one.
 #[derive(Clone)]
@@ -32,6 +35,8 @@ struct ServedReplica {
     lag: RefCell<LagMeter>,
     /// When the last burst ended.
     now: Cell<Now>,
+    /// The cause of a present or recent quarantine, and when it ended.
+    quarantine: Cell<Option<(QuarantineCause, Option<Instant>)>>,
 }
 
 impl SharedReplica {
@@ -52,6 +57,7 @@ impl SharedReplica {
             leader,
             lag: RefCell::default(),
             now: Cell::default(),
+            quarantine: Cell::new(None),
         }))
     }
 
@@ -106,7 +112,39 @@ impl SharedReplica {
         if ends_burst {
             self.0.now.set(now);
             self.update_lag(now);
+            self.follow_quarantine(now.monotonic);
         }
+    }
+
+    /// Records and logs the beginning and the end of a quarantine.
+    fn follow_quarantine(&self, now: Instant) {
+        let (replica, recent) = (self.get(), &self.0.quarantine);
+        match (replica.quarantine(), recent.get()) {
+            (Some(cause), before) if before != Some((cause, None)) => {
+                warn!(group = self.label(), "{}", readiness::quarantined(cause));
+                recent.set(Some((cause, None)));
+            }
+            // A replica that has halted reports no quarantine either.
+            (None, Some((cause, None))) if replica.members().is_some() => {
+                info!(group = self.label(), "the state was repaired from a peer");
+                recent.set(Some((cause, Some(now))));
+            }
+            (None, Some((_, Some(ended)))) if ended + QUARANTINE_REPORTED <= now => recent.set(None),
+            _ => {}
+        }
+    }
+
+    /// Returns the cause of a quarantine that lasts or has ended a moment ago.
+    pub(crate) fn recent_quarantine(&self) -> Option<QuarantineCause> {
+        self.0.quarantine.get().map(|(cause, _)| cause)
+    }
+
+    /// Checks that the replica is not quarantined.
+    ///
+    /// # Errors
+    /// Why it is.
+    pub(crate) fn check_state(&self) -> Result<(), String> {
+        self.get().quarantine().map_or(Ok(()), |cause| Err(readiness::quarantined(cause)))
     }
 
     /// Halts if this replica has refused a command that `peer` executes. Their states would differ, and release 0.1.2
@@ -146,7 +184,7 @@ impl SharedReplica {
             }
             _ => Err(readiness::RECOVERING),
         };
-        checked.map_err(|why| self.labelled(why))
+        checked.map_err(String::from).and_then(|()| self.check_state()).map_err(|why| self.labelled(&why))
     }
 
     /// Checks that the replica has applied what its leader had decided a moment ago.

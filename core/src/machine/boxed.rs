@@ -121,6 +121,10 @@ impl ChunkedMachine for BoxedMachine {
         self.0.chunk(most, bytes)
     }
 
+    fn found_damage(&self) -> bool {
+        self.0.found_damage()
+    }
+
     fn thaw(&mut self) {
         self.0.thaw();
     }

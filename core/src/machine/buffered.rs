@@ -19,12 +19,14 @@ pub struct Buffered<M> {
     restoring: Option<Vec<u8>>,
     /// The result of decoding `restoring`. A replica checks a snapshot several times before it installs it.
     decoded: OnceCell<Result<M, Malformed>>,
+    /// Whether the state was damaged at the last freeze.
+    found_damage: bool,
 }
 
 impl<M: StateMachine> Buffered<M> {
     /// Wraps a machine.
     pub fn new(machine: M) -> Self {
-        Buffered { machine, frozen: None, restoring: None, decoded: OnceCell::new() }
+        Buffered { machine, frozen: None, restoring: None, decoded: OnceCell::new(), found_damage: false }
     }
 
     /// Returns the machine.
@@ -93,6 +95,7 @@ impl<M: StateMachine> ChunkedMachine for Buffered<M> {
         let mut bytes = Vec::new();
         self.machine.snapshot(&mut bytes);
         self.frozen = Some((bytes, 0));
+        self.found_damage = self.machine.is_damaged();
     }
 
     fn chunk(&mut self, most: usize, bytes: &mut Vec<u8>) -> Chunk {
@@ -107,11 +110,16 @@ impl<M: StateMachine> ChunkedMachine for Buffered<M> {
         Chunk::Last
     }
 
+    fn found_damage(&self) -> bool {
+        self.found_damage
+    }
+
     fn thaw(&mut self) {
         self.frozen = None;
     }
 
     fn restore_begin(&mut self) {
+        self.found_damage = false;
         (self.restoring, self.decoded) = (Some(Vec::new()), OnceCell::new());
     }
 
@@ -154,6 +162,20 @@ mod tests {
         }
         fn digest(&self) -> u64 {
             self.0.len() as u64
+        }
+        fn is_damaged(&self) -> bool {
+            !self.0.is_ascii()
+        }
+    }
+
+    #[test]
+    fn damage_is_found_by_a_snapshot() {
+        for (byte, is_damaged) in [(b'a', false), (0xff, true)] {
+            let mut machine = crate::machine::BoxedMachine::new(Buffered::new(Text([byte].into())));
+            machine.snapshot(&mut Vec::new());
+            assert_eq!(machine.found_damage(), is_damaged);
+            machine.restore_begin();
+            assert!(!machine.found_damage());
         }
     }
 

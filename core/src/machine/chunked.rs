@@ -148,6 +148,14 @@ pub trait ChunkedMachine {
     /// May panic if the machine is not frozen.
     fn chunk(&mut self, most: usize, bytes: &mut Vec<u8>) -> Chunk;
 
+    /// Returns whether the snapshot that was last written or read contradicts its own digest, as after a bit has flipped in
+    /// memory. The replica asks after the last [`chunk`](Self::chunk) and after an error of
+    /// [`restore_chunk`](Self::restore_chunk), and then fetches the state of a peer. A machine that updates its digest with
+    /// each command needs this, because such a digest does not change with the damage.
+    fn found_damage(&self) -> bool {
+        false
+    }
+
     /// Ends a freeze, if there is one.
     fn thaw(&mut self);
 

@@ -55,6 +55,13 @@ pub trait StateMachine: Sized {
     /// Returns a digest of the whole state: equal states have equal digests on every machine.
     fn digest(&self) -> u64;
 
+    /// Returns whether the state contradicts its digest, as after a bit has flipped in memory. The replica asks at each
+    /// snapshot, and then fetches the state of a peer instead of storing this one. A machine that updates its digest with
+    /// each command should compute it anew here, because such a digest does not change with the damage.
+    fn is_damaged(&self) -> bool {
+        false
+    }
+
     /// Returns whether this build can decode a command, whatever the state. A leader answers any other with the
     /// [`refusal`](Self::refusal) and does not log it, so that no later build can give it a meaning.
     fn can_decode(&self, _command: &[u8]) -> bool {

@@ -8,6 +8,9 @@
 //! A [`MemberChange`] is sent in the same way. For it and for an upgrade, the payload of the response is empty, or the
 //! reason for a refusal as a sentence; the status is [`Status::Overloaded`] if the request may succeed in a moment.
 //! The leader drops an accepted removal unless a majority of the remaining voters then votes for a new proposal.
+//!
+//! `adopt N` gets the same responses, from any replica. It [quarantines](super::QuarantineCause) that replica until it
+//! has the state of voter `N`. With its own id, a quarantined replica uses its stored state again from its next start on.
 
 use super::Slot;
 use super::acceptor::Acceptor;
@@ -93,7 +96,12 @@ impl fmt::Display for Control {
     }
 }
 
-fn waiter(command: &ControlCommand) -> Waiter {
+/// Returns the replica that `text` names, if it is the command `adopt N`.
+pub(crate) fn source_to_adopt(text: &[u8]) -> Option<NodeId> {
+    core::str::from_utf8(text).ok()?.strip_prefix("adopt ")?.parse().ok().map(NodeId)
+}
+
+pub(crate) fn waiter(command: &ControlCommand) -> Waiter {
     Waiter { connection: command.connection, session: SessionId::NONE, sequence: 0 }
 }
 

@@ -1,28 +1,46 @@
-//! Replicas compare the digests of their state machines (I15).
+//! Replicas compare the digests of their state machines (I15, I51).
 //!
 //! The leader sends its digest just before a heartbeat. A follower learns of decisions from the leader, so it has not
-//! passed that slot yet. It compares when it gets there, and reports the result. The sessions are left out, because
-//! builds with equal states may word their replies differently.
+//! passed that slot yet. When it gets there, it reports its own digest to all members. Each counts the reports itself,
+//! because the leader may be the one that is wrong. The sessions are left out, because builds with equal states may word
+//! their replies differently.
 
 use super::Slot;
 use super::acceptor::Acceptor;
 use super::member_limits::MemberLimits;
+use super::standing::Standing;
 use super::wire::{DigestFrame, DigestPurpose};
 use crate::id::{NodeId, PeerSet};
 use crate::machine::ChunkedMachine;
 use crate::outbox::Outbox;
+use alloc::collections::{BTreeMap, VecDeque};
 
 /// Number of heartbeats for each comparison: a second by default.
 const HEARTBEATS: u8 = 20;
+/// Number of reports that are kept of each member, for replicas that reach their slots late.
+const KEPT_REPORTS: usize = 16;
 
-/// The comparisons of one replica.
+/// The digest that a member had before a slot.
+#[derive(Clone, Copy)]
+struct DigestReport {
+    slot: Slot,
+    digest: u64,
+    /// Whether it counts towards a majority. Release 0.1.3 does not state where its state came from.
+    counts: bool,
+}
+
+/// The comparisons of one replica. Methods that return a slot have recorded a report of it, so that a
+/// [`tally`](Self::tally) is due.
 #[derive(Default)]
 pub(crate) struct DigestCheck {
     heartbeats: u8,
     /// A leader's digest at a slot that this replica has yet to reach.
     pending: Option<DigestFrame>,
-    /// The peers whose states differed at the last comparison.
-    pub(crate) differing: PeerSet,
+    /// The latest reports of each member, including this replica.
+    reports: BTreeMap<NodeId, VecDeque<DigestReport>>,
+    /// The slot at which the latest difference was found. Late reports of earlier slots must not undo it.
+    disputed_from: Slot,
+    pub(crate) standing: Standing,
 }
 
 impl DigestCheck {
@@ -38,17 +56,18 @@ impl DigestCheck {
         self.heartbeats = (self.heartbeats + 1) % HEARTBEATS;
         let peers = acceptor.members.all().without(acceptor.me);
         if self.heartbeats == 0 && acceptor.has_state && !peers.is_empty() {
-            let (address, sender) = (acceptor.address(), acceptor.me);
+            let (address, sender, digest) = (acceptor.address(), acceptor.me, machine.digest());
             DigestFrame {
                 address,
                 sender,
                 slot,
-                digest: machine.digest(),
+                digest,
                 purpose: DigestPurpose::Compare,
                 area: limits.next_area(acceptor),
                 window: limits.window,
             }
             .send(peers, out);
+            self.report(acceptor, slot, digest, out);
         }
     }
 
@@ -59,23 +78,32 @@ impl DigestCheck {
         limits: &mut MemberLimits,
         from: NodeId,
         frame: &[u8],
-    ) {
-        let Ok(frame) = DigestFrame::decode(frame) else { return };
+    ) -> Option<Slot> {
+        let frame = DigestFrame::decode(frame).ok()?;
         let (own, theirs) = (acceptor.address(), frame.address);
-        let is_member = frame.sender == from && acceptor.members.all().iter().any(|member| member == from);
-        if !is_member || (theirs.cluster, theirs.group) != (own.cluster, own.group) {
-            return;
+        let is_peer = acceptor.members.all().without(acceptor.me).iter().any(|member| member == from);
+        if !is_peer || frame.sender != from || (theirs.cluster, theirs.group) != (own.cluster, own.group) {
+            return None;
         }
-        limits.note(acceptor, &frame);
+        if frame.purpose.has_limits() {
+            limits.note(acceptor, &frame);
+        }
         match frame.purpose {
-            DigestPurpose::Different => self.differing = self.differing.with(from),
-            DigestPurpose::Equal => self.differing = self.differing.without(from),
+            DigestPurpose::Equal | DigestPurpose::Different | DigestPurpose::Vote | DigestPurpose::Copy => {
+                self.record(&frame);
+                return Some(frame.slot);
+            }
             // A follower that always lags would never reach the slot of the newest digest.
             DigestPurpose::Compare => {
                 self.pending = self.pending.filter(|pending| pending.sender == from).or(Some(frame));
             }
+            DigestPurpose::Quarantined => {
+                self.discard_reports(from);
+                self.standing.note_quarantined(from);
+            }
             DigestPurpose::Area => {}
         }
+        None
     }
 
     /// Compares a machine that has applied the slots below `slot`, if a leader's digest is of that slot.
@@ -87,17 +115,96 @@ impl DigestCheck {
         machine: &impl ChunkedMachine,
         slot: Slot,
         out: &mut Outbox,
-    ) {
-        let Some(theirs) = self.pending.take_if(|pending| pending.slot <= slot) else { return };
-        if theirs.slot == slot && acceptor.has_state {
+    ) -> Option<Slot> {
+        let theirs = self.pending.take_if(|pending| pending.slot <= slot)?;
+        (theirs.slot == slot && acceptor.has_state).then(|| {
             let (leader, digest) = (PeerSet::one(theirs.sender), machine.digest());
-            let differs = digest != theirs.digest;
-            // A follower is compared only with its leader, so its other results would never be renewed.
-            self.differing = if differs { leader } else { PeerSet::EMPTY };
             out.sometimes(true, "digests-compared");
-            let purpose = if differs { DigestPurpose::Different } else { DigestPurpose::Equal };
+            let purpose =
+                if digest == theirs.digest { DigestPurpose::Equal } else { DigestPurpose::Different };
             let (area, window) = (limits.own_area(acceptor), limits.window);
             DigestFrame { sender: acceptor.me, digest, purpose, area, window, ..theirs }.send(leader, out);
-        }
+            self.record(&theirs);
+            self.report(acceptor, slot, digest, out);
+            theirs.slot
+        })
     }
+
+    /// Reports this replica's digest to all members.
+    fn report(&mut self, acceptor: &Acceptor, slot: Slot, digest: u64, out: &mut Outbox) {
+        // An amnesiac may have been filled from the backup of a peer.
+        let is_copy = self.standing.is_copy || acceptor.amnesiac;
+        let purpose = if is_copy { DigestPurpose::Copy } else { DigestPurpose::Vote };
+        self.record(&broadcast(acceptor, purpose, slot, digest, out));
+    }
+
+    fn record(&mut self, frame: &DigestFrame) {
+        let DigestFrame { sender, slot, digest, purpose, .. } = *frame;
+        self.standing.quarantined = self.standing.quarantined.without(sender);
+        let reports = self.reports.entry(sender).or_default();
+        // An idle group compares the same slot again and again, and a state can change without a slot.
+        let earlier = reports.iter().position(|report| report.slot == slot).and_then(|at| reports.remove(at));
+        let has_counted = earlier.is_some_and(|report| report.counts && report.digest == digest);
+        reports.push_front(DigestReport {
+            slot,
+            digest,
+            counts: has_counted || purpose == DigestPurpose::Vote,
+        });
+        reports.truncate(KEPT_REPORTS);
+    }
+
+    /// Discards the reports of a member, because they describe a state that it has given up.
+    pub(crate) fn discard_reports(&mut self, member: NodeId) {
+        self.reports.remove(&member);
+    }
+
+    /// Counts the reports of one slot. Returns the members that have the majority's state, if this replica is outvoted.
+    pub(crate) fn tally(&mut self, acceptor: &Acceptor, slot: Slot) -> Option<PeerSet> {
+        if slot < self.disputed_from {
+            return None;
+        }
+        let (me, members, voters) = (acceptor.me, acceptor.members.all(), acceptor.members.voters);
+        let report_of = |node: NodeId| self.reports.get(&node)?.iter().find(|report| report.slot == slot);
+        let select = |is_wanted: &dyn Fn(&DigestReport) -> bool| {
+            PeerSet::from_iter(members.iter().filter(|node| report_of(*node).is_some_and(is_wanted)))
+        };
+        let with = |digest: u64| select(&|report| report.digest == digest);
+        let against = |digest: u64| select(&|report| report.digest != digest);
+        let counted = select(&|report| report.counts).and(voters);
+        // If all voters agree, copies count too. A group in which most states are copies would otherwise never have a
+        // majority again.
+        let wins = |digest: &u64| {
+            with(*digest).and(counted).len() >= voters.majority() || with(*digest).and(voters) == voters
+        };
+        let majority = voters.iter().filter_map(report_of).map(|report| report.digest).find(wins);
+        let own = report_of(me).map(|report| report.digest);
+        if let Some(own) = own
+            && self.standing.note_comparison(members, with(own).without(me), against(own))
+        {
+            self.disputed_from = slot;
+        }
+        match (majority?, own) {
+            (majority, None) => self.standing.trust(with(majority), against(majority)),
+            (majority, Some(own)) if own == majority => self.standing.confirm(),
+            (majority, Some(_)) => return Some(with(majority)),
+        }
+        None
+    }
+}
+
+/// Sends a frame without limits to all other members, and returns it.
+pub(crate) fn broadcast(
+    acceptor: &Acceptor,
+    purpose: DigestPurpose,
+    slot: Slot,
+    digest: u64,
+    out: &mut Outbox,
+) -> DigestFrame {
+    let (address, sender) = (acceptor.address(), acceptor.me);
+    let frame = DigestFrame { address, sender, slot, digest, purpose, area: (sender, 0), window: 0 };
+    let peers = acceptor.members.all().without(sender);
+    if !peers.is_empty() {
+        frame.send(peers, out);
+    }
+    frame
 }

@@ -27,6 +27,8 @@ pub(crate) enum HaltReason {
     Version(u8),
     /// The replica's own snapshot matches its checksums and cannot be decoded. One from a peer would overwrite it.
     SnapshotFormat,
+    /// The state in memory does not match its digest, and there is no peer to repair it from.
+    DamagedMemory,
     /// The log does not show whether an earlier release executed or refused a command of this slot.
     AmbiguousCommand(Slot),
     /// The state machine cannot follow a command of this slot.
@@ -69,7 +71,7 @@ impl HaltReason {
             HaltReason::Segments(_) | HaltReason::Frames(_) => HaltCause::Foreign,
             HaltReason::Settings | HaltReason::Version(_) | HaltReason::SnapshotFormat => HaltCause::Foreign,
             HaltReason::AmbiguousCommand(_) | HaltReason::NewerCommand(_) => HaltCause::Foreign,
-            HaltReason::Storage | HaltReason::Region => HaltCause::Device,
+            HaltReason::Storage | HaltReason::Region | HaltReason::DamagedMemory => HaltCause::Device,
             HaltReason::Full => HaltCause::Full,
         }
     }
@@ -100,6 +102,11 @@ impl HaltReason {
             HaltReason::SnapshotFormat => {
                 "the snapshot is intact and has a format that this build does not know: start the build that wrote it, \
                  or a newer one"
+                    .to_string()
+            }
+            HaltReason::DamagedMemory => {
+                "the state is damaged in memory, and no snapshot of it was stored: check this machine's memory, then start \
+                 again, which rebuilds the state from the journal"
                     .to_string()
             }
             HaltReason::Settings => {

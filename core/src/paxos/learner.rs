@@ -261,10 +261,11 @@ impl Paxos {
     /// Returns the request for what this replica lacks: decided values in at most `messages` messages, or a snapshot if
     /// it has no state.
     ///
-    /// Without a state, every snapshot from the base of the log on is useful, because the log continues it.
+    /// Without a state, every snapshot from the base of the log on is useful, because the log continues it. A
+    /// quarantine may need a later one.
     pub(crate) fn catch_up(&self, messages: u8) -> Message {
         let (log, has_state) = (&self.acceptor.log, self.acceptor.has_state);
-        let from = if has_state { log.decided() } else { log.base() };
+        let from = if has_state { log.decided() } else { log.base().max(self.digests.standing.repair_from) };
         Message::CatchUp(CatchUp { from, stateless: !has_state, messages })
     }
 

@@ -35,6 +35,7 @@ mod plausible;
 #[cfg(test)]
 mod properties;
 mod protocol;
+mod quarantine;
 mod quota;
 mod reconfigure;
 mod region;
@@ -48,6 +49,7 @@ mod sessions;
 mod snapshot;
 mod snapshots;
 mod space;
+mod standing;
 mod steering;
 mod storage;
 #[doc(hidden)]
@@ -65,6 +67,7 @@ pub use batch::commands_of;
 pub use clocks::ClockStatus;
 pub use config::{Config, ConfigError};
 pub use members::{MemberChange, Members};
+pub use quarantine::QuarantineCause;
 pub use quota::QuotaStatus;
 pub use replica::{Replica, ReplicaProgress, ReplicaStatus, SteeringStatus};
 pub use storage::founding;
@@ -73,6 +76,7 @@ pub use versions::{FIRST_VERSION, NEWEST_VERSION};
 #[doc(hidden)]
 pub mod __private {
     pub use super::rewind::{latest_timestamp, rewind_snapshot};
+    pub use super::standing::stored_epoch;
 }
 
 /// A ballot: a round and the node that owns it, in one number that orders them. `Ballot(0)` is below every real one.

@@ -17,7 +17,7 @@ use super::restart::Restart;
 use super::running::Running;
 use super::service::{Service, Waiter};
 use super::sessions::Sessions;
-use super::{Ballot, Members, Slot, control, wire};
+use super::{Ballot, Members, QuarantineCause, Slot, control, wire};
 use crate::client::{REQUEST_HEADER, RESPONSE_HEADER, Status};
 use crate::id::{GroupId, Kind, NodeId, PeerSet};
 use crate::input::Input;
@@ -91,7 +91,7 @@ pub struct SteeringStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ReplicaProgress {
-    /// The first slot that is not applied, or `None` while the replica has no state because its snapshot is damaged.
+    /// The first slot that is not applied, or `None` while the replica is [quarantined](Replica::quarantine).
     pub applied: Option<Slot>,
     /// When the leader last reported the decided prefix, and the highest prefix that was reported up to then. A leader
     /// reports its own at any time. `None` without a leader, and on a leader that has yet to decide the slots of its
@@ -181,10 +181,16 @@ impl<M: ChunkedMachine> Replica<M> {
         self.paxos()?.versions.of(peer)
     }
 
-    /// The members whose state machines had another digest after the same slots, at the last comparison. A leader is
-    /// compared with all members at every 20th heartbeat, and a follower only with its leader.
+    /// The members whose state machines had another digest after the same slots, at the last comparison. All members
+    /// are compared at every 20th heartbeat. After a restart in a dispute, those that are not known to agree count too.
     pub fn differing_peers(&self) -> PeerSet {
-        self.paxos().map_or(PeerSet::EMPTY, |paxos| paxos.digests.differing.and(paxos.acceptor.members.all()))
+        self.paxos().map_or(PeerSet::EMPTY, |paxos| paxos.digests.standing.differing(&paxos.acceptor))
+    }
+
+    /// Why the replica has no state, if it runs and has none. Its [`machine`](Self::machine) must not be used then.
+    pub fn quarantine(&self) -> Option<QuarantineCause> {
+        let paxos = self.paxos().filter(|paxos| !paxos.acceptor.has_state)?;
+        Some(paxos.digests.standing.quarantine.unwrap_or(QuarantineCause::DamagedSnapshot))
     }
 
     /// The first slot that this incarnation applied with a command that the group's version still lacks, and that

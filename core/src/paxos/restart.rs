@@ -17,6 +17,7 @@ use super::running::Running;
 use super::service::Service;
 use super::snapshots::{DecodedPieces, Snapshots};
 use super::space::{Reservation, check_ring};
+use super::standing::Standing;
 use super::storage::{ID, Storage};
 use super::turn::Effects;
 use super::versions::{GroupSettings, LONGEST_SETTINGS, Versions};
@@ -129,7 +130,13 @@ impl Restart {
     /// The configuration does not fit the device or the transport.
     pub(crate) fn finish(self, now: Now, config: &Config, out: &mut Outbox) -> Result<Running, HaltReason> {
         let Restart { start, started, recovery, found, settings, snapshot, .. } = self;
-        let (journal, restored) = recovery.finish();
+        let (journal, mut restored) = recovery.finish();
+        // Releases up to 0.1.3 stored damaged memory under valid checksums (I52).
+        if let SnapshotFound::Whole(stored) = restored.snapshot
+            && snapshot.as_ref().is_some_and(|decoded| decoded.is_damaged)
+        {
+            restored.snapshot = SnapshotFound::Damaged(stored);
+        }
         let most = journal.largest();
         // Any leader may propose a value of the maximum size. A node that cannot write it as one record, or send it in
         // one frame, could neither vote for it nor report its vote to a candidate. It therefore does not start.
@@ -142,7 +149,9 @@ impl Restart {
         if settings.encode().len() > LONGEST_SETTINGS.min(batch::largest_payload(config.batch_bytes)) {
             return Err(HaltReason::Settings);
         }
-        let acceptor = restore_all(&start, config, &restored, found);
+        let mut acceptor = restore_all(&start, config, &restored, found);
+        let standing = Standing::restore(restored.epoch, &acceptor);
+        acceptor.has_state &= !standing.is_rejected();
         let first = acceptor.log.base();
         out.sometimes(acceptor.log.end() > Slot(0), "votes-recovered");
         out.sometimes(acceptor.log.first() < first, "votes-below-damaged-snapshot");
@@ -157,9 +166,10 @@ impl Restart {
         storage.begin_epoch(acceptor.members.epoch);
         out.sometimes(matches!(restored.snapshot, SnapshotFound::Damaged(_)), "snapshot-lost");
         let is_whole = matches!(restored.snapshot, SnapshotFound::Whole(_));
-        let snapshots = Snapshots::new(first, snapshot.filter(|_| is_whole));
+        let snapshots = Snapshots::new(first, snapshot.filter(|_| is_whole && !standing.is_rejected()));
         let mut paxos = Paxos::new(started, acceptor, Versions::new(settings), &start.entropy);
         paxos.region = region;
+        paxos.digests.standing = standing;
         paxos.election.arm_first(now, config, out);
         let seen = |(slot, cell): (Slot, &Cell)| VoteSeen { slot, ballot: cell.ballot, value: cell.vote.id };
         // The oracles compare this with every promise and vote that this node sent in earlier runs (I4).

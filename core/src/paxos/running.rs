@@ -78,10 +78,15 @@ impl Running {
         match input {
             Input::Receive { from, kind: DigestFrame::KIND, frame, .. } => {
                 let Paxos { acceptor, digests, limits, .. } = paxos;
-                digests.receive(acceptor, limits, from, &frame);
+                let reported = digests.receive(acceptor, limits, from, &frame);
                 limits.pass_on(acceptor, turn.out);
                 limits.apply(acceptor, &mut snapshots.quota, &mut turn.storage.reservation);
-                digests.compare(acceptor, limits, &service.machine, service.applied(), turn.out);
+                let compared =
+                    digests.compare(acceptor, limits, &service.machine, service.applied(), turn.out);
+                snapshots.wake();
+                for slot in reported.into_iter().chain(compared) {
+                    self.judge_state(service, now, slot, out);
+                }
             }
             Input::Receive { from, kind: ClockFrame::KIND, frame, .. } => {
                 paxos.acceptor.on_clock_frame(now, from, &frame, turn.out);
@@ -107,9 +112,10 @@ impl Running {
             },
             Input::Completed { op, result } => return completed(paxos, snapshots, turn, op, result),
             Input::Start(_) => panic!("the driver started a replica that is already running"),
-            Input::Control(command) => {
-                turn.step(|turn| control::run(&command, paxos, snapshots, service.applied(), turn));
-            }
+            Input::Control(command) => match control::source_to_adopt(&command.bytes) {
+                Some(source) => self.adopt(service, now, source, control::waiter(&command), out),
+                None => turn.step(|turn| control::run(&command, paxos, snapshots, service.applied(), turn)),
+            },
             Input::EndOfBurst => {
                 // The leader comes first. Its own votes then join the group of this burst, and its accepts precede that
                 // write among the outputs, so that the devices of the followers write at the same time.
@@ -346,12 +352,16 @@ impl Running {
             }
             service.definition.gate.check(&service.machine, &acceptor.config, service.definition.replayed)?;
             let limits = &self.paxos.limits;
-            self.paxos.digests.compare(acceptor, limits, &service.machine, service.applied(), out);
+            let compared =
+                self.paxos.digests.compare(acceptor, limits, &service.machine, service.applied(), out);
             ensures!(
                 "I11",
                 service.applied() <= acceptor.log.decided(),
                 "slot {slot} was applied before it was decided"
             );
+            if let Some(slot) = compared {
+                self.judge_state(service, now, slot, out);
+            }
             // This is checked after every slot and not after the last one. Otherwise replicas that apply different
             // numbers of slots in a turn would take their snapshots at different slots (I32).
             if self.snapshots.note_applied(&self.paxos, &self.storage, service.applied(), &value.bytes) {
@@ -386,6 +396,9 @@ impl Running {
         self.take_snapshot(service, now, out);
         let Running { paxos, storage, snapshots, effects } = self;
         let installed = snapshots.step(paxos, service, &mut StorageTurn { now, storage, effects, out });
+        if core::mem::take(&mut snapshots.found_damage) {
+            self.on_damaged_memory(service, now, out)?;
+        }
         // Installing a fetched snapshot ends this node's leadership. As in `follow_up`, its clients get their responses
         // before later slots are applied.
         self.run_tasks(service, now, out);

@@ -3,8 +3,8 @@
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::codec::Malformed;
 use seedfast_core::machine::{Buffered, CommandSupport, StateMachine};
-use seedfast_core::paxos::{Config, Replica};
-use seedfast_core::{Duration, NodeId, PeerSet, SessionId, WallTime};
+use seedfast_core::paxos::{Config, QuarantineCause, Replica};
+use seedfast_core::{Duration, PeerSet, SessionId, WallTime};
 use seedfast_testkit::cluster::{GROUP, OPTIONS, TestCluster};
 
 const SECONDS: Duration = Duration::from_secs(2);
@@ -109,9 +109,9 @@ fn a_command_takes_effect_only_in_slots_after_the_upgrade_of_its_machine() {
     assert_eq!(send(cluster, b"reset"), (Status::Done, vec![0], 1));
 }
 
-/// I15.
+/// I15, I51.
 #[test]
-fn a_difference_is_reported_under_load_and_until_the_states_are_equal_again() {
+fn a_replica_that_differs_under_load_is_quarantined_also_after_its_restart() {
     let cluster = &mut CounterCluster::of(3, &OPTIONS, |_| ());
     cluster.run(SECONDS);
     let roles = [0, 1, 2].map(|offset| (leader_of(cluster) + offset) % 3);
@@ -123,8 +123,9 @@ fn a_difference_is_reported_under_load_and_until_the_states_are_equal_again() {
         cluster.request(leader, Verb::Once, SessionId::NONE, 1, b"add");
         cluster.run(Duration::from_millis(20));
     }
-    let only = |id: usize| PeerSet::one(NodeId(id as u8));
-    assert_eq!(differing(cluster), [only(wrong), only(leader), PeerSet::EMPTY]);
+    let causes = |cluster: &CounterCluster| roles.map(|id| cluster.nodes[id].replica.quarantine());
+    assert_eq!(causes(cluster), [None, Some(QuarantineCause::Outvoted), None]);
+    // This machine cannot restore a snapshot, so nothing repairs it.
     deploy(cluster, &[wrong], CounterBuild::New);
-    assert_eq!(differing(cluster), [PeerSet::EMPTY; 3]);
+    assert_eq!(causes(cluster), [None, Some(QuarantineCause::Outvoted), None]);
 }

@@ -37,6 +37,12 @@ impl Store {
     }
 }
 
+/// Flips a bit of the entry of `key` as faulty memory would, for tests. `field` selects the value (0), the revision (1) or
+/// the deadline (2).
+pub fn flip_bit(store: &mut Store, key: &[u8], field: u8) {
+    store.table.flip_bit(key, field);
+}
+
 /// Returns the first version with a command. `added` is that of the commands that release 0.1.1 added without a version.
 fn needed_version(command: &[u8], added: u8) -> u8 {
     if is_plain_set(command) {
@@ -165,7 +171,11 @@ impl ChunkedMachine for Store {
     }
 
     fn chunk(&mut self, most: usize, bytes: &mut Vec<u8>) -> Chunk {
-        snapshot::chunk(&mut self.table, most, bytes)
+        snapshot::chunk(&mut self.table, most, bytes, &mut self.found_damage)
+    }
+
+    fn found_damage(&self) -> bool {
+        self.found_damage
     }
 
     fn thaw(&mut self) {
@@ -174,12 +184,13 @@ impl ChunkedMachine for Store {
 
     fn restore_begin(&mut self) {
         self.restoring = Some(Box::default());
+        self.found_damage = false;
     }
 
     fn restore_chunk(&mut self, bytes: &[u8]) -> Result<(), Malformed> {
         let taken = self.restoring.as_mut().ok_or(Malformed)?.take(bytes, &self.limits);
         if taken.is_err() {
-            self.restoring = None;
+            self.found_damage = self.restoring.take().is_some_and(|restoring| restoring.is_damaged);
         }
         taken
     }

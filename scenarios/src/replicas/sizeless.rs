@@ -42,5 +42,9 @@ impl ChunkedMachine for SizelessStore {
         self.store.refusal(reply);
     }
 
+    fn found_damage(&self) -> bool {
+        self.store.found_damage()
+    }
+
     super::forward_state_to!(store);
 }

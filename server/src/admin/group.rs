@@ -74,6 +74,19 @@ impl GroupAdmin {
         }
     }
 
+    /// Makes the replica take the state of `source`.
+    pub(super) async fn adopt(&self, source: NodeId) -> Result<String, String> {
+        self.replica.status().ok_or(STARTING)?;
+        let command = format!("adopt {}", source.0);
+        self.request(&command, || Ok(())).await?;
+        info!(group = self.replica.label(), %command, "a command was accepted");
+        Ok(if source == self.me {
+            "this replica uses its stored state again from its next start on: restart it".into()
+        } else {
+            format!("this replica is quarantined until it has the state of replica {}", source.0)
+        })
+    }
+
     async fn exchange(&self, command: impl Display) -> Buffer {
         let text = match self.replica.label() {
             Some(_) => addressed(self.replica.group(), command),
@@ -100,8 +113,11 @@ impl GroupAdmin {
         info!(group = self.replica.label(), %command, "a command was accepted");
         match command {
             Control::Snapshot => {
-                let durable =
-                    self.wait(SNAPSHOT_TIMEOUT, |status| status.snapshot >= applied).await?.snapshot;
+                let has_ended = |status: &ReplicaStatus| {
+                    status.snapshot >= applied || self.replica.get().quarantine().is_some()
+                };
+                let durable = self.wait(SNAPSHOT_TIMEOUT, has_ended).await?.snapshot;
+                self.replica.check_state()?;
                 if durable < applied {
                     return Err(format!(
                         "the snapshot of everything below slot {applied} is not durable yet: check STATUS"

@@ -24,7 +24,7 @@ use tracing::warn;
 const PRIORITY_CHECK: Duration = Duration::from_millis(100);
 
 /// Each command with the arguments that it takes, and its summary.
-const COMMANDS: [(&str, &str, &str); 8] = [
+const COMMANDS: [(&str, &str, &str); 9] = [
     ("SNAPSHOT", "none", "Takes a snapshot now, and answers when it is durable."),
     (
         "TRANSFER",
@@ -48,6 +48,11 @@ const COMMANDS: [(&str, &str, &str); 8] = [
         "Changes the members; `seedfast-kv member` sends it.",
     ),
     ("UPGRADE", "FORCE or none", "Raises the version of the cluster; `seedfast-kv upgrade` sends it."),
+    (
+        "ADOPT",
+        "the id of the replica whose state is right",
+        "Discards the state of this replica, and fetches that of the replica with the given id.",
+    ),
     (
         "GROUP",
         "a group's id and one of the other commands",
@@ -140,7 +145,7 @@ impl Admin {
 
 /// Returns the error for wrong arguments of the command `name`.
 fn usage(name: &str) -> String {
-    let (name, arguments, _) = COMMANDS.iter().find(|(known, ..)| *known == name).unwrap_or(&COMMANDS[7]);
+    let (name, arguments, _) = COMMANDS.iter().find(|(known, ..)| *known == name).unwrap_or(&COMMANDS[8]);
     format!("wrong arguments for 'seedfast|{}' command: it takes {arguments}", name.to_lowercase())
 }
 
@@ -150,6 +155,11 @@ async fn operate(groups: &[GroupAdmin], name: &str, words: &[String]) -> Result<
             let label = |text: String| group.replica.labelled(&text);
             group.change_members(words).await.map(label).map_err(label)
         }
+        ("ADOPT", [group]) => {
+            let source = words.join(" ").parse().map_err(|_| usage(name))?;
+            group.adopt(NodeId(source)).await
+        }
+        ("ADOPT", _) => Err("this command is for one group: send SEEDFAST GROUP <id> ADOPT".into()),
         ("MEMBER" | "TRANSFER" | "UPGRADE", [_, _, ..]) => {
             Err(format!("this command is for the leader of one group: send SEEDFAST GROUP <id> {name}"))
         }

@@ -2,6 +2,7 @@
 
 use super::{capacity, clocks};
 use crate::shared_replica::SharedReplica;
+use seedfast_core::paxos::QuarantineCause::{self, DamagedMemory, DamagedSnapshot, Discarded, Outvoted};
 use seedfast_core::{Duration, Instant};
 use std::collections::BTreeMap;
 use tracing::{info, warn};
@@ -10,8 +11,9 @@ use tracing::{info, warn};
 type AlarmCheck = fn(&SharedReplica) -> Option<String>;
 
 /// The name and the condition of each alarm.
-pub(super) const ALARMS: [(&str, AlarmCheck); 6] = [
+pub(super) const ALARMS: [(&str, AlarmCheck); 7] = [
     ("state_differs", state_differs),
+    ("state_damaged", state_damaged),
     ("quota", capacity::near_quota),
     ("store_full", capacity::store_full),
     ("snapshot_too_large", capacity::snapshot_too_large),
@@ -24,13 +26,25 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 fn state_differs(replica: &SharedReplica) -> Option<String> {
     let peers = Vec::from_iter(replica.get().differing_peers().iter().map(|peer| peer.0.to_string()));
-    (!peers.is_empty()).then(|| {
-        format!(
-            "after the same slots, the digest of this replica's state differs from that of replica {}: back up all \
-             replicas, and replace those whose state is wrong (docs/operating/monitoring.md)",
-            peers.join(" and ")
-        )
-    })
+    if peers.is_empty() {
+        return quarantine(replica, [Outvoted, Discarded]);
+    }
+    Some(format!(
+        "after the same slots, the digest of this replica's state differs from that of replica {}: if no majority ends \
+         this, back up all replicas, and send SEEDFAST ADOPT to those whose state is wrong (docs/operating/operations.md)",
+        peers.join(" and ")
+    ))
+}
+
+fn state_damaged(replica: &SharedReplica) -> Option<String> {
+    quarantine(replica, [DamagedMemory, DamagedSnapshot])
+}
+
+/// Describes a present or recent quarantine that has one of these causes.
+fn quarantine(replica: &SharedReplica, causes: [QuarantineCause; 2]) -> Option<String> {
+    let cause = replica.recent_quarantine().filter(|cause| causes.contains(cause))?;
+    let repaired = || format!("the replica was repaired from a peer, because {cause}: look for the cause");
+    Some(replica.check_state().err().unwrap_or_else(repaired) + " (docs/operating/operations.md)")
 }
 
 /// Returns the sentences of the alarms that are raised, by name.

@@ -171,7 +171,7 @@ fn look(
             mark: metadata.mark,
             head: metadata.head.number,
             head_at: layout.offset(metadata.head.position),
-            epoch: metadata.epoch,
+            epoch: seedfast_core::paxos::__private::stored_epoch(metadata.epoch),
             configuration: metadata.configuration.len(),
         },
         marks: marks.into_iter().map(|(at, copy)| marked(at, copy)).collect(),

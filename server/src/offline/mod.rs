@@ -171,7 +171,11 @@ impl InspectedJournal {
             None if !start.ready => {
                 // Damage to the snapshot was reported already.
                 let list = if report.sound { &mut report.problems } else { &mut report.notes };
-                list.push("its state must come from a peer before its replica serves".to_owned());
+                let cause = start
+                    .quarantine
+                    .map(|cause| format!(": it is quarantined, because {cause}"))
+                    .unwrap_or_default();
+                list.push(format!("its state must come from a peer before its replica serves{cause}"));
             }
             None => {}
         }

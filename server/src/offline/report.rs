@@ -208,6 +208,9 @@ pub(crate) struct StartReport {
     /// The first slot with a command that this version lacks.
     #[serde(skip)]
     pub(crate) refused: Option<u64>,
+    /// Why the replica has no state.
+    #[serde(skip)]
+    pub(crate) quarantine: Option<seedfast_core::paxos::QuarantineCause>,
     /// The number of keys in the store.
     pub(crate) keys: usize,
     /// The digest of the state as 16 hexadecimal digits.

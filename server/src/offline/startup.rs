@@ -26,7 +26,8 @@ pub(crate) fn start(source: &dyn JournalSource, metadata: &Metadata, machine: &S
     let began = quietly(|| {
         let (replica, status) = OfflineReplica::begin(Shielded::new(source), metadata, machine)?;
         Ok(StartReport {
-            ready: status.applied == status.decided,
+            ready: status.applied == status.decided && replica.replica.quarantine().is_none(),
+            quarantine: replica.replica.quarantine(),
             halted: None,
             promised: status.promised.to_string(),
             decided: status.decided.0,

@@ -219,7 +219,7 @@ impl Snapshots {
         // Even if the snapshot is of no use, this replica learns how far the log is decided.
         turn.step(|turn| paxos.note_commit(turn, from, decided));
         paxos.repair.offered(turn.now, from, &paxos.acceptor.config);
-        if self.is_useful(paxos, name) {
+        if self.is_useful(paxos, name) && paxos.digests.standing.accepts(from, &paxos.acceptor) {
             if let Role::Leader(leader) = &paxos.role {
                 // Promises reported the votes in these slots, so that a quorum can decide them without the peer that
                 // trimmed them, whose snapshot may never arrive.
@@ -241,7 +241,9 @@ impl Snapshots {
         } else {
             // One at the slot of the damaged snapshot helps as well. An older one would move the durable snapshot back
             // (I22).
-            name.slot >= self.durable && name.slot > Slot(0)
+            name.slot >= self.durable
+                && name.slot > Slot(0)
+                && name.slot >= paxos.digests.standing.repair_from
         }
     }
 
@@ -388,7 +390,7 @@ impl Snapshots {
     }
 
     /// Returns when the transfer needs a turn even if no message or completion arrives. `set` is the time returned
-    /// before, if it has not passed.
+    /// before, until its timer has fired. It stays even if it has passed, or other inputs could postpone it for ever.
     pub(super) fn fetch_deadline(&self, paxos: &Paxos, now: Now, set: Option<Instant>) -> Option<Instant> {
         let retransmit = paxos.acceptor.config.retransmit;
         let soon = || set.unwrap_or(now.monotonic + retransmit);

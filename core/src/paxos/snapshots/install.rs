@@ -23,6 +23,8 @@ pub(crate) struct DecodedPieces {
     /// The end offset of each piece that was read, which is needed to send the snapshot to peers.
     ends: Vec<u64>,
     is_malformed: bool,
+    /// Whether it is malformed because it is damaged, and not because of its format.
+    pub(crate) is_damaged: bool,
 }
 
 /// A snapshot that is read from this replica's own device. A fetched one is read back before it counts: a replica must
@@ -68,13 +70,14 @@ impl DecodedPieces {
     /// Starts to decode a snapshot of `cluster`.
     pub(crate) fn new<M: ChunkedMachine>(cluster: ClusterId, service: &mut Service<M>) -> Self {
         let reading = SnapshotReader::begin(cluster, &mut service.machine, &service.sessions);
-        DecodedPieces { reading, ends: Vec::new(), is_malformed: false }
+        DecodedPieces { reading, ends: Vec::new(), is_malformed: false, is_damaged: false }
     }
 
     /// Decodes the payload of the next piece.
     pub(crate) fn take(&mut self, machine: &mut impl ChunkedMachine, payload: &[u8]) {
         self.ends.push(self.ends.last().copied().unwrap_or(0) + payload.len() as u64);
         self.is_malformed = self.is_malformed || self.reading.take(machine, payload).is_err();
+        self.is_damaged = self.is_malformed && machine.found_damage();
     }
 }
 
@@ -259,6 +262,8 @@ impl Snapshots {
         );
         service.installed(&head);
         self.quota.note_installed(machine_len, &service.sessions);
+        paxos.digests.standing.quarantine = None;
+        paxos.digests.discard_reports(paxos.acceptor.me);
         let acceptor = &mut paxos.acceptor;
         acceptor.has_state = true;
         // If this node leads later, its batches must have later timestamps than those in the snapshot.
@@ -298,6 +303,11 @@ impl Snapshots {
                 }
                 (members.epoch, members.encode())
             });
+            let stored = turn.storage.journal.metadata();
+            let (epoch, members) = members.unwrap_or_else(|| (stored.epoch, stored.configuration.clone()));
+            // One update stores both, so that no restart takes the state of a peer for this replica's own (I51).
+            paxos.digests.standing.is_copy |= persisting.is_fetched();
+            let field = paxos.digests.standing.encode(epoch, &paxos.acceptor);
             // Only the slots that the snapshot covers are certain to be durable on the device. The segment with the
             // record of the highest promise may be released, so the metadata takes over the promise (I4).
             let checkpoint = Checkpoint {
@@ -305,7 +315,7 @@ impl Snapshots {
                 decided: slot.0,
                 snapshot: Some(snapshot),
                 covered: slot.0,
-                configuration: members.as_ref().map(|(epoch, bytes)| (*epoch, &bytes[..])),
+                configuration: Some((field, &members)),
             };
             if turn.storage.journal.checkpoint(&checkpoint, turn.out).is_ok() {
                 persisting.step = PersistPhase::Updating;

@@ -12,6 +12,7 @@
 
 mod fetch;
 mod install;
+mod quarantine;
 mod serve;
 mod take;
 
@@ -101,6 +102,8 @@ pub(crate) struct Snapshots {
     is_settled: bool,
     /// Whether the current snapshot matches its checksums and cannot be decoded, so that the replica has to stop.
     pub(crate) has_unknown_format: bool,
+    /// Whether the last step has found the state damaged, and has cancelled its snapshot.
+    pub(crate) found_damage: bool,
 }
 
 impl Snapshots {
@@ -209,11 +212,13 @@ impl Snapshots {
         // The task comes first, because it may have made a snapshot durable: what that snapshot covers is then
         // discarded in the same turn.
         self.release_segments(paxos, turn);
+        let is_stored = quarantine::store_standing(paxos, turn);
         self.serve(paxos, turn);
         self.trim_log(paxos, turn);
         self.set_timer(paxos, turn);
         self.check_progress(turn);
         self.is_settled = self.timer.is_none()
+            && is_stored
             && !self.quota.is_outdated()
             && !self.is_needed(paxos, turn.storage, service.applied());
         installed
@@ -288,11 +293,10 @@ impl Snapshots {
 
     fn set_timer(&mut self, paxos: &Paxos, turn: &mut StorageTurn<'_>) {
         let now = turn.now.monotonic;
-        let set = self.timer.filter(|at| *at > now);
         // The timer must not be due within the current burst. The driver would run it before it collects other inputs,
         // such as heartbeats.
         let soon = now + Duration::from_micros(1);
-        let at = if self.soon { Some(soon) } else { self.fetch_deadline(paxos, turn.now, set) };
+        let at = if self.soon { Some(soon) } else { self.fetch_deadline(paxos, turn.now, self.timer) };
         if at != self.timer {
             self.timer = at;
             turn.out.timer(Timer::Snapshot.id(), at);
@@ -310,6 +314,7 @@ impl Snapshots {
     /// input; a transfer may have to repeat its requests.
     pub(crate) fn on_timer(&mut self, paxos: &Paxos, turn: &mut StorageTurn<'_>) {
         self.timer = None;
+        quarantine::announce(paxos, turn);
         self.fetch_is_late(paxos, turn);
     }
 }

@@ -109,6 +109,7 @@ impl Snapshots {
         applied: Slot,
     ) {
         match &self.held {
+            _ if !paxos.digests.standing.supplies(to, &paxos.acceptor) => {}
             Some(held) if held.name.slot >= least => {
                 send_offer(held, paxos, turn, to);
             }
@@ -150,6 +151,9 @@ impl Snapshots {
     /// Processes a peer's request for a range of a snapshot.
     pub(crate) fn on_fetch(&mut self, paxos: &Paxos, turn: &mut StorageTurn<'_>, from: NodeId, fetch: Fetch) {
         let (name, range) = (fetch.name, fetch.offset..fetch.until);
+        if !paxos.digests.standing.supplies(from, &paxos.acceptor) {
+            return;
+        }
         // After a few requests without a response, the peer requests a snapshot from all replicas.
         let Some(held) = &self.held else { return };
         // The snapshot that the peer is fetching was replaced here. It can continue with the new one.
@@ -210,6 +214,9 @@ impl Snapshots {
         }
         serving.reading = None;
         let Some(mut asked) = serving.asked.pop_front() else { return };
+        if !paxos.digests.standing.supplies(asked.peer, &paxos.acceptor) {
+            return;
+        }
         // If the snapshot was replaced while the piece was read, the request is dropped. The peer repeats it and is
         // then offered the new snapshot.
         let Some(held) = self.held.as_ref().filter(|held| held.name.slot == slot) else { return };

@@ -211,6 +211,12 @@ impl Snapshots {
             taking.writing.fill(&mut service.machine, &mut service.sessions, room, &mut taking.staged);
         }
         let done = taking.writing.is_done();
+        // The previous snapshot and the log after it are intact, and must not be replaced (I52).
+        if done && service.machine.found_damage() {
+            turn.storage.journal.abandon_snapshot();
+            self.found_damage = true;
+            return SnapshotTask::Idle;
+        }
         // The work for one chunk is bounded, so it may be short. It is extended in the next turns, because each piece
         // takes a record header and a write.
         if !done && taking.staged.len() < room / 2 {

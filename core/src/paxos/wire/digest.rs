@@ -1,5 +1,6 @@
 //! The frame with which replicas compare their states. It is no [`Message`](super::Message), because it takes no part in
-//! consensus. Releases up to 0.1.2 ignore it, as they do any frame of an unknown kind.
+//! consensus. Releases up to 0.1.2 ignore it, as they do any frame of an unknown kind. Release 0.1.3 ignores the
+//! purposes from 4 on.
 
 use super::{Address, VERSION};
 use crate::checksum::xxh3_64;
@@ -22,6 +23,19 @@ pub enum DigestPurpose {
     /// A replica reports its area and its window to the owner of a new ballot, or passes on the smallest area of the
     /// members. Slot and digest are 0.
     Area = 3,
+    /// A replica reports its digest to all members, and it counts towards a majority.
+    Vote = 4,
+    /// The same for a state that came from a peer and is not confirmed. It does not count.
+    Copy = 5,
+    /// A replica has durably given up its state. Slot and digest are 0.
+    Quarantined = 6,
+}
+
+impl DigestPurpose {
+    /// Whether the frame states an area and a window. They are 0 otherwise.
+    pub(crate) fn has_limits(self) -> bool {
+        self as u8 <= DigestPurpose::Area as u8
+    }
 }
 
 /// The usual header, then `slot u64 | digest u64 | purpose u8 | node u8 | capacity u64 | window u64`.
@@ -87,6 +101,9 @@ impl DigestFrame {
             1 => DigestPurpose::Equal,
             2 => DigestPurpose::Different,
             3 => DigestPurpose::Area,
+            4 => DigestPurpose::Vote,
+            5 => DigestPurpose::Copy,
+            6 => DigestPurpose::Quarantined,
             _ => return Err(Malformed),
         };
         let (area, window) = ((NodeId(fields.u8()?), fields.u64()?), fields.u64()?);

@@ -22,6 +22,9 @@ const REPLY: u64 = 0;
 const CHUNK: u64 = 1;
 const LAST_CHUNK: u64 = 2;
 const FLAG: u64 = 3;
+/// The flag of a machine that has found damage, which is above every size. The opposite is not recorded, so that earlier
+/// recordings have the same calls.
+const DAMAGE: u64 = (1 << 60) + 2;
 /// The bit beside the number of digests that marks a legacy machine.
 const LEGACY: u64 = 1 << 63;
 
@@ -229,6 +232,14 @@ impl<M: ChunkedMachine> ChunkedMachine for ResultRecorder<M> {
         chunk
     }
 
+    fn found_damage(&self) -> bool {
+        let found = self.machine.found_damage();
+        if found {
+            self.note(FLAG, DAMAGE);
+        }
+        found
+    }
+
     fn thaw(&mut self) {
         self.machine.thaw();
     }
@@ -365,6 +376,15 @@ impl ChunkedMachine for ReplayedMachine {
         if kind == LAST_CHUNK { Chunk::Last } else { Chunk::More }
     }
 
+    fn found_damage(&self) -> bool {
+        let found =
+            number(&self.answers.bytes, self.at.get()).is_some_and(|(next, _)| next == DAMAGE << 2 | FLAG);
+        if found {
+            self.next(&[FLAG]);
+        }
+        found
+    }
+
     fn thaw(&mut self) {}
 
     fn restore_begin(&mut self) {}
@@ -406,6 +426,9 @@ mod tests {
             let mut bytes = Vec::new();
             while machine.chunk(5, &mut bytes) == Chunk::More {}
             lengths.push(bytes.len());
+            lengths.push(machine.found_damage().into());
+            *bytes.last_mut().expect("a digest") ^= 1;
+            assert!(machine.restore(&bytes).is_err() && machine.found_damage());
         };
         call(&mut recorder, &mut lengths);
         let digest = recorder.digest();

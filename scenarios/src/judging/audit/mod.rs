@@ -243,13 +243,14 @@ impl RoleAudits {
         for output in outputs {
             match output {
                 Output::Send { kind: DigestFrame::KIND, frame, .. } => {
-                    let is_calm =
-                        DigestFrame::decode(frame).is_ok_and(|sent| sent.purpose != DigestPurpose::Different);
+                    let is_calm = DigestFrame::decode(frame).is_ok_and(|sent| {
+                        !matches!(sent.purpose, DigestPurpose::Different | DigestPurpose::Quarantined)
+                    });
                     require!(
                         "I15",
                         "digest-alarm",
                         is_calm,
-                        "a replica reports that its state differs from its leader's"
+                        "a replica reports that its state differs from its leader's, or that it is quarantined"
                     );
                 }
                 Output::Send { kind: ClockFrame::KIND, .. } => {}

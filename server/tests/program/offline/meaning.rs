@@ -22,7 +22,7 @@ const SET: Command<'_> = Command::set(b"k", b"v");
 
 /// Writes decided slots into a new journal. Each has a command, and perhaps the settings of a version as releases up to
 /// 0.1.2 encoded them.
-fn log(cluster: &Cluster, index: usize, slots: &[(Command<'_>, Option<u8>)]) {
+pub(super) fn log(cluster: &Cluster, index: usize, slots: &[(Command<'_>, Option<u8>)]) {
     log_from(0, cluster, index, slots);
 }
 

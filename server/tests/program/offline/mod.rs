@@ -4,6 +4,7 @@ mod backup;
 mod damage;
 mod image;
 mod meaning;
+mod quarantine;
 mod releases;
 mod unknown;
 mod versions;

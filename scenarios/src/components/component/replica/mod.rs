@@ -7,6 +7,7 @@
 //! Heuristics are different: a case states only that something happens neither at once nor never, with bounds that are
 //! at least four times away from what the core does.
 
+mod divergence;
 mod driver;
 mod elections;
 mod follower;
@@ -119,6 +120,22 @@ const CASES: &[(&str, u64, CaseTest)] = &[
     ("member-windows", 20, member_limits::windows),
     ("small-rings", 5, space::small_ring),
     ("shared-windows", 5, space::shared_window),
+    ("outvoted-states", 10, divergence::majority::outvoted),
+    ("wrong-sources", 5, divergence::majority::wrong_source),
+    ("late-comparisons", 4, divergence::majority::late),
+    ("foreign-digests", 5, divergence::majority::foreign),
+    ("renewed-groups", 3, divergence::majority::renewed),
+    ("interrupted-supplies", 4, divergence::majority::interrupted),
+    ("disturbed-repairs", 4, divergence::majority::disturbed),
+    ("copied-states", 8, divergence::disputes::copied),
+    ("tied-states", 10, divergence::disputes::tie),
+    ("one-sided-disputes", 6, divergence::disputes::one_sided),
+    ("older-peers", 5, divergence::disputes::older_peers),
+    ("adopted-states", 4, divergence::disputes::adopted),
+    ("ended-disputes", 6, divergence::reports::ended_dispute),
+    ("offers-in-quarantine", 4, divergence::reports::offers),
+    ("damaged-memory", 10, divergence::damage::in_memory),
+    ("stored-damage", 6, divergence::damage::stored),
 ];
 
 /// The kinds of case whose probes a campaign counts, because whole clusters seldom reach them.
@@ -157,7 +174,9 @@ pub(super) fn test(numbers: &Numbers, seed: u64) -> ComponentResult {
                 Some((_, _, test)) => test(random),
                 None => PROBED_CASES[index - CASES.len()].2(random, &mut reached),
             };
-            verdict.or_else(|error| broken_rule(REPLICA, name, format!("case {case}: {}", error.what)))?;
+            verdict.or_else(|error| {
+                broken_rule(&error.invariant, name, format!("case {case}: {}", error.what))
+            })?;
         }
         effects.insert(name, numbers[name]);
     }

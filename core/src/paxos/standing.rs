@@ -1,0 +1,172 @@
+//! What the comparisons of digests have shown about a replica's state, and with whom it may exchange snapshots (I51).
+//!
+//! A snapshot spreads a wrong state. Two rules keep a minority from becoming the majority in that way: the digest of a
+//! fetched state does not count until it is confirmed, and no snapshot passes between the sides of a dispute.
+//!
+//! The durable part is stored above the lowest byte of the metadata's epoch, which never exceeds that byte. Earlier
+//! releases copy this field without using it, also when they repair one copy of the metadata from the other.
+//!
+//! ```text
+//! bits 0-7 epoch | 8-9 version = 1 | 10 copy | 11 disputed | 12 outvoted | 13 discarded | 14-31 three trusted ids
+//! ```
+//! Without any of the four flags, all bits above the epoch are 0. The replica's own id fills unused places.
+
+use super::Slot;
+use super::acceptor::Acceptor;
+use super::quarantine::QuarantineCause;
+use crate::id::{NodeId, PeerSet};
+
+const EPOCH: u32 = 0xff;
+const VERSION_MASK: u32 = 3 << 8;
+const VERSION: u32 = 1 << 8;
+const COPY: u32 = 1 << 10;
+const DISPUTED: u32 = 1 << 11;
+const OUTVOTED: u32 = 1 << 12;
+const DISCARDED: u32 = 1 << 13;
+/// Where the ids of trusted peers begin. Further ones are trusted again after the next comparison.
+const ID_SHIFTS: [u32; 3] = [14, 20, 26];
+const ID_MASK: u32 = 63;
+
+/// Returns the epoch in the field of the metadata that has this name.
+pub fn stored_epoch(field: u32) -> u32 {
+    field & EPOCH
+}
+
+/// Whether a replica that starts with this field in its metadata does not use its stored state.
+pub(crate) fn stores_quarantine(field: u32) -> bool {
+    field & (OUTVOTED | DISCARDED) != 0
+}
+
+/// The standing of a replica's state in its group.
+#[derive(Default)]
+pub(crate) struct Standing {
+    /// Why this replica has given up its state.
+    pub(crate) quarantine: Option<QuarantineCause>,
+    /// The lowest slot of a snapshot that ends the quarantine. The cause may lie in the log below it.
+    pub(crate) repair_from: Slot,
+    /// Whether an operator has decided that the next incarnation uses the stored state all the same.
+    pub(crate) is_released: bool,
+    /// Whether the state came from a peer and is not confirmed, so that its digest only repeats that peer's.
+    pub(crate) is_copy: bool,
+    /// The peers whose states differed at their last comparison with this one.
+    differing: PeerSet,
+    /// Whether a majority has had this state since the latest difference was found.
+    has_majority: bool,
+    /// The peers that have had this state or the majority's since then.
+    trusted: PeerSet,
+    /// The members at that time that have not given up their states since. Those that are not trusted may share the wrong
+    /// state, even when the dispute has ended.
+    suspects: PeerSet,
+    /// The peers that have given up their states. They choose their sources themselves.
+    pub(crate) quarantined: PeerSet,
+}
+
+impl Standing {
+    /// Decodes the standing in the metadata. One of a later version is ignored, as earlier releases ignore this one.
+    pub(crate) fn restore(field: u32, acceptor: &Acceptor) -> Self {
+        if field & VERSION_MASK != VERSION {
+            return Standing::default();
+        }
+        let has = |flag: u32| field & flag != 0;
+        let trusted = PeerSet::from_iter(ID_SHIFTS.map(|shift| NodeId((field >> shift & ID_MASK) as u8)));
+        let others = except(acceptor.members.all().without(acceptor.me), trusted);
+        let cause = if has(OUTVOTED) { QuarantineCause::Outvoted } else { QuarantineCause::Discarded };
+        Standing {
+            quarantine: stores_quarantine(field).then_some(cause),
+            repair_from: if stores_quarantine(field) { acceptor.log.decided() } else { Slot(0) },
+            is_copy: has(COPY),
+            // Any of them may be the one that differed.
+            differing: if has(DISPUTED) { others } else { PeerSet::EMPTY },
+            trusted: trusted.without(acceptor.me),
+            ..Standing::default()
+        }
+    }
+
+    /// Returns the metadata's field with the epoch of `field` and this standing.
+    pub(crate) fn encode(&self, field: u32, acceptor: &Acceptor) -> u32 {
+        let flag = |flag: u32, is_set: bool| if is_set { flag } else { 0 };
+        let cause = self.quarantine.filter(|_| !self.is_released);
+        let flags = flag(COPY, self.is_copy)
+            | flag(DISPUTED, !self.differing(acceptor).is_empty())
+            | flag(OUTVOTED, cause == Some(QuarantineCause::Outvoted))
+            | flag(DISCARDED, cause == Some(QuarantineCause::Discarded));
+        if flags == 0 {
+            return stored_epoch(field);
+        }
+        // A mere copy accepts any source, so its metadata need not follow the comparisons.
+        let mut trusted = self.trusted.and(acceptor.members.all()).iter().filter(|_| flags != COPY);
+        let ids = ID_SHIFTS.map(|shift| u32::from(trusted.next().unwrap_or(acceptor.me).0) << shift);
+        stored_epoch(field) | VERSION | flags | ids.iter().sum::<u32>()
+    }
+
+    /// The members whose states differ from this one.
+    pub(crate) fn differing(&self, acceptor: &Acceptor) -> PeerSet {
+        self.differing.and(acceptor.members.all())
+    }
+
+    /// Whether the stored state is taken to be wrong. Damaged memory leaves it intact.
+    pub(crate) fn is_rejected(&self) -> bool {
+        matches!(self.quarantine, Some(QuarantineCause::Outvoted | QuarantineCause::Discarded))
+    }
+
+    /// Whether this replica may fetch the snapshot of `peer`.
+    pub(crate) fn accepts(&self, peer: NodeId, acceptor: &Acceptor) -> bool {
+        let is_undisputed = !self.is_rejected() && self.differing(acceptor).is_empty();
+        self.trusted.contains(peer) || (is_undisputed && !self.suspects.contains(peer))
+    }
+
+    /// Whether `peer` may fetch the snapshot of this replica. It may have missed the dispute, or run an older release.
+    pub(crate) fn supplies(&self, peer: NodeId, acceptor: &Acceptor) -> bool {
+        let is_undisputed = self.has_majority || self.differing(acceptor).is_empty();
+        !self.is_rejected()
+            && (is_undisputed || self.trusted.contains(peer) || self.quarantined.contains(peer))
+    }
+
+    /// Records which `members` had this replica's digest at one slot, and which another. Returns whether a difference is
+    /// new. Earlier results are void then, because they do not show who is on which side.
+    pub(crate) fn note_comparison(&mut self, members: PeerSet, equal: PeerSet, different: PeerSet) -> bool {
+        let is_new = !except(different, self.differing).is_empty();
+        if is_new {
+            self.trusted = PeerSet::EMPTY;
+            self.suspects = members;
+            self.has_majority = false;
+        }
+        self.differing = except(union(self.differing, different), equal);
+        self.trust(equal, different);
+        is_new
+    }
+
+    /// Records which peers are sources of snapshots, and which are not.
+    pub(crate) fn trust(&mut self, right: PeerSet, wrong: PeerSet) {
+        self.trusted = except(union(self.trusted, right), wrong);
+    }
+
+    /// Records that this state is that of the group.
+    pub(crate) fn confirm(&mut self) {
+        self.has_majority = true;
+        self.is_copy = false;
+    }
+
+    /// Records that `peer` has durably given up its state, which ends a dispute with it.
+    pub(crate) fn note_quarantined(&mut self, peer: NodeId) {
+        self.quarantined = self.quarantined.with(peer);
+        self.differing = self.differing.without(peer);
+        self.trusted = self.trusted.without(peer);
+        self.suspects = self.suspects.without(peer);
+    }
+
+    /// Gives up this replica's side of a dispute for that of `sources`.
+    pub(crate) fn concede(&mut self, sources: PeerSet) {
+        self.differing = PeerSet::EMPTY;
+        self.trusted = sources;
+        self.is_released = false;
+    }
+}
+
+fn union(some: PeerSet, others: PeerSet) -> PeerSet {
+    PeerSet(some.0 | others.0)
+}
+
+fn except(all: PeerSet, excluded: PeerSet) -> PeerSet {
+    PeerSet(all.0 & !excluded.0)
+}

@@ -1,0 +1,27 @@
+//! Damaged memory. The digest is updated with each change, so it does not show a bit that flips later. A snapshot reads
+//! every byte anyway, and adds up the shares of the entries again.
+
+use super::{Revised, Table, hash_of, removal_share, share_of};
+
+/// Returns an entry's share in the digest from its bytes, without any stored hash.
+pub(crate) fn fresh_share(key: &[u8], content: &Revised) -> u64 {
+    share_of(hash_of(key), content.value.fresh_hash(), content)
+}
+
+impl Table {
+    /// Returns what the shares of all entries add up to, unless memory is damaged.
+    pub(crate) fn sum_of_entries(&self) -> u64 {
+        let removals = self.removals.iter().map(|(group, revision)| removal_share(*group, *revision));
+        removals.fold(self.totals.sum, u64::wrapping_sub)
+    }
+
+    /// Changes an entry, if it exists, and leaves the digest as it is.
+    pub(crate) fn flip_bit(&mut self, key: &[u8], field: u8) {
+        let Some(entry) = self.entries.find_mut(hash_of(key), key) else { return };
+        match field {
+            0 => entry.content.value.flip_bit(),
+            1 => entry.content.revision ^= 1 << 40,
+            _ => entry.content.deadline ^= 1,
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! A bit flips in the memory of a replica.
+
+use super::super::{CaseVerdict, EdgeDraws};
+use super::DAMAGE;
+use super::group::DivergingGroup;
+use super::store::{FLIP, VICTIM};
+use seedfast_core::paxos::QuarantineCause;
+use seedfast_core::paxos::wire::kind;
+use seedfast_core::random::Random;
+use seedfast_kv::{Blocks, Command};
+
+/// Damages a list, a short string or a long one on replica 0, perhaps after snapshots of the intact state.
+fn flip(group: &mut DivergingGroup<'_>) -> CaseVerdict {
+    group.invariant = DAMAGE;
+    let suffix = &[7; 600][..];
+    let elements = [suffix];
+    let push = Command::PushRight { key: VICTIM, elements: Blocks::from(&elements[..]) };
+    let command = group.random.pick(&[push, Command::Append { key: VICTIM, suffix }]);
+    (0..group.random.pick(&[1, 3])).try_for_each(|_| group.execute(&command))?;
+    if group.random.one_in(2) {
+        (0..group.members.len()).try_for_each(|node| group.snapshot(node))?;
+    }
+    let field = group.random.pick(&[0, 0, 0, 1, 2]);
+    group.set(FLIP, &[0, group.members[0].replica.machine().incarnation, field])?;
+    group.until("the bit flips", |group| !group.members[0].replica.machine().store.audit())
+}
+
+/// Requires that replica 0 gets an intact state, and can store it.
+fn is_repaired(group: &mut DivergingGroup<'_>) -> CaseVerdict {
+    group.heal()?;
+    let member = &group.members[0];
+    group.expect(member.is_up && member.replica.machine().store.audit(), "damage is repaired")?;
+    group.set(b"later", b"")?;
+    group.snapshot(0)
+}
+
+/// The next snapshot finds the damage. A peer or a restart repairs it.
+pub(in super::super) fn in_memory(random: &mut Random) -> CaseVerdict {
+    let size = random.pick(&[1, 2, 3, 3]);
+    let group = &mut DivergingGroup::new(random, size)?;
+    flip(group)?;
+    let stored = group.members[0].snapshot();
+    group.lose(|_, _, kind| kind == kind::SNAPSHOT);
+    group.control(0, "snapshot")?;
+    group.until("the next snapshot reports damaged memory", |group| {
+        match &group.members[0].record.halted {
+            Some(why) => size == 1 && why.contains("damaged"),
+            None => size > 1 && group.members[0].replica.quarantine() == Some(QuarantineCause::DamagedMemory),
+        }
+    })?;
+    if size > 1 {
+        group.set(b"meanwhile", b"")?;
+    }
+    if size == 1 || group.random.one_in(3) {
+        group.start(0)?;
+        group.expect(group.members[0].is_healthy(), "a restart rebuilds a damaged state")?;
+    }
+    group.expect(group.members[0].snapshot() == stored, "a damaged state replaces no snapshot")?;
+    is_repaired(group)
+}
+
+/// An earlier release has stored the damage under valid checksums.
+pub(in super::super) fn stored(random: &mut Random) -> CaseVerdict {
+    let size = random.pick(&[2, 3]);
+    let group = &mut DivergingGroup::new(random, size)?;
+    group.members[0].is_old = true;
+    group.start(0)?;
+    flip(group)?;
+    group.snapshot(0)?;
+    group.members[0].is_old = false;
+    group.members[0].record.causes.push(QuarantineCause::DamagedSnapshot);
+    group.start(0)?;
+    group.expect(group.members[0].is_quarantined(), "a snapshot of damaged memory is not used")?;
+    is_repaired(group)
+}
