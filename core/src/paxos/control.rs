@@ -119,6 +119,10 @@ pub(crate) fn run(
     turn: &mut Turn<'_>,
 ) {
     if let Some(change) = MemberChange::parse(&command.bytes) {
+        if removes_last_state(paxos, &change) {
+            let why = b"all other voters are quarantined: wait until one of them is repaired";
+            return waiter(command).respond(Status::Malformed, paxos.leader, why, turn.out);
+        }
         return at_leader(command, paxos, turn.out, |leader, acceptor, versions| {
             change_members(leader, acceptor, versions, turn.now, change)
         });
@@ -150,6 +154,13 @@ pub(crate) fn run(
         None => status = Status::Malformed,
     }
     waiter(command).respond(status, paxos.leader, &applied.0.to_le_bytes(), turn.out);
+}
+
+/// Whether only quarantined voters would remain. They respond like any other, but none of them could lead.
+fn removes_last_state(paxos: &Paxos, change: &MemberChange) -> bool {
+    let MemberChange::Remove(node) = *change else { return false };
+    let remaining = paxos.acceptor.members.voters.without(node);
+    !remaining.is_empty() && remaining.and(paxos.digests.standing.quarantined) == remaining
 }
 
 fn change_members(

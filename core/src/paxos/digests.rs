@@ -40,6 +40,8 @@ pub(crate) struct DigestCheck {
     reports: BTreeMap<NodeId, VecDeque<DigestReport>>,
     /// The slot at which the latest difference was found. Late reports of earlier slots must not undo it.
     disputed_from: Slot,
+    /// The peers that were sent the votes of the majority since this replica's last report.
+    informed: PeerSet,
     pub(crate) standing: Standing,
 }
 
@@ -101,6 +103,12 @@ impl DigestCheck {
                 self.discard_reports(from);
                 self.standing.note_quarantined(from);
             }
+            DigestPurpose::Majority => {
+                for sender in PeerSet(frame.window).without(acceptor.me).iter() {
+                    self.record(&DigestFrame { sender, purpose: DigestPurpose::Vote, ..frame });
+                }
+                return Some(frame.slot);
+            }
             DigestPurpose::Area => {}
         }
         None
@@ -132,6 +140,7 @@ impl DigestCheck {
 
     /// Reports this replica's digest to all members.
     fn report(&mut self, acceptor: &Acceptor, slot: Slot, digest: u64, out: &mut Outbox) {
+        self.informed = PeerSet::EMPTY;
         // An amnesiac may have been filled from the backup of a peer.
         let is_copy = self.standing.is_copy || acceptor.amnesiac;
         let purpose = if is_copy { DigestPurpose::Copy } else { DigestPurpose::Vote };
@@ -159,7 +168,7 @@ impl DigestCheck {
     }
 
     /// Counts the reports of one slot. Returns the members that have the majority's state, if this replica is outvoted.
-    pub(crate) fn tally(&mut self, acceptor: &Acceptor, slot: Slot) -> Option<PeerSet> {
+    pub(crate) fn tally(&mut self, acceptor: &Acceptor, slot: Slot, out: &mut Outbox) -> Option<PeerSet> {
         if slot < self.disputed_from {
             return None;
         }
@@ -185,7 +194,24 @@ impl DigestCheck {
         }
         match (majority?, own) {
             (majority, None) => self.standing.trust(with(majority), against(majority)),
-            (majority, Some(own)) if own == majority => self.standing.confirm(),
+            (majority, Some(own)) if own == majority => {
+                self.standing.confirm();
+                // A replica that differs may reach only a part of the majority.
+                let (purpose, window) = (DigestPurpose::Majority, with(own).and(counted).0);
+                let votes = DigestFrame {
+                    address: acceptor.address(),
+                    sender: me,
+                    slot,
+                    digest: own,
+                    purpose,
+                    area: (me, 0),
+                    window,
+                };
+                for peer in against(own).iter().filter(|peer| !self.informed.contains(*peer)) {
+                    votes.send(PeerSet::one(peer), out);
+                }
+                self.informed.0 |= against(own).0;
+            }
             (majority, Some(_)) => return Some(with(majority)),
         }
         None

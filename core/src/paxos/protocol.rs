@@ -158,6 +158,8 @@ impl Paxos {
             return self.on_message_without_vote(turn, from, message);
         }
         match *message {
+            // A replica of release 0.1.3 does not quarantine itself (I51).
+            Message::PreVote(_) | Message::Volunteer(_) if self.digests.standing.has_outvoted(from) => {}
             Message::PreVote(pre_vote) => self.on_pre_vote(turn, from, pre_vote),
             Message::PreVoteReply(reply) => self.on_pre_vote_reply(turn, from, reply),
             Message::Prepare(prepare) => self.on_prepare(turn, from, prepare),

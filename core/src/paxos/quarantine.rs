@@ -12,8 +12,16 @@ use crate::client::Status;
 use crate::id::{NodeId, PeerSet};
 use crate::machine::ChunkedMachine;
 use crate::outbox::Outbox;
-use crate::time::Now;
+use crate::time::{Duration, Now};
 use core::fmt;
+
+/// A quarantine within this time of the previous one has a lasting cause. Each repair costs the peers a snapshot, so it is
+/// put off for twice as long each time, within these bounds.
+const RELAPSE: Duration = Duration::from_secs(3_600);
+const MIN_DELAY: Duration = Duration::from_secs(2);
+const MAX_DELAY: Duration = Duration::from_secs(300);
+/// How long a replica with damaged memory waits for an offer. All replicas may have found the same damage.
+const OFFER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Why a replica has no state, and waits for that of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +64,7 @@ impl Running {
             paxos.digests.discard_reports(paxos.acceptor.me);
         }
         self.snapshots.wake();
-        if let Some(majority) = paxos.digests.tally(&paxos.acceptor, slot) {
+        if let Some(majority) = paxos.digests.tally(&paxos.acceptor, slot, out) {
             paxos.digests.standing.concede(majority);
             self.quarantine(service, now, QuarantineCause::Outvoted, out);
         }
@@ -79,6 +87,19 @@ impl Running {
         }
         self.quarantine(service, now, QuarantineCause::DamagedMemory, out);
         Ok(())
+    }
+
+    /// Checks that a repair of damaged memory is still to be expected.
+    ///
+    /// # Errors
+    /// No peer has offered a snapshot, so a restart has to rebuild the state.
+    pub(super) fn check_repair(&self, now: Now) -> Result<(), HaltReason> {
+        let standing = &self.paxos.digests.standing;
+        let is_waiting =
+            standing.quarantine == Some(QuarantineCause::DamagedMemory) && !self.snapshots.is_fetching();
+        let is_late =
+            standing.since.is_some_and(|since| since + standing.delay + OFFER_TIMEOUT <= now.monotonic);
+        if is_waiting && is_late { Err(HaltReason::DamagedMemory) } else { Ok(()) }
     }
 
     /// Processes an operator's command to take the state of `source`.
@@ -122,8 +143,17 @@ impl Running {
         let Running { paxos, storage, snapshots, effects } = self;
         let turn = &mut StorageTurn { now, storage, effects, out };
         paxos.acceptor.has_state = false;
-        paxos.digests.standing.quarantine = Some(cause);
-        paxos.digests.standing.repair_from = paxos.acceptor.log.decided();
+        let standing = &mut paxos.digests.standing;
+        standing.quarantine = Some(cause);
+        // Damaged memory leaves the log intact, so any snapshot will do that the log continues.
+        standing.repair_from = if standing.is_rejected() { paxos.acceptor.log.decided() } else { Slot(0) };
+        let is_relapse =
+            standing.since.replace(now.monotonic).is_some_and(|last| now.monotonic < last + RELAPSE);
+        standing.delay = if is_relapse && cause != QuarantineCause::Discarded {
+            standing.delay.times(2).clamp(MIN_DELAY, MAX_DELAY)
+        } else {
+            Duration::ZERO
+        };
         paxos.digests.discard_reports(paxos.acceptor.me);
         paxos.cancel_deferred();
         turn.step(|turn| paxos.step_down(turn));

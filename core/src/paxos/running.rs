@@ -106,7 +106,10 @@ impl Running {
             Input::Timer { id } => match Timer::of(id) {
                 Some(Timer::Storage) => turn.storage.journal.retry(turn.out),
                 Some(Timer::Rest) => turn.storage.on_idle_timer(turn.out),
-                Some(Timer::Snapshot) => snapshots.on_timer(paxos, turn),
+                Some(Timer::Snapshot) => {
+                    snapshots.on_timer(paxos, turn);
+                    return self.check_repair(now);
+                }
                 Some(timer) => turn.step(|turn| on_timer(paxos, service, turn, timer)),
                 None => {}
             },

@@ -4,7 +4,7 @@
 //! fetched state does not count until it is confirmed, and no snapshot passes between the sides of a dispute.
 //!
 //! The durable part is stored above the lowest byte of the metadata's epoch, which never exceeds that byte. Earlier
-//! releases copy this field without using it, also when they repair one copy of the metadata from the other.
+//! releases draw no conclusion from this field and preserve it, also when they repair one copy of the metadata from the other.
 //!
 //! ```text
 //! bits 0-7 epoch | 8-9 version = 1 | 10 copy | 11 disputed | 12 outvoted | 13 discarded | 14-31 three trusted ids
@@ -15,6 +15,7 @@ use super::Slot;
 use super::acceptor::Acceptor;
 use super::quarantine::QuarantineCause;
 use crate::id::{NodeId, PeerSet};
+use crate::time::{Duration, Instant, Now};
 
 const EPOCH: u32 = 0xff;
 const VERSION_MASK: u32 = 3 << 8;
@@ -32,6 +33,11 @@ pub fn stored_epoch(field: u32) -> u32 {
     field & EPOCH
 }
 
+/// Whether this field of the metadata shows a state that differs from that of a peer.
+pub fn stores_dispute(field: u32) -> bool {
+    field & DISPUTED != 0
+}
+
 /// Whether a replica that starts with this field in its metadata does not use its stored state.
 pub(crate) fn stores_quarantine(field: u32) -> bool {
     field & (OUTVOTED | DISCARDED) != 0
@@ -42,6 +48,9 @@ pub(crate) fn stores_quarantine(field: u32) -> bool {
 pub(crate) struct Standing {
     /// Why this replica has given up its state.
     pub(crate) quarantine: Option<QuarantineCause>,
+    /// When the last quarantine of this incarnation began, and for how long it puts off the repair.
+    pub(crate) since: Option<Instant>,
+    pub(crate) delay: Duration,
     /// The lowest slot of a snapshot that ends the quarantine. The cause may lie in the log below it.
     pub(crate) repair_from: Slot,
     /// Whether an operator has decided that the next incarnation uses the stored state all the same.
@@ -107,6 +116,16 @@ impl Standing {
     /// Whether the stored state is taken to be wrong. Damaged memory leaves it intact.
     pub(crate) fn is_rejected(&self) -> bool {
         matches!(self.quarantine, Some(QuarantineCause::Outvoted | QuarantineCause::Discarded))
+    }
+
+    /// Whether `peer` differs from a majority that includes this replica.
+    pub(crate) fn has_outvoted(&self, peer: NodeId) -> bool {
+        self.has_majority && self.differing.contains(peer)
+    }
+
+    /// Whether a repair is put off, because the previous one did not last.
+    pub(crate) fn backs_off(&self, now: Now) -> bool {
+        self.since.is_some_and(|since| now.monotonic < since + self.delay)
     }
 
     /// Whether this replica may fetch the snapshot of `peer`.

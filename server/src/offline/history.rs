@@ -11,6 +11,7 @@ use super::dry::SyncDriver;
 use super::medium::{GroupJournal, Shielded};
 use seedfast_core::blocking::RecoveryOutcome;
 use seedfast_core::journal::{DeviceOrigin, Record, RecordKind, Restored, Snapshot, SnapshotFound};
+use seedfast_core::paxos::__private::stores_dispute;
 use seedfast_core::paxos::Members;
 use seedfast_core::{Buffer, PeerSet};
 use std::collections::BTreeMap;
@@ -76,7 +77,7 @@ impl MergedBackups {
 pub(crate) fn read(archives: &[Archive], index: usize) -> Result<MergedBackups, String> {
     let (mut all, mut members) = (Vec::new(), Vec::new());
     for archive in archives {
-        let contents = read_journal(archive, index, &mut members);
+        let contents = read_journal(archive, index, archives.len() == 1, &mut members);
         all.push(
             contents.map_err(|why| format!("the backup of replica {}: {why}", archive.identity.node.0))?,
         );
@@ -131,7 +132,12 @@ fn newest(known: impl Iterator<Item = SlotState>) -> Option<SlotValue> {
 }
 
 /// Reads the journal of one backup, and adds the configuration of its snapshot to `members`.
-fn read_journal(archive: &Archive, index: usize, members: &mut Vec<Members>) -> Result<Contents, String> {
+fn read_journal(
+    archive: &Archive,
+    index: usize,
+    is_alone: bool,
+    members: &mut Vec<Members>,
+) -> Result<Contents, String> {
     let (expected, range) = archive.identity.journals().nth(index).ok_or("it has too few groups")?;
     let journal = GroupJournal(archive, range);
     let mut driver = SyncDriver::new(Shielded::new(&journal));
@@ -142,6 +148,10 @@ fn read_journal(archive: &Archive, index: usize, members: &mut Vec<Members>) -> 
         RecoveryOutcome::Refused(refusal) => return Err(refusal.to_string()),
         _ => return Err("it cannot be read".to_owned()),
     };
+    // The state would be that of whichever backup has the most slots, and no alarm would be left.
+    if stores_dispute(restored.epoch) && !is_alone {
+        return Err("its state differed from that of a peer: restore from the right backup alone".to_owned());
+    }
     members.extend(Members::decode(&restored.configuration));
     let Restored { snapshot, origin, .. } = restored;
     let snapshot = match snapshot {

@@ -161,6 +161,11 @@ impl InspectedJournal {
         // A value has no version of its own, so only the snapshot or the settings prove a later format.
         report.recognised &= !start.has_unknown_format();
         report.problems.extend(unknown);
+        if seedfast_core::paxos::__private::stores_dispute(metadata.epoch) {
+            report
+                .problems
+                .push("its state is in a dispute with that of a peer, and may be the wrong one".to_owned());
+        }
         report.notes.extend(start.refused.map(|slot| {
             format!(
                 "slot {slot} has a command of a later version, which stays refused (docs/operating/formats.md)"

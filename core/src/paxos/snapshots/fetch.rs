@@ -219,7 +219,8 @@ impl Snapshots {
         // Even if the snapshot is of no use, this replica learns how far the log is decided.
         turn.step(|turn| paxos.note_commit(turn, from, decided));
         paxos.repair.offered(turn.now, from, &paxos.acceptor.config);
-        if self.is_useful(paxos, name) && paxos.digests.standing.accepts(from, &paxos.acceptor) {
+        let is_accepted = paxos.digests.standing.accepts(from, &paxos.acceptor);
+        if self.is_useful(paxos, name) && is_accepted && !paxos.digests.standing.backs_off(turn.now) {
             if let Role::Leader(leader) = &paxos.role {
                 // Promises reported the votes in these slots, so that a quorum can decide them without the peer that
                 // trimmed them, whose snapshot may never arrive.

@@ -155,6 +155,7 @@ impl Snapshots {
                 persisting.synced(snapshot)
             }
             (SnapshotTask::Persisting(persisting), JournalEvent::Checkpointed) => persisting.updated(),
+            (_, JournalEvent::Checkpointed) => quarantine::announce(paxos, turn),
             (SnapshotTask::ReadingBack(back), JournalEvent::Piece { payload, .. }) if back.is_waiting() => {
                 back.arrived(Some(payload));
             }

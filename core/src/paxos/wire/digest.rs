@@ -29,10 +29,12 @@ pub enum DigestPurpose {
     Copy = 5,
     /// A replica has durably given up its state. Slot and digest are 0.
     Quarantined = 6,
+    /// A member of the majority passes its votes on to a replica that differs. The window is the set of those voters.
+    Majority = 7,
 }
 
 impl DigestPurpose {
-    /// Whether the frame states an area and a window. They are 0 otherwise.
+    /// Whether the frame states an area and a window.
     pub(crate) fn has_limits(self) -> bool {
         self as u8 <= DigestPurpose::Area as u8
     }
@@ -104,6 +106,7 @@ impl DigestFrame {
             4 => DigestPurpose::Vote,
             5 => DigestPurpose::Copy,
             6 => DigestPurpose::Quarantined,
+            7 => DigestPurpose::Majority,
             _ => return Err(Malformed),
         };
         let (area, window) = ((NodeId(fields.u8()?), fields.u64()?), fields.u64()?);

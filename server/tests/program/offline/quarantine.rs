@@ -30,6 +30,37 @@ fn repaired_owner(cluster: &Cluster, index: usize) -> String {
     })
 }
 
+/// Flags of the stored standing, in its first byte.
+const DISPUTED: u8 = 0x08;
+const DISCARDED: u8 = 0x20;
+
+/// Waits until both copies of the metadata have a flag.
+fn wait_for_flag(data: &str, flag: u8) {
+    let journal = File::open(format!("{data}/journal")).expect("it was formatted");
+    let (mut second, mut flags) = ([0; 4], [0]);
+    journal.read_exact_at(&mut second, 76).expect("it has metadata");
+    let at = u64::from(u32::from_le_bytes(second)) + 193;
+    wait_until("the stored standing", || {
+        journal.read_exact_at(&mut flags, at).is_ok() && flags[0] & flag != 0
+    });
+}
+
+#[test]
+fn backups_from_a_dispute_are_restored_only_alone() {
+    let mut cluster = with_owners(&["wrong", "right"]);
+    cluster.nodes.iter().for_each(|node| wait_for_flag(&node.data, DISPUTED));
+    let [wrong, right] = [0, 1].map(|index| {
+        cluster.kill(index);
+        let file = cluster.directory.path(&format!("backup{index}"));
+        command("backup {} --to {}", &[&cluster.nodes[index].data, &file]).ended(0).with("in a dispute");
+        file
+    });
+    let (new, flags) =
+        (cluster.directory.path("new"), "--data {} --found again --id 1 --cluster 1=127.0.0.1:1");
+    command(&format!("restore {{}} {{}} {flags}"), &[&wrong, &right, &new]).ended(1).with("backup alone");
+    command(&format!("restore {{}} {flags}"), &[&right, &new]).ended(0);
+}
+
 /// I51.
 #[test]
 fn an_outvoted_replica_fetches_the_state_of_the_majority_and_still_reports_it() {
@@ -53,11 +84,7 @@ fn an_operator_ends_a_dispute_and_the_quarantine_outlasts_a_restart() {
         assert_contains(&operate(&cluster, 0, &["ADOPT", id]), &[reply]);
     }
     let data = cluster.nodes[0].data.clone();
-    let journal = File::open(format!("{data}/journal")).expect("it was formatted");
-    wait_until("the flag `discarded` in the metadata", || {
-        let mut flags = [0];
-        journal.read_exact_at(&mut flags, 193).is_ok() && flags[0] & 0x20 != 0
-    });
+    wait_for_flag(&data, DISCARDED);
     cluster.kill(0);
     command("backup {} --to {}", &[&data, &cluster.directory.path("backup")]).ended(1).with("is quarantined");
     cluster.serve(0);
@@ -113,7 +140,7 @@ fn a_single_replica_stops_at_damaged_memory_and_its_restart_repairs_it() {
     damage_leader(&cluster);
     // It may stop before it replies.
     let _ = ask(cluster.nodes[0].clients, &["SEEDFAST", "SNAPSHOT"]);
-    assert_eq!(cluster.exit_code(0), Some(1));
+    assert_eq!(cluster.exit_code(0), Some(3));
     cluster.wait_for_log(0, "damaged in memory");
     cluster.serve(0);
     assert_eq!(cluster.ask(&["GET", "owner"]), BALANCE);

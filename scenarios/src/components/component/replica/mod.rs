@@ -127,6 +127,7 @@ const CASES: &[(&str, u64, CaseTest)] = &[
     ("renewed-groups", 3, divergence::majority::renewed),
     ("interrupted-supplies", 4, divergence::majority::interrupted),
     ("disturbed-repairs", 4, divergence::majority::disturbed),
+    ("relapses", 4, divergence::majority::relapse),
     ("copied-states", 8, divergence::disputes::copied),
     ("tied-states", 10, divergence::disputes::tie),
     ("one-sided-disputes", 6, divergence::disputes::one_sided),

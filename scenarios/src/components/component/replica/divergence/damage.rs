@@ -5,9 +5,9 @@ use super::DAMAGE;
 use super::group::DivergingGroup;
 use super::store::{FLIP, VICTIM};
 use seedfast_core::paxos::QuarantineCause;
-use seedfast_core::paxos::wire::kind;
+use seedfast_core::paxos::wire::{DigestFrame, kind};
 use seedfast_core::random::Random;
-use seedfast_kv::{Blocks, Command};
+use seedfast_kv::{Blocks, Command, Condition, Expiry};
 
 /// Damages a list, a short string or a long one on replica 0, perhaps after snapshots of the intact state.
 fn flip(group: &mut DivergingGroup<'_>) -> CaseVerdict {
@@ -25,6 +25,18 @@ fn flip(group: &mut DivergingGroup<'_>) -> CaseVerdict {
     group.until("the bit flips", |group| !group.members[0].replica.machine().store.audit())
 }
 
+/// Damages a deadline on replica 0, and then replaces the entry, so that only the index of deadlines shows it.
+fn flip_deadline(group: &mut DivergingGroup<'_>) -> CaseVerdict {
+    group.invariant = DAMAGE;
+    // The digests may differ too, which is not the subject here.
+    group.lose(|_, _, kind| kind == DigestFrame::KIND);
+    let (condition, expiry) = (Condition::Always, Expiry::After(1 << 30));
+    group.execute(&Command::Set { key: VICTIM, value: b"", condition, return_old: false, expiry })?;
+    group.set(FLIP, &[0, group.members[0].replica.machine().incarnation, 2])?;
+    let command = group.random.pick(&[Command::set(VICTIM, b""), Command::Take { key: VICTIM }]);
+    group.execute(&command)
+}
+
 /// Requires that replica 0 gets an intact state, and can store it.
 fn is_repaired(group: &mut DivergingGroup<'_>) -> CaseVerdict {
     group.heal()?;
@@ -38,9 +50,13 @@ fn is_repaired(group: &mut DivergingGroup<'_>) -> CaseVerdict {
 pub(in super::super) fn in_memory(random: &mut Random) -> CaseVerdict {
     let size = random.pick(&[1, 2, 3, 3]);
     let group = &mut DivergingGroup::new(random, size)?;
-    flip(group)?;
+    if group.random.one_in(4) {
+        flip_deadline(group)?;
+    } else {
+        flip(group)?;
+    }
     let stored = group.members[0].snapshot();
-    group.lose(|_, _, kind| kind == kind::SNAPSHOT);
+    group.lose(|_, _, kind| matches!(kind, kind::SNAPSHOT | DigestFrame::KIND));
     group.control(0, "snapshot")?;
     group.until("the next snapshot reports damaged memory", |group| {
         match &group.members[0].record.halted {
@@ -51,7 +67,15 @@ pub(in super::super) fn in_memory(random: &mut Random) -> CaseVerdict {
     if size > 1 {
         group.set(b"meanwhile", b"")?;
     }
-    if size == 1 || group.random.one_in(3) {
+    if size == 2 && !group.is_busy {
+        for _ in 0..240 {
+            if group.members[0].is_up {
+                group.run(100)?;
+            }
+        }
+        group.expect(!group.members[0].is_up, "a replica stops if no peer repairs its memory")?;
+    }
+    if !group.members[0].is_up || group.random.one_in(3) {
         group.start(0)?;
         group.expect(group.members[0].is_healthy(), "a restart rebuilds a damaged state")?;
     }

@@ -91,6 +91,16 @@ pub(in super::super) fn tie(random: &mut Random) -> CaseVerdict {
             group.change_members(&format!("remove {}", wrong[0]), 1)?;
             group.members[wrong[0]].is_up = false;
         }
+        (2, false) => {
+            group.lose(|_, _, kind| kind == kind::SNAPSHOT);
+            group.adopt(wrong[0], right)?;
+            group.until("a quarantine ends a dispute", |group| {
+                group.members[right].leads() && group.members[right].is_healthy()
+            })?;
+            group.set(b"later", b"")?;
+            let status = group.control(right, &format!("remove {right}"))?;
+            group.expect(status == Some(Status::Malformed), "the last state is not removed")?;
+        }
         // The third replica replays the log, and decides.
         (3, true) => group.start(last)?,
         (3, false) => {
@@ -101,12 +111,10 @@ pub(in super::super) fn tie(random: &mut Random) -> CaseVerdict {
             group.adopt(wrong[0], right)?;
         }
         _ => {
-            if size == 4 {
-                keeps_state(group, last)?;
-                group.until("a replica catches up from its own side", |group| {
-                    group.members[last].snapshot().0 > 0
-                })?;
-            }
+            keeps_state(group, last)?;
+            group.until("a replica catches up from its own side", |group| {
+                group.members[last].snapshot().0 > 0
+            })?;
             for &node in wrong {
                 group.adopt(node, right)?;
                 group.until("an operator's choice is fetched", |group| {
@@ -176,6 +184,13 @@ pub(in super::super) fn older_peers(random: &mut Random) -> CaseVerdict {
         group.reconnect();
         await_alarms(group, &nodes[1..])?;
         group.compare()?;
+        group.lead(nodes[1])?;
+        group.control(nodes[1], &format!("transfer {wrong}"))?;
+        group.run(4 * MOMENT)?;
+        group.expect(
+            !group.members[wrong].leads(),
+            "the majority hands no leadership to a replica that differs",
+        )?;
         group.leave_behind(wrong)?;
         group.start(wrong)?;
         return group.until("the majority supplies a replica that differs", |group| {

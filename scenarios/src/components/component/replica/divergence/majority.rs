@@ -6,7 +6,7 @@ use super::group::{DivergingGroup, MOMENT};
 use super::reports::{AHEAD, fetches};
 use seedfast_core::paxos::wire::{DigestFrame, DigestPurpose, kind};
 use seedfast_core::random::{Random, mix};
-use seedfast_core::{NodeId, Outbox};
+use seedfast_core::{Duration, NodeId, Outbox};
 
 const OUTVOTED: &str = "an outvoted replica is quarantined";
 
@@ -202,6 +202,29 @@ pub(in super::super) fn disturbed(random: &mut Random) -> CaseVerdict {
             _ => _ = group.control(node, "snapshot")?,
         }
         group.run(draw % (4 * MOMENT))?;
+    }
+    Ok(())
+}
+
+/// A follower that reaches only the leader is outvoted twice. The second repair is put off.
+pub(in super::super) fn relapse(random: &mut Random) -> CaseVerdict {
+    let group = &mut DivergingGroup::new(random, 3)?;
+    let leader = group.settle_leader()?;
+    let wrong = (leader + 1) % 3;
+    for is_relapse in [false, true] {
+        group.diverge(&[wrong])?;
+        group.lose(move |from, to, _| from != leader && to != leader);
+        group.until(OUTVOTED, |group| group.members[wrong].is_quarantined())?;
+        let (member, now) = (&group.members[wrong], group.now.monotonic);
+        let stored = member.snapshot();
+        group.until("a repair begins", |group| {
+            let member = &group.members[wrong];
+            member.snapshot() > stored
+                || member.replica.progress(now).is_some_and(|progress| progress.is_fetching)
+        })?;
+        let has_waited = group.now.monotonic.since(now) >= Duration::from_millis(500);
+        group.expect(has_waited || !is_relapse, "repeated repairs back off")?;
+        group.heal()?;
     }
     Ok(())
 }

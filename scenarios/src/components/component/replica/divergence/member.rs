@@ -17,8 +17,8 @@ use seedfast_core::{
 use seedfast_kv::Store;
 use std::collections::BTreeMap;
 
-/// A journal that only long cases fill by half.
-const LAYOUT: Options = Options { copy: 512, area: 16 << 10, segment: 16 << 10, segments: 6 };
+/// A journal that only long cases fill by half. No case reaches its quota, even with the shortest pieces.
+const LAYOUT: Options = Options { copy: 512, area: 96 << 10, segment: 16 << 10, segments: 6 };
 const CAPACITY: u64 = 3 * LAYOUT.copy + 2 * LAYOUT.area + LAYOUT.segment * LAYOUT.segments as u64;
 /// The connection of the requests whose responses a case awaits, and that of all reads.
 pub(super) const AWAITED: ConnectionId = ConnectionId(1);
@@ -65,7 +65,8 @@ impl GroupMember {
         for (at, bytes) in format(&identity, &Geometry::nvm(CAPACITY), &LAYOUT).expect("the journal fits") {
             device[at as usize..][..bytes.len()].copy_from_slice(&bytes);
         }
-        let store = FaultyStore { store: Store::new(), node, incarnation: 0, is_old: false };
+        let store =
+            FaultyStore { store: Store::new(), node, incarnation: 0, is_old: false, has_flipped: false };
         GroupMember {
             replica: Replica::new(config.clone(), store).expect("the configuration is valid"),
             is_up: false,
@@ -83,7 +84,8 @@ impl GroupMember {
     /// Starts the next incarnation and lets it read its journal. The operations in flight are lost.
     pub(super) fn start(&mut self, now: Now, entropy: [u8; 32]) -> CaseVerdict {
         let (node, incarnation) = (self.replica.machine().node, self.replica.machine().incarnation + 1);
-        let store = FaultyStore { store: Store::new(), node, incarnation, is_old: self.is_old };
+        let store =
+            FaultyStore { store: Store::new(), node, incarnation, is_old: self.is_old, has_flipped: false };
         self.replica = Replica::new(self.config.clone(), store).expect("it was valid before");
         (self.inbox, self.timers, self.record.applied, self.record.halted) = Default::default();
         (self.is_up, self.is_stalled) = (true, false);

@@ -19,6 +19,8 @@ pub(super) struct FaultyStore {
     pub(super) incarnation: u8,
     /// Whether it stores damage unnoticed, as release 0.1.3 does.
     pub(super) is_old: bool,
+    /// Whether the bit has flipped. A repair may replay the command.
+    pub(super) has_flipped: bool,
 }
 
 impl FaultyStore {
@@ -47,9 +49,10 @@ impl ChunkedMachine for FaultyStore {
                 self.store.execute(&Command::set(WRONG, value), &mut Vec::new());
             }
             Ok(Command::Set { key: FLIP, value: &[node, incarnation, field], .. })
-                if (node, incarnation) == (self.node.0, self.incarnation) =>
+                if (node, incarnation) == (self.node.0, self.incarnation) && !self.has_flipped =>
             {
                 flip_bit(&mut self.store, VICTIM, field);
+                self.has_flipped = true;
             }
             _ => {}
         }
