@@ -2,7 +2,7 @@
 
 use super::{Chunk, ChunkedMachine, CommandSupport};
 use crate::codec::Malformed;
-use crate::time::WallTime;
+use crate::time::{Duration, WallTime};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::any::Any;
@@ -61,6 +61,10 @@ impl ChunkedMachine for BoxedMachine {
         self.0.growth(command)
     }
 
+    fn lengths_on_copy(&self, time: WallTime, command: &[u8]) -> Option<(u64, u64)> {
+        self.0.lengths_on_copy(time, command)
+    }
+
     fn growth_on_copy(&self, time: WallTime, command: &[u8]) -> Option<u64> {
         self.0.growth_on_copy(time, command)
     }
@@ -97,6 +101,14 @@ impl ChunkedMachine for BoxedMachine {
         self.0.migrate();
     }
 
+    fn set_version(&mut self, version: u8) {
+        self.0.set_version(version);
+    }
+
+    fn rewind(&mut self, by: Duration) -> bool {
+        self.0.rewind(by)
+    }
+
     fn digest(&self) -> u64 {
         self.0.digest()
     }
@@ -107,6 +119,10 @@ impl ChunkedMachine for BoxedMachine {
 
     fn chunk(&mut self, most: usize, bytes: &mut Vec<u8>) -> Chunk {
         self.0.chunk(most, bytes)
+    }
+
+    fn found_damage(&self) -> bool {
+        self.0.found_damage()
     }
 
     fn thaw(&mut self) {

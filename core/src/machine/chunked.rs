@@ -2,7 +2,7 @@
 
 use super::CommandSupport;
 use crate::codec::Malformed;
-use crate::time::WallTime;
+use crate::time::{Duration, WallTime};
 use alloc::vec::Vec;
 
 /// Whether a snapshot has more chunks.
@@ -43,7 +43,7 @@ pub trait ChunkedMachine {
     fn advance(&mut self, _time: WallTime) {}
 
     /// Returns whether an [`advance`](Self::advance) to `now` would change the reply to `query` or, without a query,
-    /// has work to do. The leader asks with its own clock, for each query and each heartbeat. If so, it proposes a
+    /// has work to do. The leader asks with its own time, for each query and each heartbeat. If so, it proposes a
     /// slot, and the query waits for it. A reply that depended on the leader's clock directly could be contradicted by
     /// the next leader, whose clock may be behind.
     fn is_outdated(&self, _now: WallTime, _query: Option<&[u8]>) -> bool {
@@ -77,6 +77,12 @@ pub trait ChunkedMachine {
     /// Finds the [`growth`](Self::growth) by applying the command to a copy of the state, if that can be done in one
     /// turn. The leader calls it only at the quota, and rarely if the state is large.
     fn growth_on_copy(&self, _time: WallTime, _command: &[u8]) -> Option<u64> {
+        None
+    }
+
+    /// Returns the lengths of the snapshot of a copy of the state, before and after the command is applied to it. The
+    /// leader prefers this to [`growth_on_copy`](Self::growth_on_copy), because it distinguishes removals from updates.
+    fn lengths_on_copy(&self, _time: WallTime, _command: &[u8]) -> Option<(u64, u64)> {
         None
     }
 
@@ -119,6 +125,15 @@ pub trait ChunkedMachine {
     /// slot, so a [legacy](Self::is_legacy) machine may change its rules at the first one.
     fn migrate(&mut self) {}
 
+    /// Receives the version of the group under which the next commands are applied: after each slot with settings, and
+    /// after a snapshot was restored. Until the first call it is 1. The machine's snapshot need not contain it.
+    fn set_version(&mut self, _version: u8) {}
+
+    /// See [`StateMachine::rewind`](super::StateMachine::rewind).
+    fn rewind(&mut self, _by: Duration) -> bool {
+        false
+    }
+
     /// Returns a digest of the whole state: equal states have equal digests on every machine. A freeze or a restore in
     /// progress is not part of the state.
     fn digest(&self) -> u64;
@@ -132,6 +147,14 @@ pub trait ChunkedMachine {
     /// # Panics
     /// May panic if the machine is not frozen.
     fn chunk(&mut self, most: usize, bytes: &mut Vec<u8>) -> Chunk;
+
+    /// Returns whether the snapshot that was last written or read contradicts its own digest, as after a bit has flipped in
+    /// memory. The replica asks after the last [`chunk`](Self::chunk) and after an error of
+    /// [`restore_chunk`](Self::restore_chunk), and then fetches the state of a peer. A machine that updates its digest with
+    /// each command needs this, because such a digest does not change with the damage.
+    fn found_damage(&self) -> bool {
+        false
+    }
 
     /// Ends a freeze, if there is one.
     fn thaw(&mut self);

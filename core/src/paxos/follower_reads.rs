@@ -55,13 +55,14 @@ impl<M: ChunkedMachine> Service<M> {
     /// Serves the reads for which the state is recent enough, and redirects those for which it will not be soon.
     pub(crate) fn serve_follower_reads(&mut self, paxos: &mut Paxos, now: Now, out: &mut Outbox) {
         let (current, config) = (paxos.grantor.current_at(self.applied()), &paxos.acceptor.config);
+        let current = current.filter(|_| paxos.acceptor.has_state);
         let follows = matches!(paxos.role, Role::Follower) && paxos.leader.is_some();
         while !self.is_busy()
             && let Some(read) = self.follower_reads.pop_front()
         {
             match current.filter(|current| read.needs < *current) {
                 // Only the leader can advance the time of the log, which a key with a deadline may need.
-                Some(current) if !self.machine.is_outdated(now.wall, Some(&read.query)) => {
+                Some(current) if !self.machine.is_outdated(paxos.acceptor.time(now), Some(&read.query)) => {
                     out.sometimes(true, "read-at-follower");
                     // The response states an upper bound, so here the drift is added.
                     let staleness = config.at_most(read.arrived.since(current));

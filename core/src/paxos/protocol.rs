@@ -158,6 +158,8 @@ impl Paxos {
             return self.on_message_without_vote(turn, from, message);
         }
         match *message {
+            // A replica of release 0.1.3 does not quarantine itself (I51).
+            Message::PreVote(_) | Message::Volunteer(_) if self.digests.standing.has_outvoted(from) => {}
             Message::PreVote(pre_vote) => self.on_pre_vote(turn, from, pre_vote),
             Message::PreVoteReply(reply) => self.on_pre_vote_reply(turn, from, reply),
             Message::Prepare(prepare) => self.on_prepare(turn, from, prepare),
@@ -235,6 +237,10 @@ impl Paxos {
 
     /// Processes one of the protocol's timers.
     pub(crate) fn on_timer(&mut self, turn: &mut Turn<'_>, timer: Timer) {
+        // In every role, one of these two timers runs.
+        if matches!(timer, Timer::Election | Timer::Heartbeat) {
+            self.acceptor.request_clocks(turn.now, turn.out);
+        }
         match timer {
             Timer::Election => self.on_election_timer(turn),
             Timer::Repair => self.on_repair_timer(turn),
@@ -251,7 +257,10 @@ impl Paxos {
             Timer::Transfer => self.steering.expects_leader = false,
             Timer::Retransmit => match &mut self.role {
                 Role::Follower | Role::PreVote(_) => {}
-                Role::Candidate(candidate) => candidate.retransmit(&self.acceptor, turn),
+                Role::Candidate(candidate) => {
+                    self.acceptor.request_clocks(turn.now, turn.out);
+                    candidate.retransmit(&self.acceptor, turn);
+                }
                 Role::Leader(leader) => leader.retransmit(&mut self.acceptor, turn),
             },
             // The end of this burst proposes the open batch.

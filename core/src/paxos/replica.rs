@@ -7,31 +7,34 @@
 //! | [`Snapshots`](super::snapshots::Snapshots) | the snapshot task, and transfers between replicas |
 //! | [`Service`] | the state machine, the sessions, and the requests that wait for a response |
 
+use super::clocks::ClockStatus;
 use super::config::{Config, ConfigError};
 use super::ended::HaltReason;
+use super::member_limits::MemberLimits;
 use super::protocol::{Paxos, Role};
 use super::quota::{Quota, QuotaStatus};
 use super::restart::Restart;
 use super::running::Running;
 use super::service::{Service, Waiter};
 use super::sessions::Sessions;
-use super::{Ballot, Members, Slot, control, wire};
+use super::{Ballot, Members, QuarantineCause, Slot, control, wire};
 use crate::client::{REQUEST_HEADER, RESPONSE_HEADER, Status};
 use crate::id::{GroupId, Kind, NodeId, PeerSet};
 use crate::input::Input;
 use crate::machine::ChunkedMachine;
 use crate::outbox::Outbox;
 use crate::process::{Process, Room};
-use crate::time::{Duration, Instant, Now};
+use crate::time::{Duration, Instant, Now, WallTime};
 use alloc::boxed::Box;
 use alloc::string::String;
 
 /// One member of a replicated group, driven by inputs alone.
 pub struct Replica<M> {
     config: Config,
-    service: Service<M>,
+    pub(super) service: Service<M>,
     state: ReplicaState,
     has_quota: bool,
+    smallest_area: u64,
 }
 
 enum ReplicaState {
@@ -88,7 +91,7 @@ pub struct SteeringStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ReplicaProgress {
-    /// The first slot that is not applied, or `None` while the replica has no state because its snapshot is damaged.
+    /// The first slot that is not applied, or `None` while the replica is [quarantined](Replica::quarantine).
     pub applied: Option<Slot>,
     /// When the leader last reported the decided prefix, and the highest prefix that was reported up to then. A leader
     /// reports its own at any time. `None` without a leader, and on a leader that has yet to decide the slots of its
@@ -118,6 +121,7 @@ impl<M: ChunkedMachine> Replica<M> {
             service: Service::new(machine, sessions),
             state: ReplicaState::Created,
             has_quota: true,
+            smallest_area: u64::MAX,
         })
     }
 
@@ -125,6 +129,13 @@ impl<M: ChunkedMachine> Replica<M> {
     /// the state within the snapshot area, or the log fills for good.
     pub fn disable_quota(&mut self) {
         self.has_quota = false;
+    }
+
+    /// States, before the start, the smallest [`area_capacity`](crate::journal::Layout::area_capacity) of a group whose
+    /// journals are formatted with different options. The quota presumes it of each member whose area is not reported,
+    /// such as one that has been down since the others started. A capacity of 0, that of a journal without areas, is ignored.
+    pub fn set_smallest_area(&mut self, capacity: u64) {
+        self.smallest_area = if capacity == 0 { u64::MAX } else { capacity };
     }
 
     /// States, before the start, whether the journal was filled from the backups of another cluster. A snapshot of an
@@ -170,15 +181,38 @@ impl<M: ChunkedMachine> Replica<M> {
         self.paxos()?.versions.of(peer)
     }
 
-    /// The members whose state machines had another digest after the same slots, at the last comparison. A leader is
-    /// compared with all members at every 20th heartbeat, and a follower only with its leader.
+    /// The members whose state machines had another digest after the same slots, at the last comparison. All members
+    /// are compared at every 20th heartbeat. After a restart in a dispute, those that are not known to agree count too.
     pub fn differing_peers(&self) -> PeerSet {
-        self.paxos().map_or(PeerSet::EMPTY, |paxos| paxos.digests.differing.and(paxos.acceptor.members.all()))
+        self.paxos().map_or(PeerSet::EMPTY, |paxos| paxos.digests.standing.differing(&paxos.acceptor))
     }
 
-    /// The first slot that this incarnation applied with a command that the group's version still lacks. It was refused.
+    /// Why the replica has no state, if it runs and has none. Its [`machine`](Self::machine) must not be used then.
+    pub fn quarantine(&self) -> Option<QuarantineCause> {
+        let paxos = self.paxos().filter(|paxos| !paxos.acceptor.has_state)?;
+        Some(paxos.digests.standing.quarantine.unwrap_or(QuarantineCause::DamagedSnapshot))
+    }
+
+    /// The first slot that this incarnation applied with a command that the group's version still lacks, and that
+    /// release 0.1.2 would execute. It was refused.
     pub fn first_refused_slot(&self) -> Option<Slot> {
         self.service.definition.gate.first_refused()
+    }
+
+    /// The time with which the replica would stamp a batch: its wall clock, or that of its peers if they outvote it. It
+    /// is 0 while the replica waits for a reading of their clocks.
+    pub fn time(&self, now: Now) -> WallTime {
+        self.paxos().map_or(WallTime(0), |paxos| paxos.acceptor.time(now))
+    }
+
+    /// The highest timestamp of all batches that the replica has stored or proposed.
+    pub fn last_timestamp(&self) -> WallTime {
+        self.paxos().map_or(WallTime(0), |paxos| paxos.acceptor.clock.last)
+    }
+
+    /// Compares the clocks of the voters. Returns `None` before the replica has read its journal and after it halted.
+    pub fn clocks(&self, now: Now) -> Option<ClockStatus> {
+        Some(self.paxos()?.acceptor.clock_status(now))
     }
 
     /// For how long another voter has not replied to this replica, or `None` if this replica does not lead.
@@ -265,13 +299,12 @@ impl<M: ChunkedMachine> Replica<M> {
                         core::mem::replace(&mut self.state, ReplicaState::Created)
                 {
                     let mut running = Box::new(restart.finish(now, &self.config, out)?);
-                    running.paxos.limits.window = running.storage.reservation.window();
-                    let capacity = running.storage.journal.layout().area_capacity(self.config.piece_bytes);
-                    if capacity > 0 {
-                        running.paxos.limits.areas.insert(running.paxos.acceptor.me, capacity);
-                        if self.has_quota {
-                            running.snapshots.quota = Quota::new(capacity, &self.service.machine);
-                        }
+                    let Running { paxos, storage, snapshots, .. } = &mut *running;
+                    let (layout, window) = (storage.journal.layout(), storage.reservation.window());
+                    paxos.limits = MemberLimits::new(&paxos.acceptor, layout, window, self.smallest_area);
+                    let areas = paxos.limits.capacities(&paxos.acceptor);
+                    if self.has_quota && areas.own > 0 {
+                        snapshots.quota = Quota::new(areas, &self.service.machine);
                     }
                     // This installs the snapshot, and applies the decided slots after it.
                     running.follow_up(&mut self.service, now, out)?;

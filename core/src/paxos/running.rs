@@ -12,7 +12,7 @@ use super::snapshots::Snapshots;
 use super::storage::Storage;
 use super::timer::Timer;
 use super::turn::{Effects, StorageTurn, Turn};
-use super::wire::{DigestFrame, FrameError, Message, epoch_of};
+use super::wire::{ClockFrame, DigestFrame, FrameError, Message, epoch_of};
 use crate::buffer::Buffer;
 use crate::client::Status;
 use crate::id::{Kind, NodeId, OperationId};
@@ -78,9 +78,18 @@ impl Running {
         match input {
             Input::Receive { from, kind: DigestFrame::KIND, frame, .. } => {
                 let Paxos { acceptor, digests, limits, .. } = paxos;
-                digests.receive(acceptor, limits, from, &frame);
+                let reported = digests.receive(acceptor, limits, from, &frame);
+                limits.pass_on(acceptor, turn.out);
                 limits.apply(acceptor, &mut snapshots.quota, &mut turn.storage.reservation);
-                digests.compare(acceptor, limits, &service.machine, service.applied(), turn.out);
+                let compared =
+                    digests.compare(acceptor, limits, &service.machine, service.applied(), turn.out);
+                snapshots.wake();
+                for slot in reported.into_iter().chain(compared) {
+                    self.judge_state(service, now, slot, out);
+                }
+            }
+            Input::Receive { from, kind: ClockFrame::KIND, frame, .. } => {
+                paxos.acceptor.on_clock_frame(now, from, &frame, turn.out);
             }
             Input::Receive { from, kind, frame, .. } => receive(paxos, snapshots, turn, from, kind, &frame),
             Input::Request { group, connection, session, sequence, bytes } => {
@@ -97,15 +106,19 @@ impl Running {
             Input::Timer { id } => match Timer::of(id) {
                 Some(Timer::Storage) => turn.storage.journal.retry(turn.out),
                 Some(Timer::Rest) => turn.storage.on_idle_timer(turn.out),
-                Some(Timer::Snapshot) => snapshots.on_timer(paxos, turn),
+                Some(Timer::Snapshot) => {
+                    snapshots.on_timer(paxos, turn);
+                    return self.check_repair(now);
+                }
                 Some(timer) => turn.step(|turn| on_timer(paxos, service, turn, timer)),
                 None => {}
             },
             Input::Completed { op, result } => return completed(paxos, snapshots, turn, op, result),
             Input::Start(_) => panic!("the driver started a replica that is already running"),
-            Input::Control(command) => {
-                turn.step(|turn| control::run(&command, paxos, snapshots, service.applied(), turn));
-            }
+            Input::Control(command) => match control::source_to_adopt(&command.bytes) {
+                Some(source) => self.adopt(service, now, source, control::waiter(&command), out),
+                None => turn.step(|turn| control::run(&command, paxos, snapshots, service.applied(), turn)),
+            },
             Input::EndOfBurst => {
                 // The leader comes first. Its own votes then join the group of this burst, and its accepts precede that
                 // write among the outputs, so that the devices of the followers write at the same time.
@@ -153,7 +166,7 @@ fn on_timer(paxos: &mut Paxos, service: &Service<impl ChunkedMachine>, turn: &mu
     paxos.on_timer(turn, timer);
     if let (Timer::Heartbeat, Role::Leader(leader)) = (timer, &mut paxos.role)
         && leader.next() <= paxos.acceptor.log.decided()
-        && machine.is_outdated(turn.now.wall, None)
+        && machine.is_outdated(paxos.acceptor.time(turn.now), None)
     {
         leader.advance_time(&paxos.acceptor, turn);
     }
@@ -342,18 +355,23 @@ impl Running {
             }
             service.definition.gate.check(&service.machine, &acceptor.config, service.definition.replayed)?;
             let limits = &self.paxos.limits;
-            self.paxos.digests.compare(acceptor, limits, &service.machine, service.applied(), out);
+            let compared =
+                self.paxos.digests.compare(acceptor, limits, &service.machine, service.applied(), out);
             ensures!(
                 "I11",
                 service.applied() <= acceptor.log.decided(),
                 "slot {slot} was applied before it was decided"
             );
+            if let Some(slot) = compared {
+                self.judge_state(service, now, slot, out);
+            }
             // This is checked after every slot and not after the last one. Otherwise replicas that apply different
             // numbers of slots in a turn would take their snapshots at different slots (I32).
             if self.snapshots.note_applied(&self.paxos, &self.storage, service.applied(), &value.bytes) {
                 self.take_snapshot(service, now, out);
             }
         }
+        self.paxos.acceptor.clock.version = service.version();
         service.definition.gate.check_history()
     }
 
@@ -381,6 +399,9 @@ impl Running {
         self.take_snapshot(service, now, out);
         let Running { paxos, storage, snapshots, effects } = self;
         let installed = snapshots.step(paxos, service, &mut StorageTurn { now, storage, effects, out });
+        if core::mem::take(&mut snapshots.found_damage) {
+            self.on_damaged_memory(service, now, out)?;
+        }
         // Installing a fetched snapshot ends this node's leadership. As in `follow_up`, its clients get their responses
         // before later slots are applied.
         self.run_tasks(service, now, out);

@@ -2,6 +2,7 @@
 
 use super::Store;
 use crate::command::{Command, is_plain_set, lists_keys};
+use crate::condition::Condition::{IfDigestEqual, IfDigestNotEqual, IfNotEqual};
 use crate::limits::Limits;
 use crate::lineage::Lineage;
 use crate::reply::{Error, Reply};
@@ -9,10 +10,10 @@ use crate::snapshot;
 use crate::table::millis;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
-use seedfast_core::WallTime;
 use seedfast_core::codec::Malformed;
 use seedfast_core::machine::{Chunk, ChunkedMachine};
 use seedfast_core::paxos::FIRST_VERSION;
+use seedfast_core::{Duration, WallTime};
 
 /// If neither a value nor the command exceeds this size, in bytes, the reply is small: the command names few keys.
 const SMALL: usize = 256;
@@ -20,6 +21,10 @@ const SMALL: usize = 256;
 const WITH_EXPIRY: u8 = 2;
 /// The first version in which replicas execute commands on all keys. Queries need no version: only one replica does.
 const WITH_KEYSPACE: u8 = 3;
+/// The first version with comparisons other than the equality of a set.
+const WITH_COMPARISONS: u8 = 4;
+/// The first version in which a lack of space never splits a transaction.
+const WITH_WHOLE_TRANSACTIONS: u8 = 4;
 
 impl Store {
     /// Returns the empty store of a cluster that release 0.1.0 created. It applies that release's log with the same
@@ -32,12 +37,23 @@ impl Store {
     }
 }
 
+/// Flips a bit of the entry of `key` as faulty memory would, for tests. `field` selects the value (0), the revision (1) or
+/// the deadline (2).
+pub fn flip_bit(store: &mut Store, key: &[u8], field: u8) {
+    store.table.flip_bit(key, field);
+}
+
 /// Returns the first version with a command. `added` is that of the commands that release 0.1.1 added without a version.
 fn needed_version(command: &[u8], added: u8) -> u8 {
     if is_plain_set(command) {
         return FIRST_VERSION;
     }
     match Command::decode(command) {
+        Ok(
+            Command::Set { condition: IfNotEqual(_) | IfDigestEqual(_) | IfDigestNotEqual(_), .. }
+            | Command::DeleteIf { .. }
+            | Command::Digest { .. },
+        ) => WITH_COMPARISONS,
         Ok(Command::Set { .. } | Command::Expire { .. } | Command::TimeToLive { .. }) => WITH_EXPIRY,
         Ok(Command::Scan { .. } | Command::Keys { .. } | Command::Flush) => WITH_KEYSPACE,
         Ok(Command::Take { .. } | Command::Type { .. } | Command::Revision) => added,
@@ -137,6 +153,15 @@ impl ChunkedMachine for Store {
         }
     }
 
+    fn set_version(&mut self, version: u8) {
+        self.has_whole_transactions = version >= WITH_WHOLE_TRANSACTIONS;
+    }
+
+    fn rewind(&mut self, by: Duration) -> bool {
+        self.table.rewind(by);
+        true
+    }
+
     fn digest(&self) -> u64 {
         self.table.digest()
     }
@@ -146,7 +171,11 @@ impl ChunkedMachine for Store {
     }
 
     fn chunk(&mut self, most: usize, bytes: &mut Vec<u8>) -> Chunk {
-        snapshot::chunk(&mut self.table, most, bytes)
+        snapshot::chunk(&mut self.table, most, bytes, &mut self.found_damage)
+    }
+
+    fn found_damage(&self) -> bool {
+        self.found_damage
     }
 
     fn thaw(&mut self) {
@@ -155,12 +184,13 @@ impl ChunkedMachine for Store {
 
     fn restore_begin(&mut self) {
         self.restoring = Some(Box::default());
+        self.found_damage = false;
     }
 
     fn restore_chunk(&mut self, bytes: &[u8]) -> Result<(), Malformed> {
         let taken = self.restoring.as_mut().ok_or(Malformed)?.take(bytes, &self.limits);
         if taken.is_err() {
-            self.restoring = None;
+            self.found_damage = self.restoring.take().is_some_and(|restoring| restoring.is_damaged);
         }
         taken
     }

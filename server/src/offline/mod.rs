@@ -22,6 +22,7 @@ mod history;
 mod medium;
 mod report;
 mod restore;
+mod rewind;
 mod startup;
 mod text;
 
@@ -160,6 +161,11 @@ impl InspectedJournal {
         // A value has no version of its own, so only the snapshot or the settings prove a later format.
         report.recognised &= !start.has_unknown_format();
         report.problems.extend(unknown);
+        if seedfast_core::paxos::__private::stores_dispute(metadata.epoch) {
+            report
+                .problems
+                .push("its state is in a dispute with that of a peer, and may be the wrong one".to_owned());
+        }
         report.notes.extend(start.refused.map(|slot| {
             format!(
                 "slot {slot} has a command of a later version, which stays refused (docs/operating/formats.md)"
@@ -170,7 +176,11 @@ impl InspectedJournal {
             None if !start.ready => {
                 // Damage to the snapshot was reported already.
                 let list = if report.sound { &mut report.problems } else { &mut report.notes };
-                list.push("its state must come from a peer before its replica serves".to_owned());
+                let cause = start
+                    .quarantine
+                    .map(|cause| format!(": it is quarantined, because {cause}"))
+                    .unwrap_or_default();
+                list.push(format!("its state must come from a peer before its replica serves{cause}"));
             }
             None => {}
         }

@@ -201,7 +201,7 @@ impl WorkloadClient {
                 ClientRole::Probe { .. } => 1,
             },
             verbs: Verbs::new(number, workload),
-            own: Own::new(number, store_limits(&workload)),
+            own: Own::new(number, store_limits(&workload), workload.version as u8),
             machine: None,
             calls: Vec::new(),
             finals: VecDeque::new(),
@@ -372,7 +372,7 @@ impl WorkloadClient {
         let (fresh, longest) = (self.verbs.fresh(), self.longest);
         let (drawn, what) = if self.anonymous {
             let generation = self.own.generation();
-            (self.own.draw(&mut self.random, fresh, longest, large_percent), CallKind::Own { generation })
+            (self.own.draw(&mut self.random, fresh, longest, &self.workload), CallKind::Own { generation })
         } else {
             let scope = CommandScope {
                 prefix: "key-",

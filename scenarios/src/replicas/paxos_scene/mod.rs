@@ -169,14 +169,14 @@ impl PaxosScene {
         if workload.spares == 0 {
             judge.plan_impairments(schedule);
         }
-        judge.plan_quota(&workload, nodes);
+        judge.plan_quota(&workload);
         judge.busy_until(Instant::from_nanos(until));
         if schedule.disk.atlas == Atlas::Off {
             judge.damage_may_affect_every_node();
         }
         Ok(PaxosScene {
             judge,
-            replay: ReferenceStore::new(&workload),
+            replay: ReferenceStore::new(&workload).with_clocks(schedule),
             held: LogSizes::new(nodes, config.log_bytes, config.tail_slots),
             calm,
             leases: ExclusiveLeases::of(schedule),
