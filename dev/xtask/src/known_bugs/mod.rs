@@ -1,6 +1,7 @@
 //! `cargo xtask known-bugs`: measures the processor time until campaigns find the bugs of `examples/known-bugs`.
 
 mod files;
+mod kinds;
 mod protocols;
 mod search;
 
@@ -34,6 +35,9 @@ pub(crate) struct KnownBugsArgs {
     /// Compare with this `seedfast`, over the files without `[rules]`
     #[arg(long, value_name = "FILE")]
     other_binary: Option<PathBuf>,
+    /// Instead, continue after failures and count the kinds of each cluster file's bug
+    #[arg(long, conflicts_with_all = ["searches", "controls", "other_binary"])]
+    kinds: bool,
 }
 
 pub(crate) fn run(args: &KnownBugsArgs) -> TaskResult {
@@ -52,9 +56,15 @@ pub(crate) fn run(args: &KnownBugsArgs) -> TaskResult {
     let mut benchmark = BugBenchmark { args, base, found: 0, pairs: Vec::new(), problems: Vec::new() };
     let names = if args.names.is_empty() { &[String::new()][..] } else { &args.names };
     let files = Vec::from_iter(files.iter().filter(|file| names.iter().any(|name| file.is_called(name))));
+    if args.kinds && files.is_empty() {
+        return cannot("--kinds measures only cluster files; name one, or the group `files`");
+    }
     if !files.is_empty() {
         files.iter().try_for_each(|file| file.install())?;
         let binary = args.binary.clone().map_or_else(|| build(Flavour::USUAL).map(|built| built.path), Ok)?;
+        if args.kinds {
+            return kinds::count(&files, &binary, base, args.budget.as_secs_f64());
+        }
         for file in files {
             // A seed draws nearly the same faults for all files, so that one lucky seed would decide the mean.
             benchmark.base = base + file.seed_offset();
