@@ -113,6 +113,7 @@ function unpack(raw) {
       return i === undefined ? undefined : { monotonic: raw.clocks.monotonic[i], wall: wall[i] };
     },
   };
+  run.powerLosses = new Set(raw.powerLosses);
   run.images = new Map(raw.images.map((image) => [image.record, image]));
   return run;
 }

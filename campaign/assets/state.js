@@ -20,7 +20,7 @@ function stateAt(run, record) {
       Object.assign(node, { role: 'up', incarnation: run.incarnation[i], raw: {} });
       delete node.ballot;
     } else if (code === 'down') {
-      node.role = run.text(i).startsWith('power') ? 'power lost' : 'crashed';
+      node.role = run.powerLosses.has(i) ? 'power lost' : 'crashed';
     } else if (code === 'halt') {
       node.role = 'halted';
     } else if (code === 'observe') {
@@ -107,7 +107,7 @@ function incarnationsOf(run) {
     const node = run.lane[i], code = run.code(i);
     if (code !== 'start' && code !== 'down') continue;
     if (last[node]) last[node].to = i;
-    last[node] = { node, from: i, to: -1, up: code === 'start', power: run.text(i).startsWith('power') };
+    last[node] = { node, from: i, to: -1, up: code === 'start', power: run.powerLosses.has(i) };
     spans.push(last[node]);
   }
   return spans;

@@ -1,7 +1,9 @@
 //! What only the crates of Seedfast need of this one. It may change in any release.
 
-pub use crate::decoded::{AimedCrash, DecodedFault, SIGNAL_NAMES, SwitchTrigger, ThreadSwitch};
+pub use crate::decoded::notices::{KernelNotice, KillCause, NOTICE};
+pub use crate::decoded::places::{SwitchPlace, SwitchPlacePart};
+pub use crate::decoded::{AimedCrash, DecodedFault, SIGNAL_NAMES, SwitchTrigger, ThreadSwitch, signal_name};
 pub use crate::failure::{
     CycleLink, FailureClass, FailureIdentity, FailureRecord, NamedOperation, QuotedLine,
 };
-pub use crate::strike::sentence::strike_sentence;
+pub use crate::strike::sentence::{strike_sentence, with_reasons};

@@ -49,7 +49,7 @@ pub(crate) fn replay(
 ) -> Result<u8, UserError> {
     let case = match find(scenarios, &options.what, options.seed.as_deref(), "replay") {
         Err(problem) if options.verbose && !problem.trace.is_empty() => {
-            print_events(&problem.trace, &Descriptions::none(), options, console)?;
+            print_events(&problem.trace, None, options, console)?;
             return Err(problem);
         }
         found => found?,
@@ -77,7 +77,7 @@ pub(crate) fn replay(
     })?;
     let Some((replayed, false)) = ran else {
         if let Some((Ok(partial), _)) = ran.filter(|_| options.verbose) {
-            print_events(&partial.trace, &Descriptions::of(scenario, seed, &case.plan), options, console)?;
+            print_events(&partial.trace, Some(&case), options, console)?;
         }
         let stuck = crate::engine::campaign::Stuck { scenario, seed, after: options.watchdog };
         console.print(&report::stuck(&stuck, paint, again))?;
@@ -111,7 +111,7 @@ pub(crate) fn replay(
         }
     }
     if options.verbose {
-        print_events(&replayed.trace, &Descriptions::of(scenario, seed, &case.plan), options, console)?;
+        print_events(&replayed.trace, Some(&case), options, console)?;
     }
     let (details, mut explanation) = explain::replayed::details(&case, options, &replayed)?;
     if let (Some(kind), Some(explanation)) = (&kind, &mut explanation) {
@@ -171,12 +171,17 @@ pub(crate) fn replay(
 
 fn print_events(
     trace: &[u8],
-    words: &Descriptions,
+    case: Option<&ReplayTarget>,
     options: &ReplayArgs,
     console: &mut Console<'_>,
 ) -> Result<(), UserError> {
+    let words =
+        case.map_or_else(Descriptions::none, |case| Descriptions::of(case.scenario, case.seed, &case.plan));
+    let labels = case
+        .map(|case| explain::faults::labels(case.scenario, &case.plan.schedule, trace))
+        .unwrap_or_default();
     let mut text = LEGEND.to_owned();
-    for line in events::lines(trace, words, Filter { lanes: &options.node, words: &options.kind }) {
+    for line in events::lines(trace, &words, labels, Filter { lanes: &options.node, words: &options.kind }) {
         text.push_str(&line);
         text.push('\n');
         if text.len() >= PIECE {

@@ -7,7 +7,7 @@ use crate::base::watchdog::guarded;
 use crate::run::execute;
 use crate::run::trial::Trial;
 use crate::shrink::drawn::listed;
-use seedfast_sim::__private::DecodedFault;
+use seedfast_sim::__private::{DecodedFault, SwitchPlace, SwitchPlacePart};
 use seedfast_sim::{Scenario, Timed};
 use std::time::Duration;
 
@@ -20,29 +20,23 @@ const PRIMITIVES: [&str; 9] =
 
 fn place(switch: &Timed) -> Option<String> {
     let DecodedFault::Preemption { remark, .. } = DecodedFault::of(&switch.fault) else { return None };
-    Some(remark.split_once(", ")?.1.to_owned())
-}
-
-/// Removes the lines and addresses, which any edit moves, and the side of a call.
-fn without_numbers(place: &str) -> String {
-    let mut parts = place.trim_start_matches("before ").trim_start_matches("after ").split("+0x");
-    let first = parts.next().into_iter();
-    let text: String =
-        first.chain(parts.map(|part| part.trim_start_matches(|c: char| c.is_ascii_hexdigit()))).collect();
-    text.replace(|c: char| c.is_ascii_digit(), "")
+    Some(SwitchPlace::of_remark(&remark)?.0.to_owned())
 }
 
 /// Whether a switch at the place `found` does what one at `former` did.
 ///
 /// A true fix often replaces one lock or atomic operation with another, at which its function is preempted as often.
 fn replaces(found: &str, former: &str) -> bool {
-    let is_primitive = |part: &str| {
-        part == "`futex`"
-            || (part.starts_with("in") && PRIMITIVES.iter().any(|name| part.to_lowercase().contains(name)))
+    let is_primitive = |part: &SwitchPlacePart<'_>| match part {
+        SwitchPlacePart::Call(call) => *call == "futex",
+        SwitchPlacePart::Function(function) => {
+            PRIMITIVES.iter().any(|name| function.to_lowercase().contains(name))
+        }
+        SwitchPlacePart::Line(_) => false,
     };
-    let [found, former] = [found, former].map(without_numbers);
-    let [one, other] =
-        [&found, &former].map(|place| Vec::from_iter(place.split(", ").filter(|part| !is_primitive(part))));
+    let [found, former] = [found, former].map(|place| SwitchPlace(place).without_numbers());
+    let [one, other] = [&found, &former]
+        .map(|place| Vec::from_iter(SwitchPlace(place).parts().filter(|part| !is_primitive(part))));
     found.contains(&former) || one == other
 }
 
@@ -89,6 +83,7 @@ mod tests {
         assert!(replaces(found, "at main.go:15 in main.redeem, inside sync.(*Map).Store"));
         assert!(!replaces(found, "at main.go:15 in main.refund, inside sync.(*Map).Store"));
         assert!(!replaces(found, "at main.go:14 in main.redeem, inside log.Printf"));
+        assert!(replaces(found, "before `futex`, at main.go:14 in main.redeem"));
         assert!(!replaces(found, "after `write`, at main.go:14 in main.redeem"));
     }
 }

@@ -16,8 +16,8 @@ mod threads;
 mod timeline;
 mod wire;
 
-pub(crate) use story::FailureStory;
 pub(crate) use story::requests::client_requests;
+pub(crate) use story::{FailureStory, WindowLine};
 pub(crate) use timeline::action_lines;
 
 use crate::base::interrupt;

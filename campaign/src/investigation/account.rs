@@ -109,7 +109,7 @@ impl RunAccount<'_> {
 
     fn faults(&self, struck: &[InjectedFault], names: &FaultWording<'_>, what: &str) -> Vec<String> {
         let schedule = &self.trial.plan.schedule;
-        let placed = schedule.faults.iter().filter(|timed| faults::is_placed(timed));
+        let placed = schedule.faults.iter().filter(|timed| faults::is_placed(self.scenario, timed));
         let placed = Vec::from_iter(placed.map(|timed| clipped(&names.of_planned(&timed.fault), WIDTH)));
         let number = placed.len() + struck.iter().filter(|fault| fault.course != FaultCourse::Heal).count();
         let placed = at_most(placed, FAULT_LINES - struck.len().min(FAULT_LINES / 2));

@@ -3,6 +3,7 @@
 use crate::base::user_error::UserError;
 use crate::run::execute;
 use seedfast_boundary::{Kind, NodeId, ObservationKind, Process};
+use seedfast_sim::__private::NOTICE;
 use seedfast_sim::trace::{Actor, Event, EventKind, TraceReader, TurnCause};
 use seedfast_sim::{Plan, Scenario};
 use serde::{Deserialize, Serialize};
@@ -109,7 +110,7 @@ impl<'a> EventFormatter<'a> {
             && kind == VIOLATION.0
             && let Some((invariant, what)) = str::from_utf8(bytes).ok().and_then(|text| text.split_once('\n'))
         {
-            let line = format!("[seedfast] {invariant}: {}", what.replace('\n', " "));
+            let line = format!("{NOTICE}{invariant}: {}", what.replace('\n', " "));
             let what = EventKind::Observe { kind: ObservationKind::LOG.0, bytes: line.as_bytes() };
             return Event { what, ..*event }.to_string();
         }
@@ -137,10 +138,11 @@ pub(crate) fn read(trace: &[u8]) -> impl Iterator<Item = Event<'_>> {
     TraceReader::new(trace).into_iter().flatten().map_while(Result::ok)
 }
 
-/// Returns all lines that `filter` selects.
+/// Returns all lines that `filter` selects. `labels` replaces the texts of faults, by the indices of their events.
 pub(crate) fn lines<'a>(
     trace: &'a [u8],
     words: &'a Descriptions,
+    labels: HashMap<u64, String>,
     filter: Filter<'a>,
 ) -> impl Iterator<Item = String> {
     let mut formatter = EventFormatter::new(words);
@@ -150,7 +152,16 @@ pub(crate) fn lines<'a>(
         if let EventKind::Fault { number, target: Some(node), .. } = event.what {
             struck.insert(number, node);
         }
-        Some(formatter.format_event(&event)).filter(|line| filter.lets_through(&event, &struck, line))
+        let is_wanted = |line: &str| filter.lets_through(&event, &struck, line);
+        let line = formatter.format_event(&event);
+        if let EventKind::Fault { number, target, .. } = event.what
+            && let Some(text) = labels.get(&event.index)
+        {
+            let labelled = Event { what: EventKind::Fault { number, target, text }, ..event }.to_string();
+            // The trace's own words, such as `partition`, select it too.
+            return (is_wanted(&line) || is_wanted(&labelled)).then_some(labelled);
+        }
+        is_wanted(&line).then_some(line)
     })
 }
 
@@ -318,7 +329,9 @@ mod tests {
     #[test]
     fn frames_are_described_by_the_protocol() {
         let (trace, words) = trace();
-        let formatted = |words| lines(&trace, words, Filter { lanes: &[], words: &[] }).collect::<Vec<_>>();
+        let formatted = |words| {
+            lines(&trace, words, HashMap::new(), Filter { lanes: &[], words: &[] }).collect::<Vec<_>>()
+        };
         let none = Descriptions::none();
         let (with, without) = (formatted(&words), formatted(&none));
         assert_eq!(with.len(), without.len());

@@ -3,7 +3,7 @@
 
 use super::messages::Class;
 use super::picture::Picture;
-use super::record::WORLD;
+use super::record::{RecordDetail, WORLD};
 use seedfast_sim::sorting::CollectTree;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, HashMap};
@@ -103,6 +103,7 @@ pub(crate) fn encode(picture: &Picture, head: &Value) -> Value {
         "ballot": deltas(steps.values().map(|step| step.ballot.map_or(-1, as_number))),
         "slot": deltas(steps.values().map(|step| step.slot.map_or(-1, as_number))),
     });
+    let is_power_loss = |record: &usize| picture.records[*record].detail == Some(RecordDetail::PowerLoss);
     json!({
         "head": head,
         "nodes": picture.nodes,
@@ -117,6 +118,7 @@ pub(crate) fn encode(picture: &Picture, head: &Value) -> Value {
         "edges": edges,
         "steps": steps,
         "faults": picture.spans(),
+        "powerLosses": Vec::from_iter((0..picture.records.len()).filter(is_power_loss)),
         "images": picture.images,
         "codes": codes.all,
         "texts": texts.all,

@@ -3,9 +3,11 @@
 use super::Drawing;
 use super::picture::Picture;
 use super::record::{ShownRecord, WORLD};
-use crate::explain::FailureStory;
+use crate::explain::{FailureStory, WindowLine};
 use crate::shrink::case::time;
 use seedfast_sim::Nanos;
+use seedfast_sim::explanation::{ActionKind, ProgramAction};
+use seedfast_sim::sorting::CollectTree;
 
 /// The records that are the simulator's own bookkeeping.
 const BOOKKEEPING: [&str; 6] =
@@ -14,11 +16,8 @@ const BOOKKEEPING: [&str; 6] =
 const WIDTH: usize = 170;
 
 /// The lines of a window, and of the events around it.
-#[derive(Default)]
 pub(crate) struct WindowExcerpt {
-    pub(crate) before: Vec<String>,
-    pub(crate) inside: Vec<String>,
-    pub(crate) after: Vec<String>,
+    pub(crate) lines: Vec<WindowLine>,
     /// Whether they are restricted to the causal past. What causes a message not to arrive is outside of it.
     pub(crate) is_causal: bool,
 }
@@ -50,7 +49,10 @@ impl Drawing {
         around: usize,
     ) -> WindowExcerpt {
         let (records, past) = (&self.picture.records, causal_past(&self.picture));
-        let mut events = Vec::from_iter(records.iter().zip(&past));
+        let idle = self.picture.faults.iter().filter(|fault| !fault.has_effect);
+        let idle = idle.filter_map(|fault| self.picture.record_of(fault.event)).collect_set();
+        let shown = (0..records.len()).filter(|record| !idle.contains(record));
+        let mut events = Vec::from_iter(shown.map(|record| (&records[record], &past[record])));
         events.retain(|(record, _)| !BOOKKEEPING.contains(&record.code.as_str()));
         let is_causal =
             events.iter().any(|(record, is_past)| (first..=last).contains(&record.at) && **is_past);
@@ -58,30 +60,48 @@ impl Drawing {
         let events = Vec::from_iter(events.into_iter().map(|(record, _)| record));
         let begin = events.partition_point(|record| record.at < first);
         let end = events.partition_point(|record| record.at <= last);
-        let mut excerpt = WindowExcerpt { is_causal, ..WindowExcerpt::default() };
-        if let Some(story) = story {
-            let is_wanted =
-                |event| !is_causal || self.picture.record_of(event).is_none_or(|record| past[record]);
-            for (at, row) in story.window((first, last), most, around, &is_wanted) {
-                match at {
-                    _ if at < first => excerpt.before.push(row),
-                    _ if at > last => excerpt.after.push(row),
-                    _ => excerpt.inside.push(row),
-                }
+        let lines_of = |records, most| self.record_lines(records, most, (first, last), story.is_some());
+        let Some(story) = story else {
+            let mut lines = lines_of(&events[begin.saturating_sub(around)..begin], around);
+            lines.extend(lines_of(&events[begin..end], most));
+            lines.extend(lines_of(&events[end..events.len().min(end + around)], around));
+            return WindowExcerpt { lines, is_causal };
+        };
+        let is_wanted = |event| !is_causal || self.picture.record_of(event).is_none_or(|record| past[record]);
+        let mut lines = story.window((first, last), most, around, &is_wanted);
+        if !lines.iter().any(|line| line.is_inside) {
+            let mut inside = self.lifecycle_lines((first, last), most);
+            // A window in which no program acts, such as that of a retransmission, has only its records.
+            if inside.is_empty() {
+                inside = lines_of(&events[begin..end], most);
             }
-        } else {
-            excerpt.before = self.record_lines(&events[begin.saturating_sub(around)..begin], around);
-            excerpt.after = self.record_lines(&events[end..events.len().min(end + around)], around);
+            let place = lines.partition_point(|line| line.at < first);
+            lines.splice(place..place, inside);
         }
-        // A window in which no program acts, such as that of a retransmission, has its records too.
-        if excerpt.inside.is_empty() {
-            excerpt.inside = self.record_lines(&events[begin..end], most);
-        }
-        excerpt
+        WindowExcerpt { lines, is_causal }
+    }
+
+    /// Returns the starts and ends of programs in a window. A story has a restart only in the row of the crash.
+    fn lifecycle_lines(&self, (first, last): (Nanos, Nanos), most: usize) -> Vec<WindowLine> {
+        let line = |action: &ProgramAction| {
+            let host = self.lane_name(action.node.unwrap_or(WORLD));
+            let text = WindowLine::story_text(action.at, &host, &action.text.replace('\n', " "));
+            WindowLine { at: action.at, is_inside: true, text: text.chars().take(WIDTH).collect() }
+        };
+        let actions = self.explanation.iter().flat_map(|explanation| &explanation.actions);
+        let inside = actions
+            .filter(|action| action.kind == ActionKind::Lifecycle && (first..=last).contains(&action.at));
+        inside.take(most).map(line).collect()
     }
 
     /// Formats records. Of more than `most`, those in the middle are only counted, unless they are faults.
-    fn record_lines(&self, records: &[&ShownRecord], most: usize) -> Vec<String> {
+    fn record_lines(
+        &self,
+        records: &[&ShownRecord],
+        most: usize,
+        (first, last): (Nanos, Nanos),
+        is_story: bool,
+    ) -> Vec<WindowLine> {
         let width = self.names.iter().map(String::len).max().unwrap_or(3);
         let middle = most.div_ceil(2)..records.len().saturating_sub(most / 2);
         let mut lines = Vec::new();
@@ -91,11 +111,17 @@ impl Drawing {
                 omitted += 1;
                 continue;
             }
-            lines.extend((omitted > 0).then(|| format!("{:>14}  {omitted} more", "...")));
+            let at = record.at;
+            let line = |text| WindowLine { at, is_inside: (first..=last).contains(&at), text };
+            lines.extend((omitted > 0).then(|| line(format!("{:>14}  {omitted} more", "..."))));
             omitted = 0;
-            let at = time(record.at).to_string();
-            let line = format!("{at:>14}  {:<width$}  {}", self.lane_name(record.lane), record.text);
-            lines.push(line.chars().take(WIDTH).collect());
+            let who = format!("{:<width$}", self.lane_name(record.lane));
+            let text = match record.code.as_str() {
+                _ if !is_story => format!("{:>14}  {who}  {}", time(at).to_string(), record.text),
+                "timer" => WindowLine::story_text(at, &who, "a timer expires"),
+                _ => WindowLine::story_text(at, &who, &record.text),
+            };
+            lines.push(line(text.chars().take(WIDTH).collect()));
         }
         lines
     }

@@ -2,7 +2,7 @@
 
 use super::causes::{Causes, Edge};
 use super::messages::{Class, Messages, ShownMessage};
-use super::record::{self, ShownRecord, WORLD};
+use super::record::{self, RecordDetail, ShownRecord, WORLD};
 use super::steps::{self, ExplainedStep, RawObservation};
 use super::{columns, spans};
 use crate::explain::faults::{self, FaultWording, InjectedFault};
@@ -203,7 +203,16 @@ impl<'a> PictureBuilder<'a> {
         }
         let code = record::code(event, &text);
         let head = if matches!(event.what, EventKind::Stopped { .. }) { number } else { self.heads[slot] };
-        picture.records.push(ShownRecord { at, lane, incarnation: event.incarnation, head, code, text });
+        let detail = RecordDetail::of(&event.what);
+        picture.records.push(ShownRecord {
+            at,
+            lane,
+            incarnation: event.incarnation,
+            head,
+            code,
+            text,
+            detail,
+        });
     }
 }
 

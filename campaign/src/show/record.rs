@@ -1,6 +1,6 @@
 //! The records of a trace as a picture needs them: with their lanes, steps and texts.
 
-use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
+use seedfast_sim::trace::{Actor, Event, EventKind, TracedStep, TurnCause};
 
 /// The lane of records that belong to no node and no client.
 pub(crate) const WORLD: u8 = 255;
@@ -20,6 +20,34 @@ pub(crate) struct ShownRecord {
     pub(crate) code: String,
     /// The line without its first columns.
     pub(crate) text: String,
+    pub(crate) detail: Option<RecordDetail>,
+}
+
+/// What distinguishes a record from others of its type.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RecordDetail {
+    /// A crash that is a power loss.
+    PowerLoss,
+    /// A submission that writes.
+    Write,
+    /// The completion of a read, with data.
+    Data,
+    /// Any other successful completion.
+    Done,
+}
+
+impl RecordDetail {
+    pub(super) fn of(what: &EventKind<'_>) -> Option<Self> {
+        match what {
+            EventKind::Down { power: true, .. } => Some(Self::PowerLoss),
+            EventKind::Submit { steps, .. } => {
+                steps.iter().any(|step| matches!(step, TracedStep::Write { .. })).then_some(Self::Write)
+            }
+            EventKind::Turn { reason: TurnCause::Completed { data: Some(_), .. }, .. } => Some(Self::Data),
+            EventKind::Turn { reason: TurnCause::Completed { result: "done", .. }, .. } => Some(Self::Done),
+            _ => None,
+        }
+    }
 }
 
 /// Returns the lane of a record's origin.

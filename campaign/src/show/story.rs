@@ -8,6 +8,7 @@ use super::Drawing;
 use super::causes::EdgeKind;
 use super::excerpt::causal_past;
 use super::messages::{Class, ShownMessage, slots};
+use super::record::RecordDetail;
 use crate::base::text::clipped;
 use crate::explain::faults::FaultCourse;
 use crate::explain::seconds;
@@ -104,10 +105,14 @@ impl Drawing {
                 "probe" => plain(format!("reaches `{rest}`"), 0.7),
                 "halt" => plain(format!("halts: {rest}"), 3.0),
                 "start" if record.incarnation > 1 => plain("restarts".to_owned(), 2.0),
-                "submit" if detail.contains("; write") => plain(format!("begins write {operation}"), 0.7),
+                "submit" if record.detail == Some(RecordDetail::Write) => {
+                    plain(format!("begins write {operation}"), 0.7)
+                }
                 "submit" => plain(format!("begins sync {operation}"), 0.7),
-                "completed" if detail == "done" => plain(format!("completes {operation}"), 0.6),
-                "completed" if !detail.starts_with("data") => {
+                "completed" if record.detail == Some(RecordDetail::Done) => {
+                    plain(format!("completes {operation}"), 0.6)
+                }
+                "completed" if record.detail != Some(RecordDetail::Data) => {
                     plain(format!("{operation} ends: {detail}"), 2.0)
                 }
                 "vanished" => plain(format!("loses write {operation}"), 1.5),
@@ -116,7 +121,11 @@ impl Drawing {
                     plain(losses, 3.0)
                 }
                 "down" => {
-                    let text = if record.text.starts_with("power") { "LOSES POWER" } else { "IS KILLED" };
+                    let text = if record.detail == Some(RecordDetail::PowerLoss) {
+                        "LOSES POWER"
+                    } else {
+                        "IS KILLED"
+                    };
                     ProtocolRow { is_fault: true, ..plain(text.to_owned(), 3.0) }
                 }
                 "fault" => {

@@ -8,7 +8,7 @@ use super::{columns, draw};
 use crate::run::events::Descriptions;
 use crate::run::execute;
 use seedfast_sim::trace::{Actor, Event, EventKind, Memory, NoTrace, TraceReader, TurnCause};
-use seedfast_sim::{Plan, RunRequest, Scenario, World};
+use seedfast_sim::{Cut, Fault, Loss, Plan, RunRequest, Scenario, Target, Timed, World};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -279,4 +279,24 @@ fn a_verdict_at_the_end_belongs_to_no_record() {
     let data = columns::encode(&picture, &json!({}));
     assert_eq!(data["broke"], json!(broke));
     assert_eq!(data["records"]["at"].as_array().map(Vec::len), Some(picture.records.len()));
+}
+
+#[test]
+fn a_power_loss_is_marked_and_a_window_omits_one_without_effect() {
+    let fault = Fault::Crash {
+        target: Target::Node(1),
+        loss: Loss::Power,
+        cut: Cut::AfterWrite,
+        restart_after: Some(2_000_000),
+    };
+    let scenario = scenario("toy");
+    let mut plan = scenario.plan(1);
+    // A node writes only its vote, early in the run.
+    plan.schedule.faults = [1, 200_000_000].map(|at| Timed { at, fault: fault.clone() }).into();
+    let drawing = draw(scenario, 1, &plan, None, usize::MAX).expect("it can be drawn");
+    assert_eq!(drawing.faults().len(), 2);
+    let down = drawing.picture.records.iter().position(|record| record.code == "down").expect("a crash");
+    assert_eq!(columns::encode(&drawing.picture, &json!({}))["powerLosses"], json!([down]));
+    let lines = drawing.excerpt(None, (0, u64::MAX), 2, 0).lines;
+    assert_eq!(lines.iter().filter(|line| line.is_inside && line.text.contains("n1 loses power")).count(), 1);
 }

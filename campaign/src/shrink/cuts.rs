@@ -8,14 +8,14 @@ use super::case::{Trial, changed};
 use super::drawn;
 use super::search::{Search, SearchEffort, grace};
 use crate::base::user_error::UserError;
-use seedfast_sim::{Fault, Plan, Timed};
+use seedfast_sim::{Fault, Plan, Scenario, Timed};
 use std::collections::VecDeque;
 
 /// Chooses the faults that a step may remove.
-type FaultFilter = fn(&Timed) -> bool;
+type FaultFilter = fn(&dyn Scenario, &Timed) -> bool;
 
 /// Without the heal, a run takes longer and its last judges never start.
-const SCHEDULED: FaultFilter = |timed| timed.fault != Fault::Heal && !DRAWN(timed);
+const SCHEDULED: FaultFilter = |scenario, timed| timed.fault != Fault::Heal && !DRAWN(scenario, timed);
 const DRAWN: FaultFilter = drawn::is_placed;
 
 const OWN_SEED: SearchEffort = SearchEffort::Quick { neighbours: 0 };
@@ -104,13 +104,15 @@ impl Search<'_> {
     }
 
     fn count(&self, filter: FaultFilter) -> usize {
-        self.case.plan.schedule.faults.iter().filter(|timed| filter(timed)).count()
+        self.case.plan.schedule.faults.iter().filter(|timed| filter(self.scenario, timed)).count()
     }
 
     fn plan_with(&self, filter: FaultFilter, is_kept: &dyn Fn(usize) -> bool) -> Plan {
         let mut verdicts = (0..).map(is_kept);
         changed(&self.case.plan, |plan| {
-            plan.schedule.faults.retain(|timed| !filter(timed) || verdicts.next() == Some(true))
+            plan.schedule
+                .faults
+                .retain(|timed| !filter(self.scenario, timed) || verdicts.next() == Some(true))
         })
     }
 

@@ -24,7 +24,7 @@ pub(crate) fn faults(scenario: &dyn Scenario, case: &Trial, trace: &[u8]) -> Vec
             text += "; the node stays down";
         }
         text.extend(details.get(&index).map(|details| format!(" ({})", details.join(", "))));
-        if faults::is_placed(timed) { text } else { format!("t={} {text}", time(timed.at)) }
+        if faults::is_placed(scenario, timed) { text } else { format!("t={} {text}", time(timed.at)) }
     };
     schedule.faults.iter().enumerate().map(line).collect()
 }

@@ -133,7 +133,7 @@ pub(crate) fn shrink_case(
     }
     search.run()?;
     let Search { mut case, seen, .. } = search;
-    if case.plan.schedule.faults.iter().any(drawn::is_placed) {
+    if case.plan.schedule.faults.iter().any(|timed| drawn::is_placed(scenario, timed)) {
         // The descriptions are still those of the first run.
         case = drawn::listed(scenario, &case)?.unwrap_or(case);
     }

@@ -103,8 +103,8 @@ impl WhyAnswer<'_> {
             let (when, before, after) = (self.when(rise), share(rise.before), share(rise.after));
             let _ = writeln!(text, "\n  The share{also} rises {when}, from {before} to {after}:");
             let events = self.drawing.excerpt(story.as_ref(), self.window(rise), INSIDE, around);
-            for (mark, lines) in [(' ', &events.before), ('>', &events.inside), (' ', &events.after)] {
-                text.extend(lines.iter().map(|line| format!("  {mark} {line}\n")));
+            for line in &events.lines {
+                let _ = writeln!(text, "  {} {}", if line.is_inside { '>' } else { ' ' }, line.text);
             }
             if !events.is_causal {
                 text.push_str("    (all events, because no chain of messages leads from this window to the violation)\n");
@@ -125,12 +125,13 @@ impl WhyAnswer<'_> {
         let window = |rise: &Rise| {
             let (from, to) = self.window(rise);
             let events = self.drawing.excerpt(story.as_ref(), (from, to), INSIDE, 0);
+            let inside = events.lines.iter().filter(|line| line.is_inside);
             json!({
                 "from": from,
                 "to": to,
                 "before": share(rise.before),
                 "after": share(rise.after),
-                "events": events.inside,
+                "events": Vec::from_iter(inside.map(|line| &line.text)),
                 "causal": events.is_causal,
             })
         };

@@ -2,7 +2,8 @@
 
 use super::run::RuleState;
 use super::selector::LineMatcher;
-use super::{LineRule, LineSelector, LogLine, LogRule, NOTICE};
+use super::{LineRule, LineSelector, LogLine, LogRule};
+use seedfast_sim::__private::KernelNotice;
 use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence};
 
 /// Parts of a marker that is meant for the simulator's own lines.
@@ -72,7 +73,7 @@ fn is_own_counterpart(first: &LineSelector, second: &LineSelector, line: &LogLin
 
 /// Whether a line shows what a program did. That it started and ended shows nothing.
 fn is_output(line: &LogLine) -> bool {
-    line.text.strip_prefix(NOTICE).is_none_or(|notice| notice.starts_with("http "))
+    matches!(KernelNotice::decode(&line.text), None | Some(KernelNotice::Http(_)))
 }
 
 fn expect_output(lines: usize, evidence: &mut SubjectEvidence) {

@@ -20,8 +20,6 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// The beginning of the lines that the simulator logs about a program.
-pub(crate) const NOTICE: &str = "[seedfast] ";
 /// Maximum number of characters of a line that a violation quotes.
 const LONGEST_QUOTE: usize = 500;
 

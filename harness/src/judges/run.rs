@@ -2,9 +2,9 @@
 
 use super::numbers::PrintedNumber;
 use super::selector::{LineMatcher, LineSelector, SelectedLine};
-use super::{AskedMarkers, Judges, KeyScope, LineRule, LogLine, LogPredicate, LogRule, NOTICE, RunLog};
+use super::{AskedMarkers, Judges, KeyScope, LineRule, LogLine, LogPredicate, LogRule, RunLog};
 use seedfast_boundary::{Incarnation, Instant, NodeId};
-use seedfast_sim::__private::{FailureClass, FailureRecord, QuotedLine};
+use seedfast_sim::__private::{FailureClass, FailureRecord, KernelNotice, QuotedLine};
 use seedfast_sim::Violation;
 use seedfast_sim::evidence::Evidence;
 use std::collections::{BTreeMap, BTreeSet};
@@ -215,7 +215,7 @@ impl LogJudge {
                         KeyScope::Start => {
                             let start = self.starts.entry(line.node).or_insert((line.incarnation, number));
                             if start.0 != line.incarnation
-                                || line.text.strip_prefix(NOTICE) == Some("started")
+                                || KernelNotice::decode(&line.text) == Some(KernelNotice::Started)
                             {
                                 *start = (line.incarnation, number);
                             }

@@ -4,6 +4,7 @@ use super::MARKER;
 use super::words::{completion, is_function, is_placeholder, split_word};
 use crate::checkers::Datum;
 use crate::judges::fields;
+use seedfast_sim::__private::NOTICE;
 use std::borrow::Cow;
 
 const WORD: &str = "history";
@@ -77,7 +78,7 @@ pub(super) fn open(line: &str) -> Option<(Marking, Cow<'_, str>)> {
         return Some((Marking::Plain, entry.trim().into()));
     }
     // `sh -x` prints each command before it runs, and the simulator quotes paths and panics.
-    if line.starts_with("+ ") || line.starts_with("++") || line.starts_with(crate::judges::NOTICE) {
+    if line.starts_with("+ ") || line.starts_with("++") || line.starts_with(NOTICE) {
         return None;
     }
     let found = message_of_named_logger(line).or_else(|| behind_marker(line));

@@ -40,7 +40,7 @@ fn open_with_magic(path: &str) -> io::Result<()> {
 fn one_deviation_finds_a_creation_that_is_not_atomic() {
     let report = failure(server(|| open_with_magic("db")), "1");
     assert!(
-        report.contains("wrong magic number") && report.contains("loses its process at its crash point 3"),
+        report.contains("wrong magic number") && report.contains("is killed at its crash point 3"),
         "{report}"
     );
     // As fjall does: the marker of a complete store follows a file that must be new.

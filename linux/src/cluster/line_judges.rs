@@ -3,13 +3,12 @@
 use crate::cluster::Cluster;
 use crate::cluster::assertions::AssertionJudge;
 use crate::cluster::judge_programs::RunTranscript;
-use crate::kernel::judging::JUDGE_IS_DUE;
-use crate::kernel::{ClusterProgress, NOTICE, ProgramRole};
+use crate::kernel::{ClusterProgress, ProgramRole};
 use crate::platform::leave_nodes;
 use seedfast_harness::__private::line_failures;
 use seedfast_harness::judges::{LogJudge, LogLine};
 use seedfast_harness::printed::PrintedHistory;
-use seedfast_sim::__private::FailureRecord;
+use seedfast_sim::__private::{FailureRecord, KernelNotice, NOTICE};
 use seedfast_sim::Seen;
 use seedfast_sim::evidence::Evidence;
 
@@ -58,7 +57,7 @@ impl LineJudges {
         if let Some(transcript) = &mut self.transcript {
             // A judge may quote what it has read, so no other judge gets its lines.
             if transcript.is_judge(node.0) {
-                if text.strip_prefix(NOTICE) == Some(JUDGE_IS_DUE) {
+                if KernelNotice::decode(&text) == Some(KernelNotice::JudgeIsDue) {
                     progress.judge_input.files.get_or_init(|| transcript.deliver(&self.history));
                 }
                 return Vec::new();

@@ -6,14 +6,14 @@ use crate::cluster::damage::DamageQuota;
 use crate::cluster::operators::LastStrikes;
 use crate::cluster::plan::nanos;
 use crate::cluster::test_templates::RequestedQuiet;
-use crate::kernel::strikes::{CHANGED_FILE, names_file};
-use crate::kernel::{ClusterProgress, NOTICE, NodeSetup, ProgramEvent, ProgramRole};
+use crate::kernel::strikes::names_file;
+use crate::kernel::{ClusterProgress, NodeSetup, ProgramEvent, ProgramRole};
 use crate::platform::leave_nodes;
 use seedfast_boundary::{Instant, NodeId, PeerSet};
 use seedfast_harness::judges::LogLine;
 use seedfast_harness::rules::{FaultHost, FaultRole, FaultRule, FaultSurface, HostKind, StrikeTracker};
 use seedfast_harness::sampler::generic::{FaultFamily, FaultMix};
-use seedfast_sim::__private::DecodedFault;
+use seedfast_sim::__private::{DecodedFault, KernelNotice, NOTICE};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::strike::{FileFault, PlannedStrike, StrikeEffect};
 use seedfast_sim::{Fault, Scenario, Schedule, Seen};
@@ -143,14 +143,13 @@ impl RunSteering {
     /// Follows a line, and returns whether it is meant for the judges too.
     pub(crate) fn line(&mut self, seen: Seen<'_>, names: &[String], progress: &ClusterProgress) -> bool {
         let Seen { at, node, incarnation, bytes, .. } = seen;
-        if let Some(notice) = bytes.strip_prefix(NOTICE.as_bytes()) {
+        if bytes.starts_with(NOTICE.as_bytes()) {
             progress.strikes.uncounted.take().iter().for_each(|rule| self.tracker.count(rule));
             if ProgramEvent::of_line(bytes).is_some() {
                 self.tracker.ended(node);
             }
-            if let Some(path) = notice.strip_prefix(CHANGED_FILE.as_bytes()) {
-                self.tracker
-                    .file_changed(node, &|pattern| names_file(pattern, &String::from_utf8_lossy(path)));
+            if let Some(KernelNotice::ChangedFile(path)) = KernelNotice::of_bytes(bytes) {
+                self.tracker.file_changed(node, &|pattern| names_file(pattern, path));
                 return false;
             }
         }

@@ -70,3 +70,54 @@ fn why_shows_the_story_of_its_window_with_its_fault() {
     assert_in_order(&text, &["FAULT", "c-0 -> db-0", "order-12"]);
     assert!(!text.contains("pause n0") && !text.contains("/usr/lib"), "{text}");
 }
+
+#[test]
+fn signals_and_pauses_count_only_if_they_meet_a_program() {
+    let scratch = Scratch::new("idle-faults");
+    let file = "server.s = { command = 'echo hi; exec sleep 999', stop_signal = 'SIGINT' }
+        test.c.command = 'sleep 6; exit 1'
+        script.steps = [
+            { at = '1s', fault = 'terminate', on = 's-0' },
+            { at = '2s', kind = 'crash', on = 's-0', loss = 'power', cut = 'now', restart_after = '1s' },
+            { at = '2500ms', fault = 'terminate', on = 's-0' },
+            { at = '2600ms', fault = 'pause', on = 's-0', lasts = '100ms' },
+            { at = '4s', fault = 'kill', on = 's-0', lasts = '500ms' },
+            { at = '4200ms', fault = 'terminate', on = 's-0' },
+        ]";
+    scratch.put("c.toml", file);
+    let report = in_directory(&scratch, "replay c.toml 0").exits(1).out;
+    assert!(report.contains("3 faults injected") && !report.contains("is paused"), "{report}");
+    assert!(!report.contains("signal 2"), "{report}");
+    let events = in_directory(&scratch, "replay c.toml 0 --verbose --kind fault").exits(1).out;
+    assert_in_order(
+        &events,
+        &[
+            "s-0 receives SIGINT",
+            "s-0 loses power",
+            "armed without effect: s-0 receives SIGINT",
+            "armed without effect: s-0 is paused for 100 ms",
+            "s-0 is killed and stays down for at least 500 ms",
+            "armed without effect: s-0 receives SIGINT",
+        ],
+    );
+    assert!(!events.contains("signal 15") && !events.contains("pause n0"), "{events}");
+}
+
+#[test]
+fn why_words_a_restart_and_omits_faults_without_effect() {
+    let scratch = Scratch::new("why-restart");
+    let file = "faults = ['crashes', 'pauses']
+        faults_for = '3s'
+        server.s.command = '[ -e /data/x ] && echo BAD again; echo 1 >/data/x; sync; exec sleep 999'
+        server.s.stop_signal = 'SIGINT'
+        client.c.command = 'sleep 4'
+        judges.j.never = 'BAD'";
+    scratch.put("c.toml", file);
+    let found = in_directory(&scratch, "run c.toml --seeds 0..20 -j 1 --no-shrink --json").json();
+    let bundle = found["failed"][0]["bundle"].as_str().unwrap();
+    let text = in_directory(&scratch, &format!("why {bundle} -j 1 --runs 100 --out why.html")).exits(0).out;
+    assert!(text.contains("\n  > "), "{text}");
+    for raw in ["timer 0", "[seedfast] started", "without effect"] {
+        assert!(!text.contains(raw), "{text}");
+    }
+}

@@ -2,8 +2,11 @@
 //!
 //! [`Fault`] never grows, so a schedule holds all newer faults as the text of a [`Fault::Control`]. Only this module
 //! reads and writes that text (`commands.rs`), and the table that stands for a strike in a file (`stored.rs`).
+//! `notices.rs` does the same for the lines in which a kernel reports what has happened.
 
 mod commands;
+pub(crate) mod notices;
+pub(crate) mod places;
 pub(crate) mod stored;
 
 use crate::deviation::{CrashSeverity, Deviation};
@@ -13,6 +16,14 @@ use crate::strike::PlannedStrike;
 /// The names of the signals of Linux without `SIG`, from number 1 on.
 pub const SIGNAL_NAMES: &str = "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT CHLD \
                                 CONT STOP TSTP TTIN TTOU URG XCPU XFSZ VTALRM PROF WINCH IO PWR SYS";
+
+/// Returns `SIGINT` for 2, and `signal 37` for a number without a name.
+pub fn signal_name(signal: i32) -> String {
+    match SIGNAL_NAMES.split(' ').zip(1..).find(|(_, number)| *number == signal) {
+        Some((name, _)) => format!("SIG{name}"),
+        None => format!("signal {signal}"),
+    }
+}
 
 /// What an entry of a schedule does. The variants from `Terminate` on exist only for programs.
 #[derive(Clone, Debug, PartialEq, Eq)]

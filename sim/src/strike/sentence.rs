@@ -55,6 +55,11 @@ pub fn strike_sentence(
             FileFault::Truncation(_) => format!("{path} on {host} loses its end"),
         },
     };
+    with_reasons(what, strike, &host, time)
+}
+
+/// Adds to `what` a strike does why it has chosen its host and its moment.
+pub fn with_reasons(what: String, strike: &PlannedStrike, host: &str, time: fn(Nanos) -> String) -> String {
     let role = strike.role.as_ref().map(|role| format!("{host} is `{role}`"));
     let moment = strike.moment.as_ref().map(|moment| match moment.delay {
         0 => format!("right after {}", moment.event),

@@ -2,6 +2,7 @@
 //!
 //! A plan is not enough. A run may end before a fault, and a crash that waits for a write may wait forever.
 
+mod delivery;
 mod lasting;
 mod ranking;
 mod sentences;
@@ -13,14 +14,15 @@ pub(crate) use sentences::{of_disk, of_network};
 
 use crate::base::duration::approximate;
 use crate::run::events;
-use seedfast_sim::__private::DecodedFault;
+use delivery::FaultDelivery;
+use seedfast_sim::__private::{DecodedFault, KernelNotice, KillCause};
 use seedfast_sim::deviation::Deviation;
 use seedfast_sim::explanation::{ActionKind, Explanation};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{FileFault, StrikeEffect};
 use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
-use seedfast_sim::{Fault, Loss, Nanos, Schedule, Timed};
-use std::collections::BTreeMap;
+use seedfast_sim::{Fault, Loss, Nanos, Scenario, Schedule, Timed};
+use std::collections::{BTreeMap, HashMap};
 
 /// How a fault acts.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -49,6 +51,8 @@ pub(crate) struct InjectedFault {
     pub(crate) what: DecodedFault,
     /// The node, unless it has no single one.
     pub(crate) target: Option<u8>,
+    /// The time of its record.
+    recorded: Nanos,
     /// When it took effect, which may be after its record.
     pub(crate) at: Nanos,
     /// When it ended, which may be after the run. It equals `at` for a fault without a duration.
@@ -107,14 +111,13 @@ impl AwaitedEvent {
             EventKind::Turn { reason: TurnCause::Completed { result, .. }, .. } => {
                 ["device failed", "unknown"].contains(&result).then_some(Self::DiskError)
             }
-            EventKind::Observe { bytes: b"[seedfast] killed by SIGKILL", .. } => Some(Self::Kill),
-            EventKind::Observe { bytes: b"[seedfast] killed by a power loss", .. } => {
-                Some(Self::PowerLossInCall)
-            }
-            EventKind::Observe { bytes, .. } => {
-                let what = bytes.strip_prefix(b"[seedfast] the disk ")?;
-                Some(if what.starts_with(b"rejected") { Self::FailedFileSync } else { Self::FileDamage })
-            }
+            EventKind::Observe { bytes, .. } => match KernelNotice::of_bytes(bytes)? {
+                KernelNotice::Killed(KillCause::SIGKILL) => Some(Self::Kill),
+                KernelNotice::Killed(KillCause::PowerLoss) => Some(Self::PowerLossInCall),
+                KernelNotice::SyncRejected(_) => Some(Self::FailedFileSync),
+                KernelNotice::FileDamaged(_) => Some(Self::FileDamage),
+                _ => None,
+            },
             _ => None,
         }
     }
@@ -168,6 +171,7 @@ fn begun(
         index,
         number,
         event: event.index,
+        recorded: at,
         what,
         target,
         at,
@@ -197,9 +201,10 @@ pub(crate) fn injected(schedule: &Schedule, trace: &[u8], wording: &FaultWording
     let mut all: Vec<InjectedFault> = Vec::new();
     let mut armed = BTreeMap::new();
     let mut down = Vec::new();
+    let mut deliveries = BTreeMap::<u8, FaultDelivery>::new();
     for event in events::read(trace) {
         let at = event.at.as_nanos();
-        if let Some(next) = begun(&event, &planned, wording) {
+        if let Some(mut next) = begun(&event, &planned, wording) {
             supersede(&mut all, &next);
             if next.course == FaultCourse::Heal {
                 armed.clear();
@@ -207,9 +212,13 @@ pub(crate) fn injected(schedule: &Schedule, trace: &[u8], wording: &FaultWording
             if let Some(awaited) = next.target.zip(AwaitedEvent::by(&next.what)) {
                 armed.insert(awaited, all.len());
             }
+            if let Some(node) = next.target {
+                deliveries.entry(node).or_default().inject(all.len(), &mut next);
+            }
             all.push(next);
         }
         let Actor::Node(node) = event.who else { continue };
+        deliveries.entry(node).or_default().follow(node, &event.what, at, &mut all);
         if let Some(awaited) = AwaitedEvent::of(&event)
             && let Some(index) = armed.remove(&(node, awaited))
         {
@@ -236,15 +245,25 @@ pub(crate) fn injected(schedule: &Schedule, trace: &[u8], wording: &FaultWording
     all
 }
 
-/// Whether a plan places a fault in the code and not in time, as it does a thread switch. No trace records those.
-pub(crate) fn is_placed(timed: &Timed) -> bool {
-    DecodedFault::of(&timed.fault).is_placed()
+/// Returns the labels of the faults of programs, by the indices of their events. The author of a protocol needs the
+/// trace's own text, with its devices and turns.
+pub(crate) fn labels(scenario: &dyn Scenario, schedule: &Schedule, trace: &[u8]) -> HashMap<u64, String> {
+    if scenario.executor().is_none() {
+        return HashMap::new();
+    }
+    let all = injected(schedule, trace, &FaultWording::new(scenario, schedule));
+    all.iter().map(|fault| (fault.event, fault.label(fault.recorded))).collect()
 }
 
-/// Gives the actions of these faults their wording, and hides those of all others by an empty text.
+/// Whether a plan places a fault in the code and not in time, as it does a thread switch. No trace records those.
+pub(crate) fn is_placed(scenario: &dyn Scenario, timed: &Timed) -> bool {
+    scenario.executor().is_some() && DecodedFault::of(&timed.fault).is_placed()
+}
+
+/// Gives the actions of those `faults` that took effect their wording, and hides all others by an empty text.
 pub(crate) fn reword(explanation: &mut Explanation, faults: &[InjectedFault]) {
     for action in explanation.actions.iter_mut().filter(|action| action.kind == ActionKind::Fault) {
-        let fault = faults.iter().find(|fault| fault.event == action.event);
+        let fault = faults.iter().find(|fault| fault.event == action.event && fault.has_effect);
         action.text = fault.map(|fault| fault.label(action.at)).unwrap_or_default();
     }
 }
@@ -254,7 +273,12 @@ mod tests {
     use super::*;
     use crate::run::rerun::Subject;
     use seedfast_scenarios::toy::TOY;
-    use seedfast_sim::{Cut, Scenario, Target, World};
+    use seedfast_sim::{Cut, Target, World};
+
+    #[test]
+    fn a_command_of_a_protocol_is_never_placed() {
+        assert!(!is_placed(&TOY, &DecodedFault::OfferCrashPoints.timed(0, 0)));
+    }
 
     #[test]
     fn a_crash_that_never_finds_its_write_has_not_struck() {

@@ -2,8 +2,9 @@
 
 use crate::base::duration::approximate;
 use crate::base::text::count;
-use seedfast_sim::__private::{DecodedFault, SIGNAL_NAMES, strike_sentence};
-use seedfast_sim::deviation::Deviation;
+use seedfast_sim::__private::{DecodedFault, signal_name, strike_sentence, with_reasons};
+use seedfast_sim::deviation::{CrashSeverity, Deviation};
+use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::{
     Clock, Cut, Disk, Fault, Impairment, Loss, Nanos, Network, PlanExecutor, Ppm, Scenario, Schedule, Target,
 };
@@ -52,16 +53,17 @@ impl<'a> FaultWording<'a> {
     /// Describes a fault of a node in one line. Without a run, the node in focus is not known.
     pub(super) fn sentence(&self, fault: &DecodedFault, node: Option<u8>) -> String {
         let host = node.map_or("the node in focus", |node| self.of(node));
-        let receives =
-            |signal: u8| match SIGNAL_NAMES.split(' ').zip(1..).find(|(_, number)| *number == signal) {
-                Some((name, _)) => format!("{host} receives SIG{name}"),
-                None => format!("{host} receives signal {signal}"),
-            };
+        let receives = |signal: u8| format!("{host} receives {}", signal_name(signal.into()));
         let sentence = match fault {
             DecodedFault::Plain(fault) => self.plain(fault, host),
-            DecodedFault::Strike(strike) => {
-                strike_sentence(strike, &self.names, &|part| self.of_planned(part), approximate)
-            }
+            DecodedFault::Strike(strike) => match strike.effect {
+                // The supervisor's delay before a restart may be longer.
+                StrikeEffect::Kill { lasts: lasts @ 1.. } => {
+                    let what = format!("{host} is killed and stays down for at least {}", approximate(lasts));
+                    with_reasons(what, strike, host, approximate)
+                }
+                _ => strike_sentence(strike, &self.names, &|part| self.of_planned(part), approximate),
+            },
             DecodedFault::Deviation(deviation) => self.deviation(*deviation, host),
             DecodedFault::Command(command) | DecodedFault::Malformed { command, .. } => {
                 format!("{host} receives the command `{command}`")
@@ -76,7 +78,7 @@ impl<'a> FaultWording<'a> {
                 format!("{host} {} while it changes files{start}", crashes(crash.loss))
             }
             DecodedFault::CrashAtPoint { severity, point, .. } => {
-                format!("{host} loses {severity} at its crash point {point}")
+                format!("{host} {} at its crash point {point}", crashes_with(*severity))
             }
             DecodedFault::OfferCrashPoints => "the servers list their crash points".to_owned(),
             DecodedFault::LastCrashPoint => format!("{host} reaches its last crash point"),
@@ -195,7 +197,7 @@ impl<'a> FaultWording<'a> {
                 format!("a message {} arrives {} late", self.link(from, to), approximate(delay))
             }
             Deviation::Timer { id, .. } => format!("timer {id} of {host} fires early"),
-            Deviation::Crash { severity, .. } => format!("{host} loses {severity}"),
+            Deviation::Crash { severity, .. } => format!("{host} {}", crashes_with(severity)),
             _ => deviation.to_string(),
         }
     }
@@ -240,6 +242,15 @@ impl<'a> FaultWording<'a> {
 
 fn crashes(loss: Loss) -> &'static str {
     if loss == Loss::Power { "loses power" } else { "is killed" }
+}
+
+fn crashes_with(severity: CrashSeverity) -> String {
+    let writes = match severity {
+        CrashSeverity::Power => " and all unsynced writes",
+        CrashSeverity::Tear => " and some unsynced writes",
+        _ => "",
+    };
+    format!("{}{writes}", crashes(severity.loss()))
 }
 
 /// Formats parts per million as a percentage with two significant digits.
@@ -305,7 +316,11 @@ mod tests {
         let names = ["api-0", "db-0", "c0"].map(String::from).into();
         let wording = FaultWording { names, executor: None, message_names: Vec::new() };
         let network = Network { loss: 25_432, duplication: 9, ..Network::lan() };
+        let crash =
+            |severity| Deviation::Crash { node: 1, skip: 0, outputs: 0, severity, downtime: 1 }.fault();
         for (fault, expected) in [
+            (crash(CrashSeverity::Process), "db-0 is killed"),
+            (crash(CrashSeverity::Tear), "db-0 loses power and some unsynced writes"),
             (
                 DecodedFault::Command("signal 9 # a\nb".into()).encode(Target::Focus),
                 "the node in focus receives the command `signal 9 # a b`",

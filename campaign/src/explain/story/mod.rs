@@ -21,6 +21,8 @@ mod values;
 mod window;
 mod words;
 
+pub(crate) use window::WindowLine;
+
 use super::{HEADING_LINES, at_most, section};
 use relevance::Relevance;
 use rows::StoryRows;

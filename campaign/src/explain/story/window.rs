@@ -2,8 +2,9 @@
 
 use super::FailureStory;
 use super::relevance::{LEAST, NAMED};
-use super::rows::{StoryRows, aligned};
+use super::rows::{StoryRow, StoryRows, aligned};
 use super::steps::StoryStep;
+use super::words::time;
 use crate::explain::faults::FailureClue;
 use seedfast_sim::Nanos;
 use seedfast_sim::sorting::{CollectTree, SharedSort};
@@ -12,6 +13,21 @@ use std::ops::RangeInclusive;
 
 /// Number of steps that the story of a report has room for, approximately.
 const STORY_STEPS: usize = 24;
+
+/// A line in or around a window.
+pub(crate) struct WindowLine {
+    pub(crate) at: Nanos,
+    /// Whether it happened in the window, or was under way in it.
+    pub(crate) is_inside: bool,
+    pub(crate) text: String,
+}
+
+impl WindowLine {
+    /// Formats an event that is no step of the story as one of its rows.
+    pub(crate) fn story_text(at: Nanos, who: &str, what: &str) -> String {
+        format!("  {:>9}  {who}  {what}", time(at))
+    }
+}
 
 impl FailureStory<'_> {
     fn main_steps(&self) -> BTreeSet<usize> {
@@ -46,7 +62,7 @@ impl FailureStory<'_> {
         self.main_steps().into_iter().filter_map(clue).collect()
     }
 
-    /// Returns rows with their times: all faults of a window, at most `most` other steps that were under way in it, and
+    /// Returns the rows of all faults of a window, of at most `most` other steps that were under way in it, and of
     /// `around` earlier steps of the story. The consequences get twice as many.
     /// `is_wanted` selects among the events of the trace in the window.
     pub(crate) fn window(
@@ -55,7 +71,7 @@ impl FailureStory<'_> {
         most: usize,
         around: usize,
         is_wanted: &dyn Fn(u64) -> bool,
-    ) -> Vec<(Nanos, String)> {
+    ) -> Vec<WindowLine> {
         let steps = &self.run.steps;
         let scores = &self.relevance.of_steps;
         let story = self.main_steps();
@@ -75,6 +91,11 @@ impl FailureStory<'_> {
         let after = story.iter().filter(|index| steps[**index].moment.at > last).take(2 * around);
         let shown = before.chain(&faults).chain(&inside).chain(after).copied().collect_set();
         let rows = StoryRows::new(&self.run, &self.relevance.values, self.is_stall()).rows(&shown);
-        rows.iter().map(|row| row.moment.at).zip(aligned(&rows)).collect()
+        let line = |(row, text): (&StoryRow, String)| {
+            let at = row.moment.at;
+            let is_under_way = inside.iter().any(|index| steps[*index].moment == row.moment);
+            WindowLine { at, is_inside: is_under_way || (first..=last).contains(&at), text }
+        };
+        rows.iter().zip(aligned(&rows)).map(line).collect()
     }
 }

@@ -5,12 +5,9 @@ use super::diagnosis::RuntimeErrors;
 use super::operator::composer::STOP_REQUEST;
 use super::{Kernel, ProgramDriver, ReadySign};
 use seedfast_boundary::{ObservationKind, Outbox};
-use seedfast_sim::__private::FailureRecord;
+use seedfast_sim::__private::{FailureRecord, NOTICE};
 use std::fmt;
 use std::io::Write;
-
-/// The beginning of the lines that the kernel logs.
-pub const NOTICE: &str = "[seedfast] ";
 
 /// A violation that the kernel detected: the invariant and what happened, separated by a line break.
 pub const VIOLATION: ObservationKind = ObservationKind(252);

@@ -1,9 +1,8 @@
 //! A program that a driver of the cluster starts and stops in place of the supervisor, and feeds on its standard input.
 
 use super::Kernel;
-use super::notices::KernelNotice;
 use seedfast_boundary::ObservationKind;
-use seedfast_sim::__private::FailureRecord;
+use seedfast_sim::__private::{FailureRecord, KernelNotice};
 use std::fmt;
 use std::ops::RangeInclusive;
 

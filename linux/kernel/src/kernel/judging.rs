@@ -6,9 +6,6 @@ use super::{Kernel, ProgramRole};
 /// no size of a disk affects them.
 pub const JUDGE_PATHS: [&str; 3] = ["/dev/shm/lines.txt", "/dev/shm/lines.jsonl", "/dev/shm/history.jsonl"];
 
-/// The notice by which a judge requests them.
-pub const JUDGE_IS_DUE: &str = "receives the lines of the run";
-
 impl Kernel {
     /// Whether the faults and all other programs that have to end have ended.
     pub(super) fn is_judge_due(&self) -> bool {

@@ -29,7 +29,6 @@ mod machine;
 mod memory;
 mod netlink;
 mod network;
-pub mod notices;
 pub mod operator;
 mod optional;
 mod poll;
@@ -50,7 +49,7 @@ mod unix;
 mod waits;
 
 pub use base::call_name;
-pub use console::{ANTITHESIS, ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, NOTICE, VIOLATION};
+pub use console::{ANTITHESIS, ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, VIOLATION};
 pub use driven::{DrivenProgram, ProgramDriver};
 pub use files::{PowerDamage, USUAL_GROUPS, USUAL_USERS, WORKING_DIRECTORY};
 pub(crate) use network::NetworkInterface;

@@ -3,6 +3,7 @@
 use super::Kernel;
 use super::settings::ReadySign;
 use seedfast_boundary::NodeId;
+use seedfast_sim::__private::KernelNotice;
 
 impl Kernel {
     pub fn has_ready_sign(&self) -> bool {
@@ -42,7 +43,7 @@ impl Kernel {
         if !is_only_recovery {
             readiness.pending.update(|all| all.without(NodeId(node)));
             readiness.restarting.update(|all| all.without(NodeId(node)));
-            self.notice(super::notices::KernelNotice::Ready);
+            self.notice(KernelNotice::Ready);
         }
     }
 }

@@ -1,13 +1,11 @@
 //! Executes the strikes that concern a program or its files, which the world knows nothing of.
 
 use super::Kernel;
-use super::notices::KillCause;
 use seedfast_boundary::NodeId;
+use seedfast_sim::__private::KillCause;
 use seedfast_sim::Loss;
 use seedfast_sim::strike::{FileFault, PlannedStrike, StrikeEffect};
 
-/// The beginning of the notice that an awaited file has changed. Its path follows.
-pub const CHANGED_FILE: &str = "changed the file ";
 /// The interval in which a program that is kept down checks whether the faults have ended, in nanoseconds.
 const HOLD_POLL: u64 = 20_000_000;
 
@@ -30,7 +28,7 @@ impl Kernel {
                 board.held_down.borrow_mut().insert(strike.node, self.caller.now() + lasts);
                 board.uncounted.borrow_mut().push(strike.rule);
                 board.kills.update(|kills| kills + 1);
-                self.kill(KillCause::Signal(libc::SIGKILL));
+                self.kill(KillCause::SIGKILL);
             }
             StrikeEffect::File { path, fault: FileFault::FailedSync(skip) } => {
                 board.failing_syncs.borrow_mut().entry((strike.node, path)).or_insert((strike.rule, skip));

@@ -1,14 +1,12 @@
 //! Starts a node's program, restarts it as systemd or Kubernetes would, and reports what ends it.
 
 use super::CallStop::{self, Ended};
-use super::judging::JUDGE_IS_DUE;
-use super::notices::{KernelNotice, KillCause};
 use super::operator::FailureCount;
 use super::{CallResult, Kernel, ProgramRole, SystemCall, pseudo};
 use crate::kernel::base::MILLI;
 
 use crate::platform::{PANICKED, ProgramMain};
-use seedfast_sim::__private::{AimedCrash, DecodedFault, FailureRecord, QuotedLine};
+use seedfast_sim::__private::{AimedCrash, DecodedFault, FailureRecord, KernelNotice, KillCause, QuotedLine};
 use seedfast_sim::{Formatted, Loss, Target, Violation};
 
 /// The interval in which a program that waits for the heal checks for it.
@@ -30,7 +28,7 @@ pub enum ProgramEvent {
 impl ProgramEvent {
     /// Returns the event that a notice of the kernel reports.
     pub fn of_line(line: &[u8]) -> Option<Self> {
-        match KernelNotice::decode(str::from_utf8(line).ok()?)? {
+        match KernelNotice::of_bytes(line)? {
             KernelNotice::Started => Some(Self::Started),
             KernelNotice::Exited(_) | KernelNotice::Killed(_) => Some(Self::Ended),
             _ => None,
@@ -136,7 +134,7 @@ impl Kernel {
     pub(super) fn supervise(&mut self) {
         let now = self.caller.now();
         if self.supervisor.kill_at.is_some_and(|at| at <= now) {
-            self.kill(KillCause::Signal(libc::SIGKILL));
+            self.kill(KillCause::SIGKILL);
         }
         if self.setup.audit.is_some() && self.supervisor.audit_at.is_none_or(|at| at <= now) {
             self.poll_audit(now);
@@ -156,7 +154,7 @@ impl Kernel {
             self.supervisor.start_at =
                 Some(now + if self.progress.recovery.is_healed.get() { JUDGE_POLL } else { POLL });
         } else if is_judge && self.progress.judge_input.files.get().is_none() {
-            self.notice(format_args!("{JUDGE_IS_DUE}"));
+            self.notice(KernelNotice::JudgeIsDue);
             self.supervisor.start_at = Some(now + MILLI);
         } else if self.awaits_settling() {
             self.supervisor.start_at = Some(now + POLL);
@@ -256,7 +254,7 @@ impl Kernel {
             self.supervisor.kill_at.get_or_insert(at);
         }
         let signal = if signal == libc::SIGTERM { policy.stop_signal } else { signal };
-        self.notice(format_args!("received signal {signal}"));
+        self.notice(KernelNotice::ReceivedSignal(signal));
         if !(is_stop && self.signal_behind_shell(signal)) {
             // It does not matter here whether the signal ends the program.
             let _ = self.raise(signal);
@@ -265,8 +263,7 @@ impl Kernel {
 
     pub(super) fn crash_in_call(&mut self, loss: Loss) -> CallStop {
         self.note_crash_in_call(loss);
-        let stop =
-            if loss == Loss::Power { self.power_off() } else { self.kill(KillCause::Signal(libc::SIGKILL)) };
+        let stop = if loss == Loss::Power { self.power_off() } else { self.kill(KillCause::SIGKILL) };
         // Clients expect the servers to be up after the warm-up.
         if self.caller.now() < self.supervisor.warm_up_ends {
             self.supervisor.start_at = Some(self.caller.now());

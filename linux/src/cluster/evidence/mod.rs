@@ -7,7 +7,6 @@ mod program;
 mod runners;
 
 use crate::cluster::{Cluster, ProgramSpec};
-use crate::kernel::notices::KernelNotice;
 use crate::kernel::{Kernel, ProgramRole};
 use crate::platform::in_kernel;
 use faults::FaultTimes;
@@ -15,7 +14,7 @@ use program::ProgramWatch;
 use seedfast_campaign::duration::human;
 use seedfast_harness::printed::PrintedHistory;
 use seedfast_harness::warnings::{FAULTS, WarningPolicy, idle_faults};
-use seedfast_sim::__private::FailureRecord;
+use seedfast_sim::__private::{FailureRecord, KernelNotice};
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::{Nanos, Schedule, Seen};
 use std::cell::RefCell;

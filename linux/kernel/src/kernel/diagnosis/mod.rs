@@ -32,10 +32,10 @@ pub use printed_error::PrintedError;
 pub use runtimes::{RuntimeErrors, is_io_error};
 pub use symptoms::{NotedSymptom, StartEnd, StartRecord, Symptom};
 
-use super::notices::KernelNotice;
 use super::{CallResult, CallStop, Kernel, SystemCall, VIOLATION, pseudo};
 use crate::kernel::base::ObjectId;
 use seedfast_boundary::{ObservationKind, Output};
+use seedfast_sim::__private::KernelNotice;
 use seedfast_sim::explanation::{ActionKind, ActionVerb, ProgramAction, SourceFrame, TrafficEvent};
 use stacks::{StackId, StackTable};
 use std::collections::{BTreeMap, VecDeque};
@@ -389,7 +389,7 @@ impl Kernel {
                     // A judge may quote a logged line, which therefore stays whole.
                     ActionVerb::HttpResponse => {}
                     ActionVerb::LosePower => action.text = LOSES_POWER.to_owned(),
-                    _ => action.text = notice.to_string(),
+                    _ => action.text = notice.sentence(),
                 }
             } else {
                 self.diagnosis().starts.current.output.push(&action.text);

@@ -3,10 +3,10 @@
 use super::inodes::{InodeKind, Mount};
 use super::store::PAGE;
 use super::{FileCall, InodeId, NodeFiles};
-use crate::kernel::NOTICE;
-use crate::kernel::strikes::{CHANGED_FILE, names_file};
+use crate::kernel::strikes::names_file;
 use seedfast_boundary::ObservationKind;
 use seedfast_boundary::random::Random;
+use seedfast_sim::__private::{KernelNotice, NOTICE};
 use seedfast_sim::strike::FileFault;
 
 impl NodeFiles {
@@ -25,8 +25,8 @@ impl NodeFiles {
 }
 
 impl FileCall<'_> {
-    fn notice(&mut self, text: &str) {
-        self.crashes.out.observe(ObservationKind::LOG, |to| to.extend(NOTICE.bytes().chain(text.bytes())));
+    fn notice(&mut self, notice: KernelNotice<'_>) {
+        self.crashes.out.observe(ObservationKind::LOG, |to| to.extend(format!("{NOTICE}{notice}").bytes()));
     }
 
     /// Reports the change of a file, if a strike waits for it.
@@ -37,12 +37,12 @@ impl FileCall<'_> {
             && let Some(path) = path(self.files)
             && awaited.iter().any(|pattern| names_file(pattern, &path))
         {
-            self.notice(&format!("{CHANGED_FILE}{path}"));
+            self.notice(KernelNotice::ChangedFile(&path));
             self.files.yield_to_strike(true);
         }
     }
 
-    fn report_strike(&mut self, rule: String, what: &str) {
+    fn report_strike(&mut self, rule: String, what: KernelNotice<'_>) {
         self.progress.strikes.uncounted.borrow_mut().push(rule);
         self.notice(what);
     }
@@ -59,7 +59,7 @@ impl FileCall<'_> {
             *node == own && names_file(pattern, &path) && std::mem::replace(skip, skip.saturating_sub(1)) == 0
         };
         let (_, (rule, _)) = failing.extract_if(.., is_due).next()?;
-        self.report_strike(rule, &format!("the disk rejected a sync of {path}"));
+        self.report_strike(rule, KernelNotice::SyncRejected(&path));
         Some(())
     }
 
@@ -96,14 +96,14 @@ impl FileCall<'_> {
         let mut editor = files.store.edit(inode, &mut files.names.clock);
         let (changed, what) = if let FileFault::Damage(_) = fault {
             editor.write(at, &[flipped]);
-            (at..at + 1, format!("the disk flipped a bit at offset {at} of {path}"))
+            (at..at + 1, format!("flipped a bit at offset {at} of {path}"))
         } else {
             editor.set_length(at);
-            (at..length, format!("the disk cut {path} from {length} to {at} bytes"))
+            (at..length, format!("cut {path} from {length} to {at} bytes"))
         };
         editor.make_durable(&changed);
         files.refresh_mapped(inode, changed);
-        self.report_strike(rule, &what);
+        self.report_strike(rule, KernelNotice::FileDamaged(&what));
         Some(())
     }
 }

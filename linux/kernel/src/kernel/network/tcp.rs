@@ -6,11 +6,11 @@ use super::multipath::MULTIPATH_OFFER;
 use super::{DialResult, InternetSocket, RemoteEnd, SECOND, SocketSlot};
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::base::{FAILED, HUNG_UP, READ_ENDED, READABLE, WRITABLE, when};
-use crate::kernel::notices::HTTP;
 use crate::kernel::sockets::{EncodedAddress, MessageFlags, OutgoingMessage, ReceivedMessage, SocketCall};
-use crate::kernel::{Awaited, CallResult, NOTICE};
+use crate::kernel::{Awaited, CallResult};
 use libc::*;
 use seedfast_boundary::{Instant, ObservationKind};
+use seedfast_sim::__private::KernelNotice;
 use seedfast_sim::explanation::TrafficKind;
 use seedfast_sim::stream::Pipe;
 use std::net::SocketAddr;
@@ -299,7 +299,7 @@ impl SocketCall<'_> {
         }
         socket.options.peek_offset = offset.map(|offset| offset.saturating_sub(count));
         connection.http.read(&self.caller.scratch, |status, request| {
-            let parts = [NOTICE.as_bytes(), HTTP.as_bytes(), status, b" ", request];
+            let parts = KernelNotice::http_line(status, request);
             self.out
                 .observe(ObservationKind::LOG, |to| parts.iter().for_each(|part| to.extend_from_slice(part)));
         });

@@ -1,0 +1,63 @@
+//! Whether signals and pauses have met a process. Unlike an armed crash, they do not wait for the next one.
+
+use super::InjectedFault;
+use seedfast_sim::__private::{DecodedFault, KernelNotice};
+use seedfast_sim::trace::{EventKind, TurnCause};
+use seedfast_sim::{Fault, Nanos, Target};
+
+/// Follows the signals and pauses of one node, by their indices among the injected faults.
+#[derive(Default)]
+pub(super) struct FaultDelivery {
+    is_down: bool,
+    /// The pauses that began while the node was down.
+    pauses: Vec<usize>,
+    /// The signals whose commands have had no turn yet, as in a pause.
+    queued: Vec<usize>,
+    /// The signal of the current turn. The kernel discards it if no program runs.
+    current: Option<usize>,
+}
+
+impl FaultDelivery {
+    /// Marks a fault as without effect if only later events can show one.
+    pub(super) fn inject(&mut self, index: usize, fault: &mut InjectedFault) {
+        match fault.what {
+            DecodedFault::Terminate | DecodedFault::Signal(_) if self.is_down => {}
+            DecodedFault::Terminate | DecodedFault::Signal(_) => self.queued.push(index),
+            DecodedFault::Plain(Fault::Pause { .. }) if self.is_down => self.pauses.push(index),
+            _ => return,
+        }
+        fault.has_effect = false;
+    }
+
+    /// Marks the faults whose effect an event of the node shows.
+    pub(super) fn follow(&mut self, node: u8, event: &EventKind<'_>, at: Nanos, all: &mut [InjectedFault]) {
+        match event {
+            EventKind::Down { .. } => {
+                self.is_down = true;
+                self.queued.clear();
+            }
+            EventKind::Turn { reason, .. } => {
+                self.is_down = false;
+                for index in self.pauses.drain(..) {
+                    all[index].has_effect = all[index].end >= at;
+                }
+                self.current = None;
+                if let TurnCause::Control { bytes, .. } = reason {
+                    let fault = DecodedFault::of_command(Target::Node(node), &String::from_utf8_lossy(bytes));
+                    let place = self.queued.iter().position(|index| all[*index].what == fault);
+                    self.current = place.map(|place| self.queued.remove(place));
+                }
+            }
+            EventKind::Observe { bytes, .. } => {
+                if let Some(KernelNotice::ReceivedSignal(_)) = KernelNotice::of_bytes(bytes)
+                    && let Some(index) = self.current.take()
+                {
+                    all[index].at = at;
+                    all[index].end = at;
+                    all[index].has_effect = true;
+                }
+            }
+            _ => {}
+        }
+    }
+}
