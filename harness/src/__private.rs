@@ -28,3 +28,8 @@ pub fn add_final_failures(judge: &LogJudge, end: Instant, failures: &mut Vec<Fai
 pub fn history_failures(history: &mut PrintedHistory) -> Vec<FailureRecord> {
     history.failures()
 }
+
+/// The beginning of the subject of the evidence about a fault rule.
+pub const RULE_SUBJECT: &str = "rule ";
+/// The beginning of the subject of the evidence about a role.
+pub const ROLE_SUBJECT: &str = "role ";

@@ -1,6 +1,6 @@
 //! What only the crates of Seedfast need of this one. It may change in any release.
 
-pub use crate::decoded::notices::{KernelNotice, KillCause, NOTICE};
+pub use crate::decoded::notices::{KernelNotice, KillCause, NOTICE, VIOLATION};
 pub use crate::decoded::places::{SwitchPlace, SwitchPlacePart};
 pub use crate::decoded::{AimedCrash, DecodedFault, SIGNAL_NAMES, SwitchTrigger, ThreadSwitch, signal_name};
 pub use crate::failure::{

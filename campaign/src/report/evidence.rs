@@ -1,6 +1,7 @@
 //! Formats what the judges examined, and the warnings that follow from it.
 
 use crate::base::text::{Paint, count, grouped, percent, wrapped};
+use seedfast_harness::__private::{ROLE_SUBJECT, RULE_SUBJECT};
 use seedfast_harness::warnings::FAULTS;
 use seedfast_sim::evidence::{Evidence, EvidenceWarning, SubjectEvidence};
 use serde_json::{Map, Value, json};
@@ -110,8 +111,8 @@ pub(super) fn counted(evidence: &Evidence) -> impl Iterator<Item = (&String, &Su
 /// Whether a subject is a judge or a test, and not the faults or a program, which is named by its role and one word.
 pub(super) fn is_property(subject: &str) -> bool {
     subject != FAULTS
-        && !subject.starts_with("rule ")
-        && !subject.starts_with("role ")
+        && !subject.starts_with(RULE_SUBJECT)
+        && !subject.starts_with(ROLE_SUBJECT)
         && !matches!(Vec::from_iter(subject.split(' '))[..], ["server" | "client" | "workload", _])
 }
 

@@ -11,7 +11,7 @@ use std::collections::{HashMap, VecDeque};
 use std::str::FromStr;
 
 /// A violation that the model of Linux detected: the invariant and what happened, separated by a line break.
-pub const VIOLATION: ObservationKind = ObservationKind(252);
+pub const VIOLATION: ObservationKind = seedfast_sim::__private::VIOLATION;
 
 /// Describes the frames of a protocol.
 pub(crate) struct Descriptions(Option<Box<dyn Process>>);

@@ -1,6 +1,7 @@
 //! Follows roles and moments through one run, and releases the strikes that wait for them.
 
 use super::{FaultRole, FaultSurface, RuleTrigger};
+use crate::__private::{ROLE_SUBJECT, RULE_SUBJECT};
 use crate::judges::{LineSelector, LogLine};
 use seedfast_boundary::{Instant, NodeId, PeerSet};
 use seedfast_sim::__private::DecodedFault;
@@ -264,7 +265,7 @@ impl StrikeTracker {
     pub fn evidence(&self, evidence: &mut Evidence, has_met: &dyn Fn(NodeId, &Fault) -> bool) {
         const COMPARE: &str = "compare its text with what the programs print";
         for TrackedRole { name, lines, taken, .. } in &self.roles {
-            evidence.of(&format!("role {name}")).count("times taken", *taken).expect(
+            evidence.of(&format!("{ROLE_SUBJECT}{name}")).count("times taken", *taken).expect(
                 "no-holder",
                 *taken > 0,
                 || {
@@ -276,7 +277,7 @@ impl StrikeTracker {
             );
         }
         for rule in &self.rules {
-            let subject = evidence.of(&format!("rule {}", rule.name));
+            let subject = evidence.of(&format!("{RULE_SUBJECT}{}", rule.name));
             for (label, number) in [("strikes", rule.strikes), ("times armed", rule.armed.len() as u64)] {
                 if number > 0 {
                     subject.count(label, number);

@@ -28,9 +28,6 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-// Reports decode these observations too.
-const _: () = assert!(VIOLATION.0 == seedfast_campaign::VIOLATION.0);
-
 /// One incarnation of a node.
 struct KernelIncarnation {
     node: NodeId,

@@ -115,7 +115,7 @@ fn why_words_a_restart_and_omits_faults_without_effect() {
     scratch.put("c.toml", file);
     let found = in_directory(&scratch, "run c.toml --seeds 0..20 -j 1 --no-shrink --json").json();
     let bundle = found["failed"][0]["bundle"].as_str().unwrap();
-    let text = in_directory(&scratch, &format!("why {bundle} -j 1 --runs 100 --out why.html")).exits(0).out;
+    let text = in_directory(&scratch, &format!("why {bundle} -j 1 --runs 300 --out why.html")).exits(0).out;
     assert!(text.contains("\n  > "), "{text}");
     for raw in ["timer 0", "[seedfast] started", "without effect"] {
         assert!(!text.contains(raw), "{text}");

@@ -5,9 +5,13 @@
 use super::signal_name;
 use crate::explanation::{ActionKind, ActionVerb};
 use core::fmt;
+use seedfast_boundary::ObservationKind;
 
 /// The beginning of the lines that a kernel logs.
 pub const NOTICE: &str = "[seedfast] ";
+
+/// A violation that the model of Linux detected: the invariant and what happened, separated by a line break.
+pub const VIOLATION: ObservationKind = ObservationKind(252);
 
 /// What has killed a program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,14 +1,12 @@
 //! What still acts when a run ends.
 
+use super::sentences::NOTICEABLE;
 use super::{FaultCourse, FaultWording, InjectedFault};
 use crate::base::duration::approximate;
 use seedfast_sim::__private::DecodedFault;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{Fault, Nanos, Schedule};
 use std::cmp::Reverse;
-
-/// Offsets of clocks below this are not worth a mention.
-const NOTICEABLE: Nanos = 5_000_000;
 
 impl InjectedFault {
     pub(crate) fn acts_at(&self, time: Nanos) -> bool {

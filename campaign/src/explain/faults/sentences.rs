@@ -10,7 +10,7 @@ use seedfast_sim::{
 };
 
 /// Latencies and errors of clocks below this are not worth a mention.
-const NOTICEABLE: Nanos = 5_000_000;
+pub(super) const NOTICEABLE: Nanos = 5_000_000;
 
 /// Describes the faults of one run with the names of its hosts.
 pub struct FaultWording<'a> {

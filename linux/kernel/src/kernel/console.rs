@@ -5,12 +5,10 @@ use super::diagnosis::RuntimeErrors;
 use super::operator::composer::STOP_REQUEST;
 use super::{Kernel, ProgramDriver, ReadySign};
 use seedfast_boundary::{ObservationKind, Outbox};
-use seedfast_sim::__private::{FailureRecord, NOTICE};
+use seedfast_sim::__private::{FailureRecord, NOTICE, VIOLATION};
 use std::fmt;
 use std::io::Write;
 
-/// A violation that the kernel detected: the invariant and what happened, separated by a line break.
-pub const VIOLATION: ObservationKind = ObservationKind(252);
 /// A line of JSON that the Antithesis SDK wrote.
 pub const ANTITHESIS: ObservationKind = ObservationKind(251);
 /// The file to which that SDK is configured to write. The SDKs expect a regular file of their own, and discard all

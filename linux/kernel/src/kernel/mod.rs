@@ -49,12 +49,13 @@ mod unix;
 mod waits;
 
 pub use base::call_name;
-pub use console::{ANTITHESIS, ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, VIOLATION};
+pub use console::{ANTITHESIS, ANTITHESIS_DIRECTORY, ANTITHESIS_PATH};
 pub use driven::{DrivenProgram, ProgramDriver};
 pub use files::{PowerDamage, USUAL_GROUPS, USUAL_USERS, WORKING_DIRECTORY};
 pub(crate) use network::NetworkInterface;
 pub use network::{NetworkUse, describe, node_address};
 pub use progress::ClusterProgress;
+pub use seedfast_sim::__private::VIOLATION;
 pub use settings::{
     ClusterSettings, FileSettings, NetworkSettings, NodeLifecycle, NodeSetup, ProgramRole, ReadySign,
     SupervisionPolicy, SupervisionRules,
