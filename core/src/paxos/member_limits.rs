@@ -4,7 +4,7 @@
 //! the smallest area may be absent, so its peers pass that area on to each replica that names a larger one.
 //!
 //! Reports are not stored. A member whose area no running replica has received is presumed to be formatted like this
-//! one, on the device on which that format holds least. To wait for its report would stop a group that has a majority.
+//! one, on a disk. To wait for its report would stop a group that has a majority.
 
 use super::acceptor::Acceptor;
 use super::quota::{AreaCapacities, Quota};
@@ -16,6 +16,8 @@ use crate::journal::Layout;
 use crate::outbox::Outbox;
 use alloc::collections::BTreeMap;
 
+/// The size in bytes of the smallest sectors of a disk.
+const SMALL_SECTOR: u64 = 512;
 /// The size in bytes of the largest sectors that are presumed. Each piece of a snapshot begins a new one.
 const LARGE_SECTOR: u64 = 4096;
 
@@ -38,12 +40,15 @@ pub(crate) struct MemberLimits {
 }
 
 impl MemberLimits {
-    /// Creates the limits of a replica with this journal and window. `declared` is a capacity that a member may have.
+    /// Creates the limits of a replica with this journal and window. `declared` replaces the presumed capacity, unless it is
+    /// `u64::MAX`.
     pub(crate) fn new(acceptor: &Acceptor, layout: &Layout, window: u64, declared: u64) -> Self {
         let capacity = |unit| Layout { unit, ..*layout }.area_capacity(acceptor.config.piece_bytes);
         let own = capacity(layout.unit);
-        // No device takes a format whose metadata is shorter than a sector.
-        let presumed = capacity(layout.copy.min(LARGE_SECTOR)).min(declared);
+        // To presume other disks than its own would cost a uniform group up to most of its quota. On NVM only the format
+        // says anything about them: no device takes one whose metadata is shorter than a sector.
+        let sector = if layout.unit >= SMALL_SECTOR { layout.unit } else { layout.copy.min(LARGE_SECTOR) };
+        let presumed = if declared == u64::MAX { capacity(sector) } else { declared };
         let areas = (own > 0).then_some((acceptor.me, own)).into_iter().collect();
         MemberLimits { areas, presumed, window, ..MemberLimits::default() }
     }
@@ -87,7 +92,7 @@ impl MemberLimits {
     #[inline]
     pub(crate) fn report(&mut self, acceptor: &Acceptor, from: NodeId, out: &mut Outbox) {
         let ballot = acceptor.highest_seen;
-        if ballot != self.reported && ballot.node() == from && acceptor.has_state {
+        if ballot != self.reported && ballot.node() == from {
             self.reported = ballot;
             let (own, smallest) = (self.own_area(acceptor), self.smallest_area(acceptor));
             self.send(acceptor, own, PeerSet::one(from), out);

@@ -132,7 +132,7 @@ impl<M: ChunkedMachine> Replica<M> {
     }
 
     /// States, before the start, the smallest [`area_capacity`](crate::journal::Layout::area_capacity) of a group whose
-    /// journals are formatted with different options. The quota presumes it of each member whose area is not reported,
+    /// journals differ in their options or sectors. The quota presumes it of each member whose area is not reported,
     /// such as one that has been down since the others started. A capacity of 0, that of a journal without areas, is ignored.
     pub fn set_smallest_area(&mut self, capacity: u64) {
         self.smallest_area = if capacity == 0 { u64::MAX } else { capacity };

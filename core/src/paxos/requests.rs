@@ -77,7 +77,7 @@ pub(super) fn request<M: ChunkedMachine>(
                 waiter.respond(status, Some(acceptor.me), &reply, turn.out);
                 return Ok(());
             }
-            let admitted = snapshots.admit(leader, acceptor, service, turn, &request);
+            let admitted = snapshots.admit(leader, acceptor, service, turn, &request, waiter.connection);
             let refuse = |why| waiter.respond(Status::Overloaded, Some(acceptor.me), why, turn.out);
             let Ok(growth) = admitted.map_err(refuse) else { return Ok(()) };
             // A copy of a command that is still in flight is proposed as well. In a session only the first copy has an

@@ -239,6 +239,21 @@ fn an_absent_small_member_is_not_outgrown_after_the_others_have_restarted() {
 }
 
 #[test]
+fn a_group_on_equal_disks_keeps_its_quota_while_a_member_has_not_reported() {
+    let (device, layout) =
+        (Geometry { alignment: 512, atomic: 512, ..DEVICE }, Options { copy: 4_096, ..LAYOUT });
+    let mut group = SmallGroup::<Store>(TestCluster::on(3, device, &layout, |config| {
+        config.batch_bytes = 8 << 10;
+        config.piece_bytes = 1_024;
+    }));
+    group.0.nodes[2].cut = true;
+    let limit = group.quotas()[0].limit;
+    group.0.nodes[2].cut = false;
+    group.0.run(Duration::from_secs(10));
+    assert_eq!(group.quotas()[0].limit, limit);
+}
+
+#[test]
 fn a_machine_with_five_methods_is_measured_and_its_commands_are_tried() {
     // The second command is shorter than the one that shrinks, and adds twice what it takes in the log.
     for grow in [&[b'x'; 2_000][..], b"90"] {

@@ -6,18 +6,19 @@
 //! | request | the state fits | the state is oversized |
 //! |---|---|---|
 //! | a command that may add something | it stays within the quota, with the growth in flight | never |
-//! | one for which the machine reports no growth, and that cannot be tried | always | always |
-//! | one that leaves a copy as long as it was | no member's area is outgrown | in the first quarter of the log |
+//! | one for which the machine reports no growth | always | until an eighth of the log is left; then as a copy shows, if there is one |
+//! | one that leaves a copy as long as it was | no member's area is outgrown | for an eighth of the log in each term, in the first three quarters |
 //! | one that shortens a copy | always | in the first three quarters; then if it frees its share of the excess |
 //! | a short one of unknown effect | it stays within the quota and an allowance | in the first three quarters |
 //! | a query in the log | always | in the first quarter |
-//! | a new session | it fits into the area | until a sixteenth of the log is left |
+//! | a new session | it fits into the area | for an eighth of the log in each term, until a sixteenth is left |
 //!
 //! A state that only snapshots measure may be oversized unnoticed, so the last quarter of the log waits for a measurement.
 //! The refusal is `near quota` if a measurement or the commands in flight may change the result, and otherwise `over quota`.
 
 use super::Quota;
 use crate::client::{NEAR_QUOTA, OVER_QUOTA, Request, Verb};
+use crate::id::ConnectionId;
 use crate::machine::ChunkedMachine;
 use crate::paxos::acceptor::Acceptor;
 use crate::paxos::batch::{COMMAND_HEADER, commands_of, largest_payload};
@@ -30,7 +31,7 @@ use crate::paxos::storage::{Storage, vote_of};
 use crate::paxos::turn::Turn;
 use crate::paxos::{Ballot, Slot};
 use crate::time::{Duration, Instant, Now};
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeSet, VecDeque};
 use core::cmp::Ordering;
 
 /// Undecided commands count this many times. A successor may not see them and use up the quota, and a third leader may
@@ -40,9 +41,11 @@ const PENDING_WEIGHT: u64 = 4;
 const SHORT_COMMAND: usize = 64;
 /// The time in nanoseconds that a trial is charged for each byte of the state.
 const TRIAL_NANOS: u64 = 20;
-/// How far trials may run ahead of the time that they are charged. Short commands get twice as much, so that a flood of
-/// writes does not keep out a removal.
+/// How far trials may run ahead of the time that they are charged. A short command gets as much again, and so does a
+/// connection that is not known to send other commands than removals, so that a flood of writes does not keep those out.
 const TRIAL_BURST: Duration = Duration::from_millis(150);
+/// Number of [writers](CopyTrials::writers) at which they are forgotten, because most will have disconnected.
+const MAX_WRITERS: usize = 4096;
 
 /// The growth to [reserve](Quota::reserve) for a request, or the payload of its refusal.
 type QuotaDecision = Result<u64, &'static [u8]>;
@@ -55,10 +58,26 @@ pub(super) struct TermAdmissions {
     reserved: VecDeque<(Slot, u64)>,
     /// The sum of `reserved`.
     pending: u64,
-    /// The length at which the state was found beyond the usual [allowance](Quota::ceiling_of_short).
-    pub(super) found_len: Option<u64>,
+    /// The bytes of the log that updates have taken since a snapshot last fitted.
+    pub(super) update_bytes: u64,
+    /// The same for new sessions.
+    pub(super) session_bytes: u64,
+}
+
+/// Who has used the time for trials on a copy of the state.
+#[derive(Default)]
+pub(super) struct CopyTrials {
     /// The time up to which trials were charged.
-    tried_until: Instant,
+    until: Instant,
+    /// The connections whose last trial showed no removal.
+    writers: BTreeSet<ConnectionId>,
+}
+
+/// When and from where a request came.
+#[derive(Clone, Copy)]
+struct RequestArrival {
+    now: Now,
+    connection: ConnectionId,
 }
 
 impl TermAdmissions {
@@ -106,14 +125,32 @@ impl LogSpace<'_> {
         self.storage.spare(log).min(config.log_bytes.saturating_sub(log.bytes()) / 4)
     }
 
-    fn is_nearly_exhausted(&self) -> bool {
-        4 * self.spare() < self.storage.journal.lap().min(self.acceptor.config.log_bytes) / 16
+    fn capacity(&self) -> u64 {
+        self.storage.journal.lap().min(self.acceptor.config.log_bytes)
+    }
+
+    /// Whether one of `parts` equal parts of the log is free.
+    fn has_free_part(&self, parts: u64) -> bool {
+        4 * self.spare() >= self.capacity() / parts
+    }
+
+    /// Returns the bytes that a command takes in a batch of its own.
+    fn record_len(&self, command: &[u8]) -> u64 {
+        self.storage.journal.layout().padded(vote_of(Some(COMMAND_HEADER + command.len())))
+    }
+
+    /// Adds a command to `used` unless that has reached an eighth of the log, and returns whether it did.
+    fn charge(&self, used: &mut u64, command: &[u8]) -> bool {
+        let has_room = *used + command.len() as u64 <= self.capacity() / 8;
+        if has_room {
+            *used += self.record_len(command);
+        }
+        has_room
     }
 
     /// Whether the log lasts for enough commands like this one, which frees `freed` bytes, to remove `excess`.
     fn lasts_for(&self, command: &[u8], freed: u64, excess: u64) -> bool {
-        let record = self.storage.journal.layout().padded(vote_of(Some(COMMAND_HEADER + command.len())));
-        freed >= excess || excess.div_ceil(freed).saturating_mul(record) <= self.spare()
+        freed >= excess || excess.div_ceil(freed).saturating_mul(self.record_len(command)) <= self.spare()
     }
 }
 
@@ -127,6 +164,7 @@ impl Snapshots {
         service: &Service<M>,
         turn: &mut Turn<'_>,
         request: &Request<'_>,
+        connection: ConnectionId,
     ) -> QuotaDecision {
         // A command that no batch can hold is refused as malformed.
         if !self.quota.applies(service)
@@ -136,8 +174,7 @@ impl Snapshots {
         }
         self.quota.enter_term(leader, &acceptor.log, service);
         let log = LogSpace { acceptor, storage: turn.storage };
-        let now = Now { wall: acceptor.time(turn.now), ..turn.now };
-        let result = self.quota.decide(request, service, now, &log);
+        let result = self.quota.decide(request, service, RequestArrival { now: turn.now, connection }, &log);
         turn.out.sometimes(result == Err(OVER_QUOTA), "over-quota");
         if result.is_err() && self.quota.is_uncertain() {
             self.quota.is_waiting = true;
@@ -211,16 +248,19 @@ impl Quota {
         &mut self,
         request: &Request<'_>,
         service: &Service<M>,
-        now: Now,
+        arrival: RequestArrival,
         log: &LogSpace<'_>,
     ) -> QuotaDecision {
         let may_have_grown = self.needs_snapshots && self.unmeasured + self.term.pending > 0;
         let has_misfit = self.misfits > 0;
         match request.verb {
             _ if may_have_grown && !has_misfit && log.is_filled(3) => Err(NEAR_QUOTA),
-            Verb::Command | Verb::Once => self.decide_command(request, service, now, log),
+            Verb::Command | Verb::Once => self.decide_command(request, service, arrival, log),
             Verb::OpenSession if !has_misfit => self.decide_session(service),
-            Verb::OpenSession if log.is_nearly_exhausted() => Err(self.refusal_of_oversized()),
+            Verb::OpenSession => {
+                let is_admitted = log.has_free_part(16) && log.charge(&mut self.term.session_bytes, &[]);
+                if is_admitted { Ok(0) } else { Err(self.refusal_of_oversized()) }
+            }
             Verb::QueryInLog if has_misfit && log.is_filled(1) => Err(self.refusal_of_oversized()),
             _ => Ok(0),
         }
@@ -255,26 +295,28 @@ impl Quota {
         &mut self,
         request: &Request<'_>,
         service: &Service<M>,
-        now: Now,
+        arrival: RequestArrival,
         log: &LogSpace<'_>,
     ) -> QuotaDecision {
         let (machine, sessions, command) = (&service.machine, &service.sessions, request.payload);
         let stores_reply = request.verb == Verb::Command && sessions.max_len() > self.capacity() / 3;
         let reply = if stores_reply { machine.reply_size(command) as u64 } else { 0 };
         let (size, limit, estimate) = (self.size(machine), self.limit(sessions), self.estimate(command));
-        self.term.found_len.take_if(|_| size.len <= limit);
+        self.found_len.take_if(|_| size.len <= limit);
         // A small state takes a command of any length, but it counts against those that follow.
         let guess = if self.measured.rate == 0 && self.is_small(size.len) { 0 } else { estimate };
 
         // A trial copies the state, so it is made only where the decision depends on it.
         let (size, effect) = match (machine.growth(command), self.is_oversized(size)) {
             (Some(growth), false) | (Some(growth @ 1..), true) => (size, SizeEffect::AddsAtMost(growth)),
+            // Trials would slow removals down so much that each took a sector of its own.
+            (Some(0), true) if log.has_free_part(8) => (size, SizeEffect::AddsAtMost(0)),
             (None, false) if self.check(size, guess.saturating_add(reply), limit).is_ok() => {
                 return Ok(estimate.saturating_add(reply));
             }
             (reported, _) => {
                 let untried = (size, reported.map_or(SizeEffect::Unknown, SizeEffect::AddsAtMost));
-                self.try_on_copy(machine, command, size, now)?.unwrap_or(untried)
+                self.try_on_copy(machine, command, size, arrival, log.acceptor)?.unwrap_or(untried)
             }
         };
         if self.is_oversized(size) {
@@ -297,7 +339,7 @@ impl Quota {
     }
 
     fn decide_oversized(
-        &self,
+        &mut self,
         command: &[u8],
         effect: SizeEffect,
         size: StateSize,
@@ -307,7 +349,7 @@ impl Quota {
         let is_admitted = match effect {
             SizeEffect::AddsAtMost(growth) => growth == 0,
             // A removal may need such a command first.
-            SizeEffect::Keeps => !log.is_filled(1),
+            SizeEffect::Keeps => !log.is_filled(3) && log.charge(&mut self.term.update_bytes, command),
             SizeEffect::Frees(_) if !log.is_filled(3) => true,
             // A removal in flight may free the same bytes.
             SizeEffect::Frees(_) if self.term.pending > 0 => return Err(NEAR_QUOTA),
@@ -342,32 +384,43 @@ impl Quota {
         machine: &impl ChunkedMachine,
         command: &[u8],
         size: StateSize,
-        now: Now,
+        RequestArrival { now, connection }: RequestArrival,
+        acceptor: &Acceptor,
     ) -> Result<Option<(StateSize, SizeEffect)>, &'static [u8]> {
-        let burst = TRIAL_BURST.times(1 + u64::from(command.len() <= SHORT_COMMAND));
-        if self.term.tried_until > now.monotonic + burst {
+        let is_writer = self.trials.writers.contains(&connection);
+        let burst = TRIAL_BURST.times(1 + u64::from(command.len() <= SHORT_COMMAND) + u64::from(!is_writer));
+        if self.trials.until > now.monotonic + burst {
             return Err(NEAR_QUOTA);
         }
-        let (size, effect) = if let Some((before, after)) = machine.lengths_on_copy(now.wall, command) {
+        // A machine may rely on a time that never decreases.
+        let time = acceptor.time(now).max(acceptor.clock.last);
+        let (size, effect) = if let Some((before, after)) = machine.lengths_on_copy(time, command) {
             let effect = match after.cmp(&before) {
                 Ordering::Greater => SizeEffect::AddsAtMost(after - before),
                 Ordering::Equal => SizeEffect::Keeps,
                 Ordering::Less => SizeEffect::Frees(before - after),
             };
             (StateSize { len: before, drift: None }, effect)
-        } else if let Some(growth) = machine.growth_on_copy(now.wall, command) {
+        } else if let Some(growth) = machine.growth_on_copy(time, command) {
             (size, SizeEffect::AddsAtMost(growth))
         } else {
             return Ok(None);
         };
         let cost = Duration::from_nanos(size.len.min(self.areas.own) * TRIAL_NANOS);
-        self.term.tried_until = self.term.tried_until.max(now.monotonic) + cost;
+        self.trials.until = self.trials.until.max(now.monotonic) + cost;
+        if self.trials.writers.len() >= MAX_WRITERS {
+            self.trials.writers.clear();
+        }
+        match effect {
+            SizeEffect::Frees(_) => self.trials.writers.remove(&connection),
+            _ => self.trials.writers.insert(connection),
+        };
         Ok(Some((size, effect)))
     }
 
     /// Returns the length up to which short commands of unknown effect may take the state: the quota and an allowance.
     ///
-    /// A state that is found beyond that could never shrink, so it gets a quarter of the room that is left, once in a term.
+    /// A state that is found beyond that could never shrink, so it gets a quarter of the room that is left, once after each start.
     /// If that holds no command, a snapshot that does not fit is the lesser risk, and it gets the usual allowance again.
     ///
     /// # Errors
@@ -383,13 +436,13 @@ impl Quota {
         if size.len + growth <= usual {
             return Ok(usual);
         }
-        let found = self.term.found_len.unwrap_or(size.len).min(size.len);
+        let found = self.found_len.unwrap_or(size.len).min(size.len);
         let quarter = self.areas.reported.saturating_sub(found + sessions.snapshot_len()) / 4;
         let room = if quarter < SHORT_COMMAND as u64 { allowance } else { quarter };
-        if self.term.found_len.is_none() && self.expected(size) > found + room / 2 {
+        if self.found_len.is_none() && self.expected(size) > found + room / 2 {
             return Err(NEAR_QUOTA);
         }
-        self.term.found_len = Some(found);
+        self.found_len = Some(found);
         Ok(found + room)
     }
 }

@@ -13,12 +13,15 @@ use super::service::Service;
 use super::sessions::Sessions;
 use crate::machine::ChunkedMachine;
 use crate::time::Instant;
-use admission::TermAdmissions;
+use admission::{CopyTrials, TermAdmissions};
 
 /// A smaller area is meant for a state that does not grow. To measure it would take a snapshot at every slot.
 const TINY_AREA: u64 = 64 << 10;
 /// The first measurement comes in time for commands that add up to this many times their own length.
 const FIRST_RATE: u64 = 256;
+/// Commands that have added to a state may return after any number of updates, so their rate is kept. A higher one decays
+/// to this, or a single large step would cause frequent snapshots for ever.
+const LASTING_RATE: u64 = 16;
 
 /// How much of its quota the state of a replica uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,6 +86,10 @@ pub(crate) struct Quota {
     /// Number of consecutive snapshots that did not fit.
     pub(crate) misfits: u32,
     term: TermAdmissions,
+    trials: CopyTrials,
+    /// The length at which the state was found beyond the usual allowance for short commands. It outlasts a term, or
+    /// elections would take the state beyond its area step by step.
+    found_len: Option<u64>,
     /// When an [outdated](Self::is_outdated) measurement is repeated.
     pub(crate) measure_at: Instant,
 }
@@ -107,7 +114,7 @@ impl Quota {
             return;
         }
         if areas.presumed < self.capacity() {
-            self.term.found_len = None;
+            self.found_len = None;
             self.measured.interval = 0;
         }
         self.areas = areas;
@@ -140,10 +147,16 @@ impl Quota {
         self.misfits = if len.is_some() { 0 } else { self.misfits + 1 };
         self.unmeasured -= covered;
         self.is_waiting = false;
+        if len.is_some() {
+            self.term.update_bytes = 0;
+            self.term.session_bytes = 0;
+        }
         let len = len.unwrap_or(self.areas.own);
         let limit = self.limit(sessions);
+        self.found_len.take_if(|_| len <= limit);
         let seen = if covered > 0 { len.saturating_sub(self.measured.len).div_ceil(covered) } else { 0 };
-        let rate = seen.max(self.measured.rate / 2);
+        let lasting = if self.is_small(len) { 0 } else { self.measured.rate.min(LASTING_RATE) };
+        let rate = seen.max(self.measured.rate / 2).max(lasting);
         // A machine whose state stays small may take commands that are longer than its area.
         let rate = if self.is_small(len) && rate <= 1 { 0 } else { rate.max(1) };
         // A rate is trusted only a few times as far as it was observed, and for half of the room.

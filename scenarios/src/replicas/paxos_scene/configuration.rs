@@ -86,10 +86,11 @@ pub fn format_of(workload: &Workload) -> Options {
     Options { copy: workload.copy_bytes.max(unit), area, segment, segments }
 }
 
-/// Returns the length in bytes of the longest snapshot that fits on every device which takes the workload's format.
+/// Returns the length in bytes of the longest snapshot that fits on every device which a replica has or may presume.
 pub(crate) fn least_capacity(workload: &Workload) -> u64 {
     let Options { copy, area, segment, segments } = format_of(workload);
-    Layout { unit: copy, copy, area, segment, segments }.area_capacity(piece_of(workload) as u32)
+    let unit = if workload.nvm == 0 { u64::from(device_of(workload, NodeId(0)).alignment) } else { copy };
+    Layout { unit, copy, area, segment, segments }.area_capacity(piece_of(workload) as u32)
 }
 
 /// Returns the geometry of the device of node `node`.

@@ -115,7 +115,8 @@ impl ChunkedMachine for HashMachine {
         (self.sizes? == SizeReports::GrowthOfCopies).then(|| self.true_growth(command))
     }
 
-    fn lengths_on_copy(&self, _: WallTime, command: &[u8]) -> Option<(u64, u64)> {
+    fn lengths_on_copy(&self, time: WallTime, command: &[u8]) -> Option<(u64, u64)> {
+        assert!(time >= self.time, "the time of a trial is not before that of the state");
         (self.sizes? == SizeReports::Copies)
             .then(|| (self.encoded_len(), (HEAD + self.padding_after(command)) as u64))
     }

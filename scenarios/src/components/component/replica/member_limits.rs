@@ -4,7 +4,7 @@ use super::driver::{HOME, LoneReplica, ME, PEER};
 use super::machine::{HashMachine, SizeReports};
 use super::peers::{BOTH, THIRD, three_voters};
 use super::sizes::{SHORT, SizedLeader, clear, resize, sized_config};
-use super::values::stop_sign;
+use super::values::{batch, stop_sign};
 use super::{CaseVerdict, EdgeDraws, same, takes, within};
 use seedfast_core::journal::{DeviceOrigin, Options};
 use seedfast_core::paxos::wire::{DigestFrame, DigestPurpose};
@@ -70,8 +70,15 @@ impl LoneReplica {
 
 /// An area counts from whichever peer it is known, until its member is removed or reports another one.
 pub(super) fn areas(random: &mut Random) -> CaseVerdict {
-    let (copy, declared, presumed) =
-        random.pick(&[(512, 0, OWN), (4_096, 0, ON_LARGE_SECTORS), (512, 6 * PIECE, 6 * PIECE)]);
+    if random.one_in(8) {
+        return without_state();
+    }
+    let (copy, declared, presumed) = random.pick(&[
+        (512, 0, OWN),
+        (4_096, 0, ON_LARGE_SECTORS),
+        (512, 6 * PIECE, 6 * PIECE),
+        (4_096, OWN, OWN),
+    ]);
     let (config, format) =
         (Config { piece_bytes: PIECE as u32, ..three_voters() }, Options { copy, ..FORMAT });
     let lone = &mut LoneReplica::new(config, HashMachine::default(), format, DeviceOrigin::Founding);
@@ -119,6 +126,18 @@ pub(super) fn areas(random: &mut Random) -> CaseVerdict {
     lone.keeps_to("while a learner has not reported", presumed)?;
     lone.name_area(frame, learner, (learner, SMALL_AREA));
     lone.keeps_to("with a small learner", SMALL_AREA)
+}
+
+/// A member that waits for a peer's snapshot reports its area too, because that snapshot has to fit.
+fn without_state() -> CaseVerdict {
+    let lone = &mut LoneReplica::started(three_voters(), FORMAT);
+    lone.learn(&[batch(1, &[resize(0, 0)], None)]);
+    lone.settle();
+    lone.control("snapshot");
+    lone.settle();
+    lone.damage_snapshot();
+    lone.restart();
+    lone.report_to_leader(5).map(drop)
 }
 
 /// A leader names every area to its followers. Once a member turns out to be outgrown, it admits only removals.

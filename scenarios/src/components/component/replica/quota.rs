@@ -143,7 +143,7 @@ pub(super) fn steady(random: &mut Random) -> CaseVerdict {
     within("the snapshots for 60 updates", snapshots.len() as u64, 1..=24)
 }
 
-/// Short commands of unknown effect get some room wherever the state is found, and again in the next term. It ends
+/// Short commands of unknown effect get some room wherever the state is found, and again after a restart. It ends
 /// within the area.
 pub(super) fn allowance(random: &mut Random) -> CaseVerdict {
     let reports = random.pick(&[Length, Nothing]);
@@ -165,7 +165,9 @@ pub(super) fn allowance(random: &mut Random) -> CaseVerdict {
     leader.check_fit()?;
     leader.lone.heartbeat(Ballot::new(50, PEER), 1);
     leader.lone.elect(&[]);
-    leader.expect("a removal in the next term", &clear(SHORT), true)?;
+    leader.expect("a short command in the next term", &grow, false)?;
+    leader.restart();
+    leader.expect("a removal after a restart", &clear(SHORT), true)?;
     leader.check_recovery(random.one_in(2))
 }
 
