@@ -24,6 +24,8 @@ pub const RESPONSE_HEADER: usize = 28;
 pub const OVER_QUOTA: &[u8] = b"over quota";
 /// The payload of such a response while the leader cannot tell yet whether the command fits.
 pub const NEAR_QUOTA: &[u8] = b"near quota";
+/// The payload of such a response while the leader waits for a reading of its peers' clocks.
+pub const TIME_UNKNOWN: &[u8] = b"time unknown";
 
 /// The kind of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

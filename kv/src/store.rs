@@ -4,6 +4,7 @@
 //! is checked before the first change. Decoded commands borrow their bytes, replies are written directly into the
 //! output buffer, and a replaced string keeps its allocation, so a command allocates only for the data that it stores.
 
+mod dry_run;
 mod expire;
 pub(crate) mod machine;
 mod scan;
@@ -29,8 +30,8 @@ use scan::ScanBudget;
 pub struct Store {
     table: Table,
     limits: Limits,
-    /// Whether the version of the group refuses all of a transaction for a part of which there is no room.
-    has_whole_transactions: bool,
+    /// The version of the group, or 0 if no replica has stated one.
+    version: u8,
     /// The snapshot that is being restored, if there is one.
     restoring: Option<Box<Restoring>>,
     /// Whether the snapshot that was last written or read is damaged.
@@ -334,7 +335,8 @@ impl Store {
         integer(length, reply)
     }
 
-    fn push(&mut self, key: &[u8], elements: Blocks<'_>, reply: &mut Vec<u8>) -> Result<(), Error> {
+    /// Checks the arguments of a push, and returns what they add to the list.
+    fn check_elements(&self, key: &[u8], elements: Blocks<'_>) -> Result<usize, Error> {
         let limits = self.limits;
         fits(key.len(), limits.key)?;
         let mut grown = 0;
@@ -342,6 +344,11 @@ impl Store {
             fits(element.len(), limits.value)?;
             grown += element.len() + 4;
         }
+        Ok(grown)
+    }
+
+    fn push(&mut self, key: &[u8], elements: Blocks<'_>, reply: &mut Vec<u8>) -> Result<(), Error> {
+        let (limits, grown) = (self.limits, self.check_elements(key, elements)?);
         let (hash, used) = (hash_of(key), self.table.bytes());
         let length = match self.table.find(hash, key) {
             // A push without elements creates no list, because a store keeps no empty list. Such a command cannot be
@@ -371,7 +378,8 @@ impl Store {
         integer(length, reply)
     }
 
-    fn set_all(&mut self, pairs: Blocks<'_>, reply: &mut Vec<u8>) -> Result<(), Error> {
+    /// Checks that `pairs` can be set in a store of `used` bytes.
+    fn check_pairs(&self, pairs: Blocks<'_>, used: usize) -> Result<(), Error> {
         // The size is computed as if every key were new. Existing and repeated keys need less.
         let mut grown = 0;
         for (key, value) in pairs.pairs() {
@@ -379,7 +387,11 @@ impl Store {
             fits(value.len(), self.limits.value)?;
             grown += self.table.overhead() + key.len() + value.len();
         }
-        room(self.table.bytes() + grown, self.limits.total)?;
+        room(used + grown, self.limits.total)
+    }
+
+    fn set_all(&mut self, pairs: Blocks<'_>, reply: &mut Vec<u8>) -> Result<(), Error> {
+        self.check_pairs(pairs, self.table.bytes())?;
         for (key, value) in pairs.pairs() {
             self.table.put(key, value);
         }

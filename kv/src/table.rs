@@ -18,7 +18,6 @@
 mod bulk;
 mod damage;
 mod deadlines;
-mod excerpt;
 mod flush;
 
 pub(crate) use bulk::BulkLoad;

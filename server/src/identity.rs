@@ -147,7 +147,9 @@ impl DirectoryIdentity {
     /// Returns the version to which a leader raises its group by itself. A legacy cluster has no use for version 1,
     /// because release 0.1.0 cannot connect to this one, and the slot that raises the version migrates the store.
     pub(crate) fn least_version(&self) -> u8 {
-        if self.legacy && self.version == FIRST_VERSION { NEWEST_VERSION } else { self.version }
+        // It never changes: peers may run release 0.1.2 or 0.1.3, which would halt at a later version.
+        const MIGRATED_VERSION: u8 = 3;
+        if self.legacy && self.version == FIRST_VERSION { MIGRATED_VERSION } else { self.version }
     }
 
     /// Whether `restore --found` made this directory. The only sign is the digest that it appends to the name.
@@ -349,6 +351,13 @@ pub(crate) fn decode(body: &str) -> Option<DirectoryIdentity> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_directory_of_the_first_release_raises_its_group_only_to_version_3() {
+        let members: Cluster = "1=a:1".parse().expect("it is well written");
+        let legacy = DirectoryIdentity::founder(NodeId(1), &members, None, 77, 1, None).with_legacy(true);
+        assert_eq!(DirectoryIdentity { version: FIRST_VERSION, ..legacy }.least_version(), 3);
+    }
 
     #[test]
     fn it_is_decoded_unchanged() {

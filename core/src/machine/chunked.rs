@@ -97,7 +97,8 @@ pub trait ChunkedMachine {
     fn configure(&mut self, _settings: &[u8]) {}
 
     /// Returns the first [version](crate::paxos::Config::newest_version) whose builds can apply this command. The
-    /// leader of a group with a lower version refuses it, and in a slot of such a version it has no effect.
+    /// leader of a group with a lower version refuses it, and in a slot of such a version it has no effect. Version 3
+    /// is the exception: all commands in its slots are applied. Return a fixed number, and not `NEWEST_VERSION`.
     fn version_of(&self, _command: &[u8]) -> u8 {
         crate::paxos::FIRST_VERSION
     }

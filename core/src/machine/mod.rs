@@ -80,6 +80,8 @@ pub trait StateMachine: Sized {
 
     /// Subtracts a duration from every time in the state, and returns true. `restore` calls it to found a new cluster
     /// from one whose time has run ahead. A machine that returns false keeps that time.
+    ///
+    /// To find out whether it is implemented, `restore` first calls it with zero on the initial state.
     fn rewind(&mut self, _by: Duration) -> bool {
         false
     }

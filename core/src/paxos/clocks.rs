@@ -9,7 +9,7 @@
 //! | more than half agree with its own | its own clock |
 //! | otherwise | their [median](Acceptor::median) |
 //! | it has read none, and is the only voter or its peers may be older builds | its own clock |
-//! | it has read none otherwise | unknown: the group's time stands still |
+//! | it has read none otherwise | unknown: it [refuses commands](Acceptor::admit_time) |
 
 use super::acceptor::Acceptor;
 use super::versions::{FIRST_VERSION, WITH_CLOCKS};
@@ -48,7 +48,20 @@ struct ClockReading {
     peer: NodeId,
     wall: WallTime,
     asked: Instant,
-    received: Instant,
+    received: Now,
+}
+
+impl ClockReading {
+    /// Whether the own wall clock has jumped ahead since. Either it is wrong, or the machine was suspended and the
+    /// reading is older than it seems. Only a new one can tell.
+    fn precedes_jump(&self, now: Now) -> bool {
+        lead(now.wall, carried_forward(self.received, now)) > TOLERANCE
+    }
+}
+
+/// Returns what a wall clock shows `now` if it has run steadily since `then`.
+fn carried_forward(then: Now, now: Now) -> WallTime {
+    WallTime(then.wall.0.saturating_add_unsigned(now.monotonic.since(then.monotonic).as_nanos()))
 }
 
 /// The bounds of what a replica's wall clock shows now.
@@ -72,9 +85,11 @@ fn lead(time: WallTime, other: WallTime) -> Duration {
 
 /// A replica's view of the group's time.
 pub(crate) struct GroupClock {
-    /// The highest hybrid timestamp of all batches known.
+    /// The highest hybrid timestamp of all batches known, including the open one.
     pub(crate) last: WallTime,
     readings: Vec<ClockReading>,
+    /// The last time on which most of the clocks agreed. It decides between two halves.
+    confirmed: Option<Now>,
     /// A token is the time of its request plus this number, so that replies to other incarnations seem too old.
     token_offset: u64,
     /// The version of the group as of the applied slots, which shows whether all peers can reply.
@@ -86,6 +101,7 @@ impl GroupClock {
         GroupClock {
             last: WallTime(0),
             readings: Vec::new(),
+            confirmed: None,
             token_offset: xxh3_64(entropy),
             version: FIRST_VERSION,
         }
@@ -102,6 +118,7 @@ impl Acceptor {
 
         let due = self
             .readings(now, RENEWAL)
+            .filter(|reading| !reading.precedes_jump(now))
             .fold(self.config.peers(self.me), |due, reading| due.without(reading.peer));
         if !due.is_empty() {
             let token = now.monotonic.as_nanos().wrapping_add(self.clock.token_offset);
@@ -124,11 +141,18 @@ impl Acceptor {
                 .send(PeerSet::one(from), out);
         };
         let asked = Instant::from_nanos(frame.token.wrapping_sub(self.clock.token_offset));
+        if self.readings(now, MAX_AGE).next().is_none() {
+            // The gap may be a jump of the monotonic clock, which would carry that time too far.
+            self.clock.confirmed = None;
+        }
         let readings = &mut self.clock.readings;
         let is_overtaken = readings.iter().any(|reading| reading.peer == from && reading.asked >= asked);
         if asked <= now.monotonic && !is_overtaken {
             readings.retain(|reading| reading.peer != from);
-            readings.push(ClockReading { peer: from, wall, asked, received: now.monotonic });
+            readings.push(ClockReading { peer: from, wall, asked, received: now });
+            if self.clocks(now).filter(|clock| !self.is_outlier(clock, now)).count() > 1 {
+                self.clock.confirmed = Some(Now { wall: self.time(now), ..now });
+            }
         }
     }
 
@@ -146,11 +170,28 @@ impl Acceptor {
     /// Returns the time for timestamps and deadlines. An unknown one is 0, which advances nothing.
     pub(crate) fn time(&self, now: Now) -> WallTime {
         if self.readings(now, MAX_AGE).next().is_none() {
-            let version = self.clock.version.max(self.config.least_version);
-            let awaits_reply = version >= WITH_CLOCKS && self.config.voters.len() > 1;
-            return if awaits_reply { WallTime(0) } else { now.wall };
+            return if self.needs_reading() { WallTime(0) } else { now.wall };
         }
         if self.is_outlier(&self.own_clock(now), now) { self.median(now) } else { now.wall }
+    }
+
+    fn needs_reading(&self) -> bool {
+        let version = self.clock.version.max(self.config.least_version);
+        version >= WITH_CLOCKS && self.config.voters.len() > 1
+    }
+
+    /// Makes sure that a command which arrives now gets no earlier time, however late its batch is closed. Returns false
+    /// if the time is unknown: a deadline that is counted from a stale one would pass as soon as a peer replies.
+    pub(crate) fn admit_time(&mut self, now: Now) -> bool {
+        let doubtful = self.readings(now, MAX_AGE).filter(|reading| reading.precedes_jump(now)).count();
+        let is_known = match self.readings(now, MAX_AGE).count() {
+            0 => !self.needs_reading(),
+            all => 2 * doubtful <= all,
+        };
+        if is_known {
+            self.clock.last = self.clock.last.max(WallTime(self.time(now).0.saturating_sub(1)));
+        }
+        is_known
     }
 
     pub(crate) fn clock_status(&self, now: Now) -> ClockStatus {
@@ -170,11 +211,10 @@ impl Acceptor {
     /// This replica's clock, and those that it has read.
     fn clocks(&self, now: Now) -> impl Iterator<Item = ClockEstimate> {
         once(self.own_clock(now)).chain(self.readings(now, MAX_AGE).map(move |reading| {
-            let if_read_at =
-                |at| WallTime(reading.wall.0.saturating_add_unsigned(now.monotonic.since(at).as_nanos()));
+            let if_read_at = |monotonic| carried_forward(Now { monotonic, wall: reading.wall }, now);
             ClockEstimate {
                 node: reading.peer,
-                earliest: if_read_at(reading.received),
+                earliest: if_read_at(reading.received.monotonic),
                 latest: if_read_at(reading.asked),
             }
         }))
@@ -185,14 +225,16 @@ impl Acceptor {
     }
 
     /// Returns the middle one of the clocks. Of two in the middle it is the earlier one, because a time that is behind
-    /// can still be corrected. But a clock that was set far back would then stop all expiry, so the later one is taken
-    /// if the log clearly supports it.
+    /// can still be corrected. But a clock that was set back would then stop all expiry and shorten new deadlines, so the
+    /// later one is taken if it is nearer to the confirmed time, or if the log clearly supports it.
     #[cold]
     fn median(&self, now: Now) -> WallTime {
         let mut times: Vec<WallTime> = self.clocks(now).map(|clock| clock.earliest).collect();
         times.sort_unstable();
         let (earlier, later) = (times[(times.len() - 1) / 2], times[times.len() / 2]);
         let last = self.clock.last;
-        if lead(last, earlier) > lead(later, last).max(FAR_BEHIND) { later } else { earlier }
+        let expected = self.clock.confirmed.map(|then| carried_forward(then, now));
+        let is_confirmed = expected.is_some_and(|time| lead(time, earlier) > lead(later, time));
+        if is_confirmed || lead(last, earlier) > lead(later, last).max(FAR_BEHIND) { later } else { earlier }
     }
 }

@@ -30,7 +30,8 @@ use crate::outbox::Outbox;
 use crate::time::WallTime;
 use alloc::vec::Vec;
 
-/// The newest version of release 0.1.2. No build has executed a command of a later one before its upgrade.
+/// The newest version of releases 0.1.2 and 0.1.3. Under it they passed every logged command to the machine, whatever
+/// version it needed, so all later builds have to.
 const LAST_AMBIGUOUS_VERSION: usize = 3;
 
 /// Returns the incarnation with which a replica writes, if it needs at least `lowest`. Releases up to 0.1.2 count in
@@ -113,7 +114,9 @@ impl CommandGate {
         command: &[u8],
         reply: &mut Vec<u8>,
     ) {
-        if let Some(needed) = missing_version(machine, command, self.version) {
+        if usize::from(self.version) != LAST_AMBIGUOUS_VERSION
+            && let Some(needed) = missing_version(machine, command, self.version)
+        {
             if let Some(first) = self.refused.get_mut(usize::from(needed)) {
                 first.get_or_insert(slot);
             }

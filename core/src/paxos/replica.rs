@@ -205,7 +205,7 @@ impl<M: ChunkedMachine> Replica<M> {
         self.paxos().map_or(WallTime(0), |paxos| paxos.acceptor.time(now))
     }
 
-    /// The highest timestamp of all batches that the replica has stored or proposed.
+    /// The highest timestamp of all batches that the replica has stored, proposed or begun.
     pub fn last_timestamp(&self) -> WallTime {
         self.paxos().map_or(WallTime(0), |paxos| paxos.acceptor.clock.last)
     }

@@ -7,7 +7,7 @@ use super::service::{PendingRead, Service, Waiter};
 use super::snapshots::Snapshots;
 use super::turn::Turn;
 use crate::buffer::Buffer;
-use crate::client::{REQUEST_HEADER, Request, Status, Verb};
+use crate::client::{REQUEST_HEADER, Request, Status, TIME_UNKNOWN, Verb};
 use crate::machine::ChunkedMachine;
 use crate::time::Duration;
 
@@ -75,6 +75,10 @@ pub(super) fn request<M: ChunkedMachine>(
             }
             if let Err((status, reply)) = meaning::admit(service, leader, acceptor, &request, turn.out) {
                 waiter.respond(status, Some(acceptor.me), &reply, turn.out);
+                return Ok(());
+            }
+            if matches!(request.verb, Verb::Command | Verb::Once) && !acceptor.admit_time(turn.now) {
+                waiter.respond(Status::Overloaded, Some(acceptor.me), TIME_UNKNOWN, turn.out);
                 return Ok(());
             }
             let admitted = snapshots.admit(leader, acceptor, service, turn, &request, waiter.connection);

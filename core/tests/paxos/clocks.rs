@@ -2,9 +2,12 @@
 //! what it would do if its own showed another time.
 
 use crate::common::elected;
+use seedfast_core::client::{Request, Response, Status, TIME_UNKNOWN, Verb};
 use seedfast_core::paxos::wire::ClockFrame;
-use seedfast_core::{Duration, NodeId, Now, PeerSet, WallTime};
-use seedfast_testkit::cluster::TestCluster;
+use seedfast_core::{
+    ConnectionId, Duration, Input, NodeId, Now, Outbox, Output, PeerSet, Process, SessionId, WallTime,
+};
+use seedfast_testkit::cluster::{GROUP, TestCluster};
 
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
 const AHEAD: i64 = YEAR.as_nanos() as i64;
@@ -57,4 +60,43 @@ fn the_first_batch_of_a_majority_that_was_off_for_a_year_has_the_new_time() {
     assert!(replica.last_timestamp() > WallTime(AHEAD));
     let clocks = replica.clocks(cluster.now()).unwrap();
     assert_eq!((clocks.outliers, clocks.time_ahead), (PeerSet::EMPTY, None));
+}
+
+#[test]
+fn of_two_clocks_one_that_is_set_back_does_not_date_commands_after_an_idle_time() {
+    let (mut cluster, leader) = elected(3, |config| config.least_version = 4);
+    cluster.crash((leader + 1) % 3);
+    cluster.run(Duration::from_secs(60));
+    assert_eq!(cluster.nodes[leader].replica.time(stepped(&cluster, -30_000_000_000)), cluster.now().wall);
+}
+
+#[test]
+fn a_leader_refuses_commands_until_it_has_read_a_clock() {
+    let (mut cluster, leader) = elected(3, |config| config.least_version = 4);
+    for (lost, status) in [(Some(ClockFrame::KIND), Status::Overloaded), (None, Status::Done)] {
+        cluster.lost = lost;
+        cluster.run(Duration::from_secs(10));
+        cluster.request(leader, Verb::Once, SessionId::NONE, 1, &[1; 8]);
+        cluster.run(Duration::from_millis(10));
+        assert_eq!(cluster.statuses(), [status]);
+    }
+}
+
+#[test]
+fn a_command_gets_the_time_of_its_arrival_and_none_from_before_a_suspension() {
+    let (mut cluster, leader) = elected(3, |config| config.least_version = 4);
+    cluster.run(Duration::from_secs(10));
+    for (now, is_refused) in [(cluster.now(), false), (stepped(&cluster, AHEAD), true)] {
+        let (mut bytes, mut out) = (Vec::new(), Outbox::new(true));
+        Request { verb: Verb::Once, acknowledged_below: 0, payload: &[1; 8] }.encode(&mut bytes);
+        let (connection, session) = (ConnectionId(1), SessionId::NONE);
+        let input = Input::Request { group: GROUP, connection, session, sequence: 1, bytes: bytes.into() };
+        cluster.nodes[leader].replica.turn(now, input, &mut out);
+        let is_refusal = |output: &Output| match output {
+            Output::Respond { bytes, .. } => Response::decode(bytes).unwrap().payload == TIME_UNKNOWN,
+            _ => false,
+        };
+        assert_eq!(out.outputs().iter().any(is_refusal), is_refused);
+        assert!(cluster.nodes[leader].replica.last_timestamp().0.abs_diff(cluster.now().wall.0) <= 1);
+    }
 }

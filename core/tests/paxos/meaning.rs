@@ -2,7 +2,7 @@
 
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::codec::Malformed;
-use seedfast_core::machine::{Buffered, CommandSupport, StateMachine};
+use seedfast_core::machine::{Buffered, Chunk, ChunkedMachine, CommandSupport, StateMachine};
 use seedfast_core::paxos::{Config, QuarantineCause, Replica};
 use seedfast_core::{Duration, PeerSet, SessionId, WallTime};
 use seedfast_testkit::cluster::{GROUP, OPTIONS, TestCluster};
@@ -128,4 +128,54 @@ fn a_replica_that_differs_under_load_is_quarantined_also_after_its_restart() {
     // This machine cannot restore a snapshot, so nothing repairs it.
     deploy(cluster, &[wrong], CounterBuild::New);
     assert_eq!(causes(cluster), [None, Some(QuarantineCause::Outvoted), None]);
+}
+
+/// Counts its commands, which need a version that depends on the build.
+#[derive(Default)]
+struct RebuiltCounter {
+    needed: u8,
+    count: u64,
+}
+
+impl ChunkedMachine for RebuiltCounter {
+    fn apply(&mut self, _: WallTime, _: &[u8], _: &mut Vec<u8>) {
+        self.count += 1;
+    }
+    fn version_of(&self, _: &[u8]) -> u8 {
+        self.needed
+    }
+    fn query(&self, _: &[u8], _: &mut Vec<u8>) {}
+    fn digest(&self) -> u64 {
+        self.count
+    }
+    fn freeze(&mut self) {}
+    fn chunk(&mut self, _: usize, _: &mut Vec<u8>) -> Chunk {
+        Chunk::Last
+    }
+    fn thaw(&mut self) {}
+    fn restore_begin(&mut self) {}
+    fn restore_chunk(&mut self, _: &[u8]) -> Result<(), Malformed> {
+        Err(Malformed)
+    }
+    fn restore_check(&self) -> Result<(), Malformed> {
+        Err(Malformed)
+    }
+    fn restore_end(&mut self) -> Result<(), Malformed> {
+        Err(Malformed)
+    }
+}
+
+/// I38.
+#[test]
+fn a_log_of_version_3_keeps_its_commands_if_a_later_build_says_that_they_need_version_4() {
+    let mut cluster = TestCluster::<RebuiltCounter>::of(1, &OPTIONS, |config| config.least_version = 3);
+    cluster.run(SECONDS);
+    cluster.request(0, Verb::Once, SessionId::NONE, 1, b"add");
+    cluster.run(SECONDS);
+    cluster.crash(0);
+    let machine = RebuiltCounter { needed: 4, count: 0 };
+    cluster.nodes[0].replica = Replica::new(Config::new(GROUP, PeerSet::first(1)), machine).unwrap();
+    cluster.start(0);
+    cluster.run(SECONDS);
+    assert_eq!(cluster.nodes[0].replica.machine().count, 1);
 }

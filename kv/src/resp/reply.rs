@@ -97,8 +97,8 @@ pub fn write_transaction(
     out: &mut ReplyWriter<'_>,
 ) -> Result<(), Malformed> {
     let [SEVERAL, replies @ ..] = encoded else {
-        if Reply::decode(encoded)? == Reply::Error(Error::Full) {
-            write_transaction_without_room(out);
+        if let Reply::Error(error @ (Error::Full | Error::TooLarge)) = Reply::decode(encoded)? {
+            write_refused_transaction(error, out);
             return Ok(());
         }
         return write(encoded, ReplyForm::Plain, out);
@@ -118,9 +118,9 @@ pub fn write_transaction(
     fields.end()
 }
 
-/// Writes the reply to an `EXEC` of which nothing was executed for lack of space. It begins like that of Redis.
-pub(crate) fn write_transaction_without_room(out: &mut ReplyWriter<'_>) {
-    out.error(format_args!("EXECABORT Transaction discarded because of: {}", words(Error::Full)));
+/// Writes the reply to an `EXEC` of which nothing was executed because of a limit. It begins like that of Redis.
+pub(crate) fn write_refused_transaction(error: Error, out: &mut ReplyWriter<'_>) {
+    out.error(format_args!("EXECABORT Transaction discarded because of: {}", words(error)));
 }
 
 fn write_plain(reply: &Reply<'_>, out: &mut ReplyWriter<'_>) -> Result<(), Malformed> {

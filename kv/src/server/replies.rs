@@ -339,7 +339,7 @@ fn write(
         Status::NotLeader => redirect(answer.leader, asked, service, out),
         Status::Overloaded if answer.frame[answer.start..] == *OVER_QUOTA => match parts {
             None => out.error(reply::words(crate::Error::Full)),
-            Some(_) => reply::write_transaction_without_room(out),
+            Some(_) => reply::write_refused_transaction(crate::Error::Full, out),
         },
         Status::Overloaded => {
             service.add(Counter::Busy, 1);

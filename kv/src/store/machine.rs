@@ -23,7 +23,7 @@ const WITH_EXPIRY: u8 = 2;
 const WITH_KEYSPACE: u8 = 3;
 /// The first version with comparisons other than the equality of a set.
 const WITH_COMPARISONS: u8 = 4;
-/// The first version in which a lack of space never splits a transaction.
+/// The first version in which a limit never splits a transaction.
 const WITH_WHOLE_TRANSACTIONS: u8 = 4;
 
 impl Store {
@@ -34,6 +34,10 @@ impl Store {
         let mut store = Store::with_limits(limits);
         store.table.set_lineage(Lineage::Legacy);
         store
+    }
+
+    pub(super) fn has_whole_transactions(&self) -> bool {
+        self.version >= WITH_WHOLE_TRANSACTIONS
     }
 }
 
@@ -66,6 +70,10 @@ fn needed_version(command: &[u8], added: u8) -> u8 {
 
 impl ChunkedMachine for Store {
     fn apply(&mut self, time: WallTime, command: &[u8], reply: &mut Vec<u8>) {
+        // In this version alone, a replica passes on newer commands. Release 0.1.2 logged them as malformed ones.
+        if self.version == WITH_KEYSPACE && self.version_of(command) > WITH_KEYSPACE {
+            return self.refusal(reply);
+        }
         // A legacy snapshot has no place for the effects of a newer command. No replica passes one before the migration,
         // but a program that uses the store by itself may.
         if self.table.lineage() == Lineage::Legacy && needed_version(command, FIRST_VERSION) > FIRST_VERSION {
@@ -106,7 +114,17 @@ impl ChunkedMachine for Store {
         if self.table.largest() <= SMALL && command.len() <= SMALL && !lists_keys(command) {
             return 0;
         }
-        Command::decode(command).map_or(0, |command| self.size_of_reply(&command).min(self.limits.reply))
+        Command::decode(command).map_or(0, |command| {
+            // The reads and the writes of a transaction may each reach the limit.
+            let counts_apart = self.has_whole_transactions()
+                && matches!(command, Command::Transaction { .. })
+                && !command.is_read_only();
+            self.size_of_reply(&command).min(self.limits.reply.saturating_mul(if counts_apart {
+                2
+            } else {
+                1
+            }))
+        })
     }
 
     fn snapshot_len(&self) -> Option<u64> {
@@ -154,7 +172,7 @@ impl ChunkedMachine for Store {
     }
 
     fn set_version(&mut self, version: u8) {
-        self.has_whole_transactions = version >= WITH_WHOLE_TRANSACTIONS;
+        self.version = version;
     }
 
     fn rewind(&mut self, by: Duration) -> bool {

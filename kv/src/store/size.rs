@@ -5,7 +5,7 @@ use crate::command::Command;
 use crate::expiry::Expiry;
 use crate::lineage::Lineage;
 use crate::snapshot::{HEAD, REMOVAL};
-use crate::table::OVERHEAD;
+use crate::table::{OVERHEAD, deadline_size};
 
 /// The length of a deadline, of the clock and of the digest.
 const WORD: usize = 8;
@@ -45,14 +45,17 @@ impl Store {
             Some(old) => length.saturating_sub(old.size()),
             None => OVERHEAD + key.len() + length,
         };
-        let deadline = |expiry| if matches!(expiry, Expiry::Never | Expiry::Keep) { 0 } else { WORD };
+        let deadline = |key: &[u8], expiry| match expiry {
+            Expiry::Never | Expiry::Keep => 0,
+            _ => WORD - self.table.deadline(key).map_or(0, deadline_size),
+        };
         match Command::decode(command) {
-            Ok(Command::Set { key, value, expiry, .. }) => stored(key, value.len() + deadline(expiry)),
+            Ok(Command::Set { key, value, expiry, .. }) => stored(key, value.len() + deadline(key, expiry)),
             Ok(Command::MultiSet { pairs }) => {
                 pairs.pairs().map(|(key, value)| stored(key, value.len())).sum()
             }
             Ok(Command::IncrementBy { key, .. }) => stored(key, DIGITS),
-            Ok(Command::Expire { expiry, .. }) => deadline(expiry),
+            Ok(Command::Expire { key, expiry, .. }) => deadline(key, expiry),
             Ok(Command::Transaction { commands, .. }) => {
                 commands.iter().map(|part| self.growth_of_part(part, true)).sum()
             }

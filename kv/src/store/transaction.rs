@@ -2,7 +2,7 @@
 //!
 //! If a watched key was set, changed or removed after its revision, the transaction is aborted and changes nothing.
 //! Otherwise its commands are executed in order; as in Redis, the failure of one does not prevent the others. From
-//! version 4 on, a lack of space is the exception: it refuses the whole transaction (I49).
+//! version 4 on, a write that exceeds a limit is the exception: it refuses the whole transaction (I49).
 
 use super::scan::ScanBudget;
 use super::{Store, fits};
@@ -12,34 +12,26 @@ use crate::reply::{self, Error, Reply};
 use alloc::vec::Vec;
 use seedfast_core::codec::Malformed;
 
-/// No command adds more bytes to the store than this many times its length. An increment of an empty key comes closest.
-const MAX_EXPANSION: usize = 3;
-
 impl Store {
     /// Executes a transaction unless a watched key has changed.
     pub(super) fn transact(&mut self, watched: Blocks<'_>, commands: Blocks<'_>, reply: &mut Vec<u8>) {
         if self.has_changed(watched) {
             return Reply::Aborted.encode(reply);
         }
-        if self.has_whole_transactions && !self.has_room_for(commands) {
-            return Reply::Error(Error::Full).encode(reply);
+        if self.has_whole_transactions()
+            && let Err(error) = self.check_limits(commands)
+        {
+            return Reply::Error(error).encode(reply);
         }
         let (start, mut budget) = (reply.len(), ScanBudget::FULL);
-        let mut replied_to_writes = 0;
         reply::encode_several(reply, commands.len(), commands.iter(), |command, reply| {
-            // The trial has left out the reads, so their replies must not decide whether a write is executed.
-            let counts_apart = self.has_whole_transactions && is_write(command);
-            let before = reply.len();
-            let replied = if counts_apart { replied_to_writes } else { before - start };
+            let replied = reply.len() - start;
             match self.part(command, replied) {
                 Ok(command @ (Command::Scan { .. } | Command::Keys { .. })) => {
                     self.list_keys(&command, &mut budget, replied, reply);
                 }
                 Ok(command) => self.execute(&command, reply),
                 Err(error) => Reply::Error(error).encode(reply),
-            }
-            if counts_apart {
-                replied_to_writes += reply.len() - before;
             }
         });
     }
@@ -75,58 +67,12 @@ impl Store {
             Ok(Command::Transaction { .. }) | Err(Malformed) => Err(Error::Malformed),
             // These check their replies themselves, because only an estimate is known beforehand.
             Ok(command @ (Command::Scan { .. } | Command::Keys { .. })) => Ok(command),
+            // The dry run has checked the replies of the writes, and those of the reads must not prevent one.
+            Ok(command) if self.has_whole_transactions() && !command.is_read_only() => Ok(command),
             Ok(command) => match self.size_of_reply(&command) {
                 0 => Ok(command),
                 size => fits(replied + size, self.limits.reply).map(|()| command),
             },
         }
-    }
-
-    /// Whether none of `commands` would find the store full. Near the limit, their writes are tried on a copy of the
-    /// entries that they name.
-    fn has_room_for(&self, commands: Blocks<'_>) -> bool {
-        let length: usize = commands.iter().map(<[u8]>::len).sum();
-        if self.bytes() + MAX_EXPANSION * length <= self.limits.total {
-            return true;
-        }
-        let writes = || commands.iter().filter(|command| is_write(command));
-        let table = self.table.excerpt(writes().flat_map(Command::decode).flat_map(written_keys));
-        let mut trial = Store { table, limits: self.limits, ..Store::default() };
-        // Expired entries count among the others. The real commands may free some, which only leaves more room.
-        trial.limits.total = self.limits.total.saturating_sub(self.bytes() - trial.bytes());
-        let mut replies = Vec::new();
-        writes().all(|command| {
-            let start = replies.len();
-            match trial.part(command, start) {
-                Ok(command) => {
-                    if command == Command::Flush {
-                        trial.limits = self.limits;
-                    }
-                    trial.execute(&command, &mut replies);
-                }
-                Err(error) => Reply::Error(error).encode(&mut replies),
-            }
-            Reply::decode(&replies[start..]) != Ok(Reply::Error(Error::Full))
-        })
-    }
-}
-
-fn is_write(command: &[u8]) -> bool {
-    Command::decode(command).is_ok_and(|command| !command.is_read_only())
-}
-
-/// Returns the keys that a part of a transaction names and may change.
-fn written_keys(command: Command<'_>) -> Vec<&[u8]> {
-    match command {
-        Command::Set { key, .. }
-        | Command::IncrementBy { key, .. }
-        | Command::Append { key, .. }
-        | Command::PushRight { key, .. }
-        | Command::Take { key }
-        | Command::DeleteIf { key, .. }
-        | Command::Expire { key, .. } => Vec::from([key]),
-        Command::Delete { keys } => keys.iter().collect(),
-        Command::MultiSet { pairs } => pairs.iter().step_by(2).collect(),
-        _ => Vec::new(),
     }
 }

@@ -7,8 +7,8 @@ use proptest::prelude::*;
 use seedfast_core::NodeId;
 use seedfast_core::client::{Status, Verb};
 use seedfast_core::machine::ChunkedMachine;
-use seedfast_kv::Store;
 use seedfast_kv::server::Limits;
+use seedfast_kv::{Command, Condition, ExpireIf, Expiry, Store};
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -240,4 +240,79 @@ fn the_error_for_a_script_names_the_commands_for_locks() {
             "{reply}"
         );
     }
+}
+
+fn bench_of(version: u8, limits: seedfast_kv::Limits) -> (Bench, Rc<RefCell<Store>>) {
+    let store = Rc::new(RefCell::new(Store::with_limits(limits)));
+    store.borrow_mut().set_version(version);
+    (Bench::with(service(Limits::DEFAULT), Rc::clone(&store), 64), store)
+}
+
+/// I49.
+#[test]
+fn from_version_4_on_no_limit_of_size_splits_a_transaction() {
+    let limits = seedfast_kv::Limits { key: 4, value: 4, list: 9, reply: 7, ..seedfast_kv::Limits::DEFAULT };
+    for write in ["RPUSH l x", "APPEND s x", "SET b 12345", "MSET b 12345", "INCR longer", "GETDEL s"] {
+        for (version, left) in [(3, ":70"), (4, ":100")] {
+            let (mut bench, _) = bench_of(version, limits);
+            bench.pipeline(&[
+                "MSET a 100 s full t full",
+                "RPUSH l x",
+                "MULTI",
+                "GETDEL t",
+                "DECRBY a 30",
+                write,
+            ]);
+            assert_eq!(bench.ask("EXEC").starts_with("-EXECABORT"), version == 4, "{write}");
+            assert!(bench.ask("INCRBY a 0").starts_with(left), "{write}");
+        }
+    }
+}
+
+#[test]
+fn a_transaction_at_a_full_store_copies_no_value() {
+    let (mut bench, _) = bench_of(4, seedfast_kv::Limits { total: 200_040, ..seedfast_kv::Limits::DEFAULT });
+    let value = "v".repeat(100_000);
+    assert_eq!(bench.pipeline(&[&format!("SET s {value}"), &format!("RPUSH l {value}")]), r"+OK\r\n:1\r\n");
+    for (write, reply) in [("RPUSH l x", "-EXECABORT"), ("APPEND s x", "-EXECABORT"), ("DEL s l", "*1")] {
+        bench.pipeline(&["MULTI", write]);
+        let allocated = measure(|| assert!(bench.ask("EXEC").starts_with(reply), "{write}"));
+        assert!(allocated.bytes_total < 50_000, "{write}: {} bytes", allocated.bytes_total);
+    }
+}
+
+/// I38.
+#[test]
+fn a_store_of_version_3_refuses_later_commands_itself() {
+    let (mut bench, store) = bench_of(3, seedfast_kv::Limits::DEFAULT);
+    bench.pipeline(&["SET a 1", "DELEX a IFEQ 1", "MULTI", "DEL a", "DIGEST a", "EXEC"]);
+    assert_eq!(store.borrow().len(), 1);
+}
+
+#[test]
+fn extending_a_lock_needs_no_quota_and_the_reply_of_a_transaction_is_not_underestimated() {
+    let (mut bench, store) = bench_of(4, seedfast_kv::Limits { reply: 300, ..seedfast_kv::Limits::DEFAULT });
+    bench.pipeline(&["SET lock me PX 1000", "SET kept me", &format!("SET long {}", "v".repeat(300))]);
+    let encoded = |command: Command<'_>| {
+        let mut bytes = Vec::new();
+        command.encode(&mut bytes);
+        bytes
+    };
+    let expiry = Expiry::At(1 << 50);
+    for (key, growth) in [(b"lock", 0), (b"kept", 8)] {
+        let set = Command::Set {
+            key,
+            value: b"me",
+            condition: Condition::IfEqual(b"me"),
+            return_old: false,
+            expiry,
+        };
+        for command in [set, Command::Expire { key, expiry, condition: ExpireIf::Always }] {
+            assert_eq!(store.borrow().growth(&encoded(command)), Some(growth));
+        }
+    }
+    let [get, take] = [Command::Get { key: b"long" }, Command::Take { key: b"long" }].map(encoded);
+    let parts = [&get[..], &take[..]];
+    let both = encoded(Command::Transaction { watched: parts[..0].into(), commands: parts[..].into() });
+    assert_eq!(store.borrow().reply_size(&both), 600);
 }

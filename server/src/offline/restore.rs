@@ -58,25 +58,28 @@ pub(crate) fn run(options: &cli::Restore, machine: &ServedMachine) -> Result<(),
         options.backups.iter().try_for_each(|path| check_meaning(path, &machine.for_cluster(&source)))?;
     }
     let may_rewind = !options.replace && !options.keep_time && rewind::is_supported(machine, &source);
-    // A history that cannot be read is reported below.
-    let ahead = |index| rewind::seconds_ahead(&history::read(&archives, index).ok()?, &archives);
-    let rewinds = Vec::from_iter(
-        (0..source.journals().count()).map(|index| may_rewind.then_some(index).and_then(ahead)),
-    );
+    let read = |index| history::read(&archives, index).map_err(ExitError::wrong);
+    // The identity depends on all groups. Only the first history is kept, because all of them may not fit in memory.
+    let (mut rewinds, mut first) = (vec![None; source.journals().count()], None);
+    for (index, seconds) in rewinds.iter_mut().enumerate().rev().filter(|_| may_rewind) {
+        let history = read(index)?;
+        *seconds =
+            rewind::distance(&history, archives.iter().map(|archive| archive.taken).fold(0, u64::max))?;
+        first = (index == 0).then_some(history);
+    }
     let identity = identity(options, &source, &archives, &rewinds)?;
     let mut summaries = Vec::new();
     format::make_with(&identity, &options.data, |directory| {
         let journal = journal(directory);
         let at = journal.display();
         for (index, (ExpectedOwner { group, .. }, range)) in identity.journals().enumerate() {
-            let history = history::read(&archives, index).map_err(ExitError::wrong)?;
+            let history = first.take().map_or_else(|| read(index), Ok)?;
             let is_unknown = |value: &Vec<u8>| commands_of(&value[decode::ID..]).is_err();
             if let Some(index) = history.values.iter().position(is_unknown) {
                 return Err(ExitError::wrong(decode::unknown_value(history.first() + index as u64)));
             }
             let founding = identity.origin == DeviceOrigin::Founding;
             let mut history = if founding { history } else { history.decided_only() };
-            let ahead = rewind::seconds_ahead(&history, &archives);
             if identity.size != source.size || rewinds[index].is_some() {
                 former::condense(&mut history, &source, group, directory, identity.size, machine)?;
             }
@@ -102,11 +105,19 @@ pub(crate) fn run(options: &cli::Restore, machine: &ServedMachine) -> Result<(),
                 history.end,
                 times(&archives)
             ));
-            if let Some(seconds) = ahead {
-                let outcome = if may_rewind { "it is set back, with all deadlines" } else { "it is kept" };
-                summaries.push(format!(
-                    "{label}the time of the log is {seconds} s ahead of the backups: {outcome}"
-                ));
+            summaries.extend(rewinds[index].map(|seconds| {
+                format!("{label}the time of the log is {seconds} s ahead of the backups: it is set back, with all deadlines")
+            }));
+            if let Some(seconds) = rewind::ahead_of_now(&history) {
+                let why = if may_rewind {
+                    "so was the clock that dated a backup"
+                } else if options.replace || options.keep_time {
+                    "only --found without --keep-time sets it back"
+                } else {
+                    "the state machine does not implement `rewind`"
+                };
+                summaries
+                    .push(format!("{label}the time stays {seconds} s ahead of this machine's clock: {why}"));
             }
             summaries.extend(founding.then(|| label + &completeness(&source, &history)));
         }

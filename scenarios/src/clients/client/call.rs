@@ -5,7 +5,7 @@ use super::operations::{PlannedOperation, ReadMode};
 use crate::history::{Key, OperationIndex};
 use crate::replicas::old_build::{UNKNOWN_COMMAND, lacks_command};
 use crate::workload::Workload;
-use seedfast_core::client::{NEAR_QUOTA, Request, Response, Status, Verb};
+use seedfast_core::client::{NEAR_QUOTA, Request, Response, Status, TIME_UNKNOWN, Verb};
 use seedfast_core::paxos::observe::CommandSeen;
 use seedfast_core::{Instant, NodeId, SessionId};
 use seedfast_kv::Command;
@@ -142,7 +142,10 @@ impl Call {
         let needs_slot = !matches!(self.verb, Verb::Query | Verb::QueryAnywhere);
         let may_wait = workload.sizeless > 0 && refusal == NEAR_QUOTA && needs_slot;
         let is_too_long = workload.sizeless == 2 && self.payload.len() > SHORT_REMOVAL;
-        !refusal.is_empty() && !may_wait && (!self.is_command() || (is_removal && !is_too_long))
+        !refusal.is_empty()
+            && refusal != TIME_UNKNOWN
+            && !may_wait
+            && (!self.is_command() || (is_removal && !is_too_long))
     }
 
     pub(super) fn command(&self) -> CommandSeen {

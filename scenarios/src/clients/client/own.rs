@@ -84,8 +84,15 @@ impl Own {
         let command =
             Command::decode(payload).map_err(|_| "a command of this client is malformed".to_owned())?;
         let mut expected = Vec::new();
-        self.store.set_version(self.version);
+        // The group may be upgraded at any time. I49 judges whether a refusal as a whole suits the version of its slot.
+        let is_too_large = |reply: &[u8]| Reply::decode(reply) == Ok(Reply::Error(Error::TooLarge));
+        self.store.set_version(if is_too_large(reply) { 4 } else { self.version });
         self.store.execute(&command, &mut expected);
+        if is_too_large(&expected) && expected != reply {
+            expected.clear();
+            self.store.set_version(3);
+            self.store.execute(&command, &mut expected);
+        }
         if expected == reply {
             return Ok(());
         }

@@ -3,6 +3,7 @@
 use super::{AuditEvent, AuditedTurn, PATIENCE, SLACK};
 use crate::oracles::Verdict;
 use seedfast_core::checksum::xxh3_64;
+use seedfast_core::client::{Response, Status, TIME_UNKNOWN};
 use seedfast_core::codec::long;
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::ClockStatus;
@@ -24,6 +25,19 @@ struct ClockSample {
     asked: Instant,
     received: Instant,
     wall: WallTime,
+    /// The [`offset`] of the replica's own clock when it received the reply.
+    own_offset: i64,
+}
+
+/// Returns how far `wall` is ahead of the monotonic clock.
+fn offset<M>(turn: &AuditedTurn<'_, M>, wall: WallTime) -> i64 {
+    wall.0.wrapping_sub_unsigned(turn.now.monotonic.as_nanos())
+}
+
+impl ClockSample {
+    fn precedes_jump<M>(&self, turn: &AuditedTurn<'_, M>, wall: WallTime) -> bool {
+        offset(turn, wall).wrapping_sub(self.own_offset) > TOLERANCE
+    }
 }
 
 /// A node, and the least and the most that its clock can show.
@@ -38,6 +52,10 @@ pub(super) struct ClockAudit {
     asked: BTreeMap<NodeId, Instant>,
     /// The highest timestamp that the replica had stored before this turn, or has received in a promise.
     known: WallTime,
+    /// The [`offset`] of the last time on which most clocks agreed.
+    confirmed: Option<i64>,
+    /// Whether replies have arrived without a gap since then, so that the replica has to remember it.
+    is_confirmation_binding: bool,
     has_proposed: bool,
     has_installed: bool,
 }
@@ -69,7 +87,9 @@ impl ClockAudit {
         outputs: &[Output],
     ) -> Verdict {
         let has_proposed = std::mem::take(&mut self.has_proposed);
-        if !std::mem::take(&mut self.has_installed) && has_proposed {
+        if !std::mem::take(&mut self.has_installed)
+            && (has_proposed || matches!(turn.input, Input::Request { .. }))
+        {
             let most = self.known.max(turn.now.wall).0.saturating_add(TICKS);
             require!(
                 "I50",
@@ -85,7 +105,20 @@ impl ClockAudit {
         for output in outputs {
             match output {
                 Output::Send { to, kind: ClockFrame::KIND, frame, .. } => {
-                    self.judge_sent(turn, *to, frame)?
+                    self.judge_sent(turn, wall, *to, frame)?
+                }
+                Output::Respond { bytes, .. } if is_refusal(bytes) => {
+                    let compared =
+                        turn.replica.clocks(Now { wall, ..turn.now }).expect("the replica runs").compared;
+                    let has_jumped =
+                        |peer| self.samples.get(&peer).is_some_and(|sample| sample.precedes_jump(turn, wall));
+                    let is_unknown = turn.now.wall == WallTime(0) || compared.iter().any(has_jumped);
+                    require!(
+                        "I50",
+                        "time-known",
+                        is_unknown,
+                        "a command is refused although the time is known"
+                    );
                 }
                 // A request for the next part of a promise follows an earlier prepare.
                 Output::Send { to, kind: kind::PREPARE, .. }
@@ -158,7 +191,15 @@ impl ClockAudit {
                 "a replica trusts a clock that it has compared with no other"
             );
         } else if status.outliers.contains(turn.me) {
-            judge_outvoted(turn.now.wall.0, turn.replica.last_timestamp().0, &clocks)?;
+            let expected =
+                self.confirmed.map(|offset| offset.wrapping_add_unsigned(turn.now.monotonic.as_nanos()));
+            judge_outvoted(
+                turn.now.wall.0,
+                turn.replica.last_timestamp().0,
+                expected,
+                self.is_confirmation_binding,
+                &clocks,
+            )?;
         } else {
             require!(
                 "I50",
@@ -173,6 +214,7 @@ impl ClockAudit {
     fn judge_sent(
         &mut self,
         turn: &AuditedTurn<'_, impl ChunkedMachine>,
+        wall: WallTime,
         to: PeerSet,
         frame: &[u8],
     ) -> Verdict {
@@ -186,7 +228,10 @@ impl ClockAudit {
         let Some(ClockFrame { token, wall: None, .. }) = frame else { return Ok(()) };
         self.requests.insert(token, turn.now.monotonic);
         for peer in to.iter() {
-            let is_read = self.samples.get(&peer).is_some_and(|sample| turn.is_recent(sample.asked));
+            let is_read = self
+                .samples
+                .get(&peer)
+                .is_some_and(|sample| turn.is_recent(sample.asked) && !sample.precedes_jump(turn, wall));
             require!("I43", "clock-cause", !is_read, "{peer} is asked for a clock that it has just reported");
             self.asked.insert(peer, turn.now.monotonic);
         }
@@ -212,14 +257,24 @@ impl ClockAudit {
             .filter(|frame| frame.wall.is_none())
             .map(|request| (PeerSet::one(from), request.token, wall));
         require!("I50", "clock-reply", replies.eq(owed), "a frame of {from} does not get the reply {owed:?}");
+        self.is_confirmation_binding &= self.samples.values().any(|sample| turn.is_within(sample.asked, 4));
+        let (own, own_offset) = (Now { wall, ..turn.now }, offset(turn, wall));
         if let Some(ClockFrame { token, wall: Some(wall), .. }) = frame
             && let Some(&asked) = self.requests.get(&token)
             && self.samples.get(&from).is_none_or(|sample| sample.asked < asked)
         {
-            self.samples.insert(from, ClockSample { asked, received: turn.now.monotonic, wall });
+            self.samples.insert(from, ClockSample { asked, received: turn.now.monotonic, wall, own_offset });
+            if turn.replica.clocks(own).is_some_and(|status| status.compared.len() > status.outliers.len()) {
+                (self.confirmed, self.is_confirmation_binding) = (Some(offset(turn, turn.now.wall)), true);
+            }
         }
         Ok(())
     }
+}
+
+fn is_refusal(response: &[u8]) -> bool {
+    Response::decode(response)
+        .is_ok_and(|response| response.status == Status::Overloaded && response.payload == TIME_UNKNOWN)
 }
 
 /// Decodes a frame of `sender` if it is intact and of this group.
@@ -260,7 +315,14 @@ fn judge_alarms(
 }
 
 /// Judges the `time` of a replica whose own clock is outvoted, and whose log ends with the timestamp `last`.
-fn judge_outvoted(time: i64, last: i64, clocks: &[ClockBounds]) -> Verdict {
+/// By the last agreement of the clocks, it would be `expected`.
+fn judge_outvoted(
+    time: i64,
+    last: i64,
+    expected: Option<i64>,
+    is_binding: bool,
+    clocks: &[ClockBounds],
+) -> Verdict {
     let reached = clocks.iter().filter(|(_, least, _)| *least >= time).count();
     let passed = clocks.iter().filter(|(_, least, _)| *least > time).count();
     require!(
@@ -270,16 +332,28 @@ fn judge_outvoted(time: i64, last: i64, clocks: &[ClockBounds]) -> Verdict {
         "a replica's time is ahead of most clocks"
     );
     require!("I50", "time-not-behind", 2 * passed <= clocks.len(), "a replica's time is behind most clocks");
-    // Between two halves of the clocks, the earlier one counts unless the log contradicts it.
+    // Between two halves of the clocks, the earlier one counts unless the log or that agreement contradicts it.
+    let is_nearer = |one: i64, other: i64| expected.is_some_and(|at| at.abs_diff(one) < at.abs_diff(other));
     let times = || clocks.iter().map(|(_, least, _)| *least);
     let slack = SLACK as i64;
     if let Some(earlier) = times().filter(|other| *other < time && 2 * reached == clocks.len()).max() {
         let is_contradicted = last.saturating_sub(earlier) > time.saturating_sub(last).max(FAR / slack);
-        require!("I50", "time-tie", is_contradicted, "the later half of the clocks moves the time");
+        require!(
+            "I50",
+            "time-tie",
+            is_contradicted || is_nearer(time, earlier),
+            "the later half of the clocks moves the time"
+        );
     }
     if let Some(later) = times().filter(|other| *other > time && 2 * passed == clocks.len()).min() {
         let is_contradicted = last.saturating_sub(time) / slack > later.saturating_sub(last).max(FAR);
         require!("I50", "time-stopped", !is_contradicted, "clocks that are far behind the log stop the time");
+        require!(
+            "I50",
+            "time-held-back",
+            !(is_binding && is_nearer(later, time)),
+            "the earlier half of the clocks overrules a confirmed time"
+        );
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! I49: from version 4 on, a transaction is refused as a whole exactly if a part of it would find the store full.
+//! I49: from version 4 on, a transaction is refused as a whole exactly if a write of it would exceed a limit.
 //! Under earlier versions only that part is refused, because their logs have to keep their meaning (I38).
 
 use super::{Verdict, broken};
@@ -15,15 +15,21 @@ pub(crate) fn judge_space(
     command: &[u8],
     reply: &[u8],
 ) -> Verdict {
-    let Ok(command @ Command::Transaction { .. }) = Command::decode(command) else { return Ok(()) };
+    let Ok(command @ Command::Transaction { commands, .. }) = Command::decode(command) else { return Ok(()) };
+    let is_refused_write = |(reply, part): (&Reply<'_>, &[u8])| {
+        matches!(reply, Reply::Error(Error::Full | Error::TooLarge))
+            && Command::decode(part).is_ok_and(|part| !part.is_read_only())
+    };
     match Reply::decode(reply) {
-        Ok(Reply::Several(parts)) if version >= 4 && parts.contains(&FULL) => {
-            broken("I49", format!("a full store executes a part of a transaction: {parts:?}"))
+        Ok(Reply::Several(parts))
+            if version >= 4 && parts.iter().zip(commands.iter()).any(is_refused_write) =>
+        {
+            broken("I49", format!("a limit splits a transaction: {parts:?}"))
         }
-        Ok(Reply::Error(Error::Full)) if version < 4 => {
+        Ok(Reply::Error(Error::Full | Error::TooLarge)) if version < 4 => {
             broken("I38", format!("a whole transaction is refused in version {version}"))
         }
-        Ok(Reply::Error(Error::Full)) if backlog == 0 && fits(store, &command) => {
+        Ok(Reply::Error(Error::Full | Error::TooLarge)) if backlog == 0 && fits(store, &command) => {
             broken("I49", format!("{command:?} is refused although each of its commands fits"))
         }
         _ => Ok(()),

@@ -22,7 +22,13 @@ pub(super) fn near_the_limit(random: &mut Random, commands: u64) -> Verdict {
         model.advance(driver.time);
         let room = pick(random, &[1, 10, 60, 200]);
         let total = driver.store.bytes() + random.below(room) as usize;
-        driver.set_limits(Limits { total, reply: pick(random, &[20, 1 << 20, 1 << 20]), ..Limits::DEFAULT });
+        let list = pick(random, &[30, Limits::DEFAULT.list]);
+        driver.set_limits(Limits {
+            total,
+            list,
+            reply: pick(random, &[20, 1 << 20, 1 << 20]),
+            ..Limits::DEFAULT
+        });
         let command = match random.below(4) {
             0 => scope.draw(random, fresh).payload,
             1 if driver.store.limits().reply > 20 => scope.on_all_keys(random, fresh, true).payload,
@@ -38,6 +44,7 @@ pub(super) fn near_the_limit(random: &mut Random, commands: u64) -> Verdict {
             relations::judge_query(&driver.store, &model, later, &command, &reply)?;
         }
     }
+    driver.set_limits(Limits::DEFAULT);
     rewind(driver, random)
 }
 
