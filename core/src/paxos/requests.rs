@@ -7,7 +7,7 @@ use super::service::{PendingRead, Service, Waiter};
 use super::snapshots::Snapshots;
 use super::turn::Turn;
 use crate::buffer::Buffer;
-use crate::client::{REQUEST_HEADER, Request, Status, Verb};
+use crate::client::{REQUEST_HEADER, Request, Status, TIME_UNKNOWN, Verb};
 use crate::machine::ChunkedMachine;
 use crate::time::Duration;
 
@@ -77,7 +77,11 @@ pub(super) fn request<M: ChunkedMachine>(
                 waiter.respond(status, Some(acceptor.me), &reply, turn.out);
                 return Ok(());
             }
-            let admitted = snapshots.admit(leader, acceptor, service, turn, &request);
+            if matches!(request.verb, Verb::Command | Verb::Once) && !acceptor.admit_time(turn.now) {
+                waiter.respond(Status::Overloaded, Some(acceptor.me), TIME_UNKNOWN, turn.out);
+                return Ok(());
+            }
+            let admitted = snapshots.admit(leader, acceptor, service, turn, &request, waiter.connection);
             let refuse = |why| waiter.respond(Status::Overloaded, Some(acceptor.me), why, turn.out);
             let Ok(growth) = admitted.map_err(refuse) else { return Ok(()) };
             // A copy of a command that is still in flight is proposed as well. In a session only the first copy has an
