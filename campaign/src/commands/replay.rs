@@ -115,7 +115,7 @@ pub(crate) fn replay(
     }
     let (details, mut explanation) = explain::replayed::details(&case, options, &replayed)?;
     if let (Some(kind), Some(explanation)) = (&kind, &mut explanation) {
-        kind.select_in(&mut explanation.failures);
+        kind.select_explained(explanation);
     }
     console.print(&(summary(&case, options, &replayed, explanation, paint) + &details))?;
     if replayed.outcome.broken.is_some() && !options.verbose {

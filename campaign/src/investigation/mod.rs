@@ -188,7 +188,7 @@ impl Investigator<'_> {
         let watchdog = self.campaign.watchdog;
         let (mut explanation, trace) = explain::of_case(self.scenario, &trial, watchdog)?;
         if let Some(explanation) = &mut explanation {
-            self.failure.kind().select_in(&mut explanation.failures);
+            self.failure.kind().select_explained(explanation);
         }
         if let (Some(explanation), Some(verdict)) = (&explanation, &bundle.verdict)
             && events::hash(explanation.trace_hash) != verdict.trace_hash

@@ -4,6 +4,7 @@ use super::template::template;
 use crate::base::secrets::{mask, mask_data};
 use seedfast_sim::__private::{FailureIdentity, FailureRecord};
 use seedfast_sim::Outcome;
+use seedfast_sim::explanation::Explanation;
 use std::borrow::Cow;
 use std::fmt;
 
@@ -54,11 +55,7 @@ impl FailureKind {
         if !rule.is_empty() {
             name += &format!(" ({rule})");
         }
-        // `test_v1` and `test_v2` are two tests, but `pays order 1` is a case of one.
-        let words = test
-            .split(' ')
-            .map(|word| if word.starts_with(|c: char| c.is_ascii_digit()) { "#" } else { word });
-        for part in [program, Vec::from_iter(words).join(" "), template(&error)] {
+        for part in [program, test, template(&error)] {
             if !part.is_empty() && part != invariant {
                 name += &format!(": {part}");
             }
@@ -122,6 +119,19 @@ impl FailureKind {
             broken.violation = outcome.failures[0].violation();
         }
         self.is_in(outcome)
+    }
+
+    /// Makes an explanation that of the failure of this kind, and drops what it says about the node of another.
+    pub(crate) fn select_explained(&self, explanation: &mut Explanation) {
+        if self.select_in(&mut explanation.failures)
+            && explanation.failures[0].node != explanation.failed_node
+        {
+            explanation.failed_node = explanation.failures[0].node;
+            explanation.first_error = None;
+            explanation.last_lines.clear();
+            explanation.backtrace.clear();
+            explanation.remedies.clear();
+        }
     }
 
     /// Moves the failure of this kind to the front, and returns whether there is one.

@@ -5,20 +5,31 @@ const LONGEST: usize = 160;
 /// The words of dates, as loggers print them.
 const CALENDAR: &str =
     "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec Mon Tue Wed Thu Fri Sat Sun AM PM UTC GMT";
+/// Names that have digits and are no values.
+const TERMS: &str = "base64 crc32 crc32c crc64 http2 ipv4 ipv6 md5 python3 sha1 sha256 sha512 sqlite3 utf8";
+/// The values without digits that a failed comparison shows.
+const LITERALS: &str = "None True False null nil undefined true false NaN";
+/// The fields of a structured line or a dictionary that say what has happened.
+const MESSAGE_FIELDS: [&str; 8] = ["msg", "message", "event", "error", "err", "reason", "code", "exception"];
 
 /// Returns a message with `#` for its numbers, ids, dates, lists and temporary paths.
 pub(super) fn template(message: &str) -> String {
+    let fields = logged_message(message);
+    let message = fields.as_deref().unwrap_or(message);
     let compares =
         message.starts_with("Assert") || message.starts_with("assert") || message.contains(" want");
     let message = Vec::from_iter(message.split_whitespace()).join(" ");
     let mut rest = message.as_str();
     let mut text = String::new();
     while let Some(first) = rest.chars().next() {
-        let value =
-            list(rest).or_else(|| temporary_path(rest)).or_else(|| quoted_word(rest).filter(|_| compares));
+        let value = list(rest)
+            .or_else(|| temporary_path(rest))
+            .or_else(|| quoted_word(rest).filter(|_| compares))
+            .or_else(|| random_token(rest));
         let word = rest.find(|c: char| !c.is_alphanumeric()).unwrap_or(rest.len()).max(first.len_utf8());
         let (piece, after) = rest.split_at(value.unwrap_or(word));
-        if value.is_some() || is_value(piece, text.ends_with("#-")) {
+        let is_literal = compares && LITERALS.split(' ').any(|literal| literal == piece);
+        if value.is_some() || is_literal || is_value(piece, text.ends_with("#-")) {
             push_placeholder(&mut text);
         } else {
             text += piece;
@@ -28,7 +39,57 @@ pub(super) fn template(message: &str) -> String {
     text.trim_start_matches(['#', ' ', ':']).chars().take(LONGEST).collect()
 }
 
+/// Returns the message of a line of JSON or logfmt, whose other fields are context. The line may be cut.
+fn logged_message(line: &str) -> Option<String> {
+    let is_json = line.starts_with("{\"");
+    if !is_json && !line.contains("level=") {
+        return None;
+    }
+    let line = line.replace("\\\"", "'");
+    let values = Vec::from_iter(MESSAGE_FIELDS.iter().filter_map(|field| {
+        let key = if is_json { format!("\"{field}\":") } else { format!(" {field}=") };
+        let value = line.split_once(&key)?.1.trim_start();
+        match value.strip_prefix('"') {
+            Some(quoted) => quoted.split('"').next(),
+            None => value.split(' ').next().filter(|_| !is_json),
+        }
+    }));
+    (!values.is_empty()).then(|| values.join(": "))
+}
+
+/// Returns the length of the id with which a text begins, if its case changes more often than that of a name.
+fn random_token(text: &str) -> Option<usize> {
+    let token = text.split(|c: char| !c.is_ascii_alphanumeric() && !"_-".contains(c)).next()?;
+    let capitals = token.bytes().filter(|byte| byte.is_ascii_uppercase() || byte.is_ascii_digit()).count();
+    let humps = token
+        .as_bytes()
+        .windows(2)
+        .filter(|pair| {
+            (pair[0].is_ascii_lowercase() || pair[0].is_ascii_digit()) && pair[1].is_ascii_uppercase()
+        })
+        .count();
+    let has_word = token.split(|c: char| !c.is_ascii_lowercase()).any(|run| run.len() >= 4);
+    let is_dense =
+        capitals * 3 > token.len() || (capitals * 5 > token.len() && token.contains(char::is_numeric));
+    let is_irregular = is_dense && humps >= if has_word { 3 } else { 1 };
+    (token.len() >= 8 && is_irregular && token.contains(char::is_lowercase) && !is_name(token))
+        .then_some(token.len())
+}
+
+/// Whether a word is the class of an exception, a code such as `E1001`, or a technical term.
+fn is_name(word: &str) -> bool {
+    word.ends_with("Error")
+        || word.ends_with("Exception")
+        || word
+            .strip_prefix('E')
+            .is_some_and(|code| matches!(code.len(), 4 | 5) && code.parse::<u32>().is_ok())
+        || TERMS.split(' ').any(|term| term.eq_ignore_ascii_case(word))
+}
+
 fn is_value(word: &str, continues_id: bool) -> bool {
+    if is_name(word) {
+        return false;
+    }
     // A group of a UUID, or a short hash, may happen to have no digit.
     let is_hex =
         word.len() >= if continues_id { 4 } else { 6 } && word.chars().all(|c| c.is_ascii_hexdigit());
@@ -68,7 +129,13 @@ fn list(text: &str) -> Option<usize> {
     // Some loggers put their message in brackets and quotes, and an exception may carry it in a dictionary.
     let has_sentence =
         text[..length].split(['"', '\'']).skip(1).step_by(2).any(|quoted| quoted.contains(' '));
-    (!has_sentence).then_some(length)
+    let is_word = |word: &str| word.chars().all(char::is_alphabetic) && !is_value(word, false);
+    let words = Vec::from_iter(
+        text[..length].trim_end_matches(']').split(' ').map(|word| is_word(word.trim_end_matches(':'))),
+    );
+    let has_words = words.windows(2).any(|pair| pair[0] && pair[1]);
+    let has_message = MESSAGE_FIELDS.iter().any(|field| text[..length].contains(&format!("'{field}': '")));
+    (!has_sentence && !has_words && !has_message).then_some(length)
 }
 
 fn temporary_path(text: &str) -> Option<usize> {
@@ -78,9 +145,11 @@ fn temporary_path(text: &str) -> Option<usize> {
 }
 
 fn quoted_word(text: &str) -> Option<usize> {
+    let prefix = usize::from(text.starts_with('b'));
+    let text = &text[prefix..];
     let quote = text.chars().next().filter(|first| matches!(first, '\'' | '"'))?;
     let (word, _) = text[1..].split_once(quote)?;
-    (!word.contains(' ')).then_some(word.len() + 2)
+    (!word.contains(' ')).then_some(prefix + word.len() + 2)
 }
 
 #[cfg(test)]
@@ -96,7 +165,13 @@ mod tests {
             ("lost [] of {1}", "lost ['a', ['b']] of {2, 3}", "lost # of #"),
             ("open /tmp/abc/x: gone", "open /tmp/q_z/x: gone", "open #: gone"),
             ("assert 'ann' == 'bob'", "assert '' == 'eve'", "assert # == #"),
-            (r#"{"at":1,"msg":"torn"}"#, r#"{"at":2,"msg":"torn"}"#, r#"{"at":#,"msg":"torn"}"#),
+            (r#"{"at":1,"msg":"torn"}"#, r#"{"at":2,"msg":"torn"}"#, "torn"),
+            ("level=error user=ann msg=torn", r#"level=error msg="torn" user=bob"#, "torn"),
+            ("[12:01 order lost]", "[13:02 order lost]", "[# order lost]"),
+            ("1 {'code': 'lost'}", "2 {'code': 'lost'}", "{'code': 'lost'}"),
+            ("S3Error: crc32 E1001 n1", "S3Error: crc32 E1001 n2", "S3Error: crc32 E1001 #"),
+            ("getUserById VomT-x9QbLk_brw", "getUserById qZxKpWma", "getUserById #"),
+            ("assert None != 7", "assert b'x' != True", "assert # != #"),
             (r#"[1] ["torn log"]"#, r#"[2] ["torn log"]"#, r#"["torn log"]"#),
         ] {
             assert_eq!([template(one), template(other)], [expected; 2]);

@@ -185,7 +185,7 @@ fn draw(
         .filter(|explanation| explanation.trace_hash == outcome.trace_hash);
     if let Some(explanation) = &mut explanation {
         if let Some(kind) = kind {
-            kind.select_in(&mut explanation.failures);
+            kind.select_explained(explanation);
         }
         faults::reword(explanation, &picture.faults);
         if operations.is_empty() {

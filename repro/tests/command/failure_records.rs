@@ -82,6 +82,34 @@ fn crashes_and_hangs_differ_by_their_functions_and_not_by_their_lines() {
 }
 
 #[test]
+fn each_stuck_program_and_each_silent_status_is_a_kind() {
+    let stuck = "client.a.command = 'sleep 99999'\nclient.b.command = 'sleep 99999'";
+    assert_eq!(kinds(stuck), ["clients finish: a", "clients finish: b"]);
+    assert_eq!(kinds("test.t.command = 'exit $((N % 2 + 1))'").len(), 2);
+}
+
+#[test]
+fn assertions_of_one_function_and_callers_of_one_helper_differ() {
+    const PROGRAM: &str = "#include <assert.h>\n#include <stdlib.h>\n#include <unistd.h>
+        void await(void) { pause(); }
+        void take(void) { await(); }
+        void give(void) { await(); }
+        int main(void) { int n = atoi(getenv(\"N\")); assert(n); assert(n > 1); n == 2 ? take() : give(); }";
+    let scratch = project(&[]);
+    let source = scratch.put("p.c", PROGRAM);
+    assert!(Command::new("cc").args(["-g", &source, "-o", &scratch.file("p")]).status().unwrap().success());
+    assert_eq!(
+        kinds_in(&scratch, "client.c.command = './p'"),
+        [
+            "clients finish: c at await < give",
+            "clients finish: c at await < take",
+            "crash (SIGABRT): c: Assertion `n > #' failed. at main",
+            "crash (SIGABRT): c: Assertion `n' failed. at main"
+        ]
+    );
+}
+
+#[test]
 fn stored_bundles_with_and_without_an_identity_keep_their_failure() {
     for (bundle, kind) in [
         (include_str!("../campaigns/identity.repro"), "t: second: KeyError"),

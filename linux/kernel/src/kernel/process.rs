@@ -41,7 +41,7 @@ choices! {
 
 calls! { |kernel, thread|
     pseudo::PANIC(text: Address, length: Length, path: Address, path_length: Length, line: Length, column: Length) =>
-        kernel.panic([text, length], [path, path_length], line, column);
+        kernel.panic(thread, [text, length], [path, path_length], line, column);
     SYS_getrlimit(resource: LimitedResource, old: Address) => kernel.exchange_limit(0, resource, None, Some(old));
     SYS_setrlimit(resource: LimitedResource, new: Address) => kernel.exchange_limit(0, resource, Some(new), None);
     /// A limit that is ignored can be read back. Limits of memory leave out the stacks and the code of a function.

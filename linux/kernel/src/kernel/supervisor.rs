@@ -8,7 +8,7 @@ use super::{CallResult, Kernel, ProgramRole, SystemCall, pseudo};
 use crate::kernel::base::MILLI;
 
 use crate::platform::{PANICKED, ProgramMain};
-use seedfast_sim::__private::{AimedCrash, DecodedFault, FailureRecord, QuotedLine};
+use seedfast_sim::__private::{AimedCrash, DecodedFault, FailureRecord, QuotedLine, SIGNAL_NAMES};
 use seedfast_sim::{Formatted, Loss, Target, Violation};
 
 /// The interval in which a program that waits for the heal checks for it.
@@ -72,15 +72,8 @@ impl Supervisor {
     }
 }
 
-fn signal_name(signal: i32) -> &'static str {
-    match signal {
-        libc::SIGABRT => "SIGABRT",
-        libc::SIGBUS => "SIGBUS",
-        libc::SIGFPE => "SIGFPE",
-        libc::SIGSEGV => "SIGSEGV",
-        libc::SIGTRAP => "SIGTRAP",
-        _ => "SIGILL",
-    }
+fn signal_name(signal: i32) -> String {
+    format!("SIG{}", SIGNAL_NAMES.split(' ').nth(signal as usize - 1).unwrap_or_default())
 }
 
 fn crash_cause(signal: i32) -> &'static str {
@@ -392,6 +385,7 @@ impl Kernel {
 
     pub(super) fn panic(
         &mut self,
+        thread: usize,
         message: [usize; 2],
         path: [usize; 2],
         line: usize,
@@ -404,9 +398,13 @@ impl Kernel {
             self.notice(format_args!("panicked: {text}"));
             return Ok(0);
         }
-        self.end_program(false);
         let mut failure = FailureRecord::new("panic", text);
         failure.identity.set_panic(&message, &path, Some(column as u32));
+        // A backtrace is slow, so only a message that needs its column gets the function too.
+        if failure.identity.frames.len() > 1 {
+            failure.identity.frames.extend(self.top_functions(thread).into_iter().take(1));
+        }
+        self.end_program(false);
         failure.values.push(message);
         self.report(failure);
         Err(Ended)
@@ -431,7 +429,7 @@ impl Kernel {
         self.progress.findings.is_tainted.set(true);
         let mut failure = FailureRecord::new(invariant, what);
         if invariant == "crash" {
-            failure.identity.rule = signal_name(call.arguments[0] as i32).to_owned();
+            failure.identity.rule = signal_name(call.arguments[0] as i32);
         }
         self.stop_at(thread, failure);
         Ended
@@ -446,7 +444,7 @@ impl Kernel {
         let after = message.as_ref().map(|message| format!(" after {message:?}")).unwrap_or_default();
         let mut failure =
             FailureRecord::new("crash", self.with_process_name(&format!("{}{after}", crash_cause(signal))));
-        failure.identity.rule = signal_name(signal).to_owned();
+        failure.identity.rule = signal_name(signal);
         failure.identity.error = message.clone().unwrap_or_default();
         failure.lines.extend(message.map(|text| QuotedLine { node: self.setup.node, text }));
         self.stop_at(self.caller.process.signals.caller, failure);
@@ -483,6 +481,9 @@ impl Kernel {
     fn stop_at(&mut self, thread: usize, mut failure: FailureRecord) {
         if self.console.failure.is_none() {
             failure.remark = self.place_of(thread).map(|place| format!(", {place}")).unwrap_or_default();
+            if failure.identity.invariant == "crash" && failure.identity.error.is_empty() {
+                self.script_frames(thread);
+            }
             // Real time decides where the watchdog stops a thread that spins.
             if failure.identity.invariant != "spin" {
                 failure.identity.frames = self.top_functions(thread);

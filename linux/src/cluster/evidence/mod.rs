@@ -154,13 +154,17 @@ impl ClusterWatch {
         node.notice(at, notice, at < self.faults.first)
     }
 
+    pub(crate) fn has_started(&self, node: u8) -> bool {
+        self.nodes[usize::from(node)].work.is_some()
+    }
+
     pub(crate) fn program_of(&self, node: u8) -> &'static str {
         self.nodes[usize::from(node)].program.name
     }
 
     /// Adds what a node has printed to a failure that its kernel has reported.
-    pub(crate) fn add_output(&self, node: u8, failure: &mut FailureRecord) {
-        self.nodes[usize::from(node)].add_output(failure);
+    pub(crate) fn add_output(&self, node: u8, at: Nanos, failure: &mut FailureRecord) {
+        self.nodes[usize::from(node)].add_output(at, failure);
     }
 
     /// Returns the failures of a node whose program has not finished, beginning with `hang`.

@@ -109,21 +109,31 @@ impl OutputTail {
     /// Returns a copy of the failure of a suite for each test that its runner reports as failed.
     pub(super) fn failed_tests(&self, suite: &FailureRecord) -> Vec<FailureRecord> {
         let mut failures = Vec::new();
-        for test in failed_tests(&Vec::from_iter(self.text.lines())) {
+        let lines = Vec::from_iter(self.text.lines());
+        for test in failed_tests(&lines) {
             let mut failure = suite.clone();
             test.error.add_to(&mut failure);
-            // The name of the test is its place.
-            failure.identity.frames.clear();
             failure.identity.test = test.name;
-            self.quote(&mut failure, (!failures.is_empty()).then_some(test.line));
+            Self::quote_lines(&lines, &mut failure, (!failures.is_empty()).then_some(test.line));
             failures.push(failure);
         }
         failures
     }
 
+    /// Returns the reason that the program has given for its abort at the time `at`.
+    pub(super) fn abort_reason(&self, at: u64) -> Option<PrintedError> {
+        let recent = if at.saturating_sub(self.last_at) <= LONGEST_GAP { self.recent } else { 0 };
+        // A logger may print a stack below its message.
+        let is_stack = |line: &str| line.trim_start().starts_with(['@', '#']) || line.contains("stack trace");
+        PrintedError::of_abort(self.text.lines().rev().take(recent).find(|line| !is_stack(line))?)
+    }
+
+    pub(super) fn quote(&self, failure: &mut FailureRecord) {
+        Self::quote_lines(&Vec::from_iter(self.text.lines()), failure, None);
+    }
+
     /// Adds the last lines to a failure, and those around the line `focus` or else around the first failed test.
-    pub(super) fn quote(&self, failure: &mut FailureRecord, focus: Option<usize>) {
-        let lines = Vec::from_iter(self.text.lines());
+    fn quote_lines(lines: &[&str], failure: &mut FailureRecord, focus: Option<usize>) {
         if lines.is_empty() {
             failure.what += ", and printed nothing";
             return;
@@ -133,10 +143,9 @@ impl OutputTail {
             message.map_or_else(|| failure.what.clone(), |message| format!("{}: {message}", failure.what)),
         );
         let last = lines.len().saturating_sub(LAST_LINES);
-        let first = lines.iter().position(|line| begins_failure(line)).unwrap_or(last);
+        let first = focus.or_else(|| lines.iter().position(|line| begins_failure(line))).unwrap_or(last);
         // The lines before a later test are those of another.
-        let around =
-            focus.unwrap_or(first.saturating_sub(LINES_BEFORE))..focus.unwrap_or(first) + LINES_AFTER;
+        let around = focus.unwrap_or(first.saturating_sub(LINES_BEFORE))..first + LINES_AFTER;
         let is_shown = |index: usize| around.contains(&index) || index >= last;
         failure.what += "; its output:";
         for (index, line) in lines.iter().enumerate().filter(|(index, _)| is_shown(*index)) {

@@ -204,7 +204,7 @@ impl ProgramWatch {
             error.add_to(&mut failure);
             // Each caller of a failing check would otherwise be a bug of its own.
             failure.identity.frames.truncate(1);
-            self.output.quote(&mut failure, None);
+            self.output.quote(&mut failure);
             failure
         };
         let described = || match self.output.last_message() {
@@ -224,13 +224,16 @@ impl ProgramWatch {
             return Vec::new();
         }
         if runs_once {
-            let end = &end.to_string();
-            let tests = self.output.failed_tests(&FailureRecord::new(name, end));
-            return if tests.is_empty() {
-                vec![failed(name, end, self.output.last_error(false))]
-            } else {
-                tests
-            };
+            let what = end.to_string();
+            let mut tests = self.output.failed_tests(&FailureRecord::new(name, &what));
+            if tests.is_empty() {
+                let failure = tests.push_mut(failed(name, &what, self.output.last_error(false)));
+                // A script may distinguish its checks only by their statuses.
+                if failure.identity.error.is_empty() && end != KernelNotice::Exited(1) {
+                    failure.identity.rule = what;
+                }
+            }
+            return tests;
         }
         // A client may assert that a request succeeds, and rely on its restart if a fault prevents that.
         let has_met_fault = ENDS_BY_FAULTS.contains(&end) || (self.http.is_server_failing && !is_calm);
@@ -265,19 +268,25 @@ impl ProgramWatch {
     }
 
     /// Adds what the program has printed to a failure that its kernel has reported.
-    pub(super) fn add_output(&self, failure: &mut FailureRecord) {
+    pub(super) fn add_output(&self, at: Nanos, failure: &mut FailureRecord) {
         let identity = &mut failure.identity;
         if identity.invariant == "crash loop" {
             self.output.last_error(self.program.role.is_in_boot()).add_to(failure);
         } else if identity.invariant == "crash" {
-            if let Some(error) = self.output.error_of(&identity.error) {
+            let is_bare_abort = identity.rule == "SIGABRT" && identity.error.is_empty();
+            let error = if is_bare_abort {
+                self.output.abort_reason(at)
+            } else {
+                self.output.error_of(&identity.error)
+            };
+            if let Some(error) = error {
                 identity.error = error.essence;
                 if !error.frames.is_empty() {
                     identity.frames = error.frames;
                 }
             }
             if self.program.runs_once {
-                self.output.quote(failure, None);
+                self.output.quote(failure);
             }
         }
     }
@@ -285,7 +294,7 @@ impl ProgramWatch {
     /// Completes the failure of a program that has not finished, and adds those of its tests that had failed by then.
     pub(super) fn unfinished(&self, mut hang: FailureRecord) -> Vec<FailureRecord> {
         if self.program.runs_once {
-            self.output.quote(&mut hang, None);
+            self.output.quote(&mut hang);
             let suite = FailureRecord::new(self.program.name, "reported a failed test, and did not end");
             return [vec![hang], self.output.failed_tests(&suite)].concat();
         }

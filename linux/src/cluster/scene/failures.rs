@@ -1,6 +1,7 @@
 //! Collects the failures of a run from its kernels and judges, and judges its progress at the end.
 
 use super::ProgramScene;
+use crate::kernel::ProgramRole;
 use crate::kernel::progress::TestKind;
 use crate::platform::in_kernel;
 use seedfast_harness::__private::{add_final_failures, history_failures};
@@ -51,16 +52,21 @@ impl ProgramScene {
         let (invariant, what) = observed.split_once('\n')?;
         let record = self.kernel(seen.node).borrow_mut().take_failure();
         let mut failure = record.unwrap_or_else(|| FailureRecord::new(invariant, what));
-        self.watch.add_output(seen.node.0, &mut failure);
+        self.watch.add_output(seen.node.0, seen.at.as_nanos(), &mut failure);
         Some(self.at_node(seen.node.0, failure))
     }
 
     /// Asks all judges, so that a failure which is known hides no other.
     pub(super) fn judge_end(&mut self) -> Vec<FailureRecord> {
         if self.settings.supervision.readiness.ends_the_run {
-            return Vec::from_iter(self.judge_readiness().or_else(|| self.judge_test(TestKind::First)));
+            let unready = self.judge_readiness();
+            return if unready.is_empty() {
+                Vec::from_iter(self.judge_test(TestKind::First))
+            } else {
+                unready
+            };
         }
-        let deadlocks = self.judge_locks();
+        let mut deadlocks = self.judge_locks();
         self.watch.find_unflushed(&self.kernels);
         let mut failures = history_failures(&mut self.lines.history);
         // An anomaly is the better account of the same loss.
@@ -77,6 +83,8 @@ impl ProgramScene {
         {
             add_final_failures(rules, self.healing.end(), &mut failures);
         }
+        // The hang of a node already names the functions of its deadlock.
+        deadlocks.retain(|deadlock| overdue.iter().all(|hang| hang.node != deadlock.node));
         [failures, overdue, deadlocks].concat()
     }
 
@@ -84,13 +92,31 @@ impl ProgramScene {
         if let Some(failure) = self.judge_test(TestKind::Eventually) {
             return vec![failure];
         }
-        let Some((node, _)) = self.progress.unfinished.borrow().first().copied() else { return Vec::new() };
-        if let Some(failure) = self.judge_readiness() {
-            return vec![failure];
+        let mut stuck = self.progress.unfinished.borrow().clone();
+        let Some(&(first, _)) = stuck.first() else { return Vec::new() };
+        let unready = self.judge_readiness();
+        if !unready.is_empty() {
+            return unready;
         }
+        // The others only wait for their turn.
+        stuck.retain(|&(node, role)| {
+            node == first
+                || (matches!(role, ProgramRole::Client | ProgramRole::AfterHeal)
+                    && self.watch.has_started(node))
+        });
+        stuck.dedup_by_key(|(node, _)| self.watch.program_of(*node));
         let waited = Duration::from_nanos(self.healing.patience());
         let hang = hang("clients finish", format!("had not succeeded {waited:?} after all faults had ended"));
-        self.watch.unfinished(node, hang).into_iter().map(|failure| self.at_node(node, failure)).collect()
+        let mut failures = Vec::new();
+        for (node, _) in stuck {
+            failures.extend(
+                self.watch
+                    .unfinished(node, hang.clone())
+                    .into_iter()
+                    .map(|failure| self.at_node(node, failure)),
+            );
+        }
+        failures
     }
 
     /// Fails a run whose time is up while a test command of this kind still runs.
@@ -114,17 +140,21 @@ impl ProgramScene {
         deadlocks
     }
 
-    /// Names a server that has never been ready, although it did not wait for another, or an adapter that is stuck.
-    fn judge_readiness(&self) -> Option<FailureRecord> {
-        if let Some((node, failure)) = self.adapters.iter().find_map(|adapter| adapter.judge_overdue()) {
-            return Some(self.at_node(node, failure));
-        }
-        self.kernels.iter().zip(0..).find_map(|(kernel, node)| {
+    /// Names the adapters that are stuck, or else the servers that have never been ready and wait for no other.
+    fn judge_readiness(&self) -> Vec<FailureRecord> {
+        let overdue = self.adapters.iter().filter_map(|adapter| adapter.judge_overdue());
+        let mut failures = Vec::from_iter(overdue.map(|(node, failure)| self.at_node(node, failure)));
+        let unready = self.kernels.iter().zip(0..).filter_map(|(kernel, node)| {
             let kernel = kernel.borrow();
             let sign = kernel.missing_sign().filter(|_| !kernel.is_held_back())?;
             let failure = kernel.health_failure();
             let cause = failure.map(|failure| format!(", which {failure}")).unwrap_or_default();
             Some(self.at_node(node, hang("ready", format!("has never {sign}{cause}"))))
-        })
+        });
+        if failures.is_empty() {
+            failures.extend(unready);
+        }
+        failures.dedup_by(|one, other| one.identity == other.identity);
+        failures
     }
 }

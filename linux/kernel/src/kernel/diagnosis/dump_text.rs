@@ -48,7 +48,7 @@ fn heading(line: &str, deadlocks: &str) -> Option<DumpedThread> {
 }
 
 /// Returns the frame that ends with a line. Go has the function on the line before.
-fn frame(before: &str, line: &str) -> Option<OwnedFrame> {
+pub(super) fn frame(before: &str, line: &str) -> Option<OwnedFrame> {
     if let Some(call) = line.strip_prefix("\tat ") {
         let (function, place) = call.strip_suffix(')')?.split_once('(')?;
         (!function.contains("$$Lambda"))

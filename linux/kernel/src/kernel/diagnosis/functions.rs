@@ -3,16 +3,18 @@
 
 use super::images::frames_of;
 use super::place;
-use super::snapshot::TASK;
+use super::snapshot::{TASK, TIMER, WITHOUT_TIMEOUT};
 use crate::kernel::Kernel;
 use crate::kernel::threads::ThreadState;
-use seedfast_sim::explanation::{ProgramSnapshot, SourceFrame};
+use seedfast_sim::explanation::{ProgramSnapshot, SourceFrame, ThreadSnapshot, WaitKind};
 use std::collections::BTreeSet;
 
 /// The number of frames that identify a crash. One would join the callers of a helper, and more split a bug by its paths.
 pub(super) const TOP_FRAMES: usize = 2;
 /// Maximum number of functions that identify a hang.
-const MOST_WAITS: usize = 3;
+const MOST_WAITS: usize = 6;
+/// The number of outer functions that count in a thread that is amid a request.
+const LOOP_DEPTH: usize = 2;
 
 /// Returns the name of a frame's function, if it has one.
 pub(super) fn function_name(frame: &SourceFrame) -> Option<&str> {
@@ -24,26 +26,77 @@ pub(super) fn function_name(frame: &SourceFrame) -> Option<&str> {
     (!is_anonymous).then_some(name)
 }
 
-/// Returns the innermost function of the user in each thread.
+/// Returns the function of the user in which a thread waits, and its caller.
+fn waiting_place(thread: &ThreadSnapshot) -> Option<(&str, Option<&str>)> {
+    let own = thread.frames.iter().position(|frame| frame.is_own)?;
+    // Only a diagnostic replay follows the tasks of Rust.
+    if thread.name == TASK && !thread.frames[own].is_interpreted {
+        return None;
+    }
+    // The top level of a script has no name, so the function that it has called stands for it.
+    let innermost = thread.frames[..=own].iter().rev().take(2).find_map(function_name);
+    let callers = thread.frames[own + 1..].iter().filter(|frame| frame.is_own).filter_map(function_name);
+    let callers = callers.filter(|name| name.rsplit(['.', ':']).next() != Some("main"));
+    let mut names = Vec::from_iter(innermost.into_iter().chain(callers));
+    names.dedup();
+    // A loop of retries is somewhere else whenever the run ends, but below the same outer functions.
+    let is_passing =
+        matches!(thread.wait, WaitKind::Runnable | WaitKind::Read | WaitKind::Write | WaitKind::Poll)
+            && !thread.state.ends_with(WITHOUT_TIMEOUT);
+    let first = if is_passing { names.len().saturating_sub(LOOP_DEPTH) } else { 0 };
+    Some((*names.get(first)?, names.get(first + 1).copied()))
+}
+
+/// The order in which threads name a hang.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum WaiterRank {
+    Main,
+    Lock,
+    Blocked,
+    Idle,
+    Timer,
+}
+
+/// Returns where the threads of a program wait, each as `function < caller`.
 pub fn waiting_functions(snapshot: &ProgramSnapshot) -> Vec<String> {
-    let functions = snapshot.threads.iter().filter_map(|thread| {
-        let own = thread.frames.iter().position(|frame| frame.is_own)?;
-        // Only a diagnostic replay follows the tasks of Rust.
-        if thread.name == TASK && !thread.frames[own].is_interpreted {
-            return None;
+    let mut places = BTreeSet::from_iter(snapshot.threads.iter().filter_map(|thread| {
+        let rank = match (thread.name.as_str(), thread.wait) {
+            ("thread main" | "goroutine 1", _) => WaiterRank::Main,
+            (TIMER, _) => WaiterRank::Timer,
+            (_, WaitKind::Lock) => WaiterRank::Lock,
+            (_, WaitKind::Sleep | WaitKind::Poll) => WaiterRank::Idle,
+            _ => WaiterRank::Blocked,
+        };
+        let (function, caller) = waiting_place(thread)?;
+        Some((rank, function, caller))
+    }));
+    if places.iter().any(|(rank, ..)| *rank != WaiterRank::Timer) {
+        places.retain(|(rank, ..)| *rank != WaiterRank::Timer);
+    }
+    let mut names = Vec::new();
+    for &(_, function, caller) in &places {
+        // The schedule decides which of its callers pile up in a function.
+        let has_one_caller =
+            places.iter().all(|&(_, other, of_other)| other != function || of_other == caller);
+        let name = caller
+            .filter(|_| has_one_caller)
+            .map_or_else(|| function.to_owned(), |caller| format!("{function} < {caller}"));
+        if names.len() < MOST_WAITS && !names.contains(&name) {
+            names.push(name);
         }
-        // The top level of a script has no name, so the function that it has called stands for it.
-        thread.frames[..=own].iter().rev().take(2).find_map(function_name)
-    });
-    BTreeSet::from_iter(functions).into_iter().take(MOST_WAITS).map(str::to_owned).collect()
+    }
+    names
 }
 
 impl Kernel {
     /// Returns the innermost functions of a suspended thread: the user's, if debug information shows any.
     pub(in crate::kernel) fn top_functions(&mut self, thread: usize) -> Vec<String> {
+        let of_script = if self.is_process_ruined() { self.script_frames(thread) } else { None };
+        let of_script = of_script
+            .filter(|frames| frames.iter().any(|frame| frame.is_own && function_name(frame).is_some()));
         let frames = match self.caller.process.space.as_function() {
             Some(function) => place::frames(&function.backtrace(thread)),
-            None => frames_of(&self.code_places(thread)),
+            None => of_script.unwrap_or_else(|| frames_of(&self.code_places(thread))),
         };
         let own = frames.iter().position(|frame| frame.is_own);
         let mut names = Vec::from_iter(

@@ -13,6 +13,7 @@ mod limits;
 mod locks;
 mod mutexes;
 mod narration;
+mod outages;
 mod output;
 mod payloads;
 pub(crate) mod place;

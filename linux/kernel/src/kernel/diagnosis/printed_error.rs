@@ -1,13 +1,19 @@
 //! Finds the error with which a program or one of its tests has failed, in what it printed.
 
+use super::dump_text;
 use super::functions::{TOP_FRAMES, function_name};
+use super::outages::outage;
 use super::output::{HINTS, is_marked};
-use super::runtimes::{exception_class, is_io_error};
-use super::symbols::owners::source_frame;
+use super::runtimes::{exception_class, is_io_error, panic_place};
+use super::symbols::owners::{OwnedFrame, script_frame};
 use seedfast_sim::__private::{FailureIdentity, FailureRecord};
 
 /// The beginnings of the lines that runtimes and launchers add to any error.
-const TRAILERS: [&str; 11] = [
+const TRAILERS: [&str; 15] = [
+    "Emitted 'error' event",
+    "(Background on this error",
+    "[SQL: ",
+    "[parameters: ",
     "Node.js v",
     "npm ",
     "make:",
@@ -23,7 +29,12 @@ const TRAILERS: [&str; 11] = [
 /// The words of lines such as `fatal error, exiting` or `found 2 problems`, which give no reason.
 const CLOSING_WORDS: &str = "a abort aborting application bye check checks code complete done down due error errors exit \
     exited exiting fail failed failure failures fatal found info is log now problem problems process server shut shutdown \
-    shutting startup status stopped stopping terminating test tests the to violation violations with";
+    shutting startup status stopped stopping terminating test tests the to violation violations with \
+    cleaning cleanup closing finished giving up";
+/// The words with which a program says that it goes on after an error.
+const HARMLESS: [&str; 6] = ["warn", "continuing", "ignoring", "skipping", "retrying", "falling back"];
+/// Parts of the lines that C and C++ print before they abort, in lower case.
+const ABORTS: [&str; 5] = ["assert", "(): ", "terminate", "corrupt", "invariant"];
 
 /// An error in the output of a program.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -52,25 +63,81 @@ fn traceback_above<'a>(lines: &'a [&'a str], index: usize) -> &'a [&'a str] {
     if block.iter().any(|line| python_frame(line).is_some()) { block } else { &[] }
 }
 
-/// Reads the function and the path of `File "app.py", line 12, in pay`.
-fn python_frame(line: &str) -> Option<(&str, &str)> {
+/// Reads `File "app.py", line 12, in pay`.
+fn python_frame(line: &str) -> Option<OwnedFrame> {
     let (path, rest) = line.trim_start().strip_prefix("File \"")?.split_once("\", line ")?;
-    Some((rest.split_once(", in ")?.1, path))
+    Some(script_frame(rest.split_once(", in ")?.1, path, 0))
 }
 
-/// Reads those of `at pay (app.js:12:5)` and `at Shop.pay(Shop.java:12)`, or of Go's path below a function.
-fn frame_below<'a>(above: &'a str, line: &'a str) -> Option<(&'a str, &'a str)> {
-    let (function, place) = match line.trim_start().strip_prefix("at ") {
-        Some(frame) => frame.trim_start_matches("async ").split_once('(')?,
-        None => (above.rsplit_once('(')?.0, line.strip_prefix('\t')?),
-    };
-    let is_of_runtime = place.starts_with("node:") || place.contains("node_modules/") || function == "panic";
-    (!is_of_runtime).then_some((function.trim(), place.rsplit_once(':')?.0))
+/// Reads `at pay (app.js:12:5)`.
+fn javascript_frame(line: &str) -> Option<OwnedFrame> {
+    let (function, place) =
+        line.trim_start().strip_prefix("at ")?.trim_start_matches("async ").split_once(" (")?;
+    Some(script_frame(function, place.rsplit_once(':')?.0, 0))
 }
 
-fn own_function((function, path): (&str, &str)) -> Option<String> {
-    let (_, frame) = source_frame(function, Some((path, 0)));
-    function_name(&frame).filter(|_| frame.is_own).map(str::to_owned)
+fn own_function((_, frame): OwnedFrame) -> Option<String> {
+    function_name(&frame).filter(|name| frame.is_own && *name != "panic").map(str::to_owned)
+}
+
+fn has_reason(line: &str) -> bool {
+    !is_closing(&line.to_ascii_lowercase()) && !TRAILERS.iter().any(|start| line.starts_with(start))
+}
+
+fn is_message(line: &str) -> bool {
+    !is_indented(line) && has_reason(line)
+}
+
+/// Whether a client has handled the error in a line, given that another message follows.
+fn is_handled(lines: &[&str], index: usize) -> bool {
+    let traceback = traceback_above(lines, index);
+    // The traceback of an uncaught exception begins where its thread does.
+    let is_caught = !traceback.is_empty()
+        && !traceback.iter().any(|line| line.ends_with("<module>") || line.contains(", in _bootstrap"));
+    is_caught
+        || (outage(lines[index]).is_some()
+            && (!traceback.is_empty() || exception_class(lines[index]).is_some()))
+}
+
+/// How well a line explains the end of a program, in ascending order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum ErrorRank {
+    Noise,
+    Detail,
+    Message,
+    OldMark,
+    Hint,
+    Mark,
+}
+
+fn is_fatal(lines: &[&str], index: usize) -> bool {
+    let lower = lines[index].to_ascii_lowercase();
+    panic_place(&lower).is_some()
+        || (is_marked(&lower) && (lower.contains("fatal") || lower.contains("panic")))
+        || exception_class(lines[index]).is_some()
+        || !traceback_above(lines, index).is_empty()
+}
+
+fn rank(lines: &[&str], index: usize, is_recent: bool, is_server: bool) -> ErrorRank {
+    let line = lines[index];
+    if !is_message(line) {
+        return if has_reason(line) { ErrorRank::Detail } else { ErrorRank::Noise };
+    }
+    let lower = line.to_ascii_lowercase();
+    // A server may take long to shut down. A client has survived its earlier errors, and retries after many.
+    if !is_server && !is_recent {
+        ErrorRank::Message
+    } else if is_fatal(lines, index) {
+        ErrorRank::Mark
+    } else if HARMLESS.iter().any(|word| lower.contains(word)) || (!is_server && is_io_error(line)) {
+        ErrorRank::Message
+    } else if is_marked(&lower) {
+        if is_recent { ErrorRank::Mark } else { ErrorRank::OldMark }
+    } else if is_recent && HINTS.iter().any(|hint| lower.contains(hint)) {
+        ErrorRank::Hint
+    } else {
+        ErrorRank::Message
+    }
 }
 
 impl PrintedError {
@@ -88,32 +155,27 @@ impl PrintedError {
                 || code.starts_with("expect(")
         };
         let essence = match (statement.map(str::trim).filter(is_generated), class) {
-            (Some(code), _) if !code.ends_with('(') => format!("AssertionError: {code}"),
-            // The fault decides whether a connection is refused, reset or closed.
-            (_, Some(class))
-                if is_io_error(class)
-                    && ["Refused", "Reset", "BrokenPipe"].iter().any(|way| class.contains(way)) =>
-            {
-                "ConnectionError".to_owned()
+            (Some(code), _) if !code.ends_with('(') => match message.rsplit_once(" : ") {
+                // `unittest` appends the user's message so.
+                Some((_, remark)) => format!("AssertionError: {remark}"),
+                None => format!("AssertionError: {code}"),
+            },
+            (_, class) => {
+                let start = class.and_then(|class| message.find(class)).unwrap_or(0);
+                outage(message).unwrap_or(&message[start..]).to_owned()
             }
-            (_, Some(class))
-                if is_io_error(class)
-                    || (matches!(class, "OSError" | "OperationalError" | "URLError")
-                        && is_io_error(message)) =>
-            {
-                class.to_owned()
-            }
-            (_, Some(class)) => message[message.find(class).unwrap_or(0)..].to_owned(),
-            _ => message.to_owned(),
         };
         PrintedError { message: message.to_owned(), essence, frames: Vec::new() }
     }
 
     /// Reads the error whose message is at `index`, with the stack above or below it.
     pub fn at(lines: &[&str], index: usize) -> Self {
-        if let Some((_, place)) = lines[index].split_once(" panicked at ")
+        if let Some(place) = panic_place(lines[index])
             && let Some(message) = lines.get(index + 1).filter(|_| place.ends_with(':'))
         {
+            if outage(message).is_some() {
+                return PrintedError::new(message, None);
+            }
             let mut parts = place.split(':');
             let mut panic = FailureIdentity::default();
             panic.set_panic(
@@ -132,9 +194,11 @@ impl PrintedError {
         let mut error =
             PrintedError::new(lines[index], innermost.and_then(|frame| traceback.get(frame + 1).copied()));
         // The fault also decides which request of a program fails.
-        if !is_io_error(&error.essence) {
+        if !error.is_outage() {
             let above = traceback.iter().rev().filter_map(|line| python_frame(line));
-            let below = lines[index..].windows(2).filter_map(|pair| frame_below(pair[0], pair[1]));
+            let below = lines[index..]
+                .windows(2)
+                .filter_map(|pair| javascript_frame(pair[1]).or_else(|| dump_text::frame(pair[0], pair[1])));
             error.frames = above.chain(below).filter_map(own_function).take(TOP_FRAMES).collect();
         }
         error
@@ -149,34 +213,37 @@ impl PrintedError {
 
     /// Returns the line that explains best why a program has failed. The last `recent` lines came without a pause.
     pub fn last(lines: &[&str], recent: usize, is_server: bool) -> Self {
-        let rank = |index: &usize| {
-            let line = lines[*index];
-            let lower = line.to_ascii_lowercase();
-            let has_reason = !is_closing(&lower) && !TRAILERS.iter().any(|start| line.starts_with(start));
-            let is_message = has_reason && !is_indented(line);
-            let is_recent = lines.len() - index <= recent;
-            // A server may take long to shut down. A client has survived its earlier errors, and retries after many.
-            let may_be_fatal = is_message && (is_server || is_recent);
-            let has_stack = may_be_fatal
-                && (line.contains(" panicked at ")
-                    || line.starts_with("panic: ")
-                    || !traceback_above(lines, *index).is_empty());
-            let may_be_error =
-                may_be_fatal && (is_server || !is_io_error(line) || exception_class(line).is_some());
-            let is_hinted = may_be_error
-                && is_recent
-                && !lower.contains("warn")
-                && HINTS.iter().any(|hint| lower.contains(hint));
-            (
-                has_stack || (may_be_error && is_marked(&lower)),
-                is_hinted && !has_stack && !is_marked(&lower),
-                is_message,
-                has_reason,
-            )
-        };
-        let Some(index) = (0..lines.len()).max_by_key(rank) else { return PrintedError::default() };
-        let follows_panic = index > 0 && lines[index - 1].contains(" panicked at ");
-        PrintedError::at(lines, index - usize::from(follows_panic))
+        let last = lines.iter().rposition(|line| is_message(line)).unwrap_or(0);
+        let handled =
+            (0..last).rfind(|index| !is_server && !is_indented(lines[*index]) && is_handled(lines, *index));
+        let best = (handled.map_or(0, |index| index + 1)..lines.len())
+            .max_by_key(|index| rank(lines, *index, lines.len() - index <= recent, is_server));
+        let Some(index) = best else { return PrintedError::default() };
+        let index = index - usize::from(index > 0 && panic_place(lines[index - 1]).is_some());
+        let mut error = PrintedError::at(lines, index);
+        // The server may print this error at every start, so the reason may as well be in its last line.
+        if is_server && index < last && !is_fatal(lines, index) {
+            error.essence = format!("{}; {}", error.essence, lines[last]);
+        }
+        error
+    }
+
+    /// Reads the line that a program has printed right before it aborted, unless that is ordinary output.
+    pub fn of_abort(line: &str) -> Option<Self> {
+        let lower = line.to_ascii_lowercase();
+        let is_error = is_marked(&lower) || ABORTS.iter().chain(&HINTS).any(|part| lower.contains(part));
+        // glibc begins with the path and the whole signature of the function.
+        is_error.then(|| PrintedError::new(&line[line.find("Assertion `").unwrap_or(0)..], None))
+    }
+
+    /// Whether it only says that a peer was out of reach.
+    pub fn is_outage(&self) -> bool {
+        outage(&self.message).is_some()
+    }
+
+    /// Whether it is an exception, or has a stack.
+    pub fn is_exception(&self) -> bool {
+        exception_class(&self.message).is_some() || !self.frames.is_empty()
     }
 
     /// Makes it the error of a failure.

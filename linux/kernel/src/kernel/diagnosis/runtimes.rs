@@ -141,7 +141,7 @@ impl RuntimeErrors {
             (if is_fatal { Fatal } else { Exception }, line, is_incomplete)
         } else if begins(&["Traceback (most recent call last)"]) {
             (Exception, "", true)
-        } else if begins(&["thread '"]) && line.contains(" panicked at ") {
+        } else if begins(&["thread '"]) && panic_place(line).is_some() {
             (Panic(PANICKED), line, line.ends_with(':'))
         } else if begins(&["Unhandled exception.", "PHP Fatal error:", "Node.js v"])
             || (line.ends_with("Error)") && line.contains(":in "))
@@ -216,9 +216,14 @@ impl RuntimeErrors {
     }
 }
 
+/// Returns the rest of a line that reports a panic of Rust, from its place on.
+pub(super) fn panic_place(line: &str) -> Option<&str> {
+    Some(line.split_once(" panicked at ")?.1)
+}
+
 /// Leaves out the place of a panic of Rust, whose file may be `connection.rs`.
 fn without_place(message: &str) -> &str {
-    let after_place = || Some(message.split_once(" panicked at ")?.1.split_once(": ")?.1);
+    let after_place = || Some(panic_place(message)?.split_once(": ")?.1);
     after_place().unwrap_or(message)
 }
 

@@ -12,6 +12,8 @@ use seedfast_sim::explanation::{ProgramSnapshot, SourceFrame, ThreadSnapshot, Wa
 use seedfast_sim::sorting::SharedSort;
 
 pub(super) const WAITS_FOR_LOCK: &str = "waits for a lock";
+pub(super) const WITHOUT_TIMEOUT: &str = " without a timeout";
+pub(super) const TIMER: &str = "a timer";
 pub(super) const TASK: &str = "a task";
 
 /// What a task waits for, by a part of the name of a function or a file in the library that it called.
@@ -116,7 +118,7 @@ impl Kernel {
                 {
                     let verb = if state.paused.is_some() { "is in" } else { "waits in" };
                     let is_endless = state.next_attempt().is_none() && state.ticket.is_none();
-                    let timeout = if is_endless { " without a timeout" } else { "" };
+                    let timeout = if is_endless { WITHOUT_TIMEOUT } else { "" };
                     (wait_kind(&call), format!("{verb} {}{timeout}", self.call_label(&call)))
                 }
                 _ => (WaitKind::Runnable, "is runnable".to_owned()),

@@ -9,9 +9,10 @@ fn tests_and_errors_are_read_from_the_output_of_runners_and_runtimes() {
     for case in include_str!("outputs.txt").split("\n\n") {
         let (expected, lines): (Vec<_>, Vec<_>) =
             case.lines().skip(1).partition(|line| line.starts_with("=> "));
-        let mut found = Vec::from_iter(
-            failed_tests(&lines).iter().map(|test| format!("=> {} | {}", test.name, test.error.essence)),
-        );
+        let mut found = Vec::from_iter(failed_tests(&lines).iter().map(|test| {
+            let place = String::from_iter(test.error.frames.iter().map(|frame| format!(" at {frame}")));
+            format!("=> {} | {}{place}", test.name, test.error.essence)
+        }));
         if found.is_empty() {
             let error = PrintedError::last(&lines, lines.len(), case.starts_with("server"));
             found.push(format!("=> {} {:?}", error.essence, error.frames));

@@ -202,7 +202,7 @@ fn task(heading: &str, frames: Vec<OwnedFrame>) -> Option<ThreadSnapshot> {
     frames.iter().find(|(owner, _)| *owner != FrameOwner::Runtime)?;
     let mut task = ThreadSnapshot::default();
     let (name, state, wait) = match heading.split_once(' ').unwrap_or((heading, "")) {
-        ("Timer", _) => ("a timer".to_owned(), "is pending", WaitKind::Sleep),
+        ("Timer", _) => (super::snapshot::TIMER.to_owned(), "is pending", WaitKind::Sleep),
         ("Task", "") => ("a task".to_owned(), "awaits", WaitKind::Other),
         ("Task", name) => (format!("task {name}"), "awaits", WaitKind::Other),
         _ => return None,
