@@ -20,7 +20,8 @@ pub(super) enum FrameOwner {
 /// Whether a file is a source of this crate, which is in the directory `kernel`, or of `seedfast-linux`, whose module
 /// `record` programs call. That is the parent in a checkout, and a sibling among packages.
 fn is_of_model(file: &Path, kernel: &str) -> bool {
-    let sibling = kernel.replace("seedfast-kernel", "seedfast-linux");
+    let (parent, name) = kernel.rsplit_once('/').unwrap_or((".", kernel));
+    let sibling = format!("{parent}/{}", name.replace("seedfast-kernel", "seedfast-linux"));
     let linux = kernel.strip_suffix("/kernel").unwrap_or(&sibling);
     [kernel, linux].iter().any(|package| file.starts_with(Path::new(package).join("src")))
 }
@@ -134,6 +135,7 @@ mod tests {
         assert!(is_ours("/a/linux/kernel/src/lib.rs", "/a/linux/kernel"));
         assert!(is_ours("/a/linux/src/record.rs", "/a/linux/kernel"));
         assert!(is_ours("/a/seedfast-linux-0.1.4/src/record.rs", "/a/seedfast-kernel-0.1.4"));
+        assert!(is_ours("/seedfast-kernel/seedfast-linux/src/a.rs", "/seedfast-kernel/seedfast-kernel"));
         assert!(!is_ours("/a/src/main.rs", "/a/seedfast-kernel-0.1.4"));
     }
 }
