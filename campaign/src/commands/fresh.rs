@@ -2,6 +2,7 @@
 
 use crate::base::seeds::{self, Seeds};
 use crate::base::user_error::UserError;
+use crate::commands::run::SeedBase;
 use crate::commands::state::SavedCampaign;
 use crate::options::commands::RunArgs;
 use crate::store::inputs::hash;
@@ -17,8 +18,8 @@ const RUN_IDS: [&str; 6] = [
     "CIRCLE_WORKFLOW_ID",
 ];
 
-/// Returns the first seed and the excluded end.
-pub(super) fn bounds(options: &RunArgs) -> Result<(u64, u64), UserError> {
+/// Returns the first seed and the excluded end, with their origin.
+pub(super) fn bounds(options: &RunArgs) -> Result<((u64, u64), SeedBase), UserError> {
     let count = match options.seeds {
         Some(Seeds::Range(first, end)) => {
             return Err(UserError::new(format!(
@@ -29,14 +30,14 @@ pub(super) fn bounds(options: &RunArgs) -> Result<(u64, u64), UserError> {
         Some(Seeds::Count(count)) => count,
         None => u64::MAX,
     };
-    base(options).map(|base| (base, base.saturating_add(count)))
+    base(options).map(|(first, origin)| ((first, first.saturating_add(count)), origin))
 }
 
-fn base(RunArgs { campaign, .. }: &RunArgs) -> Result<u64, UserError> {
+fn base(RunArgs { campaign, .. }: &RunArgs) -> Result<(u64, SeedBase), UserError> {
     if let Some(directory) = campaign.out.as_deref().filter(|_| campaign.resume)
         && let Some(saved) = SavedCampaign::read(directory)?
     {
-        return Ok(saved.first);
+        return Ok((saved.first, SeedBase::Saved));
     }
     let id = if campaign.shard.is_some_and(|shard| shard.count > 1) {
         RUN_IDS.iter().find_map(|name| std::env::var(name).ok().filter(|id| !id.is_empty())).ok_or_else(|| {
@@ -45,5 +46,5 @@ fn base(RunArgs { campaign, .. }: &RunArgs) -> Result<u64, UserError> {
     } else {
         RandomState::new().hash_one(0).to_string()
     };
-    Ok(seeds::base(&hash(id.as_bytes())))
+    Ok((seeds::base(&hash(id.as_bytes())), SeedBase::Fresh))
 }

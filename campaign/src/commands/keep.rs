@@ -30,12 +30,16 @@ pub(crate) fn keep(
             .or_else(|_| scenarios::find(scenarios, &bundle.scenario))?;
         let directory = own.map_or_else(|| regression::directory_of(scenario.name()), Path::to_owned);
         let case = Trial { seed: bundle.seed, plan: bundle.plan };
-        let written = Regression::new(scenario, kind.name.clone(), case).write(&directory)?;
+        let regression = Regression::new(scenario, kind.name.clone(), case);
+        let written = regression.write(&directory)?;
         console.print(&format!(
             "{}  {kind}\n  commit it    {}\n",
             console.paint().good("KEPT"),
             written.display()
         ))?;
+        if let Some(flags) = regression.flags() {
+            console.print(&format!("  run needs    {flags}, whose values are not stored\n"))?;
+        }
     }
     Ok(0)
 }

@@ -53,6 +53,8 @@ pub(crate) enum SeedBase {
     /// The commit or the executable.
     Build,
     Fresh,
+    /// An earlier `--fresh`, which is resumed.
+    Saved,
 }
 
 impl CampaignOptions {
@@ -138,6 +140,7 @@ pub(crate) fn conduct(
         }
         ControlFlow::Continue(())
     };
+    let resumed_seeds = opened.state.sums.seeds;
     let result = campaign.proceed_after(&regressions, opened.state, &mut tick, &mut keep);
     meter.clear();
     let mut state = match result {
@@ -149,6 +152,9 @@ pub(crate) fn conduct(
             panic!("{}", inert::text(&message));
         }
     };
+    if matches!(setting.base, SeedBase::Saved) && state.sums.seeds == resumed_seeds {
+        console.note("warning: no new seed ran; leave out --resume to begin at a fresh base\n");
+    }
     let mut conclusion = Conclusion::of(campaign, state.clone());
     conclusion.add_regressions(regressions);
     conclusion.apply_strictness(options.ci.strict);
@@ -333,7 +339,7 @@ fn setting(
         ));
     }
     let ((first, end), base) = match seeds::bounds(options.seeds) {
-        _ if options.fresh => (super::fresh::bounds(options)?, SeedBase::Fresh),
+        _ if options.fresh => super::fresh::bounds(options)?,
         (first, end, true) => ((first, end), SeedBase::Build),
         (first, end, false) => ((first, end), SeedBase::Given),
     };
@@ -372,6 +378,7 @@ fn opening(setting: &RunSettings) -> String {
     let base = match setting.base {
         SeedBase::Given => String::new(),
         SeedBase::Build => format!(" (the base of this {from})"),
+        SeedBase::Saved => " (the saved base)".to_owned(),
         SeedBase::Fresh => " (a fresh base)".to_owned(),
     };
     let until = if span.end == u64::MAX { String::new() } else { format!(" to {}", span.end - 1) };

@@ -119,8 +119,7 @@ impl Sums {
 
 /// Serialises signatures as a list, because each of them contains its own key.
 mod listed {
-    use super::{Signature, Signatures};
-    use seedfast_sim::sorting::CollectTree;
+    use super::{Signature, Signatures, Sums};
     use serde::{Deserialize, Deserializer, Serializer};
 
     pub(super) fn serialize<S: Serializer>(signatures: &Signatures, to: S) -> Result<S::Ok, S::Error> {
@@ -128,9 +127,10 @@ mod listed {
     }
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Signatures, D::Error> {
-        let list = Vec::<Signature>::deserialize(from)?;
-        let keyed = list.into_iter().map(|one| (one.quickest.key(), one));
-        Ok(keyed.collect_map())
+        // Kinds that an earlier release told apart may be one now.
+        let mut sums = Sums::default();
+        Vec::<Signature>::deserialize(from)?.into_iter().for_each(|one| sums.add_failures(one));
+        Ok(sums.signatures)
     }
 }
 

@@ -3,12 +3,13 @@
 use crate::base::interrupt;
 use crate::base::user_error::UserError;
 use crate::engine::campaign::{Campaign, CampaignError, CampaignProgress, CampaignState};
-use crate::run::events;
+use crate::run::executor::EXHAUSTED;
 use crate::run::failure_kind::FailureKind;
 use crate::run::known::{KnownTally, short_id};
 use crate::run::pool::RunPool;
 use crate::run::trial::Trial;
 use crate::run::variation;
+use crate::run::{events, execute};
 use crate::store::bundle::file_stem;
 use crate::store::other_failures::save_failure;
 use crate::store::regression::Regression;
@@ -20,6 +21,8 @@ use std::path::{Path, PathBuf};
 /// Any edit moves a program's events, so a regression also runs with other draws, and with its faults at other times.
 const REDRAWN: u64 = 2;
 const SHIFTED: u64 = 6;
+/// The kind and the invariant of a regression that the watchdog gave up on.
+const STUCK: &str = "does not end";
 
 /// A regression with its result.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -40,6 +43,10 @@ pub(crate) enum RegressionResult {
     },
     /// It no longer fits its scenario.
     Stale {
+        why: String,
+    },
+    /// It belongs to another scenario, or to other parameters.
+    Skipped {
         why: String,
     },
     Failed(RegressionFailure),
@@ -66,8 +73,22 @@ impl TriedRegression {
 }
 
 impl RegressionFailure {
+    fn stuck(problem: &UserError) -> Self {
+        RegressionFailure {
+            kind: STUCK.into(),
+            invariant: STUCK.into(),
+            what: problem.to_string(),
+            repeats: false,
+            bundle: None,
+        }
+    }
+
+    pub(crate) fn is_stuck(&self) -> bool {
+        self.invariant == STUCK
+    }
+
     pub(crate) fn exit_code(&self) -> u8 {
-        if self.repeats && self.invariant != Violation::NONDETERMINISM { 1 } else { 3 }
+        if (self.repeats || self.is_stuck()) && self.invariant != Violation::NONDETERMINISM { 1 } else { 3 }
     }
 }
 
@@ -93,22 +114,16 @@ impl Campaign {
             let shard = self.span.shard;
             for (path, regression) in all.iter().skip(shard.index as usize).step_by(shard.count as usize) {
                 let file = path.display().to_string();
-                let result = match regression.case(scenario) {
-                    Ok(case) => {
-                        let name = format!(
-                            "{}-regression-{}.repro",
-                            file_stem(scenario.name(), case.seed),
-                            short_id(&file)
-                        );
-                        self.try_case(scenario, &pool, &case, &out.join(name))
-                    }
-                    Err(why) => Ok(RegressionResult::Stale { why }),
-                };
+                let result = self.try_regression(scenario, &pool, regression, &file, out);
                 if interrupt::received().is_some() {
                     return Ok(tried);
                 }
                 let result = result.map_err(|problem| UserError::new(format!("{file}: {problem}")))?;
                 tried.push(TriedRegression { scenario: scenario.name().to_owned(), file, result });
+                if tried.last().and_then(TriedRegression::failure).is_some_and(RegressionFailure::is_stuck) {
+                    // Its worker is lost.
+                    return Ok(tried);
+                }
             }
         }
         Ok(tried)
@@ -122,10 +137,48 @@ impl Campaign {
         tick: &mut dyn FnMut(&CampaignProgress),
         keep: &mut dyn FnMut(&CampaignState) -> ControlFlow<()>,
     ) -> Result<CampaignState, CampaignError> {
-        if !self.keep_going && regressions.iter().any(|tried| tried.failure().is_some()) {
+        if regressions
+            .iter()
+            .filter_map(TriedRegression::failure)
+            .any(|one| !self.keep_going || one.is_stuck())
+        {
             return Ok(CampaignState { is_complete: true, ..state });
         }
         self.proceed(state, tick, keep)
+    }
+
+    fn try_regression(
+        &self,
+        scenario: &'static dyn Scenario,
+        pool: &RunPool,
+        regression: &Regression,
+        file: &str,
+        out: &Path,
+    ) -> Result<RegressionResult, UserError> {
+        if let Some(other) = regression.other_scenario(scenario) {
+            return Ok(RegressionResult::Skipped { why: format!("of the scenario {other}") });
+        }
+        let result = match regression.case(scenario) {
+            Ok(case) => {
+                let stem = file_stem(scenario.name(), case.seed);
+                let bundle = out.join(format!("{stem}-regression-{}.repro", short_id(file)));
+                match self.try_case(scenario, pool, &case, &bundle)? {
+                    // The range of a number may have been narrowed.
+                    RegressionResult::Stale { .. } => {
+                        self.try_case(scenario, pool, &variation::clamped(scenario, case), &bundle)?
+                    }
+                    result => result,
+                }
+            }
+            Err(why) => RegressionResult::Stale { why },
+        };
+        let is_inconclusive = match result {
+            RegressionResult::Held => regression.lacks_parameter(scenario),
+            RegressionResult::Stale { .. } => true,
+            _ => false,
+        };
+        let flags = regression.flags().filter(|_| is_inconclusive);
+        Ok(flags.map_or(result, |flags| RegressionResult::Skipped { why: format!("needs its {flags}") }))
     }
 
     fn try_case(
@@ -144,9 +197,15 @@ impl Campaign {
         let known = KnownTally::of(scenario);
         let mut seen = Vec::new();
         for batch in runs.chunks(self.jobs.max(1)).take_while(|_| interrupt::received().is_none()) {
-            for (result, (trial, _)) in pool.run(batch)?.into_iter().zip(batch) {
+            let results = match pool.run(batch) {
+                Ok(results) => results,
+                Err(problem) => return Ok(RegressionResult::Failed(RegressionFailure::stuck(&problem))),
+            };
+            for (result, (trial, _)) in results.into_iter().zip(batch) {
                 let outcome = match result {
                     Ok(outcome) => outcome,
+                    Err(problem) if !is_plan_refused(scenario, trial, &problem) => return Err(problem),
+                    Err(_) if trial != case => continue,
                     Err(problem) => return Ok(RegressionResult::Stale { why: problem.without_advice() }),
                 };
                 let kinds = FailureKind::all(&outcome);
@@ -183,4 +242,9 @@ impl Campaign {
             repeats: again.is_some_and(|verdict| verdict.trace_hash == events::hash(outcome.trace_hash)),
         })
     }
+}
+
+/// Whether the error of a run arose before it began. Any later one may be the bug itself.
+fn is_plan_refused(scenario: &dyn Scenario, trial: &Trial, problem: &UserError) -> bool {
+    !problem.to_string().contains(EXHAUSTED) && execute::scene(scenario, trial.seed, &trial.plan).is_err()
 }

@@ -54,7 +54,7 @@ pub(crate) struct Investigation {
     pub(crate) shrunk: Option<Shrunk>,
 }
 
-/// Investigations by the hashes of the plans that failed.
+/// Investigations by the keys of their bundles.
 pub(crate) type Investigations = BTreeMap<String, Investigation>;
 
 /// Investigates the first failure of each new kind, and writes the shrunk bundles into `directory`.

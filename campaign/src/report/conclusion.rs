@@ -76,7 +76,7 @@ impl Conclusion {
             {
                 let doubt =
                     Doubt::new(format!("it was skipped: {why}"), "delete it, or keep its failure again");
-                tally.evidence.of(file).warn("stale-regression", doubt);
+                tally.evidence.of(file).warn(evidence::STALE_REGRESSION, doubt);
             }
         }
         self.regressions = regressions;

@@ -8,6 +8,8 @@ use std::fmt::Write as _;
 
 /// Maximum width to which the names of subjects are padded.
 const WIDEST_SUBJECT: usize = 40;
+/// The kind of the only warning that no seed raises.
+pub(super) const STALE_REGRESSION: &str = "stale-regression";
 
 /// A warning about the pass of a scenario.
 pub(crate) struct ScenarioWarning<'a> {
@@ -43,7 +45,8 @@ pub(crate) fn paragraphs(warnings: &[ScenarioWarning<'_>], noun: &str, paint: Pa
     let mut text = String::new();
     for ScenarioWarning { scenario, warning, .. } in warnings {
         let EvidenceWarning { subject, kind, seed, doubt, .. } = warning;
-        let place = paint.dim(&format!("({kind}; {scenario}, {noun} {seed})"));
+        let run = if *kind == STALE_REGRESSION { String::new() } else { format!(", {noun} {seed}") };
+        let place = paint.dim(&format!("({kind}; {scenario}{run})"));
         let _ = writeln!(text, "{}  {}: {}  {place}", paint.bad("WARNING"), paint.bold(subject), doubt.what);
         if let Some(example) = &doubt.example {
             let _ = writeln!(text, "  example      {example}");
@@ -108,7 +111,7 @@ pub(super) fn counted(evidence: &Evidence) -> impl Iterator<Item = (&String, &Su
 }
 
 /// Whether a subject is a judge or a test, and not the faults or a program, which is named by its role and one word.
-pub(super) fn is_property(subject: &str) -> bool {
+pub(crate) fn is_property(subject: &str) -> bool {
     subject != FAULTS
         && !subject.starts_with("rule ")
         && !subject.starts_with("role ")

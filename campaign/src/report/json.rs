@@ -60,7 +60,9 @@ fn object(conclusion: &Conclusion, former: FormerName) -> Value {
     let hint = conclusion.hint();
     // A seed with several kinds is still one entry of `failed`.
     let mut listed = BTreeSet::new();
-    let beside_seeds = u64::from(findings.stuck.is_some()) + conclusion.failed_regressions().count() as u64;
+    let known_kinds = findings.signatures.values().filter(|one| findings.known_reason(one).is_some());
+    let new_first = findings.new_kinds().map(|(_, signature)| signature).chain(known_kinds);
+    let stuck = u64::from(findings.stuck.is_some());
     let mut fields = json!({
         "warnings": conclusion.warnings().iter().map(ScenarioWarning::json).collect::<Vec<_>>(),
         "refused": refusals.seeds(),
@@ -68,16 +70,17 @@ fn object(conclusion: &Conclusion, former: FormerName) -> Value {
             "scenario": scenario, "seeds": refused.seeds, "examples": refused.examples,
             "replay": hint.command(scenario, refused.examples[0].seed),
         })).collect::<Vec<_>>(),
-        "failures": findings.total.failures + beside_seeds,
-        "new_failures": findings.total.new_failures() + beside_seeds,
+        "failures": findings.total.failures + stuck,
+        "new_failures": findings.total.new_failures() + stuck + conclusion.failed_regressions().count() as u64,
         "known": known(conclusion),
         "regressions": conclusion.regressions,
         "scenario": if let [(one, _)] = findings.scenarios.as_slice() { one } else { "mixed" },
         "wall_seconds": findings.wall.as_secs_f64(),
         "probes_not_reached": findings.unreached.iter().flat_map(|probe| names(probe.name, former)).collect::<Vec<_>>(),
-        "failed": findings.signatures.values().flat_map(|signature| &signature.examples)
-            .filter(|one| listed.insert((one.scenario, one.seed)))
-            .map(|one| failure(one, saved, hint)).collect::<Vec<_>>(),
+        "failed": new_first
+            .flat_map(|signature| signature.examples.iter().map(move |one| (one, findings.known_reason(signature))))
+            .filter(|(one, _)| listed.insert((one.scenario, one.seed)))
+            .map(|(one, reason)| joined(failure(one, saved, hint), json!({ "known": reason }))).collect::<Vec<_>>(),
         "signatures": findings.signatures.iter()
             .map(|((scenario, kind), signature)| json!({
                 "scenario": scenario, "invariant": signature.quickest.invariant, "kind": kind,
@@ -162,6 +165,8 @@ fn tally(tally: &Tally, wall: Duration, former: FormerName) -> Value {
 
 fn failure(failure: &FailedSeed, saved: &Saved, hint: ReplayHint<'_>) -> Value {
     let FailedSeed { scenario, seed, invariant, what, at, event, bundle, repeats, .. } = failure;
+    // A seed alone stands for its first kind.
+    let further = saved.get(&bundle.key()).filter(|_| bundle.ordinal.is_some());
     json!({
         "scenario": scenario,
         "seed": seed,
@@ -173,7 +178,7 @@ fn failure(failure: &FailedSeed, saved: &Saved, hint: ReplayHint<'_>) -> Value {
         "repeats": repeats,
         "trace_hash": bundle.verdict.as_ref().map(|verdict| &verdict.trace_hash),
         "bundle": saved.get(&bundle.key()),
-        "replay": hint.command(scenario, *seed),
+        "replay": further.map_or_else(|| hint.command(scenario, *seed), |path| hint.replay_of(path)),
         "format": if bundle.explored.is_some() { bundle.format } else { bundle::FORMAT },
     })
 }

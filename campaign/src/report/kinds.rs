@@ -77,7 +77,12 @@ pub(super) fn rows(conclusion: &Conclusion) -> Vec<KindRow<'_>> {
 
 /// Returns the number of regressions that had a known failure.
 pub(super) fn regressions_with(conclusion: &Conclusion, scenario: &str, entry: &KnownEntry) -> u64 {
-    let shows_it = |result: &RegressionResult| matches!(result, RegressionResult::Known { kinds } if kinds.iter().any(|kind| entry.matches(&FailureKind::named("", kind))));
+    let shows_it = |result: &RegressionResult| match result {
+        RegressionResult::Known { kinds } => {
+            kinds.iter().any(|kind| entry.matches(&FailureKind::named("", kind)))
+        }
+        _ => false,
+    };
     conclusion
         .regressions
         .iter()

@@ -7,11 +7,12 @@ use crate::engine::regressions::{RegressionFailure, RegressionResult, TriedRegre
 
 /// Counts the regressions by their results, if there are any.
 pub(super) fn counts(tried: &[TriedRegression]) -> Option<String> {
-    let word = |tried: &TriedRegression| match tried.result {
-        RegressionResult::Held => "held",
-        RegressionResult::Known { .. } => "known",
-        RegressionResult::Stale { .. } => "stale",
-        RegressionResult::Failed(_) => "failed",
+    let word = |tried: &TriedRegression| match &tried.result {
+        RegressionResult::Skipped { why } => format!("skipped ({why})"),
+        RegressionResult::Held => "held".to_owned(),
+        RegressionResult::Known { .. } => "known".to_owned(),
+        RegressionResult::Stale { .. } => "stale".to_owned(),
+        RegressionResult::Failed(_) => "failed".to_owned(),
     };
     let mut words = Vec::from_iter(tried.iter().map(word));
     words.sort_unstable();
@@ -28,14 +29,20 @@ pub(super) fn report(
     paint: Paint,
 ) -> String {
     let RegressionFailure { kind, invariant, what, repeats, bundle } = failure;
-    let again = if *repeats { "run again: the same" } else { "it does not replay: two runs of it differed" };
+    let again = if failure.is_stuck() {
+        "not run again"
+    } else if *repeats {
+        "run again: the same"
+    } else {
+        "it does not replay: two runs of it differed"
+    };
     let run = format!("{}, regression {}", tried.scenario, tried.file);
     let mut text = failure::head(&run, invariant, what, again, paint) + "\n";
     if let Some(path) = bundle {
         text += &format!("  replay it    {}\n", paint.bold(&conclusion.hint().replay_of(path)));
         text += &format!("  its bundle   {}\n", path.display());
     }
-    if failure.exit_code() == 1 {
+    if failure.exit_code() == 1 && !failure.is_stuck() {
         text += &format!("  if known     {}\n", kinds::known_line(&tried.scenario, kind));
     }
     text + "\n"

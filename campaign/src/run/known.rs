@@ -60,7 +60,10 @@ impl KnownTally {
         if !kinds.is_empty() && tally.first_new(kinds).is_none() {
             tally.seeds = 1;
             // The failure ended the run, so a judge that had no work yet is no reason for a doubt.
-            evidence.allow(|_, _| true);
+            let raised = evidence.clone();
+            evidence.allow(|subject, kind| {
+                raised.warnings().any(|one| one.subject == subject && one.kind == kind)
+            });
         }
         if !tally.is_empty() && !scenario.known_failures().allows_majority {
             let (subject, warning) = KnownFailures::WARNING;

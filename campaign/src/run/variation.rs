@@ -6,9 +6,11 @@
 use crate::run::execute;
 use crate::run::pool::PooledRun;
 use crate::run::trial::Trial;
+use seedfast_sim::__private::DecodedFault;
 use seedfast_sim::draw::{Branch, KeyedDraws};
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{Fault, Nanos, Scenario, Schedule, Timed};
+use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
+use seedfast_sim::{Fault, Nanos, Plan, Scenario, Schedule, Timed};
 
 /// The purposes of the draws.
 const BRANCHES: u64 = 0;
@@ -19,7 +21,7 @@ const REDRAWS: u64 = 3;
 const SCALES: u64 = 10;
 /// The factors by which a shifted variation lengthens outages. Those of a shrunk failure are barely long enough.
 const STRETCHES: [u64; 4] = [2, 1, 4, 2];
-/// Number of seeds whose plans show how long an outage may be.
+/// Number of seeds whose plans show how long an outage, and how large a number, may be.
 const SAMPLED_PLANS: u64 = 64;
 
 fn heal_time(schedule: &Schedule) -> Option<Nanos> {
@@ -40,6 +42,55 @@ pub(crate) fn uncut(scenario: &dyn Scenario, case: &Trial) -> Option<Trial> {
     });
     schedule.end = heal.checked_add(drawn.end.checked_sub(drawn_heal)?)?;
     (schedule.end > case.plan.schedule.end && schedule.check().is_ok()).then_some(longer)
+}
+
+/// Returns the strike, without its durations, if a fault is a step of an operator. Judges and programs may rely on those.
+fn operator_step(timed: &Timed) -> Option<PlannedStrike> {
+    let mut strike = PlannedStrike::of(&timed.fault)?;
+    strike.effect.durations_mut().into_iter().for_each(|lasts| *lasts = 0);
+    strike.moment = None;
+    (strike.is_last || matches!(strike.effect, StrikeEffect::Action { .. })).then_some(strike)
+}
+
+/// Copies the numbers for which the operator's steps of a plan were drawn.
+fn adopt_operator_numbers(scenario: &dyn Scenario, plan: &mut Plan, drawn: &Plan) {
+    let is_needed = |name: &str| name.starts_with("instances.") || scenario.pinned().contains(&name);
+    plan.workload.extend(drawn.workload.clone().into_iter().filter(|(name, _)| is_needed(name)));
+}
+
+/// Returns a case that a correct program has to pass: [`uncut`], and with the operator's steps that it lacks.
+pub(crate) fn completed(scenario: &dyn Scenario, case: &Trial) -> Trial {
+    let mut case = uncut(scenario, case).unwrap_or_else(|| case.clone());
+    let drawn = execute::plan(scenario, case.seed).unwrap_or_default();
+    let mut present = Vec::from_iter(case.plan.schedule.faults.iter().filter_map(operator_step));
+    let latest =
+        heal_time(&case.plan.schedule).unwrap_or(case.plan.schedule.end).max(warm_up(scenario).unwrap_or(0));
+    for timed in drawn.schedule.faults.iter().filter(|_| scenario.executor().is_some()) {
+        let Some(step) = operator_step(timed) else { continue };
+        if let Some(index) = present.iter().position(|own| *own == step) {
+            present.swap_remove(index);
+            continue;
+        }
+        let faults = &mut case.plan.schedule.faults;
+        let place = faults.iter().position(|own| own.fault == Fault::Heal).unwrap_or(faults.len());
+        faults.insert(place, Timed { at: timed.at.min(latest), fault: timed.fault.clone() });
+        adopt_operator_numbers(scenario, &mut case.plan, &drawn);
+    }
+    case
+}
+
+fn sampled_plans(scenario: &dyn Scenario) -> impl Iterator<Item = Plan> {
+    (0..SAMPLED_PLANS).filter_map(move |seed| execute::plan(scenario, seed).ok())
+}
+
+/// Returns a case whose numbers lie between those that the scenario uses now.
+pub(crate) fn clamped(scenario: &dyn Scenario, mut case: Trial) -> Trial {
+    let usual = Vec::from_iter(sampled_plans(scenario).map(|plan| plan.workload).chain([scenario.calm()]));
+    for (name, value) in &mut case.plan.workload {
+        let values = usual.iter().filter_map(|workload| workload.get(name).copied());
+        *value = (*value).clamp(values.clone().min().unwrap_or(0), values.max().unwrap_or(u64::MAX));
+    }
+    case
 }
 
 /// Returns run `number` of those that equal `case` up to and including the time `after`, and have the faults and the
@@ -73,7 +124,8 @@ pub(crate) fn branch(scenario: &dyn Scenario, case: &Trial, after: Option<Nanos>
 /// Returns variation `number` of a case: the same faults in the same order, with other draws, at other times, or both.
 pub(crate) fn nearby(scenario: &dyn Scenario, case: &Trial, number: u64) -> Trial {
     let draws = KeyedDraws::of(case.seed, SHIFTS).part(number);
-    let (keeps_times, keeps_draws) = (number % 4 == 1, number % 4 == 2);
+    let is_prescribed = scenario.executor().is_some() && warm_up(scenario).is_none();
+    let (keeps_times, keeps_draws) = (is_prescribed || number % 4 == 1, number % 4 == 2);
     let mut plan = case.plan.clone();
     let end = heal_time(&plan.schedule).unwrap_or(plan.schedule.end);
     let halvings = draws.between(0, 1, SCALES);
@@ -103,7 +155,8 @@ pub(crate) fn redrawn(case: &Trial, number: u64) -> Trial {
 }
 
 /// Returns variation `number` of a case of programs: it has other draws, and its faults keep their distances but begin
-/// anywhere in the time of the faults, wrapping around at the heal. Most have longer outages.
+/// anywhere in the time of the faults, wrapping around at the heal. Most have longer outages. The operator's steps
+/// depend on their order, so they are those of the new seed.
 ///
 /// The offset is uniform, so an edit that only moves a program's events within that time does not change how many fail.
 pub(crate) fn shifted(scenario: &dyn Scenario, case: &Trial, number: u64) -> Option<Trial> {
@@ -115,10 +168,13 @@ pub(crate) fn shifted(scenario: &dyn Scenario, case: &Trial, number: u64) -> Opt
     let offset = KeyedDraws::of(case.seed, OFFSETS).between(number, 0, length - 1);
 
     let own_heal = heal_time(&plan.schedule).unwrap_or(Nanos::MAX);
-    let mut faults =
-        Vec::from_iter(drawn.schedule.faults.iter().filter(|timed| timed.fault == Fault::Heal).cloned());
+    let mut faults = Vec::new();
+    plan.schedule.faults.retain(|timed| operator_step(timed).is_none());
     for Timed { at, fault } in std::mem::take(&mut plan.schedule.faults) {
-        let at = if fault == Fault::Heal {
+        // Faults that wrap around could strike within a quiet stretch. The heal demands the same recovery.
+        let is_quiet = PlannedStrike::of(&fault)
+            .is_some_and(|strike| matches!(strike.effect, StrikeEffect::Quiet { .. }));
+        let at = if fault == Fault::Heal || is_quiet {
             continue;
         } else if at == 0 && matches!(fault, Fault::Control { .. }) {
             // A listed thread switch is counted from the start and fits only its own run, so switches are drawn again.
@@ -135,15 +191,35 @@ pub(crate) fn shifted(scenario: &dyn Scenario, case: &Trial, number: u64) -> Opt
         faults.push(Timed { at, fault });
     }
     stretch(scenario, &mut faults, STRETCHES[number as usize % STRETCHES.len()], heal);
+    if drawn.schedule.faults.iter().any(|timed| operator_step(timed).is_some()) {
+        adopt_operator_numbers(scenario, &mut plan, &drawn);
+    }
+    let is_kept = |timed: &&Timed| timed.fault == Fault::Heal || operator_step(timed).is_some();
+    faults.extend(drawn.schedule.faults.iter().filter(is_kept).cloned());
     faults.shared_sort_by_key(|timed| timed.at);
     plan.schedule.faults = faults;
     plan.schedule.end = drawn.schedule.end;
-    plan.schedule.check().is_ok().then_some(Trial { seed, plan })
+    postpone_heal(&mut plan.schedule, heal, length / 2);
+    // A gap among the numbers would end a measurement.
+    Some(Trial { seed, plan: if plan.schedule.check().is_ok() { plan } else { drawn } })
+}
+
+/// Leaves this `margin` between the last shutdown and the heal, as seeds do. No heal ends a shutdown, so a late one would
+/// use up the time for the recovery.
+fn postpone_heal(schedule: &mut Schedule, heal: Nanos, margin: Nanos) {
+    let is_shutdown = |timed: &&Timed| matches!(DecodedFault::of(&timed.fault), DecodedFault::Terminate);
+    let last = schedule.faults.iter().filter(is_shutdown).map(|timed| timed.at).max();
+    let delay = last.map_or(0, |at| (at + margin).saturating_sub(heal));
+    schedule.faults.iter_mut().filter(|timed| timed.at >= heal).for_each(|timed| timed.at += delay);
+    schedule.end += delay;
 }
 
 /// Lengthens outages, but not beyond the heal, or beyond what the scenario draws: a correct program may rely on that.
 fn stretch(scenario: &dyn Scenario, faults: &mut [Timed], factor: u64, heal: Nanos) {
-    let plans = (0..SAMPLED_PLANS).filter_map(|seed| execute::plan(scenario, seed).ok());
+    if factor == 1 || faults.iter_mut().all(|timed| outage(&mut timed.fault).is_none()) {
+        return;
+    }
+    let plans = sampled_plans(scenario);
     let mut drawn = Vec::from_iter(plans.flat_map(|plan| plan.schedule.faults).map(|timed| timed.fault));
     let class = |fault: &Fault| (std::mem::discriminant(fault), fault.target());
     for Timed { at, fault } in faults {

@@ -192,9 +192,7 @@ impl Shrunk {
         // A failure that needs the run to end early or without its heal was made by the search, and is no bug.
         let mut others = self.others.clone();
         for case in others.met.iter_mut().flat_map(|(_, cases)| cases) {
-            if let Some(longer) = variation::uncut(scenario, case) {
-                *case = longer;
-            }
+            *case = variation::completed(scenario, case);
         }
         let mut saved = others.save(scenario, directory, &self.bundle.stem(self.seed), watchdog)?;
         saved.retain(|other| other.bundle.is_some());
@@ -218,7 +216,7 @@ impl Shrunk {
     pub(crate) fn text(&self, path: &Path) -> Result<String, UserError> {
         let name =
             path.file_name().map_or_else(|| self.file_name(), |name| name.to_string_lossy().into_owned());
-        let body = self.bundle.to_text()?.replacen(&self.bundle.file_name(), &name, 1);
+        let body = self.bundle.text_named(&name)?;
         let mut text =
             format!("# Shrunk from {} of `{}`. {}\n", self.origin(), self.bundle.scenario, self.headline());
         for line in self.faults.iter().chain(&self.settings) {

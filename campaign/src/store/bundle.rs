@@ -284,9 +284,10 @@ impl Bundle {
         }
     }
 
-    /// Writes the file. The replay of one seed measures no rate, so it keeps that of the same run in the former file.
+    /// Writes the file. The replay of one seed measures no rate, so it keeps that of the same failure in the former file.
     pub(crate) fn write(&self, path: &Path) -> Result<(), UserError> {
-        let former = || Bundle::read(path).ok().filter(|former| former.plan_hash == self.plan_hash)?.rate;
+        let failure = |one: &Bundle| (one.plan_hash.clone(), one.kind().map(|kind| kind.name));
+        let former = || Bundle::read(path).ok().filter(|former| failure(former) == failure(self))?.rate;
         let mut bundle = self.clone();
         bundle.set_rate(self.rate.or_else(former));
         files::write(path, bundle.to_text()?.as_bytes())
@@ -309,6 +310,11 @@ impl Bundle {
     /// # Errors
     /// If the plan holds something that the format cannot express.
     pub fn to_text(&self) -> Result<String, UserError> {
+        self.text_named(&self.file_name())
+    }
+
+    /// Returns the text of a file with this name.
+    pub(crate) fn text_named(&self, name: &str) -> Result<String, UserError> {
         let head = HeadText {
             format: self.format,
             scenario: &self.scenario,
@@ -332,7 +338,6 @@ impl Bundle {
             body.push_str("\n# The events of the run, for `replay --check`; they may be cut off.\n");
             body.push_str(&section("events", events)?);
         }
-        let name = self.file_name();
         Ok(format!(
             "# A failing seed of {program}. This replays it:\n\
              #     {command} replay {name}\n\

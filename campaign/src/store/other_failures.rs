@@ -109,6 +109,6 @@ pub(crate) fn save_failure(
     let Some(bundle) = found.flatten().transpose()? else { return Ok(None) };
     path.parent().map_or(Ok(()), files::prepare_directory)?;
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    files::write(path, bundle.to_text()?.replacen(&bundle.file_name(), &name, 1).as_bytes())?;
+    files::write(path, bundle.text_named(&name)?.as_bytes())?;
     Ok(Some(bundle))
 }

@@ -7,7 +7,7 @@ use crate::run::trial::Trial;
 use crate::run::{execute, variation};
 use crate::store::bundle::{located, unwritable};
 use crate::store::scenario_files;
-use seedfast_sim::{Nanos, Plan, Scenario};
+use seedfast_sim::{Nanos, Plan, Scenario, Schedule};
 use serde::{Deserialize, Serialize};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -34,6 +34,11 @@ pub(crate) struct Regression {
 struct RegressionOrigin {
     kind: String,
     seed: u64,
+    /// The name of a scenario without a file. Several of those can share the directory of a test.
+    scenario: Option<String>,
+    /// The names of the parameters that were set.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    parameters: Vec<String>,
     /// The nodes for which the numbers in the plan stand.
     nodes: Vec<String>,
     /// The end of the warm-up, which moves when programs boot more slowly.
@@ -51,10 +56,35 @@ pub(crate) fn directory_of(scenario: &str) -> PathBuf {
 
 impl Regression {
     pub(crate) fn new(scenario: &dyn Scenario, kind: String, Trial { seed, plan }: Trial) -> Self {
+        let name = scenario.name();
         let warm_up = variation::warm_up(scenario);
-        let failure =
-            RegressionOrigin { kind, seed, nodes: scenario.node_names(), warm_up, format: FORMAT.to_owned() };
+        let failure = RegressionOrigin {
+            kind,
+            seed,
+            scenario: scenario_files::stem(name).is_none().then(|| name.to_owned()),
+            parameters: parameters::split(name).1.into_keys().map(str::to_owned).collect(),
+            nodes: scenario.node_names(),
+            warm_up,
+            format: FORMAT.to_owned(),
+        };
         Regression { plan, failure }
+    }
+
+    /// Returns the name of its scenario, if that is another.
+    pub(crate) fn other_scenario(&self, scenario: &dyn Scenario) -> Option<&str> {
+        self.failure.scenario.as_deref().filter(|own| *own != scenario.name())
+    }
+
+    /// Returns the flags with which the failure was found, if any.
+    pub(crate) fn flags(&self) -> Option<String> {
+        let flags = Vec::from_iter(self.failure.parameters.iter().map(|name| format!("--set {name}=..")));
+        (!flags.is_empty()).then(|| flags.join(" "))
+    }
+
+    /// Whether a parameter of the failure is not set now.
+    pub(crate) fn lacks_parameter(&self, scenario: &dyn Scenario) -> bool {
+        let (_, given) = parameters::split(scenario.name());
+        self.failure.parameters.iter().any(|name| !given.contains_key(name.as_str()))
     }
 
     /// Writes the file into `directory`, and returns its path. Only the same case has the same name.
@@ -137,14 +167,16 @@ impl Regression {
     pub(crate) fn case(&self, scenario: &dyn Scenario) -> Result<Trial, String> {
         let RegressionOrigin { seed, nodes, warm_up: former, .. } = &self.failure;
         let present = scenario.node_names();
-        if *nodes != present {
+        let mut case = Trial { seed: *seed, plan: self.plan.clone() };
+        if *nodes != present
+            && (scenario.executor().is_none() || !renumber(&mut case.plan.schedule, nodes, &present))
+        {
             return Err(format!(
                 "its faults are for the nodes [{}], not for [{}]",
                 nodes.join(", "),
                 present.join(", ")
             ));
         }
-        let mut case = Trial { seed: *seed, plan: self.plan.clone() };
         if scenario.executor().is_none() {
             return Ok(case);
         }
@@ -161,6 +193,23 @@ impl Regression {
                 *at = *at - former + warm_up;
             }
         }
-        Ok(variation::uncut(scenario, &case).unwrap_or(case))
+        Ok(variation::completed(scenario, &case))
     }
+}
+
+/// Adapts a schedule to nodes that were added or reordered. Returns whether that is possible.
+fn renumber(schedule: &mut Schedule, former: &[String], present: &[String]) -> bool {
+    let places = Vec::from_iter(former.iter().map_while(|name| present.iter().position(|own| own == name)));
+    if places.len() != usize::from(schedule.nodes) || schedule.clients > 0 {
+        return false;
+    }
+    schedule.nodes = present.len() as u8;
+    let clocks = std::mem::replace(&mut schedule.clocks, vec![Default::default(); present.len()]);
+    clocks.into_iter().zip(&places).for_each(|(clock, place)| schedule.clocks[*place] = clock);
+    for timed in &mut schedule.faults {
+        timed
+            .fault
+            .each_endpoint(|node| *node = places.get(usize::from(*node)).map_or(*node, |place| *place as u8));
+    }
+    schedule.check().is_ok()
 }

@@ -466,7 +466,9 @@ mod tests {
     fn a_test_tries_its_regressions_before_its_seeds() {
         let kept = tempfile::tempdir().expect("a temporary directory");
         let case = crate::run::trial::Trial { seed: 26, plan: TOY_DOUBLE_VOTE.plan(26) };
-        regression::Regression::new(&TOY, "T1".into(), case).write(kept.path()).expect("it is writable");
+        regression::Regression::new(&TOY_DOUBLE_VOTE, "T1".into(), case)
+            .write(kept.path())
+            .expect("it is writable");
         let is_broken = |toy| check(toy).campaign_after(&[kept.path().into()], 0, 1).expect("it runs").broken;
         assert_eq!([TOY_DOUBLE_VOTE, TOY].map(is_broken), [true, false]);
     }

@@ -225,7 +225,10 @@ fn fresh_seeds_differ_each_time_but_not_between_shards_or_after_a_resume() {
     let base = |flags: &str, id| run(&format!("2 --json {flags}"), id).exits(0).json()["first_seed"].clone();
     let first = base("--out o", "");
     assert!(base("-j 1", "") != first || base("-j 1", "") != first);
-    run("2 --out o --resume", "").exits(0).prints(&format!("seeds from {first} (a fresh base)"));
+    run("2 --out o --resume", "")
+        .exits(0)
+        .prints(&format!("seeds from {first} (the saved base)"))
+        .notes("no new seed ran");
     assert_eq!(base("--shard 1/2", "monday"), base("--shard 2/2", "monday"));
     assert_ne!(base("--shard 1/2", "monday"), base("--shard 1/2", "tuesday"));
     run("2 --shard 1/2", "").exits(2).notes("SEEDFAST_RUN_ID");
@@ -260,4 +263,120 @@ fn shifted_variations_decide_on_a_fix_and_find_a_bug_that_has_only_moved() {
     let mended = run(&fixed).exits(0);
     assert!(!mended.err.contains("measuring"), "{}", mended.err);
     assert_eq!(mended.json()["ruled_out"], json!({ "rate": false, "variation_rate": true }));
+}
+
+const ONE_TEST: &str = "faults = []\ntest.t.command = './t.sh'\njudges.charge.never = 'twice'\n";
+const KNOWN_PING: &str = "numbers.N = [0, 3]\njudges.ping.never = 'refused'\nknown.later = '^ping'\n";
+
+fn script(scratch: &Scratch, lines: &str) {
+    scratch.put("t.sh", format!("#!/bin/sh\necho up\n{lines}\necho done"));
+}
+
+/// Returns a directory in which a campaign has failed, and its first bundle.
+fn failed(name: &str, cluster: &str, lines: &str, flags: &str) -> (Scratch, String) {
+    let scratch = Scratch::new(name);
+    scratch.put("c.toml", cluster);
+    script(&scratch, lines);
+    let found = in_directory(&scratch, &format!("{RUN} --json {flags}")).exits(1).json();
+    (scratch, text(&found["failed"][0]["bundle"]).to_owned())
+}
+
+#[test]
+fn a_known_failure_hides_neither_a_bug_from_fixed_nor_the_work_of_a_judge() {
+    let cluster = format!("{ONE_TEST}{KNOWN_PING}");
+    let (scratch, bundle) = failed("known-hidden", &cluster, "[ $N = 1 ] && echo twice", "--keep-going");
+    let fixed = format!("fixed {bundle} -j 1 --variations 2 --confidence 90");
+    script(&scratch, "[ $N = 1 ] && { echo refused; sleep 1; echo twice; }");
+    in_directory(&scratch, &fixed).exits(2).prints("ends in the known failure `ping");
+    script(&scratch, "[ $N = 2 ] && { echo id 1; echo refused; }");
+    in_directory(&scratch, &fixed).exits(0).prints("this leaves out");
+    scratch.put("c.toml", cluster + "judges.ids.unique = 'id '");
+    let ran = in_directory(&scratch, RUN).exits(0);
+    assert!(!ran.out.contains("matched no line"), "{}", ran.out);
+}
+
+#[test]
+fn a_fix_for_one_case_is_refuted_by_another_bundle() {
+    let cluster = format!("{ONE_TEST}numbers.N = [0, 999]");
+    let (scratch, bundle) = failed("known-partial", &cluster, "echo twice", "-j 1");
+    in_directory(&scratch, &format!("shrink {bundle} -j 1 --out seedfast-failures/small.repro")).exits(0);
+    script(&scratch, "[ $N = 0 ] && echo twice");
+    in_directory(&scratch, &format!("fixed {bundle} -j 1")).exits(1).prints("another bundle of it does");
+}
+
+#[test]
+fn actions_that_shrinking_has_removed_return_after_a_fix() {
+    let cluster = "faults = []\nfaults_for = '2s'\njudges.charge.never = 'twice'\njudges.backed.at_end = 'saved'\n\
+                   server.s = { command = './t.sh', actions.backup = 'echo saved' }";
+    let (scratch, bundle) = failed("known-actions", cluster, "sleep 1; echo twice; exec sleep 999", "-j 1");
+    let run = |line: &str| in_directory(&scratch, line).exits(0);
+    run(&format!("shrink {bundle} -j 1 --out small.repro"));
+    run("keep small.repro");
+    script(&scratch, "exec sleep 999");
+    run("run c.toml --seeds 0..1").prints("regressions  1 held");
+    let fixed = run("fixed small.repro -j 1 --variations 1 --confidence 90 --json").json();
+    assert_eq!(fixed["ruled_out"]["variation_rate"], true);
+}
+
+#[test]
+fn a_regression_follows_its_cluster_and_holds_only_with_its_parameters() {
+    let cluster = format!("{ONE_TEST}parameters.mode = 'a'\ntest.t.env.MODE = '{{mode}}'\n");
+    let former = format!("{cluster}numbers.N = [5, 9]");
+    let (scratch, bundle) = failed("known-set", &former, "[ $MODE = b ] && echo twice", "--set mode=b");
+    let run = |line: &str| in_directory(&scratch, line);
+    run(&format!("keep {bundle}")).exits(0).prints("--set mode=");
+    run("run c.toml --seeds 0..1").exits(0).prints("1 skipped (needs its --set mode=..)");
+    scratch.put("c.toml", format!("server.a.command = 'sleep 999'\n{cluster}numbers.N = [1, 2]"));
+    let found = run("run c.toml --seeds 0..1 --set mode=b --json").exits(1).json();
+    assert_eq!([&found["failures"], &found["new_failures"]], [0, 1]);
+}
+
+#[test]
+fn a_regression_that_exhausts_the_machine_or_does_not_end_is_not_stale() {
+    let (scratch, bundle) = failed("known-exhausted", ONE_TEST, "echo twice", "-j 1");
+    let run = |line: &str| in_directory(&scratch, line);
+    run(&format!("keep {bundle}")).exits(0);
+    script(&scratch, "while :; do :; done");
+    let stuck = run(&format!("{RUN} -j 1 --watchdog 100ms --json")).exits(1).json();
+    assert_eq!(stuck["regressions"][0]["kind"], "does not end");
+    scratch.put("c.toml", format!("max_resident_memory = '40MiB'\n{ONE_TEST}"));
+    script(&scratch, "exec /usr/bin/python3 -c 'kept = b\"x\" * 80_000_000\nwhile True: pass'");
+    run(&format!("{RUN} -j 1")).exits(2).notes(".regression: ").notes("out of resources");
+}
+
+#[test]
+fn a_regression_of_another_scenario_is_skipped() {
+    let scratch = Scratch::new("known-foreign");
+    let run = |line: &str| in_directory(&scratch, line);
+    run("run toy-double-vote --seeds 26..27 --no-shrink --json --out o").exits(1);
+    run("keep o/toy-double-vote-26.repro").exits(0);
+    let [from, to] =
+        ["toy-double-vote", "toy"].map(|name| scratch.file(&format!("seedfast-regressions/{name}")));
+    std::fs::rename(from, to).unwrap();
+    run("run toy --seeds 1").exits(0).prints("1 skipped (of the scenario toy-double-vote)");
+}
+
+#[test]
+fn stored_kinds_that_are_now_one_are_added_up() {
+    let (scratch, _) = failed(
+        "known-collision",
+        &format!("{ONE_TEST}numbers.N = [0, 1]\njudges.other.never = 'thrice'"),
+        "[ $N = 1 ] && echo twice || echo thrice",
+        "--keep-going --out o",
+    );
+    scratch.put(
+        "o/campaign.json",
+        read_text(scratch.file("o/campaign.json"))
+            .replace("\"other\"", "\"charge\"")
+            .replace("thrice", "twice"),
+    );
+    assert_eq!(in_directory(&scratch, "merge o --json").exits(1).json()["signatures"][0]["seeds"], 20);
+}
+
+#[test]
+fn another_kind_of_a_seed_does_not_inherit_its_rate() {
+    let (scratch, bundle) = failed("known-rate", ONE_TEST, "echo twice", "--keep-going");
+    script(&scratch, "exit 1");
+    in_directory(&scratch, "run c.toml --seeds 0..1 --no-shrink --json").exits(1);
+    assert!(!read_text(scratch.file(&bundle)).contains("failed = 20"));
 }

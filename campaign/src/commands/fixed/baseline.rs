@@ -12,11 +12,14 @@ use crate::shrink::{ShrinkResources, rate, shrink_case};
 use crate::store::bundle::{Bundle, FailureRate};
 use crate::store::scenarios;
 use seedfast_sim::Scenario;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
 /// The time for shrinking on the former code, and again for a first measurement. The second gets twice as much.
 const STEP: Duration = Duration::from_secs(20);
+/// Maximum number of other bundles that are run.
+const SAVED_CASES: usize = 3;
 
 /// The former rates, as far as they are known.
 pub(super) struct FixBaseline {
@@ -100,7 +103,30 @@ fn shrunk_beside(bundle: &Bundle, path: &Path) -> Option<Bundle> {
     let (shrunk, _) =
         Bundle::read_failure(&path.with_file_name(format!("{}-shrunk.repro", path.file_stem()?.display())))
             .ok()?;
-    // A campaign of other code may have left that file.
+    is_same_failure(&shrunk, bundle).then_some(shrunk)
+}
+
+/// Returns other cases of the same failure from the directory of its bundle, the shrunk one first.
+pub(super) fn saved_cases(bundle: &Bundle, path: &Path) -> Vec<Trial> {
+    let entries = path.with_file_name(".").read_dir().into_iter().flatten().flatten();
+    let mut paths = Vec::from_iter(entries.map(|entry| entry.path()));
+    paths.retain(|path| path.extension().is_some_and(|extension| extension == "repro"));
+    paths.sort();
+    let others = paths.iter().filter_map(|path| Some(Bundle::read_failure(path).ok()?.0));
+    let mut seen = BTreeSet::from([bundle.plan_hash.clone()]);
+    shrunk_beside(bundle, path)
+        .into_iter()
+        .chain(others)
+        .filter(|other| {
+            is_same_failure(other, bundle) && !other.is_edited() && seen.insert(other.plan_hash.clone())
+        })
+        .map(|other| Trial { seed: other.seed, plan: other.plan })
+        .take(SAVED_CASES)
+        .collect()
+}
+
+/// Whether two bundles have the same kind and code. A campaign of other code may have left one of them.
+fn is_same_failure(other: &Bundle, bundle: &Bundle) -> bool {
     let origin = |one: &Bundle| {
         (
             one.scenario.clone(),
@@ -109,7 +135,7 @@ fn shrunk_beside(bundle: &Bundle, path: &Path) -> Option<Bundle> {
             one.inputs.as_ref().map(|inputs| inputs.sources.clone()),
         )
     };
-    (origin(&shrunk) == origin(bundle)).then_some(shrunk)
+    origin(other) == origin(bundle)
 }
 
 /// Loads a cluster file as its bundle has it.

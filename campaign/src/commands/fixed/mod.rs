@@ -16,7 +16,7 @@ use crate::base::user_error::UserError;
 use crate::options::commands::{DEFAULT_DIRECTORY, FixedArgs};
 use crate::report::evidence::{ScenarioWarning, clause, paragraphs};
 use crate::run::failure_kind::FailureKind;
-use crate::run::pool::{RunPool, processors};
+use crate::run::pool::{RunPace, RunPool, processors};
 use crate::run::trial::Trial;
 use crate::run::{execute, variation};
 use crate::store::bundle::{self, Bundle};
@@ -28,8 +28,8 @@ use serde_json::json;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-use trials::FixTrials;
-use verdict::FixEvidence;
+use trials::{FixTrials, StageCounts};
+use verdict::{FixEvidence, FixVerdict};
 
 /// The defaults of `--for` and `--variations`.
 const LIMIT: Duration = Duration::from_mins(10);
@@ -94,80 +94,119 @@ struct FixCheck<'a> {
 }
 
 impl FixCheck<'_> {
+    fn limit(&self) -> Duration {
+        self.options.limit.unwrap_or(LIMIT)
+    }
+
+    fn is_drawn_for_programs(&self) -> bool {
+        self.scenario.executor().is_some() && self.bundle.explored.is_none()
+    }
+
+    fn completed(&self, case: &Trial) -> Trial {
+        if self.is_drawn_for_programs() { variation::completed(self.scenario, case) } else { case.clone() }
+    }
+
+    fn drawn(&self, seed: u64) -> Result<Trial, UserError> {
+        execute::plan(self.scenario, seed).map(|plan| Trial { seed, plan })
+    }
+
     /// Runs the stages.
     fn gather(&self, trials: &mut FixTrials<'_, '_>) -> Result<FixEvidence, UserError> {
         let FixCheck { scenario, ref bundle, options, jobs } = *self;
-        let case = Trial { seed: bundle.seed, plan: bundle.plan.clone() };
-        let first_seed = seeds::base(&bundle.plan_hash);
+        let exact = Trial { seed: bundle.seed, plan: bundle.plan.clone() };
+        let completed = self.completed(&exact);
+        // Another failure of a shrunk plan may come from what shrinking has removed.
+        let case = if completed != exact && trials.recurs(&exact)? { exact } else { completed };
         let mut evidence = FixEvidence {
-            bundle: trials
-                .stage("the bundle", (1, Duration::MAX), &|number| (number == 0).then(|| case.clone()))?,
+            bundle: trials.each("the bundle", std::slice::from_ref(&case))?,
             rate: options.rate.or(bundle.rate),
             confidence: options.confidence,
-            first_seed,
+            first_seed: seeds::base(&bundle.plan_hash),
             ..FixEvidence::default()
         };
         if trials.same.is_some() {
             return Ok(evidence);
         }
-        let mut baseline = FixBaseline::stored(bundle, &options.bundle);
+        let baseline = FixBaseline::stored(bundle, &options.bundle);
         if options.rate.is_none() {
             evidence.lost_trigger = super::trigger::lost_place(scenario, &baseline.case, options.watchdog)?;
         }
-        let fresh = |seed| execute::plan(scenario, seed).map(|plan| Trial { seed, plan });
-        let pace = trials.pool.measure(&fresh(first_seed)?, jobs)?;
+        let pace = trials.pool.measure(&self.drawn(evidence.first_seed)?, jobs)?;
         trials.batch = pace.batch();
         trials.began = Instant::now();
-        let limit = options.limit.unwrap_or(LIMIT);
-
-        let is_drawn_for_programs = scenario.executor().is_some() && bundle.explored.is_none();
-        let case = variation::uncut(scenario, &case).filter(|_| is_drawn_for_programs).unwrap_or(case);
-        let is_default = options.limit.is_none() && options.variations.is_none();
-        let until = if is_default { NEARBY_SEARCH / jobs as u32 } else { limit / 3 };
-        let variations = options.variations.unwrap_or(VARIATIONS);
-        evidence.nearby = trials.stage("variations", (variations, until), &|number| {
-            Some(variation::nearby(scenario, &case, number))
-        })?;
-
-        let may_vary = is_drawn_for_programs
-            && variations > 0
-            && options.rate.is_none()
-            && evidence.lost_trigger.is_none();
-        if may_vary && trials.same.is_none() {
-            let is_slow = baseline
-                .runs_for(options.confidence)
-                .is_none_or(|runs| runs > pace.runs_in(SLOW / jobs as u32));
-            if is_slow && !baseline.is_complete() && trials.others.met.is_empty() {
-                trials.console.note("measuring the failure with the files and parameters of its bundle\n");
-                if baseline.improve(bundle, &trials.kind, jobs, limit, options.watchdog).is_none() {
-                    trials.console.note(
-                        "note: the former code cannot be run; next time, run `shrink` before the fix\n",
-                    );
-                }
-            }
-            evidence.rate = baseline.of_seeds;
-            let fewest = baseline.runs_for(options.confidence);
-            evidence.variation_rate =
-                baseline.of_variations.filter(|rate| Some(rate.seeds_for(options.confidence)) == fewest);
-            if let Some(runs) = evidence.variations_needed() {
-                trials.console.note(&pace.estimate(runs, limit));
-                let shifted = |number| variation::shifted(scenario, &baseline.case, number);
-                evidence.shifted = trials.stage("shifted variations", (runs, limit), &shifted)?;
+        if options.variations != Some(0) {
+            let saved = baseline::saved_cases(bundle, &options.bundle);
+            let saved = Vec::from_iter(saved.iter().map(|case| self.completed(case)));
+            evidence.saved = trials.each("other bundles", &saved)?;
+            evidence.nearby = self.run_nearby(trials, &case)?;
+            let may_shift =
+                self.is_drawn_for_programs() && options.rate.is_none() && evidence.lost_trigger.is_none();
+            if may_shift && trials.same.is_none() && evidence.hiding_kind().is_none() {
+                self.run_shifted(trials, baseline, pace, &mut evidence)?;
             }
         }
+        evidence.fresh = self.run_fresh(trials, pace, &evidence)?;
+        Ok(evidence)
+    }
 
-        let seeds = evidence.seeds_needed();
-        let is_decided = evidence.rules_out_variations() || !trials.others.met.is_empty();
+    fn run_nearby(&self, trials: &mut FixTrials<'_, '_>, case: &Trial) -> Result<StageCounts, UserError> {
+        let is_default = self.options.limit.is_none() && self.options.variations.is_none();
+        let until = if is_default { NEARBY_SEARCH / self.jobs as u32 } else { self.limit() / 3 };
+        let nearby = |number| Some(Ok(variation::nearby(self.scenario, case, number)));
+        trials.stage("variations", self.options.variations.unwrap_or(VARIATIONS), &|_| until, &nearby)
+    }
+
+    /// Settles the former rates, and runs shifted variations if theirs takes the fewest runs.
+    fn run_shifted(
+        &self,
+        trials: &mut FixTrials<'_, '_>,
+        mut baseline: FixBaseline,
+        pace: RunPace,
+        evidence: &mut FixEvidence,
+    ) -> Result<(), UserError> {
+        let FixCheck { scenario, ref bundle, options, jobs } = *self;
+        let is_slow =
+            baseline.runs_for(options.confidence).is_none_or(|runs| runs > pace.runs_in(SLOW / jobs as u32));
+        if is_slow && !baseline.is_complete() && trials.others.met.is_empty() {
+            trials.console.note("measuring the failure with the files and parameters of its bundle\n");
+            if baseline.improve(bundle, &trials.kind, jobs, self.limit(), options.watchdog).is_none() {
+                trials
+                    .console
+                    .note("note: the former code cannot be run; next time, run `shrink` before the fix\n");
+            }
+        }
+        evidence.rate = baseline.of_seeds;
+        let fewest = baseline.runs_for(options.confidence);
+        evidence.variation_rate =
+            baseline.of_variations.filter(|rate| Some(rate.seeds_for(options.confidence)) == fewest);
+        if let Some(runs) = evidence.variations_needed() {
+            trials.console.note(&pace.estimate(runs, self.limit()));
+            let shifted = |number| variation::shifted(scenario, &baseline.case, number).map(Ok);
+            evidence.shifted = trials.stage("shifted variations", runs, &|_| self.limit(), &shifted)?;
+        }
+        Ok(())
+    }
+
+    fn run_fresh(
+        &self,
+        trials: &mut FixTrials<'_, '_>,
+        pace: RunPace,
+        evidence: &FixEvidence,
+    ) -> Result<StageCounts, UserError> {
+        let (seeds, limit) = (evidence.seeds_needed(), self.limit());
+        let is_decided = evidence.rules_out_variations()
+            || evidence.hiding_kind().is_some()
+            || !trials.others.met.is_empty();
         if !is_decided && trials.same.is_none() {
             trials.console.note(&pace.estimate(seeds, limit));
         }
-        if options.limit.is_none() {
-            trials.search_until = trials.began.elapsed() + FRESH_SEARCH / jobs as u32;
+        if self.options.limit.is_none() {
+            trials.search_until = trials.began.elapsed() + FRESH_SEARCH / self.jobs as u32;
         }
-        let until = if is_decided { limit.min(trials.search_until) } else { limit };
-        evidence.fresh =
-            trials.stage("fresh seeds", (seeds, until), &|number| fresh(first_seed + number).ok())?;
-        Ok(evidence)
+        let search = limit.min(trials.search_until);
+        let fewest = if evidence.rules_out_variations() { evidence.fewest_seeds() } else { 0 };
+        let until = |counts: &StageCounts| if is_decided && counts.held >= fewest { search } else { limit };
+        trials.stage("fresh seeds", seeds, &until, &|number| Some(self.drawn(evidence.first_seed + number)))
     }
 
     /// Prints the verdict and returns its exit code. `found` is the bundle of the run that decided against the fix.
@@ -180,15 +219,19 @@ impl FixCheck<'_> {
         console: &mut Console<'_>,
     ) -> Result<u8, UserError> {
         // A change that silences the line of a judge also makes its failure disappear.
-        let warnings = ScenarioWarning::all_of(self.scenario.name(), &evidence.fresh.examined);
-        let (code, verdict, reason) = match evidence.verdict() {
-            (0, _, reason) if warnings.iter().any(|warning| warning.is_strict) => {
+        let examined = evidence.examined();
+        let warnings = ScenarioWarning::all_of(self.scenario.name(), &examined);
+        let (verdict, reason) = match evidence.verdict() {
+            (FixVerdict::Fixed, reason) if warnings.iter().any(|warning| warning.is_strict) => {
                 let remedy = "; a strict test needs it corrected, or named in `allow_warnings`";
-                (2, "UNDECIDED", reason + &clause(&warnings) + remedy)
+                (FixVerdict::Undecided, reason + &clause(&warnings) + remedy)
             }
-            (0, verdict, reason) => (0, verdict, reason + &clause(&warnings)),
+            (FixVerdict::Fixed, reason) => {
+                (FixVerdict::Fixed, reason + &evidence.left_out() + &clause(&warnings))
+            }
             other => other,
         };
+        let (code, verdict) = verdict.code_and_word();
         let found =
             found.map(|path| Bundle::read(&path).map(|bundle| (violation(&bundle), path))).transpose()?;
         if self.options.json {
@@ -208,6 +251,7 @@ impl FixCheck<'_> {
                 "seeds_needed": evidence.seeds_needed(),
                 "shifted_needed": evidence.variations_needed(),
                 "replay": evidence.bundle.json(),
+                "other_bundles": evidence.saved.json(),
                 "variations": evidence.nearby.json(),
                 "shifted": evidence.shifted.json(),
                 "fresh": evidence.fresh.json(),

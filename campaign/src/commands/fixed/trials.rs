@@ -20,6 +20,8 @@ pub(super) struct StageCounts {
     pub(super) other: u64,
     /// A known failure may hide the one that should be gone, so these runs are no evidence.
     pub(super) known: u64,
+    /// The kind of the first of them.
+    pub(super) known_kind: Option<String>,
     pub(super) refused: u64,
     /// What the judges examined in the runs that held.
     pub(super) examined: Evidence,
@@ -67,19 +69,33 @@ pub(super) struct FixTrials<'a, 'c> {
 const MOST_KNOWN: u64 = 10;
 
 impl FixTrials<'_, '_> {
-    /// Runs numbered cases in order, until the failure recurs or `limit` has passed since the first stage.
+    /// Whether a case has the failure. The run is not counted.
+    pub(super) fn recurs(&self, case: &Trial) -> Result<bool, UserError> {
+        Ok(self.pool.run(&[(case.clone(), None)])?.iter().flatten().any(|outcome| self.kind.is_in(outcome)))
+    }
+
+    /// Runs all of these cases, unless the failure recurs.
+    pub(super) fn each(&mut self, name: &str, cases: &[Trial]) -> Result<StageCounts, UserError> {
+        self.stage(name, cases.len() as u64, &|_| Duration::MAX, &|number| {
+            cases.get(number as usize).cloned().map(Ok)
+        })
+    }
+
+    /// Runs numbered cases in order, until the failure recurs or `limit` has passed since the first stage. The
+    /// limit may depend on the results so far.
     pub(super) fn stage(
         &mut self,
         name: &str,
-        (runs, limit): (u64, Duration),
-        case: &dyn Fn(u64) -> Option<Trial>,
+        runs: u64,
+        limit: &dyn Fn(&StageCounts) -> Duration,
+        case: &dyn Fn(u64) -> Option<Result<Trial, UserError>>,
     ) -> Result<StageCounts, UserError> {
         let mut counts = StageCounts::default();
         let mut done = 0;
-        while self.same.is_none() && self.began.elapsed() < limit {
+        while self.same.is_none() && self.began.elapsed() < limit(&counts) {
             let end = runs.saturating_add(counts.known.min(runs.saturating_mul(MOST_KNOWN)));
-            let batch =
-                Vec::from_iter((done..end.min(done + self.batch)).map_while(case).map(|case| (case, None)));
+            let cases = (done..end.min(done + self.batch)).map_while(case);
+            let batch = cases.map(|case| Ok((case?, None))).collect::<Result<Vec<_>, UserError>>()?;
             if batch.is_empty() || (!self.others.met.is_empty() && self.began.elapsed() >= self.search_until)
             {
                 break;
@@ -114,6 +130,7 @@ impl FixTrials<'_, '_> {
             counts.other += 1;
         } else if outcome.broken.is_some() {
             counts.known += 1;
+            counts.known_kind.get_or_insert_with(|| kinds[0].name.clone());
         } else {
             counts.held += 1;
             outcome.evidence.set_seed(case.seed);

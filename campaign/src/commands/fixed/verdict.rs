@@ -2,15 +2,40 @@
 
 use super::trials::StageCounts;
 use crate::base::text::{count, grouped};
+use crate::report::evidence::is_property;
 use crate::store::bundle::FailureRate;
+use seedfast_sim::evidence::Evidence;
 
 /// Number of fresh seeds if the rate of the failure is unknown.
 const SEEDS_WITHOUT_RATE: u64 = 1_000;
+/// Shifted variations keep the numbers and settings of one case, so this many fresh seeds have to hold as well.
+const FEWEST_SEEDS: u64 = 8;
+
+#[derive(Clone, Copy)]
+pub(super) enum FixVerdict {
+    Fixed,
+    NotFixed,
+    Broken,
+    Undecided,
+}
+
+impl FixVerdict {
+    pub(super) fn code_and_word(self) -> (u8, &'static str) {
+        match self {
+            Self::Fixed => (0, "FIXED"),
+            Self::NotFixed => (1, "NOT FIXED"),
+            Self::Broken => (1, "BROKEN"),
+            Self::Undecided => (2, "UNDECIDED"),
+        }
+    }
+}
 
 /// Everything that the verdict follows from.
 #[derive(Default)]
 pub(super) struct FixEvidence {
     pub(super) bundle: StageCounts,
+    /// Other bundles of the same failure.
+    pub(super) saved: StageCounts,
     pub(super) nearby: StageCounts,
     pub(super) shifted: StageCounts,
     pub(super) fresh: StageCounts,
@@ -35,12 +60,46 @@ impl FixEvidence {
         self.variation_rate.map(|rate| rate.seeds_for(self.confidence))
     }
 
+    pub(super) fn fewest_seeds(&self) -> u64 {
+        self.seeds_needed().min(FEWEST_SEEDS)
+    }
+
+    fn total(&self, runs: fn(&StageCounts) -> u64) -> u64 {
+        [&self.bundle, &self.saved, &self.nearby, &self.shifted, &self.fresh].into_iter().map(runs).sum()
+    }
+
     fn has_recurred(&self) -> bool {
-        self.bundle.same + self.nearby.same + self.shifted.same + self.fresh.same > 0
+        self.total(|stage| stage.same) > 0
+    }
+
+    /// Returns the known kind in which the runs with the failure's trigger end. Those that hold then only lack the trigger.
+    pub(super) fn hiding_kind(&self) -> Option<&str> {
+        self.bundle
+            .known_kind
+            .as_deref()
+            .filter(|_| self.saved.held == 0 && self.nearby.known >= self.nearby.held)
+    }
+
+    /// Formats how many runs are no evidence, as the end of a verdict.
+    pub(super) fn left_out(&self) -> String {
+        match self.total(|stage| stage.known) {
+            0 => String::new(),
+            runs => format!("; this leaves out {} with a known failure", count(runs, "run")),
+        }
+    }
+
+    /// Returns what the judges examined in the runs that decide.
+    pub(super) fn examined(&self) -> Evidence {
+        let mut examined = self.shifted.examined.clone();
+        // A shrunk case lacks most faults on purpose.
+        examined.allow(|subject, _| !is_property(subject));
+        examined.merge(&self.fresh.examined);
+        examined
     }
 
     pub(super) fn rules_out_seeds(&self) -> bool {
         !self.has_recurred()
+            && self.hiding_kind().is_none()
             && self.lost_trigger.is_none()
             && self.rate.is_some()
             && self.fresh.held >= self.seeds_needed()
@@ -50,37 +109,51 @@ impl FixEvidence {
         !self.has_recurred() && self.variations_needed().is_some_and(|needed| self.shifted.held >= needed)
     }
 
-    /// Returns the exit code, the verdict and its reason.
-    pub(super) fn verdict(&self) -> (u8, &'static str, String) {
-        let FixEvidence { bundle, nearby, shifted, fresh, confidence, .. } = self;
+    /// Returns the verdict and its reason.
+    pub(super) fn verdict(&self) -> (FixVerdict, String) {
+        let FixEvidence { bundle, saved, shifted, fresh, confidence, .. } = self;
         let held = count(fresh.held, "fresh seed");
         let bound = 100.0 * (1.0 - (1.0 - confidence / 100.0).powf(1.0 / fresh.held as f64));
         if bundle.same > 0 {
-            (1, "NOT FIXED", "the bundle still fails".to_owned())
+            (FixVerdict::NotFixed, "the bundle still fails".to_owned())
         } else if self.has_recurred() {
-            let run = if fresh.same > 0 { "a fresh seed" } else { "a variation of it" };
-            (1, "NOT FIXED", format!("the bundle no longer shows the failure, but {run} does"))
-        } else if bundle.other + nearby.other + shifted.other + fresh.other > 0 {
-            (1, "BROKEN", "the failure did not recur, but something else broke, which may hide it".to_owned())
+            let run = if fresh.same > 0 {
+                "a fresh seed"
+            } else if saved.same > 0 {
+                "another bundle of it"
+            } else {
+                "a variation of it"
+            };
+            (FixVerdict::NotFixed, format!("the bundle no longer shows the failure, but {run} does"))
+        } else if self.total(|stage| stage.other) > 0 {
+            (
+                FixVerdict::Broken,
+                "the failure did not recur, but something else broke, which may hide it".to_owned(),
+            )
+        } else if let Some(kind) = self.hiding_kind() {
+            let reason = format!(
+                "the bundle now ends in the known failure `{kind}`, which may hide it; fix that first, or name \
+                 another bundle"
+            );
+            (FixVerdict::Undecided, reason)
         } else if let Some(place) = &self.lost_trigger {
             let reason = format!(
                 "the failure's trigger no longer exists: no thread is preempted {place}, so the race may only be harder \
                  to reach; {held} held; if the change has closed the race, state a rate to rule out with --rate FAILED/SEEDS"
             );
-            (2, "UNDECIDED", reason)
+            (FixVerdict::Undecided, reason)
         } else if self.rules_out_seeds() {
             (
-                0,
-                "FIXED",
+                FixVerdict::Fixed,
                 format!("{held} held, which rules out the former rate with {confidence} % confidence"),
             )
-        } else if self.rules_out_variations() && fresh.held > 0 {
+        } else if self.rules_out_variations() && fresh.held >= self.fewest_seeds() {
             let reason = format!(
                 "{} of the shrunk failure held, which rules out their former rate with {confidence} % confidence; {held} \
                  held, so other faults may still cause it in up to {bound:.1} % of seeds",
                 count(shifted.held, "shifted variation")
             );
-            (0, "FIXED", reason)
+            (FixVerdict::Fixed, reason)
         } else if fresh.held < self.seeds_needed() {
             let remedy = if fresh.refused > 0 {
                 "the scenario refused seeds"
@@ -94,8 +167,7 @@ impl FixEvidence {
                 _ => format!(" (so under {bound:.2} % of seeds fail, with {confidence} % confidence)"),
             };
             (
-                2,
-                "UNDECIDED",
+                FixVerdict::Undecided,
                 format!(
                     "{held} held, of the {} that are needed; {remedy}{so_far}",
                     grouped(self.seeds_needed())
@@ -106,7 +178,7 @@ impl FixEvidence {
                 "under {bound:.2} % of seeds fail, with {confidence} % confidence, but the bundle does not record how \
                  many failed before; state that with --rate FAILED/SEEDS"
             );
-            (2, "UNDECIDED", reason)
+            (FixVerdict::Undecided, reason)
         }
     }
 
@@ -119,11 +191,11 @@ impl FixEvidence {
                 None => format!("{failed} of {seeds}, so {confidence} % confidence takes {needed}"),
             }
         });
-        let mut text = format!(
-            "  former rate  {rate}\n  the bundle   {}\n  variations   {}\n",
-            self.bundle.text(),
-            self.nearby.text()
-        );
+        let mut text = format!("  former rate  {rate}\n  the bundle   {}\n", self.bundle.text());
+        if self.saved.held + self.saved.same + self.saved.other + self.saved.known > 0 {
+            text += &format!("  more bundles {}\n", self.saved.text());
+        }
+        text += &format!("  variations   {}\n", self.nearby.text());
         if let Some(rate @ FailureRate { failed, seeds }) = self.variation_rate {
             text += &format!(
                 "  shifted      {} (formerly {failed} of {seeds} failed, so {confidence} % confidence takes {})\n",
