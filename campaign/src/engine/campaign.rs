@@ -127,7 +127,7 @@ mod listed {
     }
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Signatures, D::Error> {
-        // Kinds that an earlier release told apart may be one now.
+        // Kinds that an earlier release distinguished may be one now.
         let mut sums = Sums::default();
         Vec::<Signature>::deserialize(from)?.into_iter().for_each(|one| sums.add_failures(one));
         Ok(sums.signatures)
