@@ -54,7 +54,7 @@ pub(crate) struct Investigation {
     pub(crate) shrunk: Option<Shrunk>,
 }
 
-/// Investigations by the hashes of the plans that failed.
+/// Investigations by the keys of their bundles.
 pub(crate) type Investigations = BTreeMap<String, Investigation>;
 
 /// Investigates the first failure of each new kind, and writes the shrunk bundles into `directory`.
@@ -188,7 +188,7 @@ impl Investigator<'_> {
         let watchdog = self.campaign.watchdog;
         let (mut explanation, trace) = explain::of_case(self.scenario, &trial, watchdog)?;
         if let Some(explanation) = &mut explanation {
-            self.failure.kind().select_in(&mut explanation.failures);
+            self.failure.kind().select_explained(explanation);
         }
         if let (Some(explanation), Some(verdict)) = (&explanation, &bundle.verdict)
             && events::hash(explanation.trace_hash) != verdict.trace_hash
