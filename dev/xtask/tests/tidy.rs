@@ -379,7 +379,7 @@ fn every_invariant_has_a_test_of_its_own() {
 /// The structs with more than a dozen fields, and why each is not divided.
 const LARGE_TYPES: [(&str, &str); 6] = [
     (
-        "ExportedEvent Header JobResponse Mutant SavedCampaign SubmissionEntry",
+        "Bundle ExportedEvent Header JobResponse Mutant SavedCampaign SubmissionEntry Tally",
         "mirrors a stored format, field by field",
     ),
     (
