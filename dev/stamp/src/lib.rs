@@ -112,13 +112,12 @@ fn output(command: &mut Command) -> Option<String> {
     output.status.success().then(|| text.trim().to_owned())
 }
 
-/// All Rust sources, manifests and included tables below `path`.
+/// All Rust sources, manifests, and included tables and scripts below `path`.
 fn collect(path: &Path, files: &mut Vec<PathBuf>) {
     if path.is_file() {
-        if path
-            .extension()
-            .is_some_and(|extension| extension == "rs" || extension == "toml" || extension == "txt")
-        {
+        if path.extension().is_some_and(|extension| {
+            ["rs", "toml", "txt", "py", "js"].iter().any(|known| extension == *known)
+        }) {
             files.push(path.to_path_buf());
         }
         return;
