@@ -172,11 +172,8 @@ impl Campaign {
             }
             Err(why) => RegressionResult::Stale { why },
         };
-        let is_inconclusive = match result {
-            RegressionResult::Held => regression.lacks_parameter(scenario),
-            RegressionResult::Stale { .. } => true,
-            _ => false,
-        };
+        let is_inconclusive = matches!(result, RegressionResult::Held | RegressionResult::Stale { .. })
+            && regression.lacks_parameter(scenario);
         let flags = regression.flags().filter(|_| is_inconclusive);
         Ok(flags.map_or(result, |flags| RegressionResult::Skipped { why: format!("needs its {flags}") }))
     }

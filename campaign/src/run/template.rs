@@ -14,8 +14,7 @@ const MESSAGE_FIELDS: [&str; 8] = ["msg", "message", "event", "error", "err", "r
 
 /// Returns a message with `#` for its numbers, ids, dates, lists and temporary paths.
 pub(super) fn template(message: &str) -> String {
-    let fields = logged_message(message);
-    let message = fields.as_deref().unwrap_or(message);
+    let message = without_context(message);
     let compares =
         message.starts_with("Assert") || message.starts_with("assert") || message.contains(" want");
     let message = Vec::from_iter(message.split_whitespace()).join(" ");
@@ -39,22 +38,40 @@ pub(super) fn template(message: &str) -> String {
     text.trim_start_matches(['#', ' ', ':']).chars().take(LONGEST).collect()
 }
 
+/// Reduces structured lines to their messages. A server's error may be followed by `; ` and its last line.
+fn without_context(text: &str) -> String {
+    let reduced = |line: &str| logged_message(line).unwrap_or_else(|| line.to_owned());
+    let is_balanced = |part: &str| part.replace("\\\"", "").matches('"').count().is_multiple_of(2);
+    let mut splits = text.match_indices("; ").map(|(at, _)| (&text[..at], &text[at + 2..]));
+    // Either line may be cut within its quotes.
+    let lines = splits.find(|(first, last)| {
+        let in_single_quotes =
+            first.rsplit_once('\'').is_some_and(|(key, _)| key.ends_with('=') || key.ends_with("': "));
+        !in_single_quotes && (is_balanced(first) || is_balanced(last))
+    });
+    lines.map_or_else(|| reduced(text), |(first, last)| format!("{}; {}", reduced(first), reduced(last)))
+}
+
 /// Returns the message of a line of JSON or logfmt, whose other fields are context. The line may be cut.
 fn logged_message(line: &str) -> Option<String> {
-    let is_json = line.starts_with("{\"");
-    if !is_json && !line.contains("level=") {
+    let key_quote = line.strip_prefix('{').and_then(opening_quote);
+    if key_quote.is_none() && !line.contains("level=") {
         return None;
     }
-    let line = line.replace("\\\"", "'");
+    let line = format!(" {}", line.replace("\\\"", "'"));
     let values = Vec::from_iter(MESSAGE_FIELDS.iter().filter_map(|field| {
-        let key = if is_json { format!("\"{field}\":") } else { format!(" {field}=") };
+        let key = key_quote.map_or_else(|| format!(" {field}="), |quote| format!("{quote}{field}{quote}:"));
         let value = line.split_once(&key)?.1.trim_start();
-        match value.strip_prefix('"') {
-            Some(quoted) => quoted.split('"').next(),
-            None => value.split(' ').next().filter(|_| !is_json),
+        match opening_quote(value) {
+            Some(quote) => value[1..].split(quote).next(),
+            None => value.split(' ').next().filter(|_| key_quote.is_none()),
         }
     }));
-    (!values.is_empty()).then(|| values.join(": "))
+    Some(values.join(": ")).filter(|message| message.contains(char::is_alphabetic))
+}
+
+fn opening_quote(text: &str) -> Option<char> {
+    text.chars().next().filter(|first| matches!(first, '\'' | '"'))
 }
 
 /// Returns the length of the id with which a text begins, if its case changes more often than that of a name.
@@ -147,7 +164,7 @@ fn temporary_path(text: &str) -> Option<usize> {
 fn quoted_word(text: &str) -> Option<usize> {
     let prefix = usize::from(text.starts_with('b'));
     let text = &text[prefix..];
-    let quote = text.chars().next().filter(|first| matches!(first, '\'' | '"'))?;
+    let quote = opening_quote(text)?;
     let (word, _) = text[1..].split_once(quote)?;
     (!word.contains(' ')).then_some(prefix + word.len() + 2)
 }
@@ -167,6 +184,14 @@ mod tests {
             ("assert 'ann' == 'bob'", "assert '' == 'eve'", "assert # == #"),
             (r#"{"at":1,"msg":"torn"}"#, r#"{"at":2,"msg":"torn"}"#, "torn"),
             ("level=error user=ann msg=torn", r#"level=error msg="torn" user=bob"#, "torn"),
+            (
+                r#"msg="paid twice" level=error code=500"#,
+                "level=error msg='paid twice' code=1",
+                "paid twice: #",
+            ),
+            ("torn level=error code=1", "torn level=error code=2", "torn level=error code=#"),
+            ("{'msg': 'a; b', 'user': 'ann'}", "level=error msg='a; b' user=bob", "a; b"),
+            (r#"{"msg":"a; b","user":"ann"}; torn"#, r#"{"msg":"a; b"}; {"msg":"torn"}"#, "a; b; torn"),
             ("[12:01 order lost]", "[13:02 order lost]", "[# order lost]"),
             ("1 {'code': 'lost'}", "2 {'code': 'lost'}", "{'code': 'lost'}"),
             ("S3Error: crc32 E1001 n1", "S3Error: crc32 E1001 n2", "S3Error: crc32 E1001 #"),

@@ -3,6 +3,7 @@
 use super::Drawing;
 use super::picture::Picture;
 use super::record::{ShownRecord, WORLD};
+use crate::base::secrets::mask_data;
 use crate::explain::{FailureStory, WindowLine};
 use crate::shrink::case::time;
 use seedfast_sim::Nanos;
@@ -85,7 +86,7 @@ impl Drawing {
     fn lifecycle_lines(&self, (first, last): (Nanos, Nanos), most: usize) -> Vec<WindowLine> {
         let line = |action: &ProgramAction| {
             let host = self.lane_name(action.node.unwrap_or(WORLD));
-            let text = WindowLine::story_text(action.at, &host, &action.text.replace('\n', " "));
+            let text = WindowLine::story_text(action.at, &host, &mask_data(&action.text).replace('\n', " "));
             WindowLine { at: action.at, is_inside: true, text: text.chars().take(WIDTH).collect() }
         };
         let actions = self.explanation.iter().flat_map(|explanation| &explanation.actions);
@@ -116,10 +117,12 @@ impl Drawing {
             lines.extend((omitted > 0).then(|| line(format!("{:>14}  {omitted} more", "..."))));
             omitted = 0;
             let who = format!("{:<width$}", self.lane_name(record.lane));
+            // A secret that is cut would no longer be recognised.
+            let what = mask_data(&record.text);
             let text = match record.code.as_str() {
-                _ if !is_story => format!("{:>14}  {who}  {}", time(at).to_string(), record.text),
+                _ if !is_story => format!("{:>14}  {who}  {what}", time(at).to_string()),
                 "timer" => WindowLine::story_text(at, &who, "a timer expires"),
-                _ => WindowLine::story_text(at, &who, &record.text),
+                _ => WindowLine::story_text(at, &who, &what),
             };
             lines.push(line(text.chars().take(WIDTH).collect()));
         }

@@ -464,13 +464,14 @@ mod tests {
 
     #[test]
     fn a_test_tries_its_regressions_before_its_seeds() {
-        let kept = tempfile::tempdir().expect("a temporary directory");
-        let case = crate::run::trial::Trial { seed: 26, plan: TOY_DOUBLE_VOTE.plan(26) };
-        regression::Regression::new(&TOY_DOUBLE_VOTE, "T1".into(), case)
-            .write(kept.path())
-            .expect("it is writable");
-        let is_broken = |toy| check(toy).campaign_after(&[kept.path().into()], 0, 1).expect("it runs").broken;
-        assert_eq!([TOY_DOUBLE_VOTE, TOY].map(is_broken), [true, false]);
+        for (toy, is_broken) in [(TOY_DOUBLE_VOTE, true), (TOY, false)] {
+            let kept = tempfile::tempdir().expect("a temporary directory");
+            let case = crate::run::trial::Trial { seed: 26, plan: toy.plan(26) };
+            regression::Regression::new(&toy, "T1".into(), case).write(kept.path()).expect("it is writable");
+            let report = check(toy).campaign_after(&[kept.path().into()], 0, 1).expect("it runs");
+            assert_eq!(report.broken, is_broken, "{}", report.text);
+            assert!(!report.text.contains("1 skipped"), "{}", report.text);
+        }
     }
 
     #[test]

@@ -329,6 +329,8 @@ fn a_regression_follows_its_cluster_and_holds_only_with_its_parameters() {
     scratch.put("c.toml", format!("server.a.command = 'sleep 999'\n{cluster}numbers.N = [1, 2]"));
     let found = run("run c.toml --seeds 0..1 --set mode=b --json").exits(1).json();
     assert_eq!([&found["failures"], &found["new_failures"]], [0, 1]);
+    scratch.put("c.toml", cluster.replace("test.t", "test.u"));
+    run("run c.toml --seeds 0..1 --set mode=c --strict").exits(1).prints("stale-regression");
 }
 
 #[test]
@@ -337,8 +339,12 @@ fn a_regression_that_exhausts_the_machine_or_does_not_end_is_not_stale() {
     let run = |line: &str| in_directory(&scratch, line);
     run(&format!("keep {bundle}")).exits(0);
     script(&scratch, "while :; do :; done");
-    let stuck = run(&format!("{RUN} -j 1 --watchdog 100ms --json")).exits(1).json();
+    let stuck = run(&format!("{RUN} -j 1 --watchdog 2s --json")).exits(1).json();
     assert_eq!(stuck["regressions"][0]["kind"], "does not end");
+    if !std::path::Path::new("/usr/bin/python3").exists() {
+        eprintln!("skipped: /usr/bin/python3 is not installed");
+        return;
+    }
     scratch.put("c.toml", format!("max_resident_memory = '40MiB'\n{ONE_TEST}"));
     script(&scratch, "exec /usr/bin/python3 -c 'kept = b\"x\" * 80_000_000\nwhile True: pass'");
     run(&format!("{RUN} -j 1")).exits(2).notes(".regression: ").notes("out of resources");

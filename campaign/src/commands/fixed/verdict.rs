@@ -74,10 +74,9 @@ impl FixEvidence {
 
     /// Returns the known kind in which the runs with the failure's trigger end. Those that hold then only lack the trigger.
     pub(super) fn hiding_kind(&self) -> Option<&str> {
-        self.bundle
-            .known_kind
-            .as_deref()
-            .filter(|_| self.saved.held == 0 && self.nearby.known >= self.nearby.held)
+        // An edit that moves the timing may let the bundle itself miss the trigger.
+        let kind = self.bundle.known_kind.as_deref().or(self.nearby.known_kind.as_deref());
+        kind.filter(|_| self.nearby.known >= self.nearby.held)
     }
 
     /// Formats how many runs are no evidence, as the end of a verdict.
@@ -132,7 +131,7 @@ impl FixEvidence {
             )
         } else if let Some(kind) = self.hiding_kind() {
             let reason = format!(
-                "the bundle now ends in the known failure `{kind}`, which may hide it; fix that first, or name \
+                "the bundle or a variation now ends in the known failure `{kind}`, which may hide it; fix that first, or name \
                  another bundle"
             );
             (FixVerdict::Undecided, reason)
@@ -204,5 +203,20 @@ impl FixEvidence {
             );
         }
         text + &format!("  fresh seeds  {} (from seed {})\n", self.fresh.text(), self.first_seed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{FixEvidence, StageCounts};
+
+    #[test]
+    fn variations_that_end_in_a_known_failure_outweigh_bundles_that_hold() {
+        let held = |held| StageCounts { held, ..StageCounts::default() };
+        for (known, expected) in [(5, Some("ping")), (4, None)] {
+            let nearby = StageCounts { known, known_kind: Some("ping".to_owned()), ..held(5) };
+            let evidence = FixEvidence { bundle: held(1), saved: held(1), nearby, ..FixEvidence::default() };
+            assert_eq!(evidence.hiding_kind(), expected);
+        }
     }
 }

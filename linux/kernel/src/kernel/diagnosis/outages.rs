@@ -17,6 +17,35 @@ const DISCONNECT_CODES: [&str; 6] =
 const GENERAL_CLASSES: &str = "Error Exception OSError IOError URLError TypeError TimeoutError ConnectionError \
     ConnectionRefusedError ConnectionResetError ConnectionAbortedError BrokenPipeError IOException ConnectException \
     SocketException SocketTimeoutException NoRouteToHostException";
+/// The words that libraries, runtimes and loggers put before such a message, in lower case.
+const TRANSPORT_WORDS: &str = "a address an at by call called cannot cause caused client code connect connecting \
+    connection consuming could curl data default delete desc dial dialing err errno establish exceeded failed failure \
+    fatal for from get head host http httpconnectionpool https httpsconnectionpool input io is kind level max message \
+    msg multiple exceptions new not object on os panic patch port post psql put query read reading reason receive recv \
+    redis request response result retries root rpc send sending server socket source ssl syscall tcp the time to \
+    transport ts udp unable unavailable unix unwrap url urlopen value while with write writing";
+/// What precedes the name of a host, in lower case.
+const BEFORE_HOST: [&str; 5] = ["host=", "server at", "connect to", "connecting to", "reading from"];
+
+/// Whether a text in lower case has only classes, addresses and transport words. Any other word may state a finding.
+fn is_transport(text: &str) -> bool {
+    let is_separator = |c: char| !c.is_alphanumeric() && !"./-_?&%".contains(c);
+    let mut start = 0;
+    text.split_inclusive(is_separator).all(|piece| {
+        let word = piece.trim_end_matches(is_separator).trim_end_matches(['.', '-']);
+        let before = text[..start].trim_end_matches([' ', '"', '\'']);
+        start += piece.len();
+        let is_address = word.contains(|c: char| c.is_ascii_digit() || "./".contains(c))
+            || (piece.ends_with(':') && text[start..].starts_with(char::is_numeric))
+            || before.rsplit([' ', '"']).next().is_some_and(|url| url.contains('?') && url.ends_with('='))
+            || BEFORE_HOST.iter().any(|words| before.ends_with(words));
+        word.is_empty()
+            || is_address
+            || word.ends_with("error")
+            || word.ends_with("exception")
+            || TRANSPORT_WORDS.split(' ').any(|known| known == word)
+    })
+}
 
 /// Returns the name under which an outage counts, if the message reports one.
 pub(super) fn outage(message: &str) -> Option<&str> {
@@ -24,19 +53,56 @@ pub(super) fn outage(message: &str) -> Option<&str> {
     if lower.contains("assert") {
         return None;
     }
-    // `an order is lost after a connection reset` is a finding.
-    let clauses = || lower.split([':', '.', '(', ')', ']', '"', '\'']).map(str::trim);
-    let has = |starts: &str| clauses().any(|clause| starts.split('|').any(|start| clause.starts_with(start)));
+    let begins_clause = |at: usize| {
+        let before = lower[..at].trim_end();
+        before.is_empty() || before.ends_with([':', '.', '(', ')', ']', '"', '\''])
+    };
+    let has = |starts: &str| {
+        let places = starts.split('|').flat_map(|start| lower.match_indices(start)).map(|(at, _)| at);
+        places.filter(|at| begins_clause(*at)).min().is_some_and(|at| is_transport(&lower[..at]))
+    };
+    let has_code = |code: &str| message.find(code).is_some_and(|at| is_transport(&lower[..at]));
+    let has_end = |end: &str| {
+        lower.ends_with(end) && is_transport(lower.trim_end_matches('>').trim_end_matches("timed out"))
+    };
     let is_disconnect = has(DISCONNECTS)
-        || DISCONNECT_CODES.iter().any(|code| message.contains(code))
-        || message.ends_with("\": EOF")
+        || DISCONNECT_CODES.into_iter().any(has_code)
+        || lower.strip_suffix("\": eof").is_some_and(is_transport)
         || matches!(message, "EOF" | "ConnectionError");
-    let is_timeout = has(TIMEOUTS)
-        || message.contains("ETIMEDOUT")
-        || lower.ends_with("error: timed out")
-        || lower.ends_with("error timed out>");
+    let is_timeout =
+        has(TIMEOUTS) || has_code("ETIMEDOUT") || has_end("error: timed out") || has_end("error timed out>");
     let general = if is_disconnect { "ConnectionError" } else { is_timeout.then_some("TimeoutError")? };
     let class =
         exception_class(message).filter(|class| !GENERAL_CLASSES.split(' ').any(|known| known == *class));
     Some(class.unwrap_or(general))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::outage;
+
+    #[test]
+    fn only_transport_words_precede_an_outage() {
+        for message in [
+            "redis.exceptions.ConnectionError: Error 111 connecting to db:6379. Connection refused.",
+            "ConnectionError: Error while reading from db:6379 : (104, 'Connection reset by peer')",
+            "psycopg.OperationalError: connection to server at \"db\" (10.0.0.1), port 5432 failed: Connection refused",
+            "psycopg.OperationalError: consuming input failed: server closed the connection unexpectedly",
+            "Error: connect ECONNREFUSED 10.0.0.1:80",
+            "Get \"http://db/a?k=v\": read tcp 10.0.0.2:9->10.0.0.1:80: read: connection reset by peer",
+            "Post \"http://db:80/pay\": EOF",
+            "curl: (56) Recv failure: Connection reset by peer",
+            "curl: (7) Failed to connect to db port 80 after 0 ms: Connection refused",
+            "called `Result::unwrap()` on an `Err` value: Os { code: 111, kind: ConnectionRefused }",
+            "urllib.error.URLError: <urlopen error timed out>",
+            "TimeoutError: timed out",
+        ] {
+            assert!(outage(message).is_some(), "{message}");
+        }
+        for message in
+            ["charged twice after ECONNRESET", "order lost (connection reset)", "Error: é → ETIMEDOUT"]
+        {
+            assert_eq!(outage(message), None, "{message}");
+        }
+    }
 }

@@ -94,7 +94,8 @@ fn is_handled(lines: &[&str], index: usize) -> bool {
     // The traceback of an uncaught exception begins where its thread does.
     let is_caught = !traceback.is_empty()
         && !traceback.iter().any(|line| line.ends_with("<module>") || line.contains(", in _bootstrap"));
-    is_caught
+    // `main` may also catch a mistake, only to print it and a summary.
+    (is_caught && is_io_error(lines[index]) && !lines[index].starts_with("Assertion"))
         || (outage(lines[index]).is_some()
             && (!traceback.is_empty() || exception_class(lines[index]).is_some()))
 }
@@ -237,7 +238,7 @@ impl PrintedError {
     }
 
     /// Whether it only says that a peer was out of reach.
-    pub fn is_outage(&self) -> bool {
+    fn is_outage(&self) -> bool {
         outage(&self.message).is_some()
     }
 

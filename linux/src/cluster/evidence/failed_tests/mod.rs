@@ -8,8 +8,6 @@ use std::collections::BTreeSet;
 
 /// Maximum number of distinct failures of a run.
 const MOST_FAILURES: usize = 500;
-/// Maximum number of tests that count separately although an outage has failed them all.
-const MOST_OUTAGES: usize = 3;
 /// The name for an error in a fixture, which is the same bug in each test that uses it.
 const FIXTURE: &str = "a fixture";
 
@@ -49,7 +47,6 @@ pub(super) fn failed_tests(lines: &[&str]) -> Vec<FailedTest> {
         }
     }
     tests.sort_unstable_by_key(|test| test.line);
-    fold_outages(&mut tests);
     // A script goes on after a finding, and may then end with an exception.
     if let Some(last) = tests.last().filter(|test| test.name.is_empty()) {
         let error = PrintedError::last(&lines[last.line + 1..], usize::MAX, false);
@@ -58,18 +55,6 @@ pub(super) fn failed_tests(lines: &[&str]) -> Vec<FailedTest> {
         tests.extend(line.map(|line| FailedTest { name: String::new(), error, line }));
     }
     tests
-}
-
-fn fold_outages(tests: &mut Vec<FailedTest>) {
-    let is_outage = |test: &FailedTest| !test.name.is_empty() && test.error.is_outage();
-    if tests.iter().filter(|test| is_outage(test)).count() > MOST_OUTAGES {
-        let mut seen = BTreeSet::new();
-        tests.retain(|test| !is_outage(test) || seen.insert(test.error.essence.clone()));
-        for test in tests.iter_mut().filter(|test| is_outage(test)) {
-            test.name = "several tests".to_owned();
-            test.error.frames.clear();
-        }
-    }
 }
 
 /// Replaces the place of an error. Tests in two files may have one name.
