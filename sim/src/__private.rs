@@ -3,7 +3,11 @@
 pub use crate::decoded::notices::{KernelNotice, KillCause, NOTICE, VIOLATION};
 pub use crate::decoded::places::{SwitchPlace, SwitchPlacePart};
 pub use crate::decoded::{AimedCrash, DecodedFault, SIGNAL_NAMES, SwitchTrigger, ThreadSwitch, signal_name};
+pub use crate::failure::sentence::{is_broken_contract, names_node, reporting_client};
 pub use crate::failure::{
     CycleLink, FailureClass, FailureIdentity, FailureRecord, NamedOperation, QuotedLine,
 };
 pub use crate::strike::sentence::{strike_sentence, with_reasons};
+
+/// The name of a program's first thread in a snapshot.
+pub const MAIN_THREAD: &str = "thread main";

@@ -1,6 +1,7 @@
 //! Formats threads, tasks and their backtraces, with the user's frames first.
 
 use super::{at_most, call_chain, seconds};
+use seedfast_sim::__private::MAIN_THREAD;
 use seedfast_sim::explanation::{Explanation, SourceFrame, ThreadSnapshot, TrafficKind, WaitKind};
 use seedfast_sim::sorting::SharedSort;
 
@@ -13,8 +14,6 @@ const LIBRARY_FRAMES: usize = 4;
 /// Parts of the names of functions in which a thread waits for work, or for the end of another.
 const IDLE_WAITS: [&str; 8] =
     ["accept", "Serve", "epoll", "sleep", "join", "WaitGroup", "run_forever", "serve_forever"];
-
-const MAIN_THREAD: &str = "thread main";
 
 fn frame_line(frame: &SourceFrame) -> String {
     if frame.place.is_empty() {

@@ -7,7 +7,7 @@ use crate::run::events;
 use crate::run::trial::Trial;
 use crate::show;
 use crate::shrink::Shrunk;
-use seedfast_sim::__private::FailureRecord;
+use seedfast_sim::__private::{FailureRecord, names_node};
 use seedfast_sim::Scenario;
 use seedfast_sim::explanation::Explanation;
 use std::time::Duration;
@@ -158,7 +158,7 @@ impl RunAccount<'_> {
             Some((explanation, failure)) => FailureStory::new(explanation, failure).clues(),
             None => {
                 // A protocol's scene reports only a sentence.
-                let is_named = |node: &u8| what.split([' ', ',', ':']).any(|word| word == names.of(*node));
+                let is_named = |node: &u8| names_node(what, names.of(*node));
                 let nodes = (0..self.trial.plan.schedule.nodes).filter(is_named).collect();
                 let end = self.end();
                 vec![FailureClue { nodes, during: end..=end, is_troubled: false, weight: 1.0 }]

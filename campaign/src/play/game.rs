@@ -145,8 +145,7 @@ impl Game {
         let bundle = Bundle::of(self.level.scenario, seed, run.plan.clone(), &run.output.outcome)?
             .with_events(&run.trace);
         let name = format!("{}-play-{}.repro", bundle::file_stem(scenario, seed), &bundle.plan_hash[..8]);
-        let text =
-            bundle.to_text()?.replacen("A failing seed", "A game", 1).replacen(&bundle.file_name(), &name, 1);
+        let text = bundle.text_titled("A game", &name)?;
         let path = directory.join(name);
         files::prepare_directory(directory)?;
         files::write(&path, text.as_bytes())?;

@@ -3,7 +3,7 @@
 use crate::base::user_error::UserError;
 use crate::run::execute;
 use seedfast_boundary::{Kind, NodeId, ObservationKind, Process};
-use seedfast_sim::__private::NOTICE;
+use seedfast_sim::__private::{NOTICE, is_broken_contract};
 use seedfast_sim::trace::{Actor, Event, EventKind, TraceReader, TurnCause};
 use seedfast_sim::{Plan, Scenario};
 use serde::{Deserialize, Serialize};
@@ -239,7 +239,7 @@ impl Origin {
             (Actor::Client(_), _) => Origin::Client,
             // The world itself reports these verdicts, about a process.
             (_, EventKind::Verdict { invariant: "panic" | "livelock" | "storage", .. }) => Origin::Process,
-            (_, EventKind::Verdict { what, .. }) if what.contains(": contract ") => Origin::Process,
+            (_, EventKind::Verdict { what, .. }) if is_broken_contract(what) => Origin::Process,
             (_, EventKind::Verdict { .. }) => Origin::Judge,
             _ => Origin::Process,
         }

@@ -12,6 +12,7 @@ use super::record::RecordDetail;
 use crate::base::text::clipped;
 use crate::explain::faults::FaultCourse;
 use crate::explain::seconds;
+use seedfast_sim::__private::{names_node, reporting_client};
 use seedfast_sim::Nanos;
 use seedfast_sim::sorting::{CollectTree, SharedSort};
 use std::collections::{BTreeMap, BTreeSet};
@@ -184,8 +185,7 @@ impl Drawing {
             Some(records[edge.from as usize].head)
         };
         // A scene reports the finding of a client only with the next observation, which may be of any node.
-        let client = what.strip_prefix("client ").and_then(|rest| words(rest).next()?.parse::<u8>().ok());
-        let lane = client.and_then(|client| client.checked_add(self.picture.nodes));
+        let lane = reporting_client(what).and_then(|client| client.checked_add(self.picture.nodes));
         let response =
             records.iter().rposition(|record| Some(record.lane) == lane && record.code == "client-response");
         let last = response.or(self.failing_record()).map(|record| records[record].head);
@@ -198,10 +198,9 @@ impl Drawing {
         let triggers = self.triggers(what);
         let mut lanes = triggers.iter().map(|head| records[*head as usize].lane);
         let last_node = lanes.find(|lane| *lane < self.picture.nodes).map(|lane| self.lane_name(lane));
-        let named = words(what).chain(last_node.as_deref()).collect_set();
         let mut rows = self.rows();
         for row in &mut rows {
-            row.is_principal = named.contains(row.who.as_str());
+            row.is_principal = names_node(what, &row.who) || last_node.as_ref() == Some(&row.who);
             row.shape = words(&row.text).filter(|word| !has_digit(word)).take(4).collect();
         }
         let past = causal_past(&self.picture);

@@ -315,6 +315,11 @@ impl Bundle {
 
     /// Returns the text of a file with this name.
     pub(crate) fn text_named(&self, name: &str) -> Result<String, UserError> {
+        self.text_titled("A failing seed", name)
+    }
+
+    /// Returns the text of a file with this name, whose first comment begins with `title`.
+    pub(crate) fn text_titled(&self, title: &str, name: &str) -> Result<String, UserError> {
         let head = HeadText {
             format: self.format,
             scenario: &self.scenario,
@@ -339,7 +344,7 @@ impl Bundle {
             body.push_str(&section("events", events)?);
         }
         Ok(format!(
-            "# A failing seed of {program}. This replays it:\n\
+            "# {title} of {program}. This replays it:\n\
              #     {command} replay {name}\n\
              # [plan] may be edited: times are nanoseconds, probabilities parts per million, clock rates parts per\n\
              # billion. Without a fault it replays the same run without that fault.\n\n{body}",

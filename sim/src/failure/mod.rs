@@ -1,6 +1,6 @@
 //! A failure as data. Its detector fills in the record, and kinds, stories and pictures read only its fields.
 
-mod sentence;
+pub(crate) mod sentence;
 
 use crate::scene::Violation;
 use serde::{Deserialize, Serialize};

@@ -22,3 +22,19 @@ fn panic_parts(what: &str) -> Option<(&str, &str)> {
     let (message, place) = what.split_once(": ")?.1.strip_suffix(')')?.rsplit_once(" (")?;
     Some((message, place.rsplit_once(':')?.0))
 }
+
+/// Returns the client that has reported `client 2: ..` or `client 2 sent ..`.
+pub fn reporting_client(what: &str) -> Option<u8> {
+    what.strip_prefix("client ")?.split(|c: char| !c.is_alphanumeric()).next()?.parse().ok()
+}
+
+/// Whether a sentence has the name of a node as a word.
+pub fn names_node(what: &str, name: &str) -> bool {
+    let words = what.split(|c: char| !c.is_alphanumeric() && !"-_.".contains(c));
+    !name.is_empty() && words.map(|word| word.trim_end_matches('.')).any(|word| word == name)
+}
+
+/// Whether a sentence is `n2: contract I7: ..`, which a process reports about itself.
+pub fn is_broken_contract(what: &str) -> bool {
+    what.contains(": contract ")
+}

@@ -3,9 +3,10 @@
 
 use super::images::frames_of;
 use super::place;
-use super::snapshot::{TASK, TIMER, WITHOUT_TIMEOUT};
+use super::snapshot::{MAIN_GOROUTINE, TASK, TIMER, WITHOUT_TIMEOUT};
 use crate::kernel::Kernel;
 use crate::kernel::threads::ThreadState;
+use seedfast_sim::__private::MAIN_THREAD;
 use seedfast_sim::explanation::{ProgramSnapshot, SourceFrame, ThreadSnapshot, WaitKind};
 use std::collections::BTreeSet;
 
@@ -61,7 +62,7 @@ enum WaiterRank {
 pub fn waiting_functions(snapshot: &ProgramSnapshot) -> Vec<String> {
     let mut places = BTreeSet::from_iter(snapshot.threads.iter().filter_map(|thread| {
         let rank = match (thread.name.as_str(), thread.wait) {
-            ("thread main" | "goroutine 1", _) => WaiterRank::Main,
+            (MAIN_THREAD | MAIN_GOROUTINE, _) => WaiterRank::Main,
             (TIMER, _) => WaiterRank::Timer,
             (_, WaitKind::Lock) => WaiterRank::Lock,
             (_, WaitKind::Sleep | WaitKind::Poll) => WaiterRank::Idle,

@@ -13,6 +13,7 @@ use seedfast_sim::sorting::SharedSort;
 
 pub(super) const WAITS_FOR_LOCK: &str = "waits for a lock";
 pub(super) const WITHOUT_TIMEOUT: &str = " without a timeout";
+pub(super) const MAIN_GOROUTINE: &str = "goroutine 1";
 pub(super) const TIMER: &str = "a timer";
 pub(super) const TASK: &str = "a task";
 
