@@ -70,8 +70,9 @@ fn needed_version(command: &[u8], added: u8) -> u8 {
 
 impl ChunkedMachine for Store {
     fn apply(&mut self, time: WallTime, command: &[u8], reply: &mut Vec<u8>) {
-        // In this version alone, a replica passes on newer commands. Release 0.1.2 logged them as malformed ones.
-        if self.version == WITH_KEYSPACE && self.version_of(command) > WITH_KEYSPACE {
+        // In version 3, a replica passes on newer commands, which release 0.1.2 logged as malformed ones. A wrapper that
+        // does not forward `set_version` hides that version.
+        if self.version <= WITH_KEYSPACE && self.version_of(command) > WITH_KEYSPACE {
             return self.refusal(reply);
         }
         // A legacy snapshot has no place for the effects of a newer command. No replica passes one before the migration,

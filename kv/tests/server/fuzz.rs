@@ -149,6 +149,7 @@ fn native_commands() {
     }
     fuzz(20, 32 << 20, corpus, |input| {
         let (mut store, mut reply) = (Store::new(), Vec::new());
+        store.set_version(4);
         let empty = store.digest();
         store.query(input, &mut reply);
         store.apply(WallTime(0), input, &mut reply);

@@ -283,10 +283,12 @@ fn a_transaction_at_a_full_store_copies_no_value() {
 
 /// I38.
 #[test]
-fn a_store_of_version_3_refuses_later_commands_itself() {
-    let (mut bench, store) = bench_of(3, seedfast_kv::Limits::DEFAULT);
-    bench.pipeline(&["SET a 1", "DELEX a IFEQ 1", "MULTI", "DEL a", "DIGEST a", "EXEC"]);
-    assert_eq!(store.borrow().len(), 1);
+fn a_store_below_version_4_refuses_later_commands_itself() {
+    for version in 0..=4 {
+        let (mut bench, store) = bench_of(version, seedfast_kv::Limits::DEFAULT);
+        bench.pipeline(&["SET a 1", "DELEX a IFEQ 1", "MULTI", "DEL a", "DIGEST a", "EXEC"]);
+        assert_eq!(store.borrow().len(), usize::from(version < 4), "version {version}");
+    }
 }
 
 #[test]

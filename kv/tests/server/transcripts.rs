@@ -7,7 +7,10 @@
 use crate::harness::{Bench, GROUP, array, service};
 use seedfast_core::NodeId;
 use seedfast_core::client::Status;
+use seedfast_core::machine::ChunkedMachine;
+use seedfast_kv::Store;
 use seedfast_kv::server::Limits;
+use std::cell::RefCell;
 use std::rc::Rc;
 
 /// Returns the bytes of `text`, which is written like a Rust byte string.
@@ -47,7 +50,8 @@ fn words(line: &str) -> Vec<&str> {
 }
 
 fn play(text: &str, chunk: usize) {
-    let (service, store) = (service(Limits::DEFAULT), Rc::default());
+    let (service, store) = (service(Limits::DEFAULT), Rc::new(RefCell::new(Store::new())));
+    store.borrow_mut().set_version(4);
     let connect = || {
         let bench = Bench::with(service.clone(), Rc::clone(&store), 64);
         bench.wire.0.borrow_mut().chunk = chunk;
