@@ -409,7 +409,12 @@ impl Running {
         let (slot, digest) = (head.slot, service.digest());
         // The replica that took the snapshot made the header from its state at that slot. It has the digest, and also the
         // members and settings, which this replica must pass on with its own snapshots.
-        ensures!("I21", service.head() == head, "the state restored from the snapshot below {slot} differs");
+        ensures!(
+            "I21",
+            service.head() == head,
+            "the state restored from the snapshot below {slot} differs: \
+             `digest` must be the same in every process and build"
+        );
         observe(out, || Observation::Install { slot, digest });
         self.apply(service, now, out)
     }
