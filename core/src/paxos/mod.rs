@@ -76,7 +76,7 @@ pub use versions::{FIRST_VERSION, NEWEST_VERSION};
 #[doc(hidden)]
 pub mod __private {
     pub use super::rewind::{latest_timestamp, rewind_snapshot};
-    pub use super::standing::{stored_epoch, stores_dispute};
+    pub use super::standing::{stored_epoch, stored_trust, stores_dispute};
 }
 
 /// A ballot: a round and the node that owns it, in one number that orders them. `Ballot(0)` is below every real one.

@@ -38,6 +38,11 @@ pub fn stores_dispute(field: u32) -> bool {
     field & DISPUTED != 0
 }
 
+/// Returns the trusted ids in a field that holds a standing. The replica's own may be among them.
+pub fn stored_trust(field: u32) -> PeerSet {
+    PeerSet::from_iter(ID_SHIFTS.map(|shift| NodeId((field >> shift & ID_MASK) as u8)))
+}
+
 /// Whether a replica that starts with this field in its metadata does not use its stored state.
 pub(crate) fn stores_quarantine(field: u32) -> bool {
     field & (OUTVOTED | DISCARDED) != 0
@@ -77,7 +82,7 @@ impl Standing {
             return Standing::default();
         }
         let has = |flag: u32| field & flag != 0;
-        let trusted = PeerSet::from_iter(ID_SHIFTS.map(|shift| NodeId((field >> shift & ID_MASK) as u8)));
+        let trusted = stored_trust(field);
         let others = except(acceptor.members.all().without(acceptor.me), trusted);
         let cause = if has(OUTVOTED) { QuarantineCause::Outvoted } else { QuarantineCause::Discarded };
         Standing {

@@ -11,7 +11,7 @@ use super::dry::SyncDriver;
 use super::medium::{GroupJournal, Shielded};
 use seedfast_core::blocking::RecoveryOutcome;
 use seedfast_core::journal::{DeviceOrigin, Record, RecordKind, Restored, Snapshot, SnapshotFound};
-use seedfast_core::paxos::__private::stores_dispute;
+use seedfast_core::paxos::__private::{stored_trust, stores_dispute};
 use seedfast_core::paxos::Members;
 use seedfast_core::{Buffer, PeerSet};
 use std::collections::BTreeMap;
@@ -76,8 +76,10 @@ impl MergedBackups {
 /// A journal in one of the backups does not recover, or has no complete state.
 pub(crate) fn read(archives: &[Archive], index: usize) -> Result<MergedBackups, String> {
     let (mut all, mut members) = (Vec::new(), Vec::new());
-    for archive in archives {
-        let contents = read_journal(archive, index, archives.len() == 1, &mut members);
+    for (position, archive) in archives.iter().enumerate() {
+        let others = archives[..position].iter().chain(&archives[position + 1..]);
+        let others: PeerSet = others.map(|other| other.identity.node).collect();
+        let contents = read_journal(archive, index, others, &mut members);
         all.push(
             contents.map_err(|why| format!("the backup of replica {}: {why}", archive.identity.node.0))?,
         );
@@ -131,11 +133,12 @@ fn newest(known: impl Iterator<Item = SlotState>) -> Option<SlotValue> {
     })
 }
 
-/// Reads the journal of one backup, and adds the configuration of its snapshot to `members`.
+/// Reads the journal of one backup, and adds the configuration of its snapshot to `members`. The other
+/// backups are those of `others`.
 fn read_journal(
     archive: &Archive,
     index: usize,
-    is_alone: bool,
+    others: PeerSet,
     members: &mut Vec<Members>,
 ) -> Result<Contents, String> {
     let (expected, range) = archive.identity.journals().nth(index).ok_or("it has too few groups")?;
@@ -149,8 +152,15 @@ fn read_journal(
         _ => return Err("it cannot be read".to_owned()),
     };
     // The state would be that of whichever backup has the most slots, and no alarm would be left.
-    if stores_dispute(restored.epoch) && !is_alone {
-        return Err("its state differed from that of a peer: restore from the right backup alone".to_owned());
+    let trusted = stored_trust(restored.epoch).without(archive.identity.node);
+    if stores_dispute(restored.epoch)
+        && let Some(other) = others.iter().find(|other| !trusted.contains(*other))
+    {
+        return Err(format!(
+            "its state is disputed, and not known to equal that of replica {}: \
+             restore from backups that agree, or from the right backup alone",
+            other.0
+        ));
     }
     members.extend(Members::decode(&restored.configuration));
     let Restored { snapshot, origin, .. } = restored;

@@ -46,7 +46,7 @@ fn wait_for_flag(data: &str, flag: u8) {
 }
 
 #[test]
-fn backups_from_a_dispute_are_restored_only_alone() {
+fn backups_from_both_sides_of_a_dispute_are_not_merged() {
     let mut cluster = with_owners(&["wrong", "right"]);
     cluster.nodes.iter().for_each(|node| wait_for_flag(&node.data, DISPUTED));
     let [wrong, right] = [0, 1].map(|index| {
