@@ -201,7 +201,7 @@ impl WorkloadClient {
                 ClientRole::Probe { .. } => 1,
             },
             verbs: Verbs::new(number, workload),
-            own: Own::new(number, store_limits(&workload), workload.version as u8),
+            own: Own::new(number, store_limits(&workload), &workload),
             machine: None,
             calls: Vec::new(),
             finals: VecDeque::new(),

@@ -23,14 +23,17 @@ pub(super) struct Own {
     store: Store,
     limits: Limits,
     version: u8,
+    /// Whether the group begins below `version`, and may be upgraded at any time.
+    begins_older: bool,
 }
 
 impl Own {
     /// The keys of client `client` in a store with these limits. The limit on the total size is left out, because how
     /// full the store is depends on all clients.
-    pub(super) fn new(client: u64, limits: Limits, version: u8) -> Self {
+    pub(super) fn new(client: u64, limits: Limits, workload: &Workload) -> Self {
         let limits = Limits { total: Limits::DEFAULT.total, ..limits };
-        Own { client, generation: 0, store: Store::with_limits(limits), limits, version }
+        let (version, begins_older) = (workload.version as u8, workload.old_builds_millis > 0);
+        Own { client, generation: 0, store: Store::with_limits(limits), limits, version, begins_older }
     }
 
     /// The current generation of keys.
@@ -84,11 +87,11 @@ impl Own {
         let command =
             Command::decode(payload).map_err(|_| "a command of this client is malformed".to_owned())?;
         let mut expected = Vec::new();
-        // The group may be upgraded at any time. I49 judges whether a refusal as a whole suits the version of its slot.
         let is_too_large = |reply: &[u8]| Reply::decode(reply) == Ok(Reply::Error(Error::TooLarge));
-        self.store.set_version(if is_too_large(reply) { 4 } else { self.version });
+        self.store.set_version(self.version);
         self.store.execute(&command, &mut expected);
-        if is_too_large(&expected) && expected != reply {
+        // The upgrade may be still to come. I49 judges whether the reply suits the version of its slot.
+        if self.begins_older && is_too_large(&expected) && expected != reply {
             expected.clear();
             self.store.set_version(3);
             self.store.execute(&command, &mut expected);

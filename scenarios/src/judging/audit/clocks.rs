@@ -54,7 +54,7 @@ pub(super) struct ClockAudit {
     known: WallTime,
     /// The [`offset`] of the last time on which most clocks agreed.
     confirmed: Option<i64>,
-    /// Whether replies have arrived without a gap since then, so that the replica has to remember it.
+    /// Whether replies of voters have arrived without a gap since then, so that the replica has to remember it.
     is_confirmation_binding: bool,
     has_proposed: bool,
     has_installed: bool,
@@ -257,7 +257,10 @@ impl ClockAudit {
             .filter(|frame| frame.wall.is_none())
             .map(|request| (PeerSet::one(from), request.token, wall));
         require!("I50", "clock-reply", replies.eq(owed), "a frame of {from} does not get the reply {owed:?}");
-        self.is_confirmation_binding &= self.samples.values().any(|sample| turn.is_within(sample.asked, 4));
+        self.is_confirmation_binding &= self
+            .samples
+            .iter()
+            .any(|(peer, sample)| turn.members.voters.contains(*peer) && turn.is_within(sample.asked, 4));
         let (own, own_offset) = (Now { wall, ..turn.now }, offset(turn, wall));
         if let Some(ClockFrame { token, wall: Some(wall), .. }) = frame
             && let Some(&asked) = self.requests.get(&token)
