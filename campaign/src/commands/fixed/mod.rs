@@ -56,6 +56,7 @@ pub(crate) fn fixed(
     }
     let check =
         FixCheck { scenario, bundle, options, jobs: options.jobs.map_or_else(processors, usize::from) };
+    let failure = check.bundle.verdict.as_ref().and_then(|verdict| verdict.failure.as_ref());
     let mut trials = FixTrials {
         meter: Meter::spinner(console.live),
         console,
@@ -64,6 +65,7 @@ pub(crate) fn fixed(
         batch: 1,
         search_until: Duration::MAX,
         kind: baseline::exact_kind(&check.bundle, kind, options.watchdog),
+        test: failure.map(|failure| failure.test.clone()).filter(|test| !test.is_empty()),
         same: None,
         others: OtherFailures::new(scenario),
     };

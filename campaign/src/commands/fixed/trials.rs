@@ -20,7 +20,7 @@ pub(super) struct StageCounts {
     pub(super) other: u64,
     /// A known failure may hide the one that should be gone, so these runs are no evidence.
     pub(super) known: u64,
-    /// The kind of the first of them.
+    /// The kind of the first of them that was not merely another test of the same suite.
     pub(super) known_kind: Option<String>,
     pub(super) refused: u64,
     /// What the judges examined in the runs that held.
@@ -60,6 +60,8 @@ pub(super) struct FixTrials<'a, 'c> {
     pub(super) search_until: Duration,
     /// The kind of the failure that should be gone.
     pub(super) kind: FailureKind,
+    /// Its test, if it is one of a suite.
+    pub(super) test: Option<String>,
     /// The first run that failed in that way.
     pub(super) same: Option<Trial>,
     pub(super) others: OtherFailures,
@@ -119,6 +121,14 @@ impl FixTrials<'_, '_> {
         Ok(counts)
     }
 
+    /// Whether a run has failed only in other tests of the same suite. A runner goes on after those.
+    fn has_only_other_tests(&self, outcome: &Outcome) -> bool {
+        let Some(own) = &self.test else { return false };
+        outcome.failures.iter().map(|failure| &failure.identity).all(|other| {
+            other.invariant == self.kind.invariant && !other.test.is_empty() && other.test != *own
+        })
+    }
+
     fn count(&mut self, case: Trial, mut outcome: Outcome, counts: &mut StageCounts) {
         let is_same = self.kind.select(&mut outcome);
         let kinds = FailureKind::all(&outcome);
@@ -130,7 +140,9 @@ impl FixTrials<'_, '_> {
             counts.other += 1;
         } else if outcome.broken.is_some() {
             counts.known += 1;
-            counts.known_kind.get_or_insert_with(|| kinds[0].name.clone());
+            if !self.has_only_other_tests(&outcome) {
+                counts.known_kind.get_or_insert_with(|| kinds[0].name.clone());
+            }
         } else {
             counts.held += 1;
             outcome.evidence.set_seed(case.seed);
