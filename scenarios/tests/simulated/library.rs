@@ -274,7 +274,8 @@ fn an_overloaded_group_misses_its_deadlines_and_meets_them_with_a_larger_journal
     };
     let first = (81_000..81_020).find_map(|seed| violated(96, seed));
     assert!(matches!(first.as_deref(), Some("I27" | "I31" | "I33")), "{first:?}");
-    assert_eq!((81_000..81_003).find_map(|seed| violated(384, seed)), None);
+    // A snapshot takes nine seconds here, and the log has to hold what clients write during two.
+    assert_eq!((81_000..81_005).find_map(|seed| violated(1_536, seed)), None);
 }
 
 /// With 64 KiB and syncs of 0.8 s, the followers of this seed had no room to vote, and the leader stepped down (I29).
