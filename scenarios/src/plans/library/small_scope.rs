@@ -29,7 +29,7 @@ pub(super) fn three_operations() -> ExplorationScope {
         read_percent: 33,
         journal_kib: 32,
         // Every heartbeat and every retry adds schedules, so few of them fit into an election timeout.
-        heartbeat_millis: 40,
+        heartbeat_millis: 42,
         election_min_millis: 100,
         election_max_millis: 200,
         attempt_millis: 100,
