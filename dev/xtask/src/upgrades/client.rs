@@ -4,7 +4,6 @@
 use crate::{TaskResult, cannot, failed};
 use seedfast_core::NodeId;
 use seedfast_core::machine::ChunkedMachine;
-use seedfast_core::paxos::NEWEST_VERSION;
 use seedfast_core::random::mix;
 use seedfast_kv::{Command, Condition, Error, Expiry, Reply, Store};
 use seedfast_server::client::{Client, Failed, FailureReason};
@@ -29,15 +28,17 @@ struct UpgradeClient {
     client: Client,
     expected: Store,
     choices: u64,
+    /// The newest version of groups that the new build supports.
+    newest: u8,
     is_upgraded: bool,
 }
 
-pub(super) fn run() -> TaskResult {
+pub(super) fn run(newest: u8) -> TaskResult {
     let Some(choices) = env::var("CHOICES").ok().and_then(|number| number.parse().ok()) else {
         return cannot("--client is for the simulated cluster: leave it out");
     };
     let client = Client::new((0..3).map(|node| (NodeId(node), format!("kv-{node}:6479"))).collect());
-    let mut client = UpgradeClient { client, expected: Store::new(), choices, is_upgraded: false };
+    let mut client = UpgradeClient { client, expected: Store::new(), choices, newest, is_upgraded: false };
     (0..40).try_for_each(|_| client.step())?;
     client.upgrade();
     (0..15).try_for_each(|_| client.step())
@@ -84,7 +85,8 @@ impl UpgradeClient {
             Err(Failed::Refused(why) | Failed::Unknown(why)) => *why == FailureReason::Unsupported,
         };
         let is_known_to_all = matches!(Command::decode(&command), Ok(Command::IncrementBy { .. }));
-        if is_refused && !is_known_to_all && !self.is_upgraded {
+        let is_supported = self.is_upgraded && self.expected.version_of(&command) <= self.newest;
+        if is_refused && !is_known_to_all && !is_supported {
             println!("refused: {:?}", Command::decode(&command));
         } else {
             self.compare(&command, result)?;
@@ -123,7 +125,7 @@ impl UpgradeClient {
 
     /// Repeats the operator's `upgrade` until the cluster has the newest version.
     fn upgrade(&mut self) {
-        let done = format!("the version is {NEWEST_VERSION}");
+        let done = format!("the version is {}", self.newest);
         while !self.is_upgraded {
             sleep(Duration::from_secs(1));
             let server = format!("kv-{}:6379", self.below(3));

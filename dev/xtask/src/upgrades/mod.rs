@@ -6,6 +6,7 @@ mod client;
 use crate::campaign::{Binary, Flavour, build};
 use crate::interface::RELEASES;
 use crate::{TaskResult, cannot, failed, shell};
+use seedfast_core::paxos::NEWEST_VERSION;
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
@@ -15,6 +16,8 @@ const SERVER: &str = "seedfast-kv";
 const BUILD: [&str; 7] = ["build", "--quiet", "--locked", "-p", "seedfast-server", "--bin", SERVER];
 /// The judge that an upgrade to release 0.1.2 breaks.
 const MEANING: &str = "commands keep their meaning";
+/// The newest version of groups in that release.
+const CONTROL_VERSION: u8 = 3;
 
 #[derive(clap::Args)]
 pub(crate) struct UpgradesArgs {
@@ -30,14 +33,14 @@ pub(crate) struct UpgradesArgs {
     /// Use this `seedfast` instead of building one
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
-    /// Run as the client inside the simulation
+    /// Run as the client inside the simulation, and upgrade the group to this version
     #[arg(long, hide = true)]
-    client: bool,
+    client: Option<u8>,
 }
 
 pub(crate) fn run(args: &UpgradesArgs) -> TaskResult {
-    if args.client {
-        return client::run();
+    if let Some(newest) = args.client {
+        return client::run(newest);
     }
     let directory =
         shell::root().join(args.releases.clone().unwrap_or_else(|| shell::target().join("releases")));
@@ -53,11 +56,11 @@ pub(crate) fn run(args: &UpgradesArgs) -> TaskResult {
 
     // The control shows that the client and the judge can find the defect. It ends with the first seed that does.
     let control = cluster_file("0.1.1-to-0.1.2", &servers[1], &servers[2])?;
-    simulate(&binary, &control, "0..100", Some(MEANING))?;
+    simulate(&binary, &control, CONTROL_VERSION, "0..100", Some(MEANING))?;
     let first = RandomState::new().hash_one(()) >> 24;
     let seeds = format!("{first}..{}", first.saturating_add(args.seeds));
     for (release, server) in RELEASES.iter().zip(&servers) {
-        simulate(&binary, &cluster_file(release.version, server, &current)?, &seeds, None)?;
+        simulate(&binary, &cluster_file(release.version, server, &current)?, NEWEST_VERSION, &seeds, None)?;
     }
     ambiguous::check(&servers[1], &servers[2], &current)
         .or_else(|why| failed(format!("the upgrade from 0.1.1 through 0.1.2 on loopback: {why}")))?;
@@ -101,9 +104,10 @@ fn cluster_file(name: &str, old: &Path, new: &Path) -> TaskResult<String> {
 }
 
 /// Runs a campaign until its first failure, and checks which judge that `breaks`.
-fn simulate(binary: &Binary, file: &str, seeds: &str, breaks: Option<&str>) -> TaskResult {
-    eprintln!("$ seedfast run {file} --seeds {seeds}");
-    let summary = binary.run(&[file, "--seeds", seeds])?;
+fn simulate(binary: &Binary, file: &str, newest: u8, seeds: &str, breaks: Option<&str>) -> TaskResult {
+    let setting = format!("newest={newest}");
+    eprintln!("$ seedfast run {file} --set {setting} --seeds {seeds}");
+    let summary = binary.run(&[file, "--set", &setting, "--seeds", seeds])?;
     let kinds = summary["signatures"].as_array().into_iter().flatten();
     let broken: BTreeSet<&str> = kinds.filter_map(|kind| kind["invariant"].as_str()).collect();
     let expected = BTreeSet::from_iter(breaks);
