@@ -430,6 +430,8 @@ fn is_cursor(bytes: &[u8]) -> bool {
 fn is_limit(reply: &RespValue) -> bool {
     match reply {
         RespValue::Error(text) => {
+            // A transaction that is refused as a whole quotes the error of its command.
+            let text = text.trim_start_matches("EXECABORT Transaction discarded because of: ");
             text.contains("larger than") || text.contains("exceeds its limit") || text.starts_with("OOM")
         }
         RespValue::Row(replies) => match &replies[..] {
