@@ -87,6 +87,7 @@ mod shrink;
 mod store;
 pub mod testing;
 mod why;
+mod wire;
 
 pub use base::{identity, user_error};
 pub use compat::names::root::*;

@@ -7,7 +7,11 @@ pub use crate::failure::sentence::{is_broken_contract, names_node, reporting_cli
 pub use crate::failure::{
     CycleLink, FailureClass, FailureIdentity, FailureRecord, NamedOperation, QuotedLine,
 };
+pub use crate::requests::{
+    CallerWrite, Conversation, RECORDS_TRAFFIC, RequestDeviation, RequestFault, RequestLabel, RequestPlace,
+};
 pub use crate::strike::sentence::{strike_sentence, with_reasons};
+pub use crate::suite::{RunActivity, SuiteTest, TEST_TURNS, TestEnding, TestExecution};
 
 /// The name of a program's first thread in a snapshot.
 pub const MAIN_THREAD: &str = "thread main";

@@ -31,6 +31,7 @@ mod nodes;
 pub mod outcome;
 mod panics;
 mod rdma;
+mod requests;
 mod scenario;
 pub mod scene;
 pub mod schedule;
@@ -41,6 +42,7 @@ mod storage;
 #[doc(hidden)]
 pub mod stream;
 pub mod strike;
+mod suite;
 mod timers;
 pub mod trace;
 mod world;

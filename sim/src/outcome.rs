@@ -3,6 +3,7 @@
 use crate::evidence::Evidence;
 use crate::failure::FailureRecord;
 use crate::scene::Violation;
+use crate::suite::RunActivity;
 use std::collections::BTreeMap;
 
 /// A violation and when it was detected.
@@ -40,4 +41,7 @@ pub struct Outcome {
     /// All that was found wrong when the run ended, such as each failed test of a suite. `broken` describes the first.
     #[doc(hidden)]
     pub failures: Vec<FailureRecord>,
+    /// The tests and the requests of a run of programs.
+    #[doc(hidden)]
+    pub activity: RunActivity,
 }

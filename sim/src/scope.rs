@@ -93,10 +93,12 @@ pub enum DeviationKind {
     Power,
     /// A crash with [`CrashSeverity::Tear`].
     Tear,
+    /// A fault at a request between two programs. It cannot be combined with the others.
+    Requests,
 }
 
 impl DeviationKind {
-    /// All kinds.
+    /// All kinds that can be combined.
     pub const ALL: &[DeviationKind] =
         &[Self::Loss, Self::Delay, Self::Timer, Self::Crash, Self::Power, Self::Tear];
 
@@ -109,6 +111,7 @@ impl DeviationKind {
             Self::Crash => "crash",
             Self::Power => "power",
             Self::Tear => "tear",
+            Self::Requests => "requests",
         }
     }
 }
@@ -127,8 +130,9 @@ impl FromStr for DeviationKind {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        Self::ALL.iter().copied().find(|kind| kind.name() == text.trim()).ok_or_else(|| {
-            let names: Vec<_> = Self::ALL.iter().map(|kind| kind.name()).collect();
+        let kinds = || Self::ALL.iter().copied().chain([Self::Requests]);
+        kinds().find(|kind| kind.name() == text.trim()).ok_or_else(|| {
+            let names: Vec<_> = kinds().map(Self::name).collect();
             format!("`{text}` is not a kind of deviation; choose among {}", names.join(", "))
         })
     }

@@ -279,6 +279,7 @@ impl World {
         }
         let failures = self.cx.status.take_failures(scene);
         Outcome {
+            activity: Default::default(),
             broken: self.broken().cloned(),
             failures,
             trace_hash,

@@ -14,7 +14,6 @@ pub(crate) mod replayed;
 mod story;
 mod threads;
 mod timeline;
-mod wire;
 
 pub(crate) use story::requests::client_requests;
 pub(crate) use story::{FailureStory, WindowLine};

@@ -4,7 +4,7 @@ use crate::kernel::settings::switches::CountingLoop;
 use crate::platform::function::sys_coverage::CoverageCounts;
 use seedfast_campaign::CoreFiles;
 use seedfast_campaign::executor::MachineReads;
-use seedfast_sim::__private::FailureRecord;
+use seedfast_sim::__private::{FailureRecord, RunActivity};
 use seedfast_sim::draw::Branch;
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::explanation::{Explanation, StopPoint};
@@ -55,6 +55,7 @@ pub(crate) struct JobResponse {
     pub(crate) effects: BTreeMap<String, u64>,
     pub(crate) probes: BTreeMap<String, u64>,
     pub(crate) evidence: Evidence,
+    pub(crate) activity: RunActivity,
     pub(crate) declared: BTreeSet<String>,
     pub(crate) executed: BTreeSet<PathBuf>,
     pub(crate) reads: Option<MachineReads>,

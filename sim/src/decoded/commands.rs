@@ -9,12 +9,14 @@ use core::str::FromStr;
 /// The beginning of the commands that the world executes itself.
 const WORLD: &str = "world: ";
 const STRIKE: &str = "world: strike ";
+const REQUEST: &str = "at request ";
 const REMARK: &str = " # ";
 
 const DEVIATION_ADVICE: &str = "a deviation needs a numbered node as its target, and one of the forms `lose from A to B \
     skip N`, `delay from A to B skip N nanos T`, `fire timer ID` and `crash|power|tear skip N outputs N nanos T`";
 const SWITCH_ADVICE: &str =
     "this is not a thread switch; write `preempt before|after N depth N pass N start N nanos N build N`";
+const REQUEST_ADVICE: &str = "this is not a fault at a request; copy one from a bundle of `explore`";
 const POINT_ADVICE: &str = "write `crash|power|tear at point N`, with N from 1";
 
 impl DecodedFault {
@@ -45,6 +47,9 @@ impl DecodedFault {
         if let Some(text) = command.strip_prefix(WORLD) {
             let deviation = node.and_then(|node| parse_deviation(node, text));
             return deviation.map_or_else(|| malformed(DEVIATION_ADVICE), Self::Deviation);
+        }
+        if let Some(json) = command.strip_prefix(REQUEST) {
+            return serde_json::from_str(json).map_or_else(|_| malformed(REQUEST_ADVICE), Self::Request);
         }
         let (text, remark) = command.split_once(REMARK).unwrap_or((command, ""));
         let remark = remark.to_owned();
@@ -92,6 +97,10 @@ impl DecodedFault {
                 format!("{WORLD}{} skip {skip} outputs {outputs} nanos {downtime}", severity.name())
             }
             Self::Command(command) | Self::Malformed { command, .. } => command.clone(),
+            Self::Request(deviation) => {
+                let json = serde_json::to_string(deviation).expect("it has only numbers and strings");
+                format!("{REQUEST}{}", json.replace('#', "\\u0023"))
+            }
             Self::Terminate => "signal 15".to_owned(),
             Self::Signal(signal) => format!("signal {signal}"),
             Self::CrashInWrite(AimedCrash { loss, changes, is_for_next_start }) => {

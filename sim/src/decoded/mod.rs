@@ -10,6 +10,7 @@ pub(crate) mod places;
 pub(crate) mod stored;
 
 use crate::deviation::{CrashSeverity, Deviation};
+use crate::requests::RequestDeviation;
 use crate::schedule::{Fault, Loss};
 use crate::strike::PlannedStrike;
 
@@ -62,6 +63,8 @@ pub enum DecodedFault {
     OfferCrashPoints,
     /// A crash point by itself. No call follows a program's last change, which may be the unsynced one.
     LastCrashPoint,
+    /// A fault is injected at one request.
+    Request(RequestDeviation),
     /// A thread is preempted.
     Preemption {
         /// Where, and for how long.
@@ -75,7 +78,10 @@ impl DecodedFault {
     /// Whether it has a place in the code instead of a time. Kernels read such entries from the plan, and the world
     /// does not get them: as inputs they would cause turns, and so change the run.
     pub fn is_placed(&self) -> bool {
-        matches!(self, Self::CrashAtPoint { .. } | Self::OfferCrashPoints | Self::Preemption { .. })
+        matches!(
+            self,
+            Self::CrashAtPoint { .. } | Self::OfferCrashPoints | Self::Preemption { .. } | Self::Request(_)
+        )
     }
 }
 

@@ -3,10 +3,11 @@
 use super::World;
 use crate::context::QueuedEvent;
 use crate::draw::{Branch, SeedKeys};
-use crate::explanation::{Explanation, ExplanationRequest};
+use crate::explanation::{Explanation, ExplanationRequest, SourceFrame};
 use crate::outcome::Outcome;
 use crate::scene::{Plan, Scene, Violation};
 use crate::schedule::Schedule;
+use crate::suite::SuiteTest;
 use crate::trace::TraceSink;
 use seedfast_boundary::{Instant, NodeId};
 
@@ -99,6 +100,22 @@ pub trait PlanExecutor {
         _trace: &mut dyn TraceSink,
     ) -> Result<Option<Explanation>, String> {
         Ok(None)
+    }
+
+    /// Returns the tests of all suites, in the order of their runners. There are none without a suite.
+    ///
+    /// # Errors
+    /// Why a suite cannot list its tests, or has none.
+    fn list_tests(&self) -> Result<Vec<SuiteTest>, String> {
+        Ok(Vec::new())
+    }
+
+    /// Returns the stack that sends the request at which a plan injects its fault, the innermost frame first.
+    ///
+    /// # Errors
+    /// As [`execute`](Self::execute).
+    fn locate_request(&self, _seed: u64, _plan: &Plan) -> Result<Vec<SourceFrame>, String> {
+        Ok(Vec::new())
     }
 
     /// Returns the signal that asks the program of a node to stop; by default SIGTERM.

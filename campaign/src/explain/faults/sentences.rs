@@ -81,6 +81,7 @@ impl<'a> FaultWording<'a> {
                 format!("{host} {} at its crash point {point}", crashes_with(*severity))
             }
             DecodedFault::OfferCrashPoints => "the servers list their crash points".to_owned(),
+            DecodedFault::Request(deviation) => deviation.clause(&self.names),
             DecodedFault::LastCrashPoint => format!("{host} reaches its last crash point"),
             DecodedFault::Preemption { switch, remark } if remark.is_empty() => {
                 format!("preempt a thread of {host} for {}", approximate(switch.hold))

@@ -1,7 +1,7 @@
 //! Joins the events of sockets into connections, and finds when each message was written and read.
 
 use super::steps::PROMPT;
-use crate::explain::wire::{self, ExchangeTraits, WireExchange, WireMessage, WireProtocol, printable};
+use crate::wire::{self, ExchangeTraits, WireExchange, WireMessage, WireProtocol, printable};
 use seedfast_sim::explanation::{Explanation, ProgramAction, SocketChannel, TrafficEvent, TrafficKind};
 use std::collections::BTreeMap;
 use std::ops::Range;

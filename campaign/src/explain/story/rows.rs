@@ -6,7 +6,7 @@ use super::steps::{PROMPT, RunSteps, StoryStep, contents, is_same_call};
 use super::words::{excerpt, time};
 use crate::base::text::count;
 use crate::explain::call_chain;
-use crate::explain::wire::WireProtocol;
+use crate::wire::WireProtocol;
 use seedfast_sim::explanation::{ActionKind, ActionVerb, ProgramAction, TrafficKind};
 use seedfast_sim::sorting::SharedSort;
 use std::collections::{BTreeMap, BTreeSet};

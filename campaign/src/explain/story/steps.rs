@@ -5,7 +5,7 @@ use super::exchanges::{StoryExchange, StoryMoment, exchanges};
 use super::untaken::{UntakenJob, untaken_jobs};
 use super::words::{shape, time, without_timestamp};
 use crate::base::secrets::looks_generated;
-use crate::explain::wire::{WireProtocol, printable};
+use crate::wire::{WireProtocol, printable};
 use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::explanation::{ActionKind, ActionVerb, Explanation, ProgramAction};
 use seedfast_sim::sorting::{CollectTree, SharedSort};

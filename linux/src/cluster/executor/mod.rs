@@ -80,6 +80,7 @@ impl Cluster {
                 .collect_map(),
             probes: response.probes,
             evidence: response.evidence,
+            activity: response.activity,
         };
         let JobResponse { history, is_cut, is_judged_at_end, .. } = response;
         Ok(RunOutput { outcome, history, events: String::new(), is_cut, is_judged_at_end })

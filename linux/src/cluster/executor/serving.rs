@@ -339,6 +339,7 @@ impl Cluster {
             effects: outcome.effects.into_iter().map(|(name, count)| (name.to_owned(), count)).collect_map(),
             probes: outcome.probes,
             evidence: outcome.evidence,
+            activity: progress.activity.take(),
             losses_beyond_ext4: progress.findings.losses_beyond_ext4.take(),
             declared: progress.findings.declared.take(),
             executed: progress.findings.executed.take(),

@@ -15,6 +15,7 @@ pub use readiness::RunReadiness;
 
 use crate::kernel::settings::ProgramRole;
 use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_sim::__private::RunActivity;
 use seedfast_sim::Timed;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
@@ -33,6 +34,7 @@ pub struct ClusterProgress {
     pub recovery: RunRecovery,
     pub judge_input: JudgeInput,
     pub findings: findings::RunFindings,
+    pub activity: RefCell<RunActivity>,
 }
 
 /// The thread switches of a run.

@@ -21,47 +21,47 @@ const SHORTEST_TEXT: usize = 3;
 const SHORT_BINARY: usize = 24;
 
 /// A request or a reply.
-pub(super) struct WireMessage {
+pub(crate) struct WireMessage {
     /// Its bytes in the stream of its sender.
-    pub(super) range: Range<usize>,
-    pub(super) text: String,
+    pub(crate) range: Range<usize>,
+    pub(crate) text: String,
 }
 
 /// A request with its reply, or a message that the server sent by itself.
 #[derive(Default)]
-pub(super) struct WireExchange {
-    pub(super) request: Option<WireMessage>,
-    pub(super) reply: Option<WireMessage>,
-    pub(super) traits: ExchangeTraits,
+pub(crate) struct WireExchange {
+    pub(crate) request: Option<WireMessage>,
+    pub(crate) reply: Option<WireMessage>,
+    pub(crate) traits: ExchangeTraits,
 }
 
 #[derive(Clone, Copy, Default)]
-pub(super) struct ExchangeTraits {
+pub(crate) struct ExchangeTraits {
     /// Whether no reply is due, or it is unknown which message would be the reply.
-    pub(super) is_one_way: bool,
+    pub(crate) is_one_way: bool,
     /// Whether the reply reports an error.
-    pub(super) is_error: bool,
+    pub(crate) is_error: bool,
     /// Whether it is a login or the like, which matters only if it fails.
-    pub(super) is_routine: bool,
+    pub(crate) is_routine: bool,
     /// Whether a transaction is open after the reply.
-    pub(super) is_in_transaction: bool,
+    pub(crate) is_in_transaction: bool,
     /// Whether the connection continues in another protocol.
-    pub(super) is_upgrade: bool,
+    pub(crate) is_upgrade: bool,
 }
 
 impl WireExchange {
-    pub(super) fn of_request(range: Range<usize>, text: String) -> Self {
+    pub(crate) fn of_request(range: Range<usize>, text: String) -> Self {
         WireExchange { request: Some(WireMessage { range, text }), ..Self::default() }
     }
 
-    pub(super) fn of_server(range: Range<usize>, text: String) -> Self {
+    pub(crate) fn of_server(range: Range<usize>, text: String) -> Self {
         let traits = ExchangeTraits { is_one_way: true, ..ExchangeTraits::default() };
         WireExchange { request: None, reply: Some(WireMessage { range, text }), traits }
     }
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum WireProtocol {
+pub(crate) enum WireProtocol {
     #[default]
     Unknown,
     Http,
@@ -69,7 +69,7 @@ pub(super) enum WireProtocol {
 }
 
 /// Returns the exchanges in the order of their requests, unless the protocol is unknown or encrypted.
-pub(super) fn decode(client: &[u8], server: &[u8], port: u16) -> Option<(WireProtocol, Vec<WireExchange>)> {
+pub(crate) fn decode(client: &[u8], server: &[u8], port: u16) -> Option<(WireProtocol, Vec<WireExchange>)> {
     let [client, server] = [client, server].map(WireCursor::new);
     if let Some(exchanges) = http::decode(client, server) {
         return Some((WireProtocol::Http, exchanges));
@@ -79,7 +79,7 @@ pub(super) fn decode(client: &[u8], server: &[u8], port: u16) -> Option<(WirePro
 }
 
 /// Returns text as one line, and of binary data what can be read.
-pub(super) fn printable(all: &[u8]) -> String {
+pub(crate) fn printable(all: &[u8]) -> String {
     let bytes = &all[..all.len().min(LONGEST_TEXT)];
     let text = String::from_utf8_lossy(bytes);
     let is_binary = |c: char| c == char::REPLACEMENT_CHARACTER || (c.is_control() && !"\r\n\t".contains(c));
