@@ -6,6 +6,7 @@ use seedfast_boundary::Instant;
 use seedfast_sim::__private::FailureRecord;
 use std::ops::Range;
 
+pub use crate::checkers::jepsen::syntax::history_value;
 pub use crate::workloads::ending::{EndingProgress, WorkloadEnding};
 pub use crate::workloads::source::WorkloadSource;
 

@@ -124,6 +124,8 @@ pub struct ClientHistory {
     /// The operation of each entry.
     entries: Vec<u32>,
     pub(super) functions: BTreeSet<Arc<str>>,
+    /// The operations that a file marks as `final?`.
+    pub(super) marked_final: BTreeSet<u32>,
 }
 
 impl ClientHistory {

@@ -12,7 +12,9 @@
 mod analysis;
 mod datum;
 mod history;
-mod jepsen;
+pub(crate) mod jepsen;
+mod kafka;
+mod maelstrom;
 mod model;
 mod numbers;
 mod object;
@@ -25,6 +27,7 @@ mod streams;
 #[cfg(test)]
 mod tests;
 mod transactions;
+mod visibility;
 
 pub use analysis::{Analysis, Anomaly};
 pub use datum::Datum;
@@ -94,6 +97,11 @@ pub fn check_with(
     let extracted = has_keys_in_values(history).then(|| with_keys_extracted(history));
     for object in &KeyHistory::split(extracted.as_ref().unwrap_or(history)) {
         match kind {
+            _ if model == ConsistencyModel::Comments => visibility::comments(object, &mut analysis),
+            _ if model == ConsistencyModel::Sequential => visibility::sequential(object, &mut analysis),
+            _ if model == ConsistencyModel::PnCounter => maelstrom::pn_counter(object, &mut analysis),
+            _ if model == ConsistencyModel::Kafka => kafka::check(object, &mut analysis),
+            HistoryKind::Echo => maelstrom::echo(object, &mut analysis),
             HistoryKind::Register | HistoryKind::Mutex => {
                 registers::check(object, model, &settings.initial_value, &mut analysis)
             }
@@ -114,7 +122,7 @@ pub fn check_with(
 
 /// Refuses a function that the model does not have, because to skip it could hide a misspelt read.
 fn check_functions(history: &ClientHistory, model: ConsistencyModel) -> Result<(), MalformedHistory> {
-    let known = model.kind().functions();
+    let known = model.functions();
     let Some(number) = history.operations.iter().position(|operation| !known.contains(&&*operation.f)) else {
         return Ok(());
     };

@@ -5,7 +5,7 @@ use super::{ClientHistory, Datum};
 use std::fmt;
 use std::str::FromStr;
 
-/// What a history is checked against. Where Elle or elle-cli has the model, it has their name.
+/// What a history is checked against. Where Elle, elle-cli, Knossos or Maelstrom has the model, it has their name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum ConsistencyModel {
@@ -71,6 +71,30 @@ pub enum ConsistencyModel {
     RwRegister,
     /// No two reads observe independent writes in opposite orders.
     LongFork,
+    /// As `read-committed`, and after a read of one write of a transaction, later reads miss none of its others.
+    MonotonicAtomicView,
+    /// As `read-committed`, and a transaction reads all writes of another or none.
+    ReadAtomic,
+    /// As `read-committed`, and no update is lost.
+    CursorStability,
+    /// As `read-atomic`, and no update is lost.
+    UpdateAtomic,
+    /// Transactions show none of G0, G1 and G-single.
+    ConsistentView,
+    /// Transactions over registers are linearizable. Values may repeat, which takes a search.
+    MultiRegister,
+    /// A read that has an element also has those that were acknowledged before its `write` began.
+    Comments,
+    /// A read that observes one of a process's inserts also observes its earlier ones.
+    Sequential,
+    /// As `set-full`, with `broadcast` in place of `add`.
+    Broadcast,
+    /// The final reads have the sum of the acknowledged additions and of some that are in doubt.
+    PnCounter,
+    /// Consumers of Jepsen's Kafka workload agree on the offsets, and neither skip nor repeat a record.
+    Kafka,
+    /// Every reply repeats its request.
+    Echo,
 }
 
 impl ConsistencyModel {
@@ -107,6 +131,18 @@ impl ConsistencyModel {
         Self::ListAppend,
         Self::RwRegister,
         Self::LongFork,
+        Self::MonotonicAtomicView,
+        Self::ReadAtomic,
+        Self::CursorStability,
+        Self::UpdateAtomic,
+        Self::ConsistentView,
+        Self::MultiRegister,
+        Self::Comments,
+        Self::Sequential,
+        Self::Broadcast,
+        Self::PnCounter,
+        Self::Kafka,
+        Self::Echo,
     ];
 
     /// Returns the kind of history that it applies to. `linearizable` also accepts mutexes, sets and transactions.
@@ -115,13 +151,29 @@ impl ConsistencyModel {
             Self::Linearizable | Self::CasRegister | Self::Kv => HistoryKind::Register,
             Self::Mutex => HistoryKind::Mutex,
             Self::FencedLock => HistoryKind::FencedLock,
-            Self::Set | Self::SetFull | Self::LinearizableSet => HistoryKind::Set,
+            Self::Set
+            | Self::SetFull
+            | Self::LinearizableSet
+            | Self::Comments
+            | Self::Sequential
+            | Self::Broadcast => HistoryKind::Set,
             Self::Queue | Self::ExactlyOnceQueue | Self::FifoQueue => HistoryKind::Queue,
-            Self::Counter => HistoryKind::Counter,
+            Self::Counter | Self::PnCounter => HistoryKind::Counter,
             Self::UniqueIds => HistoryKind::UniqueIds,
             Self::Bank => HistoryKind::Bank,
-            Self::Stream => HistoryKind::Stream,
+            Self::Stream | Self::Kafka => HistoryKind::Stream,
+            Self::Echo => HistoryKind::Echo,
             _ => HistoryKind::Transactions,
+        }
+    }
+
+    /// Returns the functions that its operations may have. For a set, the first one inserts.
+    pub(super) fn functions(self) -> &'static [&'static str] {
+        match self {
+            Self::Comments | Self::Sequential => &["write", "read"],
+            Self::Broadcast => &["broadcast", "read"],
+            Self::Kafka => &["send", "poll", "assign", "subscribe", "crash", "debug-topic-partitions"],
+            _ => self.kind().functions(),
         }
     }
 
@@ -159,6 +211,18 @@ impl ConsistencyModel {
             Self::ListAppend => "list-append",
             Self::RwRegister => "rw-register",
             Self::LongFork => "long-fork",
+            Self::MonotonicAtomicView => "monotonic-atomic-view",
+            Self::ReadAtomic => "read-atomic",
+            Self::CursorStability => "cursor-stability",
+            Self::UpdateAtomic => "update-atomic",
+            Self::ConsistentView => "consistent-view",
+            Self::MultiRegister => "multi-register",
+            Self::Comments => "comments",
+            Self::Sequential => "sequential",
+            Self::Broadcast => "broadcast",
+            Self::PnCounter => "pn-counter",
+            Self::Kafka => "kafka",
+            Self::Echo => "echo",
         }
     }
 }
@@ -174,9 +238,25 @@ impl FromStr for ConsistencyModel {
 
     fn from_str(name: &str) -> Result<Self, String> {
         let canonical = match name {
-            "register" => "cas-register",
+            "register" | "lin-kv" => "cas-register",
+            "unordered-queue" => "exactly-once-queue",
+            "g-set" => "set-full",
+            "g-counter" => "pn-counter",
+            "txn-list-append" => "list-append",
+            "txn-rw-register" => "rw-register",
+            "PL-1" => "read-uncommitted",
+            "PL-2" => "read-committed",
+            "PL-CS" => "cursor-stability",
+            "PL-2+" | "parallel-snapshot-isolation" => "consistent-view",
+            "PL-SI" => "snapshot-isolation",
+            "PL-2.99" => "repeatable-read",
+            "PL-3" | "conflict-serializable" => "serializable",
+            "strong-session-PL-1" => "strong-session-read-uncommitted",
+            "strong-session-PL-2" => "strong-session-read-committed",
+            "strong-PL-1" => "strong-read-uncommitted",
+            "strong-PL-2" => "strong-read-committed",
             "total-queue" => "queue",
-            "strong-serializable" => "strict-serializable",
+            "PL-SS" | "strong-serializable" => "strict-serializable",
             other => other,
         };
         Self::ALL.iter().copied().find(|model| model.name() == canonical).ok_or_else(|| {
@@ -210,6 +290,8 @@ pub enum HistoryKind {
     Stream,
     /// Transactions over lists or registers.
     Transactions,
+    /// Services that repeat a request.
+    Echo,
 }
 
 impl HistoryKind {
@@ -266,6 +348,7 @@ impl HistoryKind {
             Self::Bank => &["transfer", "read"],
             Self::Stream => &["send", "poll", "watch", "drain"],
             Self::Transactions => &["txn"],
+            Self::Echo => &["echo"],
         }
     }
 
@@ -282,6 +365,7 @@ impl HistoryKind {
             Self::Bank => ConsistencyModel::Bank,
             Self::Stream => ConsistencyModel::Stream,
             Self::Transactions => ConsistencyModel::StrictSerializable,
+            Self::Echo => ConsistencyModel::Echo,
         }
     }
 }

@@ -21,10 +21,11 @@ pub(super) fn check(
     model: ConsistencyModel,
     analysis: &mut Analysis,
 ) -> Result<(), MalformedHistory> {
-    let mut added = Insertions::new(object, "add")?;
+    let insert = model.functions()[0];
+    let mut added = Insertions::new(object, insert)?;
     let reads = collect_reads(object, model, &mut added, analysis)?;
     let Some(last) = reads.last() else {
-        analysis.add("unread", object.successes(&["add"]).len());
+        analysis.add("unread", object.successes(&[insert]).len());
         return Ok(());
     };
     let earlier = |first: Option<u32>, second: u32| {

@@ -50,6 +50,21 @@ fn analyse(model: &str, text: &str) -> Analysis {
 
 /// The model, the history, and the names of its anomalies, or `valid`, `unchecked` or `malformed`.
 const STORIES: &str = r#"
+    echo | echo "a" > {"echo":"a"} | valid
+    echo | echo "a" > {"echo":"b"} | unexpected
+    broadcast | broadcast 1; read > []; read > [1] | valid
+    broadcast | broadcast 1; read > [] | lost
+    comments | write 1; write 2; read > [1] | valid
+    comments | &write 1; write 2; read > [2] | valid
+    comments | write 1; write 2; read > [2] | reordered
+    sequential | write 1; read 1 > [1,[null,"1_0"]] | valid
+    sequential | write 1; read 1 > [1,["1_1",null]] | reordered
+    pn-counter | add 5; add -2 > info; read > 0; read > 3; 1: read > 5 | valid
+    pn-counter | add 5; add -2 > info; read > 4 | unexpected
+    pn-counter | add 5; read > 5; 1: read > 0 | too-low
+    pn-counter | add 5; 1: read > 0; add 1 | unchecked
+    multi-register | txn [["w",1,1]]; txn [["w",1,2],["w",2,2]] > info; txn [["w",1,1]]; txn > [["r",1,1],["r",2,2]] | valid
+    multi-register | txn [["w",1,1]]; txn [["w",1,1]]; &txn [["w",1,2],["w",2,2]]; txn > [["r",1,1],["r",2,2]] | no-order
     linearizable | write 1; write 2; read > 1 | stale
     linearizable | write 1 > info; write 2; read > 1 | valid
     linearizable | write 1 > fail; read > 1 | unexpected
@@ -249,5 +264,27 @@ fn only_the_node_of_its_holder_may_get_a_token_again() {
             history.complete(0, source, number, outcome, Datum::Int(1));
         }
         assert_eq!(check(&history, "fenced-lock".parse().unwrap()).unwrap().anomalies.len(), anomalies);
+    }
+}
+
+#[test]
+fn consumers_of_kafka_follow_the_log() {
+    let send = |offset, value| format!(r#"send [["send",7,{value}]] > [["send",7,[{offset},{value}]]]"#);
+    let poll = |records| format!(r#"poll [["poll"]] > [["poll",{{"7":[{records}]}}]]"#);
+    let all = poll("[0,1],[2,2],[4,3]");
+    for (rest, names) in [
+        (vec![poll("[0,1]"), poll("[2,2]"), "assign [7]".into(), all.clone()], ""),
+        (vec![poll("[0,1]"), poll("[0,1]")], "reordered"),
+        (vec![poll("[2,2]")], "lost"),
+        (vec![format!("1: {all}"), poll("[0,1]"), "assign [7]".into(), poll("[4,3]")], "skipped"),
+        (vec![format!("1: {all}"), poll("[0,1]"), "assign [8]".into(), poll("[4,3]")], ""),
+        (vec![format!("1: {all}"), "subscribe [7]".into(), poll("[0,1]"), poll("[4,3]")], ""),
+        (vec![all.clone(), poll("[5,3]")], "duplicated"),
+        (vec![format!("1: {}", send(4, 4))], "diverged"),
+        (vec![send(3, 4)], "reordered"),
+    ] {
+        let text = [vec![send(0, 1), send(2, 2), send(4, 3)], rest].concat().join("; ");
+        let found = analyse("kafka", &text).anomalies;
+        assert_eq!(String::from_iter(found.iter().map(|anomaly| anomaly.name)), names, "{text}");
     }
 }

@@ -59,7 +59,12 @@ fn a_read_of_a_value_that_was_never_written_breaks_every_model() {
             "set" | "set-full" | "linearizable-set" => {
                 vec![around(["add", "1", "1"], "read", ["[1]", "[1 9]"], "nil")]
             }
-            "counter" => vec![around(["add", "1", "1"], "read", ["1", "9"], "nil")],
+            "broadcast" => vec![around(["broadcast", "1", "1"], "read", ["[1]", "[1 9]"], "nil")],
+            "comments" => vec![around(["write", "1", "1"], "read", ["[1]", "[1 9]"], "nil")],
+            "sequential" => vec![around(["write", "1", "1"], "read", ["[1 [1]]", "[9 [9]]"], "nil")],
+            "echo" => vec![log(&[["echo", "1", "{:echo 9}"]])],
+            "kafka" => vec![log(&[["poll", "[[:poll]]", "[[:poll {1 [[0 9]]}]]"]])],
+            "counter" | "pn-counter" => vec![around(["add", "1", "1"], "read", ["1", "9"], "nil")],
             "queue" | "exactly-once-queue" | "fifo-queue" => {
                 vec![log(&[["enqueue", "1", "1"], ["dequeue", "nil", "9"]])]
             }
@@ -130,4 +135,32 @@ fn the_concatenated_logs_of_two_clients_get_a_warning() {
     let read = "{:type :invoke :f :read :time 1} {:type :ok :f :read :time 2}";
     seedfast(&["check", &scratch.put("unsorted", format!("{write}{read}"))]).exits(1).prints("sort them");
     seedfast(&["check", &scratch.put("sorted", format!("{read}{write}")), "--strict"]).exits(0);
+}
+
+#[test]
+fn the_command_lines_of_elle_cli_work() {
+    let scratch = Scratch::new("check-elle");
+    let path = scratch.put("skew.json", example("json"));
+    let check = |flags: &str| {
+        seedfast(&Vec::from_iter(["check", "-m", "list-append", &path].into_iter().chain(flags.split(' '))))
+    };
+    check("-c read-atomic,PL-SI -a G1,G-single -f json -s 1 -p svg -t 1 -b 1 -g 2").exits(0);
+    check("-c read-committed,serializable,repeatable-read").exits(1).prints("repeatable-read: 1 G2-item");
+    assert_eq!(check("-c read-committed -a G2 -v").exits(1).json()["model"], "read-committed, no G2");
+    check("-c prefix").exits(0).prints("only as far as the weaker read-atomic");
+    check("-c causal").exits(2).notes("every history would pass");
+    check("-a G7").exits(2).notes("not checked");
+    let valid = scratch.put("valid", log(&[["add", "1", "1"], ["read", "nil", "1.0"]]));
+    seedfast(&["check", &path, &valid, "-d", &scratch.file("out")]).exits(1).prints("BROKEN").prints("HELD");
+    assert!(read_text(&scratch.file("out/G2-item.txt")).contains("T1 -rw-> T2"));
+}
+
+#[test]
+fn only_the_reads_that_maelstrom_marks_are_final() {
+    let scratch = Scratch::new("check-final");
+    let text = "{:process 0 :type :invoke :f :add :value 2} {:process 0 :type :ok}
+        {:process 0 :type :invoke :f :read} {:process 0 :type :ok :value 0}
+        {:process 1 :type :invoke :f :read :final? true} {:process 1 :type :ok :value 2}";
+    seedfast(&["check", &scratch.put("marked", text), "-m", "g-counter"]).exits(0);
+    seedfast(&["check", &scratch.put("plain", text.replace("true", "nil")), "-m", "g-counter"]).exits(1);
 }

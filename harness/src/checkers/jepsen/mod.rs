@@ -1,7 +1,7 @@
 //! Reads and writes histories in the formats of Jepsen: JSON, EDN, and the lines of its log.
 
 mod read;
-mod syntax;
+pub(crate) mod syntax;
 #[cfg(test)]
 mod tests;
 mod write;
@@ -31,6 +31,8 @@ pub struct JepsenEntry {
     pub time: u64,
     /// The entry's place in its history.
     pub index: Option<i64>,
+    /// Maelstrom's `final?`, which marks a read after the replicas had time to converge.
+    pub is_final: bool,
 }
 
 /// Returns the name of a keyword. Some converters from EDN to JSON keep its colon.
@@ -60,6 +62,7 @@ impl TryFrom<Datum> for JepsenEntry {
                 Some("error" | "why") => entry.error = Some(text(&value)),
                 Some("time") => entry.time = value.as_int().map_or(0, |time| time.max(0) as u64),
                 Some("index") => entry.index = value.as_int(),
+                Some("final?") => entry.is_final = value == Datum::Bool(true),
                 _ => {}
             }
         }

@@ -9,6 +9,9 @@ use std::io::BufRead;
 /// The number of the first process that has a name instead of a number.
 const FIRST_NAMED_PROCESS: u64 = 1_000_000_000;
 
+/// The loggers of operations, in earlier and in later versions of Jepsen.
+const LOGGERS: [&str; 2] = ["jepsen.util", "jepsen.print"];
+
 /// A history that was read from text.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
@@ -62,10 +65,25 @@ fn begins_with_process(message: &str) -> bool {
     message.split_whitespace().next().is_some_and(|word| word == ":nemesis" || word.parse::<u64>().is_ok())
 }
 
-/// Returns the message of a line that one of Jepsen's loggers of operations wrote.
+/// Returns whether a line is meant as an entry, even a malformed one, and is no prose such as `3 retries left`.
+fn resembles_entry(message: &str) -> bool {
+    let is_type = |word: &str| matches!(word, "invoke" | "ok" | "fail" | "info");
+    let mut words = message.split_whitespace().skip(1);
+    let second = words.next().unwrap_or_default();
+    if begins_with_process(message) {
+        second.starts_with(':') || is_type(second)
+    } else {
+        second.strip_prefix(':').is_some_and(is_type) && words.nth(1).is_some()
+    }
+}
+
+/// Returns the entry in a line that one of Jepsen's loggers of operations wrote.
 fn logged_message(line: &str) -> Option<&str> {
-    let (_, rest) = line.split_once("jepsen.util").or_else(|| line.split_once("jepsen.print"))?;
-    rest.trim_start().strip_prefix(['-', ':'])
+    let (_, rest) =
+        LOGGERS.iter().filter_map(|name| line.split_once(name)).min_by_key(|(before, _)| before.len())?;
+    // The separator depends on the version and the appender. The console has none.
+    let messages = [Some(rest), rest.trim_start().strip_prefix(['-', ':'])];
+    messages.into_iter().flatten().find(|message| begins_with_process(message) && resembles_entry(message))
 }
 
 /// Parses `PROCESS TYPE F VALUE [ERROR]`.
@@ -117,7 +135,7 @@ impl HistoryReader {
                         line if line == self.line => format!("{why}: correct this entry"),
                         line => format!("{why} on line {line}: correct the entry that begins here"),
                     })?;
-                    self.add(map.try_into()?)?;
+                    self.add_map(map)?;
                     continue;
                 }
             }
@@ -131,22 +149,45 @@ impl HistoryReader {
         }
     }
 
+    fn add_map(&mut self, map: Datum) -> Result<(), String> {
+        let text = |name| map.get(name).and_then(Datum::as_text);
+        match text("logger_name").filter(|_| map.get("type").is_none()) {
+            // With `--logging-json`, each line of the log is an object.
+            Some(logger) => {
+                let line = format!("{logger} {}", text("message").unwrap_or_default());
+                self.add_line(logged_message(&line)).map(|_| ())
+            }
+            None => self.add(map.try_into()?),
+        }
+    }
+
+    /// Adds the entry of a line, if it has one. Returns whether further lines may belong to it, because Jepsen prints
+    /// errors without escapes.
+    fn add_line(&mut self, entry: Option<&str>) -> Result<bool, String> {
+        match entry {
+            None => self.file.other_lines += 1,
+            Some(text) if text.trim_start().starts_with(":nemesis") => self.file.nemesis_entries += 1,
+            Some(text) => {
+                let entry = logged_entry(text)?;
+                let has_error = entry.error.is_some() || text.ends_with('\t');
+                return self.add(entry).map(|()| has_error);
+            }
+        }
+        Ok(true)
+    }
+
     fn read_log(&mut self, parser: &mut DatumParser<'_>) -> Result<(), String> {
         let first_line = parser.line;
-        // Every line of `history.txt` is an entry. `jepsen.log` has prefixes, and other messages in between.
+        // `history.txt` has only entries. `jepsen.log` has prefixes, and other messages in between.
         let mut has_only_entries = None;
+        let mut may_continue = false;
         while parser.skip_space().is_some() {
             self.line = parser.line;
             let line = parser.rest_of_line()?;
-            let is_bare = *has_only_entries.get_or_insert_with(|| begins_with_process(&line));
-            let message = logged_message(&line).filter(|message| begins_with_process(message));
-            match message.or(is_bare.then_some(line.as_str())) {
-                Some(message) if message.trim_start().starts_with(":nemesis") => {
-                    self.file.nemesis_entries += 1
-                }
-                Some(message) => self.add(logged_entry(message)?)?,
-                None => self.file.other_lines += 1,
-            }
+            let is_bare = *has_only_entries
+                .get_or_insert_with(|| begins_with_process(&line) && logged_message(&line).is_none());
+            let is_entry = is_bare && (!may_continue || resembles_entry(&line));
+            may_continue = self.add_line(logged_message(&line).or(is_entry.then_some(&line)))?;
         }
         if self.file.history.operations().is_empty() && self.file.nemesis_entries == 0 {
             self.line = first_line;
@@ -203,7 +244,9 @@ impl HistoryReader {
                     self.line = *line;
                     return Err("this transaction was not invoked: add its `invoke` before it".into());
                 }
+                let is_final = entry.is_final;
                 let number = self.invoke(process, entry)?;
+                self.file.history.marked_final.extend(is_final.then_some(number));
                 self.pending.insert(process, (number, self.line));
                 Ok(())
             }
@@ -250,6 +293,7 @@ impl HistoryReader {
 
     fn complete(&mut self, number: u32, outcome: CompletionType, entry: JepsenEntry) {
         self.file.history.complete(entry.time, EntrySource::Line(self.line), number, outcome, entry.value);
+        self.file.history.marked_final.extend(entry.is_final.then_some(number));
         if let Some(error) = entry.error {
             self.file.history.set_error(number, &error);
         }

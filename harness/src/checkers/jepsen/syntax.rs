@@ -19,6 +19,8 @@ pub(super) struct DatumParser<'a> {
     token: Vec<u8>,
     /// The elements of all open collections, so that each is allocated once, with its exact size.
     elements: Vec<Datum>,
+    /// Whether `1.0` becomes `1`. In a word that a program prints, it may be a version or an identifier.
+    normalises_numbers: bool,
     /// The line of the next byte, counted from 1.
     pub(super) line: u32,
     /// The error that ended the input early.
@@ -39,6 +41,29 @@ fn number(word: &str) -> Option<Datum> {
     (has_digits && word.parse::<f64>().is_ok()).then(|| Datum::Number(word.into()))
 }
 
+/// Returns the one spelling of a number's value. It works on the digits, because a float would merge long numbers.
+fn normal_form(number: &str) -> Option<Datum> {
+    const MOST_PADDING: i64 = 40;
+    let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
+    let (sign, mantissa) = mantissa.split_at(usize::from(mantissa.starts_with('-')));
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let all = format!("{whole}{fraction}");
+    let digits = all.trim_matches('0');
+    let zeros = all.len() - all.trim_end_matches('0').len();
+    let exponent = i64::from(exponent.parse::<i32>().ok()?) + zeros as i64 - fraction.len() as i64;
+    let places = exponent.unsigned_abs() as usize;
+    let text = match exponent {
+        _ if digits.is_empty() => "0".into(),
+        _ if exponent.abs() > MOST_PADDING => format!("{sign}{digits}e{exponent}"),
+        0.. => format!("{sign}{digits}{}", "0".repeat(places)),
+        _ => {
+            let (whole, fraction) = digits.split_at(digits.len().saturating_sub(places));
+            format!("{sign}{whole:0>1}.{fraction:0>places$}")
+        }
+    };
+    Some(text.parse().map_or_else(|_| Datum::Number(text.into()), Datum::Int))
+}
+
 impl<'a> DatumParser<'a> {
     pub(super) fn new(source: &'a mut dyn BufRead) -> Self {
         DatumParser {
@@ -47,6 +72,7 @@ impl<'a> DatumParser<'a> {
             offset: 0,
             token: Vec::new(),
             elements: Vec::new(),
+            normalises_numbers: true,
             line: 1,
             read_error: None,
         }
@@ -185,6 +211,19 @@ impl<'a> DatumParser<'a> {
         }
     }
 
+    /// Parses a regular expression of Clojure after its `#"`. Its escapes stay as they are.
+    fn pattern(&mut self) -> Result<Datum, String> {
+        self.token.clear();
+        loop {
+            self.extend_token(|byte| byte != b'"' && byte != b'\\')?;
+            if self.accept(b'"') {
+                return self.token_text().map(Datum::from);
+            }
+            let (mark, escaped) = self.take().zip(self.take()).ok_or("a pattern has no closing quote")?;
+            self.token.extend([mark, escaped]);
+        }
+    }
+
     fn code_unit(&mut self) -> Option<u16> {
         (0..4).try_fold(0, |unit, _| Some(unit * 16 + char::from(self.take()?).to_digit(16)? as u16))
     }
@@ -227,12 +266,25 @@ impl<'a> DatumParser<'a> {
                 self.json_collection(opening == b'{', depth)
             };
         }
-        match self.word()? {
-            "null" => Ok(Datum::Null),
-            "true" => Ok(Datum::Bool(true)),
-            "false" => Ok(Datum::Bool(false)),
-            word => number(word).ok_or_else(|| format!("`{word:.40}` is not a value of JSON")),
+        let value = match self.word()? {
+            "null" => Datum::Null,
+            "true" => Datum::Bool(true),
+            "false" => Datum::Bool(false),
+            word => number(word).ok_or_else(|| format!("`{word:.40}` is not a value of JSON"))?,
+        };
+        Ok(self.normalised(value))
+    }
+
+    fn normalised(&self, value: Datum) -> Datum {
+        match &value {
+            Datum::Number(number) if self.normalises_numbers => normal_form(number).unwrap_or(value),
+            _ => value,
         }
+    }
+
+    fn only_json(mut self) -> Result<Datum, String> {
+        let value = self.json(0)?;
+        if self.skip_space().is_some() { Err(self.unexpected("nothing after the value")) } else { Ok(value) }
     }
 
     fn json_collection(&mut self, is_map: bool, depth: usize) -> Result<Datum, String> {
@@ -264,7 +316,7 @@ impl<'a> DatumParser<'a> {
     pub(super) fn edn(&mut self, depth: usize) -> Result<Datum, String> {
         Self::check_depth(depth)?;
         let Some(opening @ (b'"' | b'[' | b'(' | b'{' | b'#' | b'\\')) = self.skip_ignored(depth)? else {
-            return self.edn_word();
+            return self.edn_word().map(|value| self.normalised(value));
         };
         self.take();
         match opening {
@@ -285,7 +337,8 @@ impl<'a> DatumParser<'a> {
                 }
                 Ok(set)
             }
-            _ if self.accept(b'#') => self.word().map(Datum::from),
+            _ if self.accept(b'"') => self.pattern(),
+            _ if self.accept(b'#') || self.accept(b'\'') => self.word().map(Datum::from),
             _ => {
                 // A tag, such as that of a record or an instant, is dropped.
                 self.word()?;
@@ -342,13 +395,11 @@ impl FromStr for Datum {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Datum, String> {
-        let mut bytes = text.as_bytes();
-        let mut parser = DatumParser::new(&mut bytes);
-        let value = parser.json(0)?;
-        if parser.skip_space().is_some() {
-            Err(parser.unexpected("nothing after the value"))
-        } else {
-            Ok(value)
-        }
+        DatumParser { normalises_numbers: false, ..DatumParser::new(&mut text.as_bytes()) }.only_json()
     }
+}
+
+/// Parses one value of JSON as it would be read in the file of a history, where `1.0` is `1`.
+pub fn history_value(text: &str) -> Result<Datum, String> {
+    DatumParser::new(&mut text.as_bytes()).only_json()
 }

@@ -25,7 +25,15 @@ fn every_format_gives_the_same_history() {
             #_{:type :ok}
             {:process :nemesis :type :info :f :start :value {"n1" #{"n2"}}}
             {:process 3 :type :info :f :cas :error :timeout
-             :exception [a.B$c #object[D 0x1f "e"] #inst "2020" \] 1/2 ##Inf]})"#,
+             :exception [a.B$c #object[D 0x1f "e"] #inst "2020" \] 1/2 ##Inf #"\d\"]" #'a/b]})"#,
+        "3\t:invoke\t:cas\t[nil 2.0]\n3\t:info\t:cas\tnil\ttimeout\n  Hint: retry\n3 rows\n :type :info\n",
+        "INFO [10:30] jepsen worker 3 - jepsen.util 3\t:invoke\t:cas\t[nil 2]\n\
+         INFO [10:30] jepsen nemesis - jepsen.util :nemesis\t:info\t:start\tnil\n\
+         INFO [10:30] main - jepsen.util 3 retries left\n\
+         INFO [10:31] jepsen worker 3 - jepsen.util 3\t:info\t:cas\t[nil 2]\t:timeout",
+        r#"{"logger_name":"jepsen.core","message":"Run"}
+           {"logger_name":"jepsen.print","message":"3\t:invoke\t:cas\t[nil 2]"}
+           {"logger_name":"jepsen.print","message":"3\t:info\t:cas\tnil\t:timeout"}"#,
         "3\t:invoke\t:cas\t[nil 2]\n:nemesis\t:info\t:start\t[\n3\t:info\t:cas\tnil\t:timeout\n",
         "INFO jepsen.core - Run\nINFO jepsen.util - 3 :invoke :cas [nil 2]\r\n\
          12:00 INFO [worker 3] jepsen.print: 3 :info :cas nil timeout",
@@ -60,6 +68,23 @@ fn malformed_text_is_refused_with_its_line() {
         assert!(error.starts_with("line 2: ") && error.contains(why), "{why}: {error}");
     }
     assert!(read("process,type\n1,ok").unwrap_err().starts_with("line 1: this is neither"));
+    assert!(read("0 :invoke :read nil\nHint: retry").unwrap_err().starts_with("line 2: "));
+    assert!(
+        read("0 :invoke :read nil\n0 :fail :read nil why\n0 :invok :read nil")
+            .unwrap_err()
+            .starts_with("line 3: ")
+    );
+}
+
+#[test]
+fn numbers_of_equal_value_are_equal() {
+    let numbers = super::syntax::history_value(
+        "[1.0,-0.0,1E3,-0.0250,25e-1,9007199254740993.0,10e98,18446744073709551610]",
+    );
+    assert_eq!(
+        numbers.unwrap().to_string(),
+        "[1,0,1000,-0.025,2.5,9007199254740993,1e99,18446744073709551610]"
+    );
 }
 
 #[test]

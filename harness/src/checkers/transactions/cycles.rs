@@ -2,7 +2,8 @@
 //!
 //! Strongly connected components decide whether there is a cycle. Breadth-first searches then find, for each
 //! transaction, a shortest cycle that it *closes*, that is, of which it was invoked last. Most edges point forward in
-//! time, so these searches stay local. Their work is bounded too, which can lower a count but not change a verdict.
+//! time, so these searches stay local. Their work is bounded too, which can lower a count but not change a verdict,
+//! except for a level that ends at G-single.
 
 use super::graph::{Basis, DependencyEdge, DependencyGraph, DependencyKind};
 use std::collections::{BTreeMap, VecDeque};
@@ -77,6 +78,8 @@ pub(super) struct CycleFinder {
     parents: Vec<(u32, u32)>,
     /// Number of edges that searches may still follow.
     work: usize,
+    /// Whether the last search ended within its bound.
+    pub(super) is_exhaustive: bool,
 }
 
 impl CycleFinder {
@@ -94,6 +97,7 @@ impl CycleFinder {
             has_closed: vec![false; transactions],
             parents: vec![(UNVISITED, 0); 2 * graph.lowest.len()],
             work: 0,
+            is_exhaustive: true,
             graph,
         };
         search.is_cyclic = search.cyclic_nodes();
@@ -168,7 +172,7 @@ impl CycleFinder {
         if !self.is_cyclic.contains(&true) {
             return Vec::new();
         }
-        // Components cannot count anti-dependencies. No level ends at `Single`, so the next class decides for it.
+        // Components cannot count anti-dependencies, so those of the next class only narrow the search for `Single`.
         self.class = if class == CycleClass::Single { CycleClass::Nonadjacent } else { class };
         self.basis = basis;
         let nodes = self.cyclic_nodes();
@@ -176,15 +180,15 @@ impl CycleFinder {
         self.work = INITIAL_WORK;
         let mut cycles = Vec::new();
         let mut candidates = (0..self.graph.transactions).filter(|node| nodes[*node as usize]);
-        let mut is_exhaustive = true;
+        self.is_exhaustive = true;
         for last in candidates.clone() {
             self.work += WORK_PER_TRANSACTION;
             if !self.has_closed[last as usize] {
                 cycles.extend(self.new_cycle(last, &nodes));
-                is_exhaustive &= self.work > 0;
+                self.is_exhaustive &= self.work > 0;
             }
         }
-        if cycles.is_empty() && !is_exhaustive {
+        if cycles.is_empty() && !self.is_exhaustive {
             // The latest transaction that is on any cycle closes one.
             self.work = usize::MAX;
             cycles.extend(candidates.next_back().and_then(|start| self.new_cycle(start, &nodes)));

@@ -27,6 +27,8 @@ pub(super) struct TransactionStep<'a> {
 #[derive(Clone, Copy)]
 pub(super) struct KeyAccess<'a> {
     pub(super) transaction: u32,
+    /// Its place among the steps of its transaction.
+    pub(super) step: u32,
     pub(super) is_write: bool,
     pub(super) value: &'a Datum,
     /// The version that it wrote or read. It is `None` for a read from which no dependency follows.
@@ -138,9 +140,10 @@ impl<'a> KeyAccesses<'a> {
             None => _ = self.by_value.insert(step.value, number),
             Some(other) if may_commit(&writer) => {
                 return Err(format!(
-                    "{} was written to {self} before ({}): write each value only once",
+                    "{} was written to {self} before ({}): write each value only once{}",
                     step.value.brief(),
-                    history.locate(other)
+                    history.locate(other),
+                    if is_append { "" } else { ", or choose the model multi-register" }
                 ));
             }
             Some(_) => {}
@@ -221,7 +224,9 @@ pub(super) fn index<'a>(
     for (transaction, operation) in (0..).zip(history.operations()) {
         let malformed = |why: &str| history.malformed(transaction, why);
         let (object, steps) = steps(operation).map_err(malformed)?;
-        for step in steps.iter().filter(|step| step.f != StepFunction::Read || operation.is_ok()) {
+        for (place, step) in
+            (0..).zip(&steps).filter(|(_, step)| step.f != StepFunction::Read || operation.is_ok())
+        {
             // The copies keep a search from touching operations all over the history.
             let number = *numbers.entry((step.key.clone(), object.clone())).or_insert_with(|| {
                 keys.push(KeyAccesses::new(keys.len() as u32, step.key));
@@ -238,7 +243,7 @@ pub(super) fn index<'a>(
             let value = if is_initial { &Datum::Null } else { step.value };
             let version = is_write.then(|| key.add_write(history, transaction, step));
             let version = version.transpose().map_err(|why| malformed(&why))?;
-            key.accesses.push(KeyAccess { transaction, is_write, value, version });
+            key.accesses.push(KeyAccess { transaction, step: place, is_write, value, version });
         }
     }
     for key in &mut keys {

@@ -7,11 +7,13 @@
 
 mod cycles;
 mod explain;
+mod fractured;
 mod generate;
 mod graph;
 mod keys;
 mod lists;
 mod long_fork;
+mod multi_register;
 #[cfg(test)]
 mod property_tests;
 mod registers;
@@ -50,6 +52,7 @@ const MANY_READS: u64 = 20;
 /// An isolation level.
 #[derive(Clone, Copy)]
 struct Isolation {
+    model: ConsistencyModel,
     /// The widest class of cycles that it forbids.
     forbidden: CycleClass,
     /// The order that transactions must respect.
@@ -63,7 +66,12 @@ impl Isolation {
             Model::ReadUncommitted => (CycleClass::G0, Basis::Data),
             Model::StrongSessionReadUncommitted => (CycleClass::G0, Basis::Process),
             Model::StrongReadUncommitted => (CycleClass::G0, Basis::Realtime),
-            Model::ReadCommitted => (CycleClass::G1c, Basis::Data),
+            Model::ReadCommitted
+            | Model::CursorStability
+            | Model::MonotonicAtomicView
+            | Model::ReadAtomic
+            | Model::UpdateAtomic => (CycleClass::G1c, Basis::Data),
+            Model::ConsistentView => (CycleClass::Single, Basis::Data),
             Model::StrongSessionReadCommitted => (CycleClass::G1c, Basis::Process),
             Model::StrongReadCommitted => (CycleClass::G1c, Basis::Realtime),
             Model::SnapshotIsolation => (CycleClass::Nonadjacent, Basis::Data),
@@ -74,7 +82,27 @@ impl Isolation {
             Model::StrongSessionSerializable => (CycleClass::G2, Basis::Process),
             _ => (CycleClass::G2, Basis::Realtime),
         };
-        Isolation { forbidden, order }
+        Isolation { model, forbidden, order }
+    }
+
+    /// Returns whether it forbids one of the [`DIRECT_ANOMALIES`], or a fractured read. Levels from G-single on report
+    /// the latter as that cycle.
+    fn forbids(self, name: &str) -> bool {
+        use ConsistencyModel::{CursorStability, MonotonicAtomicView, ReadAtomic, UpdateAtomic};
+        match (name, self.model) {
+            ("fractured-read", MonotonicAtomicView | ReadAtomic | UpdateAtomic)
+            | ("internal", ReadAtomic | UpdateAtomic)
+            | ("lost-update", CursorStability | UpdateAtomic) => true,
+            _ => DIRECT_ANOMALIES.iter().any(|(other, class)| *other == name && *class <= self.forbidden),
+        }
+    }
+
+    /// Returns whether the read at `step` must observe the writes of a transaction of which `first_read` observed one.
+    fn must_observe(self, first_read: u32, step: u32) -> bool {
+        match self.model {
+            ConsistencyModel::MonotonicAtomicView => first_read < step,
+            _ => self.forbidden >= CycleClass::Single || self.forbids("fractured-read"),
+        }
     }
 }
 
@@ -95,6 +123,9 @@ pub(super) fn check(
     settings: &CheckSettings,
     analysis: &mut Analysis,
 ) -> Result<(), MalformedHistory> {
+    if model == ConsistencyModel::MultiRegister {
+        return multi_register::check(history, &settings.initial_value, analysis);
+    }
     let mut keys = keys::index(history, &settings.initial_value)?;
     let accesses = || keys.iter().flat_map(|key| &key.accesses);
     analysis.add("reads", accesses().filter(|access| !access.is_write).count());
@@ -133,6 +164,9 @@ pub(super) fn check(
         .analysis
         .anomalies
         .sort_by_key(|found| DIRECT_ANOMALIES.iter().position(|(name, _)| *name == found.name));
+    if checker.isolation.forbids("fractured-read") {
+        checker.check_fractured_reads(&keys);
+    }
     checker.order_by_reads(&mut keys);
     for key in &mut keys {
         if key.is_list { checker.link_list(key) } else { checker.link_register(key) }
@@ -145,7 +179,7 @@ pub(super) fn check(
 impl TransactionChecker<'_> {
     /// Reports one of the [`DIRECT_ANOMALIES`], or only counts it if the level permits it.
     fn found(&mut self, name: &'static str, transactions: &[u32], what: &dyn Fn() -> String) {
-        if DIRECT_ANOMALIES.iter().any(|(other, class)| *other == name && *class > self.isolation.forbidden) {
+        if !self.isolation.forbids(name) {
             return self.analysis.add(name, 1);
         }
         self.analysis.report(name, transactions, &|| what() + &explain::legend(self.history, transactions));
@@ -228,7 +262,7 @@ impl TransactionChecker<'_> {
             };
             if let Some(other) = updaters[version as usize].replace(write) {
                 let (first, second) = (other.transaction, write.transaction);
-                if self.isolation.forbidden < CycleClass::Single {
+                if !self.isolation.forbids("lost-update") {
                     self.analysis.add("lost-update", 1);
                     continue;
                 }
@@ -296,6 +330,10 @@ impl TransactionChecker<'_> {
                 analysis.report_cycle(cycles::name(&cycle), &transactions, &|| {
                     explain::cycle(history, keys, &cycle)
                 });
+            }
+            if class == CycleClass::Single && class == isolation.forbidden && !search.is_exhaustive {
+                analysis.undecided =
+                    Some("the search for G-single exceeded its budget: check a shorter history".into());
             }
         };
         // Forbidden cycles come first, because a transaction closes only the first cycle that is found for it.

@@ -3,7 +3,7 @@
 use super::Isolation;
 use super::cycles::CycleClass;
 use super::graph::Basis;
-use crate::checkers::{ClientHistory, CompletionType, Datum, EntrySource, check};
+use crate::checkers::{ClientHistory, CompletionType, ConsistencyModel, Datum, EntrySource, check};
 use crate::sampler::{Draw, Draws};
 use std::collections::BTreeSet;
 
@@ -176,8 +176,10 @@ fn verdicts_are_those_of_a_brute_force_checker() {
             for (prefix, order) in
                 [("", Basis::Data), ("strong-session-", Basis::Process), ("strong-", Basis::Realtime)]
             {
-                let is_valid = case.has_execution(Isolation { forbidden, order }, &[], &[State::default()]);
-                let analysis = check(&case.history, format!("{prefix}{name}").parse().unwrap()).unwrap();
+                let model = format!("{prefix}{name}").parse().unwrap();
+                let is_valid =
+                    case.has_execution(Isolation { model, forbidden, order }, &[], &[State::default()]);
+                let analysis = check(&case.history, model).unwrap();
                 // An order of writes that no read reveals can hide an anomaly, but must never invent one.
                 let is_exact = match shape {
                     Shape::Lists => forbidden != CycleClass::Nonadjacent,
@@ -199,4 +201,60 @@ fn verdicts_are_those_of_a_brute_force_checker() {
     }
     println!("{verdicts:?} invalid and valid, {missed} missed, {names:?}");
     assert!(verdicts.iter().all(|count| *count > 5_000) && missed < verdicts[0] / 100 && names.len() >= 20);
+}
+
+impl Case {
+    /// Returns whether some order of commits lets each transaction over registers see a subset of those before it.
+    fn is_read_atomic(&self, order: &[usize]) -> bool {
+        let operations = self.history.operations();
+        let explains = |next: usize, subset: u32| {
+            let visible = (0..).zip(order).filter(|(place, _)| subset >> place & 1 == 1);
+            let mut state = State::default();
+            visible
+                .flat_map(|(_, other)| &self.steps[*other])
+                .for_each(|step| state[step.key].extend(step.write));
+            self.steps[next].iter().all(|step| {
+                state[step.key].extend(step.write);
+                step.write.is_some()
+                    || !operations[next].is_ok()
+                    || view(&state[step.key], false) == step.read
+            })
+        };
+        let mut rest =
+            (0..operations.len()).filter(|next| !order.contains(next) && !operations[*next].is_failed());
+        rest.clone().all(|next| !operations[next].is_ok())
+            || rest.any(|next| {
+                (0..1 << order.len()).any(|subset| explains(next, subset))
+                    && self.is_read_atomic(&[order, &[next]].concat())
+            })
+    }
+}
+
+#[test]
+fn the_further_levels_agree_with_brute_force_and_with_each_other() {
+    use ConsistencyModel as Model;
+    for seed in 0..2_000 {
+        let mut draw = Draws::new("levels", seed).of("case");
+        let shape = draw.one_of(&[Shape::Lists, Shape::Registers, Shape::RegistersReadBeforeWrite]);
+        let case = draw_case(&mut draw, shape);
+        let holds = |model| check(&case.history, model).unwrap().violation().is_none();
+        let levels = [
+            Model::SnapshotIsolation,
+            Model::ConsistentView,
+            Model::UpdateAtomic,
+            Model::ReadAtomic,
+            Model::MonotonicAtomicView,
+            Model::ReadCommitted,
+        ];
+        assert!(levels.map(holds).is_sorted(), "seed {seed}: {:?}", levels.map(holds));
+        if !case.has_lists {
+            assert_eq!(holds(Model::ReadAtomic), case.is_read_atomic(&[]), "seed {seed}");
+            let strict = Isolation::of(Model::StrictSerializable);
+            assert_eq!(
+                holds(Model::MultiRegister),
+                case.has_execution(strict, &[], &[State::default()]),
+                "seed {seed}"
+            );
+        }
+    }
 }

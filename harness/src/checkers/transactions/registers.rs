@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Copy)]
 pub(super) struct ExternalAccess {
     key: u32,
+    step: u32,
     pub(super) transaction: u32,
     pub(super) version: u32,
     pub(super) is_write: bool,
@@ -43,6 +44,7 @@ impl KeyAccesses<'_> {
                 access.version.filter(|version| *version != INITIAL && self.version(*version).is_final)?;
             Some(ExternalAccess {
                 key: self.number,
+                step: access.step,
                 transaction: access.transaction,
                 version,
                 is_write: access.is_write,
@@ -107,9 +109,7 @@ impl TransactionChecker<'_> {
         later: ExternalAccess,
         order: Basis,
     ) {
-        // Only a level that forbids G-single keeps a read from returning an outdated version.
-        let is_implied = later.is_write || self.isolation.forbidden >= CycleClass::Single;
-        if is_implied && earlier.version != later.version && self.installer(key, later.version).is_some() {
+        if earlier.version != later.version && self.installer(key, later.version).is_some() {
             key.precedences.push(Precedence { earlier, later, order });
         }
     }
@@ -126,11 +126,13 @@ impl TransactionChecker<'_> {
                 self.precede(&mut keys[pair[0].key as usize], pair[0], pair[1], Basis::Data);
             }
             let reads = own.iter().filter(|access| !access.is_write);
-            let mut sources: Vec<u32> =
-                reads.filter_map(|read| self.installer(&keys[read.key as usize], read.version)).collect();
+            let mut sources: Vec<(u32, u32)> = reads
+                .filter_map(|read| Some((self.installer(&keys[read.key as usize], read.version)?, read.step)))
+                .collect();
             sources.sort_unstable();
-            sources.dedup();
-            for source in sources.iter().map(|source| &accesses[*source as usize]) {
+            sources.dedup_by_key(|(source, _)| *source);
+            for (source, first_read) in sources {
+                let source = &accesses[source as usize];
                 // One of the two may be a transaction over all keys.
                 let shorter = if source.len() < own.len() { source } else { own };
                 for key in shorter.chunk_by(|one, next| one.key == next.key).map(|same| same[0].key) {
@@ -138,7 +140,9 @@ impl TransactionChecker<'_> {
                         continue;
                     };
                     for later in of_key(own, key) {
-                        self.precede(&mut keys[key as usize], *write, *later, Basis::Data);
+                        if later.is_write || self.isolation.must_observe(first_read, later.step) {
+                            self.precede(&mut keys[key as usize], *write, *later, Basis::Data);
+                        }
                     }
                 }
             }
@@ -149,7 +153,9 @@ impl TransactionChecker<'_> {
         let mut latest = BTreeMap::new();
         for access in Vec::from_iter(key.external()) {
             let operation = &self.history.operations()[access.transaction as usize];
-            if let Some(earlier) = latest.get(&operation.process) {
+            // Only a level that forbids G-single keeps a read from returning an outdated version.
+            let is_implied = access.is_write || self.isolation.forbidden >= CycleClass::Single;
+            if let Some(earlier) = latest.get(&operation.process).filter(|_| is_implied) {
                 self.precede(key, *earlier, access, Basis::Process);
             }
             if operation.is_ok() && self.installer(key, access.version).is_some() {

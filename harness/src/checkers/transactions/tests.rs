@@ -143,3 +143,22 @@ fn a_database_shows_what_its_level_permits_and_nothing_else() {
         }
     }
 }
+
+#[test]
+fn the_levels_below_snapshot_isolation_differ() {
+    let levels =
+        ["cursor-stability", "monotonic-atomic-view", "read-atomic", "update-atomic", "consistent-view"];
+    for (story, names) in [
+        ("ax1 ay1, rx1 ry", "- fractured-read fractured-read fractured-read G-single"),
+        ("wx1 wy1, ry rx1", "- - fractured-read fractured-read G-single"),
+        ("wy1, ry1 wx2 wy2, rx2 ry1", "- cyclic-versions cyclic-versions cyclic-versions G-single"),
+        ("wy1, ry1 wx2 wy2, ry1 rx2", "- - cyclic-versions cyclic-versions G-single"),
+        ("wx1, rx rx1", "- - internal internal internal"),
+        ("rx wx1, rx wx2", "lost-update - - lost-update lost-update"),
+        ("ax1, rx1 ay1, ry1 rx", "- - - - G-single"),
+        ("ax1, ay1, rx1 ry, rx ry1", "- - - - -"),
+    ] {
+        let first = |level| analyse(story, level).unwrap().anomalies.first().map_or("-", |found| found.name);
+        assert_eq!(levels.map(first).join(" "), names, "{story}");
+    }
+}

@@ -1,38 +1,49 @@
 //! The `check` command: judges a history that was recorded anywhere.
 
+mod elle;
+
 use crate::base::files;
 use crate::base::text::{Console, Paint, abbreviated, count, grouped};
 use crate::base::user_error::UserError;
+use elle::{HistoryRequirement, IgnoredElleArgs};
+use seedfast_harness::__private::history_value;
 use seedfast_harness::checkers::{
     Analysis, CheckSettings, ClientHistory, ConsistencyModel, Datum, EntrySource, HistoryFile, HistoryKind,
     check_with,
 };
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, BufReader};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The options of `check`.
 #[derive(clap::Args)]
 #[command(after_help = format!("Models: {}", model_names()))]
 pub(crate) struct CheckArgs {
-    /// A history in Jepsen's JSON or EDN, or Jepsen's log; `-` for standard input
-    history: PathBuf,
+    /// Histories in Jepsen's JSON or EDN, or logs of Jepsen or Maelstrom; `-` for standard input
+    #[arg(required = true)]
+    history: Vec<PathBuf>,
     /// What the history must satisfy [default: the usual model for its kind, if that is unambiguous]
     #[arg(long, short)]
     model: Option<ConsistencyModel>,
-    /// The isolation level, after `--model list-append` or `--model rw-register`, as elle-cli takes it
-    #[arg(long, value_name = "MODEL")]
-    consistency_models: Option<ConsistencyModel>,
+    /// Isolation levels, separated by commas, after `--model list-append` or `--model rw-register`
+    #[arg(long, short, value_name = "MODELS", value_delimiter = ',', value_parser = HistoryRequirement::of_level)]
+    consistency_models: Vec<HistoryRequirement>,
+    /// Anomalies of transactions to forbid besides those of the level, such as `G1,G-single`
+    #[arg(long, short, value_name = "NAMES", value_delimiter = ',', value_parser = HistoryRequirement::of_anomaly)]
+    anomalies: Vec<HistoryRequirement>,
+    /// Also write the explanations to this directory, in one file for each anomaly
+    #[arg(long, short, value_name = "DIR")]
+    directory: Option<PathBuf>,
     /// The sum of a bank's balances [default: that of the first read]
-    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    #[arg(long, short = 'o', value_name = "N", allow_negative_numbers = true)]
     total_amount: Option<i64>,
     /// Let a bank's balances be negative
-    #[arg(long)]
+    #[arg(long, short = 'n')]
     allow_negative_balances: bool,
     /// What each register holds before its first write [default: null]
-    #[arg(long, value_name = "JSON", allow_negative_numbers = true, value_parser = str::parse::<Datum>)]
+    #[arg(long, value_name = "JSON", allow_negative_numbers = true, value_parser = history_value)]
     initial_value: Option<Datum>,
     /// Exit with 2 if there is a warning
     #[arg(long)]
@@ -40,43 +51,90 @@ pub(crate) struct CheckArgs {
     /// Print one JSON object
     #[arg(long)]
     json: bool,
+    /// The name that elle-cli has for `--json`
+    #[arg(long, short, hide = true)]
+    verbose: bool,
+    #[command(flatten)]
+    _ignored: IgnoredElleArgs,
 }
 
 fn model_names() -> String {
     Vec::from_iter(ConsistencyModel::ALL.iter().map(|model| model.name())).join(", ")
 }
 
+fn read(path: &Path) -> Result<HistoryFile, String> {
+    if path == "-" {
+        return HistoryFile::read(&mut io::stdin().lock()).map_err(|error| error.what);
+    }
+    if path.is_dir() {
+        return Err("it is a directory: name the history in it, such as history.edn".into());
+    }
+    let file = File::open(path).map_err(|error| files::plain(&error))?;
+    HistoryFile::read(&mut BufReader::with_capacity(1 << 16, file)).map_err(|error| error.what)
+}
+
+fn usual_model(history: &ClientHistory) -> Result<ConsistencyModel, String> {
+    // Only in a file do these functions mean a workload of Maelstrom. A cluster's programs may use the names freely.
+    let of_maelstrom = history.operations().iter().find_map(|operation| match &*operation.f {
+        "broadcast" => Some(ConsistencyModel::Broadcast),
+        "echo" => Some(ConsistencyModel::Echo),
+        "assign" | "subscribe" => Some(ConsistencyModel::Kafka),
+        _ => None,
+    });
+    of_maelstrom.or_else(|| HistoryKind::of(history).map(HistoryKind::default_model)).ok_or_else(|| {
+        format!("its kind is not evident from its operations: add --model with one of {}", model_names())
+    })
+}
+
 impl CheckArgs {
-    fn is_standard_input(&self) -> bool {
-        self.history.as_os_str() == "-"
+    /// Returns at least one model, and then the further anomalies.
+    fn requirements(&self, history: &ClientHistory) -> Result<Vec<HistoryRequirement>, String> {
+        let levels = &self.consistency_models;
+        let mut required = match self.model {
+            None | Some(ConsistencyModel::ListAppend | ConsistencyModel::RwRegister)
+                if !levels.is_empty() =>
+            {
+                return Ok([&levels[..], &self.anomalies].concat());
+            }
+            Some(model) => vec![HistoryRequirement::of_model(model)],
+            None => vec![HistoryRequirement::of_model(usual_model(history)?)],
+        };
+        let model = required[0].model;
+        let is_level = model.kind() == HistoryKind::Transactions
+            && !matches!(model, ConsistencyModel::LongFork | ConsistencyModel::MultiRegister);
+        if is_level && !levels.is_empty() {
+            return Err("two models are named: list both after --consistency-models".into());
+        } else if is_level {
+            required.extend_from_slice(&self.anomalies);
+        } else if !levels.is_empty() || !self.anomalies.is_empty() {
+            required[0].warning =
+                Some(format!("--consistency-models and --anomalies do not apply to {model}: leave them out"));
+        }
+        Ok(required)
     }
 
-    fn read(&self) -> Result<HistoryFile, String> {
-        if self.is_standard_input() {
-            return HistoryFile::read(&mut io::stdin().lock()).map_err(|error| error.what);
-        }
-        if self.history.is_dir() {
-            return Err("it is a directory: name the history in it, such as history.edn".into());
-        }
-        let file = File::open(&self.history).map_err(|error| files::plain(&error))?;
-        HistoryFile::read(&mut BufReader::with_capacity(1 << 16, file)).map_err(|error| error.what)
-    }
-
-    fn analyse(&self, history: &ClientHistory) -> Result<Analysis, String> {
-        if history.operations().is_empty() {
+    fn report(&self, path: &Path, name: &str) -> Result<CheckReport, String> {
+        let file = read(path)?;
+        if file.history.operations().is_empty() {
             return Err("it has no operation of a client, so there is nothing to check".into());
         }
-        let model = match (self.model, self.consistency_models) {
-            (None | Some(ConsistencyModel::ListAppend | ConsistencyModel::RwRegister), Some(model))
-            | (Some(model), None) => model,
-            (Some(_), Some(_)) => return Err("two models are named: leave out --consistency-models".into()),
-            (None, None) => HistoryKind::of(history).map(HistoryKind::default_model).ok_or_else(|| {
-                format!(
-                    "its kind is not evident from its operations: add --model with one of {}",
-                    model_names()
-                )
-            })?,
-        };
+        let requirements = self.requirements(&file.history)?;
+        let mut analysis = self.analyse(&file.history, requirements[0].model)?;
+        for required in &requirements[1..] {
+            let mut further = self.analyse(&file.history, required.model)?;
+            let is_new = |name| analysis.anomalies.iter().all(|known| known.name != name);
+            further.anomalies.retain(|found| required.forbids(found.name) && is_new(found.name));
+            analysis
+                .counts
+                .extend(further.anomalies.iter().map(|found| (found.name, further.count(found.name))));
+            analysis.anomalies.append(&mut further.anomalies);
+            analysis.undecided = analysis.undecided.or(further.undecided);
+            analysis.unchecked = analysis.unchecked.or(further.unchecked);
+        }
+        Ok(CheckReport { name: name.into(), file, requirements, analysis, is_strict: self.strict })
+    }
+
+    fn analyse(&self, history: &ClientHistory, model: ConsistencyModel) -> Result<Analysis, String> {
         if self.initial_value.is_some()
             && !matches!(model.kind(), HistoryKind::Register | HistoryKind::Transactions)
         {
@@ -90,23 +148,33 @@ impl CheckArgs {
     }
 }
 
-/// Checks the history and returns the exit code.
+/// Checks the histories and returns the exit code, in which a broken history outranks an unchecked one.
 pub(crate) fn check(options: &CheckArgs, console: &mut Console<'_>) -> Result<u8, UserError> {
-    let name = if options.is_standard_input() {
-        "standard input".into()
-    } else {
-        options.history.display().to_string()
-    };
-    let refuse = |why| UserError::new(format!("{name}: {why}"));
-    let file = options.read().map_err(refuse)?;
-    let analysis = options.analyse(&file.history).map_err(refuse)?;
-    let report = CheckReport { name, file, analysis, is_strict: options.strict };
-    if options.json {
-        console.print_json(&format!("{:#}\n", report.json()))?;
-    } else {
-        console.print(&abbreviated(&report.text(console.paint())))?;
+    let mut codes = Vec::new();
+    let mut explanations = BTreeMap::<&str, String>::new();
+    for path in &options.history {
+        let name = if path == "-" { "standard input".into() } else { path.display().to_string() };
+        let report = options.report(path, &name).map_err(|why| UserError::new(format!("{name}: {why}")))?;
+        if options.json || options.verbose {
+            console.print_json(&format!("{:#}\n", report.json()))?;
+        } else {
+            let gap = if codes.is_empty() { "" } else { "\n" };
+            console.print(&format!("{gap}{}", abbreviated(&report.text(console.paint()))))?;
+        }
+        for anomaly in &report.analysis.anomalies {
+            *explanations.entry(anomaly.name).or_default() += &format!("{name}: {}\n\n", anomaly.what);
+        }
+        codes.push(report.verdict().1);
     }
-    Ok(report.verdict().1)
+    if let Some(directory) = &options.directory {
+        let write = |(name, text)| std::fs::write(directory.join(format!("{name}.txt")), text);
+        std::fs::create_dir_all(directory).and_then(|()| explanations.iter().try_for_each(write)).map_err(
+            |error| {
+                UserError::new(format!("cannot write to {}: {}", directory.display(), files::plain(&error)))
+            },
+        )?;
+    }
+    Ok(codes.into_iter().filter(|code| *code != 0).min().unwrap_or(0))
 }
 
 /// Returns whether the times put one operation wholly before another, and the order of the entries wholly after it.
@@ -124,6 +192,7 @@ fn contradicts_its_times(history: &ClientHistory) -> bool {
 struct CheckReport {
     name: String,
     file: HistoryFile,
+    requirements: Vec<HistoryRequirement>,
     analysis: Analysis,
     is_strict: bool,
 }
@@ -151,6 +220,10 @@ impl CheckReport {
         }
     }
 
+    fn models(&self) -> String {
+        Vec::from_iter(self.requirements.iter().map(|required| &*required.name)).join(", ")
+    }
+
     fn is_forbidden(&self, name: &str) -> bool {
         self.analysis.anomalies.iter().any(|anomaly| anomaly.name == name)
     }
@@ -158,6 +231,7 @@ impl CheckReport {
     fn warnings(&self) -> Vec<&str> {
         let mut warnings =
             Vec::from_iter(self.analysis.unchecked.as_deref().filter(|_| self.only_warns_if_unchecked()));
+        warnings.extend(self.requirements.iter().filter_map(|required| required.warning.as_deref()));
         if self.file.lacks_invocations {
             warnings.push("the history has no invocations, so real time was not checked: record them");
         }
@@ -203,7 +277,7 @@ impl CheckReport {
             None if warnings.is_empty() => "no forbidden anomaly".into(),
             None => format!("no forbidden anomaly, {}", count(warnings.len() as u64, "warning")),
         };
-        format!("{text}\n{verdict}  {}, {}: {summary}\n", self.name, self.analysis.model)
+        format!("{text}\n{verdict}  {}, {}: {summary}\n", self.name, self.models())
     }
 
     fn json(&self) -> Value {
@@ -219,7 +293,7 @@ impl CheckReport {
         let (verdict, code, reason) = self.verdict();
         json!({
             "history": self.name,
-            "model": self.analysis.model.name(),
+            "model": self.models(),
             "verdict": verdict,
             "exit_code": code,
             "reason": reason,
