@@ -7,6 +7,7 @@ use seedfast_sim::__private::FailureRecord;
 use std::ops::Range;
 
 pub use crate::checkers::jepsen::syntax::history_value;
+pub use crate::rules::programs::{default_strike, default_targets};
 pub use crate::workloads::ending::{EndingProgress, WorkloadEnding};
 pub use crate::workloads::source::WorkloadSource;
 

@@ -10,7 +10,7 @@ pub use crate::failure::{
 pub use crate::requests::{
     CallerWrite, Conversation, RECORDS_TRAFFIC, RequestDeviation, RequestFault, RequestLabel, RequestPlace,
 };
-pub use crate::strike::sentence::{strike_sentence, with_reasons};
+pub use crate::strike::sentence::{reset_sentence, strike_sentence, with_reasons};
 pub use crate::suite::{RunActivity, SuiteTest, TEST_TURNS, TestEnding, TestExecution};
 
 /// The name of a program's first thread in a snapshot.

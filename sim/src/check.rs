@@ -4,7 +4,7 @@
 use crate::decoded::DecodedFault;
 use crate::deviation::Deviation;
 use crate::schedule::{Clock, Disk, Fault, Impairment, Network, Place, Ppm, Schedule, Target, Timed, Turns};
-use crate::strike::PlannedStrike;
+use crate::strike::{PlannedStrike, StrikeEffect};
 use seedfast_boundary::Duration;
 
 /// A year, the maximum of any time in a schedule, so that no sum of times overflows.
@@ -123,6 +123,9 @@ impl Schedule {
     fn check_strike(&self, strike: &PlannedStrike) -> Checked {
         bounded("lasts", strike.lasts().unwrap_or_default())?;
         bounded("delay", strike.moment.as_ref().map_or(0, |moment| moment.delay))?;
+        if let StrikeEffect::SlowThreads { delay, .. } = strike.effect {
+            bounded("delay", delay)?;
+        }
         strike.effect.world_faults().into_iter().try_for_each(|fault| {
             if fault == Fault::Heal || PlannedStrike::of(&fault).is_some() {
                 return Err("a strike can contain neither the heal nor another strike".into());

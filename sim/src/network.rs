@@ -14,7 +14,7 @@ use crate::context::{MessageInTransit, QueuedEvent, WorldContext};
 use crate::draw::{KeyedDraws, Purpose, SeedKeys};
 use crate::effects::Effect;
 use crate::faults::{FaultTable, FlappingLink};
-use crate::scene::Violation;
+use crate::scene::{Scene, Violation};
 use crate::schedule::{Network, Schedule};
 use crate::timers::NEVER;
 use crate::trace::{fate, stop};
@@ -72,6 +72,16 @@ impl NetworkModel {
                 let link = &mut self.links[from * endpoints + to];
                 link.reset(link_key(keys, from, to));
                 link.configure(&self.settings);
+            }
+        }
+    }
+
+    /// Gives the links between nodes the latencies that no fault changes.
+    pub(crate) fn set_distances(&mut self, scene: &dyn Scene) {
+        for from in 0..self.node_count {
+            for to in 0..self.node_count {
+                self.links[from * self.endpoints + to].distance =
+                    scene.link_latency(NodeId(from as u8), NodeId(to as u8));
             }
         }
     }

@@ -303,6 +303,24 @@ pub trait Scene {
     /// Reports that the `Heal` fault struck; the liveness bound counts from this time.
     fn healed(&mut self, _at: Instant) {}
 
+    /// Returns a later time at which to ask again, if the heal that is due at `_at` has to wait.
+    #[doc(hidden)]
+    fn postpone_heal(&mut self, _at: Instant) -> Option<Instant> {
+        None
+    }
+
+    /// Returns a further time for [`clocks_settled`](Self::clocks_settled), right after the heal.
+    #[doc(hidden)]
+    fn end_of_backoff(&self) -> Option<Instant> {
+        None
+    }
+
+    /// Returns the nanoseconds that every message between two nodes takes beyond what the schedule says.
+    #[doc(hidden)]
+    fn link_latency(&self, _from: NodeId, _to: NodeId) -> u64 {
+        0
+    }
+
     /// Whether the heal and quiet stretches undo the offsets and steps of wall clocks.
     #[doc(hidden)]
     fn undoes_clock_steps(&self) -> bool {

@@ -120,6 +120,7 @@ impl World {
         };
         self.nodes.configure(schedule, &self.cx.keys);
         self.network.configure(schedule, &self.cx.keys);
+        self.network.set_distances(scene);
         self.clients.configure(schedule);
         self.storage.configure(schedule, scene);
 

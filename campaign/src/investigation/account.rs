@@ -7,7 +7,7 @@ use crate::run::events;
 use crate::run::trial::Trial;
 use crate::show;
 use crate::shrink::Shrunk;
-use seedfast_sim::__private::{FailureRecord, names_node};
+use seedfast_sim::__private::{DecodedFault, FailureRecord, names_node};
 use seedfast_sim::Scenario;
 use seedfast_sim::explanation::Explanation;
 use std::time::Duration;
@@ -110,6 +110,9 @@ impl RunAccount<'_> {
     fn faults(&self, struck: &[InjectedFault], names: &FaultWording<'_>, what: &str) -> Vec<String> {
         let schedule = &self.trial.plan.schedule;
         let placed = schedule.faults.iter().filter(|timed| faults::is_placed(self.scenario, timed));
+        // A fault at a request is among those that struck, if the run has reached it.
+        let placed =
+            placed.filter(|timed| !matches!(DecodedFault::of(&timed.fault), DecodedFault::Request(_)));
         let placed = Vec::from_iter(placed.map(|timed| clipped(&names.of_planned(&timed.fault), WIDTH)));
         let number = placed.len() + struck.iter().filter(|fault| fault.course != FaultCourse::Heal).count();
         let placed = at_most(placed, FAULT_LINES - struck.len().min(FAULT_LINES / 2));

@@ -187,7 +187,7 @@ impl Cost {
             self.numbers(&strike.moment.as_ref().map_or([0, 0], |moment| [moment.skip, moment.delay]));
             return match &strike.effect {
                 StrikeEffect::Faults(faults) => faults.iter().for_each(|fault| self.fault(fault, endpoints)),
-                _ => self.numbers(&[strike.lasts().unwrap_or_default()]),
+                _ => self.numbers(&[strike.lasts(), strike_size(&strike)].map(Option::unwrap_or_default)),
             };
         }
         self.numbers(&[fault.lasts().unwrap_or_default()]);
@@ -230,6 +230,15 @@ impl Cost {
                 self.numbers(&[at, length]);
             }
         }
+    }
+}
+
+/// Returns the number of a strike's effect that shrinking lowers beside its duration, if it has one.
+pub(super) fn strike_size(strike: &PlannedStrike) -> Option<u64> {
+    match strike.effect {
+        StrikeEffect::Reset { skip, .. } => Some(skip.into()),
+        StrikeEffect::SlowThreads { delay, .. } => Some(delay),
+        _ => None,
     }
 }
 

@@ -19,12 +19,15 @@ pub(crate) fn faults(scenario: &dyn Scenario, case: &Trial, trace: &[u8]) -> Vec
         if scenario.executor().is_none() { crash_details(&injected, trace) } else { BTreeMap::new() };
     let line = |(index, timed): (usize, &Timed)| {
         let fault = injected.iter().find(|fault| fault.index == index);
+        if faults::is_placed(scenario, timed) {
+            return wording.of_planned(&timed.fault);
+        }
         let mut text = fault.map_or_else(|| wording.of_planned(&timed.fault), |fault| fault.label(timed.at));
         if fault.is_some_and(|fault| fault.course == FaultCourse::Crash && fault.end == Nanos::MAX) {
             text += "; the node stays down";
         }
         text.extend(details.get(&index).map(|details| format!(" ({})", details.join(", "))));
-        if faults::is_placed(scenario, timed) { text } else { format!("t={} {text}", time(timed.at)) }
+        format!("t={} {text}", time(timed.at))
     };
     schedule.faults.iter().enumerate().map(line).collect()
 }

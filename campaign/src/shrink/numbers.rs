@@ -2,7 +2,7 @@
 
 use super::case::{CALM_NETWORK, SYNC, WRITE, changed, digits};
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::strike::PlannedStrike;
+use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{Clock, Cut, Disk, Fault, Network, Place, Plan, Schedule};
 use std::collections::BTreeMap;
 
@@ -198,6 +198,13 @@ fn of_strike(knobs: &mut Vec<Knob>, strike: &PlannedStrike, index: usize) {
     number(strike.lasts().unwrap_or_default(), |strike, value| {
         strike.effect.durations_mut().into_iter().for_each(|lasts| *lasts = value);
     });
+    if let Some(value) = super::case::strike_size(strike) {
+        number(value, |strike, value| match &mut strike.effect {
+            StrikeEffect::Reset { skip, .. } => *skip = value as u32,
+            StrikeEffect::SlowThreads { delay, .. } => *delay = value,
+            _ => {}
+        });
+    }
     if let Some(moment) = &strike.moment {
         number(moment.skip, |strike, value| {
             set(strike.moment.as_mut().map(|moment| &mut moment.skip), value)

@@ -230,6 +230,14 @@ impl<'a> FaultSurface<'a> {
                     && (shapes.is_empty() || shapes.iter().any(|shape| shape.in_file(0).is_none())),
                 "has a `file`, which only failed_sync, damage and truncation strike: for a moment, use `when_file`",
             ),
+            (
+                shapes.iter().any(|shape| shape.is_of_programs()) && self.kernel_command.is_none(),
+                "needs connections or threads, which only programs have",
+            ),
+            (
+                shapes.iter().any(|shape| shape.is_of_programs()) && rule.is_last(),
+                "has a fault that ends with the heal: give `at` a time",
+            ),
             (shapes.is_empty() && rule.effect.is_none(), "has no fault: name a family or a shape"),
             (rule.file.is_none() && shapes.contains(&FaultShape::Truncation), "needs the `file` to truncate"),
             (
@@ -411,9 +419,15 @@ impl ScheduleDraft<'_> {
                         shape.in_file(if is_next { 0 } else { draw.between(0, u32::MAX.into()) as u32 });
                     fault.map(|fault| StrikeEffect::File { path: path.clone(), fault })
                 }
-                (Some(shape), None) => {
-                    StrikeSite { surface, node, lasts, is_exact, is_aimed: on.is_some() }.effect(shape, draw)
+                (Some(shape), None) => StrikeSite {
+                    surface,
+                    node,
+                    lasts,
+                    is_exact,
+                    is_aimed: on.is_some(),
+                    is_timed: rule.is_timed(),
                 }
+                .effect(shape, draw),
             };
             let Some(effect) = effect else { continue };
             // Scenarios of protocols edit what was drawn, and expect plain faults.

@@ -2,12 +2,14 @@
 //!
 //! - `shapes` turns a [`FaultShape`] and a node into faults
 //! - `defaults` draws the rules of a seed for the families that the scenario has not steered
+//! - `programs` lets a cluster of programs add default faults of its own
 //! - `drawing` turns rules into the entries of a schedule
 //! - `tracker` resolves roles and moments during a run
 
 mod defaults;
 mod drawing;
 mod operators;
+pub(crate) mod programs;
 mod shapes;
 #[cfg(test)]
 mod tests;
@@ -132,10 +134,16 @@ impl FaultRule {
         FaultRule { file: Some(path.into()), ..self }
     }
 
+    fn is_timed(&self) -> bool {
+        self.at.is_some() || self.trigger.is_some()
+    }
+
+    fn is_aimed(&self) -> bool {
+        !self.on.is_empty() || self.file.is_some() || self.is_timed()
+    }
+
     fn replaces(&self, family: FaultFamily) -> bool {
-        let is_aimed =
-            !self.on.is_empty() || self.file.is_some() || self.at.is_some() || self.trigger.is_some();
-        !is_aimed && self.has_family(family)
+        !self.is_aimed() && self.has_family(family)
     }
 
     fn ends_programs(&self) -> bool {
@@ -143,7 +151,8 @@ impl FaultRule {
     }
 
     fn has_family(&self, family: FaultFamily) -> bool {
-        self.families.contains(&family) || self.shapes.iter().any(|shape| shape.family() == family)
+        self.families.contains(&family)
+            || self.shapes.iter().any(|shape| shape.family() == family && !shape.is_of_programs())
     }
 }
 

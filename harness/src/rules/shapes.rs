@@ -4,7 +4,7 @@ use super::{FaultSurface, HostKind};
 use crate::sampler::generic::FaultFamily;
 use crate::sampler::{Draw, MICRO, MILLI, SECOND, environment};
 use seedfast_sim::__private::DecodedFault;
-use seedfast_sim::strike::{FileFault, StrikeEffect};
+use seedfast_sim::strike::{FileFault, ResetPoint, StrikeEffect};
 use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Place, Target};
 
 macro_rules! shapes {
@@ -18,7 +18,7 @@ macro_rules! shapes {
             /// All shapes, after their names in a cluster file.
             pub const NAMED: &[(&str, FaultShape)] = &[$(($name, Self::$shape),)*];
 
-            /// Returns its family.
+            /// Returns its family. Resets and slow threads are spared with theirs, but not drawn with it.
             pub fn family(self) -> FaultFamily {
                 match self { $(Self::$shape => FaultFamily::$family,)* }
             }
@@ -88,6 +88,14 @@ shapes! {
     LostWrite "lost_write" DiskDamage 1,
     /// The next write goes to the wrong place.
     MisdirectedWrite "misdirected_write" DiskDamage 1,
+    /// One connection of a program is reset, while both ends keep running.
+    Reset "reset" Messages 0,
+    /// A connection is reset before a request arrives.
+    LostRequest "lost_request" Messages 0,
+    /// A connection is reset after a request has taken effect, and before its reply arrives.
+    LostReply "lost_reply" Messages 0,
+    /// Each child process of a program, and each thread but the main one, loses up to a second.
+    SlowThreads "slow_threads" Pauses 0,
 }
 
 impl FaultShape {
@@ -102,8 +110,18 @@ impl FaultShape {
         }
     }
 
+    pub(super) fn is_reset(self) -> bool {
+        matches!(self, Self::Reset | Self::LostRequest | Self::LostReply)
+    }
+
+    /// Whether only programs have it. The families were released without these shapes, and keep their meaning.
+    pub(super) fn is_of_programs(self) -> bool {
+        self.is_reset() || self == Self::SlowThreads
+    }
+
     pub(super) fn has_duration(self) -> bool {
-        !matches!(self.family(), FaultFamily::Clocks | FaultFamily::DiskDamage)
+        !self.is_reset()
+            && !matches!(self.family(), FaultFamily::Clocks | FaultFamily::DiskDamage)
             && !matches!(
                 self,
                 Self::KillInWrite
@@ -137,6 +155,8 @@ pub(super) struct StrikeSite<'a> {
     pub(super) is_exact: bool,
     /// Whether the rule names its targets.
     pub(super) is_aimed: bool,
+    /// Whether the rule names its time or its moment.
+    pub(super) is_timed: bool,
 }
 
 fn one(fault: Fault) -> StrikeEffect {
@@ -189,11 +209,36 @@ impl StrikeSite<'_> {
             FaultShape::FullDisk => Fault::DiskFull { target, device, lasts },
             FaultShape::Damage => Fault::Rot { target, device, place: Place::Drawn(1), bits: 1 },
             FaultShape::Truncation => return None,
+            FaultShape::SlowThreads => {
+                return Some(StrikeEffect::SlowThreads {
+                    delay: draw.one_of(&[50, 250, 1_000, 1_000]) * MILLI,
+                    lasts,
+                });
+            }
+            _ if shape.is_reset() => return Some(self.reset(shape, draw)),
             FaultShape::LostWrite => Fault::LoseWrite { target, device },
             FaultShape::MisdirectedWrite => Fault::Misdirect { target, device },
             _ if shape.family() == FaultFamily::Partitions => return self.partition(shape, draw),
             _ => return Some(self.crash(shape, draw)),
         }))
+    }
+
+    fn reset(&self, shape: FaultShape, draw: &mut Draw) -> StrikeEffect {
+        let point = match shape {
+            FaultShape::LostRequest => ResetPoint::Request,
+            FaultShape::LostReply => ResetPoint::Reply,
+            _ if self.is_timed => ResetPoint::Now,
+            // At a drawn time nearly every connection is idle, and most drivers replace such a one unnoticed.
+            _ => draw.one_of(&[ResetPoint::Now, ResetPoint::Request, ResetPoint::Reply, ResetPoint::Reply]),
+        };
+        let most = match point {
+            ResetPoint::Now => 15,
+            _ if self.is_timed => 0,
+            // Requests come in bursts, such as transactions, so the next one would always be the first of a burst.
+            _ => draw.one_of(&[0, 3, 7, 15]),
+        };
+        // The other end of a connection that the node has opened may be a server that is spared.
+        StrikeEffect::Reset { point, skip: draw.between(0, most) as u32, only_accepted: !self.is_aimed }
     }
 
     fn degrade(&self, network: Network) -> StrikeEffect {

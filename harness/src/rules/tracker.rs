@@ -1,6 +1,6 @@
 //! Follows roles and moments through one run, and releases the strikes that wait for them.
 
-use super::{FaultRole, FaultSurface, RuleTrigger};
+use super::{FaultRole, FaultRule, FaultShape, FaultSurface, RuleTrigger};
 use crate::__private::{ROLE_SUBJECT, RULE_SUBJECT};
 use crate::judges::{LineSelector, LogLine};
 use seedfast_boundary::{Instant, NodeId, PeerSet};
@@ -22,7 +22,8 @@ struct TrackedRule {
     name: String,
     trigger: Option<RuleTrigger>,
     targets: PeerSet,
-    has_file: bool,
+    /// What its targets have to do for it to have an effect.
+    precondition: Option<&'static str>,
     /// The number of moments at which it may still strike.
     left: usize,
     strikes: u64,
@@ -62,6 +63,17 @@ fn choose(
     source.filter(|node| holders.contains(*node)).or(drawn)
 }
 
+fn precondition(rule: &FaultRule) -> Option<&'static str> {
+    match rule.shapes.first() {
+        _ if rule.file.is_some() => Some("write and sync its `file`"),
+        // A moment that never came is the likelier reason.
+        _ if rule.trigger.is_some() => None,
+        Some(FaultShape::SlowThreads) => Some("run threads or child processes"),
+        Some(shape) if shape.is_reset() => Some("use TCP connections"),
+        _ => None,
+    }
+}
+
 fn needs_disk_use(fault: &Fault) -> bool {
     match fault {
         Fault::Crash { cut, .. } => *cut == Cut::AfterWrite,
@@ -85,7 +97,7 @@ impl StrikeTracker {
             name: name.clone(),
             trigger: rule.trigger.clone(),
             targets: surface.targets_of(rule).into_iter().map(NodeId).collect(),
-            has_file: rule.file.is_some(),
+            precondition: precondition(rule),
             left: rule.at_most.unwrap_or(usize::MAX),
             strikes: 0,
             armed: Vec::new(),
@@ -285,20 +297,20 @@ impl StrikeTracker {
             }
             let has_struck = rule.strikes > 0 || rule.armed.iter().any(|(node, fault)| has_met(*node, fault));
             subject.expect("never-struck", has_struck, || {
-                let remedy = match &rule.trigger {
+                let remedy = match (&rule.trigger, rule.precondition) {
                     _ if !rule.armed.is_empty() => {
                         "check that its targets write and sync files during the faults".to_owned()
                     }
-                    _ if rule.has_file => {
-                        "check that its targets write and sync its `file` during the faults".to_owned()
+                    (_, Some(activity)) => {
+                        format!("check that its targets {activity} during the faults")
                     }
-                    Some(RuleTrigger::Line(line)) => {
+                    (Some(RuleTrigger::Line(line)), _) => {
                         format!("check that {} is printed during the faults", line.in_words())
                     }
-                    Some(RuleTrigger::File(path)) => {
+                    (Some(RuleTrigger::File(path)), _) => {
                         format!("check that its targets change {path} during the faults")
                     }
-                    None => {
+                    (None, _) => {
                         "check that it has a target, and that the clients work until it is due".to_owned()
                     }
                 };

@@ -3,18 +3,26 @@
 //! The heal sets the wall clocks right. But a program may have stored an expiry that it read from a clock that was ahead,
 //! or begun a sleep that it computed from a clock that was behind. Either is late by at most the spread of the clocks, so
 //! the run has *settled* once that much time has passed. Deadlines count from then, and final checks start then.
+//!
+//! A long outage delays the heal, and the end of the run with it. A program that doubles its pause after each attempt may
+//! then sleep for as long as the outage has lasted, so the run has settled only after that time too.
 
 use crate::cluster::Cluster;
 use crate::kernel::ProgramRole;
 use seedfast_boundary::Instant;
 use seedfast_harness::sampler::{Draws, MILLI};
 use seedfast_sim::{Fault, Nanos, Schedule};
+use std::cell::Cell;
+use std::ops::Range;
 
 /// What the drawn offsets and steps of a seed are divided by, if a final check has to wait them out. Full steps take
 /// minutes, in which idle servers cost more than the rest of the seed, so only one seed in five has them.
 const STEP_DIVISORS: [i64; 5] = [1, 10, 10, 100, 100];
 /// A time in which a program fails twice more, even at the longest delay of a restart policy.
 const LAST_CHANCE: Nanos = 10_000 * MILLI;
+/// The cost, in system calls, at which a long outage stops delaying the heal, and the interval in which that is checked.
+const OUTAGE_BUDGET: u64 = 100_000;
+const OUTAGE_CHECK: Nanos = 100 * MILLI;
 
 impl Cluster {
     /// Whether anything begins only when the run has settled.
@@ -49,7 +57,9 @@ pub(super) struct RunHealing {
     settle: Nanos,
     planned_end: Nanos,
     healed: Option<Nanos>,
-    /// What the spread of the clocks was at the heal.
+    /// The planned times of the long outage, once it has begun.
+    outage: Range<Nanos>,
+    /// The time from the heal until the run has settled.
     settling: Nanos,
     /// What clients that need long even without faults have been granted.
     overtime: Nanos,
@@ -67,6 +77,7 @@ impl RunHealing {
             settle: cluster.settle_time(),
             planned_end: schedule.end,
             healed: None,
+            outage: 0..0,
             settling: 0,
             overtime: 0,
             clock_spread: 0,
@@ -75,10 +86,35 @@ impl RunHealing {
         }
     }
 
+    pub(super) fn begin_outage(&mut self, at: Instant, lasts: Nanos) {
+        self.outage = at.as_nanos()..at.as_nanos().saturating_add(lasts);
+    }
+
+    /// Returns when to try the heal again, if a long outage still lasts and has not cost too much.
+    pub(super) fn postpone(&mut self, at: Instant, cost: &Cell<Option<u64>>) -> Option<Instant> {
+        let delay = self.outage.end.saturating_sub(at.as_nanos()).min(OUTAGE_CHECK);
+        let spent = cost.get().unwrap_or_default();
+        if delay == 0 || spent >= OUTAGE_BUDGET {
+            return None;
+        }
+        cost.set(Some(spent));
+        self.planned_end = self.planned_end.saturating_add(delay);
+        Some(Instant::from_nanos(at.as_nanos() + delay))
+    }
+
+    /// Returns when no pause that a program has begun in the long outage lasts any more, if that is after the heal.
+    pub(super) fn end_of_backoff(&self) -> Option<Instant> {
+        let healed = self.healed?;
+        let ended = self.outage.end.min(healed);
+        let end = ended + ended.saturating_sub(self.outage.start);
+        (end > healed).then(|| Instant::from_nanos(end))
+    }
+
     /// Notes the heal, and returns when the run will have settled.
     pub(super) fn heal(&mut self, at: Instant) -> Instant {
         self.healed = Some(at.as_nanos());
-        self.settling = self.clock_spread;
+        let backoff = self.end_of_backoff().map_or(0, |end| end.as_nanos() - at.as_nanos());
+        self.settling = self.clock_spread.max(backoff);
         Instant::from_nanos(at.as_nanos().saturating_add(self.settling))
     }
 

@@ -8,6 +8,7 @@ mod container;
 pub(crate) mod crash_points;
 pub(crate) mod crashes;
 mod damage;
+mod default_faults;
 mod disks;
 mod environments;
 mod evidence;
@@ -32,6 +33,7 @@ pub(crate) mod nodes_of;
 mod operators;
 pub(crate) mod plan;
 pub(crate) mod readiness;
+mod regions;
 mod remedies;
 mod rules;
 pub(crate) mod scene;
@@ -122,6 +124,8 @@ pub struct Cluster {
     pub(crate) numbers: Vec<(&'static str, RangeInclusive<u64>)>,
     pub(crate) families: Vec<FaultFamily>,
     book: seedfast_harness::rules::RuleBook,
+    default_faults: default_faults::DefaultFaults,
+    regions: regions::RegionSettings,
     operators: operators::OperatorSettings,
     /// Whether thread switches are among the faults.
     pub(crate) preempts: bool,
@@ -176,6 +180,8 @@ impl Cluster {
             numbers: Vec::new(),
             families: FaultFamily::DEFAULT.to_vec(),
             book: Default::default(),
+            default_faults: Default::default(),
+            regions: Default::default(),
             operators: Default::default(),
             preempts: true,
             stepped_programs: Vec::new(),
@@ -372,15 +378,17 @@ impl Cluster {
         self.changed()
     }
 
-    /// Replaces the families of faults, including [preemption](Self::with_preemption).
+    /// Replaces the families of faults, including [preemption](Self::with_preemption), [resets](Self::resets) and
+    /// [slow threads](Self::slow_threads).
     pub fn faults(mut self, families: impl IntoIterator<Item = FaultFamily>) -> Self {
         self.families = families.into_iter().collect();
-        self.without_preemption()
+        self.without_preemption().resets(false)
     }
 
     /// Removes a family of faults.
     pub fn without(mut self, family: FaultFamily) -> Self {
         self.families.retain(|other| *other != family);
+        self.default_faults.leave_out(family);
         self.changed()
     }
 

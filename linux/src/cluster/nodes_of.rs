@@ -59,6 +59,10 @@ impl ProgramsAsNodes {
 }
 
 impl Scene for ProgramsAsNodes {
+    fn link_latency(&self, from: NodeId, to: NodeId) -> u64 {
+        self.programs.link_latency(from, to)
+    }
+
     fn process(&mut self, node: NodeId) -> Box<dyn Process> {
         self.programs.process(node)
     }

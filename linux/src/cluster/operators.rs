@@ -76,7 +76,7 @@ impl Cluster {
         self.changed()
     }
 
-    fn has_operators(&self) -> bool {
+    pub(super) fn has_operators(&self) -> bool {
         self.programs.iter().any(|program| program.own_actions().next().is_some())
             || self.book.rules.iter().any(|(_, rule)| rule.is_of_operator())
             || !self.tests().openings.is_empty()

@@ -340,6 +340,7 @@ impl Cluster {
                 allows_crash_loops: self.outer.is_some(),
                 growth: self.growth,
             },
+            request_faults: super::network::request_faults(&plan.schedule)?,
             calendar: self.calendar(&plan.schedule)?,
             network: self.network_settings(plan.workload[SPLIT]),
             switches: SwitchPlan {
@@ -379,6 +380,7 @@ impl Scenario for Cluster {
         if self.times.boots_once {
             self.spare_boot(&mut schedule);
         }
+        self.add_default_faults(&mut schedule, seed, &draws);
         let splits = self.families.contains(&FaultFamily::Messages);
         workload.extend([
             (RESTART.to_owned(), self.draw_restart_millis(&schedule, &mut draw)),

@@ -16,7 +16,8 @@ use seedfast_harness::sampler::generic::{FaultFamily, FaultMix};
 use seedfast_sim::__private::{DecodedFault, KernelNotice, NOTICE};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::strike::{FileFault, PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Scenario, Schedule, Seen};
+use seedfast_sim::{Fault, Nanos, Scenario, Schedule, Seen};
+use std::collections::BTreeMap;
 
 impl Cluster {
     /// Adds a rule, which strikes in every seed whatever the [families](Self::faults) are.
@@ -63,12 +64,14 @@ impl Cluster {
     }
 }
 
-/// Decides which strikes and which damage reach which node in one run.
+/// Decides which strikes and which damage reach which node in one run, and how far apart the nodes are.
 pub(crate) struct RunSteering {
     pub(crate) tracker: StrikeTracker,
     pub(crate) damage: DamageQuota,
     pub(super) quiet: RequestedQuiet,
     clients: PeerSet,
+    /// What regions add to the latency of each link.
+    pub(super) latencies: BTreeMap<(u8, u8), Nanos>,
     last: LastStrikes,
 }
 
@@ -78,6 +81,7 @@ impl RunSteering {
         Ok(RunSteering {
             quiet: RequestedQuiet::default(),
             last: LastStrikes::default(),
+            latencies: cluster.link_latencies()?,
             tracker: StrikeTracker::new(&cluster.fault_surface(), schedule)?,
             damage: DamageQuota::new(cluster, nodes, schedule.disk.atlas),
             clients: clients.map(|setup| NodeId(setup.node)).collect(),
@@ -148,9 +152,14 @@ impl RunSteering {
             if ProgramEvent::of_line(bytes).is_some() {
                 self.tracker.ended(node);
             }
-            if let Some(KernelNotice::ChangedFile(path)) = KernelNotice::of_bytes(bytes) {
-                self.tracker.file_changed(node, &|pattern| names_file(pattern, path));
-                return false;
+            match KernelNotice::of_bytes(bytes) {
+                Some(KernelNotice::ChangedFile(path)) => {
+                    self.tracker.file_changed(node, &|pattern| names_file(pattern, path));
+                    return false;
+                }
+                // A judge such as `never = "lost"` is not meant for the words of a fault.
+                Some(notice) if notice.is_injection() => return false,
+                _ => {}
             }
         }
         if self.tracker.reads_lines() {

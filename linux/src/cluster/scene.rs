@@ -148,8 +148,8 @@ impl ProgramScene {
     /// Whether a judge needs lines that may still come, although the clients have ended.
     fn awaits_lines(&self) -> bool {
         // A fault may have delayed the servers' work beyond the end of the clients.
-        let awaits =
-            |judge: &LogJudge| judge.is_waiting() || (self.healing.has_faults && judge.lacks_lines());
+        let has_faults = || self.healing.has_faults || self.progress.activity.borrow().injected.is_some();
+        let awaits = |judge: &LogJudge| judge.is_waiting() || (has_faults() && judge.lacks_lines());
         self.lines.rules.as_ref().is_some_and(awaits)
     }
 }
@@ -225,7 +225,10 @@ impl Scene for ProgramScene {
         self.steering.admits(strike, &self.progress)
     }
 
-    fn struck(&mut self, _at: Instant, strike: &PlannedStrike) {
+    fn struck(&mut self, at: Instant, strike: &PlannedStrike) {
+        if strike.delays_heal {
+            self.healing.begin_outage(at, strike.lasts().unwrap_or_default());
+        }
         if let StrikeEffect::Action { action, lasts } = &strike.effect {
             self.kernel(NodeId(strike.node)).borrow_mut().accept_action(action, *lasts);
         }
@@ -233,10 +236,25 @@ impl Scene for ProgramScene {
             StrikeEffect::Quiet { .. } => {
                 self.kernels.iter().for_each(|kernel| kernel.borrow_mut().end_strikes())
             }
-            // It counts only once the kernel has found its file or its program.
-            StrikeEffect::File { .. } | StrikeEffect::Kill { .. } => {}
+            // It counts only once the kernel has found its file, program, connection or thread.
+            StrikeEffect::File { .. }
+            | StrikeEffect::Kill { .. }
+            | StrikeEffect::Reset { .. }
+            | StrikeEffect::SlowThreads { .. } => {}
             _ => self.steering.tracker.struck(strike),
         }
+    }
+
+    fn link_latency(&self, from: NodeId, to: NodeId) -> Nanos {
+        self.steering.latencies.get(&(from.0, to.0)).copied().unwrap_or_default()
+    }
+
+    fn postpone_heal(&mut self, at: Instant) -> Option<Instant> {
+        self.healing.postpone(at, &self.progress.recovery.outage_cost)
+    }
+
+    fn end_of_backoff(&self) -> Option<Instant> {
+        self.healing.end_of_backoff()
     }
 
     fn healed(&mut self, at: Instant) {
@@ -332,7 +350,11 @@ impl Scene for ProgramScene {
 
     fn effects(&self) -> BTreeMap<&'static str, u64> {
         let board = &self.progress.strikes;
-        let counts = [("crash", board.kills.get()), ("power-loss", board.power_losses.get())];
+        let counts = [
+            ("crash", board.kills.get()),
+            ("power-loss", board.power_losses.get()),
+            ("reset", board.resets.get()),
+        ];
         counts.into_iter().filter(|(_, count)| *count > 0).collect()
     }
 

@@ -21,7 +21,7 @@ impl Cluster {
     /// Lets each thread run until it waits, yields or spins.
     pub fn without_preemption(mut self) -> Self {
         self.preempts = false;
-        self.changed()
+        self.slow_threads(false)
     }
 
     /// Preempts the threads of the executable that was added last after a drawn number of instructions, instead of at atomic

@@ -160,7 +160,7 @@ fn stored_strikes_replay_and_newer_ones_are_refused() {
         format!("{SERVERS}roles.leader = 'elected'\nrules.r = {{ fault = 'kill', when = 'elected' }}"),
     );
     scratch.put("1.repro", stored);
-    scratch.put("2.repro", stored.replace("version = 1", "version = 2"));
+    scratch.put("2.repro", stored.replace("version = 1", "version = 3"));
     let sentences = [
         "stays down",
         "2 is cut off",

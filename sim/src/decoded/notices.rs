@@ -58,11 +58,18 @@ pub enum KernelNotice<'a> {
     SyncRejected(&'a str),
     /// A strike has damaged a file. The text describes what the disk did.
     FileDamaged(&'a str),
+    /// The fault at a request with this index among those of the plan was injected.
+    RequestFault(usize),
+    /// A strike has reset a connection. The text is the sentence for a report.
+    ConnectionReset(&'a str),
+    /// A strike has stalled its first thread.
+    ThreadsSlowed,
     /// A remark on which nothing depends.
     Other(&'a str),
 }
 
-const FIXED: [(KernelNotice<'_>, &str); 9] = [
+const FIXED: [(KernelNotice<'_>, &str); 10] = [
+    (KernelNotice::ThreadsSlowed, "injected slow threads"),
     (KernelNotice::SetupStarted, "started for its setup"),
     (KernelNotice::Started, "started"),
     (KernelNotice::Ready, "ready"),
@@ -79,6 +86,8 @@ const RECEIVED: &str = "received signal ";
 const HTTP: &str = "http ";
 const CHANGED: &str = "changed the file ";
 const REJECTED: &str = "the disk rejected a sync of ";
+const REQUEST_FAULT: &str = "injected request fault ";
+const RESET: &str = "injected a reset: ";
 const DAMAGED: &str = "the disk ";
 
 impl<'a> KernelNotice<'a> {
@@ -95,6 +104,8 @@ impl<'a> KernelNotice<'a> {
             .or(text.strip_prefix(CHANGED).map(Self::ChangedFile))
             .or(text.strip_prefix(REJECTED).map(Self::SyncRejected))
             .or(text.strip_prefix(DAMAGED).map(Self::FileDamaged))
+            .or(text.strip_prefix(REQUEST_FAULT).and_then(|index| index.parse().ok()).map(Self::RequestFault))
+            .or(text.strip_prefix(RESET).map(Self::ConnectionReset))
             .or(Some(Self::Other(text)))
     }
 
@@ -119,6 +130,11 @@ impl<'a> KernelNotice<'a> {
         }
     }
 
+    /// Whether it is the only record of the moment at which a fault took effect.
+    pub fn is_injection(self) -> bool {
+        matches!(self, Self::RequestFault(_) | Self::ConnectionReset(_) | Self::ThreadsSlowed)
+    }
+
     /// Classifies it for a story.
     pub fn action(self) -> (ActionKind, ActionVerb) {
         match self {
@@ -130,6 +146,7 @@ impl<'a> KernelNotice<'a> {
             Self::Killed(_) => (ActionKind::Loss, ActionVerb::Kill),
             Self::WorkloadEnded => (ActionKind::Lifecycle, ActionVerb::EndWorkload),
             Self::Http(_) => (ActionKind::Log, ActionVerb::HttpResponse),
+            _ if self.is_injection() => (ActionKind::Fault, ActionVerb::Other),
             _ => (ActionKind::Lifecycle, ActionVerb::Other),
         }
     }
@@ -146,6 +163,8 @@ impl fmt::Display for KernelNotice<'_> {
             (_, Self::ChangedFile(path)) => write!(to, "{CHANGED}{path}"),
             (_, Self::SyncRejected(path)) => write!(to, "{REJECTED}{path}"),
             (_, Self::FileDamaged(how)) => write!(to, "{DAMAGED}{how}"),
+            (_, Self::RequestFault(index)) => write!(to, "{REQUEST_FAULT}{index}"),
+            (_, Self::ConnectionReset(sentence)) => write!(to, "{RESET}{sentence}"),
             (_, Self::Other(text)) => to.write_str(text),
             _ => unreachable!("the table has all other notices"),
         }
@@ -165,6 +184,8 @@ mod tests {
             (KernelNotice::JudgeIsDue, "[seedfast] receives the lines of the run"),
             (KernelNotice::ChangedFile("/a b"), "[seedfast] changed the file /a b"),
             (KernelNotice::SyncRejected("/a"), "[seedfast] the disk rejected a sync of /a"),
+            (KernelNotice::RequestFault(1), "[seedfast] injected request fault 1"),
+            (KernelNotice::ConnectionReset("a"), "[seedfast] injected a reset: a"),
             (KernelNotice::FileDamaged("cut /a"), "[seedfast] the disk cut /a"),
         ] {
             assert_eq!(format!("{NOTICE}{notice}"), line);

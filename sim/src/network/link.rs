@@ -35,6 +35,8 @@ pub(super) struct Delivery {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Link {
     key: u64,
+    /// The latency that is added to that of every [`Network`].
+    pub(super) distance: u64,
     min: u64,
     span: u64,
     /// Whether any of the probabilities is above zero.
@@ -130,7 +132,7 @@ impl Link {
 
     #[inline]
     fn base_latency(&self, bits: u64) -> u64 {
-        self.min + scale(bits, self.span)
+        self.distance + self.min + scale(bits, self.span)
     }
 
     /// Returns the time at which the last byte of `length` bytes is transmitted.

@@ -44,6 +44,8 @@ pub struct Pipe {
 
     /// Bytes taken from the writer and not acknowledged; they begin at offset `acknowledged`.
     outgoing: VecDeque<u8>,
+    /// The bytes that follow `outgoing` and are [withheld](Self::withhold), after the time of their release.
+    withheld: Option<Box<(Instant, Vec<u8>)>>,
     /// Number of bytes of `outgoing` that are in flight.
     sent: usize,
     acknowledged: u64,
@@ -84,6 +86,7 @@ impl Pipe {
             confirmed: true,
             broken: false,
             outgoing: VecDeque::new(),
+            withheld: None,
             sent: 0,
             acknowledged: 0,
             duplicates: 0,
@@ -227,9 +230,28 @@ impl Pipe {
     /// Takes bytes to send from the writer.
     pub fn write(&mut self, bytes: &mut Vec<u8>) {
         if !self.broken && !self.closed {
-            self.outgoing.extend(bytes.iter());
+            match self.withheld.as_deref_mut() {
+                Some((_, withheld)) => withheld.extend_from_slice(bytes),
+                None => self.outgoing.extend(bytes.iter()),
+            }
         }
         bytes.clear();
+    }
+
+    /// Keeps later bytes and the end back until a time, as a stalled proxy does. No acknowledgement of them is awaited.
+    pub fn withhold(&mut self, until: Instant) {
+        self.withheld.get_or_insert_with(|| Box::new((until, Vec::new()))).0 = until;
+    }
+
+    /// When the bytes that are [withheld](Self::withhold) are sent.
+    #[inline]
+    pub fn withheld_until(&self) -> Option<Instant> {
+        self.withheld.as_deref().map(|(until, _)| *until)
+    }
+
+    /// Number of bytes that were taken from the writer.
+    pub fn written(&self) -> u64 {
+        self.acknowledged + self.unacknowledged() as u64
     }
 
     /// Whether the chunk contains bytes that this end does not have.
@@ -249,7 +271,7 @@ impl Pipe {
 
     /// Number of bytes that were taken from the writer and not acknowledged.
     pub fn unacknowledged(&self) -> usize {
-        self.outgoing.len()
+        self.outgoing.len() + self.withheld.as_deref().map_or(0, |(_, bytes)| bytes.len())
     }
 
     /// Number of bytes that the other end still has room for.
@@ -303,10 +325,11 @@ impl Pipe {
         if self.broken {
             return None;
         }
-        match (self.resend_at, self.acknowledge_at) {
+        let timer = match (self.resend_at, self.acknowledge_at) {
             (Some(resend), Some(acknowledge)) => Some(resend.min(acknowledge)),
             (resend, acknowledge) => resend.or(acknowledge),
-        }
+        };
+        self.withheld_until().map_or(timer, |release| Some(timer.map_or(release, |timer| timer.min(release))))
     }
 
     /// Handles expired timeouts. Returns whether the stream broke.
@@ -335,10 +358,17 @@ impl Pipe {
         if self.broken {
             return false;
         }
+        if let Some(released) = self.withheld.take_if(|withheld| withheld.0 <= now) {
+            self.outgoing.extend(released.1);
+        }
         let at = self.acknowledged + self.sent as u64;
         let most = self.backlog().min(self.credit()).min(LARGEST_CHUNK);
         let count = if most > 0 { cut(most) } else { 0 };
-        let end = self.closed && !self.end_sent && !self.opening && self.backlog() == count;
+        let end = self.closed
+            && !self.end_sent
+            && !self.opening
+            && self.backlog() == count
+            && self.withheld.is_none();
         let due = self.acknowledge_at.is_some_and(|at| at <= now);
         if count == 0 && !end && !due && !self.probe {
             if self.backlog() > 0 && self.resend_at.is_none() {

@@ -31,6 +31,9 @@ pub struct PlannedStrike {
     /// Whether it waits until the clients have ended, and precedes the final read.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_last: bool,
+    /// Whether it is a long outage of a program: the heal waits for its end, and programs get time for their backoff.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub delays_heal: bool,
     /// What happens.
     pub effect: StrikeEffect,
 }
@@ -99,6 +102,37 @@ pub enum StrikeEffect {
         /// What happens to the file.
         fault: FileFault,
     },
+    /// One TCP connection of a program is reset, while both of its ends keep running.
+    Reset {
+        /// When it is reset.
+        point: ResetPoint,
+        /// The number of requests or replies that pass first. For a reset at once, it selects the connection.
+        #[serde(default)]
+        skip: u32,
+        /// Whether the connections that the node has opened are spared.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        only_accepted: bool,
+    },
+    /// All threads and child processes of a program stall now and then, except for its main thread.
+    SlowThreads {
+        /// The most time that each of them loses.
+        delay: Nanos,
+        /// Duration of the fault.
+        lasts: Nanos,
+    },
+}
+
+/// When a connection is reset. A request is what the end sends that has opened it, and a reply what the other end sends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum ResetPoint {
+    /// At once, or at a request if no connection is open.
+    Now,
+    /// In place of the delivery of a request.
+    Request,
+    /// In place of the delivery of a reply.
+    Reply,
 }
 
 /// What happens to a file. For damage and truncation, the number selects among the files that match, and the place in the file.
@@ -148,11 +182,12 @@ impl StrikeEffect {
             | Self::Ring { lasts, .. }
             | Self::Quiet { lasts }
             | Self::Wipe { lasts }
+            | Self::SlowThreads { lasts, .. }
             | Self::Kill { lasts } => {
                 vec![lasts]
             }
             Self::Action { lasts, .. } => lasts.iter_mut().collect(),
-            Self::File { .. } => Vec::new(),
+            Self::File { .. } | Self::Reset { .. } => Vec::new(),
         }
     }
 }
@@ -160,7 +195,15 @@ impl StrikeEffect {
 impl PlannedStrike {
     /// Creates a strike of a fixed node, at the time of its entry.
     pub fn new(node: u8, effect: StrikeEffect) -> Self {
-        PlannedStrike { rule: String::new(), node, role: None, moment: None, is_last: false, effect }
+        PlannedStrike {
+            rule: String::new(),
+            node,
+            role: None,
+            moment: None,
+            is_last: false,
+            delays_heal: false,
+            effect,
+        }
     }
 
     /// Returns the fault that stands for it in a schedule.

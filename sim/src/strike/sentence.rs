@@ -1,6 +1,6 @@
 //! Strikes in plain words, for reports and for traces. A change of a released sentence changes traces.
 
-use super::{FileFault, OperatorAction, PlannedStrike, StrikeEffect};
+use super::{FileFault, OperatorAction, PlannedStrike, ResetPoint, StrikeEffect};
 use crate::schedule::{Fault, Nanos};
 use seedfast_boundary::Duration;
 
@@ -39,6 +39,10 @@ pub fn strike_sentence(
         StrikeEffect::Quiet { .. } => format!("all faults end for {lasts}"),
         StrikeEffect::Kill { lasts: 0 } => format!("{host} is killed"),
         StrikeEffect::Kill { .. } => format!("{host} is killed and stays down for {lasts}"),
+        StrikeEffect::Reset { point, .. } => reset_sentence(&format!("a connection of {host}"), *point),
+        StrikeEffect::SlowThreads { delay, .. } => {
+            format!("threads and children of {host} are slow for {lasts}, each by up to {}", time(*delay))
+        }
         StrikeEffect::Wipe { .. } => format!("the disk of {host} is wiped"),
         StrikeEffect::Action { action, lasts: end } => match action {
             OperatorAction::Stop if end.is_some() => format!("{host} is stopped for {lasts}"),
@@ -58,6 +62,15 @@ pub fn strike_sentence(
     with_reasons(what, strike, &host, time)
 }
 
+/// Describes the reset of a connection, which is given in words.
+pub fn reset_sentence(connection: &str, point: ResetPoint) -> String {
+    match point {
+        ResetPoint::Now => format!("{connection} is reset"),
+        ResetPoint::Request => format!("{connection} is reset, and a request is lost"),
+        ResetPoint::Reply => format!("{connection} is reset, and a reply is lost"),
+    }
+}
+
 /// Adds to `what` a strike does why it has chosen its host and its moment.
 pub fn with_reasons(what: String, strike: &PlannedStrike, host: &str, time: fn(Nanos) -> String) -> String {
     let role = strike.role.as_ref().map(|role| format!("{host} is `{role}`"));
@@ -65,8 +78,8 @@ pub fn with_reasons(what: String, strike: &PlannedStrike, host: &str, time: fn(N
         0 => format!("right after {}", moment.event),
         delay => format!("{} after {}", time(delay), moment.event),
     });
-    let reasons = Vec::from_iter(
-        role.into_iter().chain(moment).chain(strike.is_last.then(|| "before the final read".to_owned())),
-    );
+    let last = strike.is_last.then(|| "before the final read".to_owned());
+    let outage = strike.delays_heal.then(|| "a long outage".to_owned());
+    let reasons = Vec::from_iter([role, moment, last, outage].into_iter().flatten());
     if reasons.is_empty() { what } else { format!("{what} ({})", reasons.join("; ")) }
 }

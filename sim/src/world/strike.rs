@@ -26,6 +26,11 @@ impl World {
         if let Some(strike) = PlannedStrike::of(&fault) {
             return self.aim(number, &strike, scene);
         }
+        if fault == Fault::Heal
+            && let Some(later) = scene.postpone_heal(self.cx.instant())
+        {
+            return self.cx.timeline.push(later.as_nanos(), QueuedEvent::Fault(number));
+        }
         if fault != Fault::Heal && !scene.begin_fault(self.cx.instant()) {
             return;
         }
@@ -55,6 +60,9 @@ impl World {
             Fault::Heal => {
                 self.end_faults(scene);
                 scene.healed(self.cx.instant());
+                if let Some(end) = scene.end_of_backoff() {
+                    self.cx.timeline.push(end.as_nanos(), QueuedEvent::ClocksSettled);
+                }
                 self.cx.status.scene_changed();
                 self.start_all(scene);
             }

@@ -15,7 +15,7 @@ pub(crate) use sentences::{of_disk, of_network};
 use crate::base::duration::approximate;
 use crate::run::events;
 use delivery::FaultDelivery;
-use seedfast_sim::__private::{DecodedFault, KernelNotice, KillCause};
+use seedfast_sim::__private::{DecodedFault, KernelNotice, KillCause, RequestFault, with_reasons};
 use seedfast_sim::deviation::Deviation;
 use seedfast_sim::explanation::{ActionKind, Explanation};
 use seedfast_sim::sorting::SharedSort;
@@ -43,7 +43,7 @@ pub(crate) enum FaultCourse {
 pub(crate) struct InjectedFault {
     /// Its index in the schedule.
     pub(crate) index: usize,
-    /// Its number in the trace.
+    /// Its number in the trace; `u32::MAX` for a fault at a request, which has none.
     pub(crate) number: u32,
     /// The index of its record in the trace.
     pub(crate) event: u64,
@@ -53,6 +53,8 @@ pub(crate) struct InjectedFault {
     pub(crate) target: Option<u8>,
     /// The time of its record.
     recorded: Nanos,
+    /// The index of the event at which a story shows it: its record, or the turn in which a kernel injected it.
+    shown_at: u64,
     /// When it took effect, which may be after its record.
     pub(crate) at: Nanos,
     /// When it ended, which may be after the run. It equals `at` for a fault without a duration.
@@ -83,6 +85,8 @@ enum AwaitedEvent {
     FileDamage,
     Kill,
     PowerLossInCall,
+    Reset,
+    Stall,
 }
 
 impl AwaitedEvent {
@@ -98,6 +102,8 @@ impl AwaitedEvent {
                 StrikeEffect::Kill { .. } => Self::Kill,
                 StrikeEffect::File { fault: FileFault::FailedSync(_), .. } => Self::FailedFileSync,
                 StrikeEffect::File { .. } => Self::FileDamage,
+                StrikeEffect::Reset { .. } => Self::Reset,
+                StrikeEffect::SlowThreads { .. } => Self::Stall,
                 _ => return None,
             },
             _ => return None,
@@ -116,6 +122,8 @@ impl AwaitedEvent {
                 KernelNotice::Killed(KillCause::PowerLoss) => Some(Self::PowerLossInCall),
                 KernelNotice::SyncRejected(_) => Some(Self::FailedFileSync),
                 KernelNotice::FileDamaged(_) => Some(Self::FileDamage),
+                KernelNotice::ConnectionReset(_) => Some(Self::Reset),
+                KernelNotice::ThreadsSlowed => Some(Self::Stall),
                 _ => None,
             },
             _ => None,
@@ -172,6 +180,7 @@ fn begun(
         number,
         event: event.index,
         recorded: at,
+        shown_at: event.index,
         what,
         target,
         at,
@@ -179,6 +188,46 @@ fn begun(
         has_effect,
         course,
         sentence,
+    })
+}
+
+/// Returns the fault at a request that a kernel reports by its index among those of the schedule, in an event of a turn.
+fn at_request(
+    ordinal: usize,
+    event: &Event<'_>,
+    turn: u64,
+    schedule: &Schedule,
+    wording: &FaultWording<'_>,
+) -> Option<InjectedFault> {
+    let mut deviations =
+        schedule.faults.iter().enumerate().filter_map(|(index, timed)| match wording.decode(&timed.fault) {
+            DecodedFault::Request(deviation) => Some((index, deviation)),
+            _ => None,
+        });
+    let (index, deviation) = deviations.nth(ordinal)?;
+    let at = event.at.as_nanos();
+    let (target, lasts, course) = match deviation.fault {
+        RequestFault::CallerKilled => (deviation.place.caller, 0, FaultCourse::Crash),
+        RequestFault::ServerKilled => (deviation.place.server, 0, FaultCourse::Crash),
+        RequestFault::HeldReply(hold) => (deviation.place.server, hold, FaultCourse::Impairment),
+        RequestFault::LostRequest | RequestFault::LostReply => {
+            (deviation.place.server, 0, FaultCourse::Other)
+        }
+    };
+    let what = DecodedFault::Request(deviation);
+    Some(InjectedFault {
+        index,
+        number: u32::MAX,
+        event: event.index,
+        sentence: wording.sentence(&what, Some(target)),
+        what,
+        target: Some(target),
+        recorded: at,
+        shown_at: turn,
+        at,
+        end: at.saturating_add(lasts),
+        has_effect: true,
+        course,
     })
 }
 
@@ -202,6 +251,7 @@ pub(crate) fn injected(schedule: &Schedule, trace: &[u8], wording: &FaultWording
     let mut armed = BTreeMap::new();
     let mut down = Vec::new();
     let mut deliveries = BTreeMap::<u8, FaultDelivery>::new();
+    let mut turn = 0;
     for event in events::read(trace) {
         let at = event.at.as_nanos();
         if let Some(mut next) = begun(&event, &planned, wording) {
@@ -219,11 +269,33 @@ pub(crate) fn injected(schedule: &Schedule, trace: &[u8], wording: &FaultWording
         }
         let Actor::Node(node) = event.who else { continue };
         deliveries.entry(node).or_default().follow(node, &event.what, at, &mut all);
+        let mut notice = None;
+        match event.what {
+            EventKind::Turn { .. } => turn = event.index,
+            EventKind::Observe { bytes, .. } => notice = KernelNotice::of_bytes(bytes),
+            _ => {}
+        }
+        if let Some(KernelNotice::RequestFault(ordinal)) = notice {
+            all.extend(at_request(ordinal, &event, turn, schedule, wording));
+        }
         if let Some(awaited) = AwaitedEvent::of(&event)
             && let Some(index) = armed.remove(&(node, awaited))
         {
             let fault = &mut all[index];
-            fault.end = fault.end.saturating_add(at - fault.at);
+            if notice.is_some_and(KernelNotice::is_injection) {
+                fault.shown_at = turn;
+            }
+            if let (Some(KernelNotice::ConnectionReset(sentence)), DecodedFault::Strike(strike)) =
+                (notice, &fault.what)
+            {
+                fault.sentence = with_reasons(sentence.to_owned(), strike, wording.of(node), approximate);
+            }
+            // Threads are slow for a time that counts from the record.
+            fault.end = if awaited == AwaitedEvent::Stall {
+                fault.end.max(at)
+            } else {
+                fault.end.saturating_add(at - fault.at)
+            };
             fault.at = at;
             fault.has_effect = true;
             if awaited == AwaitedEvent::Down {
@@ -263,7 +335,7 @@ pub(crate) fn is_placed(scenario: &dyn Scenario, timed: &Timed) -> bool {
 /// Gives the actions of those `faults` that took effect their wording, and hides all others by an empty text.
 pub(crate) fn reword(explanation: &mut Explanation, faults: &[InjectedFault]) {
     for action in explanation.actions.iter_mut().filter(|action| action.kind == ActionKind::Fault) {
-        let fault = faults.iter().find(|fault| fault.event == action.event && fault.has_effect);
+        let fault = faults.iter().find(|fault| fault.shown_at == action.event && fault.has_effect);
         action.text = fault.map(|fault| fault.label(action.at)).unwrap_or_default();
     }
 }

@@ -37,6 +37,10 @@ impl DrivenProgram<'_> {
         self.0.progress.recovery.is_healed.get() && self.0.may_examine()
     }
 
+    pub fn was_heal_delayed(&self) -> bool {
+        self.0.progress.recovery.outage_cost.get().is_some()
+    }
+
     pub fn is_running(&self) -> bool {
         self.0.supervisor.is_running
     }

@@ -118,6 +118,7 @@ pub struct Kernel {
     crash_points: crash_points::CrashPoints,
     network: network::NetworkStack,
     files: files::NodeFiles,
+    slowness: Option<threads::ThreadSlowness>,
     turn: KernelTurn,
     random: Random,
     /// The world's outbox, during a turn.
@@ -148,6 +149,7 @@ impl Kernel {
             supervisor: supervisor::Supervisor::default(),
             operator: operator::NodeOperator::default(),
             crash_points: crash_points::CrashPoints::default(),
+            slowness: None,
             turn: KernelTurn::default(),
             random: Random::from_seed(0),
             out: Outbox::new(true),
@@ -277,6 +279,10 @@ impl Kernel {
         self.check_ready_port();
         self.drive_disk();
         self.set_timer();
+        if self.progress.recovery.outage_cost.get().is_some() {
+            let calls = CALLS_PER_TURN - self.caller.clock().budget.clamp(0, CALLS_PER_TURN);
+            self.progress.recovery.charge(1 + calls as u64);
+        }
         self.watch_turn_end();
         std::mem::swap(&mut self.out, out);
     }

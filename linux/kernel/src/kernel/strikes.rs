@@ -1,6 +1,7 @@
 //! Executes the strikes that concern a program or its files, which the world knows nothing of.
 
-use super::Kernel;
+use super::network::ArmedReset;
+use super::{Kernel, ProgramRole};
 use seedfast_boundary::NodeId;
 use seedfast_sim::__private::KillCause;
 use seedfast_sim::Loss;
@@ -27,9 +28,23 @@ impl Kernel {
             StrikeEffect::Kill { lasts } if self.supervisor.is_running => {
                 board.held_down.borrow_mut().insert(strike.node, self.caller.now() + lasts);
                 board.uncounted.borrow_mut().push(strike.rule);
-                board.kills.update(|kills| kills + 1);
-                self.kill(KillCause::SIGKILL);
+                self.inject_kill();
             }
+            // A node that was paused until the heal receives these too late.
+            StrikeEffect::Reset { .. } | StrikeEffect::SlowThreads { .. }
+                if self.progress.recovery.is_healed.get() => {}
+            StrikeEffect::Reset { point, skip, only_accepted } => {
+                // Nothing lies between the parts of a server. But a server that a test starts stands for a remote one.
+                let includes_loopback = self.setup.role == ProgramRole::Client;
+                self.sockets().arm_reset(ArmedReset {
+                    rule: strike.rule,
+                    point,
+                    skip,
+                    only_accepted,
+                    includes_loopback,
+                });
+            }
+            StrikeEffect::SlowThreads { delay, lasts } => self.slow_down_threads(strike.rule, delay, lasts),
             StrikeEffect::File { path, fault: FileFault::FailedSync(skip) } => {
                 board.failing_syncs.borrow_mut().entry((strike.node, path)).or_insert((strike.rule, skip));
             }
@@ -40,6 +55,14 @@ impl Kernel {
                 }
             }
             _ => {}
+        }
+    }
+
+    #[cold]
+    pub(super) fn inject_kill(&mut self) {
+        if self.supervisor.is_running {
+            self.progress.strikes.kills.update(|kills| kills + 1);
+            self.kill(KillCause::SIGKILL);
         }
     }
 
@@ -66,6 +89,8 @@ impl Kernel {
         board.is_quiet.set(true);
         board.held_down.borrow_mut().clear();
         board.failing_syncs.borrow_mut().clear();
+        self.network.disarm_reset();
+        self.slowness = None;
         self.supervisor.crash = None;
         self.supervisor.next_crash = None;
         self.end_timed_stop();

@@ -12,6 +12,7 @@ mod lifecycle;
 mod parameters;
 mod programs;
 mod projects;
+mod regions;
 mod rules;
 pub(crate) mod script;
 mod secrets;
@@ -32,19 +33,20 @@ use std::time::Duration;
 use toml::de::DeTable;
 use values::{Mistake, ParseResult, TomlEntry};
 
-/// The names of the families of faults. Thread switches are no [`FaultFamily`].
-const FAMILIES: [(&str, Option<FaultFamily>); 10] = [
-    ("messages", Some(FaultFamily::Messages)),
-    ("partitions", Some(FaultFamily::Partitions)),
-    ("crashes", Some(FaultFamily::Crashes)),
-    ("power_losses", Some(FaultFamily::PowerLosses)),
-    ("pauses", Some(FaultFamily::Pauses)),
-    ("clocks", Some(FaultFamily::Clocks)),
-    ("slow_disks", Some(FaultFamily::SlowDisks)),
-    ("disk_errors", Some(FaultFamily::DiskErrors)),
-    ("disk_damage", Some(FaultFamily::DiskDamage)),
-    ("preemption", None),
+/// The names of the families of faults.
+const FAMILIES: [(&str, FaultFamily); 9] = [
+    ("messages", FaultFamily::Messages),
+    ("partitions", FaultFamily::Partitions),
+    ("crashes", FaultFamily::Crashes),
+    ("power_losses", FaultFamily::PowerLosses),
+    ("pauses", FaultFamily::Pauses),
+    ("clocks", FaultFamily::Clocks),
+    ("slow_disks", FaultFamily::SlowDisks),
+    ("disk_errors", FaultFamily::DiskErrors),
+    ("disk_damage", FaultFamily::DiskDamage),
 ];
+/// The families that only programs have, which are no [`FaultFamily`].
+const PROGRAM_FAMILIES: [&str; 3] = ["preemption", "resets", "slow_threads"];
 
 const FILE_SYSTEMS: [(&str, FileSystem); 4] = [
     ("posix", FileSystem::Posix),
@@ -118,16 +120,29 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
     let limit = || entry.number(1..=u32::MAX.into()).map(|limit| limit as usize);
     Ok(match entry.key {
         "faults" => {
-            let named = elements.map(|family| family.choice(&FAMILIES)).collect::<ParseResult<Vec<_>>>()?;
+            let named = elements.map(family_name).collect::<ParseResult<Vec<_>>>()?;
             let families =
-                FAMILIES.iter().filter_map(|(_, family)| family.filter(|_| named.contains(family)));
-            let cluster = cluster.faults(families);
-            if named.contains(&None) { cluster.with_preemption() } else { cluster }
+                FAMILIES.iter().filter(|(name, _)| named.contains(name)).map(|(_, family)| *family);
+            named.iter().fold(cluster.faults(families), |cluster, name| match *name {
+                "preemption" => cluster.with_preemption(),
+                "resets" => cluster.resets(true),
+                "slow_threads" => cluster.slow_threads(true),
+                _ => cluster,
+            })
         }
-        "without" => elements.try_fold(cluster, |cluster, family| match family.choice(&FAMILIES)? {
-            Some(family) => Ok(cluster.without(family)),
-            None => Ok(cluster.without_preemption()),
+        "without" => elements.try_fold(cluster, |cluster, family| {
+            Ok(match family_name(family)? {
+                "preemption" => cluster.without_preemption(),
+                "resets" => cluster.resets(false),
+                "slow_threads" => cluster.slow_threads(false),
+                _ => cluster.without(family.choice(&FAMILIES)?),
+            })
         })?,
+        "longest_outage" if entry.duration()? > Duration::from_secs(86_400) => {
+            return Err(entry.needs("at most 24h"));
+        }
+        "longest_outage" => cluster.longest_outage(entry.duration()?),
+        "regions" => regions::add_all(cluster, entry)?,
         "faults_for" => cluster.faults_for(entry.duration()?),
         "warm_up" => cluster.warm_up(entry.duration()?),
         "settle" => cluster.settle(entry.duration()?),
@@ -189,6 +204,11 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
             .try_fold(cluster, known)?,
         _ => return Err(entry.unknown(&keys_of("cluster"))),
     })
+}
+
+fn family_name(entry: TomlEntry<'_>) -> ParseResult<&'static str> {
+    let names = FAMILIES.iter().map(|(name, _)| *name).chain(PROGRAM_FAMILIES);
+    entry.choice(&Vec::from_iter(names.map(|name| (name, name))))
 }
 
 fn known(cluster: Cluster, entry: TomlEntry<'_>) -> ParseResult<Cluster> {

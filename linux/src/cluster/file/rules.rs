@@ -20,10 +20,6 @@ enum NamedFault {
     Shape(FaultShape),
 }
 
-fn families() -> impl Iterator<Item = (&'static str, FaultFamily)> {
-    FAMILIES.into_iter().filter_map(|(name, family)| Some((name, family?)))
-}
-
 /// Checks that a name is that of a program, a host or a role.
 fn target<'a>(cluster: &Cluster, entry: TomlEntry<'_>, name: &'a str) -> ParseResult<&'a str> {
     let hosts = cluster.node_names();
@@ -51,14 +47,14 @@ pub(super) fn spare(mut cluster: Cluster, entry: TomlEntry<'_>) -> ParseResult<C
     let Some(table) = entry.value.as_table() else {
         for name in entry.elements() {
             let name = target(&cluster, name, name.text()?)?;
-            cluster = cluster.spare(name, families().map(|(_, family)| family));
+            cluster = cluster.spare(name, FAMILIES.map(|(_, family)| family));
         }
         return Ok(cluster);
     };
     for spared in in_order(table) {
         let name = target(&cluster, spared, spared.key)?;
         for family in spared.elements() {
-            cluster = cluster.spare(name, [family.choice(&Vec::from_iter(families()))?]);
+            cluster = cluster.spare(name, [family.choice(&FAMILIES)?]);
         }
     }
     Ok(cluster)
@@ -105,7 +101,7 @@ pub(super) fn add_rule(cluster: Cluster, entry: TomlEntry<'_>) -> ParseResult<Cl
 }
 
 pub(super) fn of_faults(entry: TomlEntry<'_>) -> ParseResult<FaultRule> {
-    let mut options = Vec::from_iter(families().map(|(name, family)| (name, NamedFault::Family(family))));
+    let mut options = Vec::from_iter(FAMILIES.map(|(name, family)| (name, NamedFault::Family(family))));
     options.extend(FaultShape::NAMED.iter().map(|(name, shape)| (*name, NamedFault::Shape(*shape))));
     let mut whole = Vec::new();
     let mut shapes = Vec::new();

@@ -23,8 +23,9 @@ const BOOT: &str = "boot+";
 const HOST_FIELDS: [&str; 6] = ["node", "from", "to", "groups", "sides", "order"];
 const TIME_FIELDS: [&str; 6] = ["lasts", "restart_after", "turn", "period", "delay", "by"];
 /// The kinds that are the effects of a strike, and the fields of the strike itself.
-const EFFECTS: [&str; 8] = ["faults", "split", "ring", "quiet", "kill", "file", "action", "wipe"];
-const STRIKE_FIELDS: [&str; 4] = ["rule", "role", "moment", "is_last"];
+const EFFECTS: [&str; 10] =
+    ["faults", "split", "ring", "quiet", "kill", "file", "action", "wipe", "reset", "slow-threads"];
+const STRIKE_FIELDS: [&str; 5] = ["rule", "role", "moment", "is_last", "delays_heal"];
 
 fn is_time(field: &str) -> bool {
     TIME_FIELDS.contains(&field) || ["_min", "_max", "_offset"].iter().any(|end| field.ends_with(end))
@@ -208,7 +209,7 @@ fn step_of(fault: &Fault) -> Value {
     if strike.role.is_none() && strike.moment.is_none() {
         strike.rule.clear();
         if let StrikeEffect::Faults(faults) = &strike.effect
-            && let ([only], false) = (&faults[..], strike.is_last)
+            && let ([only], false) = (&faults[..], strike.is_last || strike.delays_heal)
         {
             return json!(only);
         }

@@ -311,7 +311,9 @@ impl AdapterStep<'_, '_> {
         let WorkloadRun { source, tally, cutoff, .. } = &mut *self.run;
         let elapsed = self.now - self.begins;
         if elapsed >= *cutoff {
-            tally.discarded += source.discard_rest();
+            let discarded = source.discard_rest();
+            // That a long outage leaves no time for them says nothing about the settings.
+            tally.discarded += if self.program.was_heal_delayed() { 0 } else { discarded };
         }
         if !self.program.is_running() {
             source.restarted(self.state.client);

@@ -138,7 +138,9 @@ impl TcpConnection {
             (Some(since), Some(user)) => Some(since + user),
             // A peer that responds but has no room may do so for ever.
             (Some(since), None) => Some(since.max(self.last_arrival) + RETRANSMISSION_TIMEOUT),
-            (None, _) if self.owner == ConnectionOwner::Orphaned => Some(self.last_arrival + FIN_TIMEOUT),
+            (None, _) if self.owner == ConnectionOwner::Orphaned => {
+                Some(self.pipe.withheld_until().map_or(self.last_arrival, Instant::as_nanos) + FIN_TIMEOUT)
+            }
             (None, _) => self.timeouts.keep_alive.map(|[idle, interval, _]| match self.retries.count {
                 0 => self.last_arrival + idle,
                 _ => self.retries.last_at + interval,
@@ -206,7 +208,7 @@ impl NetworkStack {
         Some((opener.local, opener.peer?))
     }
 
-    fn select_connections(
+    pub(super) fn select_connections(
         &mut self,
         mut is_selected: impl FnMut(&mut TcpConnection) -> bool,
     ) -> Vec<SocketSlot> {
@@ -306,7 +308,12 @@ impl SocketCall<'_> {
         let events = when(phase(pipe) != before, READABLE | WRITABLE)
             | when(pipe.received() != received, READABLE)
             | when(!was_writable && connection.is_writable(&socket.options), WRITABLE);
-        if from == RemoteEnd::Node(self.network.node) {
+        if self.may_inject() && self.inject_into_arrival(slot, received) {
+            return;
+        }
+        if from == RemoteEnd::Node(self.network.node)
+            && let Some(connection) = self.network.sockets[slot].open_connection()
+        {
             connection.pipe.acknowledge(Instant::from_nanos(now));
             if connection.owner == ConnectionOwner::NameServer {
                 self.serve_dns_stream(slot);

@@ -1,6 +1,6 @@
 //! TCP and UDP over the frames of the world.
 //!
-//! Frames within a host are delivered before the call that sent them returns, as on Linux, and no fault strikes them.
+//! Frames within a host are delivered before the call that sent them returns, as on Linux, and are never lost or late.
 
 mod activity;
 mod address;
@@ -8,6 +8,7 @@ mod connection;
 mod datagrams;
 mod error_queue;
 mod http;
+mod injection;
 mod listing;
 mod multipath;
 mod names;
@@ -21,6 +22,7 @@ mod udp;
 
 pub use crate::platform::internet::node_address;
 pub(crate) use crate::platform::internet::{NetworkInterface, encode_address};
+pub(super) use injection::ArmedReset;
 pub(super) use listing::ListedSocket;
 pub(super) use options::{Ipv4Option, Ipv6Option, TcpOption, UdpOption};
 pub(super) use queries::{SocketRequest, TcpState};
@@ -190,6 +192,7 @@ struct NodeLinks {
     /// The counts of the Ethernet interface.
     received: listing::FrameCount,
     sent: listing::FrameCount,
+    injections: injection::PendingInjections,
 }
 
 impl NetworkStack {

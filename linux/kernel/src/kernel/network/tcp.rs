@@ -225,7 +225,13 @@ impl SocketCall<'_> {
             connection.http.written(&self.caller.scratch);
             self.network.usage.last_at = Some(self.caller.now());
         }
-        connection.pipe.write(&mut self.caller.scratch);
+        if self.may_inject() {
+            self.inject_into_write(slot);
+        }
+        // A write at which its connection is reset still succeeds, because only a later call can report that.
+        if let Some(connection) = self.network.sockets[slot].open_connection() {
+            connection.pipe.write(&mut self.caller.scratch);
+        }
         if key.is_opener {
             self.network.note_request(slot, key.host(), self.caller.now());
         }

@@ -60,6 +60,9 @@ impl Kernel {
     /// Whether a fault has kept the program from a server since its latest start. Unlike an unavailable dependency, this
     /// is never the case in a run without faults, in which a server may end after its work.
     pub(in crate::kernel) fn has_lost_dependency(&self) -> bool {
+        if self.progress.strikes.reset_callers.get().contains(NodeId(self.setup.node)) {
+            return true;
+        }
         let rules = &self.cluster.supervision.readiness;
         let readiness = &self.progress.readiness;
         self.network.usage.peers.iter().any(|((node, _), contact)| {

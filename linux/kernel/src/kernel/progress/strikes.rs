@@ -20,6 +20,10 @@ pub struct StrikeBoard {
     pub kills: Cell<u64>,
     /// The number of power losses within calls, which the world does not see either.
     pub power_losses: Cell<u64>,
+    /// The number of connections that faults have reset.
+    pub resets: Cell<u64>,
+    /// The nodes that had opened such a connection, until their programs start again.
+    pub(in crate::kernel) reset_callers: Cell<PeerSet>,
     /// The nodes that have crashed within a call, and those whose disks have failed an operation.
     pub crashed_in_calls: Cell<PeerSet>,
     pub failed_disks: Cell<PeerSet>,

@@ -11,6 +11,7 @@ pub use readiness::{ReadinessRules, ReadySign};
 
 use crate::kernel::file_system::{CrashRules, FileSystem};
 use crate::platform::{FileContents, Launch};
+use seedfast_sim::__private::{RequestFault, RequestPlace};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -98,6 +99,7 @@ pub struct ClusterSettings {
     pub calendar: RunCalendar,
     pub network: NetworkSettings,
     pub switches: switches::SwitchPlan,
+    pub request_faults: Vec<(RequestFault, RequestPlace)>,
 }
 
 // No `Cell` or `RefCell` can hide in the settings, where its value would be lost at the end of a shared boot.

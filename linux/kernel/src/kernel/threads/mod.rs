@@ -8,12 +8,14 @@ mod lifecycle;
 mod policy;
 mod preemption;
 mod resuming;
+mod slowness;
 mod spinning;
 mod steps;
 mod table;
 
 pub(super) use between::SwitchAccount;
 pub(super) use futex::locks_futex;
+pub(super) use slowness::ThreadSlowness;
 pub(super) use table::{ThreadRecord, ThreadState, ThreadTable};
 
 use super::CallStop::{Ended, Errno, Refused, Unmodelled, Wait};
@@ -87,6 +89,9 @@ impl Kernel {
                 let lasts = self.caller.process.threads.get(thread).holds.busy.next_polling_hold();
                 self.caller.use_processor(lasts);
                 self.caller.pause(lasts);
+            }
+            if self.slowness.is_some() {
+                self.draw_stall(thread, &call);
             }
             let mut value = self.attempt(thread, &call).filter(|_| self.run_task_work());
             if let Some(value @ ..=0) = value

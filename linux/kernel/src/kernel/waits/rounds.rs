@@ -48,6 +48,9 @@ impl Kernel {
             self.poll_silent_sources();
             self.objects.wakeups.begin_round();
             self.sockets().deliver_loopback();
+            if self.network.take_due_kill() {
+                self.inject_kill();
+            }
             if !self.objects.owners.is_empty() {
                 self.notify_owners();
             }

@@ -1,0 +1,43 @@
+//! What a cluster of programs needs to draw the default faults that protocols do not have.
+
+use super::shapes::StrikeSite;
+use super::{FaultRule, FaultShape, FaultSurface, HostKind};
+use crate::sampler::Draw;
+use crate::sampler::generic::FaultFamily;
+use seedfast_sim::Nanos;
+use seedfast_sim::strike::PlannedStrike;
+
+/// Returns the nodes of a kind that are spared none of the families. There are none if a rule replaces the shape.
+pub fn default_targets(
+    surface: &FaultSurface<'_>,
+    shape: FaultShape,
+    kind: HostKind,
+    families: &[FaultFamily],
+) -> Vec<u8> {
+    let is_alike = |other: &FaultShape| *other == shape || (other.is_reset() && shape.is_reset());
+    let replaces = |rule: &FaultRule| {
+        if shape.is_of_programs() {
+            !rule.is_aimed() && rule.shapes.iter().any(is_alike)
+        } else {
+            rule.replaces(shape.family())
+        }
+    };
+    if surface.book.rules.iter().any(|(_, rule)| replaces(rule)) {
+        return Vec::new();
+    }
+    surface.nodes(&|node, host| {
+        host.kind == kind && !families.iter().any(|family| surface.spares(node, *family))
+    })
+}
+
+/// Draws a strike as a rule with this shape and this duration would, unless the cluster is too small for it.
+pub fn default_strike(
+    surface: &FaultSurface<'_>,
+    shape: FaultShape,
+    node: u8,
+    lasts: Nanos,
+    draw: &mut Draw,
+) -> Option<PlannedStrike> {
+    let site = StrikeSite { surface, node, lasts, is_exact: true, is_aimed: false, is_timed: false };
+    site.effect(shape, draw).map(|effect| PlannedStrike::new(node, effect))
+}

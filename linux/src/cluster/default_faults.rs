@@ -1,0 +1,192 @@
+//! The default faults that only programs have: resets of connections, slow threads of tests, and long outages
+//! (`docs/simulating/steering.md`). Each has its own draws, so a seed that gets none of them keeps its plan.
+
+use crate::cluster::plan::nanos;
+use crate::cluster::{Cluster, ProgramSpec};
+use crate::kernel::ProgramRole;
+use crate::platform::ProgramMain;
+use seedfast_harness::__private::{default_strike, default_targets};
+use seedfast_harness::rules::{FaultShape, FaultSurface, HostKind};
+use seedfast_harness::sampler::generic::FaultFamily;
+use seedfast_harness::sampler::{Draw, Draws, SECOND};
+use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
+use seedfast_sim::{Fault, Nanos, Schedule, Timed};
+use std::time::Duration;
+
+/// The shares of the seeds with resets, and with slow threads.
+const RESET_PERCENT: u64 = 25;
+const SLOW_PERCENT: u64 = 30;
+/// A program that is tested without one of these families may rely on connections that never break.
+const RESET_FAMILIES: [FaultFamily; 3] =
+    [FaultFamily::Messages, FaultFamily::Partitions, FaultFamily::Crashes];
+/// One in this number of consecutive seeds has a long outage, so that even a short campaign has its share.
+const OUTAGE_PERIOD: u64 = 7;
+const LONGEST_OUTAGE: Nanos = 180 * SECOND;
+/// The forms of a long outage, with their weights. Refused connections use up the retries of a driver soonest.
+const OUTAGES: [(FaultShape, usize); 4] =
+    [(FaultShape::Kill, 10), (FaultShape::Isolation, 2), (FaultShape::PowerLoss, 1), (FaultShape::Pause, 1)];
+/// The share of the long outages that take a server which another one names in its `after`, if there is any.
+const DEPENDENCY_PERCENT: u64 = 90;
+
+/// Which of these faults seeds draw.
+pub(super) struct DefaultFaults {
+    has_resets: bool,
+    has_slow_threads: bool,
+    longest_outage: Option<Duration>,
+}
+
+impl Default for DefaultFaults {
+    fn default() -> Self {
+        DefaultFaults { has_resets: true, has_slow_threads: true, longest_outage: None }
+    }
+}
+
+impl DefaultFaults {
+    /// Turns off what a test without a family does not expect.
+    pub(super) fn leave_out(&mut self, family: FaultFamily) {
+        self.has_resets &= !RESET_FAMILIES.contains(&family);
+        self.has_slow_threads &= family != FaultFamily::Pauses;
+    }
+}
+
+impl Cluster {
+    /// Sets whether seeds reset single connections to servers. They do, unless [`faults`](Self::faults) has replaced the
+    /// families, or [`without`](Self::without) has removed messages, partitions or crashes.
+    pub fn resets(mut self, are_drawn: bool) -> Self {
+        self.default_faults.has_resets = are_drawn;
+        self.changed()
+    }
+
+    /// Sets whether seeds slow down the threads and child processes of [tests](Self::test). They do, unless
+    /// [`faults`](Self::faults) has replaced the families, or pauses or preemption were removed.
+    pub fn slow_threads(mut self, are_drawn: bool) -> Self {
+        self.default_faults.has_slow_threads = are_drawn;
+        self.changed()
+    }
+
+    /// Sets the longest time for which every seventh seed takes one server out of service, even beyond
+    /// [`faults_for`](Self::faults_for). Zero turns these outages off.
+    ///
+    /// By default it is three minutes. The outage ends with the other faults instead, if a test, a function as a client,
+    /// a judge, an operator or a limit may rely on their length.
+    pub fn longest_outage(mut self, time: Duration) -> Self {
+        self.default_faults.longest_outage = Some(time);
+        self.changed()
+    }
+
+    pub(super) fn add_default_faults(&self, schedule: &mut Schedule, seed: u64, draws: &Draws) {
+        if self.outer.is_some() || self.times.faults.is_zero() {
+            return;
+        }
+        let surface = self.fault_surface();
+        let mut added = Vec::new();
+        if self.default_faults.has_resets {
+            added.extend(draw_resets(&surface, &mut draws.of("default resets")));
+        }
+        if self.default_faults.has_slow_threads {
+            added.extend(draw_slow_threads(&surface, &mut draws.of("default slow threads")));
+        }
+        added.retain(|timed| !is_quiet(schedule, timed.at));
+        schedule.faults.extend(added);
+        if seed % OUTAGE_PERIOD == OUTAGE_PERIOD - 1
+            && let Some(outage) = self.draw_outage(&surface, &mut draws.of("default outage"))
+        {
+            // A later crash would restart the program that has given up. A drift would add up to seconds.
+            schedule.faults.retain(|timed| match timed.fault {
+                Fault::Heal => true,
+                Fault::Drift { .. } => false,
+                _ => {
+                    timed.at <= outage.at
+                        || PlannedStrike::of(&timed.fault).is_some_and(|strike| !strike.rule.is_empty())
+                }
+            });
+            schedule.faults.push(outage);
+        }
+        schedule.faults.shared_sort_by_key(|timed| timed.at);
+    }
+
+    /// Whether a correct cluster may fail merely because its faults last longer than `faults_for`.
+    fn relies_on_fault_time(&self) -> bool {
+        let is_reliant = |program: &ProgramSpec| {
+            // A test that gives up is a violation, as is a function that panics. Other clients start again.
+            let has_one_attempt = program.runs_once
+                || (matches!(program.main, ProgramMain::Function(_))
+                    && !self.workloads.contains_key(program.name));
+            // A judge with a deadline may need the load of a client, which ends at its usual time.
+            program.role == ProgramRole::Client && (has_one_attempt || !self.judges.longest_wait().is_zero())
+        };
+        // Requests pile up during an outage.
+        let limits = [self.growth.descriptors, self.growth.threads, self.growth.memory, self.growth.output];
+        self.programs.iter().any(is_reliant) || self.has_operators() || limits.iter().any(Option::is_some)
+    }
+
+    fn draw_outage(&self, surface: &FaultSurface<'_>, draw: &mut Draw) -> Option<Timed> {
+        let targets_of =
+            |shape: FaultShape| default_targets(surface, shape, HostKind::Server, &[shape.family()]);
+        let possible = OUTAGES
+            .into_iter()
+            .filter(|(shape, _)| self.families.contains(&shape.family()) && !targets_of(*shape).is_empty());
+        let shapes = Vec::from_iter(possible.flat_map(|(shape, weight)| vec![shape; weight]));
+        let longest = self.default_faults.longest_outage.map(nanos);
+        let has_peer = surface.hosts.iter().filter(|host| host.kind != HostKind::Idle).count() > 1;
+        if shapes.is_empty() || longest == Some(0) || !has_peer {
+            return None;
+        }
+        let shape = draw.one_of(&shapes);
+        let mut targets = targets_of(shape);
+        let is_dependency = |node: &u8| {
+            let mut awaited = self.programs.iter().flat_map(|program| &program.lifecycle.after);
+            awaited.any(|(name, _)| *name == surface.hosts[usize::from(*node)].program)
+        };
+        if targets.iter().any(is_dependency) && draw.percent(DEPENDENCY_PERCENT) {
+            targets.retain(is_dependency);
+        }
+        let window = &surface.mix.window;
+        // It begins early, while the clients are still at work.
+        let at = window.start + (surface.mix.time(draw) - window.start) / 3;
+        let most = longest.unwrap_or(LONGEST_OUTAGE);
+        let mut lasts = draw.between(most / 2, most);
+        if longest.is_none() && self.relies_on_fault_time() {
+            lasts = lasts.min(window.end - at);
+        }
+        let mut strike = default_strike(surface, shape, draw.one_of(&targets), lasts, draw)?;
+        strike.delays_heal = true;
+        Some(Timed { at, fault: strike.fault() })
+    }
+}
+
+/// Whether a time lies in a stretch in which judges demand a recovery.
+fn is_quiet(schedule: &Schedule, at: Nanos) -> bool {
+    let latest = schedule.faults.iter().rfind(|timed| timed.at <= at);
+    latest.is_some_and(|timed| {
+        let effect = PlannedStrike::of(&timed.fault).map(|strike| strike.effect);
+        matches!(effect, Some(StrikeEffect::Quiet { lasts }) if at < timed.at + lasts)
+    })
+}
+
+fn draw_resets(surface: &FaultSurface<'_>, draw: &mut Draw) -> Vec<Timed> {
+    let targets = default_targets(surface, FaultShape::Reset, HostKind::Server, &RESET_FAMILIES);
+    if targets.is_empty() || surface.hosts.len() == 1 || !draw.percent(RESET_PERCENT) {
+        return Vec::new();
+    }
+    let count = draw.one_of(&[2, 4, 8, 16]);
+    let reset = |_| {
+        let strike = default_strike(surface, FaultShape::Reset, draw.one_of(&targets), 0, draw)?;
+        Some(Timed { at: surface.mix.time(draw), fault: strike.fault() })
+    };
+    (0..count).filter_map(reset).collect()
+}
+
+fn draw_slow_threads(surface: &FaultSurface<'_>, draw: &mut Draw) -> Vec<Timed> {
+    if !draw.percent(SLOW_PERCENT) {
+        return Vec::new();
+    }
+    let window = &surface.mix.window;
+    let slow = |node| {
+        let strike = default_strike(surface, FaultShape::SlowThreads, node, window.end - window.start, draw)?;
+        Some(Timed { at: window.start, fault: strike.fault() })
+    };
+    let tests = default_targets(surface, FaultShape::SlowThreads, HostKind::Test, &[FaultFamily::Pauses]);
+    tests.into_iter().filter_map(slow).collect()
+}
