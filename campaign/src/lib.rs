@@ -111,4 +111,5 @@ pub use {
 #[doc(hidden)]
 pub mod __private {
     pub use crate::explain::faults::FaultWording;
+    pub use crate::run::injected::{FAULT_AT_REQUEST, NO_TIMEOUT, fault_mentions};
 }

@@ -8,7 +8,7 @@ pub use crate::failure::{
     CycleLink, FailureClass, FailureIdentity, FailureRecord, NamedOperation, QuotedLine,
 };
 pub use crate::requests::{
-    CallerWrite, Conversation, RECORDS_TRAFFIC, RequestDeviation, RequestFault, RequestLabel, RequestPlace,
+    Conversation, RECORDS_TRAFFIC, RequestDeviation, RequestFault, RequestLabel, RequestPlace, StreamWrite,
 };
 pub use crate::strike::sentence::{reset_sentence, strike_sentence, with_reasons};
 pub use crate::suite::{RunActivity, SuiteTest, TEST_TURNS, TestEnding, TestExecution};

@@ -103,12 +103,12 @@ impl RequestDeviation {
     }
 }
 
-/// One write of a caller.
+/// One write to a connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CallerWrite {
-    /// Its time, as the caller's kernel knows the time of the world.
+pub struct StreamWrite {
+    /// Its time, on the monotonic clock of its node.
     pub at: Nanos,
-    /// The number of bytes that the caller had written before.
+    /// The number of bytes that this side had written before.
     pub written: u64,
     /// The number of bytes that it had read.
     pub read: u64,
@@ -125,8 +125,8 @@ pub struct Conversation {
     pub restarts: [bool; 2],
     /// What the caller and the server have written; only the beginning if that is very much.
     pub bytes: [Vec<u8>; 2],
-    /// The writes of the caller.
-    pub writes: Vec<CallerWrite>,
+    /// The writes of the caller and of the server.
+    pub writes: [Vec<StreamWrite>; 2],
     /// When the caller closed its socket.
     pub closed: Option<Nanos>,
 }

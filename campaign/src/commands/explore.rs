@@ -1,17 +1,30 @@
 //! The `explore` command: counts the schedules, and runs them as a campaign.
 
 use crate::base::files;
-use crate::base::text::Console;
+use crate::base::progress::Meter;
+use crate::base::text::{Console, count, grouped};
 use crate::base::user_error::UserError;
 use crate::commands::run::{self, RunSettings, SeedBase};
-use crate::explore::census;
+use crate::commands::state::SavedCampaign;
+use crate::explain::at_most;
+use crate::explore::NumberedSchedules;
+use crate::explore::census::{self, Census};
 use crate::explore::options::ExploreArgs;
+use crate::explore::requests::RequestSpace;
+use crate::explore::requests::survey::{RequestSurvey, list_tests, test_name};
 use crate::explore::space::ScheduleSpace;
 use crate::report::json::FormerName;
-use crate::store::scenarios;
+use crate::store::{regression, scenarios};
+use seedfast_sim::__private::SuiteTest;
 use seedfast_sim::Scenario;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
+
+/// The runs of tests without faults take at most one part in this number of the time of `--for`.
+const SURVEY_SHARE: u32 = 2;
+/// Maximum number of lines about a suite of which no test passes.
+const FAILURES_SHOWN: usize = 10;
 
 /// Explores a scenario and returns the exit code and the number of schedules.
 pub(crate) fn explore(
@@ -27,21 +40,103 @@ pub(crate) fn explore(
     options.campaign.ci.begin()?;
 
     let began = Instant::now();
-    let space = Arc::new(ScheduleSpace::new(scenario, scope, bounds));
-    let census = census::count(&space, &options.campaign, console)?;
+    let is_of_requests = bounds.is_of_requests();
+    let (space, census): (Arc<dyn NumberedSchedules>, _) = if is_of_requests {
+        let jobs = options.campaign.jobs();
+        let survey =
+            RequestSurvey { scenario, plan: scope.plan, bounds, jobs, watchdog: options.campaign.watchdog };
+        let (space, census) = survey_requests(&survey, options, console)?;
+        (Arc::new(space), census)
+    } else {
+        let space = Arc::new(ScheduleSpace::new(scenario, scope, bounds));
+        let census = census::count(&space, &options.campaign, console)?;
+        (space, census)
+    };
     let mut campaign = options.campaign.over(vec![scenario], 0..census.schedules());
-    campaign.limit = campaign.limit.map(|limit| limit.saturating_sub(began.elapsed()));
+    campaign.keep_going |= is_of_requests;
+    campaign.limit = campaign.limit.map(|limit| {
+        // A shard has to run all tests without faults, which must not leave it without time for any fault.
+        let counted =
+            if is_of_requests { began.elapsed().min(limit / SURVEY_SHARE) } else { began.elapsed() };
+        limit.saturating_sub(counted)
+    });
+    let tries_regressions =
+        is_of_requests && !options.no_regressions && options.test.is_empty() && options.bound > 0;
     let command = format!(
-        "explore {} {}",
+        "explore {} {}{}",
         crate::base::parameters::scenario_words(scenario.name()),
-        census.bounds.flags()
+        census.bounds.flags(),
+        if options.no_regressions { " --no-regressions" } else { "" }
     );
     let settings = RunSettings {
         campaign,
         base: SeedBase::Given,
-        regressions: Vec::new(),
+        regressions: Vec::from_iter(tries_regressions.then(|| regression::directory_of(scenario.name()))),
         command,
         explored: Some((space, census)),
     };
     Ok((run::conduct(&settings, &options.campaign, former, console)?, settings.campaign.span.end))
+}
+
+/// Returns the tests that `--test` selects.
+fn selected_tests(scenario: &dyn Scenario, options: &ExploreArgs) -> Result<Vec<SuiteTest>, UserError> {
+    let mut tests = list_tests(scenario)?;
+    if !tests.is_empty() && (options.from.is_some() || options.until.is_some()) {
+        return Err(UserError::new(
+            "each test of a suite is explored whole; select with --test, not --from or --until",
+        ));
+    }
+    let selects = |part: &String, test: &SuiteTest| test.name.contains(part) || test.suite == *part;
+    if let Some(part) = options.test.iter().find(|part| !tests.iter().any(|test| selects(part, test))) {
+        return Err(UserError::new(match tests.first() {
+            Some(first) => {
+                format!("no test has `{part}` in its name; the names are like `{}`", test_name(first))
+            }
+            None => format!("{} has no table [suite.NAME]; add one, or omit --test", scenario.name()),
+        }));
+    }
+    tests.retain(|test| options.test.is_empty() || options.test.iter().any(|part| selects(part, test)));
+    Ok(tests)
+}
+
+/// Runs the tests without faults, and numbers the faults at their requests.
+fn survey_requests(
+    survey: &RequestSurvey,
+    options: &ExploreArgs,
+    console: &mut Console<'_>,
+) -> Result<(RequestSpace, Census), UserError> {
+    let tests = selected_tests(survey.scenario, options)?;
+    let began = Instant::now();
+    let flags = &options.campaign;
+    // All shards, and a resumption, have to number the schedules of the same tests.
+    let saved = flags.out.as_deref().filter(|_| flags.resume).map(SavedCampaign::read).transpose()?.flatten();
+    let saved_tests = saved.and_then(|saved| Some(saved.explored?.requests?.tests_run));
+    let limit = flags.limit.filter(|_| flags.shard.is_none() && !flags.resume);
+    let all = count(tests.len() as u64, "test");
+    let mut meter = Meter::spinner(console.live);
+    let surveyed = survey.run(tests, &mut |done, has_requests| {
+        let text = format!("without faults: {} of {all}", grouped(done));
+        console.note(&meter.show_text(began.elapsed(), text).unwrap_or_default());
+        let share = if has_requests && options.bound > 0 { SURVEY_SHARE } else { 1 };
+        let is_late = limit.is_some_and(|limit| began.elapsed() >= limit / share);
+        if is_late || saved_tests == Some(done) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    });
+    meter.clear();
+    let (space, census) = surveyed?;
+    let name = survey.scenario.name();
+    if let Some(found) = census.requests.as_ref().filter(|found| found.tests > 0 && found.tests_passed == 0) {
+        let reasons = found.left_out.iter().map(|(test, why)| format!("{test}: {why}")).collect();
+        at_most(reasons, FAILURES_SHOWN).iter().for_each(|line| console.note(&format!("  {line}\n")));
+        return Err(UserError::new(format!(
+            "no test of {name} passes without faults, so there is nothing to compare; check that the file has the \
+             servers and the variables that they need"
+        )));
+    }
+    if census.levels.get(1).is_some_and(|level| level.schedules == 0) {
+        return Err(UserError::new(format!(
+            "no program of {name} sends a request over TCP while faults can be injected; check that the tests or \
+             clients use its servers, and no mocks"
+        )));
+    }
+    Ok((space, census))
 }

@@ -13,9 +13,9 @@ use crate::base::text::{Console, Paint, count, shell_path};
 use crate::base::user_error::UserError;
 use crate::commands::state::{Opened, StateFile};
 use crate::engine::campaign::{Campaign, CampaignError, CampaignProgress, CampaignState, Signatures};
+use crate::explore::NumberedSchedules;
 use crate::explore::census::Census;
 use crate::explore::coverage::ScheduleCoverage;
-use crate::explore::space::ScheduleSpace;
 use crate::investigation::pictures::{FinishedSeeds, Illustrator};
 use crate::investigation::stored::StoredReports;
 use crate::investigation::{ShrinkBudget, investigate};
@@ -25,7 +25,7 @@ use crate::options::commands::{
 use crate::report::conclusion::{Conclusion, Interruption};
 use crate::report::json::{self, FormerName};
 use crate::report::{self, Saved};
-use crate::store::bundle::Bundle;
+use crate::store::bundle::{Bundle, schedule_stem};
 use crate::store::{regression, scenarios};
 use seedfast_harness::inert;
 use seedfast_sim::{Scenario, World};
@@ -44,7 +44,7 @@ pub(crate) struct RunSettings {
     /// The subcommand, with the words that select the same runs again.
     pub(crate) command: String,
     /// The schedules, if the campaign is an exploration.
-    pub(crate) explored: Option<(Arc<ScheduleSpace>, Census)>,
+    pub(crate) explored: Option<(Arc<dyn NumberedSchedules>, Census)>,
 }
 
 /// What has determined the first seed.
@@ -254,6 +254,10 @@ fn cover(
     // A number cannot be replayed as a seed can, so a schedule that is stuck, refused or unrepeatable needs a bundle too.
     bundles.put_quickest(&conclusion.findings.signatures);
     for &number in &named {
+        let file = schedule_stem(scenario, number) + ".repro";
+        if bundles.saved.values().any(|path| path.ends_with(&file)) {
+            continue;
+        }
         let space = space.clone();
         let trial = crate::base::watchdog::guarded(setting.campaign.watchdog.max(WATCHDOG), move || {
             space.trial(&mut World::new(), number)
@@ -269,7 +273,9 @@ fn cover(
     coverage.add(span.shard, state.sums.seeds);
     coverage.find_bundles(bundles.directory, scenario, &named);
 
-    let left = span.len().saturating_sub(state.sums.seeds);
+    // Faults at requests are ordered so that their beginning is a sample, as seeds are.
+    let is_sample = state.is_complete && !conclusion.findings.total.requests.is_empty();
+    let left = if is_sample { 0 } else { span.len().saturating_sub(state.sums.seeds) };
     state.is_complete &= left == 0 || state.sums.is_over;
     let late = (left > 0).then(|| format!("{} for which --for left no time", count(left, "schedule")));
     let missing = late.into_iter().chain(coverage.uncounted()).collect();

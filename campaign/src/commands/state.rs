@@ -40,7 +40,7 @@ const FORMAT_WITH_REFUSALS: &str = "seedfast campaign, format 2";
 const FORMAT_WITH_INPUTS: &str = "seedfast campaign, format 3";
 /// The format that adds `evidence`, and whose failures have bundles of format 5.
 const FORMAT_WITH_EVIDENCE: &str = "seedfast campaign, format 4";
-/// The format that adds known failures and regressions, and whose failures have bundles of format 6.
+/// The format that adds known failures, regressions and requests, and whose failures have bundles of format 6.
 const NEWEST_FORMAT: &str = "seedfast campaign, format 5";
 /// Minimum time between two saves.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
@@ -144,6 +144,7 @@ impl SavedCampaign {
             .flat_map(|signature| signature.examples.iter().chain([&signature.quickest]));
         let is_newest = failures.clone().any(|failure| failure.bundle.format == bundle::NEWEST_FORMAT)
             || self.sums.tallies.iter().any(|tally| !tally.known.is_empty() || tally.unlisted > 0)
+            || self.explored.as_ref().is_some_and(|census| census.requests.is_some())
             || !self.regressions.is_empty();
         let of_failures = Vec::from_iter(failures.filter_map(|failure| failure.bundle.inputs.as_ref()));
         let has_evidence = self.sums.tallies.iter().any(|tally| !tally.evidence.is_empty());

@@ -11,12 +11,16 @@ use crate::engine::collect::Collector;
 use crate::engine::refusal::Refusals;
 use crate::engine::tally::Tally;
 use crate::engine::worker::{self, FailedSeed};
-use crate::explore::space::ScheduleSpace;
+use crate::explore::NumberedSchedules;
+use crate::explore::requests::tally::RequestGroup;
+use crate::run::injected::NO_TIMEOUT;
+use crate::run::known::short_id;
 use crate::run::rerun::Mismatch;
-use crate::store::bundle::FailureRate;
+use crate::store::bundle::{FailureRate, FindingExtent};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{Probe, Scenario, Violation};
 use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::ControlFlow;
@@ -201,9 +205,37 @@ impl Findings {
         tally.known.reason(&signature.quickest.kind())
     }
 
-    /// Returns the signatures that are not known, with their keys.
+    /// Returns the signatures that are not known, with their keys. The findings of tests come last: those that affect
+    /// the most tests first, and missing timeouts at the end.
     pub(crate) fn new_kinds(&self) -> impl Iterator<Item = (&(&'static str, String), &Signature)> {
-        self.signatures.iter().filter(|(_, signature)| self.known_reason(signature).is_none())
+        let mut new = Vec::from_iter(
+            self.signatures.iter().filter(|(_, signature)| self.known_reason(signature).is_none()),
+        );
+        new.sort_by_cached_key(|(_, signature)| {
+            let group = self.test_finding(signature)?;
+            let identity = signature.shown().bundle.verdict.as_ref()?.failure.as_ref()?;
+            Some((identity.rule == NO_TIMEOUT, Reverse(group.tests.len()), group.first))
+        });
+        new.into_iter()
+    }
+
+    /// Returns the tests and the story of a kind, if it is the failure of a test after a fault at a request.
+    pub(crate) fn test_finding(&self, signature: &Signature) -> Option<&RequestGroup> {
+        self.total.requests.finding(&signature.shown().kind().name).filter(|group| !group.story.is_empty())
+    }
+
+    /// Stores in the bundles of faults at requests what `fixed` has to explore again.
+    fn record_extents(&mut self) {
+        let kinds = Vec::from_iter(self.signatures.keys().map(|(_, kind)| short_id(kind)));
+        for ((_, kind), signature) in &mut self.signatures {
+            let Some(group) = self.total.requests.finding(kind) else { continue };
+            let other_kinds = Vec::from_iter(kinds.iter().filter(|id| **id != short_id(kind)).cloned());
+            let extent = FindingExtent { tests: group.tests.iter().cloned().collect(), other_kinds };
+            for failure in signature.examples.iter_mut().chain([&mut signature.quickest]) {
+                failure.bundle.finding = Some(extent.clone());
+                failure.bundle.raise_format();
+            }
+        }
     }
 
     /// Stores in each bundle how often its kind of failure occurred.
@@ -253,7 +285,7 @@ pub(crate) struct CampaignState {
     /// Whether the campaign has ended: after all its seeds, at its time limit, or after a failure.
     pub(crate) is_complete: bool,
     /// The schedules whose numbers take the place of seeds, in an exploration.
-    pub(crate) space: Option<Arc<ScheduleSpace>>,
+    pub(crate) space: Option<Arc<dyn NumberedSchedules>>,
 }
 
 impl CampaignState {
@@ -333,6 +365,7 @@ impl Campaign {
         if self.span.len() > 1 && state.space.is_none() {
             findings.record_rates();
         }
+        findings.record_extents();
         findings
     }
 

@@ -125,6 +125,7 @@ impl<'a> Collector<'a> {
         let tally = &mut sums.tallies[ran.item.place];
         tally.add(&ran.outcome);
         tally.known.merge(&ran.known);
+        tally.requests.merge(&ran.requests);
         tally.rerun_checked += u64::from(ran.is_rechecked);
         let mismatch = ran.mismatch.take().or(open.rechecked.flatten());
         let (is_bad, repeats) = (ran.is_new_failure() || mismatch.is_some(), mismatch.is_none());

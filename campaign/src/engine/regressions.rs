@@ -3,6 +3,7 @@
 use crate::base::interrupt;
 use crate::base::user_error::UserError;
 use crate::engine::campaign::{Campaign, CampaignError, CampaignProgress, CampaignState};
+use crate::explore::requests::again::RepeatedExploration;
 use crate::run::executor::EXHAUSTED;
 use crate::run::failure_kind::FailureKind;
 use crate::run::known::{KnownTally, short_id};
@@ -13,6 +14,7 @@ use crate::run::{events, execute};
 use crate::store::bundle::file_stem;
 use crate::store::other_failures::save_failure;
 use crate::store::regression::Regression;
+use seedfast_sim::__private::{RequestDeviation, SuiteTest};
 use seedfast_sim::{Outcome, Scenario, Violation};
 use serde::{Deserialize, Serialize};
 use std::ops::ControlFlow;
@@ -61,6 +63,15 @@ pub(crate) struct RegressionFailure {
     /// Whether a second run had the same trace.
     pub(crate) repeats: bool,
     pub(crate) bundle: Option<PathBuf>,
+}
+
+impl RegressionResult {
+    /// Returns the result of runs that had no new failure, and these known ones.
+    fn with_known(mut kinds: Vec<String>) -> Self {
+        kinds.sort();
+        kinds.dedup();
+        if kinds.is_empty() { RegressionResult::Held } else { RegressionResult::Known { kinds } }
+    }
 }
 
 impl TriedRegression {
@@ -158,10 +169,12 @@ impl Campaign {
         if let Some(other) = regression.other_scenario(scenario) {
             return Ok(RegressionResult::Skipped { why: format!("of the scenario {other}") });
         }
-        let result = match regression.case(scenario) {
-            Ok(case) => {
-                let stem = file_stem(scenario.name(), case.seed);
-                let bundle = out.join(format!("{stem}-regression-{}.repro", short_id(file)));
+        let stored = regression.stored_case();
+        let stem = file_stem(scenario.name(), stored.seed);
+        let bundle = out.join(format!("{stem}-regression-{}.repro", short_id(file)));
+        let result = match (RequestDeviation::of_plan(&stored.plan), regression.case(scenario)) {
+            (Some(deviation), _) => self.try_requests(scenario, &stored, &deviation, &bundle)?,
+            (None, Ok(case)) => {
                 match self.try_case(scenario, pool, &case, &bundle)? {
                     // The range of a number may have been narrowed.
                     RegressionResult::Stale { .. } => {
@@ -170,7 +183,7 @@ impl Campaign {
                     result => result,
                 }
             }
-            Err(why) => RegressionResult::Stale { why },
+            (None, Err(why)) => RegressionResult::Stale { why },
         };
         let is_inconclusive = matches!(result, RegressionResult::Held | RegressionResult::Stale { .. })
             && regression.lacks_parameter(scenario);
@@ -214,9 +227,44 @@ impl Campaign {
                 seen.extend(kinds.into_iter().map(|kind| kind.name));
             }
         }
-        seen.sort();
-        seen.dedup();
-        Ok(if seen.is_empty() { RegressionResult::Held } else { RegressionResult::Known { kinds: seen } })
+        Ok(RegressionResult::with_known(seen))
+    }
+
+    /// Tries the fault of a finding at each request of its test that has the same shape, or at all if none has.
+    fn try_requests(
+        &self,
+        scenario: &'static dyn Scenario,
+        stored: &Trial,
+        deviation: &RequestDeviation,
+        bundle: &Path,
+    ) -> Result<RegressionResult, UserError> {
+        let tests = SuiteTest::selected_by(&stored.plan);
+        let again =
+            RepeatedExploration::prepare(scenario, stored.seed, deviation, tests, self.jobs, self.watchdog)?;
+        let Some(again) = again.filter(|again| again.of_fault > 0) else {
+            let why =
+                "its test no longer exists, does not pass without faults, or sends no request".to_owned();
+            return Ok(RegressionResult::Stale { why });
+        };
+        let known = KnownTally::of(scenario);
+        let mut seen = Vec::new();
+        let mut failed = None;
+        again.run(if again.alike > 0 { again.alike } else { again.of_fault }, &mut |run| {
+            let kinds = FailureKind::all(&run.outcome);
+            failed = known.first_new(&kinds).map(|kind| (kind.clone(), run));
+            seen.extend(kinds.into_iter().map(|kind| kind.name));
+            if failed.is_some() || interrupt::received().is_some() {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
+        })?;
+        match failed {
+            Some((kind, run)) => {
+                self.confirm(scenario, &run.trial, &kind, run.outcome, bundle).map(RegressionResult::Failed)
+            }
+            None => Ok(RegressionResult::with_known(seen)),
+        }
     }
 
     fn confirm(

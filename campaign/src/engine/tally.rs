@@ -2,6 +2,7 @@
 //! on the order of their results.
 
 use crate::base::names::hexadecimal;
+use crate::explore::requests::tally::RequestTally;
 use crate::run::known::KnownTally;
 use seedfast_sim::Outcome;
 use seedfast_sim::evidence::Evidence;
@@ -66,6 +67,10 @@ pub struct Tally {
     /// Number of seeds with a kind for which the list of kinds had no room.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub unlisted: u64,
+    /// What became of the faults at requests.
+    #[serde(default, skip_serializing_if = "RequestTally::is_empty")]
+    #[doc(hidden)]
+    pub requests: RequestTally,
 }
 
 fn is_zero(number: &u64) -> bool {
@@ -109,6 +114,7 @@ impl Tally {
         self.rerun_mismatches += other.rerun_mismatches;
         self.evidence.merge(&other.evidence);
         self.known.merge(&other.known);
+        self.requests.merge(&other.requests);
         self.unlisted += other.unlisted;
         for (name, frequency) in &other.effects {
             entry(&mut self.effects, name).merge(*frequency);

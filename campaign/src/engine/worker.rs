@@ -6,7 +6,8 @@ use crate::base::seeds::is_sampled;
 use crate::base::user_error::UserError;
 use crate::engine::board::{Board, Recheck, SeedItem, WorkerTask};
 use crate::engine::campaign::{EXAMPLES, MOST_KINDS};
-use crate::explore::space::ScheduleSpace;
+use crate::explore::NumberedSchedules;
+use crate::explore::requests::tally::RequestTally;
 use crate::run::events::{self, Descriptions};
 use crate::run::execute;
 use crate::run::executor::with_reads;
@@ -82,6 +83,7 @@ pub(crate) struct FirstRun {
     /// One for each kind.
     pub(crate) failures: Vec<FailedSeed>,
     pub(crate) known: KnownTally,
+    pub(crate) requests: RequestTally,
     pub(crate) mismatch: Option<Mismatch>,
     /// Whether the seed is run a second time by another worker.
     pub(crate) is_rechecked: bool,
@@ -94,7 +96,11 @@ impl FirstRun {
 }
 
 /// Returns the run that an item stands for: a seed with its drawn plan, or a schedule of `space`.
-fn trial(world: &mut World, space: Option<&ScheduleSpace>, item: SeedItem) -> Result<Trial, UserError> {
+fn trial(
+    world: &mut World,
+    space: Option<&dyn NumberedSchedules>,
+    item: SeedItem,
+) -> Result<Trial, UserError> {
     match space {
         Some(space) => space.trial(world, item.seed),
         None => Ok(Trial { seed: item.seed, plan: execute::plan(item.scenario, item.seed)? }),
@@ -105,7 +111,7 @@ fn trial(world: &mut World, space: Option<&ScheduleSpace>, item: SeedItem) -> Re
 pub(crate) fn work(
     worker: usize,
     board: &Board,
-    space: Option<&ScheduleSpace>,
+    space: Option<&dyn NumberedSchedules>,
     percent: u8,
     keeps_going: bool,
     reports: &Sender<Vec<WorkerReport>>,
@@ -119,7 +125,7 @@ pub(crate) fn work(
                 WorkerTask::End => return,
                 WorkerTask::Run(item) => {
                     board.watch(worker, Some(item));
-                    let result = first(&mut world, &mut wanted, board, space, item, percent);
+                    let result = first(&mut world, &mut wanted, worker, board, space, item, percent);
                     board.watch(worker, None);
                     // The collector does this too, but by then this worker would have begun another seed.
                     if !keeps_going && result.as_ref().is_ok_and(|(ran, _)| ran.is_new_failure()) {
@@ -215,12 +221,13 @@ impl Wanted {
 fn first(
     world: &mut World,
     wanted: &mut Wanted,
+    worker: usize,
     board: &Board,
-    space: Option<&ScheduleSpace>,
+    space: Option<&dyn NumberedSchedules>,
     item: SeedItem,
     percent: u8,
 ) -> Result<(FirstRun, Rerun), UserError> {
-    let trial = trial(world, space, item)?;
+    let mut trial = trial(world, space, item)?;
     let subject = Subject { scenario: item.scenario, seed: trial.seed, plan: &trial.plan };
     let is_sampled = is_sampled(item.seed, percent) || (item.is_first && percent > 0);
     let (mut outcome, mut bytes) = if is_sampled {
@@ -231,10 +238,21 @@ fn first(
         (subject.run(world, &mut NoTrace)?, None)
     };
     let hash = outcome.trace_hash;
+    let restart_watchdog = || board.watch(worker, Some(item));
+    let judged =
+        space.map(|space| space.judge(world, item.seed, &mut trial, &mut outcome, &restart_watchdog));
+    let requests = judged.transpose()?.unwrap_or_default();
     let kinds = FailureKind::all(&outcome);
     let known = KnownTally::of_seed(item.scenario, &kinds, &mut outcome.evidence);
-    let mut ran =
-        FirstRun { item, outcome, failures: Vec::new(), known, mismatch: None, is_rechecked: is_sampled };
+    let mut ran = FirstRun {
+        item,
+        outcome,
+        failures: Vec::new(),
+        known,
+        requests,
+        mismatch: None,
+        is_rechecked: is_sampled,
+    };
     if ran.outcome.broken.is_some() {
         let (confirmed, reads) =
             with_reads(|| confirm(world, item, trial.clone(), &ran.outcome, bytes.as_deref()));
@@ -258,8 +276,8 @@ fn first(
             ran.failures.push(failure);
         }
         ran.mismatch = mismatch;
-        // Known failures may be frequent, and have run twice by now.
-        ran.is_rechecked |= ran.is_new_failure();
+        // Known failures and findings at requests may be frequent, and have run twice by now.
+        ran.is_rechecked |= ran.is_new_failure() && ran.requests.is_empty();
         bytes = bytes.or(Some(replayed));
     }
     let again = ran.is_rechecked.then_some((item, bytes, hash));
@@ -312,7 +330,7 @@ fn confirm(
 /// Runs a seed again in this worker's world.
 fn second(
     world: &mut World,
-    space: Option<&ScheduleSpace>,
+    space: Option<&dyn NumberedSchedules>,
     recheck: &Recheck,
 ) -> Result<Option<Mismatch>, UserError> {
     let (scenario, Trial { seed, plan }) = (recheck.item.scenario, trial(world, space, recheck.item)?);

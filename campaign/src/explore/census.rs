@@ -1,6 +1,7 @@
 //! Counts the schedules of an exploration, by running all that have fewer deviations than the bound.
 
 use super::options::{ExplorationBounds, time};
+use super::requests::survey::RequestCensus;
 use super::space::ScheduleSpace;
 use crate::base::progress::Meter;
 use crate::base::text::{self, Console, grouped};
@@ -27,6 +28,8 @@ pub(crate) struct Census {
     pub(crate) bounds: ExplorationBounds,
     /// By the number of deviations, from 0. It ends before the bound if a schedule of its last level has failed.
     pub(crate) levels: Vec<CensusLevel>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) requests: Option<RequestCensus>,
 }
 
 /// The schedules with one number of deviations.
@@ -79,7 +82,7 @@ struct LevelCounter<'a> {
 impl LevelCounter<'_> {
     fn count_all(&mut self, console: &mut Console<'_>) -> Result<Census, UserError> {
         let root = CensusLevel { schedules: 1, ..CensusLevel::default() };
-        let mut census = Census { bounds: self.space.bounds.clone(), levels: vec![root] };
+        let mut census = Census { bounds: self.space.bounds.clone(), levels: vec![root], requests: None };
         let mut parents = 0..1;
         while !census.reaches_bound() {
             if parents.end > MAX_INNER {

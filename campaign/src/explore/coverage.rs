@@ -2,6 +2,7 @@
 
 use super::census::{Census, CensusLevel};
 use super::options::{ExplorationBounds, time};
+use super::requests::survey::RequestCensus;
 use crate::base::seeds::{SeedRange, Shard};
 use crate::base::text::{Paint, count, grouped};
 use seedfast_sim::scope::DeviationKind;
@@ -46,13 +47,24 @@ impl ScheduleCoverage {
             .extend(numbers.iter().map(|&number| (number, path(number))).filter(|(_, path)| path.exists()));
     }
 
+    /// Returns the tests and their requests, if faults at those were explored.
+    pub(crate) fn requests(&self) -> Option<&RequestCensus> {
+        self.census.requests.as_ref()
+    }
+
+    fn lacks_tests(&self) -> bool {
+        self.requests().is_some_and(|found| found.tests_run < found.tests)
+    }
+
     fn levels(&self) -> impl Iterator<Item = (&CensusLevel, u64)> {
         self.census.levels.iter().zip(self.run.iter().copied())
     }
 
     /// Returns the highest bound within which every schedule was run.
     fn exhausted_bound(&self) -> Option<u64> {
-        (self.levels().take_while(|(level, run)| level.schedules == *run).count() as u64).checked_sub(1)
+        (self.levels().take_while(|(level, run)| level.schedules == *run).count() as u64)
+            .checked_sub(1)
+            .filter(|_| !self.lacks_tests())
     }
 
     /// Returns what is missing although no schedule has failed, if the count ended early.
@@ -69,6 +81,7 @@ impl ScheduleCoverage {
         let bound = count(self.census.levels.len() as u64 - 1, "deviation");
         let share = format!("{} of the {} with up to {bound}", grouped(run), count(all, "schedule"));
         match self.exhausted_bound() {
+            _ if self.lacks_tests() => format!("{share}, in the tests that ran"),
             _ if run == all => format!("every schedule with up to {bound}"),
             Some(exhausted @ 1..) => format!("{share}, and every one with up to {exhausted}"),
             _ => share,
@@ -78,6 +91,9 @@ impl ScheduleCoverage {
     /// States in one line what was varied.
     pub(crate) fn scope(&self) -> String {
         let ExplorationBounds { deviations, from, until, seed, .. } = &self.census.bounds;
+        if self.requests().is_some_and(|found| found.tests > 0) {
+            return format!("one fault at a request of a test; all other draws are those of seed {seed}");
+        }
         let kinds = Vec::from_iter(deviations.iter().map(|kind| kind.name())).join(", ");
         format!(
             "{kinds} from {} until {}; all other draws are those of seed {seed}",
@@ -100,7 +116,10 @@ impl ScheduleCoverage {
             let _ = writeln!(text, "  {:9}{}", kind.name(), meaning(kind, bounds));
         }
         let idle = if bounds.ends_when_idle { ", or until the clients have their last response" } else { "" };
-        let _ = writeln!(text, "  when     from {} until {}{idle}", time(bounds.from), time(bounds.until));
+        if self.requests().is_none_or(|found| found.tests == 0) {
+            let _ =
+                writeln!(text, "  when     from {} until {}{idle}", time(bounds.from), time(bounds.until));
+        }
         let _ = writeln!(
             text,
             "  fixed    the workload, the latencies and all other draws: those of seed {}\n",
@@ -132,6 +151,12 @@ fn meaning(kind: DeviationKind, bounds: &ExplorationBounds) -> String {
         DeviationKind::Delay => format!("any message arrives {} later", time(bounds.delay)),
         DeviationKind::Timer => {
             "any timer of a node fires before a message that the node receives".to_owned()
+        }
+        DeviationKind::Requests => {
+            format!(
+                "a request or its reply is lost, the reply is {} late, or one side is killed",
+                time(bounds.delay)
+            )
         }
         DeviationKind::Crash => format!("a process crashes {place}"),
         DeviationKind::Power => format!("the power fails {place}; no unsynced write survives"),

@@ -3,14 +3,40 @@
 //! The search is stateless. The trace of a run shows where it can deviate further ([`points`]), which makes the
 //! schedules a tree. Its inner nodes are run once to number all schedules ([`space`], [`census`]). These numbers then
 //! take the place of seeds in an ordinary campaign, with its workers, shards, saved state and reports, to which
-//! [`coverage`] adds what was covered. `docs/simulating/explore.md` describes it for users.
+//! [`coverage`] adds what was covered. `docs/simulating/explore.md` describes it for users. Faults at [`requests`] are
+//! numbered in another way, and run in the same.
 
 mod arrivals;
 pub(crate) mod census;
 pub(crate) mod coverage;
 pub(crate) mod options;
 mod points;
+pub(crate) mod requests;
 pub(crate) mod space;
 #[cfg(test)]
 mod tests;
 mod volatile;
+
+use crate::base::user_error::UserError;
+use crate::run::trial::Trial;
+use requests::tally::RequestTally;
+use seedfast_sim::{Outcome, World};
+
+/// The schedules whose numbers take the place of seeds in a campaign.
+pub(crate) trait NumberedSchedules: Send + Sync {
+    /// Returns the seed and the plan of a schedule. Others may have to run in `world` for that.
+    fn trial(&self, world: &mut World, number: u64) -> Result<Trial, UserError>;
+
+    /// Revises the outcome of a schedule by further runs, before each of which it calls `before_run`. The trace of the
+    /// trial stays the same.
+    fn judge(
+        &self,
+        _world: &mut World,
+        _number: u64,
+        _trial: &mut Trial,
+        _outcome: &mut Outcome,
+        _before_run: &dyn Fn(),
+    ) -> Result<RequestTally, UserError> {
+        Ok(RequestTally::default())
+    }
+}

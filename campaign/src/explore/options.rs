@@ -1,6 +1,7 @@
 //! The flags of `explore`, and the bounds that follow from them and from the scenario's scope.
 
 use crate::base::duration::exact;
+use crate::base::text::shell_word;
 use crate::base::user_error::UserError;
 use crate::base::{panics, seeds};
 use crate::options::commands::CampaignOptions;
@@ -19,6 +20,9 @@ pub(crate) const BOUND: u8 = 1;
 pub(crate) const MAX_BOUND: u8 = 16;
 /// The default of `--seed`. It does not depend on the build, so that counts can be pinned.
 pub(crate) const SEED: u64 = 1;
+/// The default of `--delay` for a reply, which exceeds the usual timeouts of up to a minute, and its maximum.
+const HOLD: Nanos = 65_000_000_000;
+const LONGEST_HOLD: Nanos = 3_600_000_000_000;
 
 /// The options of `explore`.
 #[cfg_attr(feature = "cli", derive(clap::Args))]
@@ -29,9 +33,12 @@ pub(crate) struct ExploreArgs {
     /// Maximum number of deviations in one schedule, up to 16
     #[arg(long, short = 'k', value_name = "K", default_value_t = BOUND, value_parser = bound)]
     pub(crate) bound: u8,
-    /// The kinds of deviations, among loss,delay,timer,crash,power,tear [default: the scenario's]
+    /// The kinds of deviations, among loss,delay,timer,crash,power,tear; or requests [default: requests with a suite, or else the scenario's]
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     pub(crate) deviations: Vec<DeviationKind>,
+    /// Explore only the tests of a suite whose names contain this; may be repeated
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) test: Vec<String>,
     /// The seed of the workload, the latencies and all other draws
     #[arg(long, default_value_t = SEED, value_parser = seeds::seed)]
     pub(crate) seed: u64,
@@ -41,15 +48,18 @@ pub(crate) struct ExploreArgs {
     /// Simulated time before which deviations strike [default: the heal]
     #[arg(long, value_name = "TIME", value_parser = nanoseconds)]
     pub(crate) until: Option<Duration>,
-    /// How much later a delayed message arrives [default: 20 maximum latencies, unless the scenario sets it]
+    /// How much later a delayed message arrives [default: 20 maximum latencies, unless the scenario sets it; 65s for requests]
     #[arg(long, value_name = "TIME", value_parser = nanoseconds)]
     pub(crate) delay: Option<Duration>,
-    /// Time from a crash to the restart; not for programs [default: likewise]
+    /// Time from a crash to the restart; not for programs [default: 20 maximum latencies, unless the scenario sets it]
     #[arg(long, value_name = "TIME", value_parser = nanoseconds)]
     pub(crate) downtime: Option<Duration>,
     /// Also run the schedules that are equivalent to another one
     #[arg(long)]
     pub(crate) no_skip: bool,
+    /// Do not try the files in seedfast-regressions before faults at requests
+    #[arg(long)]
+    pub(crate) no_regressions: bool,
     #[command(flatten)]
     pub(crate) campaign: CampaignOptions,
 }
@@ -68,6 +78,9 @@ pub(crate) struct ExplorationBounds {
     /// `None` for programs, which crash at their calls and are restarted by their supervisor.
     pub(crate) downtime: Option<Nanos>,
     pub(crate) skips_equivalent: bool,
+    /// The values of `--test`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) tests: Vec<String>,
 }
 
 fn bound(text: &str) -> Result<u8, UserError> {
@@ -97,6 +110,24 @@ impl ExploreArgs {
             flag.map_or(default, |time| time.as_nanos().try_into().unwrap_or(Nanos::MAX))
         };
         let kinds = if self.deviations.is_empty() { &scope.kinds } else { &self.deviations };
+        if kinds.contains(&DeviationKind::Requests) {
+            let usual = ExplorationBounds::of_requests(scenario, &scope, self.seed);
+            let bounds = ExplorationBounds {
+                bound: self.bound,
+                deviations: kinds.iter().copied().collect_set(),
+                from: nanos(self.from, usual.from),
+                until: nanos(self.until, usual.until),
+                delay: nanos(self.delay, usual.delay),
+                skips_equivalent: !self.no_skip,
+                tests: self.test.clone(),
+                ..usual
+            };
+            bounds.check_requests(&scope).map_err(|why| refused(&why))?;
+            return Ok((scope, bounds));
+        }
+        if !self.test.is_empty() {
+            return Err(refused("--test needs a table [suite.NAME], and --deviations requests"));
+        }
         let bounds = ExplorationBounds {
             bound: self.bound,
             seed: self.seed,
@@ -108,6 +139,7 @@ impl ExploreArgs {
             downtime: (!is_of_programs)
                 .then(|| nanos(self.downtime, scope.downtime.min(scope.plan.schedule.end))),
             skips_equivalent: !self.no_skip,
+            tests: Vec::new(),
         };
         bounds.check(&scope).map_err(|why| refused(&why))?;
         Ok((scope, bounds))
@@ -115,6 +147,60 @@ impl ExploreArgs {
 }
 
 impl ExplorationBounds {
+    /// Returns the default bounds of faults at requests.
+    pub(super) fn of_requests(scenario: &dyn Scenario, scope: &ExplorationScope, seed: u64) -> Self {
+        // The times of a suite are those of its tests.
+        let has_suite = scope.kinds == [DeviationKind::Requests];
+        let warm_up = scenario.executor().and_then(|executor| executor.faults_begin());
+        ExplorationBounds {
+            bound: BOUND,
+            seed,
+            deviations: BTreeSet::from([DeviationKind::Requests]),
+            from: if has_suite { 0 } else { warm_up.unwrap_or(scope.window.start) },
+            until: if has_suite { 0 } else { scope.window.end },
+            ends_when_idle: false,
+            delay: HOLD,
+            downtime: None,
+            skips_equivalent: true,
+            tests: Vec::new(),
+        }
+    }
+
+    pub(crate) fn is_of_requests(&self) -> bool {
+        self.deviations.contains(&DeviationKind::Requests)
+    }
+
+    fn check_requests(&self, scope: &ExplorationScope) -> Result<(), String> {
+        let has_suite = scope.kinds == [DeviationKind::Requests];
+        if scope.request_for_offers.is_none() && !has_suite {
+            Err("only programs send requests; for a protocol, choose --deviations loss,delay".to_owned())
+        } else if self.deviations.len() > 1 {
+            Err("`requests` cannot be combined with other deviations; explore them separately".to_owned())
+        } else if self.bound > 1 {
+            Err("a run has at most one fault at a request; omit --bound".to_owned())
+        } else if !(1..=LONGEST_HOLD).contains(&self.delay) {
+            Err(format!("choose a --delay above 0 and up to {}", time(LONGEST_HOLD)))
+        } else if has_suite {
+            Ok(())
+        } else {
+            self.check_window(scope)
+        }
+    }
+
+    fn check_window(&self, scope: &ExplorationScope) -> Result<(), String> {
+        if self.until > scope.end_of_faults() {
+            return Err(format!(
+                "its faults end at {}; choose an --until up to that",
+                time(scope.end_of_faults())
+            ));
+        }
+        if self.from >= self.until {
+            let (from, until) = (time(self.from), time(self.until));
+            return Err(format!("no time lies from {from} until {until}; choose a --from before --until"));
+        }
+        Ok(())
+    }
+
     fn check(&self, scope: &ExplorationScope) -> Result<(), String> {
         let schedule = &scope.plan.schedule;
         schedule.check()?;
@@ -128,16 +214,7 @@ impl ExplorationBounds {
         if self.deviations.is_empty() {
             return Err("it allows no fault that has a deviation; if its judges tolerate some, name them with --deviations".to_owned());
         }
-        if self.until > scope.end_of_faults() {
-            return Err(format!(
-                "its faults end at {}; choose an --until up to that",
-                time(scope.end_of_faults())
-            ));
-        }
-        if self.from >= self.until {
-            let (from, until) = (time(self.from), time(self.until));
-            return Err(format!("no time lies from {from} until {until}; choose a --from before --until"));
-        }
+        self.check_window(scope)?;
         for (flag, value) in [("--delay", Some(self.delay)), ("--downtime", self.downtime)] {
             if value.is_some_and(|value| !(1..=schedule.end).contains(&value)) {
                 return Err(format!(
@@ -154,15 +231,12 @@ impl ExplorationBounds {
         let kinds: Vec<_> = self.deviations.iter().map(|kind| kind.name()).collect();
         let flags = [
             Some(format!("--bound {} --seed {} --deviations {}", self.bound, self.seed, kinds.join(","))),
-            Some(format!(
-                "--from {} --until {} --delay {}",
-                time(self.from),
-                time(self.until),
-                time(self.delay)
-            )),
+            (self.until > 0).then(|| format!("--from {} --until {}", time(self.from), time(self.until))),
+            Some(format!("--delay {}", time(self.delay))),
             self.downtime.map(|downtime| format!("--downtime {}", time(downtime))),
             (!self.skips_equivalent).then(|| "--no-skip".to_owned()),
         ];
-        flags.into_iter().flatten().collect::<Vec<_>>().join(" ")
+        let tests = self.tests.iter().map(|part| format!("--test={}", shell_word(part)));
+        flags.into_iter().flatten().chain(tests).collect::<Vec<_>>().join(" ")
     }
 }

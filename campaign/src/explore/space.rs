@@ -4,6 +4,7 @@
 //! breadth-first, so the lowest one that fails has the fewest deviations. Only the number of children is stored for each
 //! inner schedule; the children themselves are found by running it again.
 
+use super::NumberedSchedules;
 use super::options::ExplorationBounds;
 use super::points::{self, DeviationCause, DeviationPoint};
 use crate::base::user_error::UserError;
@@ -63,11 +64,6 @@ impl ScheduleSpace {
         for count in counts {
             first_child.push(first_child[first_child.len() - 1] + count);
         }
-    }
-
-    /// Returns the seed and the plan of a schedule. Its ancestors may have to run in `world` for that.
-    pub(crate) fn trial(&self, world: &mut World, number: u64) -> Result<Trial, UserError> {
-        Ok(Trial { seed: self.bounds.seed, plan: self.plan(&self.deviations(world, number)?) })
     }
 
     /// Runs a schedule and finds its children.
@@ -137,5 +133,11 @@ impl ScheduleSpace {
         // The world never sees these. As the last faults, they do not change the numbers of the others in the trace.
         faults.extend(offered.into_iter().map(DeviationPoint::fault));
         plan
+    }
+}
+
+impl NumberedSchedules for ScheduleSpace {
+    fn trial(&self, world: &mut World, number: u64) -> Result<Trial, UserError> {
+        Ok(Trial { seed: self.bounds.seed, plan: self.plan(&self.deviations(world, number)?) })
     }
 }

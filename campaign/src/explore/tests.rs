@@ -1,5 +1,6 @@
 //! Checks the enumeration against counts by hand, against the traces of its runs, and against itself without skipping.
 
+use super::NumberedSchedules;
 use super::options::ExplorationBounds;
 use super::space::ScheduleSpace;
 use crate::prelude::*;
@@ -68,6 +69,7 @@ fn enumerate(
         delay: 5 * MILLI,
         downtime: Some(5 * MILLI),
         skips_equivalent: true,
+        tests: Vec::new(),
     };
     edit(&mut bounds);
     let (space, mut world) = (ScheduleSpace::new(scenario, scope, bounds), World::new());

@@ -67,13 +67,17 @@ pub(crate) fn investigate(
 ) -> Investigations {
     let began = Instant::now();
     let mut all = Investigations::new();
-    for failure in findings.new_kinds().map(|(_, signature)| signature.shown()).take(MOST_INVESTIGATED) {
+    // The finding of a test has its story already.
+    let unexplained =
+        findings.new_kinds().filter(|(_, signature)| findings.test_finding(signature).is_none());
+    for failure in unexplained.map(|(_, signature)| signature.shown()).take(MOST_INVESTIGATED) {
         let scenario = campaign.scenarios.iter().find(|scenario| scenario.name() == failure.scenario);
         let Some(&scenario) = scenario.filter(|_| failure.repeats && interrupt::received().is_none()) else {
             continue;
         };
         let mut investigator = Investigator { campaign, scenario, failure, found: Investigation::default() };
-        if !budget.each.is_zero() {
+        // One fault at a request is minimal, and any change of the workload would move its place.
+        if !budget.each.is_zero() && failure.bundle.finding.is_none() {
             let limit =
                 budget.each.min(budget.each.saturating_mul(SHRINK_SHARES).saturating_sub(began.elapsed()));
             match investigator.shrink(limit, limit * budget.overtime_factor, console) {

@@ -1,7 +1,7 @@
 //! The report of a failure: what broke, the account of its run, and the next commands.
 
 use super::conclusion::Conclusion;
-use super::{kinds, with_more};
+use super::{kinds, requests, with_more};
 use crate::base::identity::BuildIdentity;
 use crate::base::text::{Paint, count};
 use crate::engine::campaign::Signature;
@@ -18,6 +18,11 @@ pub(crate) fn head(run: &str, invariant: &str, what: &str, when: &str, paint: Pa
 
 /// Formats the report of one kind of failure. The command, a test, JUnit and the page all show this text.
 pub(crate) fn report(conclusion: &Conclusion, signature: &Signature, paint: Paint) -> String {
+    let steps = next_steps(conclusion, signature, paint).into_iter();
+    let steps = String::from_iter(steps.map(|(label, text)| format!("  {label:13}{text}\n")));
+    if let Some(finding) = requests::finding(conclusion, signature, paint) {
+        return finding + &steps + "\n";
+    }
     let failure = signature.shown();
     let noun = conclusion.noun();
     let again = match failure.repeats {
@@ -36,16 +41,15 @@ pub(crate) fn report(conclusion: &Conclusion, signature: &Signature, paint: Pain
         None => halts(failure.halts.clone()),
     };
     lines.push(String::new());
-    lines.extend(
-        next_steps(conclusion, signature, paint).iter().map(|(label, text)| format!("  {label:13}{text}")),
-    );
+    lines.push(steps);
     let run = format!("{}, {noun} {}", failure.scenario, failure.seed);
-    head(&run, &failure.invariant, &failure.what, &when, paint) + &lines.join("\n") + "\n\n"
+    head(&run, &failure.invariant, &failure.what, &when, paint) + &lines.join("\n") + "\n"
 }
 
 fn next_steps(conclusion: &Conclusion, signature: &Signature, paint: Paint) -> Vec<(&'static str, String)> {
     let failure = signature.shown();
     let hint = conclusion.hint();
+    let is_at_request = !conclusion.findings.total.requests.is_empty();
     let bundle = conclusion.saved.get(&failure.bundle.key());
     let found = conclusion.investigation(signature);
     let shrunk = found.and_then(|found| found.shrunk_bundle.as_ref());
@@ -64,12 +68,15 @@ fn next_steps(conclusion: &Conclusion, signature: &Signature, paint: Paint) -> V
         let command = |verb| {
             if is_further { hint.on_file(verb, path) } else { hint.on_bundle(verb, failure.seed, path) }
         };
-        steps.push(("its cause", command("why")));
+        steps.extend((!is_at_request).then(|| ("its cause", command("why"))));
         steps.push(("after a fix", command("fixed")));
         steps.push(("keep it", hint.on_file("keep", shrunk.unwrap_or(path))));
     }
     if failure.repeats && failure.invariant != Violation::NONDETERMINISM {
         steps.push(("if known", kinds::known_line(failure.scenario, &failure.kind().name)));
+    }
+    if is_at_request {
+        return steps;
     }
     steps.extend(bundle.map(|path| ("its bundle", path.display().to_string())));
     let quickest = &signature.quickest;

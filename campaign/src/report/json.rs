@@ -105,6 +105,9 @@ fn object(conclusion: &Conclusion, former: FormerName) -> Value {
     if let Some(coverage) = &conclusion.coverage {
         fields["exploration"] = coverage.json();
     }
+    if let Some(requests) = super::requests::json(conclusion) {
+        fields["exploration"]["requests"] = requests;
+    }
     joined(tally(&findings.total, findings.wall, former), fields)
 }
 

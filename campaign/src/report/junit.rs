@@ -83,6 +83,11 @@ fn suite(conclusion: &Conclusion, name: &str, tally: &Tally) -> Suite {
         ("trace_hash_sum", format!("{:032x}", tally.trace_hash)),
     ];
     properties.extend(conclusion.coverage.as_ref().map(|coverage| ("covered", coverage.claim())));
+    for (label, rows) in report::requests::summary(conclusion, true) {
+        // A reader keeps one value for a name, and `covered` has one already.
+        let name = if label == "covered" { "shapes" } else { label };
+        properties.extend((!rows.is_empty()).then(|| (name, rows.join("\n"))));
+    }
     let warnings = conclusion.warnings().into_iter().filter(|warning| warning.scenario == name);
     properties.extend(warnings.map(|warning| ("warning", warning.sentence())));
     let mut cases = vec![

@@ -12,6 +12,7 @@ pub(crate) mod junit;
 pub(crate) mod kinds;
 pub(crate) mod page;
 mod regressions;
+pub(crate) mod requests;
 mod summary;
 
 use crate::base::duration::human;
@@ -34,6 +35,7 @@ pub(crate) fn text(conclusion: &Conclusion, is_verbose: bool, paint: Paint) -> S
     let mut text = match is_verbose {
         true => {
             counters::text(conclusion, paint)
+                + &requests::details(conclusion, paint)
                 + &evidence::paragraphs(&conclusion.warnings(), conclusion.noun(), paint)
         }
         false => summary::text(conclusion, paint),
@@ -53,7 +55,8 @@ fn failures(conclusion: &Conclusion, is_verbose: bool, paint: Paint) -> String {
     let mut text = irregular_seeds(conclusion, paint);
     for (_, signature) in conclusion.findings.new_kinds() {
         text += &failure::report(conclusion, signature, paint);
-        text.extend(is_verbose.then(|| failure::details(conclusion, signature, paint)));
+        let has_details = is_verbose && conclusion.findings.test_finding(signature).is_none();
+        text.extend(has_details.then(|| failure::details(conclusion, signature, paint)));
     }
     text + &kinds::text(conclusion, paint)
 }
@@ -233,6 +236,9 @@ pub(crate) fn verdict(findings: &Findings, noun: &str, paint: Paint) -> String {
     let seeds = count(total.seeds, noun);
     let mut kinds: Vec<String> =
         findings.new_kinds().map(|((scenario, kind), _)| format!("{kind} in {scenario}")).collect();
+    if findings.new_kinds().any(|(_, signature)| findings.test_finding(signature).is_some()) {
+        kinds = vec![count(kinds.len() as u64, "finding")];
+    }
     if kinds.len() > KINDS_IN_VERDICT {
         let more = kinds.split_off(KINDS_IN_VERDICT).len();
         kinds.push(format!("and {more} more"));

@@ -1,7 +1,7 @@
 //! A campaign on one screen: what ran, which faults struck, what was checked, and the warnings.
 
 use super::conclusion::Conclusion;
-use super::{effects, evidence, regressions};
+use super::{effects, evidence, regressions, requests};
 use crate::base::duration::human;
 use crate::base::text::{Paint, clipped, count, grouped, wrapped};
 use crate::engine::campaign::Findings;
@@ -16,7 +16,7 @@ const WARNING_LINES: usize = 7;
 /// Maximum number of characters of a row.
 const WIDTH: usize = 200;
 
-fn labelled(label: &str, rows: Vec<String>, paint: Paint) -> Vec<String> {
+pub(super) fn labelled(label: &str, rows: Vec<String>, paint: Paint) -> Vec<String> {
     let line = |(index, row): (usize, &String)| {
         let label = format!("{:13}", if index == 0 { label } else { "" });
         format!("  {}{}", paint.bold(&label), clipped(row, WIDTH))
@@ -51,14 +51,20 @@ pub(super) fn text(conclusion: &Conclusion, paint: Paint) -> String {
     ));
     let warnings = evidence::brief_warnings(&conclusion.warnings(), conclusion.noun(), WARNING_LINES, paint);
     let has_held = conclusion.has_held();
-    if let Some(coverage) = &conclusion.coverage {
+    let of_requests = requests::census(conclusion);
+    if of_requests.is_some() {
+        let rows = requests::summary(conclusion, false).into_iter();
+        lines.extend(rows.flat_map(|(label, rows)| labelled(label, rows, paint)));
+    } else if let Some(coverage) = &conclusion.coverage {
         match has_held {
             true => lines.extend(labelled("covered", vec![coverage.claim(), coverage.scope()], paint)),
             false => lines = labelled("covered", vec![coverage.claim()], paint),
         }
     }
-    if has_held {
-        lines.extend(labelled("faults", faults(conclusion), paint));
+    if has_held && of_requests.is_none_or(|census| census.tests == 0) {
+        if of_requests.is_none() {
+            lines.extend(labelled("faults", faults(conclusion), paint));
+        }
         let unreached = labelled("not reached", unreached(conclusion), paint);
         let room = SUMMARY_LINES - 1 - lines.len() - unreached.len() - warnings.len();
         lines.extend(labelled("checked", checked(conclusion, room), paint));

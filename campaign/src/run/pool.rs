@@ -9,6 +9,8 @@ use crate::run::execute;
 use crate::run::trial::Trial;
 use seedfast_sim::draw::Branch;
 use seedfast_sim::{NoTrace, Outcome, Scenario, World};
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -95,6 +97,37 @@ impl<Task: Send + 'static, Output: Send + 'static> RunPool<Task, Output> {
                 return result;
             }
         }
+    }
+
+    /// Runs tasks, `jobs` at a time, and passes their results to `visit` in the order of the tasks until that has enough.
+    pub(crate) fn run_in_order(
+        self,
+        tasks: Vec<Task>,
+        jobs: usize,
+        visit: &mut dyn FnMut(Output) -> ControlFlow<()>,
+    ) -> Result<(), UserError> {
+        let numbers = 0..tasks.len();
+        let mut waiting = tasks.into_iter().enumerate();
+        waiting.by_ref().take(jobs).for_each(|(number, task)| self.submit(number, task));
+        let mut ended = BTreeMap::new();
+        for number in numbers {
+            let result = loop {
+                if let Some(result) = ended.remove(&number) {
+                    break result;
+                }
+                let (other, result) = self.await_result().ok_or_else(|| {
+                    UserError::new(
+                        "a run does not end, so it is slow or loops forever; --watchdog sets a longer limit",
+                    )
+                })?;
+                ended.insert(other, result);
+                waiting.next().into_iter().for_each(|(number, task)| self.submit(number, task));
+            };
+            if visit(result?).is_break() {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Returns the result of the run that ends next, if one does within `timeout`.

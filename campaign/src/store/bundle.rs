@@ -67,6 +67,10 @@ pub struct Bundle {
     /// Which of the kinds of its seed this one is, from 2 on; absent for the first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ordinal: Option<usize>,
+    /// What else the exploration found, if the failure is that of a fault at a request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub finding: Option<FindingExtent>,
     /// A hash of `scenario`, `seed` and `plan` as they were written.
     pub plan_hash: String,
     /// The build that ran the seed.
@@ -80,6 +84,17 @@ pub struct Bundle {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub events: Option<RecordedEvents>,
+}
+
+/// The extent of a finding within its exploration.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[doc(hidden)]
+pub struct FindingExtent {
+    /// The affected tests, as the numbers of a plan that select them.
+    pub(crate) tests: Vec<String>,
+    /// The short names of the other kinds, which a fix of this one need not remove.
+    pub(crate) other_kinds: Vec<String>,
 }
 
 /// The result of a run.
@@ -140,6 +155,8 @@ struct HeadText<'a> {
     rate: Option<FailureRate>,
     #[serde(skip_serializing_if = "Option::is_none")]
     variation_rate: Option<FailureRate>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    finding: Option<&'a FindingExtent>,
     build: &'a BuildIdentity,
 }
 
@@ -184,6 +201,7 @@ impl Bundle {
             rate: None,
             variation_rate: None,
             ordinal: None,
+            finding: None,
             inputs: None,
             events: None,
         })
@@ -253,9 +271,9 @@ impl Bundle {
         }
     }
 
-    /// Raises the format if the bundle has an ordinal or a rate of variations.
+    /// Raises the format if the bundle has an ordinal, a rate of variations or the extent of a finding.
     pub(crate) fn raise_format(&mut self) {
-        if self.ordinal.is_some() || self.variation_rate.is_some() {
+        if self.ordinal.is_some() || self.variation_rate.is_some() || self.finding.is_some() {
             self.format = NEWEST_FORMAT;
         }
     }
@@ -330,6 +348,7 @@ impl Bundle {
             rate: self.rate,
             variation_rate: self.variation_rate,
             ordinal: self.ordinal,
+            finding: self.finding.as_ref(),
             build: &self.build,
         };
         let mut body = toml::to_string(&head).map_err(|error| unwritable(&error))?;

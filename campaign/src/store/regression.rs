@@ -163,11 +163,16 @@ impl Regression {
         Ok(regression)
     }
 
+    /// Returns the case as it was kept.
+    pub(crate) fn stored_case(&self) -> Trial {
+        Trial { seed: self.failure.seed, plan: self.plan.clone() }
+    }
+
     /// Returns the case for the scenario as it is now, or why it no longer fits.
     pub(crate) fn case(&self, scenario: &dyn Scenario) -> Result<Trial, String> {
         let RegressionOrigin { seed, nodes, warm_up: former, .. } = &self.failure;
         let present = scenario.node_names();
-        let mut case = Trial { seed: *seed, plan: self.plan.clone() };
+        let mut case = self.stored_case();
         if *nodes != present
             && (scenario.executor().is_none() || !renumber(&mut case.plan.schedule, nodes, &present))
         {

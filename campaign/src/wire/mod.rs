@@ -7,6 +7,7 @@ mod lua;
 mod mysql;
 mod postgres;
 mod resp;
+pub(crate) mod shape;
 mod sql;
 #[cfg(test)]
 mod tests;

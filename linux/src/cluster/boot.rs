@@ -8,10 +8,11 @@ use crate::cluster::damage::has_damage;
 use crate::cluster::disks::BEFORE_DAMAGE;
 use crate::cluster::plan::nanos;
 use crate::cluster::scene::ProgramScene;
-use crate::platform::ProgramMain;
+use crate::platform::{ProgramMain, leave_nodes};
 use seedfast_boundary::Instant;
 use seedfast_harness::sampler::environment::calm_disk;
 use seedfast_harness::sampler::generic::FaultFamily;
+use seedfast_sim::__private::RECORDS_TRAFFIC;
 use seedfast_sim::trace::TraceSink;
 use seedfast_sim::{Fault, Network, Plan, RunRequest, Scenario, Schedule, Target, Timed, World};
 
@@ -59,6 +60,7 @@ impl Cluster {
             boot.workload.insert(BEFORE_DAMAGE.to_owned(), 1);
         }
         boot.workload.extend(self.tests().boot_number(plan));
+        boot.workload.extend(plan.workload.get(RECORDS_TRAFFIC).map(|is| (RECORDS_TRAFFIC.to_owned(), *is)));
         Some(boot)
     }
 
@@ -92,5 +94,9 @@ impl Cluster {
     ) {
         let until = Some(Instant::from_nanos(until.min(self.boot_end())));
         world.boot(RunRequest { until, ..RunRequest::whole(BOOT_SEED, boot) }, scene, trace);
+        leave_nodes();
+        if let Some(log) = &scene.kernels[0].borrow().network_use().conversations {
+            log.borrow_mut().end_boot();
+        }
     }
 }

@@ -16,6 +16,7 @@ use crate::kernel::{
 use crate::platform::{FileContents, Launch, ProgramMain};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{Draws, MILLI};
+use seedfast_sim::__private::RECORDS_TRAFFIC;
 use seedfast_sim::KnownFailures;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::sorting::CollectTree;
@@ -132,9 +133,9 @@ impl Cluster {
             ));
         }
         let ranges = self.ranges();
-        if let Some(name) =
-            plan.workload.keys().find(|name| !ranges.contains_key(*name) && *name != BEFORE_DAMAGE)
-        {
+        if let Some(name) = plan.workload.keys().find(|name| {
+            !ranges.contains_key(*name) && ![BEFORE_DAMAGE, RECORDS_TRAFFIC].contains(&name.as_str())
+        }) {
             return Err(format!("the cluster has no number `{name}`"));
         }
         match ranges.iter().find(|(name, range)| {
@@ -351,7 +352,12 @@ impl Cluster {
         };
         let operations = self.operations(plan, &nodes);
         let progress = ClusterProgress { readiness, operations, ..ClusterProgress::default() };
-        ProgramScene::new(self, settings, progress, nodes, adapters, &plan.schedule)
+        let scene = ProgramScene::new(self, settings, progress, nodes, adapters, &plan.schedule)?;
+        if plan.workload.get(RECORDS_TRAFFIC) == Some(&1) {
+            let log = Rc::default();
+            scene.kernels.iter().for_each(|kernel| kernel.borrow_mut().log_conversations(Rc::clone(&log)));
+        }
+        Ok(scene)
     }
 }
 

@@ -7,7 +7,7 @@ use seedfast_campaign::executor::MachineReads;
 use seedfast_sim::__private::{FailureRecord, RunActivity};
 use seedfast_sim::draw::Branch;
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::explanation::{Explanation, StopPoint};
+use seedfast_sim::explanation::{Explanation, SourceFrame, StopPoint};
 use seedfast_sim::{Plan, Timed};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -27,12 +27,22 @@ pub(crate) struct JobRequest {
     pub(crate) wants_reads: bool,
     /// Whether the crash model of ext4 replaces that of the cluster.
     pub(crate) is_on_ext4: bool,
-    pub(crate) wants_switches: bool,
+    /// What is wanted of a run that is made only for that.
+    pub(crate) query: Option<JobQuery>,
     /// The loops in which threads are held. `None` in the first attempt, whose trace ends before any such loop.
     pub(crate) loops: Option<Vec<CountingLoop>>,
     /// The overtime of clients that are late. With `None`, the trace of such a run lacks its end.
     pub(crate) overtime: Option<u64>,
     pub(crate) diagnosis: Option<DiagnosisRequest>,
+}
+
+/// What a run can find out beside its verdict.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum JobQuery {
+    /// The thread switches that it draws.
+    Switches,
+    /// The stack that sends the request of its fault. The run ends there.
+    Sender,
 }
 
 /// What makes a run a diagnostic replay.
@@ -63,6 +73,7 @@ pub(crate) struct JobResponse {
     pub(crate) calls_left: i64,
     pub(crate) history: String,
     pub(crate) switches: Vec<Timed>,
+    pub(crate) sender: Vec<SourceFrame>,
     pub(crate) explanation: Option<Explanation>,
     pub(crate) losses_beyond_ext4: Vec<String>,
     pub(crate) is_cut: bool,

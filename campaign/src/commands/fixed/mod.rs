@@ -5,6 +5,7 @@
 //! of failure does not depend on the program's timing: fresh seeds, and [shifted](variation::shifted) variations.
 
 mod baseline;
+mod requests;
 mod trials;
 mod verdict;
 
@@ -23,6 +24,7 @@ use crate::store::bundle::{self, Bundle};
 use crate::store::other_failures::{OtherFailures, SavedFailure, save_failure};
 use crate::store::scenarios;
 use baseline::FixBaseline;
+use seedfast_sim::__private::RequestDeviation;
 use seedfast_sim::Scenario;
 use serde_json::json;
 use std::fmt::Write as _;
@@ -56,6 +58,9 @@ pub(crate) fn fixed(
     }
     let check =
         FixCheck { scenario, bundle, options, jobs: options.jobs.map_or_else(processors, usize::from) };
+    if let Some(deviation) = RequestDeviation::of_plan(&check.bundle.plan) {
+        return check.explore_again(&deviation, &kind, console);
+    }
     let failure = check.bundle.verdict.as_ref().and_then(|verdict| verdict.failure.as_ref());
     let mut trials = FixTrials {
         meter: Meter::spinner(console.live),

@@ -76,6 +76,7 @@ pub(crate) fn file(conclusion: &Conclusion, pictures: &CampaignPictures) -> Stri
         ("properties", "Properties", properties(conclusion)),
         ("warnings", "Warnings", warnings(conclusion)),
         ("failures", "Failures", failures(conclusion, pictures)),
+        ("requests", "Tests and requests", preformatted(&super::requests::details(conclusion, PLAIN))),
         ("sample", "One of the runs", sample),
         ("unreached", "Never reached", unreached(conclusion)),
         ("faults", "Injected faults", faults(conclusion)),

@@ -236,6 +236,9 @@ impl Kernel {
         clock.budget = CALLS_PER_TURN;
         self.caller.turn_began = self.caller.now();
         self.caller.world_time = monotonic;
+        if let Some(log) = &self.network.usage.conversations {
+            log.borrow_mut().now = monotonic;
+        }
         self.caller.may_clock_step =
             self.cluster.calendar.has_steps && !self.progress.recovery.is_healed.get();
         if step != 0 {

@@ -5,17 +5,18 @@
 
 mod loops;
 pub(super) mod overtime;
+mod requests;
 mod serving;
 pub(super) mod spins;
 
 use crate::cluster::Cluster;
 use crate::cluster::switches;
-use crate::job::messages::{DiagnosisRequest, JobRequest, JobResponse};
+use crate::job::messages::{DiagnosisRequest, JobQuery, JobRequest, JobResponse};
 use crate::kernel::file_system::remark_on_ext4;
 use seedfast_boundary::Instant;
 use seedfast_campaign::{CoreFiles, executor};
 use seedfast_sim::draw::Branch;
-use seedfast_sim::explanation::{Explanation, ExplanationRequest};
+use seedfast_sim::explanation::{Explanation, ExplanationRequest, SourceFrame};
 use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::trace::{NoTrace, TraceSink};
 use seedfast_sim::{Broken, Outcome, Plan, PlanExecutor, RunOutput, RunRequest};
@@ -36,7 +37,7 @@ impl Cluster {
             wants_history: request.history,
             wants_trace: !trace.discards(),
             wants_reads: executor::wants_reads(),
-            wants_switches: false,
+            query: None,
             diagnosis: None,
             is_on_ext4: false,
             loops: None,
@@ -92,7 +93,7 @@ impl PlanExecutor for Cluster {
         let request = JobRequest {
             seed: self.seed_of_draws(seed),
             plan: plan.clone(),
-            wants_switches: true,
+            query: Some(JobQuery::Switches),
             ..JobRequest::default()
         };
         let listed = self.run_in_job(&request, &mut NoTrace)?.switches;
@@ -126,6 +127,16 @@ impl PlanExecutor for Cluster {
     #[cfg(feature = "cluster-file")]
     fn script(&self, seed: u64, plan: &Plan) -> Option<String> {
         Some(crate::cluster::file::script::print(self, seed, plan))
+    }
+
+    fn locate_request(&self, seed: u64, plan: &Plan) -> Result<Vec<SourceFrame>, String> {
+        let request = JobRequest {
+            seed: self.seed_of_draws(seed),
+            plan: plan.clone(),
+            query: Some(JobQuery::Sender),
+            ..JobRequest::default()
+        };
+        Ok(self.run_in_job(&request, &mut NoTrace)?.sender)
     }
 
     fn stop_signal_of(&self, node: u8) -> u8 {

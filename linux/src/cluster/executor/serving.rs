@@ -1,12 +1,15 @@
 //! The job's side: runs the plans that its worker sends.
 
+use super::requests;
 use crate::cluster::Cluster;
 use crate::cluster::boot::BOOT_SEED;
 use crate::cluster::explain;
 use crate::cluster::limits;
 use crate::cluster::scene::{PreparedRun, ProgramScene, RunVariant};
 use crate::cluster::switches;
-use crate::job::messages::{DiagnosisRequest, JobMessage, JobRequest, JobResponse, JobStream, receive, send};
+use crate::job::messages::{
+    DiagnosisRequest, JobMessage, JobQuery, JobRequest, JobResponse, JobStream, receive, send,
+};
 use crate::job::{JobScenario, JobSettings};
 use crate::kernel::diagnosis::CorePaths;
 use crate::kernel::file_system::FileSystem;
@@ -228,7 +231,7 @@ impl Cluster {
         let variant = RunVariant {
             overtime: request.overtime.unwrap_or(0),
             loops: request.loops.as_deref().unwrap_or_default(),
-            records_switches: request.wants_switches,
+            records_switches: request.query == Some(JobQuery::Switches),
             crash_model: request.is_on_ext4.then_some(FileSystem::Ext4),
         };
         let Some(boot) = self.boot_of(&request.plan) else {
@@ -267,6 +270,9 @@ impl Cluster {
     ) -> Result<JobResponse, String> {
         let (mut scene, progress, kernels) = self.prepare(world, booted, request, hindsight, sink)?;
         sink.attempt = request.loops.is_none().then(|| progress.clone());
+        if request.query == Some(JobQuery::Sender) {
+            requests::seek(&kernels, &request.plan);
+        }
         let plan = switches::for_world(&request.plan);
         let until = request.until.map(Instant::from_nanos);
         let run =
@@ -291,7 +297,9 @@ impl Cluster {
                 .filter_map(|(node, kernel)| Some((node, kernel.borrow_mut().deadlock().err()?)));
             hindsight.suspect_locks = suspects.collect();
         }
-        let explanation = request.diagnosis.as_ref().map(|DiagnosisRequest { stop, .. }| {
+        output.outcome.activity = progress.activity.take();
+        let sender = requests::collect(&kernels, &mut output.outcome.activity);
+        let mut explanation = request.diagnosis.as_ref().map(|DiagnosisRequest { stop, .. }| {
             let (explanation, step) = explain::assemble(
                 &kernels,
                 &output,
@@ -328,18 +336,25 @@ impl Cluster {
             ));
         }
         let RunOutput { mut outcome, history, is_cut, is_judged_at_end, .. } = output;
+        self.attribute_to_request(&request.plan, &outcome.activity, &mut outcome.failures);
+        if let Some(explanation) = &mut explanation {
+            self.attribute_to_request(&request.plan, &outcome.activity, &mut explanation.failures);
+        }
+        // A missing timeout is found only now.
+        let end = (!outcome.failures.is_empty()).then_some((outcome.sim_nanos, outcome.events));
         for failure in &mut outcome.failures {
             failure.what += limits::advice(&failure.identity.invariant);
         }
         Ok(JobResponse {
             failures: outcome.failures,
-            detected: outcome.broken.map(|broken| (broken.at, broken.event)),
+            detected: outcome.broken.map(|broken| (broken.at, broken.event)).or(end),
             trace_hash: outcome.trace_hash,
             counts: [outcome.trace_bytes, outcome.events, outcome.delivered, outcome.sim_nanos],
             effects: outcome.effects.into_iter().map(|(name, count)| (name.to_owned(), count)).collect_map(),
             probes: outcome.probes,
             evidence: outcome.evidence,
-            activity: progress.activity.take(),
+            activity: outcome.activity,
+            sender,
             losses_beyond_ext4: progress.findings.losses_beyond_ext4.take(),
             declared: progress.findings.declared.take(),
             executed: progress.findings.executed.take(),

@@ -19,6 +19,7 @@ mod payloads;
 pub(crate) mod place;
 mod printed_error;
 mod runtimes;
+mod senders;
 mod snapshot;
 mod stacks;
 mod symbols;

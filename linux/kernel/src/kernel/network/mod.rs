@@ -5,6 +5,7 @@
 mod activity;
 mod address;
 mod connection;
+mod conversations;
 mod datagrams;
 mod error_queue;
 mod http;
@@ -37,12 +38,15 @@ use super::sockets::{MessageFlags, SocketCall, SocketOptions, SocketType};
 use crate::kernel::base::{MILLI, ObjectId};
 use crate::kernel::settings::NetworkSettings;
 use connection::{ConnectionKey, TcpConnection};
+pub(super) use conversations::ConversationLog;
 use datagrams::{Datagram, DatagramOrder, DatagramQueues};
 use libc::*;
 use seedfast_boundary::{Buffer, BufferMut, ConnectionId, GroupId, Kind, NodeId, PeerSet};
 use seedfast_sim::stream::{StreamChunk, flag};
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
+use std::rc::Rc;
 
 /// The kinds of frames.
 const FROM_OPENER: Kind = Kind(1);
@@ -159,6 +163,8 @@ pub struct NetworkUse {
     requests: requests::SocketRequests,
     /// Only a diagnostic replay has one.
     pub(super) tap: Option<Box<TrafficTap>>,
+    /// Only an exploration of requests has one.
+    pub conversations: Option<Rc<RefCell<ConversationLog>>>,
 }
 
 impl NetworkUse {

@@ -1,4 +1,4 @@
-//! Identifies the connections and the datagrams that a diagnostic replay copies.
+//! Identifies the connections and the datagrams that a diagnostic replay or an exploration copies.
 
 use super::datagrams::Datagram;
 use super::{NetworkStack, SocketObject, SocketSlot, node_address};
@@ -11,7 +11,9 @@ impl NetworkStack {
 
     #[inline]
     pub(super) fn tap_stream(&mut self, slot: SocketSlot, kind: TrafficKind, bytes: &[u8]) {
-        let Some(tap) = &mut self.usage.tap else { return };
+        if self.usage.tap.is_none() && self.usage.conversations.is_none() {
+            return;
+        }
         let socket = &self.sockets[slot];
         let (Some(connection), Some(peer)) = (&socket.connection, socket.peer) else { return };
         let key = connection.key;
@@ -20,7 +22,13 @@ impl NetworkStack {
         } else {
             [(key.host(), key.stream as u16), (self.node, socket.local.port())]
         };
-        tap.record((SocketChannel::new(ends, Some(key.stream)), key.is_opener), kind, bytes);
+        let channel = SocketChannel::new(ends, Some(key.stream));
+        if let Some(log) = &self.usage.conversations {
+            log.borrow_mut().record(channel, key.is_opener, kind, bytes);
+        }
+        if let Some(tap) = &mut self.usage.tap {
+            tap.record((channel, key.is_opener), kind, bytes);
+        }
     }
 
     #[inline]

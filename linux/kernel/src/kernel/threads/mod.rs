@@ -138,6 +138,9 @@ impl Kernel {
         if self.diagnosis.is_some() {
             self.record_attempt(thread, call, outcome);
         }
+        if self.network.usage.conversations.is_some() {
+            self.stop_at_sought_request(thread);
+        }
         match outcome {
             _ if !self.supervisor.is_running => {}
             Ok(value) => return Some(value),

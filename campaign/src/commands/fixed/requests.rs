@@ -1,0 +1,167 @@
+//! `fixed` for a fault at a request. It tries every fault at every request of the affected tests, so it needs no statistics.
+
+use super::verdict::FixVerdict;
+use super::{FixCheck, violation};
+use crate::base::hint::ReplayHint;
+use crate::base::progress::Meter;
+use crate::base::text::{Console, Paint, abbreviated, count, grouped};
+use crate::base::user_error::UserError;
+use crate::explore::requests::again::{JudgedSchedule, RepeatedExploration};
+use crate::explore::requests::tally::{RequestTally, RequestVerdict};
+use crate::options::commands::DEFAULT_DIRECTORY;
+use crate::report::requests::classes;
+use crate::run::failure_kind::FailureKind;
+use crate::run::injected::NO_TIMEOUT;
+use crate::run::known::short_id;
+use crate::run::trial::Trial;
+use crate::store::other_failures::{OtherFailures, SavedFailure, save_failure};
+use seedfast_sim::__private::{RequestDeviation, SuiteTest};
+use serde_json::json;
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+use std::path::Path;
+use std::time::Instant;
+
+/// What the schedules have shown.
+#[derive(Default)]
+struct RequestEvidence {
+    tally: RequestTally,
+    /// The run in which the finding has recurred.
+    same: Option<Trial>,
+    others: OtherFailures,
+    /// Whether a schedule like that of the finding has no verdict.
+    is_undecided: bool,
+}
+
+impl RequestEvidence {
+    fn schedules(&self) -> u64 {
+        self.tally.verdicts.values().sum()
+    }
+
+    fn verdict(&self, again: &RepeatedExploration) -> (FixVerdict, String) {
+        let census = &again.census;
+        let all = count(again.schedules, "schedule");
+        if self.same.is_some() {
+            (FixVerdict::NotFixed, "a fault at that request still causes the failure".to_owned())
+        } else if let Some((test, why)) =
+            census.left_out.first_key_value().filter(|_| census.tests_passed < census.tests)
+        {
+            (FixVerdict::Broken, format!("{test} now fails without faults: {why}"))
+        } else if !self.others.met.is_empty() {
+            (
+                FixVerdict::Broken,
+                "the failure did not recur, but another did, to which it may have moved".to_owned(),
+            )
+        } else if let Some(test) = again.missing.first() {
+            (FixVerdict::Undecided, format!("the test {test} no longer exists; explore the suite again"))
+        } else if census.tests_with_requests < census.tests || again.schedules == 0 {
+            (FixVerdict::Undecided, "an affected test is skipped now, or sends no request".to_owned())
+        } else if self.schedules() < again.schedules {
+            (
+                FixVerdict::Undecided,
+                format!("{} of {all} ran; --for allows more time", grouped(self.schedules())),
+            )
+        } else if self.is_undecided {
+            (FixVerdict::Undecided, format!("after that fault, {}", RequestVerdict::Undecided.meaning()))
+        } else {
+            let place =
+                if census.tests == 0 { "the run".to_owned() } else { count(census.tests, "affected test") };
+            (FixVerdict::Fixed, format!("no fault at any request of {place} causes it ({all})"))
+        }
+    }
+}
+
+impl FixCheck<'_> {
+    /// Judges the fix of a finding, and returns the exit code.
+    pub(super) fn explore_again(
+        &self,
+        former: &RequestDeviation,
+        kind: &FailureKind,
+        console: &mut Console<'_>,
+    ) -> Result<u8, UserError> {
+        let FixCheck { scenario, ref bundle, options, jobs } = *self;
+        let mut tests = BTreeSet::from_iter(SuiteTest::selected_by(&bundle.plan));
+        tests.extend(
+            bundle.finding.iter().flat_map(|finding| &finding.tests).filter_map(|key| SuiteTest::of_key(key)),
+        );
+        let tests = Vec::from_iter(tests);
+        let again =
+            RepeatedExploration::prepare(scenario, bundle.seed, former, tests, jobs, options.watchdog)?
+                .ok_or_else(|| {
+                    UserError::new(format!(
+                        "{} has none of the tests of this finding; explore it again",
+                        scenario.name()
+                    ))
+                })?;
+        let evidence = self.run_schedules(&again, kind, console)?;
+        let (verdict, reason) = evidence.verdict(&again);
+        let (code, verdict) = verdict.code_and_word();
+
+        let directory = options.out.as_deref().unwrap_or(Path::new(DEFAULT_DIRECTORY));
+        let stem = bundle.stem(bundle.seed);
+        let others = evidence.others.save(scenario, directory, &stem, options.watchdog)?;
+        let path = directory.join(format!("{stem}-unfixed.repro"));
+        let found = match &evidence.same {
+            Some(trial) => {
+                save_failure(scenario, kind, std::slice::from_ref(trial), &path, options.watchdog)?
+            }
+            None => None,
+        };
+        if options.json {
+            let object = json!({
+                "scenario": bundle.scenario, "invariant": kind.invariant, "kind": kind.name,
+                "verdict": verdict.to_lowercase(), "reason": reason,
+                "requests": { "tests": again.census.tests, "schedules": again.schedules, "verdicts": evidence.tally.verdicts },
+                "failure": found.map(|found| json!({ "what": violation(&found), "bundle": path })),
+                "other_kinds": others,
+            });
+            return console.print_json(&format!("{object}\n")).map(|()| code);
+        }
+        let headline = |bundle| abbreviated(violation(bundle).lines().next().unwrap_or_default());
+        let mut text =
+            format!("  old failure  {}\n  faults       {}\n", headline(bundle), classes(&evidence.tally));
+        if let Some(found) = &found {
+            text += &format!(
+                "  found        {}\n  replay it    {}\n",
+                headline(found),
+                ReplayHint::Seed.replay_of(&path)
+            );
+        }
+        text.extend(others.iter().map(SavedFailure::line));
+        let style = if code == 0 { Paint::good } else { Paint::bad };
+        console.print(&format!("{text}\n{}  {reason}\n", style(console.paint(), verdict))).map(|()| code)
+    }
+
+    fn run_schedules(
+        &self,
+        again: &RepeatedExploration,
+        kind: &FailureKind,
+        console: &mut Console<'_>,
+    ) -> Result<RequestEvidence, UserError> {
+        let began = Instant::now();
+        let mut meter = Meter::spinner(console.live);
+        let mut evidence =
+            RequestEvidence { others: OtherFailures::new(self.scenario), ..Default::default() };
+        let earlier =
+            self.bundle.finding.as_ref().map(|finding| &finding.other_kinds[..]).unwrap_or_default();
+        let ended = again.run(again.schedules, &mut |JudgedSchedule { trial, outcome, tally }| {
+            evidence.tally.merge(&tally);
+            evidence.is_undecided |= evidence.schedules() <= again.alike
+                && tally.verdicts.contains_key(&RequestVerdict::Undecided);
+            if kind.is_in(&outcome) {
+                evidence.same = Some(trial);
+                return ControlFlow::Break(());
+            }
+            // Each schedule has one fault, so another finding hides nothing. But a new one may be this one, moved.
+            let failures = outcome.failures.iter().filter(|failure| failure.identity.rule != NO_TIMEOUT);
+            let kinds = failures.map(|failure| FailureKind::of_identity(&failure.identity));
+            let new = Vec::from_iter(kinds.filter(|other| !earlier.contains(&short_id(&other.name))));
+            evidence.others.add(kind, &new, &trial);
+            let text = format!("{} of {}", grouped(evidence.schedules()), count(again.schedules, "schedule"));
+            console.note(&meter.show_text(began.elapsed(), text).unwrap_or_default());
+            if began.elapsed() < self.limit() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        });
+        meter.clear();
+        ended.map(|()| evidence)
+    }
+}

@@ -1,0 +1,105 @@
+//! Explores the tests of a finding again, with the current code.
+//!
+//! Any edit moves the offsets of a request, so the plan of the finding would miss it. Its fault is tried at the requests
+//! that the tests send now.
+
+use super::RequestSpace;
+use super::survey::{RequestCensus, RequestSurvey, list_tests, test_name};
+use super::tally::RequestTally;
+use crate::base::user_error::UserError;
+use crate::explore::NumberedSchedules;
+use crate::explore::options::ExplorationBounds;
+use crate::run::execute::execute;
+use crate::run::pool::RunPool;
+use crate::run::trial::Trial;
+use seedfast_sim::__private::{RequestDeviation, RequestFault, SuiteTest};
+use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{NoTrace, Outcome, Scenario, World};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A schedule with its controls takes at most as long as this number of runs.
+const RUNS_OF_SCHEDULE: u32 = 10;
+
+/// A schedule that was run and judged.
+pub(crate) struct JudgedSchedule {
+    pub(crate) trial: Trial,
+    pub(crate) outcome: Outcome,
+    pub(crate) tally: RequestTally,
+}
+
+/// The schedules that could show a finding again. Those with its fault at its shape come first.
+pub(crate) struct RepeatedExploration {
+    space: Arc<RequestSpace>,
+    survey: RequestSurvey,
+    pub(crate) census: RequestCensus,
+    /// The names of the tests that no longer exist.
+    pub(crate) missing: Vec<String>,
+    /// The numbers of schedules with the same fault at the same shape, with the same fault, and of all.
+    pub(crate) alike: u64,
+    pub(crate) of_fault: u64,
+    pub(crate) schedules: u64,
+}
+
+impl RepeatedExploration {
+    /// Runs the tests without faults. Returns `None` if none of them exists any more.
+    pub(crate) fn prepare(
+        scenario: &'static dyn Scenario,
+        seed: u64,
+        former: &RequestDeviation,
+        tests: Vec<SuiteTest>,
+        jobs: usize,
+        watchdog: Duration,
+    ) -> Result<Option<Self>, UserError> {
+        let listed = list_tests(scenario)?;
+        let (tests, missing): (Vec<_>, Vec<_>) = tests.into_iter().partition(|test| listed.contains(test));
+        if tests.is_empty() && !(missing.is_empty() && listed.is_empty()) {
+            return Ok(None);
+        }
+        let scope = scenario.exploration_scope(seed);
+        let mut bounds = ExplorationBounds::of_requests(scenario, &scope, seed);
+        bounds.skips_equivalent = false;
+        if let RequestFault::HeldReply(hold) = former.fault {
+            bounds.delay = hold;
+        }
+        let survey = RequestSurvey { scenario, plan: scope.plan, bounds, jobs, watchdog };
+        let (mut space, census) = survey.run(tests, &mut |_, _| ControlFlow::Continue(()))?;
+        let mut schedules = std::mem::take(&mut space.schedules);
+        let distance = |schedule: &_| {
+            let deviation = space.deviation(*schedule);
+            (deviation.fault != former.fault, deviation.label.shape != former.label.shape)
+        };
+        schedules.shared_sort_by_key(distance);
+        let alike = schedules.partition_point(|schedule| distance(schedule) == (false, false)) as u64;
+        let of_fault = schedules.partition_point(|schedule| schedule.fault == former.fault) as u64;
+        space.schedules = schedules;
+        Ok(Some(RepeatedExploration {
+            schedules: space.schedules.len() as u64,
+            space: Arc::new(space),
+            survey,
+            census: census.requests.unwrap_or_default(),
+            missing: missing.iter().map(|test| test_name(test).to_owned()).collect(),
+            alike,
+            of_fault,
+        }))
+    }
+
+    /// Passes the run without faults and the schedules up to number `last` to `visit`, in their order.
+    pub(crate) fn run(
+        &self,
+        last: u64,
+        visit: &mut dyn FnMut(JudgedSchedule) -> ControlFlow<()>,
+    ) -> Result<(), UserError> {
+        let space = self.space.clone();
+        let work = move |world: &mut World, number: &u64| {
+            let mut trial = space.trial(world, *number)?;
+            let mut outcome = execute(world, space.scenario, trial.seed, &trial.plan, &mut NoTrace)?;
+            let tally = space.judge(world, *number, &mut trial, &mut outcome, &|| {})?;
+            Ok(JudgedSchedule { trial, outcome, tally })
+        };
+        let jobs = self.survey.jobs.min(last as usize).max(1);
+        let pool = RunPool::of(work, jobs, self.survey.watchdog.saturating_mul(RUNS_OF_SCHEDULE))?;
+        pool.run_in_order((0..=last).collect(), jobs, visit)
+    }
+}

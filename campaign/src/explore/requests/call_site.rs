@@ -1,0 +1,86 @@
+//! Chooses the frame of a stack that a report names as the sender of a request.
+
+use seedfast_sim::explanation::SourceFrame;
+
+/// The words in the paths of tests.
+const TEST_PATHS: [&str; 5] = ["test", "tests", "spec", "conftest", "testutil"];
+/// The beginnings of the functions that a runner calls. Any other function in a test's file may be the code under test.
+const TEST_FUNCTIONS: [&str; 6] = ["test", "setup", "teardown", "asyncsetup", "asyncteardown", "<anonymous>"];
+
+/// The line that sends a request.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct RequestSender {
+    pub(super) line: String,
+    /// It is empty for a test, because the same request from another test has the same cause.
+    pub(super) function: String,
+    /// Whether the line is in a file of tests.
+    pub(super) is_in_tests: bool,
+    /// Whether a test calls the driver itself, so that no code of the project takes part.
+    pub(super) is_direct: bool,
+}
+
+fn package(frame: &SourceFrame) -> Option<&str> {
+    frame.place.split_once('/').map(|(package, _)| package)
+}
+
+impl RequestSender {
+    /// Finds it in a stack whose innermost frame is the first.
+    pub(super) fn of(frames: &[SourceFrame]) -> Self {
+        let Some(index) = frames.iter().position(|frame| frame.is_own) else { return Self::default() };
+        let at = |frame: &SourceFrame| RequestSender {
+            line: frame.place.clone(),
+            function: frame.function.clone(),
+            ..Self::default()
+        };
+        let own = &frames[index];
+        if !own.place.split(|c: char| !c.is_alphanumeric()).any(|word| TEST_PATHS.contains(&word)) {
+            return at(own);
+        }
+        // The first frame may be the runtime's.
+        let libraries = frames.get(1..index).unwrap_or_default();
+        let called = libraries.last().and_then(package);
+        if own.is_interpreted
+            && let Some(entry @ 1..) = libraries.iter().position(|frame| package(frame) == called)
+        {
+            // A package between the test and the driver may be the project, installed like a dependency.
+            return at(&libraries[entry]);
+        }
+        let name = own.function.to_ascii_lowercase();
+        let is_test =
+            name.split(['.', ':']).any(|part| TEST_FUNCTIONS.iter().any(|start| part.starts_with(start)))
+                || ["conftest", "fixtures"].iter().any(|file| own.place.contains(file));
+        RequestSender {
+            line: own.place.clone(),
+            function: if is_test { String::new() } else { own.function.clone() },
+            is_in_tests: true,
+            is_direct: is_test && !libraries.is_empty(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the sender, given the places between a driver and a test. Those without a package are the user's.
+    fn sender(places: &[&str]) -> (String, bool) {
+        let places = [&["redis/connection.py:1", "redis/client.py:2"], places, &["test_jobs.py:9"]].concat();
+        let frames = Vec::from_iter(places.into_iter().map(|place| {
+            let mut frame = SourceFrame::default();
+            frame.place = place.to_owned();
+            frame.function = place.to_owned();
+            frame.is_own = !place.contains('/');
+            frame.is_interpreted = true;
+            frame
+        }));
+        let found = RequestSender::of(&frames);
+        (found.line, found.is_direct)
+    }
+
+    #[test]
+    fn the_sender_is_the_project_even_if_that_is_installed() {
+        assert_eq!(sender(&["latest.py:3", "api.py:4"]), ("latest.py:3".into(), false));
+        assert_eq!(sender(&["jobs/queue.py:3", "jobs/api.py:4"]), ("jobs/queue.py:3".into(), false));
+        assert_eq!(sender(&[]), ("test_jobs.py:9".into(), true));
+    }
+}

@@ -1,0 +1,303 @@
+//! Decides whether the failure of a test after a fault is a finding, by control runs of the same test.
+//!
+//! A test may fail only because it reports errors in its own way, measures time, or has a server that keeps no data. It
+//! then also fails after a fault at a read, which cannot have changed anything.
+
+use super::call_site::RequestSender;
+use super::survey::BaselineRun;
+use super::tally::{RequestGroup, RequestTally, RequestVerdict};
+use super::traffic::{self, SeenRequest};
+use super::{RequestSchedule, RequestSpace, story};
+use crate::base::secrets::mask;
+use crate::base::user_error::UserError;
+use crate::run::execute::execute;
+use crate::run::failure_kind::FailureKind;
+use crate::run::injected::{FAULT_AT_REQUEST, NO_TIMEOUT, fault_mentions};
+use crate::run::trial::Trial;
+use crate::wire::WireProtocol;
+use crate::wire::shape::DataAccess;
+use seedfast_sim::__private::{FailureRecord, RequestDeviation, RequestFault, SuiteTest, TestEnding};
+use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{Nanos, NoTrace, Outcome, World};
+use std::collections::BTreeSet;
+use std::sync::PoisonError;
+
+/// Maximum number of reads near a request that are its controls. The test's last read is one too.
+const CONTROLS: usize = 4;
+/// The statuses of HTTP by which a service passes on an error.
+const SERVER_ERRORS: [&str; 4] = ["500", "502", "503", "504"];
+/// Parts of the errors that a language raises for a mistake, and no program in order to report a fault.
+const MISTAKES: [&str; 9] = [
+    "AttributeError",
+    "IndexError",
+    "KeyError",
+    "NoMethodError",
+    "NullPointer",
+    "ReferenceError",
+    "TypeError",
+    "UnboundLocalError",
+    "runtime error",
+];
+
+/// What one run shows by itself.
+#[derive(Clone, Copy)]
+pub(super) struct RunSymptoms {
+    /// The verdict before any control.
+    verdict: RequestVerdict,
+    ending: TestEnding,
+    is_mistake: bool,
+}
+
+/// Returns how often the tests of a run show the error of a fault, or receive one as a status of HTTP.
+pub(super) fn error_signs(outcome: &Outcome, requests: &[SeenRequest]) -> usize {
+    let mut signs =
+        requests.iter().filter(|one| one.protocol == WireProtocol::Http && one.traits.is_error).count();
+    for test in &outcome.activity.tests {
+        let words = Vec::from_iter(test.error.split(|c: char| !c.is_alphanumeric()));
+        let expects_status = words.iter().any(|word| matches!(word.parse(), Ok(200..=204 | 400..=429_u16)));
+        signs += usize::from(expects_status && words.iter().any(|word| SERVER_ERRORS.contains(word)));
+        signs += fault_mentions(&test.output);
+    }
+    signs
+}
+
+fn is_of_test(failure: &FailureRecord) -> bool {
+    [FAULT_AT_REQUEST, NO_TIMEOUT].contains(&failure.identity.rule.as_str())
+}
+
+/// Judges one schedule.
+pub(super) struct ScheduleJudge<'a> {
+    pub(super) space: &'a RequestSpace,
+    pub(super) world: &'a mut World,
+    pub(super) schedule: RequestSchedule,
+    pub(super) before_run: &'a dyn Fn(),
+}
+
+impl<'a> ScheduleJudge<'a> {
+    fn baseline(&self) -> &'a BaselineRun {
+        &self.space.baselines[self.schedule.baseline]
+    }
+
+    fn request(&self) -> &'a SeenRequest {
+        &self.baseline().requests[self.schedule.request]
+    }
+
+    fn run(&mut self, trial: &Trial) -> Result<Outcome, UserError> {
+        (self.before_run)();
+        execute(self.world, self.space.scenario, trial.seed, &trial.plan, &mut NoTrace)
+    }
+
+    /// Removes the failure of a run unless it is a finding, and adds the call site to the trial if it is.
+    pub(super) fn judge(
+        mut self,
+        number: u64,
+        trial: &mut Trial,
+        outcome: &mut Outcome,
+    ) -> Result<RequestTally, UserError> {
+        let symptoms = self.examine(self.schedule, outcome);
+        let has_other_failure = !outcome.failures.iter().all(is_of_test);
+        let mut verdict = match symptoms.verdict {
+            // The judges of the cluster state properties, which need no control.
+            _ if has_other_failure => RequestVerdict::Finding,
+            RequestVerdict::Tolerated if self.is_repeated(outcome) => RequestVerdict::Repeated,
+            // Each finding costs several runs, and this one would recur at every request.
+            RequestVerdict::Waited if self.is_first_of_shape() => RequestVerdict::Finding,
+            RequestVerdict::Finding | RequestVerdict::Logged => self.apply_controls(symptoms)?,
+            verdict => verdict,
+        };
+        let mut deviation = self.space.deviation(self.schedule);
+        if matches!(verdict, RequestVerdict::Finding | RequestVerdict::Repeated) {
+            let sender = self.locate(trial);
+            let is_own = (sender.is_direct && self.request().protocol == WireProtocol::Database)
+                || (sender.is_in_tests && symptoms.verdict == RequestVerdict::Waited);
+            if is_own && !has_other_failure {
+                verdict = if outcome.broken.is_some() {
+                    RequestVerdict::SentByTest
+                } else {
+                    RequestVerdict::Tolerated
+                };
+            }
+            deviation.label.line = sender.line;
+            deviation.label.function = sender.function;
+        }
+        if verdict == RequestVerdict::Finding && !deviation.label.line.is_empty() {
+            // The kind and the sentence follow from the plan, so that a replay has the same.
+            *trial = self.space.trial_with(self.schedule, deviation.clone());
+            *outcome = self.run(trial)?;
+        }
+        let tally = self.tally(number, verdict, &deviation, outcome);
+        if verdict != RequestVerdict::Finding {
+            outcome.broken = None;
+            outcome.failures.clear();
+        }
+        outcome.activity = Default::default();
+        Ok(tally)
+    }
+
+    fn examine(&self, schedule: RequestSchedule, outcome: &Outcome) -> RunSymptoms {
+        let baseline = self.baseline();
+        let tests = &outcome.activity.tests;
+        let mut compared =
+            tests.iter().filter(|test| baseline.failures.iter().all(|(name, _)| *name != test.test.name));
+        let has_pass = compared.clone().any(|test| test.ending == TestEnding::Passed);
+        let failed = compared.find(|test| !matches!(test.ending, TestEnding::Passed | TestEnding::Skipped));
+        let ending = failed.map_or(TestEnding::Passed, |test| test.ending);
+        let signs = || error_signs(outcome, &traffic::requests(&outcome.activity.conversations));
+        let verdict = match ending {
+            _ if outcome.activity.injected.is_none() => RequestVerdict::Missed,
+            _ if outcome.failures.iter().any(|failure| failure.identity.rule == NO_TIMEOUT) => {
+                RequestVerdict::Waited
+            }
+            TestEnding::Passed if has_pass || baseline.test.is_none() => RequestVerdict::Tolerated,
+            TestEnding::Passed | TestEnding::Busy | TestEnding::TimedOut => RequestVerdict::Undecided,
+            _ if outcome.failures.is_empty() => RequestVerdict::Reported,
+            _ if signs() > baseline.error_signs => RequestVerdict::Logged,
+            _ => RequestVerdict::Finding,
+        };
+        let is_mistake = failed.is_some_and(|test| MISTAKES.iter().any(|name| test.error.contains(name)));
+        let symptoms = RunSymptoms { verdict, ending, is_mistake };
+        self.space.symptoms.lock().unwrap_or_else(PoisonError::into_inner).insert(schedule, symptoms);
+        symptoms
+    }
+
+    /// Returns what the same test does after another fault, or one at another request.
+    fn control(&mut self, request: usize, fault: RequestFault) -> Result<RunSymptoms, UserError> {
+        let schedule = RequestSchedule { request, fault, ..self.schedule };
+        if let Some(known) = self.space.symptoms.lock().unwrap_or_else(PoisonError::into_inner).get(&schedule)
+        {
+            return Ok(*known);
+        }
+        let outcome = self.run(&self.space.trial_with(schedule, self.space.deviation(schedule)))?;
+        Ok(self.examine(schedule, &outcome))
+    }
+
+    fn apply_controls(&mut self, symptoms: RunSymptoms) -> Result<RequestVerdict, UserError> {
+        let RequestSchedule { request, fault, .. } = self.schedule;
+        let is_write = self.request().shape.access >= DataAccess::Write;
+        let is_reset = matches!(fault, RequestFault::LostRequest | RequestFault::LostReply);
+        // The caller gets the same error whether the request or the reply is lost. If it recovers from the former, only
+        // the effect of the write explains the failure, whatever it has logged.
+        let recovers = is_write
+            && self.control(request, RequestFault::LostRequest)?.verdict == RequestVerdict::Tolerated;
+        if symptoms.verdict == RequestVerdict::Logged && !recovers {
+            return Ok(RequestVerdict::Logged);
+        }
+        // A silent hang is no way to report an error.
+        if is_reset && (recovers || symptoms.ending == TestEnding::Hung) {
+            return Ok(RequestVerdict::Finding);
+        }
+        if !(is_write || (is_reset && symptoms.is_mistake)) {
+            return Ok(RequestVerdict::FailsAtReads);
+        }
+        let reads = self.control_reads();
+        let mut has_later_pass = false;
+        for &read in &reads {
+            match self.control(read, fault)?.verdict {
+                RequestVerdict::Finding => return Ok(RequestVerdict::FailsAtReads),
+                RequestVerdict::Logged if !is_reset => return Ok(RequestVerdict::FailsAtReads),
+                verdict => has_later_pass |= verdict == RequestVerdict::Tolerated && read > request,
+            }
+        }
+        let lacks_control = match fault {
+            // The test may depend on time, or on data that its server does not keep.
+            RequestFault::HeldReply(_) | RequestFault::ServerKilled => !has_later_pass,
+            // The exception may be the program's own name for a broken connection.
+            _ => reads.is_empty() && symptoms.ending == TestEnding::Raised && !symptoms.is_mistake,
+        };
+        Ok(if lacks_control { RequestVerdict::Uncontrolled } else { RequestVerdict::Finding })
+    }
+
+    /// Returns reads of different shapes between the same two programs, the nearest first.
+    fn control_reads(&self) -> Vec<usize> {
+        let requests = &self.baseline().requests;
+        let own = self.request();
+        let mut reads = Vec::from_iter((0..requests.len()).filter(|index| {
+            let other = &requests[*index];
+            other.shape.access == DataAccess::Read
+                && other.has_reply
+                && other.shape_id != own.shape_id
+                && (other.place.caller, other.place.server) == (own.place.caller, own.place.server)
+        }));
+        let last = reads.pop();
+        reads.shared_sort_by_key(|index| index.abs_diff(self.schedule.request));
+        let mut shapes = BTreeSet::new();
+        reads.retain(|index| shapes.insert((requests[*index].shape_id, *index < self.schedule.request)));
+        reads.into_iter().take(CONTROLS).chain(last).collect()
+    }
+
+    fn is_first_of_shape(&self) -> bool {
+        let own = self.request();
+        let mut all = self.space.baselines.iter().flat_map(|baseline| &baseline.requests);
+        all.find(|other| other.shape_id == own.shape_id && other.has_reply)
+            .is_some_and(|first| std::ptr::eq(first, own))
+    }
+
+    /// Whether the server has executed the write more often than without the fault.
+    fn is_repeated(&self, outcome: &Outcome) -> bool {
+        let own = self.request();
+        let executions = |requests: &[SeenRequest], end: Nanos| {
+            let alike = requests
+                .iter()
+                .filter(|other| other.digest == own.digest && (own.at..end).contains(&other.at));
+            alike.filter(|other| other.has_reply && !other.traits.is_error).count()
+        };
+        self.schedule.fault == RequestFault::LostReply
+            && self.baseline().test.is_some()
+            && own.shape.access == DataAccess::Cumulative
+            && !own.traits.is_in_transaction
+            && executions(&traffic::requests(&outcome.activity.conversations), end_of_tests(outcome))
+                > executions(&self.baseline().requests, Nanos::MAX)
+    }
+
+    fn locate(&self, trial: &Trial) -> RequestSender {
+        (self.before_run)();
+        let executor = self.space.scenario.executor();
+        // A finding without its line is still a finding.
+        let frames = executor.and_then(|executor| executor.locate_request(trial.seed, &trial.plan).ok());
+        RequestSender::of(&frames.unwrap_or_default())
+    }
+
+    fn tally(
+        &self,
+        number: u64,
+        verdict: RequestVerdict,
+        deviation: &RequestDeviation,
+        outcome: &Outcome,
+    ) -> RequestTally {
+        let mut tally = RequestTally::default();
+        tally.verdicts.insert(verdict, 1);
+        tally.shapes.extend(outcome.activity.injected.map(|_| self.request().shape_id));
+        let names = self.space.scenario.node_names();
+        let clause = deviation.clause(&names);
+        let mut add = |cause: &str, sentence: &str, story| {
+            let tests = self.baseline().test.iter().map(SuiteTest::key).collect();
+            let sentence = mask(sentence.lines().next().unwrap_or_default());
+            let group = RequestGroup { schedules: 1, tests, first: number, sentence, story };
+            tally.groups.entry(verdict).or_default().entry(cause.to_owned()).or_insert(group);
+        };
+        match verdict {
+            RequestVerdict::Tolerated | RequestVerdict::Reported => {}
+            RequestVerdict::Repeated => {
+                add(&clause, &format!("if {clause}, it is executed twice"), Vec::new())
+            }
+            RequestVerdict::Finding => {
+                let requests = traffic::requests(&outcome.activity.conversations);
+                for failure in &outcome.failures {
+                    let story = is_of_test(failure)
+                        .then(|| story::rows(&requests, deviation, end_of_tests(outcome), &names));
+                    add(
+                        &FailureKind::of_identity(&failure.identity).name,
+                        &failure.what,
+                        story.unwrap_or_default(),
+                    );
+                }
+            }
+            _ => add(&clause, outcome.failures.first().map_or(&clause, |failure| &failure.what), Vec::new()),
+        }
+        tally
+    }
+}
+
+fn end_of_tests(outcome: &Outcome) -> Nanos {
+    outcome.activity.tests.last().map_or(Nanos::MAX, |test| test.time.end)
+}

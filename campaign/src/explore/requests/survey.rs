@@ -1,0 +1,200 @@
+//! Runs each test by itself without faults, which gives its verdict and its requests.
+
+use super::traffic::{self, SeenRequest};
+use super::{RequestSpace, judge, order};
+use crate::base::secrets::mask;
+use crate::base::text::clipped;
+use crate::base::user_error::UserError;
+use crate::base::watchdog::stretched;
+use crate::explore::census::{Census, CensusLevel};
+use crate::explore::options::ExplorationBounds;
+use crate::run::execute::execute;
+use crate::run::executor::set_deadline;
+use crate::run::known::short_id;
+use crate::run::pool::RunPool;
+use seedfast_sim::__private::{RECORDS_TRAFFIC, SuiteTest, TEST_TURNS, TestEnding, TestExecution};
+use seedfast_sim::scope::DeviationKind;
+use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{Fault, NoTrace, Plan, Scenario, World};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+use std::time::{Duration, Instant};
+
+/// The turns that a test may take without faults.
+const BASELINE_TURNS: u64 = 1_000_000;
+/// After a fault, it may take this multiple of its turns, and these spare ones. They suffice to poll ten times a
+/// second for ten minutes, and end a loop without a pause within seconds.
+const TURN_FACTOR: u64 = 4;
+const SPARE_TURNS: u64 = 20_000;
+/// Maximum number of characters of the reason for which a test is left out.
+const REASON_WIDTH: usize = 200;
+
+/// The run of one test without faults, or that of a cluster without a suite.
+#[derive(Default)]
+pub(super) struct BaselineRun {
+    pub(super) test: Option<SuiteTest>,
+    /// The plan to which a schedule adds its fault.
+    pub(super) plan: Plan,
+    /// The requests that get faults.
+    pub(super) requests: Vec<SeenRequest>,
+    /// How often it shows errors of connections by itself.
+    pub(super) error_signs: usize,
+    events: u64,
+    has_passed: bool,
+    /// The tests that have failed, with the reasons. A runner that cannot select a test runs several.
+    pub(super) failures: Vec<(String, String)>,
+}
+
+/// What the runs without faults have shown.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RequestCensus {
+    /// Number of selected tests; 0 without a suite.
+    pub(crate) tests: u64,
+    /// Number of those that were run, that passed, and that also sent a request.
+    pub(crate) tests_run: u64,
+    pub(crate) tests_passed: u64,
+    pub(crate) tests_with_requests: u64,
+    /// The tests that fail without faults, with the reasons.
+    pub(crate) left_out: BTreeMap<String, String>,
+    pub(crate) requests: u64,
+    pub(crate) shapes: u64,
+}
+
+/// Returns what reports call a test.
+pub(crate) fn test_name(test: &SuiteTest) -> &str {
+    if test.name.is_empty() { &test.suite } else { &test.name }
+}
+
+/// Returns the tests of a scenario's suites.
+pub(crate) fn list_tests(scenario: &dyn Scenario) -> Result<Vec<SuiteTest>, UserError> {
+    let listed = scenario.executor().map_or(Ok(Vec::new()), |executor| executor.list_tests());
+    listed.map_err(|why| UserError::new(format!("{}: {why}", scenario.name())))
+}
+
+/// The settings of the runs without faults.
+#[derive(Clone)]
+pub(crate) struct RequestSurvey {
+    pub(crate) scenario: &'static dyn Scenario,
+    /// The plan of the scenario's scope.
+    pub(crate) plan: Plan,
+    pub(crate) bounds: ExplorationBounds,
+    pub(crate) jobs: usize,
+    pub(crate) watchdog: Duration,
+}
+
+impl RequestSurvey {
+    /// Runs these tests, or the cluster if there are none, and numbers the schedules. `progress` receives the number of
+    /// tests that have run and whether any has a request, and can leave out the others.
+    pub(crate) fn run(
+        &self,
+        mut tests: Vec<SuiteTest>,
+        progress: &mut dyn FnMut(u64, bool) -> ControlFlow<()>,
+    ) -> Result<(RequestSpace, Census), UserError> {
+        // Neighbours test the same code, so a survey that is cut short should not take them in their order.
+        tests.sort_by_cached_key(|test| short_id(&test.name));
+        let mut tasks = Vec::from_iter(tests.iter().cloned().map(Some));
+        tasks.extend(tests.is_empty().then_some(None));
+        let survey = self.clone();
+        let work = move |world: &mut World, test: &Option<SuiteTest>| survey.baseline(world, test.as_ref());
+        // A worker ends a slow test itself, before the pool gives up.
+        let pool = RunPool::of(work, self.jobs.min(tasks.len()), self.watchdog.saturating_mul(3))?;
+        let mut baselines = Vec::new();
+        pool.run_in_order(tasks, self.jobs, &mut |baseline| {
+            baselines.push(baseline);
+            progress(baselines.len() as u64, baselines.iter().any(|run| !run.requests.is_empty()))
+        })?;
+        Ok(self.number(baselines, tests.len() as u64))
+    }
+
+    fn baseline(&self, world: &mut World, test: Option<&SuiteTest>) -> Result<BaselineRun, UserError> {
+        let mut plan = self.plan.clone();
+        plan.schedule.faults.retain(|timed| timed.fault == Fault::Heal);
+        plan.workload.insert(RECORDS_TRAFFIC.to_owned(), 1);
+        if let Some(test) = test {
+            plan.workload.extend([(test.key(), 1), (TEST_TURNS.to_owned(), BASELINE_TURNS)]);
+        }
+        set_deadline(test.and_then(|_| Instant::now().checked_add(stretched(self.watchdog))));
+        let outcome = execute(world, self.scenario, self.bounds.seed, &plan, &mut NoTrace)?;
+        let requests = traffic::requests(&outcome.activity.conversations);
+        let mut run = BaselineRun {
+            test: test.cloned(),
+            plan,
+            error_signs: judge::error_signs(&outcome, &requests),
+            requests,
+            events: outcome.events,
+            has_passed: outcome.broken.is_none(),
+            failures: Vec::new(),
+        };
+        run.requests.iter_mut().for_each(|request| request.texts = Default::default());
+        match test {
+            Some(test) => {
+                let other = outcome.broken.map(|broken| broken.violation.what);
+                run.apply_verdicts(test, &outcome.activity.tests, other);
+            }
+            None => {
+                run.requests.retain(|request| (self.bounds.from..self.bounds.until).contains(&request.at))
+            }
+        }
+        if !run.has_passed {
+            run.requests.clear();
+        }
+        Ok(run)
+    }
+
+    fn number(&self, mut baselines: Vec<BaselineRun>, tests: u64) -> (RequestSpace, Census) {
+        // Of the tests with a shape, the smallest costs least and has the shortest story.
+        baselines.shared_sort_by_key(|run| (!run.has_passed, run.events));
+        let count = |is_counted: fn(&BaselineRun) -> bool| {
+            baselines.iter().filter(|run| run.test.is_some() && is_counted(run)).count() as u64
+        };
+        let requests = baselines.iter().flat_map(|run| &run.requests);
+        let failures = baselines.iter().flat_map(|run| &run.failures);
+        let found = RequestCensus {
+            tests,
+            tests_run: count(|_| true),
+            tests_passed: count(|run| run.has_passed),
+            tests_with_requests: count(|run| !run.requests.is_empty()),
+            left_out: failures.map(|(test, why)| (mask(test), clipped(&mask(why), REASON_WIDTH))).collect(),
+            requests: requests.clone().count() as u64,
+            shapes: BTreeSet::from_iter(requests.map(|request| request.shape_id)).len() as u64,
+        };
+        let (schedules, skipped) = order::schedules(&baselines, &self.bounds);
+        let mut levels = vec![CensusLevel { schedules: 1, ..CensusLevel::default() }];
+        if self.bounds.bound > 0 && baselines[0].has_passed {
+            let schedules = schedules.len() as u64;
+            let by_last_deviation = BTreeMap::from([(DeviationKind::Requests, schedules)]);
+            levels.push(CensusLevel { schedules, skipped, by_last_deviation });
+        }
+        let space = RequestSpace {
+            scenario: self.scenario,
+            seed: self.bounds.seed,
+            baselines,
+            schedules,
+            symptoms: Default::default(),
+        };
+        (space, Census { bounds: self.bounds.clone(), levels, requests: Some(found) })
+    }
+}
+
+impl BaselineRun {
+    /// Keeps the requests of the tests that have passed. `violation` describes the failure of the run, if it has one.
+    fn apply_verdicts(&mut self, selected: &SuiteTest, tests: &[TestExecution], violation: Option<String>) {
+        let passed = Vec::from_iter(tests.iter().filter(|test| test.ending == TestEnding::Passed));
+        self.has_passed &= !passed.is_empty();
+        for failed in
+            tests.iter().filter(|test| !matches!(test.ending, TestEnding::Passed | TestEnding::Skipped))
+        {
+            let why = if failed.error.is_empty() { "it does not end" } else { &failed.error };
+            self.failures.push((test_name(&failed.test).to_owned(), why.to_owned()));
+        }
+        if self.failures.is_empty() && (violation.is_some() || tests.is_empty()) {
+            let why = violation.unwrap_or_else(|| "its runner gave no verdict".to_owned());
+            self.failures.push((test_name(selected).to_owned(), why));
+        }
+        self.requests.retain(|request| passed.iter().any(|test| test.time.contains(&request.at)));
+        let turns = tests.iter().map(|test| test.turns).max().unwrap_or_default();
+        self.plan.workload.insert(TEST_TURNS.to_owned(), TURN_FACTOR * turns + SPARE_TURNS);
+    }
+}

@@ -1,0 +1,133 @@
+//! The parts of a report that only an exploration of requests has: its classes, its findings, and what was set aside.
+
+use super::conclusion::Conclusion;
+use crate::base::text::{Paint, clipped, count, grouped};
+use crate::engine::campaign::Signature;
+use crate::explain::at_most;
+use crate::explore::requests::survey::{RequestCensus, test_name};
+use crate::explore::requests::tally::{RequestGroup, RequestTally, RequestVerdict};
+use seedfast_sim::__private::SuiteTest;
+use seedfast_sim::sorting::SharedSort;
+use serde_json::{Value, json};
+use std::cmp::Reverse;
+use std::fmt::Write as _;
+
+/// Maximum number of lines of a summary for the tests that are left out, and for the notes.
+const LISTED: usize = 6;
+/// Maximum number of characters of a sentence.
+const WIDTH: usize = 360;
+
+pub(super) fn census(conclusion: &Conclusion) -> Option<&RequestCensus> {
+    conclusion.coverage.as_ref()?.requests()
+}
+
+fn test_names(group: &RequestGroup) -> Vec<String> {
+    group
+        .tests
+        .iter()
+        .filter_map(|key| SuiteTest::of_key(key))
+        .map(|test| test_name(&test).to_owned())
+        .collect()
+}
+
+fn sentence(group: &RequestGroup) -> String {
+    let extent = match group.tests.len() {
+        0 => count(group.schedules, "schedule"),
+        tests => count(tests as u64, "test"),
+    };
+    format!("{} ({extent})", clipped(&group.sentence, WIDTH))
+}
+
+/// Returns the groups with a verdict, those of the most tests first.
+fn ranked(tally: &RequestTally, verdict: RequestVerdict) -> Vec<&RequestGroup> {
+    let mut groups =
+        Vec::from_iter(tally.groups.get(&verdict).into_iter().flat_map(|groups| groups.values()));
+    groups.shared_sort_by_key(|group| (Reverse(group.tests.len()), group.first));
+    groups
+}
+
+/// Formats the number of schedules in each class.
+pub(crate) fn classes(tally: &RequestTally) -> String {
+    RequestVerdict::CLASSES.map(|class| format!("{} {class}", grouped(tally.in_class(class)))).join(", ")
+}
+
+fn tests(census: &RequestCensus) -> String {
+    let mut text = format!(
+        "{} of {} pass without faults, and {} of those send requests",
+        grouped(census.tests_passed),
+        grouped(census.tests_run),
+        grouped(census.tests_with_requests)
+    );
+    if census.tests_run < census.tests {
+        text += &format!("; --for left no time for {} more", grouped(census.tests - census.tests_run));
+    }
+    text
+}
+
+/// Returns the labels and the rows of the summary. There are none for any other campaign.
+pub(super) fn summary(conclusion: &Conclusion, is_whole: bool) -> Vec<(&'static str, Vec<String>)> {
+    let Some((census, coverage)) = census(conclusion).zip(conclusion.coverage.as_ref()) else {
+        return Vec::new();
+    };
+    let tally = &conclusion.findings.total.requests;
+    let most = if is_whole || tally.is_empty() { usize::MAX } else { LISTED };
+    let left_out = census.left_out.iter().map(|(test, why)| format!("{test}: {why}"));
+    let shapes = format!(
+        "{} of the {} of {}",
+        grouped(tally.shapes.len() as u64),
+        count(census.shapes, "shape"),
+        count(census.requests, "request")
+    );
+    let has_more = !is_whole && tally.groups.keys().any(|verdict| *verdict != RequestVerdict::Finding);
+    let results = classes(tally) + if has_more { "; --verbose lists them" } else { "" };
+    vec![
+        ("tests", Vec::from_iter((census.tests > 0).then(|| tests(census)))),
+        ("left out", at_most(left_out.collect(), most)),
+        ("covered", vec![format!("{shapes}; {}", coverage.claim())]),
+        ("faults", Vec::from_iter((!tally.is_empty()).then_some(results))),
+        ("notes", at_most(ranked(tally, RequestVerdict::Repeated).into_iter().map(sentence).collect(), most)),
+    ]
+}
+
+/// Formats the whole summary, and lists what was set aside or is undecided.
+pub(super) fn details(conclusion: &Conclusion, paint: Paint) -> String {
+    let rows = summary(conclusion, true).into_iter();
+    let lines = rows.flat_map(|(label, rows)| super::summary::labelled(label, rows, paint));
+    let mut text = String::from_iter(lines.map(|line| line + "\n"));
+    let tally = &conclusion.findings.total.requests;
+    for (&verdict, &schedules) in &tally.verdicts {
+        let heading = format!("{} {}: {}", grouped(schedules), verdict.class(), verdict.meaning());
+        let _ = writeln!(text, "\n  {}", paint.bold(&heading));
+        if verdict != RequestVerdict::Repeated {
+            text.extend(ranked(tally, verdict).into_iter().map(|group| format!("    {}\n", sentence(group))));
+        }
+    }
+    if text.is_empty() { text } else { text + "\n" }
+}
+
+/// Formats the sentence and the story of a kind, if it is the finding of a test.
+pub(super) fn finding(conclusion: &Conclusion, signature: &Signature, paint: Paint) -> Option<String> {
+    let group = conclusion.findings.test_finding(signature)?;
+    let mut text = format!("{}  {}\n\n", paint.bad("FINDING"), paint.bold(&sentence(group)));
+    text.extend(group.story.iter().map(|row| format!("  {row}\n")));
+    text.extend(signature.shown().what.lines().skip(1).map(|line| format!("{:16}{line}\n", "")));
+    Some(text + "\n")
+}
+
+pub(super) fn json(conclusion: &Conclusion) -> Option<Value> {
+    let tally = &conclusion.findings.total.requests;
+    let mut object = json!(census(conclusion)?);
+    object["shapes_covered"] = tally.shapes.len().into();
+    object["verdicts"] = json!(tally.verdicts);
+    let groups = tally.groups.iter().flat_map(|(verdict, groups)| {
+        groups.iter().map(move |(cause, group)| {
+            json!({
+                "verdict": verdict, "kind": (*verdict == RequestVerdict::Finding).then_some(cause),
+                "sentence": group.sentence, "story": group.story, "tests": test_names(group),
+                "schedules": group.schedules, "first_schedule": group.first,
+            })
+        })
+    });
+    object["groups"] = groups.collect();
+    Some(object)
+}
