@@ -115,11 +115,13 @@
 //! `examples/services` tests five services that are built on public libraries.
 
 #[doc(inline)]
-pub use seedfast_linux::{Cluster, FileSystem, HealthCheck, RestartPolicy, StartCondition, instance, record};
+pub use seedfast_linux::{
+    Cluster, FileSystem, HealthCheck, RestartPolicy, StartCondition, SuiteRunner, instance, record,
+};
 
 /// Everything that a test needs, so that this crate is its only dependency.
 pub mod prelude {
-    pub use crate::{Cluster, FileSystem, HealthCheck, RestartPolicy, StartCondition, record};
+    pub use crate::{Cluster, FileSystem, HealthCheck, RestartPolicy, StartCondition, SuiteRunner, record};
     #[cfg(feature = "full")]
     pub use seedfast;
     pub use seedfast_boundary::ObservationKind;

@@ -9,6 +9,7 @@ mod cluster;
 mod job;
 pub mod record;
 mod start_condition;
+mod suite_runner;
 #[cfg(not(has_model))]
 mod unsupported;
 
@@ -20,6 +21,7 @@ pub use cluster::file as cluster_file;
 #[doc(inline)]
 pub use seedfast_kernel::__private::{FileSystem, HealthCheck, RestartPolicy};
 pub use start_condition::StartCondition;
+pub use suite_runner::SuiteRunner;
 #[cfg(not(has_model))]
 pub use unsupported::Cluster;
 

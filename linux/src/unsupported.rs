@@ -22,7 +22,7 @@ pub struct Cluster {
 /// All methods that this file does not define. They have the real signatures, and return the cluster unchanged.
 #[allow(missing_docs, unused_mut, unused_variables, reason = "`build.rs` copies only the signatures")]
 mod settings {
-    use crate::{Cluster, FileSystem, HealthCheck, RestartPolicy, StartCondition};
+    use crate::{Cluster, FileSystem, HealthCheck, RestartPolicy, StartCondition, SuiteRunner};
     use seedfast_harness::checkers::{CheckSettings, ConsistencyModel, Datum};
     use seedfast_harness::rules::{FaultRole, FaultRule};
     use seedfast_harness::sampler::generic::FaultFamily;

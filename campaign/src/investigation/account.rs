@@ -7,7 +7,7 @@ use crate::run::events;
 use crate::run::trial::Trial;
 use crate::show;
 use crate::shrink::Shrunk;
-use seedfast_sim::__private::{DecodedFault, FailureRecord, names_node};
+use seedfast_sim::__private::{DecodedFault, FailureRecord, SuiteTest, TEST_TURNS, names_node};
 use seedfast_sim::Scenario;
 use seedfast_sim::explanation::Explanation;
 use std::time::Duration;
@@ -219,6 +219,7 @@ impl RunAccount<'_> {
             ("preempt-percent", _) => Some("threads are preempted".to_owned()),
             ("split-percent", _) => Some(format!("{value} % of writes to sockets arrive in two pieces")),
             _ if !is_needed || name.starts_with("preempt-") || name == UNSYNCED_BOOT => None,
+            _ if name == TEST_TURNS || SuiteTest::of_key(name).is_some() => None,
             ("write-back-micros", _) => Some("unsynced data can reach the disk".to_owned()),
             ("restart-millis", _) => Some(format!("programs restart after {value} ms")),
             (_, Some(program)) => Some(format!("{value} instances of {program} run")),

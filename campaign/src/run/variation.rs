@@ -7,6 +7,7 @@ use crate::run::execute;
 use crate::run::pool::PooledRun;
 use crate::run::trial::Trial;
 use seedfast_sim::__private::DecodedFault;
+use seedfast_sim::__private::SuiteTest;
 use seedfast_sim::draw::{Branch, KeyedDraws};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
@@ -162,7 +163,11 @@ pub(crate) fn redrawn(case: &Trial, number: u64) -> Trial {
 pub(crate) fn shifted(scenario: &dyn Scenario, case: &Trial, number: u64) -> Option<Trial> {
     let start = warm_up(scenario)?;
     let Trial { seed, mut plan } = redrawn(case, number);
-    let drawn = execute::plan(scenario, seed).ok()?;
+    let mut drawn = execute::plan(scenario, seed).ok()?;
+    if !SuiteTest::selected_by(&plan).is_empty() {
+        // The time of the faults is that of the test, and the new seed draws another.
+        drawn.schedule.clone_from(&plan.schedule);
+    }
     let heal = heal_time(&drawn.schedule).unwrap_or(drawn.schedule.end);
     let length = heal.checked_sub(start).filter(|length| *length > 0)?;
     let offset = KeyedDraws::of(case.seed, OFFSETS).between(number, 0, length - 1);
@@ -178,7 +183,9 @@ pub(crate) fn shifted(scenario: &dyn Scenario, case: &Trial, number: u64) -> Opt
             continue;
         } else if at == 0 && matches!(fault, Fault::Control { .. }) {
             // A listed thread switch is counted from the start and fits only its own run, so switches are drawn again.
-            plan.workload.clone_from(&drawn.workload);
+            let is_test = |name: &str| SuiteTest::of_key(name).is_some();
+            plan.workload.retain(|name, _| is_test(name));
+            plan.workload.extend(drawn.workload.clone().into_iter().filter(|(name, _)| !is_test(name)));
             continue;
         } else if at >= own_heal {
             heal + (at - own_heal)

@@ -7,6 +7,7 @@ use crate::run::trial::Trial;
 use crate::run::{execute, variation};
 use crate::store::bundle::{located, unwritable};
 use crate::store::scenario_files;
+use seedfast_sim::__private::SuiteTest;
 use seedfast_sim::{Nanos, Plan, Scenario, Schedule};
 use serde::{Deserialize, Serialize};
 use std::io::ErrorKind;
@@ -191,6 +192,10 @@ impl Regression {
         for (name, value) in &mut case.plan.workload {
             *value = self.plan.workload.get(name).copied().unwrap_or(*value);
         }
+        // The seed may draw another test of a suite by now.
+        let is_test = |name: &str| SuiteTest::of_key(name).is_some();
+        case.plan.workload.retain(|name, _| !is_test(name));
+        case.plan.workload.extend(self.plan.workload.clone().into_iter().filter(|(name, _)| is_test(name)));
         let (former, warm_up) = former.zip(variation::warm_up(scenario)).unwrap_or_default();
         let schedule = &mut case.plan.schedule;
         for at in schedule.faults.iter_mut().map(|timed| &mut timed.at).chain([&mut schedule.end]) {

@@ -75,11 +75,16 @@ impl Cluster {
         self.changed()
     }
 
-    pub(super) fn add_default_faults(&self, schedule: &mut Schedule, seed: u64, draws: &Draws) {
+    pub(super) fn add_default_faults(
+        &self,
+        schedule: &mut Schedule,
+        surface: FaultSurface<'_>,
+        seed: u64,
+        draws: &Draws,
+    ) {
         if self.outer.is_some() || self.times.faults.is_zero() {
             return;
         }
-        let surface = self.fault_surface();
         let mut added = Vec::new();
         if self.default_faults.has_resets {
             added.extend(draw_resets(&surface, &mut draws.of("default resets")));

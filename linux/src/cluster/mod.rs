@@ -37,6 +37,8 @@ mod regions;
 mod remedies;
 mod rules;
 pub(crate) mod scene;
+mod shell_words;
+mod suites;
 pub(crate) mod switches;
 mod test_templates;
 mod users;
@@ -148,6 +150,10 @@ pub struct Cluster {
     disks: disks::DiskSettings,
     /// The workloads, by the names of their adapters.
     workloads: BTreeMap<&'static str, ReadyWorkload>,
+    suites: BTreeMap<&'static str, suites::SuiteSpec>,
+    baselines: suites::SuiteBaselines,
+    /// Whether the user has chosen the families, which a suite then keeps.
+    has_stated_families: bool,
     /// The `sometimes` assertions that runs have declared. Jobs recognise their cluster by this allocation.
     pub(crate) declared: Arc<Mutex<BTreeSet<&'static str>>>,
     pub(crate) spins: executor::spins::KnownSpins,
@@ -209,6 +215,9 @@ impl Cluster {
             crashes: Default::default(),
             disks: Default::default(),
             workloads: BTreeMap::new(),
+            suites: BTreeMap::new(),
+            baselines: Default::default(),
+            has_stated_families: false,
             declared: Arc::default(),
             spins: Default::default(),
             calm_length: Default::default(),
@@ -222,6 +231,7 @@ impl Cluster {
             declared: Arc::default(),
             spins: Default::default(),
             calm_length: Default::default(),
+            baselines: Default::default(),
             ..self
         }
     }
@@ -381,6 +391,7 @@ impl Cluster {
     /// Replaces the families of faults, including [preemption](Self::with_preemption), [resets](Self::resets) and
     /// [slow threads](Self::slow_threads).
     pub fn faults(mut self, families: impl IntoIterator<Item = FaultFamily>) -> Self {
+        self.has_stated_families = true;
         self.families = families.into_iter().collect();
         self.without_preemption().resets(false)
     }

@@ -5,6 +5,7 @@ use crate::cluster::disks::BEFORE_DAMAGE;
 use crate::cluster::executables::USUAL_PATH;
 use crate::cluster::nodes_of::ProgramsAsNodes;
 use crate::cluster::scene::{PreparedRun, ProgramScene, RunVariant};
+use crate::cluster::suites::DrawnTests;
 use crate::cluster::test_templates::OPENING;
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::judging::JUDGE_PATHS;
@@ -16,7 +17,7 @@ use crate::kernel::{
 use crate::platform::{FileContents, Launch, ProgramMain};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{Draws, MILLI};
-use seedfast_sim::__private::RECORDS_TRAFFIC;
+use seedfast_sim::__private::{RECORDS_TRAFFIC, TEST_TURNS};
 use seedfast_sim::KnownFailures;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::sorting::CollectTree;
@@ -126,6 +127,7 @@ impl Cluster {
         self.check_disks()?;
         self.check_actions()?;
         self.check_workloads()?;
+        self.check_suites()?;
         let nodes = self.nodes().count();
         if usize::from(plan.schedule.nodes) != nodes || (plan.schedule.clients != 0 && self.outer.is_none()) {
             return Err(format!(
@@ -134,7 +136,9 @@ impl Cluster {
         }
         let ranges = self.ranges();
         if let Some(name) = plan.workload.keys().find(|name| {
-            !ranges.contains_key(*name) && ![BEFORE_DAMAGE, RECORDS_TRAFFIC].contains(&name.as_str())
+            !ranges.contains_key(*name)
+                && ![BEFORE_DAMAGE, RECORDS_TRAFFIC].contains(&name.as_str())
+                && !self.is_suite_number(name)
         }) {
             return Err(format!("the cluster has no number `{name}`"));
         }
@@ -308,6 +312,7 @@ impl Cluster {
         for adapter in &adapters {
             nodes[adapter.node].is_driven = true;
         }
+        let suites = self.suite_drivers(plan, &mut nodes)?;
         let (readiness_rules, readiness) = self.readiness(&nodes);
         let (switches, crash_points) = self.placed_faults(plan)?;
         let settings = ClusterSettings {
@@ -352,31 +357,20 @@ impl Cluster {
         };
         let operations = self.operations(plan, &nodes);
         let progress = ClusterProgress { readiness, operations, ..ClusterProgress::default() };
-        let scene = ProgramScene::new(self, settings, progress, nodes, adapters, &plan.schedule)?;
+        let scene = ProgramScene::new(self, settings, progress, nodes, adapters, suites, &plan.schedule)?;
         if plan.workload.get(RECORDS_TRAFFIC) == Some(&1) {
             let log = Rc::default();
             scene.kernels.iter().for_each(|kernel| kernel.borrow_mut().log_conversations(Rc::clone(&log)));
         }
         Ok(scene)
     }
-}
 
-impl Scenario for Cluster {
-    fn name(&self) -> &'static str {
-        self.name
-    }
-
-    fn about(&self) -> &'static str {
-        self.outer
-            .as_ref()
-            .map_or("unmodified programs as the nodes of a cluster", |outer| outer.scenario.about())
-    }
-
-    fn plan(&self, seed: u64) -> Plan {
+    pub(super) fn draw_plan(&self, seed: u64, tests: DrawnTests) -> Plan {
         let draws = Draws::new("cluster", seed);
+        let mut surface = self.fault_surface();
         let Plan { mut workload, mut schedule } = match &self.outer {
             Some(outer) => outer.scenario.plan(seed),
-            None => Plan { workload: BTreeMap::new(), schedule: self.fault_surface().schedule(&draws) },
+            None => Plan { schedule: tests.schedule(&mut surface, &draws), workload: tests.numbers },
         };
         let mut draw = draws.of("programs");
         self.add_kills(&mut schedule, &mut draw);
@@ -386,7 +380,7 @@ impl Scenario for Cluster {
         if self.times.boots_once {
             self.spare_boot(&mut schedule);
         }
-        self.add_default_faults(&mut schedule, seed, &draws);
+        self.add_default_faults(&mut schedule, surface, seed, &draws);
         let splits = self.families.contains(&FaultFamily::Messages);
         workload.extend([
             (RESTART.to_owned(), self.draw_restart_millis(&schedule, &mut draw)),
@@ -404,9 +398,25 @@ impl Scenario for Cluster {
         }
         self.with_operators(Plan { workload, schedule }, seed, &draws)
     }
+}
+
+impl Scenario for Cluster {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn about(&self) -> &'static str {
+        self.outer
+            .as_ref()
+            .map_or("unmodified programs as the nodes of a cluster", |outer| outer.scenario.about())
+    }
+
+    fn plan(&self, seed: u64) -> Plan {
+        self.draw_plan(seed, self.draw_suite_tests(seed))
+    }
 
     fn pinned(&self) -> Vec<&'static str> {
-        vec![OPENING]
+        vec![OPENING, TEST_TURNS]
     }
 
     fn known_failures(&self) -> KnownFailures {
@@ -414,6 +424,9 @@ impl Scenario for Cluster {
     }
 
     fn exploration_scope(&self, seed: u64) -> ExplorationScope {
+        if !self.suites.is_empty() {
+            return self.suite_scope(seed);
+        }
         let mut plan = self.plan(seed);
         self.remove_drawn_faults(&mut plan.workload);
         // An exploration has to reach every state that a crash can leave.

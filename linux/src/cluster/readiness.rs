@@ -195,6 +195,11 @@ impl Cluster {
                 attempt.map(last).unwrap_or_default()
             ));
         }
+        if program.is_some_and(|(program, _)| self.suites.contains_key(program.name)) {
+            let printed = Vec::from_iter(lines.iter().filter(|line| !line.starts_with(NOTICE)).cloned());
+            let output = if printed.is_empty() { ". It printed nothing".to_owned() } else { last(&printed) };
+            return Err(format!("a suite does not start; {what}{output}{advice}"));
+        }
         Err(format!("the servers do not start, even without faults; {what}{}{advice}", last(&lines)))
     }
 

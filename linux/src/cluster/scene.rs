@@ -7,6 +7,7 @@ use crate::cluster::evidence::ClusterWatch;
 use crate::cluster::healing::RunHealing;
 use crate::cluster::line_judges::LineJudges;
 use crate::cluster::rules::RunSteering;
+use crate::cluster::suites::SuiteDriver;
 use crate::cluster::workloads::AdapterDriver;
 use crate::cluster::{Cluster, RunObserver, operators};
 use crate::kernel::settings::switches::CountingLoop;
@@ -19,6 +20,7 @@ use seedfast_boundary::{
     DeviceId, Geometry, Incarnation, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Process,
 };
 use seedfast_harness::judges::LogJudge;
+use seedfast_harness::sampler::SECOND;
 use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::sorting::SharedSort;
@@ -75,6 +77,7 @@ pub(crate) struct ProgramScene {
     healing: RunHealing,
     steering: RunSteering,
     adapters: Vec<Rc<AdapterDriver>>,
+    suites: Vec<Rc<SuiteDriver>>,
     watch: ClusterWatch,
     /// What was found wrong first.
     failures: Vec<FailureRecord>,
@@ -87,6 +90,7 @@ impl ProgramScene {
         progress: ClusterProgress,
         nodes: Vec<NodeSetup>,
         adapters: Vec<Rc<AdapterDriver>>,
+        suites: Vec<Rc<SuiteDriver>>,
         schedule: &Schedule,
     ) -> Result<Self, String> {
         let steering = RunSteering::new(cluster, &nodes, schedule)?;
@@ -103,6 +107,8 @@ impl ProgramScene {
         let kernel = |setup: NodeSetup| {
             let adapter = adapters.iter().find(|adapter| adapter.node == usize::from(setup.node));
             let driver = adapter.map(|adapter| adapter.clone() as Rc<dyn ProgramDriver>);
+            let suite = suites.iter().find(|suite| suite.node == setup.node);
+            let driver = driver.or(suite.map(|suite| suite.clone() as Rc<dyn ProgramDriver>));
             Rc::new(RefCell::new(Kernel::new(setup, settings.clone(), progress.clone(), driver)))
         };
         let kernels = nodes.into_iter().map(kernel).collect();
@@ -117,6 +123,7 @@ impl ProgramScene {
             healing: RunHealing::new(cluster, schedule),
             steering,
             adapters,
+            suites,
             watch: ClusterWatch::new(cluster, schedule),
             failures: Vec::new(),
         })
@@ -127,6 +134,7 @@ impl ProgramScene {
         // The switches of a plan count the starts of a program from the end of the boot.
         self.progress.switches.take();
         self.adapters.iter().zip(&of_seed.adapters).for_each(|(adapter, of_seed)| adapter.adopt(of_seed));
+        self.suites.iter().zip(&of_seed.suites).for_each(|(suite, of_seed)| suite.adopt(of_seed));
         for (kernel, unbooted) in self.kernels.iter().zip(&of_seed.kernels) {
             kernel.borrow_mut().adopt(&unbooted.borrow());
         }
@@ -289,6 +297,9 @@ impl Scene for ProgramScene {
     }
 
     fn later_end(&mut self, at: Instant) -> Option<Instant> {
+        if self.suites.iter().any(|suite| suite.is_running()) {
+            return Some(Instant::from_nanos(at.as_nanos() + self.healing.patience().max(SECOND)));
+        }
         if at >= self.healing.end() && self.had_time() && !self.progress.unfinished.borrow().is_empty() {
             self.progress.findings.has_late_clients.set(true);
             self.healing.grant_overtime(self.settings.supervision.overtime);
@@ -361,6 +372,7 @@ impl Scene for ProgramScene {
     fn evidence(&self, _at: Instant, evidence: &mut Evidence) {
         self.lines.evidence(&self.progress, evidence);
         self.adapters.iter().for_each(|adapter| adapter.evidence(evidence));
+        self.suites.iter().for_each(|suite| suite.evidence(&self.progress, evidence));
         operators::evidence(&self.progress, evidence);
         self.watch.complete(
             &self.kernels,

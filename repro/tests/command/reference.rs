@@ -13,11 +13,12 @@ const END: &str = "\n<!-- end of the written part -->";
 const PARAMETER: &str = r"\{[^{}]+\}";
 
 /// The forms that are one of some words, each with a file whose error lists them.
-const CHOICES: [(&str, &str); 7] = [
+const CHOICES: [(&str, &str); 8] = [
     ("family", "faults = '?'"),
     ("filesystem", "file_system = '?'"),
     ("condition", "server.a = { command = 'true', after.a = '?' }"),
     ("kind", "workload.a.kind = '?'"),
+    ("runner", "suite.a = { command = 'true', runner = '?' }"),
     ("model", "judges.a.model = '?'"),
     ("scope", "judges.a = { unique = 'a', per = '?' }"),
     ("fault", "rules.a.fault = '?'"),

@@ -1,6 +1,6 @@
 //! A program that a driver of the cluster starts and stops in place of the supervisor, and feeds on its standard input.
 
-use super::Kernel;
+use super::{Kernel, ProgramStart};
 use seedfast_boundary::ObservationKind;
 use seedfast_sim::__private::{FailureRecord, KernelNotice};
 use std::fmt;
@@ -13,12 +13,26 @@ pub trait ProgramDriver {
 
     /// Runs before and after the threads in every turn. Returns the time at which it needs a turn, on the node's clock.
     fn step(&self, program: &mut DrivenProgram<'_>) -> Option<u64>;
+
+    /// May change what a process of the node is about to execute. A call that waits offers the same start again.
+    fn change_start(&self, _start: &mut ProgramStart) {}
+
+    /// Whether the driver decides what the crash of a process means, so that the kernel does not report it.
+    fn judges_crashes(&self) -> bool {
+        false
+    }
 }
 
 /// What a driver can do with its node.
 pub struct DrivenProgram<'a>(&'a mut Kernel);
 
 impl Kernel {
+    /// Whether the crash of an executable only ends its process.
+    pub(super) fn allows_crashes(&self) -> bool {
+        self.cluster.supervision.allows_panics
+            || self.driver.as_ref().is_some_and(|driver| driver.judges_crashes())
+    }
+
     #[inline]
     pub(super) fn step_driver(&mut self) {
         if let Some(driver) = self.driver.clone().filter(|_| !self.supervisor.is_starting()) {

@@ -52,6 +52,7 @@ pub use base::call_name;
 pub use console::{ANTITHESIS, ANTITHESIS_DIRECTORY, ANTITHESIS_PATH};
 pub use driven::{DrivenProgram, ProgramDriver};
 pub use files::{PowerDamage, USUAL_GROUPS, USUAL_USERS, WORKING_DIRECTORY};
+pub use memory::loader::ProgramStart;
 pub(crate) use network::NetworkInterface;
 pub use network::{NetworkUse, describe, node_address};
 pub use progress::ClusterProgress;

@@ -1,6 +1,6 @@
 //! What a run shows about its programs and its faults, beside what the judges examined (`docs/simulating/evidence.md`).
 
-mod failed_tests;
+pub(super) mod failed_tests;
 mod faults;
 mod output;
 mod program;

@@ -31,6 +31,8 @@ pub(super) struct WatchedProgram {
     pub(super) name: &'static str,
     pub(super) role: ProgramRole,
     is_adapter: bool,
+    /// Whether it is a suite, whose driver judges its output and its end.
+    is_suite: bool,
     pub(super) runs_once: bool,
     pub(super) is_executable: bool,
     allows_panics: bool,
@@ -99,13 +101,15 @@ fn is_missing_command(line: &str) -> bool {
 impl ProgramWatch {
     pub(super) fn new(node: u8, spec: &ProgramSpec, allows_panics: bool, has_rules: bool) -> Self {
         let is_executable = matches!(spec.main, ProgramMain::Executable(_));
+        let is_driven = matches!(spec.ready, Some(ReadySign::Driver));
         ProgramWatch {
             node,
             program: WatchedProgram {
                 name: spec.name,
                 role: spec.role,
                 runs_once: spec.runs_once,
-                is_adapter: matches!(spec.ready, Some(ReadySign::Driver)),
+                is_adapter: is_driven && !spec.runs_once,
+                is_suite: is_driven && spec.runs_once,
                 is_executable,
                 allows_panics,
                 is_exposed: has_rules && spec.role == ProgramRole::Client && !spec.runs_once,
@@ -130,6 +134,7 @@ impl ProgramWatch {
         let role = match self.program.role {
             ProgramRole::Server | ProgramRole::OneShot => "server ",
             _ if !self.is_client() => "",
+            _ if self.program.is_suite => "suite ",
             _ if self.program.runs_once => "test ",
             _ if self.program.is_adapter => "workload ",
             _ => "client ",
@@ -144,7 +149,7 @@ impl ProgramWatch {
             if self.missing.is_none() && is_missing_command(line) {
                 self.missing = Some(line.to_owned());
             }
-            if self.program.role != ProgramRole::Server {
+            if self.program.role != ProgramRole::Server && !self.program.is_suite {
                 self.runner.line(line);
             }
         }
@@ -219,7 +224,7 @@ impl ProgramWatch {
             failure.identity.rule = "no tests".to_owned();
             return vec![failure];
         }
-        if end == SUCCESS {
+        if end == SUCCESS || self.program.is_suite {
             return Vec::new();
         }
         if runs_once {
@@ -352,7 +357,8 @@ impl ProgramWatch {
             }
         };
         // A test may provoke exceptions, and its runner has judged them.
-        let expects_exceptions = self.program.allows_panics || self.runner.summary.is_some();
+        let expects_exceptions =
+            self.program.allows_panics || self.program.is_suite || self.runner.summary.is_some();
         let exception =
             errors.first_uncaught.as_ref().or(errors.first_mistake.as_ref()).filter(|_| !expects_exceptions);
         let what = match errors.first_uncaught {

@@ -15,6 +15,7 @@ use crate::job::messages::{DiagnosisRequest, JobQuery, JobRequest, JobResponse};
 use crate::kernel::file_system::remark_on_ext4;
 use seedfast_boundary::Instant;
 use seedfast_campaign::{CoreFiles, executor};
+use seedfast_sim::__private::SuiteTest;
 use seedfast_sim::draw::Branch;
 use seedfast_sim::explanation::{Explanation, ExplanationRequest, SourceFrame};
 use seedfast_sim::sorting::CollectTree;
@@ -101,7 +102,15 @@ impl PlanExecutor for Cluster {
     }
 
     fn execute(&self, request: RunRequest<'_>, trace: &mut dyn TraceSink) -> Result<RunOutput, String> {
-        self.run_branch(request, None, trace)
+        let mut output = self.run_branch(request, None, trace)?;
+        if !self.suites.is_empty() {
+            self.complete_suite_run(request, &mut output.outcome)?;
+        }
+        Ok(output)
+    }
+
+    fn list_tests(&self) -> Result<Vec<SuiteTest>, String> {
+        self.suite_tests()
     }
 
     fn explain(

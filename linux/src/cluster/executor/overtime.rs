@@ -14,7 +14,7 @@ use seedfast_harness::sampler::SECOND;
 use seedfast_harness::sampler::environment::calm_disk;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::trace::{NoTrace, TraceSink};
-use seedfast_sim::{Fault, Nanos, Network, Plan, Scenario};
+use seedfast_sim::{Fault, Nanos, Network, Plan};
 
 /// The time by which the run without faults may exceed the usual end.
 const LONGEST_OVERTIME: Nanos = 600 * SECOND;
@@ -63,7 +63,7 @@ impl Cluster {
 
     /// Returns a plan with all of the work that a seed can draw, and the actions of operators, but no fault.
     fn longest_calm_plan(&self) -> Plan {
-        let Plan { mut workload, mut schedule } = self.plan(BOOT_SEED);
+        let Plan { mut workload, mut schedule } = self.draw_plan(BOOT_SEED, Default::default());
         let is_action = |strike: PlannedStrike| matches!(strike.effect, StrikeEffect::Action { .. });
         schedule.faults.retain(|timed| {
             timed.fault == Fault::Heal || PlannedStrike::of(&timed.fault).is_some_and(is_action)

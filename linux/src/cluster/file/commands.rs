@@ -2,6 +2,7 @@
 
 use super::values::{ParseResult, TomlEntry};
 use crate::Cluster;
+use crate::cluster::shell_words;
 use seedfast_campaign::scenario_files::{ScenarioSource, decode};
 use std::path::Path;
 
@@ -16,27 +17,10 @@ const SHELL_WORDS: [&str; 12] =
 /// Splits a text into words; `None` if it has more syntax than quotes, and so needs a shell. Without one, the program
 /// itself receives the signals, and its absence is noticed before a run.
 fn split(text: &str) -> Option<Vec<String>> {
-    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
-    for letter in text.trim().chars() {
-        match (quote, letter) {
-            (Some(open), _) if letter == open => quote = None,
-            (None | Some('"'), '$' | '`' | '\\') => return None,
-            (None, '\n' | ';' | '&' | '|' | '<' | '>' | '(' | ')' | '*' | '?' | '[' | '#' | '~') => {
-                return None;
-            }
-            (None, ' ' | '\t') => words.extend(word.take()),
-            (None, '\'' | '"') => {
-                quote = Some(letter);
-                word.get_or_insert_default();
-            }
-            _ => word.get_or_insert_default().push(letter),
-        }
-    }
-    words.extend(word);
     let needs_shell = |first: &String| {
         (first.contains('=') && !first.starts_with('-')) || SHELL_WORDS.contains(&first.as_str())
     };
-    (quote.is_none() && !words.first().is_some_and(needs_shell)).then_some(words)
+    shell_words::split(text).filter(|words| !words.first().is_some_and(needs_shell))
 }
 
 pub(super) fn words_of(entry: TomlEntry<'_>) -> ParseResult<Vec<String>> {

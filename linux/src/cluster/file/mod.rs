@@ -16,6 +16,7 @@ mod regions;
 mod rules;
 pub(crate) mod script;
 mod secrets;
+mod suites;
 mod values;
 mod workloads;
 
@@ -192,6 +193,7 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
         "test_templates" => cluster.without_test_templates(),
         "script" => script::add(cluster, entry)?,
         "workload" => workloads::add_all(cluster, entry, source)?,
+        "suite" => suites::add_all(cluster, entry, source)?,
         "after_heal" => programs::add_all(cluster, entry, ProgramRole::AfterHeal, source)?,
         "judge" => programs::add_all(cluster, entry, ProgramRole::Judge, source)?,
         "spare" => rules::spare(cluster, entry)?,

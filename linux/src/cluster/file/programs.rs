@@ -99,6 +99,7 @@ pub(super) fn add(
     cluster = projects::install(cluster, program, [files.mounted, templates.mounted].concat(), source)?;
     cluster.last().node_user().map_err(|why| program.get("user").unwrap_or(entry).mistake(why))?;
     if entry.key == "command" {
+        cluster = super::suites::compile(cluster, entry, source)?;
         cluster = container::set_command(cluster, entry, source)?;
     }
     // After each command, so that what is missing has its line.

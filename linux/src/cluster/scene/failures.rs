@@ -5,7 +5,7 @@ use crate::kernel::ProgramRole;
 use crate::kernel::progress::TestKind;
 use crate::platform::in_kernel;
 use seedfast_harness::__private::{add_final_failures, history_failures};
-use seedfast_sim::__private::{FailureClass, FailureRecord};
+use seedfast_sim::__private::{FailureClass, FailureRecord, NOTICE};
 use seedfast_sim::{Seen, Violation};
 use std::time::Duration;
 
@@ -34,7 +34,13 @@ impl ProgramScene {
     }
 
     pub(super) fn judge_line(&mut self, seen: Seen<'_>) -> Vec<FailureRecord> {
-        let failures = self.watch.line(seen, &self.kernels[usize::from(seen.node.0)]);
+        let mut failures = self.watch.line(seen, &self.kernels[usize::from(seen.node.0)]);
+        // A driver ends its turn with a notice, so the lines of the test are in the trace by then.
+        if let Some(suite) = self.suites.iter().find(|suite| suite.node == seen.node.0)
+            && seen.bytes.starts_with(NOTICE.as_bytes())
+        {
+            failures.extend(suite.judge(&self.progress, self.healing.has_faults, self.had_time()));
+        }
         if failures.is_empty() {
             return self.lines.line(seen, &self.settings.names, &self.progress);
         }

@@ -265,7 +265,7 @@ impl Kernel {
             // Python reports a module that it cannot read during its start as fatal.
             RuntimeErrorKind::Fatal => !(is_excused && message.starts_with("Fatal Python")),
         };
-        if is_crash && !self.cluster.supervision.allows_panics {
+        if is_crash && !self.allows_crashes() {
             return Some(message);
         }
         let errors = &mut self.console.errors;

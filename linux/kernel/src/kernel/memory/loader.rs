@@ -32,10 +32,11 @@ calls! { |kernel, _|
 pub(in crate::kernel) type OpenProgram<'a> = (MappingSource, &'a ElfProgram);
 
 /// The strings that `execve` passes to a program.
-pub(in crate::kernel) struct ProgramStart {
-    pub(in crate::kernel) path: Vec<u8>,
-    pub(in crate::kernel) arguments: Vec<Vec<u8>>,
-    pub(in crate::kernel) variables: Vec<Vec<u8>>,
+#[derive(Clone, PartialEq, Eq)]
+pub struct ProgramStart {
+    pub path: Vec<u8>,
+    pub arguments: Vec<Vec<u8>>,
+    pub variables: Vec<Vec<u8>>,
 }
 
 impl Caller {

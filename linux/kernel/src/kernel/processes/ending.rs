@@ -121,7 +121,7 @@ impl Kernel {
         self.note_process_end(if let ProcessEnd::Exited(status) = end { Some(status) } else { None });
         if let ProcessEnd::Killed(signal @ (SIGSEGV | SIGBUS | SIGILL | SIGFPE | SIGTRAP | SIGABRT)) = end
             && self.caller.process.space.has_own_runtime()
-            && !self.cluster.supervision.allows_panics
+            && !self.allows_crashes()
             // That is how databases stop when they cannot write their log.
             && !(signal == SIGABRT && self.files.has_met_disk_error())
         {

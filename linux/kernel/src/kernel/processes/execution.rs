@@ -154,6 +154,9 @@ impl Kernel {
 
     fn execute(&mut self, thread: usize, fd: i32, flags: i32, mut start: ProgramStart) -> CallResult {
         self.files.show_system_paths();
+        if let Some(driver) = &self.driver {
+            driver.change_start(&mut start);
+        }
         let (inode, program) = self.find_program(fd, flags, &mut start)?;
         let loader = match program
             .interpreter

@@ -11,12 +11,12 @@ const MOST_FAILURES: usize = 500;
 /// The name for an error in a fixture, which is the same bug in each test that uses it.
 const FIXTURE: &str = "a fixture";
 
-pub(super) struct FailedTest {
+pub(crate) struct FailedTest {
     /// Its name in its runner, without parameters. A check of a script has none.
-    pub(super) name: String,
-    pub(super) error: PrintedError,
+    pub(crate) name: String,
+    pub(crate) error: PrintedError,
     /// The index of the line that names it.
-    pub(super) line: usize,
+    pub(crate) line: usize,
 }
 
 /// Returns the name and the error of a test, if the line with this index begins the report of its failure.
@@ -27,7 +27,7 @@ const READERS: [ReportReader; 10] =
     [pytest, pytest_summary, unittest, go, jest, vitest, tap, node_spec, cargo, script];
 
 /// Returns the failed tests in the order of the output, which has no empty lines.
-pub(super) fn failed_tests(lines: &[&str]) -> Vec<FailedTest> {
+pub(crate) fn failed_tests(lines: &[&str]) -> Vec<FailedTest> {
     let mut tests = Vec::<FailedTest>::new();
     let mut seen = BTreeSet::new();
     for read in READERS {

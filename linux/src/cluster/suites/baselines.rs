@@ -1,0 +1,234 @@
+//! The runs without faults that list the tests, and show which of them pass alone and how long they take.
+//!
+//! A seed draws one such test of each suite. These runs are made when a plan first needs them.
+
+use super::verdicts::{ending_clause, last_lines};
+use super::{LEFT_OUT, LISTS_TESTS, left_out_by};
+use crate::cluster::Cluster;
+use crate::cluster::boot::BOOT_SEED;
+use crate::cluster::plan::nanos;
+use crate::kernel::ProgramRole;
+use seedfast_campaign::executor::is_overdue;
+use seedfast_harness::rules::FaultSurface;
+use seedfast_harness::sampler::environment::calm_disk;
+use seedfast_harness::sampler::{Draws, MILLI};
+use seedfast_sim::__private::{SuiteTest, TEST_TURNS, TestEnding, TestExecution};
+use seedfast_sim::evidence::Doubt;
+use seedfast_sim::scope::DeviationKind;
+use seedfast_sim::scope::ExplorationScope;
+use seedfast_sim::trace::NoTrace;
+use seedfast_sim::{Fault, Nanos, Network, Outcome, Plan, PlanExecutor, RunRequest, Schedule, Timed};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// The number of tests that a seed draws until one passes without faults.
+const MOST_DRAWS: usize = 32;
+/// The turns that a test may take without faults.
+const BASELINE_TURNS: u64 = 1_000_000;
+/// Under faults it may take this multiple of its own turns, and this many more.
+const TURNS_FACTOR: u64 = 10;
+const SPARE_TURNS: u64 = 50_000;
+/// The least time in which faults are injected.
+const SHORTEST_WINDOW: Nanos = MILLI;
+
+type BaselineResult = Result<Arc<[TestExecution]>, String>;
+
+/// The results of the runs so far, by the number of the plan that selects their test.
+#[derive(Default)]
+pub(crate) struct SuiteBaselines(Mutex<BTreeMap<String, BaselineResult>>);
+
+/// What the suites contribute to the plan of a seed.
+#[derive(Default)]
+pub(crate) struct DrawnTests {
+    pub(crate) numbers: BTreeMap<String, u64>,
+    /// The time into which the faults have to fit.
+    pub(crate) window: Option<Range<Nanos>>,
+}
+
+impl DrawnTests {
+    /// Narrows the window of a surface to the tests, and draws its faults.
+    pub(crate) fn schedule(&self, surface: &mut FaultSurface<'_>, draws: &Draws) -> Schedule {
+        let Some(window) = self.window.clone() else { return surface.schedule(draws) };
+        surface.mix.window = window;
+        // Under another network or disk, the test would run at another time.
+        Schedule { network: Network::lan(), disk: calm_disk(), ..surface.schedule(draws) }
+    }
+}
+
+fn is_unusable(execution: &TestExecution) -> bool {
+    !matches!(execution.ending, TestEnding::Passed | TestEnding::Skipped)
+}
+
+fn left_out_numbers(executions: &[TestExecution]) -> impl Iterator<Item = (String, u64)> {
+    let unusable = executions.iter().filter(|execution| is_unusable(execution));
+    unusable.map(|execution| (format!("{LEFT_OUT}{}", execution.test.key()), 0))
+}
+
+impl Cluster {
+    /// Returns a plan without faults that selects no test.
+    fn calm_suite_plan(&self, seed: u64) -> Plan {
+        let mut plan = self.draw_plan(seed, DrawnTests::default());
+        self.remove_drawn_faults(&mut plan.workload);
+        let mut calm = self.calm_start_of(&plan).schedule;
+        let at = nanos(self.times.warm_up) + nanos(self.times.faults);
+        calm.faults.push(Timed { at, fault: Fault::Heal });
+        Plan { schedule: calm, ..plan }
+    }
+
+    fn baseline(&self, key: &str) -> BaselineResult {
+        let known = || self.baselines.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(result) = known().get(key) {
+            return result.clone();
+        }
+        let mut plan = self.calm_suite_plan(BOOT_SEED);
+        plan.workload.extend([(key.to_owned(), 1), (TEST_TURNS.to_owned(), BASELINE_TURNS)]);
+        let result = self.execute(RunRequest::whole(BOOT_SEED, &plan), &mut NoTrace).and_then(|output| {
+            let Outcome { activity, failures, .. } = output.outcome;
+            let Some(failure) = failures.first().filter(|_| activity.tests.is_empty()) else {
+                return Ok(activity.tests.into());
+            };
+            // A test that needs a call which the model lacks is left out. What a judge or a server shows is a finding.
+            let test = SuiteTest::of_key(key).filter(|test| test.suite == failure.identity.program);
+            let error = failure.headline.as_ref().unwrap_or(&failure.what).clone();
+            let test = test.ok_or_else(|| failure.what.clone())?;
+            Ok(Arc::from([TestExecution {
+                test,
+                ending: TestEnding::Crashed,
+                error,
+                ..TestExecution::default()
+            }]))
+        });
+        if !is_overdue() {
+            known().insert(key.to_owned(), result.clone());
+        }
+        result
+    }
+
+    /// Returns the tests of all suites that can be selected.
+    pub(crate) fn suite_tests(&self) -> Result<Vec<SuiteTest>, String> {
+        let mut tests = Vec::new();
+        for (name, spec) in &self.suites {
+            if spec.junit.is_none() {
+                let listed = self.baseline(LISTS_TESTS)?;
+                tests.extend(listed.iter().map(|one| one.test.clone()).filter(|test| test.suite == *name));
+                continue;
+            }
+            let whole = SuiteTest { suite: (*name).to_owned(), name: String::new() };
+            match &*self.baseline(&whole.key())? {
+                [only] if only.test == whole => {
+                    let lines =
+                        String::from_iter(last_lines(only).iter().map(|line| format!("\n    {line}")));
+                    return Err(format!(
+                        "the suite `{name}` reports no test, even without faults: {}; check its `command`, `files` and `junit`{lines}",
+                        only.error
+                    ));
+                }
+                _ if spec.select.is_empty() => tests.push(whole),
+                parts => tests.extend(parts.iter().map(|part| part.test.clone())),
+            }
+        }
+        Ok(tests)
+    }
+
+    /// Returns the numbers that leave out the failing tests of the suites that can only run as a whole.
+    fn left_out_of_whole_suites(&self) -> Vec<(String, u64)> {
+        let whole = self.suites.iter().filter(|(_, spec)| spec.junit.is_some() && spec.select.is_empty());
+        let keys = whole.map(|(name, _)| SuiteTest { suite: (*name).to_owned(), name: String::new() }.key());
+        keys.flat_map(|key| self.baseline(&key))
+            .flat_map(|parts| Vec::from_iter(left_out_numbers(&parts)))
+            .collect()
+    }
+
+    pub(crate) fn suite_scope(&self, seed: u64) -> ExplorationScope {
+        let mut plan = self.calm_suite_plan(seed);
+        plan.workload.extend(self.left_out_of_whole_suites());
+        let mut scope = ExplorationScope::without_faults(plan.clone());
+        // It has the boot of the run that has listed the tests.
+        scope.plan = plan;
+        scope.kinds = vec![DeviationKind::Requests];
+        scope.window.start = nanos(self.times.warm_up);
+        scope
+    }
+
+    /// Draws the tests of a seed. If a run without faults has an error, the seed's own run meets it again.
+    pub(crate) fn draw_suite_tests(&self, seed: u64) -> DrawnTests {
+        let mut drawn = DrawnTests::default();
+        if self.suites.is_empty() || self.times.ends_when_ready {
+            return drawn;
+        }
+        let all = self.suite_tests().unwrap_or_default();
+        let mut passed = Vec::new();
+        for name in self.suites.keys() {
+            let mut tests = Vec::from_iter(all.iter().filter(|test| test.suite == *name));
+            let mut draw = Draws::new("suite", seed).of(name);
+            for _ in 0..MOST_DRAWS.min(tests.len()) {
+                let key = tests.swap_remove(draw.between(0, tests.len() as u64 - 1) as usize).key();
+                if let Ok(executions) = self.baseline(&key) {
+                    drawn.numbers.extend(left_out_numbers(&executions));
+                    let Some(one) = executions.iter().find(|one| one.ending == TestEnding::Passed) else {
+                        continue;
+                    };
+                    passed.push(one.clone());
+                }
+                drawn.numbers.insert(key, 1);
+                break;
+            }
+        }
+        let turns = passed.iter().map(|one| one.turns * TURNS_FACTOR + SPARE_TURNS).max();
+        drawn.numbers.insert(TEST_TURNS.to_owned(), turns.unwrap_or(BASELINE_TURNS));
+        let times =
+            passed.iter().map(|one| one.time.start..one.time.end.max(one.time.start + SHORTEST_WINDOW));
+        let window = times.reduce(|one, other| one.start.min(other.start)..one.end.max(other.end));
+        // Other clients and fixed times count on `faults_for`.
+        let mut clients = self.programs.iter().filter(|program| program.role == ProgramRole::Client);
+        let is_free = clients.all(|client| self.suites.contains_key(client.name))
+            && self.faults_begin().is_some()
+            && !self.times.faults.is_zero();
+        drawn.window = window.filter(|_| is_free);
+        drawn
+    }
+
+    /// Refuses a run that could not have its tests, and lists those that its seed has left out.
+    pub(crate) fn complete_suite_run(
+        &self,
+        request: RunRequest<'_>,
+        outcome: &mut Outcome,
+    ) -> Result<(), String> {
+        let selected = SuiteTest::selected_by(request.plan);
+        let is_whole = request.until.is_none() && outcome.failures.is_empty();
+        let is_listing = self.times.ends_when_ready || request.plan.workload.contains_key(LISTS_TESTS);
+        let has_run = |suite: &str| outcome.activity.tests.iter().any(|one| one.test.suite == suite);
+        let missing = selected.iter().find(|test| !has_run(&test.suite) && !test.name.is_empty());
+        if is_whole && !is_listing && (selected.is_empty() || missing.is_some()) {
+            let all = self.suite_tests()?;
+            if let Some(SuiteTest { suite, name }) = missing.filter(|test| !all.contains(test)) {
+                return Err(format!("the suite `{suite}` has no test `{name}`; it may have been renamed"));
+            }
+        }
+        let known = self.baselines.0.lock().unwrap_or_else(PoisonError::into_inner);
+        for test in left_out_by(request.plan) {
+            let whole = SuiteTest { name: String::new(), ..test.clone() };
+            let executions = known.get(&test.key()).or(known.get(&whole.key())).into_iter().flatten();
+            let doubt = Doubt::new(
+                "it is left out, because it does not pass alone and without faults",
+                "deselect it, or add what it needs to the cluster",
+            );
+            let doubt = match executions.flat_map(|all| all.iter()).find(|one| one.test == test) {
+                Some(execution) => doubt.with_example(&ending_clause(execution)),
+                None => doubt,
+            };
+            outcome.evidence.of(&format!("test {}", test.name)).warn("left-out", doubt);
+        }
+        for name in self.suites.keys() {
+            outcome.evidence.of(&format!("suite {name}")).expect("no-tests", has_run(name), || {
+                Doubt::new(
+                    "none of the drawn tests passes without faults",
+                    "`explore --bound 0` lists their errors",
+                )
+            });
+        }
+        self.warnings.apply(&mut outcome.evidence);
+        Ok(())
+    }
+}

@@ -1,0 +1,326 @@
+//! Drives the runner of one suite: starts it in the boot, selects a test when that ends, and waits for the verdict.
+
+use super::messages::{HookMessage, ListedTest, RunnerVerdict};
+use super::runners::{HOOKS_DIRECTORY, RunnerHooks, crash};
+use super::verdicts::EndedTest;
+use super::{SuiteSpec, junit};
+use crate::kernel::{DrivenProgram, ProgramDriver, ProgramStart};
+use seedfast_campaign::duration::human;
+use seedfast_harness::sampler::MILLI;
+use seedfast_sim::__private::{FailureRecord, SuiteTest, TestEnding, TestExecution};
+use seedfast_sim::Nanos;
+use std::cell::RefCell;
+use std::collections::{BTreeSet, VecDeque};
+use std::path::PathBuf;
+
+/// The time that servers without a sign of readiness get before the runner starts.
+const START_DELAY: Nanos = 100 * MILLI;
+/// The number of a test's last lines that are kept, and the bytes of each.
+const KEPT_LINES: usize = 400;
+const LONGEST_LINE: usize = 500;
+
+/// What a plan asks of a suite.
+#[derive(Clone, Default)]
+pub(super) struct SuiteOrder {
+    /// Whether all tests are to be reported as skipped.
+    pub(super) lists: bool,
+    pub(super) test: Option<String>,
+    /// The tests that fail without faults.
+    pub(super) left_out: BTreeSet<String>,
+    pub(super) max_turns: u64,
+    /// The time from the selection to the heal.
+    pub(super) faults_for: Nanos,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum SuitePhase {
+    #[default]
+    Unstarted,
+    Listing,
+    /// The tests are listed, and the boot has not ended.
+    Ready,
+    /// A test was selected at this time.
+    Running(Nanos),
+    Ended,
+}
+
+/// All times are on the node's clock.
+#[derive(Default)]
+pub(super) struct SuiteState {
+    pub(super) order: SuiteOrder,
+    pub(super) hooks: RunnerHooks,
+    phase: SuitePhase,
+    booted_at: Option<Nanos>,
+    now: Nanos,
+    tests: Vec<ListedTest>,
+    /// Whether a process waits for the line that selects a test.
+    awaits_selection: bool,
+    /// The number of the program with the selected test.
+    program: Option<usize>,
+    begin: Option<Nanos>,
+    end: Option<Nanos>,
+    turns: u64,
+    output: VecDeque<String>,
+    reports: Vec<String>,
+    verdict: Option<RunnerVerdict>,
+    status: Option<i32>,
+    /// The results that the scene has not judged yet.
+    pub(super) ended: Option<Vec<EndedTest>>,
+}
+
+pub(crate) struct SuiteDriver {
+    pub(crate) node: u8,
+    pub(super) name: &'static str,
+    pub(super) spec: SuiteSpec,
+    pub(super) directory: PathBuf,
+    pub(super) warm_up: Nanos,
+    pub(super) state: RefCell<SuiteState>,
+}
+
+impl ProgramDriver for SuiteDriver {
+    fn take_line(&self, line: &[u8]) -> bool {
+        let line = String::from_utf8_lossy(line.trim_ascii_end());
+        let state = &mut *self.state.borrow_mut();
+        if let Some(message) = HookMessage::parse(&line) {
+            self.receive(state, message);
+        } else if let Some(report) = state.reports.last_mut() {
+            report.extend([&*line, "\n"]);
+        } else if !line.is_empty() {
+            if state.output.len() == KEPT_LINES {
+                state.output.pop_front();
+            }
+            state.output.push_back(line[..line.floor_char_boundary(LONGEST_LINE)].to_owned());
+            return false;
+        }
+        true
+    }
+
+    fn step(&self, program: &mut DrivenProgram<'_>) -> Option<u64> {
+        let state = &mut *self.state.borrow_mut();
+        let now = program.now();
+        state.turns += u64::from(now != state.now);
+        state.now = now;
+        let booted_at = *state.booted_at.get_or_insert(now);
+        match state.phase {
+            SuitePhase::Unstarted if now < booted_at + START_DELAY => Some(booted_at + START_DELAY),
+            SuitePhase::Unstarted => {
+                state.phase = SuitePhase::Listing;
+                program.start();
+                None
+            }
+            SuitePhase::Listing => self.await_list(state, program),
+            SuitePhase::Ready if now < booted_at + self.warm_up => Some(booted_at + self.warm_up),
+            SuitePhase::Ready => self.select(state, program),
+            SuitePhase::Running(since) => self.await_verdict(state, program, since),
+            SuitePhase::Ended => None,
+        }
+    }
+
+    fn change_start(&self, start: &mut ProgramStart) {
+        let state = &mut *self.state.borrow_mut();
+        if state.phase == SuitePhase::Listing {
+            state.hooks.install(start);
+        } else if let (Some(program), Some(test)) = (state.program, &state.order.test)
+            && start.path.strip_prefix(HOOKS_DIRECTORY.as_bytes()) == Some(b"/selected")
+        {
+            *start = state.hooks.programs[program].selecting(test);
+        }
+    }
+
+    fn judges_crashes(&self) -> bool {
+        true
+    }
+}
+
+impl SuiteDriver {
+    /// Continues a boot with the selection of a seed.
+    pub(crate) fn adopt(&self, of_seed: &SuiteDriver) {
+        self.state.borrow_mut().order = of_seed.state.borrow().order.clone();
+    }
+
+    /// Whether the run has to go on for its test. The driver ends that in time.
+    pub(crate) fn is_running(&self) -> bool {
+        matches!(self.state.borrow().phase, SuitePhase::Running(_))
+    }
+
+    fn receive(&self, state: &mut SuiteState, message: HookMessage<'_>) {
+        match message {
+            HookMessage::Descriptors(path) => state.hooks.descriptors = Some(path.to_owned()),
+            HookMessage::Program(number, directory) => {
+                if let Some(program) = state.hooks.programs.get_mut(number) {
+                    program.directory = directory.to_owned();
+                }
+            }
+            HookMessage::Listed(number, line) => {
+                let test = state
+                    .hooks
+                    .programs
+                    .get(number)
+                    .and_then(|program| program.listed_test(line, &self.directory));
+                state.tests.extend(test.map(|test| ListedTest { program: Some(number), ..test }));
+            }
+            HookMessage::Test(test) => state.tests.push(test),
+            HookMessage::Ready => state.awaits_selection = true,
+            HookMessage::Begin => state.begin = Some(state.now),
+            HookMessage::End => state.end = state.end.or(Some(state.now)),
+            HookMessage::Verdict(verdict) => state.verdict = Some(verdict),
+            HookMessage::Report => state.reports.push(String::new()),
+            HookMessage::Exit(status) => state.status = Some(status),
+        }
+    }
+
+    fn await_list(&self, state: &mut SuiteState, program: &mut DrivenProgram<'_>) -> Option<Nanos> {
+        let status = state.status.take();
+        if !state.awaits_selection && status.is_none() && program.is_running() {
+            return None;
+        }
+        // Only the process that waits now can be asked for a test: either a runner, or the shell that starts programs.
+        let mut names = BTreeSet::new();
+        state.tests.retain(|test| {
+            let can_run = match test.program {
+                Some(number) => status.is_some() && number < state.hooks.programs.len(),
+                None => state.awaits_selection,
+            };
+            can_run && names.insert(test.name.clone())
+        });
+        let has_tests = self.spec.junit.is_some() || state.tests.iter().any(|test| !test.is_unloaded);
+        if has_tests && program.is_running() {
+            state.phase = SuitePhase::Ready;
+            state.awaits_selection = true;
+            program.become_ready();
+            return Some(state.now + 1);
+        }
+        let end = status.map(|status| format!(", and exited with status {status}")).unwrap_or_default();
+        let mut failure = FailureRecord::new(
+            self.name,
+            format!(
+                "found no test{end}; check its `command` and `files`, or set `junit` if its runner is none of pytest, \
+                 unittest, Go, Jest, Vitest, `node --test` and cargo"
+            ),
+        );
+        failure.identity.rule = "no tests".to_owned();
+        state.phase = SuitePhase::Ended;
+        program.report(failure);
+        None
+    }
+
+    fn select(&self, state: &mut SuiteState, program: &mut DrivenProgram<'_>) -> Option<Nanos> {
+        state.output.clear();
+        state.turns = 0;
+        let listed = state.tests.iter().find(|test| Some(&test.name) == state.order.test.as_ref());
+        let Some(name) = state.order.test.as_ref().filter(|_| listed.is_some() || self.spec.junit.is_some())
+        else {
+            let skipped = || RunnerVerdict { ending: TestEnding::Skipped, ..RunnerVerdict::default() };
+            let tests = state.tests.iter().filter(|_| state.order.lists);
+            state.ended = Some(tests.map(|test| self.ended_test(state, &test.name, skipped(), "")).collect());
+            state.phase = SuitePhase::Ended;
+            program.notice(format_args!("runs no test"));
+            return None;
+        };
+        program.notice(format_args!("runs {}", if name.is_empty() { "all tests" } else { name }));
+        state.program = listed.and_then(|test| test.program);
+        state.phase = SuitePhase::Running(state.now);
+        state.begin = Some(state.now);
+        self.await_verdict(state, program, state.now)
+    }
+
+    fn await_verdict(
+        &self,
+        state: &mut SuiteState,
+        program: &mut DrivenProgram<'_>,
+        since: Nanos,
+    ) -> Option<Nanos> {
+        let name = state.order.test.as_deref().unwrap_or_default();
+        if std::mem::take(&mut state.awaits_selection) {
+            let line = match state.program {
+                Some(number) => state.hooks.programs[number].directory.clone(),
+                None if self.spec.junit.is_some() => junit::selection(&self.spec.select, name),
+                None => serde_json::Value::from(name).to_string(),
+            };
+            program.send(format_args!("{line}"));
+        }
+        let deadline = since + state.order.faults_for + self.spec.hang_after;
+        let lines = || Vec::from_iter(state.output.iter().map(String::as_str));
+        let unfinished = |ending, error| RunnerVerdict { ending, error, ..RunnerVerdict::default() };
+        let verdict = match (state.verdict.take(), state.status, state.program) {
+            (Some(verdict), ..) => verdict,
+            (_, Some(status), Some(number)) => state.hooks.programs[number].verdict(status, &lines()),
+            (_, status, _) if status.is_some() || !program.is_running() => crash(status, &lines()),
+            _ if state.now >= deadline => unfinished(
+                TestEnding::Hung,
+                format!("no verdict after {}", human(self.spec.hang_after.into())),
+            ),
+            _ if state.turns >= state.order.max_turns => {
+                unfinished(TestEnding::Busy, format!("no verdict after {} turns of its node", state.turns))
+            }
+            _ => return Some(deadline),
+        };
+        let output = lines().join("\n");
+        let tests = match self.spec.junit.as_ref().filter(|_| state.status.is_some()) {
+            Some(path) => self.reported_tests(state, name, path, &output).unwrap_or_else(|why| {
+                let error = format!("{why}; {}", verdict.error);
+                vec![self.ended_test(state, name, RunnerVerdict { error, ..verdict }, &output)]
+            }),
+            None => vec![self.ended_test(state, name, verdict, &output)],
+        };
+        for test in &tests {
+            program.notice(format_args!("{}", test.sentence()));
+        }
+        state.ended = Some(tests);
+        state.phase = SuitePhase::Ended;
+        None
+    }
+
+    /// Returns the selected tests of the JUnit reports, of which there is at least one.
+    fn reported_tests(
+        &self,
+        state: &SuiteState,
+        name: &str,
+        path: &str,
+        output: &str,
+    ) -> Result<Vec<EndedTest>, String> {
+        let mut tests = Vec::new();
+        for report in &state.reports {
+            for case in junit::cases(report)?.into_iter().filter(|case| name.is_empty() || case.name == name)
+            {
+                // What a whole suite has printed belongs to no test in particular.
+                let output = if name.is_empty() { case.output } else { format!("{output}\n{}", case.output) };
+                tests.push(self.ended_test(state, &case.name, case.verdict, output.trim()));
+            }
+        }
+        match tests[..] {
+            [] if state.reports.is_empty() => Err(format!("{path} was not written")),
+            [] if name.is_empty() => Err(format!("{path} has no test")),
+            [] => Err(format!("{path} lacks the test, so check `select`")),
+            _ => Ok(tests),
+        }
+    }
+
+    fn ended_test(&self, state: &SuiteState, name: &str, verdict: RunnerVerdict, output: &str) -> EndedTest {
+        let error = verdict.error.lines().next().unwrap_or_default();
+        let line =
+            verdict.line.strip_prefix(&format!("{}/", self.directory.display())).unwrap_or(&verdict.line);
+        let execution = TestExecution {
+            test: SuiteTest { suite: self.name.to_owned(), name: name.to_owned() },
+            node: self.node,
+            ending: verdict.ending,
+            time: state.begin.unwrap_or(state.now)..state.end.unwrap_or(state.now),
+            turns: state.turns,
+            error: error[..error.floor_char_boundary(LONGEST_LINE)].to_owned(),
+            line: line.to_owned(),
+            output: without_name(output, name),
+        };
+        EndedTest { execution, statement: verdict.statement }
+    }
+}
+
+/// Removes the lines in which a runner names its test. A name such as `TestConnectionReset` is no error.
+fn without_name(output: &str, name: &str) -> String {
+    let Some((_, test)) = name.rsplit_once("::") else { return output.to_owned() };
+    let is_of_runner = |line: &str| {
+        let line = line.trim_start();
+        line.contains(test)
+            && (line.ends_with(test) || ["=== ", "---", "test "].iter().any(|mark| line.starts_with(mark)))
+    };
+    Vec::from_iter(output.lines().filter(|line| !is_of_runner(line))).join("\n")
+}

@@ -1,0 +1,78 @@
+/** @file The hook of Jest. A worker lists the tests and fills the cache of transforms; the main process runs one test. */
+'use strict';
+const suite = require('./suite.cjs');
+
+/** The longest delay of a timer, in milliseconds. */
+const NEVER = 2 ** 31 - 1;
+const EMPTY_FILE = `${__dirname}/empty.cjs`;
+/** @type {string | undefined} */
+let selected;
+
+/** @param {any} block @param {string[]} titles @returns {Array<[string[], any]>} The tests, after their titles. */
+function testsOf(block, titles) {
+  return block.children.flatMap((child) =>
+    child.children ? testsOf(child, [...titles, child.name]) : [[[...titles, child.name], child]]);
+}
+
+/** Lists the tests of a file, or removes all but the selected one. @param {any} state @param {string} path */
+function prune(state, path) {
+  const root = state.rootDescribeBlock;
+  const tests = testsOf(root, []).filter(([titles]) => state.testNamePattern?.test(titles.join(' ')) ?? true);
+  if (selected === undefined) {
+    tests.forEach(([titles]) => suite.send('test', { name: suite.nameOf(path, titles) }));
+    Object.assign(root, { children: [], hooks: [] });
+    return;
+  }
+  const [, test] = tests.find(([titles]) => suite.nameOf(path, titles) === selected) ?? suite.finish([], true);
+  test.timeout = NEVER;
+  for (let child = test; child.parent; child = child.parent) {
+    child.parent.children = [child];
+    child.parent.hooks.forEach((hook) => (hook.timeout = NEVER));
+  }
+}
+
+/**
+ * Runs one file, as the setting `testRunner`.
+ * @param {any} settings @param {any} config @param {any} environment @param {any} runtime @param {string} path
+ */
+module.exports = (settings, config, environment, runtime, path, ...rest) => {
+  const handle = environment.handleTestEvent?.bind(environment);
+  const errors = [];
+  environment.handleTestEvent = (event, state) => {
+    if (event.name === 'run_start') prune(state, path);
+    if (event.name === 'test_fn_start') suite.send('begin');
+    if (event.name === 'test_fn_success' || event.name === 'test_fn_failure') suite.send('end');
+    if ('error' in event) errors.push(event.error);
+    if (event.name === 'test_done') suite.finish(errors.length ? errors : event.test.errors.flat());
+    if (event.name === 'test_skip' || event.name === 'test_todo') suite.finish([], true);
+    return handle?.(event, state);
+  };
+  suite.capture(environment.global.console);
+  const framework = require(config.ownTestRunner);
+  return (framework.default ?? framework)(settings, config, environment, runtime, path, ...rest);
+};
+
+/** @param {any} Runner The class of `jest-runner`. */
+module.exports.install = (Runner) => {
+  const { runTests } = Runner.prototype;
+  Runner.prototype.runTests = async function (files, ...rest) {
+    const settings = { ...this._globalConfig, maxWorkers: 1, collectCoverage: false, workerThreads: false };
+    const hooked = files.map(({ context, path }) => {
+      const config = { ...context.config, testRunner: __filename, ownTestRunner: context.config.testRunner };
+      return { context: { ...context, config }, path };
+    });
+    const run = (some, serial, onFailure) => {
+      const runner = new Runner(settings, this._context);
+      runner.on('test-file-failure', ([file, error]) => onFailure(file.path, error));
+      return runTests.call(runner, some, ...rest.slice(0, -1), { serial });
+    };
+    await run(hooked, false, suite.listUnloaded);
+    // This loads Jest's own modules before the checkpoint, and no code of the project.
+    const { context } = hooked[0];
+    const config = { ...context.config, setupFiles: [], setupFilesAfterEnv: [] };
+    await run([{ context: { ...context, config }, path: EMPTY_FILE }], true, () => {});
+    selected = suite.select();
+    const file = hooked.find(({ path }) => suite.isWithin(selected, suite.nameOf(path)));
+    await run([file], true, (_, error) => suite.finish([error]));
+  };
+};

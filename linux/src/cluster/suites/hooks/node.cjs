@@ -1,0 +1,93 @@
+/**
+ * @file The hook of `node --test`, in the process of one file: lists its tests, or runs one.
+ *
+ * Node cannot list tests, and its patterns match other tests from version to version. But each test is an asynchronous
+ * resource, which leads to their class.
+ */
+'use strict';
+const suite = require('./suite.cjs');
+
+/** The milliseconds after which a file is taken to define no test, and no further test. */
+const FIRST_TEST = 5000;
+const NEXT_TEST = 100;
+const { setTimeout, clearTimeout } = globalThis;
+const { SEEDFAST_PROGRAM: program, SEEDFAST_TEST: selected } = process.env;
+const file = process.argv[1];
+let timer;
+
+/** Ends a listing. The hooks that would close the file's connections have not run. @param {number} delay */
+function exitAfter(delay) {
+  clearTimeout(timer);
+  timer = setTimeout(() => process.exit(0), delay).unref();
+}
+
+/** @param {any} test @returns {string} */
+const nameOf = (test) => (test.parent ? `${nameOf(test.parent)} > ${test.name}` : suite.nameOf(file));
+/** @param {any} test @returns {boolean} Whether it is the root, or a `describe` outside any test. */
+const isGroup = (test) => !test.parent || (test.constructor.name === 'Suite' && isGroup(test.parent));
+/** @param {any} error @returns {any} The error of the user's code. */
+const causeOf = (error) => (error.code === 'ERR_TEST_FAILURE' ? (error.cause ?? error) : error);
+/** @param {any} test @returns {any[]} The errors of its subtests, and its own. */
+const errorsOf = (test) => [...test.subtests.flatMap(errorsOf), ...(test.error && !test.isTodo ? [causeOf(test.error)] : [])];
+
+/** @param {any} prototype That of all tests, groups and hooks. */
+function install(prototype) {
+  const { createHook, postRun, run } = prototype;
+  const isWanted = (test) => selected !== undefined && suite.isWithin(selected, nameOf(test));
+  const isUnit = (test) => test.constructor.name === 'Test' && test.parent && isGroup(test.parent);
+
+  prototype.createHook = function (name, body, options) {
+    return createHook.call(this, name, !isGroup(this) || isWanted(this) ? body : () => {}, options);
+  };
+  prototype.run = function (...rest) {
+    if (isUnit(this) && nameOf(this) === selected) {
+      const body = this.fn;
+      this.timeout = null;
+      // A proxy keeps the number of parameters, by which Node recognises a callback.
+      this.fn = new Proxy(body, {
+        apply(...call) {
+          suite.send('begin');
+          const result = Reflect.apply(...call);
+          return result instanceof Promise ? result.finally(() => suite.send('end')) : result;
+        },
+      });
+    } else if (isUnit(this)) {
+      if (selected === undefined) {
+        if (!this.skipped && !this.filtered) suite.send('test', { name: nameOf(this), program: Number(program) });
+        exitAfter(NEXT_TEST);
+      }
+      this.fn = () => {};
+      this.skip();
+    }
+    return run.apply(this, rest);
+  };
+  prototype.postRun = function (...rest) {
+    if (isUnit(this) && nameOf(this) === selected) {
+      // Node cancels a test that waits although no timer or connection is left.
+      const cancelled = this.passed || this.error ? [] : [new Error('the test never ended')];
+      const ofGroups = [];
+      for (let group = this.parent; group; group = group.parent) if (group.error) ofGroups.push(causeOf(group.error));
+      suite.finish([...ofGroups, ...errorsOf(this), ...cancelled], this.skipped || this.isTodo);
+    }
+    return postRun.apply(this, rest);
+  };
+}
+
+const watch = require('async_hooks').createHook({
+  init(_id, type, _trigger, resource) {
+    if (type === 'Test') {
+      watch.disable();
+      install(Object.getPrototypeOf(resource));
+    }
+  },
+}).enable();
+
+if (selected === undefined) {
+  suite.log(`[suite] program ${program} ${process.cwd()}`);
+  exitAfter(FIRST_TEST);
+  process.on('uncaughtExceptionMonitor', (error) => suite.listUnloaded(file, error, Number(program)));
+} else {
+  // The reporter's stream is meant for a parent, and binary.
+  const write = process.stdout.write.bind(process.stdout);
+  process.stdout.write = (data, ...rest) => data[0] === 0xff || write(data, ...rest);
+}

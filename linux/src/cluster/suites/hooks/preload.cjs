@@ -1,0 +1,33 @@
+/** @file Runs before each program of Node in a suite, and installs the hook of a runner that it recognises. */
+'use strict';
+const { existsSync, realpathSync } = require('fs');
+const Module = require('module');
+
+/** @param {string} runner @returns {boolean} */
+const allows = (runner) => (process.env.SEEDFAST_RUNNER ?? runner) === runner;
+const main = existsSync(process.argv[1] ?? '') ? realpathSync(process.argv[1]) : '';
+
+/** Hides this file from the tests, which may start runners of their own. */
+function uninstall() {
+  process.env.NODE_OPTIONS = (process.env.NODE_OPTIONS ?? '').replace(`--require=${__filename}`, '').trim();
+}
+
+if (require('worker_threads').isMainThread) {
+  if (process.env.SEEDFAST_PROGRAM || process.env.SEEDFAST_TEST) {
+    uninstall();
+    require('./node.cjs');
+  } else if (allows('vitest') && main.endsWith('/vitest/vitest.mjs')) {
+    uninstall();
+    Module.runMain = () => require('./vitest.cjs')(main);
+  } else if (allows('jest')) {
+    // Many tools call Jest as a library, so its command is no reliable sign.
+    const load = Module._extensions['.js'];
+    Module._extensions['.js'] = (module, path) => {
+      load(module, path);
+      if (path.endsWith('/jest-runner/build/index.js')) {
+        uninstall();
+        require('./jest.cjs').install(module.exports.default ?? module.exports);
+      }
+    };
+  }
+}

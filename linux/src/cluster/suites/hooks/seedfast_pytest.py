@@ -1,0 +1,103 @@
+"""The hook of pytest: a plugin that replaces its loop over the tests."""
+
+from __future__ import annotations
+
+import contextlib
+from collections import Counter
+from typing import Any, Generator
+
+import pytest
+from seedfast_suite import finish, log, select, send
+
+Wrapper = Generator[None, Any, None]
+unloaded: dict[str, str] = {}
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_load_initial_conftests(early_config: pytest.Config) -> Wrapper:
+    # Coverage would slow every run down, and is never reported.
+    early_config.known_args_namespace.cov_source = []
+    yield
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_cmdline_main(config: pytest.Config) -> Wrapper:
+    vars(config.option).update(numprocesses=0, dist="no", maxfail=0)
+    yield
+
+
+@pytest.hookimpl(optionalhook=True, tryfirst=True)
+def pytest_timeout_set_timer() -> bool:
+    return True
+
+
+def pytest_collectreport(report: pytest.CollectReport) -> None:
+    if report.failed:
+        errors = [line[1:].strip() for line in report.longreprtext.splitlines() if line.startswith("E ")]
+        unloaded[report.nodeid or "."] = errors[-1] if errors else report.longreprtext
+
+
+def set_up_shared_fixtures(session: pytest.Session) -> None:
+    """Moves the fixtures of the session that most tests use into the boot. They often create a database."""
+    counts: Counter[Any] = Counter()
+    first_users = {}
+    shared = []
+    for item in session.items:
+        definitions = getattr(getattr(item, "_fixtureinfo", None), "name2fixturedefs", {})
+        for name in getattr(item, "fixturenames", ()):
+            for fixture in definitions.get(name, ())[-1:]:
+                if fixture.scope == "session" and fixture.params is None:
+                    counts[fixture] += 1
+                    first_users.setdefault(fixture, item)
+    for fixture, count in counts.items():
+        if 2 * count > len(session.items):
+            shared.append((first_users[fixture], fixture.argname))
+    # pytest-django requests its database only while a test is set up.
+    if "django_test_environment" in (name for _, name in shared):
+        shared.append((shared[0][0], "django_db_setup"))
+    for item, name in shared:
+        # A fixture that fails here does so again in its tests, which report it.
+        with contextlib.suppress(Exception, pytest.skip.Exception, pytest.fail.Exception):
+            session._setupstate.setup(session)
+            item._request.getfixturevalue(name)
+        item._initrequest()
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtestloop(session: pytest.Session) -> None:
+    items = {item.nodeid: item for item in session.items}
+    if not items:
+        return
+    set_up_shared_fixtures(session)
+    name = select([*items, *unloaded])
+    if name not in items:
+        finish("Raised", RuntimeError(f"cannot be collected: {unloaded[name]}"))
+    item = items[name]
+    # Formatting a traceback costs more than most tests.
+    item.repr_failure = item._repr_failure_py = lambda *_, **__: ""
+    # With a next test, the fixtures of wider scopes are not torn down.
+    others = [other for other in session.items if other is not item]
+    following = max(others, key=lambda other: other.parent is item.parent, default=None)
+    item.ihook.pytest_runtest_protocol(item=item, nextitem=following)
+    finish("Skipped")
+
+
+@pytest.hookimpl(hookwrapper=True, trylast=True)
+def pytest_runtest_call() -> Wrapper:
+    send("begin")
+    yield
+    send("end")
+
+
+@pytest.hookimpl(hookwrapper=True, tryfirst=True)
+def pytest_runtest_makereport(call: pytest.CallInfo[None]) -> Wrapper:
+    report = (yield).get_result()
+    if report.skipped:
+        finish("Skipped")
+    if report.failed or report.when == "teardown":
+        for _, text in report.sections:
+            log(text)
+        if report.passed:
+            finish("Passed")
+        error = call.excinfo.value if call.excinfo else AssertionError(report.longreprtext)
+        finish("Failed" if isinstance(error, (AssertionError, pytest.fail.Exception)) else "Raised", error)

@@ -1,0 +1,28 @@
+# The first process of a suite. Its arguments are the suite's command; `messages.rs` describes the messages.
+#
+# Runners redirect and close descriptors, so their hooks reopen 8 and 9 of this process.
+exec 8<&0 9>&1 2>&1 </dev/null
+send() { printf '\n[suite] %s\n' "$*"; }
+
+if [ -n "$SEEDFAST_JUNIT" ]; then
+    # The pattern is expanded, but not split at spaces.
+    IFS=
+    rm -f $SEEDFAST_JUNIT
+    send ready
+    read -r selection <&8
+    (eval 'exec "$@"' "$selection" 8<&- 9>&-)
+    status=$?
+    for report in $SEEDFAST_JUNIT; do
+        [ -f "$report" ] && send report && cat "$report"
+    done
+else
+    send "descriptors /proc/$$/fd"
+    ("$@" 8<&- 9>&-)
+    send "exit $?"
+    # The command has only listed the tests of some programs. The driver puts one of those in place of this path.
+    read -r directory <&8
+    cd "$directory" && (/opt/seedfast/selected 8<&- 9>&-)
+    status=$?
+fi
+send "exit $status"
+read -r _ <&8

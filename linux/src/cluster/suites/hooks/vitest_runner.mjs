@@ -1,0 +1,77 @@
+/** @file The part of Vitest's hook that runs in its workers. */
+import { createRequire } from 'node:module';
+
+const require = createRequire(import.meta.url);
+const suite = require('./suite.cjs');
+const home = process.env.SEEDFAST_VITEST;
+const Runner = (await import(`${home}/dist/index.js`)).TestRunner ?? (await import(`${home}/dist/runners.js`)).VitestTestRunner;
+
+/** @param {any} group @param {string} name @returns {Array<[string, any]>} The tests, after their names. */
+function testsOf(group, name) {
+  return group.tasks.flatMap((task) =>
+    task.tasks ? testsOf(task, `${name} > ${task.name}`) : [[`${name} > ${task.name}`, task]]);
+}
+
+/** @type {string | undefined} */
+let selected;
+/** @type {unknown[]} */
+const uncaught = [];
+
+export default class extends Runner {
+  /** @param {string[]} paths */
+  onBeforeCollect(paths) {
+    if (this.config.env.SEEDFAST_LISTS === 'false' && selected === undefined) {
+      suite.capture(console);
+      for (const event of ['uncaughtException', 'unhandledRejection']) process.on(event, (error) => uncaught.push(error));
+      selected = suite.select();
+    }
+    this.isWanted = selected === undefined || paths.some((path) => suite.isWithin(selected, suite.nameOf(path)));
+    return super.onBeforeCollect?.(paths);
+  }
+
+  /** @param {string} path @param {string} source */
+  importFile(path, source) {
+    return this.isWanted ? super.importFile(path, source) : undefined;
+  }
+
+  /** Lists the tests of the files, or removes all but the selected one. @param {any[]} files */
+  onBeforeRunFiles(files) {
+    for (const file of files.splice(0).filter(() => this.isWanted)) {
+      const tests = testsOf(file, suite.nameOf(file.filepath)).filter(([, test]) => test.mode === 'run');
+      const errors = file.result?.errors ?? [];
+      if (selected === undefined) {
+        if (errors.length) suite.listUnloaded(file.filepath, errors[0]);
+        else tests.forEach(([name]) => suite.send('test', { name }));
+        continue;
+      }
+      if (errors.length) suite.finish(errors);
+      const [, test] = tests.find(([name]) => name === selected) ?? suite.finish([], true);
+      Object.assign(test, { retry: 0, repeats: 0 });
+      for (let task = test; task !== file; task = task.suite ?? file) (task.suite ?? file).tasks = [task];
+      files.push(file);
+    }
+    return super.onBeforeRunFiles?.(files);
+  }
+
+  /** @param {any} test */
+  onBeforeTryTask(test, ...rest) {
+    suite.send('begin');
+    return super.onBeforeTryTask?.(test, ...rest);
+  }
+
+  /** @param {any} test */
+  onAfterTryTask(test, ...rest) {
+    suite.send('end');
+    return super.onAfterTryTask?.(test, ...rest);
+  }
+
+  /** @param {any} test */
+  onAfterRunTask(test) {
+    suite.finish([...(test.result.errors ?? []), ...uncaught], test.result.state === 'skip');
+  }
+
+  /** Runs only if a `beforeAll` has failed, or the test has skipped itself. @param {any} group */
+  onAfterRunSuite(group) {
+    suite.finish(group.result.errors ?? [], !group.result.errors);
+  }
+}

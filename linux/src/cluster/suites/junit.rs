@@ -1,0 +1,77 @@
+//! The verdicts of a runner that writes JUnit XML, and the arguments that select one of its tests.
+
+use super::messages::RunnerVerdict;
+
+/// What stands between the class and the name of a test.
+const SEPARATOR: &str = " > ";
+
+/// A test of a report.
+pub(super) struct JunitCase {
+    pub(super) name: String,
+    pub(super) verdict: RunnerVerdict,
+    pub(super) output: String,
+}
+
+/// Quotes a word for a shell.
+pub(super) fn quoted(word: &str) -> String {
+    format!("'{}'", word.replace('\'', r"'\''"))
+}
+
+/// Returns the arguments that select a test, as one line for a shell.
+pub(super) fn selection(arguments: &[String], name: &str) -> String {
+    if name.is_empty() {
+        return String::new();
+    }
+    let (class, test) = name.split_once(SEPARATOR).unwrap_or(("", name));
+    let expand = |word: &String| {
+        Vec::from_iter(word.split("{test}").map(|part| part.replace("{class}", class))).join(test)
+    };
+    Vec::from_iter(arguments.iter().map(|word| quoted(&expand(word)))).join(" ").replace('\n', " ")
+}
+
+#[cfg(not(feature = "cluster-file"))]
+pub(super) fn cases(_: &str) -> Result<Vec<JunitCase>, String> {
+    Err("JUnit XML needs the feature `full` of seedfast-host".to_owned())
+}
+
+#[cfg(feature = "cluster-file")]
+pub(super) fn cases(report: &str) -> Result<Vec<JunitCase>, String> {
+    // Runners copy the colours of messages, which XML does not allow.
+    let report = report.replace(|c: char| c.is_control() && !c.is_whitespace(), "").replace("&#x1B;", "");
+    let document =
+        roxmltree::Document::parse(report.trim()).map_err(|why| format!("the report is not XML: {why}"))?;
+    Ok(document.descendants().filter(|node| node.has_tag_name("testcase")).map(case).collect())
+}
+
+#[cfg(feature = "cluster-file")]
+fn case(test: roxmltree::Node<'_, '_>) -> JunitCase {
+    use seedfast_sim::__private::TestEnding::{Failed, Raised, Skipped};
+
+    let joined = |parts: [Option<&str>; 2], separator| {
+        Vec::from_iter(parts.into_iter().flatten().filter(|part| !part.is_empty())).join(separator)
+    };
+    let mut verdict = RunnerVerdict::default();
+    let results = [
+        ("failure", Failed),
+        ("error", Raised),
+        ("flakyFailure", Failed),
+        ("flakyError", Raised),
+        ("skipped", Skipped),
+    ];
+    let result = results
+        .into_iter()
+        .find_map(|(tag, ending)| Some((test.children().find(|child| child.has_tag_name(tag))?, ending)));
+    if let Some((result, ending)) = result {
+        let message = result.attribute("message").or(result.text()).unwrap_or_default().trim();
+        let class = result.attribute("type").filter(|class| !message.starts_with(class));
+        verdict.ending = ending;
+        verdict.error = joined([class, Some(message)], ": ");
+        verdict.line = joined([test.attribute("file"), test.attribute("line")], ":");
+    }
+    let texts = test.descendants().filter(roxmltree::Node::is_text).filter_map(|text| text.text());
+    JunitCase {
+        name: joined([test.attribute("classname"), test.attribute("name")], SEPARATOR),
+        verdict,
+        output: Vec::from_iter(texts.map(str::trim).filter(|text| !text.is_empty())).join("\n"),
+    }
+}

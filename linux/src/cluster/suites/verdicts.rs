@@ -1,0 +1,102 @@
+//! Decides which results of a suite's tests are failures of the run, and counts the others.
+
+use super::driver::SuiteDriver;
+use crate::cluster::injected::is_reported;
+use crate::kernel::ClusterProgress;
+use crate::kernel::diagnosis::PrintedError;
+use seedfast_sim::__private::{FailureClass, FailureRecord, TestEnding, TestExecution};
+use seedfast_sim::evidence::Evidence;
+
+/// The number of a test's last lines that a failure quotes.
+const QUOTED_LINES: usize = 12;
+
+pub(super) struct EndedTest {
+    pub(super) execution: TestExecution,
+    /// The source code that has raised its error.
+    pub(super) statement: Option<String>,
+}
+
+/// Describes how a test has ended, to follow its name.
+pub(super) fn ending_clause(execution: &TestExecution) -> String {
+    let TestExecution { ending, error, line, .. } = execution;
+    let verb = match ending {
+        TestEnding::Passed => return "passed".to_owned(),
+        TestEnding::Skipped => return "was skipped".to_owned(),
+        TestEnding::Failed | TestEnding::Raised => "failed",
+        TestEnding::Crashed => "crashed",
+        TestEnding::TimedOut => "timed out",
+        TestEnding::Hung => "hung",
+        TestEnding::Busy => "was stopped",
+    };
+    if line.is_empty() { format!("{verb}: {error}") } else { format!("{verb} at {line}: {error}") }
+}
+
+pub(super) fn last_lines(execution: &TestExecution) -> Vec<String> {
+    let lines = Vec::from_iter(execution.output.lines().map(str::to_owned));
+    lines[lines.len().saturating_sub(QUOTED_LINES)..].to_vec()
+}
+
+impl EndedTest {
+    pub(super) fn sentence(&self) -> String {
+        let name = &self.execution.test.name;
+        format!("{} {}", if name.is_empty() { "the suite" } else { name }, ending_clause(&self.execution))
+    }
+
+    fn failure(&self) -> FailureRecord {
+        let TestExecution { test, ending, error, .. } = &self.execution;
+        let mut failure = FailureRecord::new(&test.suite, self.sentence());
+        failure.identity.test.clone_from(&test.name);
+        if *ending == TestEnding::Hung {
+            failure.class = FailureClass::Hang;
+            failure.identity.rule = "hang".to_owned();
+        } else {
+            PrintedError::new(error, self.statement.as_deref()).add_to(&mut failure);
+        }
+        failure.output = last_lines(&self.execution);
+        if !failure.output.is_empty() {
+            failure.headline = Some(failure.what.clone());
+            failure.what += &format!("; its output:\n    | {}", failure.output.join("\n    | "));
+        }
+        failure
+    }
+}
+
+impl SuiteDriver {
+    /// Returns the failures of the tests that have just ended. A hang counts only if the cluster `has_recovered`.
+    pub(crate) fn judge(
+        &self,
+        progress: &ClusterProgress,
+        has_faults: bool,
+        has_recovered: bool,
+    ) -> Vec<FailureRecord> {
+        let state = &mut *self.state.borrow_mut();
+        let Some(tests) = state.ended.take() else { return Vec::new() };
+        progress.unfinished.borrow_mut().retain(|(node, _)| *node != self.node);
+        let activity = &mut *progress.activity.borrow_mut();
+        let is_injected = activity.injected.is_some();
+        let failed = tests.iter().filter(|EndedTest { execution, .. }| match execution.ending {
+            _ if state.order.left_out.contains(&execution.test.name) => false,
+            TestEnding::Passed | TestEnding::Skipped | TestEnding::Busy => false,
+            TestEnding::Hung => has_recovered || is_injected,
+            _ => !((has_faults || is_injected) && is_reported(execution)),
+        });
+        let failures = failed.map(EndedTest::failure).collect();
+        activity.tests.extend(tests.into_iter().map(|test| test.execution));
+        failures
+    }
+
+    pub(crate) fn evidence(&self, progress: &ClusterProgress, evidence: &mut Evidence) {
+        let subject = evidence.of(&format!("suite {}", self.name));
+        for execution in progress.activity.borrow().tests.iter().filter(|test| test.node == self.node) {
+            let label = match execution.ending {
+                _ if self.state.borrow().order.left_out.contains(&execution.test.name) => continue,
+                TestEnding::Passed => "passed tests",
+                TestEnding::Skipped => "skipped tests",
+                TestEnding::Busy => "undecided tests",
+                _ if is_reported(execution) => "expected errors",
+                _ => "failed tests",
+            };
+            subject.count(label, 1);
+        }
+    }
+}
