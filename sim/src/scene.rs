@@ -358,6 +358,13 @@ pub trait Scene {
         None
     }
 
+    /// Returns the nodes that need a turn because of state that they share outside the network. Each soon gets the timer
+    /// `u16::MAX`. Called after a crash, and whenever [`after_turn`](Self::after_turn) is.
+    #[doc(hidden)]
+    fn take_woken(&mut self) -> seedfast_boundary::PeerSet {
+        seedfast_boundary::PeerSet::EMPTY
+    }
+
     /// Returns true once after a process has asked for all faults to end, as they do for a quiet stretch.
     #[doc(hidden)]
     fn take_quiet_request(&mut self) -> bool {

@@ -101,6 +101,10 @@ impl Timers {
         due
     }
 
+    pub(crate) fn is_set(&self, id: u16) -> bool {
+        self.0.iter().any(|slot| slot.id == id && slot.due != NEVER)
+    }
+
     /// Whether a timer that became due in this generation was neither set nor cancelled since.
     pub(crate) fn is_current(&self, id: u16, generation: u32) -> bool {
         self.0.iter().any(|slot| slot.id == id && slot.generation == generation)

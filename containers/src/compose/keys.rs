@@ -1,12 +1,13 @@
 //! Sorts the keys of a service: each is honoured, irrelevant or refused.
 
 use super::ComposeResult;
+use super::problems::ProblemList;
 use super::yaml::{YamlNode, YamlValue};
 use std::collections::BTreeSet;
 
 const HONOURED: &str = "build command configs container_name depends_on deploy domainname entrypoint env_file environment \
     extends extra_hosts healthcheck hostname image links network_mode networks platform profiles read_only restart scale \
-    secrets stop_grace_period stop_signal tmpfs user volumes working_dir";
+    secrets stop_grace_period stop_signal tmpfs user volumes volumes_from working_dir";
 
 /// These concern the host, tools or the world outside, or they only restrict a container. [`lack`] has the exceptions.
 const IRRELEVANT: &str = "annotations attach blkio_config cap_add cap_drop cgroup cgroup_parent cpu_count cpu_percent \
@@ -15,7 +16,7 @@ const IRRELEVANT: &str = "annotations attach blkio_config cap_add cap_drop cgrou
     mem_swappiness memswap_limit oom_kill_disable oom_score_adj pids_limit ports privileged pull_policy pull_refresh_after \
     runtime security_opt shm_size stdin_open storage_opt sysctls tty ulimits userns_mode";
 
-const REFUSED: &str = "devices external_links gpus group_add models pid post_start pre_start pre_stop provider use_api_socket uts volumes_from";
+const REFUSED: &str = "devices external_links gpus group_add models pid post_start pre_start pre_stop provider use_api_socket uts";
 
 const IRRELEVANT_IN_DEPLOY: &str =
     "endpoint_mode labels mode placement resources rollback_config update_config";
@@ -30,13 +31,17 @@ fn is_among(word: &str, words: &str) -> bool {
 
 /// Checks that a mapping has only extensions and the `known` keys, which spaces separate.
 pub(super) fn check_known(node: &YamlNode, known: &str) -> ComposeResult<()> {
-    match node.entries()?.iter().find(|entry| !entry.key.starts_with("x-") && !is_among(&entry.key, known)) {
-        None => Ok(()),
-        Some(entry) => Err(entry.place.error(format!(
-            "Compose has no key `{}` in `{}`: correct its spelling or its indentation",
-            entry.key, node.key
-        ))),
+    node.entries()?.iter().try_for_each(|entry| check_key(node, entry, known))
+}
+
+fn check_key(node: &YamlNode, entry: &YamlNode, known: &str) -> ComposeResult<()> {
+    if entry.key.starts_with("x-") || is_among(&entry.key, known) {
+        return Ok(());
     }
+    Err(entry.place.error(format!(
+        "Compose has no key `{}` in `{}`: correct its spelling or its indentation",
+        entry.key, node.key
+    )))
 }
 
 /// Returns why a simulation cannot provide what a key asks for.
@@ -60,7 +65,7 @@ fn lack(entry: &YamlNode) -> Option<&'static str> {
         "network_mode" if text == "none" || text.contains(':') => "each node has an address of its own",
         "ipc" if !text.contains(':') => return None,
         "ipc" | "pid" | "uts" => "nodes share no namespace",
-        "volumes_from" => "nodes share no disk",
+
         "ipv4_address" | "ipv6_address" | "link_local_ips" => "nodes have the addresses 10.0.0.1 and up",
         "external_links" | "models" | "provider" | "use_api_socket" => "nothing exists outside the cluster",
         "post_start" | "pre_start" | "pre_stop" => "hooks are not run",
@@ -69,24 +74,23 @@ fn lack(entry: &YamlNode) -> Option<&'static str> {
     })
 }
 
-/// Refuses the first key that is unknown or cannot be simulated, and collects those without an effect.
+/// Refuses each key that is unknown or cannot be simulated, and collects those without an effect.
 pub(super) fn check_service(
     service: &YamlNode,
-    ignored: &[String],
+    problems: &mut ProblemList,
     irrelevant: &mut BTreeSet<String>,
 ) -> ComposeResult<()> {
     let mut check = |node: &YamlNode, without_effect: &str, others: &str| {
-        check_known(node, &format!("{without_effect} {others}"))?;
-        for entry in node.entries()?.iter().filter(|entry| !ignored.contains(&entry.key)) {
-            if let Some(lack) = lack(entry) {
-                return Err(entry.place.error(format!(
-                    "this `{key}` cannot be simulated, because {lack}: add ignore = [\"{key}\"] or without = [\"{}\"] to \
-                     the table `compose`",
-                    service.key,
-                    key = entry.key,
-                )));
+        let known = format!("{without_effect} {others}");
+        for entry in node.entries()? {
+            if let Err(error) = check_key(node, entry, &known) {
+                problems.add(error);
+            } else if let Some(lack) = lack(entry) {
+                let why = format!("has a `{}` that cannot be simulated, because {lack}", entry.key);
+                problems.refuse_key(&entry.key, &entry.place, &why);
+            } else if is_among(&entry.key, without_effect) && !problems.omits_key(&entry.key) {
+                irrelevant.insert(entry.key.clone());
             }
-            irrelevant.extend(is_among(&entry.key, without_effect).then(|| entry.key.clone()));
         }
         Ok(())
     };

@@ -1,11 +1,12 @@
 //! Reads a Compose project as `docker compose config` does. All input comes through [`ComposeFiles`].
 //!
 //! `yaml` parses a file, `variables` interpolates it, `long_form` gives each key one spelling, `project` merges the files,
-//! `keys` refuses what cannot be simulated, and `service` and `mounts` convert the rest.
+//! `keys` refuses what cannot be simulated, and `service` and `mounts` convert the rest. `problems` collects the refusals.
 
 mod keys;
 mod long_form;
 mod mounts;
+mod problems;
 mod project;
 mod service;
 #[cfg(test)]
@@ -16,7 +17,8 @@ mod yaml;
 
 pub use long_form::join_path;
 pub use mounts::{ServiceMount, ServiceMountSource};
-pub use project::load;
+pub use problems::{ComposeProblem, ServiceOmission, omissions};
+pub use project::{examine, load};
 pub use service::{ComposeService, ServiceHealthCheck, ServiceLifecycle, ServiceNames, ServiceProcess};
 pub use variables::values_of_env_file;
 
@@ -28,6 +30,16 @@ use std::rc::Rc;
 pub trait ComposeFiles {
     /// Whether there is a file at this path.
     fn exists(&self, path: &str) -> bool;
+
+    /// Whether there is a file or a directory at a path that a service mounts.
+    fn has_path(&self, _path: &str) -> bool {
+        true
+    }
+
+    /// Returns a path relative to the project if it lies below that, as one with `$PWD` does.
+    fn project_path(&self, path: &str) -> String {
+        path.to_owned()
+    }
 
     /// Reads a text, with `\n` as its line break.
     fn text(&mut self, path: &str) -> Result<String, String>;
@@ -72,10 +84,12 @@ pub struct ComposeRequest {
     pub without: Vec<String>,
     /// The keys to pass over instead of refusing them.
     pub ignored_keys: Vec<String>,
+    /// What to leave out of single services.
+    pub omissions: Vec<ServiceOmission>,
 }
 
 /// What `docker compose up` would start.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct ComposeProject {
     /// The services, in the order of the files.
@@ -84,6 +98,8 @@ pub struct ComposeProject {
     pub irrelevant_keys: BTreeSet<String>,
     /// The variables that were replaced by nothing, because they have neither a value nor a default.
     pub unset_variables: BTreeSet<String>,
+    /// What keeps it from being simulated. A service that is invalid is missing from `services`.
+    pub problems: Vec<ComposeProblem>,
 }
 
 /// A line of a file. The default stands for the request.

@@ -2,9 +2,14 @@
 
 use super::keys::check_known;
 use super::long_form::join_path;
+use super::problems::ProblemList;
 use super::project::{ProjectLoader, definition};
 use super::yaml::YamlNode;
 use super::{ComposePlace, ComposeResult};
+use std::path::Path;
+
+/// The devices that each node has itself.
+const PLAIN_DEVICES: [&str; 5] = ["/dev/full", "/dev/null", "/dev/random", "/dev/urandom", "/dev/zero"];
 
 /// What a container has at a path, instead of what its image has.
 #[derive(Debug)]
@@ -65,16 +70,32 @@ pub(super) fn read(
     loader: &mut ProjectLoader<'_>,
 ) -> ComposeResult<Vec<ServiceMount>> {
     let mut mounts = Vec::new();
-    for entry in service.entries_of("volumes")? {
-        mounts.push(ServiceMount::new(entry, volume(entry, model)?, entry.flag("read_only", false)?));
+    let omitted = loader.problems.current.mounts.clone();
+    let is_wanted = |entry: &&YamlNode| !omitted.contains(&entry.key);
+    for entry in service.entries_of("volumes")?.iter().filter(is_wanted) {
+        match volume(entry, model, &mut loader.problems) {
+            Ok(Some(source)) => {
+                mounts.push(ServiceMount::new(entry, source, entry.flag("read_only", false)?))
+            }
+            Ok(None) => {}
+            Err(error) => loader.problems.add(error),
+        }
     }
     for entry in service.elements_of("tmpfs") {
         let target = join_path("/", entry.text()?.split(':').next().unwrap_or_default());
         mounts.push(ServiceMount { target, ..ServiceMount::new(entry, ServiceMountSource::Tmpfs, false) });
     }
     for section in ["configs", "secrets"] {
-        for entry in service.entries_of(section)? {
-            let source = contents(definition(model, section, &entry.required("source")?, entry)?, loader)?;
+        for entry in service.entries_of(section)?.iter().filter(is_wanted) {
+            let defined = definition(model, section, &entry.required("source")?, entry)?;
+            let source = match contents(defined, loader) {
+                Ok(source) => source,
+                Err(error) => {
+                    let why = format!("cannot have {}: {}", entry.key, error.what);
+                    loader.problems.refuse_mount(&entry.key, &error.place, &why);
+                    continue;
+                }
+            };
             // Compose mounts a file, and copies a text into the container.
             let is_mounted = matches!(source, ServiceMountSource::File(_));
             mounts.push(ServiceMount {
@@ -83,34 +104,78 @@ pub(super) fn read(
             });
         }
     }
+    mounts.retain(|mount| !omitted.contains(&mount.target));
+    if loader.checks_paths {
+        mounts.iter().for_each(|mount| check_path(mount, loader));
+    }
     Ok(mounts)
 }
 
-fn volume(entry: &YamlNode, model: &YamlNode) -> ComposeResult<ServiceMountSource> {
+fn reaches_host(path: &str) -> bool {
+    let is_of_kernel =
+        ["/dev", "/proc", "/sys", "/run", "/var/run"].iter().any(|top| Path::new(path).starts_with(top));
+    (is_of_kernel && !path.starts_with("/run/media/")) || path == "/" || path.ends_with(".sock")
+}
+
+/// Refuses a mount of what the machine lacks, or through which a container reaches its host.
+fn check_path(mount: &ServiceMount, loader: &mut ProjectLoader<'_>) {
+    use ServiceMountSource::{Bind, File};
+    let why = match &mount.source {
+        Bind { path, .. } | File(path) if PLAIN_DEVICES.contains(&path.as_str()) => return,
+        Bind { path, .. } if reaches_host(&loader.files.project_path(path)) => {
+            format!("cannot reach {path} of the machine")
+        }
+        Bind { path, may_be_absent: false } | File(path) if !loader.files.has_path(path) => {
+            format!("mounts {path}, which does not exist")
+        }
+        _ => return,
+    };
+    loader.problems.refuse_mount(&mount.target, &mount.place, &why);
+}
+
+/// Returns `None` for a type of mount that is refused.
+fn volume(
+    entry: &YamlNode,
+    model: &YamlNode,
+    problems: &mut ProblemList,
+) -> ComposeResult<Option<ServiceMountSource>> {
     check_known(entry, "type source target read_only consistency bind volume tmpfs image")?;
     let kind = entry.required("type")?;
     let options = entry.get(&kind).cloned().unwrap_or_default();
     match kind.as_str() {
-        "tmpfs" => Ok(ServiceMountSource::Tmpfs),
+        "tmpfs" => Ok(Some(ServiceMountSource::Tmpfs)),
         "bind" => {
             check_known(&options, "create_host_path propagation recursive selinux")?;
             let may_be_absent = options.flag("create_host_path", entry.get("bind").is_some())?;
-            Ok(ServiceMountSource::Bind { path: entry.required("source")?, may_be_absent })
+            Ok(Some(ServiceMountSource::Bind { path: entry.required("source")?, may_be_absent }))
         }
         "volume" => {
             check_known(&options, "nocopy subpath labels")?;
             let copies_image = !options.flag("nocopy", false)?;
             let Some(name) = entry.setting("source")? else {
-                return Ok(ServiceMountSource::Volume { name: None, copies_image });
+                return Ok(Some(ServiceMountSource::Volume { name: None, copies_image }));
             };
             let subpath = options.setting("subpath")?.unwrap_or_default();
-            named_volume(definition(model, "volumes", &name, entry)?, &subpath, copies_image)
+            if subpath.starts_with('/') || join_path(".", &subpath).split('/').next() == Some("..") {
+                return Err(options.needs("a `subpath` within the volume"));
+            }
+            named_volume(definition(model, "volumes", &name, entry)?, &subpath, copies_image, problems)
+                .map(Some)
         }
-        _ => Err(entry.needs("the type volume, bind or tmpfs in a simulation")),
+        _ => {
+            let why = format!("has a mount of the type `{kind}`, and nodes have only volume, bind and tmpfs");
+            problems.refuse_mount(&entry.key, &entry.place, &why);
+            Ok(None)
+        }
     }
 }
 
-fn named_volume(volume: &YamlNode, subpath: &str, copies_image: bool) -> ComposeResult<ServiceMountSource> {
+fn named_volume(
+    volume: &YamlNode,
+    subpath: &str,
+    copies_image: bool,
+    problems: &mut ProblemList,
+) -> ComposeResult<ServiceMountSource> {
     check_known(volume, "name driver driver_opts external labels")?;
     let driver = volume.get("driver_opts").cloned().unwrap_or_default();
     if driver.text_of("o")?.is_some_and(|options| options.split(',').any(|option| option == "bind")) {
@@ -118,7 +183,11 @@ fn named_volume(volume: &YamlNode, subpath: &str, copies_image: bool) -> Compose
         return Ok(ServiceMountSource::Bind { path, may_be_absent: false });
     }
     if driver.get("device").is_some() && driver.text_of("type")? != Some("tmpfs") {
-        return Err(driver.place.error("nodes cannot mount a device or a server: remove it in an override file, with `driver_opts: !reset`"));
+        let why = format!(
+            "cannot mount a device or a server; without `driver_opts`, `{}` is a plain volume",
+            volume.key
+        );
+        problems.refuse_key("driver_opts", &driver.place, &why);
     }
     let name = volume.setting("name")?.unwrap_or_else(|| volume.key.clone());
     Ok(ServiceMountSource::Volume { name: Some(join_path(&name, subpath)), copies_image })

@@ -1,6 +1,7 @@
 //! Combines the files of a project: `.env`, `include`, `extends`, overrides and profiles.
 
 use super::long_form::{self, join_path, with_main_key};
+use super::problems::{ComposeProblem, ProblemList, ServiceOmission};
 use super::service::ComposeService;
 use super::variables::{Interpolator, VariableMap};
 use super::yaml::{self, YamlNode, YamlValue};
@@ -17,39 +18,87 @@ const MAX_CHAIN: usize = 16;
 /// # Errors
 /// The first place that is invalid, or that needs what a simulation lacks.
 pub fn load(request: &ComposeRequest, files: &mut dyn ComposeFiles) -> ComposeResult<ComposeProject> {
+    let project = read(request, files, false)?;
+    let Some(ComposeProblem { error, remedy }) = project.problems.first() else { return Ok(project) };
+    let advice = remedy.as_ref().and_then(|ServiceOmission { service, keys, .. }| {
+        Some(format!(
+            ": add ignore = [{:?}] or without = [{service:?}] to the table `compose`",
+            keys.first()?
+        ))
+    });
+    Err(error.place.error(error.what.clone() + &advice.unwrap_or_default()))
+}
+
+/// Reads a project with all of its [`problems`](ComposeProject::problems), including the mounts that nodes cannot have.
+///
+/// # Errors
+/// The place at which its files cannot be read any further, if that is the only problem.
+pub fn examine(request: &ComposeRequest, files: &mut dyn ComposeFiles) -> ComposeResult<ComposeProject> {
+    read(request, files, true)
+}
+
+fn read(
+    request: &ComposeRequest,
+    files: &mut dyn ComposeFiles,
+    checks_paths: bool,
+) -> ComposeResult<ComposeProject> {
+    let mut loader = ProjectLoader {
+        files,
+        variables: VariableMap::new(),
+        of_included: BTreeMap::new(),
+        unset: BTreeSet::new(),
+        problems: ProblemList::default(),
+        checks_paths,
+    };
+    let mut project = ComposeProject::default();
+    match read_services(request, &mut loader, &mut project) {
+        Err(error) if loader.problems.found.is_empty() => return Err(error),
+        Err(error) => loader.problems.add(error),
+        Ok(()) => {}
+    }
+    Ok(ComposeProject { unset_variables: loader.unset, problems: loader.problems.found, ..project })
+}
+
+fn read_services(
+    request: &ComposeRequest,
+    loader: &mut ProjectLoader<'_>,
+    project: &mut ComposeProject,
+) -> ComposeResult<()> {
     let origin = ComposePlace::default();
     let first = request.files.first().ok_or_else(|| origin.error("name a Compose file"))?;
     let directory = join_path(".", &format!("{first}/.."));
     let mut paths = Vec::from_iter(request.files.iter().map(|path| join_path(".", path)));
     if request.finds_override && DEFAULT_NAMES.iter().any(|name| paths[0] == join_path(&directory, name)) {
         let overrides = DEFAULT_NAMES.map(|name| join_path(&directory, &name.replace('.', ".override.")));
-        paths.extend(overrides.into_iter().find(|path| files.exists(path)));
+        paths.extend(overrides.into_iter().find(|path| loader.files.exists(path)));
     }
-    let mut loader = ProjectLoader {
-        files,
-        variables: VariableMap::new(),
-        of_included: BTreeMap::new(),
-        unset: BTreeSet::new(),
-    };
     loader.add_variables(&request.env_files, &directory, &origin)?;
     let name = loader.project_name(request, &paths, &directory)?;
     loader.variables.insert(PROJECT_NAME.to_owned(), name.clone());
     let model = loader.merged(&paths, &directory, &origin, 0)?;
     let active = loader.active_services(request, &model)?;
-    let mut irrelevant_keys = BTreeSet::new();
-    let mut services = Vec::new();
+    let ComposeProject { services, irrelevant_keys, .. } = project;
     let own = loader.variables.clone();
     for node in &active {
         loader.variables = loader.of_included.remove(&node.key).unwrap_or_else(|| own.clone());
-        keys::check_service(node, &request.ignored_keys, &mut irrelevant_keys)?;
+        let omissions = request.omissions.iter().filter(|omission| omission.service == node.key);
+        loader.problems.current = ServiceOmission {
+            service: node.key.clone(),
+            keys: omissions.clone().flat_map(|one| &one.keys).chain(&request.ignored_keys).cloned().collect(),
+            mounts: omissions.flat_map(|one| &one.mounts).cloned().collect(),
+        };
         let scope = ServiceScope { request, project: &name, model: &model, active: &active };
-        services.push(ComposeService::read(node, &scope, &mut loader)?);
+        let checked = keys::check_service(node, &mut loader.problems, irrelevant_keys);
+        match checked.and_then(|()| ComposeService::read(node, &scope, loader)) {
+            Ok(service) => services.push(service),
+            Err(error) => loader.problems.add(error),
+        }
     }
     let networks = services.iter().map(|service| &service.names.networks);
     if networks.clone().any(|own| networks.clone().any(|other| own.is_disjoint(other))) {
         irrelevant_keys.insert("networks (all services reach each other)".to_owned());
     }
-    Ok(ComposeProject { services, irrelevant_keys, unset_variables: loader.unset })
+    Ok(())
 }
 
 /// What a service can refer to.
@@ -61,7 +110,10 @@ pub(super) struct ServiceScope<'a> {
 }
 
 pub(super) struct ProjectLoader<'a> {
-    files: &'a mut dyn ComposeFiles,
+    pub(super) files: &'a mut dyn ComposeFiles,
+    pub(super) problems: ProblemList,
+    /// Whether the paths of the machine that services mount are checked.
+    pub(super) checks_paths: bool,
     /// The variables of the `.env` files in force.
     variables: VariableMap,
     /// Those of each service of an included project.
@@ -74,15 +126,18 @@ impl ProjectLoader<'_> {
         self.files.variable(name).or_else(|| self.variables.get(name).cloned())
     }
 
-    fn interpolate(&mut self, node: &mut YamlNode) -> ComposeResult<()> {
+    fn interpolate(&mut self, node: &mut YamlNode) {
         if let YamlValue::Text(text) = &mut node.value {
             let mut unset = BTreeSet::new();
             let expanded =
                 Interpolator { lookup: &mut |name| self.variable(name), unset: &mut unset }.expand(text);
-            *text = expanded.map_err(|what| node.place.error(what))?;
+            match expanded {
+                Ok(expanded) => *text = expanded,
+                Err(what) => self.problems.add(node.place.error(what)),
+            }
             self.unset.extend(unset);
         }
-        node.children_mut().iter_mut().try_for_each(|child| self.interpolate(child))
+        node.children_mut().iter_mut().for_each(|child| self.interpolate(child));
     }
 
     /// Adds the variables of a file, which is an entry of `env_file`, to `defined`. They can refer to those of `service`.
@@ -131,7 +186,12 @@ impl ProjectLoader<'_> {
         }
         let mut all = VariableMap::new();
         for file in service.entries_of("env_file")? {
-            self.read_env_file(file, &own, &mut all)?;
+            match self.read_env_file(file, &own, &mut all) {
+                Err(error) if !self.files.exists(&file.key) => {
+                    self.problems.refuse_key("env_file", &error.place, &error.what)
+                }
+                result => result?,
+            }
         }
         // A name without any value removes the variable.
         all.retain(|name, _| entries.iter().all(|entry| entry.key != *name));
@@ -168,7 +228,7 @@ impl ProjectLoader<'_> {
         for path in paths.iter().rev() {
             for mut document in self.parse(path, &ComposePlace::default())?.into_iter().rev() {
                 if let Some(entry) = document.get_mut("name").filter(|_| name.is_empty()) {
-                    self.interpolate(entry)?;
+                    self.interpolate(entry);
                     name = entry.text()?.to_owned();
                 }
             }
@@ -199,7 +259,7 @@ impl ProjectLoader<'_> {
                 document,
                 "services name include volumes networks secrets configs models version",
             )?;
-            self.interpolate(document)?;
+            self.interpolate(document);
             long_form::rewrite(document, directory)?;
             self.declare(document);
         }
@@ -308,7 +368,7 @@ impl ProjectLoader<'_> {
         model: &'m YamlNode,
     ) -> ComposeResult<Vec<&'m YamlNode>> {
         let origin = YamlNode::default();
-        for name in &request.without {
+        for name in request.without.iter().chain(request.omissions.iter().map(|omission| &omission.service)) {
             definition(model, "services", name, &origin)?;
         }
         let mut profiles = request.profiles.clone();

@@ -33,6 +33,8 @@ pub struct ComposeService {
     pub names: ServiceNames,
     /// Its volumes, bind mounts, configs and secrets.
     pub mounts: Vec<ServiceMount>,
+    /// The services whose volumes it has too, each with whether it can only read them.
+    pub volumes_from: Vec<(String, bool)>,
     /// Whether it can write only to its mounts.
     pub is_read_only: bool,
     node: YamlNode,
@@ -119,6 +121,11 @@ impl ComposeService {
         scope: &ServiceScope<'_>,
         loader: &mut ProjectLoader<'_>,
     ) -> ComposeResult<Self> {
+        let mounts = mounts::read(node, scope.model, loader)?;
+        let volumes_from = volumes_from(node, scope, loader)?;
+        let mut depends_on =
+            BTreeMap::from_iter(volumes_from.iter().map(|(name, _)| (name.clone(), "started")));
+        depends_on.extend(dependencies(node, scope)?);
         let is_built = node.get("build").is_some();
         let built = is_built.then(|| format!("{}-{}", scope.project, node.key));
         Ok(ComposeService {
@@ -134,14 +141,15 @@ impl ComposeService {
                 directory: node.setting("working_dir")?,
             },
             lifecycle: ServiceLifecycle {
-                depends_on: dependencies(node, scope)?,
+                depends_on,
                 health_check: node.get("healthcheck").map(health_check).transpose()?,
                 restart: restart(node)?,
                 stop_signal: node.setting("stop_signal")?,
                 stop_grace_period: duration(node, "stop_grace_period")?,
             },
             names: names(node, scope)?,
-            mounts: mounts::read(node, scope.model, loader)?,
+            mounts,
+            volumes_from,
             is_read_only: node.flag("read_only", false)?,
             node: node.clone(),
         })
@@ -200,6 +208,33 @@ fn restart(service: &YamlNode) -> ComposeResult<String> {
         ("on-failure", Some(most @ 1..)) => format!("on-failure:{most}"),
         (other, _) => other.to_owned(),
     })
+}
+
+fn volumes_from(
+    service: &YamlNode,
+    scope: &ServiceScope<'_>,
+    loader: &mut ProjectLoader<'_>,
+) -> ComposeResult<Vec<(String, bool)>> {
+    const KEY: &str = "volumes_from";
+    let mut sources = Vec::new();
+    if loader.problems.omits_key(KEY) {
+        return Ok(sources);
+    }
+    for element in service.elements_of(KEY) {
+        let text = element.text()?;
+        let name = text.strip_suffix(":ro").or(text.strip_suffix(":rw")).unwrap_or(text);
+        let found = scope.active.iter().find(|other| match name.strip_prefix("container:") {
+            Some(container) => other.text_of("container_name").is_ok_and(|own| own == Some(container)),
+            None => other.key == name,
+        });
+        if let Some(other) = found {
+            sources.push((other.key.clone(), text.ends_with(":ro")));
+        } else {
+            let why = format!("has `{KEY}` `{name}`, which is no active service");
+            loader.problems.refuse_key(KEY, &element.place, &why);
+        }
+    }
+    Ok(sources)
 }
 
 /// Returns the service and the alias of an element of `links`.

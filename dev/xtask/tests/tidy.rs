@@ -391,7 +391,7 @@ const LARGE_TYPES: [(&str, &str); 6] = [
         "results that are printed, one field for each item",
     ),
     (
-        "DutyTurn Judge Kernel LoneReplica PaxosScene Machine MeshState ServiceState",
+        "DutyTurn Judge Kernel LoneReplica PaxosScene Machine MeshState NodeFiles ServiceState",
         "owns parts that have their own types and methods",
     ),
     (

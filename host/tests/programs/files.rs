@@ -149,3 +149,18 @@ fn damage_shows_once_the_page_cache_is_gone() {
         assert_eq!(execute(&cluster, 1, &plan).printed(), ["true", expected]);
     }
 }
+
+#[test]
+fn functions_take_turns_at_a_lock_on_a_shared_volume() {
+    fn main() -> io::Result<()> {
+        let mut file = File::options().create(true).append(true).open("/v/count")?;
+        file.lock()?;
+        let before = file.metadata()?.len();
+        sleep(10);
+        file.write_all(b"x")?;
+        println!("{before}");
+        Ok(())
+    }
+    let cluster = calm().programs("a", 3, main).shared_volume("counts", "/v");
+    assert_eq!(run_with(&cluster, 1, &[]).printed(), ["0", "1", "2"]);
+}

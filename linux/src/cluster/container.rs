@@ -1,8 +1,11 @@
 //! The settings that a program has in common with a container: its image, entry point, user, directory and mounts.
 
+use super::volumes::{ClusterMounts, MountSpec, VolumeName};
 use super::{Cluster, ProgramSpec, strings, users};
 use crate::kernel::settings::VisiblePath;
-use crate::kernel::settings::container::{MountSource, NodeContainer, NodeUser, RootTree};
+use crate::kernel::settings::container::{
+    MOUNTABLE_DEVICES, MountBoundary, MountSource, NodeContainer, NodeMount, NodeUser, RootTree,
+};
 use crate::kernel::{USUAL_GROUPS, USUAL_USERS, WORKING_DIRECTORY};
 use crate::platform::{FileContents, ProgramMain};
 use libc::{S_IFDIR, S_IFLNK, S_IFMT, S_IFREG};
@@ -34,7 +37,7 @@ pub(crate) struct ProgramImage {
 
 impl ProgramImage {
     /// Returns the position of a file of this type. Links are followed within the image.
-    fn find(&self, path: &Path, file_type: u32) -> Option<u32> {
+    pub(super) fn find(&self, path: &Path, file_type: u32) -> Option<u32> {
         let mut pending = Vec::from_iter(path.iter().rev());
         let mut reached = Vec::new();
         let mut links = 0..MOST_LINKS;
@@ -67,8 +70,35 @@ pub(crate) struct ContainerSpec {
     entrypoint: Option<Vec<String>>,
     user: Option<String>,
     working_directory: Option<String>,
-    mounts: BTreeMap<String, MountSource>,
-    read_only: Vec<String>,
+    pub(super) mounts: BTreeMap<String, MountSpec>,
+    pub(super) read_only: Vec<String>,
+    pub(super) volumes_from: Vec<String>,
+    /// Whether it stems from a Compose file, so that the volumes of its image are strict.
+    pub(super) is_service: bool,
+}
+
+pub(super) fn is_mountable_device(path: &Path) -> bool {
+    MOUNTABLE_DEVICES.iter().any(|device| path == Path::new(device))
+}
+
+fn mount_key(path: &str) -> String {
+    PathBuf::from_iter(Path::new(path)).display().to_string()
+}
+
+impl MountSpec {
+    pub(super) fn can_be_shared(&self) -> bool {
+        match &self.mount.source {
+            MountSource::Tmpfs => false,
+            MountSource::Machine(path) if is_mountable_device(path) => false,
+            _ => self.mount.boundary != MountBoundary::Invisible,
+        }
+    }
+}
+
+impl ContainerSpec {
+    pub(super) fn mount_at(&mut self, path: &str) -> Option<&mut MountSpec> {
+        self.mounts.get_mut(&mount_key(path))
+    }
 }
 
 /// A regular file of an image or of a mount.
@@ -132,12 +162,15 @@ impl Cluster {
     }
 
     /// Shows a file or a directory of the machine to the program that was added last, in place of what it has at an
-    /// absolute path. The node's user owns it, and changes stay on the node.
+    /// absolute path. The node's user owns it, and changes stay on the node. `/dev/null` hides a file.
     #[track_caller]
     pub fn mount(mut self, on_machine: impl Into<PathBuf>, on_node: impl Into<String>) -> Self {
         let on_machine: PathBuf = on_machine.into();
         let on_machine = on_machine.canonicalize().unwrap_or(on_machine);
         let on_node: String = on_node.into();
+        if is_mountable_device(&on_machine) {
+            return self.add_mount(&on_node, MountSource::Machine(on_machine));
+        }
         // Bundles name what was read by this path, which no node can look up.
         let label = format!("{}:{on_node}", self.last().name);
         self.executables
@@ -174,10 +207,16 @@ impl Cluster {
 
     #[track_caller]
     fn add_mount(mut self, path: &str, source: MountSource) -> Self {
-        self.last()
-            .container
-            .mounts
-            .insert(PathBuf::from_iter(Path::new(path)).display().to_string(), source);
+        let mount = NodeMount { path: mount_key(path), source, boundary: MountBoundary::Device };
+        self.last().container.mounts.insert(mount_key(path), MountSpec { mount, name: None });
+        self.changed()
+    }
+
+    /// Lets other nodes have the files of a mount of the program that was added last.
+    pub(super) fn share(mut self, path: &str, name: VolumeName) -> Self {
+        if let Some(spec) = self.last().container.mount_at(path).filter(|spec| spec.can_be_shared()) {
+            spec.name = Some(name);
+        }
         self.changed()
     }
 }
@@ -232,8 +271,10 @@ impl ProgramSpec {
             }
         });
         let mut mounts = self.container.mounts.iter().rev();
-        match mounts.find_map(|(on_node, source)| Some((source, direct.strip_prefix(on_node).ok()?))) {
-            Some((MountSource::Tmpfs | MountSource::New, _)) => None,
+        match mounts
+            .find_map(|(on_node, spec)| Some((&spec.mount.source, direct.strip_prefix(on_node).ok()?)))
+        {
+            Some((MountSource::Tmpfs | MountSource::New | MountSource::Shared(_), _)) => None,
             Some((MountSource::Machine(top), below)) => {
                 let on_machine = PathBuf::from_iter(top.iter().chain(below));
                 on_machine.is_file().then_some(ContainerFile { on_machine, mode: None })
@@ -258,8 +299,8 @@ impl ProgramSpec {
             let children = image.tree.entry(position).children;
             names.extend(children.map(|child| OsStr::from_bytes(image.tree.entry(child).name).to_owned()));
         }
-        for (on_node, source) in &self.container.mounts {
-            if let MountSource::Machine(on_machine) = source {
+        for (on_node, spec) in &self.container.mounts {
+            if let MountSource::Machine(on_machine) = &spec.mount.source {
                 names.extend(super::executables::mounted_names(directory, on_node.as_ref(), on_machine));
             }
         }
@@ -295,6 +336,7 @@ impl ProgramSpec {
         let ContainerSpec { problem, entrypoint, user, working_directory, mounts, read_only, .. } =
             &self.container;
         problem.clone().map_or(Ok(()), Err)?;
+        mounts.values().flat_map(|spec| &spec.name).try_for_each(VolumeName::check)?;
         let needs_executable = self.stated_directory().is_some() || entrypoint.is_some() || user.is_some();
         if needs_executable && !matches!(self.main, ProgramMain::Executable(_)) {
             return Err(format!(
@@ -319,15 +361,34 @@ impl ProgramSpec {
         Ok(())
     }
 
-    /// Returns the settings for its kernels.
-    pub(super) fn node_container(&self) -> Result<NodeContainer, String> {
+    /// Whether an absolute path lies in a volume that another program may fill.
+    pub(super) fn may_receive(&self, path: &Path) -> bool {
+        match self.container.mounts.values().rfind(|spec| path.starts_with(&spec.mount.path)) {
+            Some(MountSpec { name, mount }) => {
+                name.is_some() && !matches!(mount.source, MountSource::Machine(_))
+            }
+            None => !self.container.volumes_from.is_empty(),
+        }
+    }
+
+    pub(super) fn image_volumes(&self) -> impl Iterator<Item = MountSpec> {
+        let boundary = if self.container.is_service { MountBoundary::Strict } else { MountBoundary::Device };
+        self.container.image.iter().flat_map(|image| &image.volumes).map(move |path| {
+            let path = mount_key(&format!("/{path}"));
+            MountSpec { mount: NodeMount { path, source: MountSource::Volume, boundary }, name: None }
+        })
+    }
+
+    /// Returns the settings for the kernel of one of its nodes.
+    pub(super) fn node_container(
+        &self,
+        node: u8,
+        mounts: &ClusterMounts<'_>,
+    ) -> Result<NodeContainer, String> {
         self.check_container()?;
-        let ContainerSpec { image, mounts, .. } = &self.container;
-        let volumes = image.iter().flat_map(|image| &image.volumes);
-        let mut all = BTreeMap::from_iter(
-            volumes.map(|path| (format!("/{}", path.trim_matches('/')), MountSource::Volume)),
-        );
-        all.extend(mounts.clone());
+        let image = &self.container.image;
+        let all = Vec::from_iter(mounts.uses.iter().filter(|one| one.node == usize::from(node)));
+        let read_only = all.iter().filter(|one| one.is_read_only).map(|one| &one.spec.mount.path);
         Ok(NodeContainer {
             root: image.as_ref().map(|image| image.tree.clone()),
             user: self.node_user()?,
@@ -336,8 +397,8 @@ impl ProgramSpec {
                 .stated_directory()
                 .or((!all.is_empty()).then_some(WORKING_DIRECTORY))
                 .map(str::to_owned),
-            mounts: all.into_iter().collect(),
-            read_only: self.container.read_only.clone(),
+            mounts: all.iter().map(|one| one.spec.mount.clone()).collect(),
+            read_only: self.container.read_only.iter().chain(read_only).cloned().collect(),
         })
     }
 

@@ -33,6 +33,7 @@ impl DiskSettings {
     pub(crate) fn setup(&self, program: &ProgramSpec, plan: &Plan) -> DiskSetup {
         DiskSetup {
             size: self.size_of(program),
+            shared_size: self.size,
             max_file_data: self.max_file_data,
             may_be_damaged: has_damage(&plan.schedule) || plan.workload.contains_key(BEFORE_DAMAGE),
         }

@@ -200,6 +200,10 @@ impl ProgramSpec {
         Some(contents)
     }
 
+    pub(super) fn may_receive_program(&self, program: &str) -> bool {
+        program.contains('/') && self.may_receive(&self.directory().join(program))
+    }
+
     fn sees_on_machine(&self, file: &Path) -> bool {
         self.container.image.is_none() && file.is_file()
     }
@@ -285,6 +289,9 @@ impl ExecutableSettings {
 
     /// Checks an executable, and adds the paths of the machine that it needs in order to start.
     fn add(&self, spec: &ProgramSpec, program: &str, paths: &mut Vec<VisiblePath>) -> Result<(), String> {
+        if self.locate(spec, program).is_none() && spec.may_receive_program(program) {
+            return Ok(());
+        }
         let path = self.locate(spec, program).ok_or_else(|| match program.contains('/') {
             _ if let Some(image) = &spec.container.image => format!(
                 "is not in the image `{}`: give its absolute path there, or add it with `files`",

@@ -90,6 +90,9 @@ impl Cluster {
         let (settings, mut program, mut files) = (&self.executables, program.to_owned(), Vec::new());
         for _ in 0..=MOST_INTERPRETERS {
             let path = settings.locate(spec, &program);
+            if path.is_none() && spec.may_receive_program(&program) {
+                break;
+            }
             let path = path.ok_or_else(|| {
                 format!("needs the interpreter {program}, which does not exist: install it")
             })?;

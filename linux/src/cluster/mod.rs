@@ -42,6 +42,7 @@ mod suites;
 pub(crate) mod switches;
 mod test_templates;
 mod users;
+mod volumes;
 mod workloads;
 
 use crate::cluster::nodes_of::OuterScenario;

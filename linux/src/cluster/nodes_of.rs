@@ -102,8 +102,17 @@ impl Scene for ProgramsAsNodes {
 
     fn lifecycle(&mut self, at: Instant, node: NodeId, _incarnation: Incarnation, up: bool) {
         if !up {
+            self.programs.leave_volumes(node);
             self.set_running(at, node, false);
         }
+    }
+
+    fn checks_every_turn(&self) -> bool {
+        self.programs.checks_every_turn()
+    }
+
+    fn take_woken(&mut self) -> seedfast_boundary::PeerSet {
+        self.programs.take_woken()
     }
 
     fn redraw(&mut self, node: NodeId, entropy: &[u8; 32]) {

@@ -165,8 +165,9 @@ impl Cluster {
         node: u8,
         program: &ProgramSpec,
         instance: u8,
+        mounts: &super::volumes::ClusterMounts<'_>,
     ) -> Result<NodeSetup, String> {
-        let container = program.node_container()?;
+        let container = program.node_container(node, mounts)?;
         let host = self.host_name(node, program, instance);
         let is_executable = matches!(program.main, ProgramMain::Executable(_));
         let replace = |text: &str| text.replace("{instance}", &instance.to_string()).replace("{host}", &host);
@@ -240,8 +241,12 @@ impl Cluster {
             Some(main) if container.root.is_some() => launch_of(main, arguments),
             // It never runs again after a success, and commands such as `mkdir` leave their work to a later sync.
             Some(ProgramMain::Executable(command)) => {
-                let path =
-                    self.executables.locate(program, command).unwrap_or_default().display().to_string();
+                let path = self
+                    .executables
+                    .locate(program, command)
+                    .unwrap_or_else(|| command.into())
+                    .display()
+                    .to_string();
                 let shell = ["-c", "\"$@\" && /bin/sync", "setup", &path].map(str::to_owned);
                 launch_of(&ProgramMain::Executable("/bin/sh".to_owned()), &[&shell[..], arguments].concat())
             }
@@ -303,10 +308,11 @@ impl Cluster {
         variant: RunVariant<'_>,
     ) -> Result<ProgramScene, String> {
         self.check(plan)?;
+        let mounts = self.mounts()?;
         let nodes = self
             .nodes()
             .zip(0..)
-            .map(|((program, instance), node)| self.node_setup(plan, node, program, instance));
+            .map(|((program, instance), node)| self.node_setup(plan, node, program, instance, &mounts));
         let mut nodes = nodes.collect::<Result<Vec<_>, _>>()?;
         let adapters = self.adapters(plan, seed);
         for adapter in &adapters {

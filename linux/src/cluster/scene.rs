@@ -104,12 +104,15 @@ impl ProgramScene {
         let progress = Rc::new(progress);
         let has_clients = !progress.unfinished.borrow().is_empty();
         let is_complete = nodes.iter().all(|node| node.role != ProgramRole::Server || node.launch.is_some());
+        let volumes = kernel::SharedVolumes::default();
         let kernel = |setup: NodeSetup| {
             let adapter = adapters.iter().find(|adapter| adapter.node == usize::from(setup.node));
             let driver = adapter.map(|adapter| adapter.clone() as Rc<dyn ProgramDriver>);
             let suite = suites.iter().find(|suite| suite.node == setup.node);
             let driver = driver.or(suite.map(|suite| suite.clone() as Rc<dyn ProgramDriver>));
-            Rc::new(RefCell::new(Kernel::new(setup, settings.clone(), progress.clone(), driver)))
+            Rc::new(RefCell::new(
+                Kernel::new(setup, settings.clone(), progress.clone(), driver).with_volumes(&volumes),
+            ))
         };
         let kernels = nodes.into_iter().map(kernel).collect();
         Ok(ProgramScene {
@@ -146,6 +149,12 @@ impl ProgramScene {
 
     pub(crate) fn kernel(&self, node: NodeId) -> &Rc<RefCell<Kernel>> {
         &self.kernels[usize::from(node.0)]
+    }
+
+    pub(crate) fn leave_volumes(&self, node: NodeId) {
+        if self.kernel(node).borrow().has_shared_volumes() {
+            in_kernel(node.0, || self.kernel(node).borrow_mut().leave_volumes());
+        }
     }
 
     /// Whether progress can be required at the end of the run.
@@ -197,8 +206,19 @@ impl Scene for ProgramScene {
         in_kernel(node.0, || self.kernel(node).borrow_mut().lose_power());
     }
 
-    fn lifecycle(&mut self, _at: Instant, node: NodeId, _incarnation: Incarnation, _up: bool) {
+    fn lifecycle(&mut self, _at: Instant, node: NodeId, _incarnation: Incarnation, up: bool) {
         self.steering.tracker.ended(node);
+        if !up {
+            self.leave_volumes(node);
+        }
+    }
+
+    fn checks_every_turn(&self) -> bool {
+        self.kernels.iter().any(|kernel| kernel.borrow().has_shared_volumes())
+    }
+
+    fn take_woken(&mut self) -> seedfast_boundary::PeerSet {
+        std::mem::take(&mut self.progress.volumes.borrow_mut().woken)
     }
 
     fn aim(&mut self, at: Instant, number: u32, strike: &PlannedStrike) -> Option<NodeId> {

@@ -64,7 +64,7 @@ configs:
     let cluster = format!("{CLUSTER}server.b.env.TWO = 'two'\nserver.b.files.'/more' = '!'");
     let ran = run(&project(&[("compose.yaml", compose), ("src/b.sh", script), ("c.toml", &cluster)]), LOGS)
         .exits(0);
-    ran.notes("simulation: ports").notes("own changes: src").prints("a is Primary {host} /data/*");
+    ran.notes("simulation: ports").notes("disk faults spare: src").prints("a is Primary {host} /data/*");
     ran.prints("b-1 1 two hello! /data/old 10.0.0.1 10.0.0.1 10.0.0.1 10.0.0.3 192.0.2.1");
     assert!(ran.out.find("a is") < ran.out.find("hello!"));
 }
@@ -77,10 +77,8 @@ fn what_nodes_cannot_have_is_refused_with_its_line() {
         )
     };
     for (line, expected) in [
-        ("volumes: [data:/data]", "shares it with `b`"),
-        ("volumes: [./absent:/data]", "shares it with `b`"),
         ("volumes: [./agent.sock:/agent.sock:ro]", "cannot reach"),
-        ("privileged: true", "ignore = [\"privileged\"]"),
+        ("privileged: true", "keys = [\"privileged\"]"),
         ("stop_signal: SIGNONE", "needs a signal"),
     ] {
         run(&project(&[("compose.yaml", &compose(line))]), LOGS)
@@ -92,6 +90,40 @@ fn what_nodes_cannot_have_is_refused_with_its_line() {
         + "server.a.mounts.'/data' = 'volume'";
     let both = compose("volumes: [data:/data]\n    privileged: true");
     run(&project(&[("compose.yaml", &both), ("c.toml", &cluster)]), LOGS).exits(0);
+}
+
+#[test]
+fn one_message_has_all_problems_and_the_tables_that_remove_them() {
+    let compose = r#"
+services:
+  a:
+    image: a
+    command: sleep 99
+    privileged: true
+    env_file: absent.env
+    volumes: [./agent.sock:/agent.sock, './b.sock:/é "x"', remote:/r, { type: bind, source: absent, target: /b }]
+  b:
+    image: b
+    command: sleep 99
+    volumes_from: ["container:outside"]
+    volumes: [{ type: image, source: i, target: /i }]
+    secrets: [external, absent]
+volumes: { remote: { driver_opts: { type: nfs, device: ":/export" } } }
+secrets: { external: { external: true }, absent: { file: absent.txt } }
+"#;
+    let scratch = project(&[("compose.yaml", compose)]);
+    let ran = run(&scratch, LOGS).exits(2);
+    ran.notes("has 10 problems").notes("line 6: `a` has a `privileged`");
+    let (_, tables) = ran.err.split_once("end of c.toml:").unwrap();
+    scratch.put("c.toml", format!("{CLUSTER}{tables}"));
+    run(&scratch, LOGS).exits(0);
+
+    scratch.put("c.toml", "compose = 'compose.yaml'");
+    scratch
+        .put("compose.yaml", "services:\n a:\n  image: one\n  usr: u\n  user: ${U:?}\n b:\n  image: two\n");
+    let ran = run(&scratch, LOGS).exits(2);
+    ran.notes("has 4 problems").notes("`usr`").notes("U has no value").notes("`one`").notes("`two`");
+    assert!(!ran.err.contains("[[omit]]"));
 }
 
 #[test]

@@ -61,3 +61,4 @@ mod story;
 #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod supervision;
 mod typed;
+mod volumes;

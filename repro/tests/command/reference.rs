@@ -68,7 +68,9 @@ fn plain_forms() -> Value {
         "source": only(json!({ "from": text })),
         "image": only(json!({ "name": text, "built": text })),
         "file": { "anyOf": [text, schema_of("{text or source}")] },
-        "mount": { "anyOf": [{ "enum": ["volume", "empty", "tmpfs"] }, schema_of("source or parameter")] },
+        "mount": { "anyOf": [{ "enum": ["volume", "empty", "tmpfs"] }, schema_of("bind or volume or parameter")] },
+        "bind": only(json!({ "from": text, "shared": schema_of("boolean"), "empty": schema_of("boolean") })),
+        "volume": only(json!({ "volume": text, "empty": schema_of("boolean") })),
     })
 }
 

@@ -354,6 +354,19 @@ impl Node {
         self.arm(slot, due, cx);
     }
 
+    /// Gives a running process a turn soon, unless such a turn is due already.
+    pub(crate) fn wake(&mut self, cx: &mut WorldContext) {
+        const TIMER: u16 = u16::MAX;
+        const LONGEST_DELAY: u64 = 20_000;
+        if self.is_up() && !self.timers.is_set(TIMER) {
+            // The delay varies, so that the same node does not always win a contended lock.
+            let delay = 1 + seedfast_boundary::random::mix(cx.now() ^ u64::from(self.id)) % LONGEST_DELAY;
+            let due = self.clock.monotonic(cx.now()) + delay;
+            let slot = self.timers.set(TIMER, due);
+            self.arm(slot, due, cx);
+        }
+    }
+
     /// Makes sure that the timer is checked no later than it is due.
     #[inline(never)]
     fn arm(&mut self, slot: u16, due: u64, cx: &mut WorldContext) {

@@ -214,6 +214,7 @@ impl World {
             cx.timeline
                 .push(cx.now().saturating_add(after), QueuedEvent::Restart { node: n as u8, incarnation });
         }
+        self.wake_nodes(scene);
     }
 
     /// Brings the links, node `n` or both into the condition that follows from the active faults.

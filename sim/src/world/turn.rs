@@ -143,6 +143,13 @@ impl World {
         {
             self.cx.violate(violation);
         }
+        self.wake_nodes(scene);
+    }
+
+    pub(super) fn wake_nodes(&mut self, scene: &mut dyn Scene) {
+        for node in scene.take_woken().iter() {
+            self.nodes[usize::from(node.0)].wake(&mut self.cx);
+        }
     }
 
     /// Carries out the outputs of a slow turn.

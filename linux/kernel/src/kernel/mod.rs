@@ -46,12 +46,13 @@ mod terminals;
 mod threads;
 mod time;
 mod unix;
+mod volumes;
 mod waits;
 
 pub use base::call_name;
 pub use console::{ANTITHESIS, ANTITHESIS_DIRECTORY, ANTITHESIS_PATH};
 pub use driven::{DrivenProgram, ProgramDriver};
-pub use files::{PowerDamage, USUAL_GROUPS, USUAL_USERS, WORKING_DIRECTORY};
+pub use files::{PowerDamage, SharedVolumes, USUAL_GROUPS, USUAL_USERS, WORKING_DIRECTORY};
 pub use memory::loader::ProgramStart;
 pub(crate) use network::NetworkInterface;
 pub use network::{NetworkUse, describe, node_address};
@@ -225,6 +226,7 @@ impl Kernel {
             return;
         }
         std::mem::swap(&mut self.out, out);
+        let has_volumes = self.files.borrow_volumes();
         self.caller.turn += 1;
         self.files.yield_to_strike(false);
         let (clock, monotonic) = (self.caller.clock(), now.monotonic.as_nanos());
@@ -247,6 +249,9 @@ impl Kernel {
             self.wake_timed_calls();
         }
         self.check_first_boot();
+        if has_volumes {
+            self.exchange_volume_mail();
+        }
         match input {
             Input::Start(start) => {
                 (self.random, self.turn.incarnation) = (Random::new(&start.entropy), start.incarnation);
@@ -256,7 +261,8 @@ impl Kernel {
             Input::Receive { from, kind, frame, .. } => self.sockets().receive(from.0, kind, frame),
             Input::Request { connection, bytes, .. } => self.sockets().receive_from_client(connection, bytes),
             Input::Closed { connection } => self.sockets().lose_client(connection),
-            Input::Timer { .. } => {
+            // Another timer only wakes the node for the messages of its volumes.
+            Input::Timer { id: TimerId(0) } => {
                 self.turn.timer = None;
                 self.sockets().expire_connections();
             }
@@ -281,6 +287,9 @@ impl Kernel {
         seedfast_boundary::invariant!("processes", has_first, "the first process ends only with its program");
         self.step_driver();
         self.check_ready_port();
+        if has_volumes {
+            self.with_unix_sockets(|call| call.forward_on_bridges(false));
+        }
         self.drive_disk();
         self.set_timer();
         if self.progress.recovery.outage_cost.get().is_some() {
@@ -288,6 +297,7 @@ impl Kernel {
             self.progress.recovery.charge(1 + calls as u64);
         }
         self.watch_turn_end();
+        self.files.return_volumes(has_volumes);
         std::mem::swap(&mut self.out, out);
     }
 

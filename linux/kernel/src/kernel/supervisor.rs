@@ -116,6 +116,7 @@ impl Kernel {
         self.note_end();
         self.note_unavailable();
         self.network.lose_power();
+        self.leave_volumes();
         self.with_files(|call| call.lose_unsynced_changes());
     }
 
@@ -123,6 +124,7 @@ impl Kernel {
     pub fn lose_disk(&mut self) -> Formatted {
         self.setup.preparation = self.setup.preparation_after_loss.take().or(self.setup.preparation.take());
         self.note_damage();
+        self.leave_volumes();
         self.format()
     }
 
@@ -159,6 +161,8 @@ impl Kernel {
             self.supervisor.start_at = Some(now + READINESS_POLL);
         } else if let Some(later) = self.held_down_until(now) {
             self.supervisor.start_at = Some(later);
+        } else if let Err(what) = self.files.mount_subpaths() {
+            self.violate("unsupported", &what);
         } else if let Some(launch) = self.setup.launch.clone() {
             (self.supervisor.start_at, self.supervisor.is_running) = (None, true);
             self.supervisor.crash = self.supervisor.next_crash.take();
@@ -367,6 +371,7 @@ impl Kernel {
     pub(super) fn end_program(&mut self, restarts: bool) {
         self.flush_console();
         self.with_files(|call| call.release_files());
+        self.end_bridges();
         self.close_all();
         self.note_end();
         self.discard_processes();

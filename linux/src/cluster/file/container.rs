@@ -2,12 +2,15 @@
 
 use super::commands::{ParsedCommand, words_of};
 use super::keys::keys_of;
-use super::values::{ParseResult, TomlEntry};
+use super::values::{Mistake, ParseResult, TomlEntry, suggestion};
 use crate::Cluster;
 use crate::cluster::ProgramSpec;
+use crate::cluster::container::is_mountable_device;
+use crate::cluster::volumes::VolumeName;
 use crate::platform::ProgramMain;
 use seedfast_campaign::scenario_files::ScenarioSource;
 use seedfast_containers::image::ImageReference;
+use std::collections::BTreeSet;
 
 /// Applies these keys to the program that was added last.
 pub(super) fn apply(
@@ -24,6 +27,10 @@ pub(super) fn apply(
                 let mounts = entry.entries("{ \"/app\" = { from = \"src\" }, \"/tmp\" = \"tmpfs\" }")?;
                 mounts.into_iter().try_fold(cluster, |cluster, one| mount(cluster, one, source))?
             }
+            "volumes_from" => entry
+                .elements()
+                .into_iter()
+                .try_fold(cluster, |cluster, other| Ok(cluster.volumes_from(other.text()?)))?,
             "read_only" => match entry.value.as_bool() {
                 Some(true) => cluster.read_only("/"),
                 Some(false) => cluster,
@@ -71,12 +78,20 @@ pub(super) fn set_command(
     if !entrypoint.is_empty() && !is_own_program {
         return Ok(if words.is_empty() { cluster.entrypoint(entrypoint) } else { cluster.args(words) });
     }
-    let command = ParsedCommand::parse(entry, |path| is_on_node(spec, path), source)?;
+    let is_in_volume = words.first().is_some_and(|word| {
+        spec.may_receive(&spec.directory().join(word))
+            && source.fetch_beginning(super::programs::plain(word), 1).is_err()
+    });
+    let command = ParsedCommand::parse(entry, |path| is_in_volume || is_on_node(spec, path), source)?;
     spec.main = ProgramMain::Executable(command.words[0].clone());
     Ok(command.install(cluster).args(&command.words[1..]))
 }
 
-fn image(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) -> ParseResult<Cluster> {
+pub(super) fn image(
+    cluster: Cluster,
+    entry: TomlEntry<'_>,
+    source: &mut ScenarioSource,
+) -> ParseResult<Cluster> {
     let fields = if entry.value.is_table() { entry.fields("", &["name", "built"])? } else { vec![entry] };
     let reference = match fields[..] {
         [name @ TomlEntry { key: "name", .. }] => ImageReference::Name(name.text()?),
@@ -94,13 +109,25 @@ fn image(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
 
 fn mount(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) -> ParseResult<Cluster> {
     source.add_name(entry.key);
+    let is_on = |key| entry.get(key).map_or(Ok(false), TomlEntry::is_on);
     match (entry.value.as_str(), entry.get("from")) {
         (Some("volume"), _) => Ok(cluster.volume(entry.key)),
         (Some("empty"), _) => Ok(cluster.empty_volume(entry.key)),
         (Some("tmpfs"), _) => Ok(cluster.tmpfs(entry.key)),
         (_, Some(from)) => {
-            entry.fields("", &["from"])?;
+            entry.fields("", &["from", "shared", "empty"])?;
             let path = source.directory().join(from.text()?);
+            if is_mountable_device(&path) {
+                return Ok(cluster.mount(path, entry.key));
+            }
+            if is_on("empty")? {
+                let cluster = cluster.empty_volume(entry.key);
+                return Ok(if is_on("shared")? {
+                    cluster.share(entry.key, VolumeName::of_machine(&path))
+                } else {
+                    cluster
+                });
+            }
             if !(path.is_file() || path.is_dir()) {
                 return Err(from.mistake(format!(
                     "{} is neither a file nor a directory; create it, or remove its mount",
@@ -108,8 +135,52 @@ fn mount(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
                 )));
             }
             super::secrets::examine_mount(from.text()?, source);
-            Ok(cluster.mount(path, entry.key))
+            Ok(if is_on("shared")? {
+                cluster.shared_mount(path, entry.key)
+            } else {
+                cluster.mount(path, entry.key)
+            })
         }
-        _ => Err(entry.needs("{ from = \"PATH\" }, \"volume\", \"empty\" or \"tmpfs\"")),
+        _ => {
+            let forms = "{ from = \"PATH\" }, { volume = \"NAME\" }, \"volume\", \"empty\" or \"tmpfs\"";
+            let name = entry.get("volume").ok_or_else(|| entry.needs(forms))?.text()?;
+            entry.fields("", &["volume", "empty"])?;
+            source.add_name(name);
+            Ok(if is_on("empty")? {
+                cluster.empty_shared_volume(name, entry.key)
+            } else {
+                cluster.shared_volume(name, entry.key)
+            })
+        }
     }
+}
+
+/// Checks what concerns the mounts of several programs.
+pub(super) fn check_volumes(cluster: &Cluster, tables: &[TomlEntry<'_>]) -> ParseResult<()> {
+    let programs = Vec::from_iter(tables.iter().flat_map(|table| table.entries("").unwrap_or_default()));
+    let offset = |is_named: &dyn Fn(&str) -> bool, key| {
+        let mut named = programs.iter().filter(|program| is_named(program.key));
+        named.find_map(|program| program.get(key)).map_or(0, |entry| entry.offset)
+    };
+    let mounts = cluster.mounts().map_err(|what| Mistake {
+        offset: offset(&|name| what.contains(&format!("`{name}`")), "volumes_from"),
+        what,
+    })?;
+    let named = mounts.uses.iter().filter_map(|one| match &one.spec.name {
+        Some(VolumeName::Named(path)) => Some((one, path.iter().next()?.to_str()?)),
+        _ => None,
+    });
+    // A misspelt name would give a test an empty volume of its own, in which it finds nothing wrong.
+    for (one, name) in named.clone().filter(|(one, _)| !one.program.role.is_in_boot()) {
+        let others = named.clone().filter(|(other, _)| !std::ptr::eq(*other, one));
+        let others = BTreeSet::from_iter(others.map(|(_, name)| name));
+        if !others.is_empty() && !others.contains(name) {
+            let what = format!(
+                "no other node mounts the volume `{name}`; {}",
+                suggestion(name, &Vec::from_iter(others))
+            );
+            return Err(Mistake { offset: offset(&|name| name == one.program.name, "mounts"), what });
+        }
+    }
+    Ok(())
 }

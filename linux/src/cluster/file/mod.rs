@@ -98,11 +98,17 @@ fn build(
     let keys = keys_of("cluster");
     entries.sort_by_key(|entry| keys.iter().position(|key| *key == entry.key));
     let empty = Cluster::new().named(source.name());
-    let cluster = entries.into_iter().try_fold(empty, |cluster, entry| apply(cluster, entry, source))?;
+    let cluster = match entries.iter().try_fold(empty, |cluster, entry| apply(cluster, *entry, source)) {
+        Err(first) if origins.place(first.offset).is_some() => {
+            return Err(compose::report(Vec::new(), Some(first), document.get_ref(), source, origins));
+        }
+        result => result?,
+    };
+    container::check_volumes(&cluster, &entries)?;
     let cluster = parameters.finish(cluster)?;
     let cluster = project
         .iter()
-        .fold(cluster, |cluster, project| compose::finish(cluster, project, document.get_ref()));
+        .fold(cluster, |cluster, project| compose::finish(cluster, project, document.get_ref(), source));
     if cluster.programs.is_empty() {
         let what = "there is no program; add a table such as [server.db] with a `command`".to_owned();
         return Err(Mistake { offset: 0, what });
@@ -165,7 +171,7 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
             cluster.date(date)
         }
         // Its services are among the servers by now.
-        "compose" => cluster,
+        "compose" | "omit" => cluster,
         "machine_paths" => projects::machine_paths(cluster, entry, source)?,
         "images" => elements.try_fold(cluster, |cluster, path| {
             Ok(cluster.image_archive(source.directory().join(path.text()?)))

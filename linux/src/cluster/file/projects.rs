@@ -6,6 +6,7 @@ use super::secrets::examine_mount;
 use super::values::{ParseResult, TomlEntry, in_order};
 use crate::Cluster;
 use crate::cluster::environments::{is_environment, is_of_system};
+use crate::kernel::settings::container::MountBoundary;
 use seedfast_campaign::scenario_files::ScenarioSource;
 use seedfast_containers::compose::join_path;
 use seedfast_sim::sorting::SharedSort;
@@ -86,6 +87,9 @@ pub(super) fn install(
         }
         examine_mount(&from, source);
         cluster = cluster.mount(&on_machine, &on_node);
+        if let Some(spec) = cluster.last().container.mount_at(&on_node) {
+            spec.mount.boundary = MountBoundary::Invisible;
+        }
         for below in [".", ".venv", "venv", NODE_MODULES].into_iter().filter(|_| !has_image) {
             let found = on_machine.join(below);
             if is_environment(&found) {

@@ -85,7 +85,9 @@ impl Kernel {
             self.caller.clock().monotonic += TURN_TIME;
             self.caller.clock().budget = CALLS_PER_TURN;
             self.objects.wakeups.request_round();
+            let has_borrowed = self.files.borrow_volumes();
             self.run_threads();
+            self.files.return_volumes(has_borrowed);
         }
         let mut causes = Vec::new();
         for (id, native) in asked {

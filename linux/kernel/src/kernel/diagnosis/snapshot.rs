@@ -139,7 +139,7 @@ impl Kernel {
     pub fn snapshot(&mut self, times: &[u64], is_up: bool) -> ProgramSnapshot {
         let mut snapshot = ProgramSnapshot::default();
         snapshot.name = self.cluster.names[usize::from(self.setup.node)].clone();
-        snapshot.files = self.files.list_files();
+        snapshot.files = self.with_files(|call| call.files.list_files());
         if !is_up || !self.supervisor.is_running {
             return snapshot;
         }

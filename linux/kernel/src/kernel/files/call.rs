@@ -63,11 +63,13 @@ impl Kernel {
     /// Runs an operation on the files, and carries out its effect.
     #[inline]
     pub(in crate::kernel) fn with_files<T>(&mut self, operation: impl FnOnce(&mut FileCall<'_>) -> T) -> T {
+        let has_borrowed = self.files.borrow_volumes();
         let mut call = self.file_call();
         let result = operation(&mut call);
         if let Some(effect) = call.effect {
             self.carry_out(effect);
         }
+        self.files.return_volumes(has_borrowed);
         result
     }
 

@@ -5,6 +5,7 @@
 
 use super::inodes::{InodeKind, LinkTarget, Mount};
 use super::paths::{PathArgument, PathTarget, ResolveFlags};
+use super::shared::is_shared;
 use super::status::inode_number;
 use super::{FileCall, InodeId, NodeFiles, file_calls};
 use crate::kernel::CallStop::Errno;
@@ -69,13 +70,14 @@ fn position_of(name: &[u8], salt: u64) -> u64 {
 }
 
 impl NodeFiles {
-    fn is_same_mount(&self, first: InodeId, second: InodeId) -> bool {
-        self.inode(first).mount == self.inode(second).mount
+    /// Whether the changes of an inode go to the node's own disk.
+    pub(super) fn is_on_disk(&self, inode: InodeId) -> bool {
+        !is_shared(inode) && self.inode(inode).mount == Mount::Disk
     }
 
     /// Whether a directory is `ancestor` or lies below it.
     fn is_within(&self, directory: InodeId, ancestor: InodeId) -> bool {
-        let parent = |directory: &InodeId| self.names.entry_of(*directory).map(|(parent, _)| *parent);
+        let parent = |directory: &InodeId| self.names.entry_of(*directory).map(|entry| entry.0);
         self.is_directory(ancestor)
             && std::iter::successors(Some(directory), parent).any(|above| above == ancestor)
     }
@@ -107,16 +109,17 @@ impl FileCall<'_> {
     /// Returns when an entry may be added to a directory.
     fn prepare_entry(&mut self, directory: InodeId) -> CallResult<()> {
         self.check_changeable(directory)?;
-        self.commit_point(self.files.inode(directory).mount == Mount::Disk)
+        self.commit_point(self.files.is_on_disk(directory))
     }
 
     /// Sets the inodes of entries atomically. `None` removes an entry.
     fn set_entries(&mut self, entries: &[(&PathTarget, Option<InodeId>)]) {
         requires!("files", self.caller.call.phase != CallPhase::New, "names change before the commit point");
         let changes = entries.iter().map(|(target, inode)| (target.entry(), *inode));
-        match self.files.inode(entries[0].0.directory).mount {
-            Mount::Disk => self.files.names.change(changes.collect()),
-            _ => changes.for_each(|(entry, inode)| _ = self.files.names.set(&entry, inode)),
+        if self.files.is_on_disk(entries[0].0.directory) {
+            self.files.names.change(changes.collect());
+        } else {
+            changes.for_each(|(entry, inode)| _ = self.files.names.set(&entry, inode));
         }
         for (target, _) in entries {
             self.touch(target.directory);
@@ -147,7 +150,7 @@ impl FileCall<'_> {
             self.caller.process.umask,
             now,
         );
-        let inode = self.files.add_inode(inode);
+        let inode = self.files.add_inode_for(directory, inode);
         self.files.store.create(inode, volume);
         Ok(inode)
     }
@@ -165,6 +168,12 @@ impl FileCall<'_> {
         let inode = self.allocate_inode(target.directory, kind, mode)?;
         self.set_entries(&[(target, Some(inode))]);
         self.files.protect_runtime_cache(inode);
+        if is_shared(inode)
+            && target.name.ends_with(b".pid")
+            && self.files.inode(inode).file_type() == S_IFREG
+        {
+            self.files.shared.pid_files.push(inode);
+        }
         Ok(inode)
     }
 
@@ -304,7 +313,8 @@ impl FileCall<'_> {
         if start == 0 {
             self.import_all(directory);
         }
-        let (salt, is_numbered) = (self.files.salt, self.files.inode(directory).mount == Mount::Proc);
+        let salt = if is_shared(directory) { self.files.shared.state.salt } else { self.files.salt };
+        let is_numbered = self.files.inode(directory).mount == Mount::Proc;
         let mut entries =
             vec![(0, b".".to_vec(), directory), (1, b"..".to_vec(), self.files.parent(directory))];
         entries.extend(self.children(directory).into_iter().map(|(name, inode)| {

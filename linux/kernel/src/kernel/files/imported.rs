@@ -5,6 +5,7 @@
 
 use super::inodes::{Inode, InodeKind, LinkTarget, Mount, SECOND};
 use super::names::EntryKey;
+use super::shared::{is_shared, without_mount};
 use super::store::WHOLE_FILE;
 use super::system::FileGenerator;
 use super::{FileCall, InodeId, NodeFiles};
@@ -40,6 +41,7 @@ pub(super) struct MachineView {
     /// The files in `/etc` that are visible because a link in `/usr` leads to them.
     linked: Vec<PathBuf>,
     pub(super) root: super::root::RootView,
+    pub(super) mounts: super::mounts::MountTable,
     pub(super) copies: super::copies::ProjectCopies,
 }
 
@@ -129,7 +131,7 @@ impl FileCall<'_> {
         self.visible_paths()
             .next()
             .filter(|_| !matches!(self.files.inode(directory).mount, Mount::Proc | Mount::Sys))
-            .filter(|_| !self.files.machine.root.mounted.contains_key(&directory))?;
+            .filter(|_| !is_shared(directory) && !self.files.machine.root.mounted.contains_key(&directory))?;
         Some(OsString::from_vec(self.files.absolute_path(directory)).into())
     }
 
@@ -179,7 +181,12 @@ impl FileCall<'_> {
     /// Returns the inode for a component of a path, and records that the run depends on it if it is the machine's.
     pub(super) fn follow_name(&mut self, directory: InodeId, name: &[u8]) -> Option<InodeId> {
         let inode = self.child(directory, name)?;
-        if let Some(path) = self.files.machine.unused.remove(&inode) {
+        let unused = if is_shared(inode) {
+            &mut self.files.shared.state.initial.unused
+        } else {
+            &mut self.files.machine.unused
+        };
+        if let Some(path) = unused.remove(&without_mount(inode)) {
             machine_files::record(PathAspect::Entry, &path);
         }
         Some(inode)

@@ -1,6 +1,7 @@
 //! Inodes: what a file is, who may use it, and when it was used. Source: `inode(7)`.
 
 use super::names::{EntryKey, ROOT};
+use super::shared::in_mount_of;
 use super::system::FileGenerator;
 use super::{FileCall, InodeId, NodeFiles};
 use crate::kernel::CallResult;
@@ -10,6 +11,7 @@ use crate::kernel::credentials::ProcessCredentials;
 use crate::kernel::settings::container::FileOwner;
 use libc::*;
 use linux_raw_sys::general::{CAP_DAC_OVERRIDE, CAP_FOWNER, FS_NOATIME_FL};
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 pub(super) const SECOND: i128 = 1_000_000_000;
@@ -44,7 +46,7 @@ pub(super) enum InodeKind {
 /// Where a symbolic link leads.
 #[derive(Clone)]
 pub(super) enum LinkTarget {
-    Path(std::borrow::Cow<'static, [u8]>),
+    Path(Cow<'static, [u8]>),
     /// These name their process first.
     Descriptor(i32, i32),
     WorkingDirectory(i32),
@@ -156,7 +158,7 @@ impl Inode {
     /// Checks that a process has these of the permissions `R_OK`, `W_OK` and `X_OK`.
     pub(super) fn check_access(&self, who: &ProcessCredentials, wanted: i32) -> CallResult<()> {
         let grants = |bits: u32| wanted as u32 & !bits == 0;
-        let is_granted = if self.owner.user == who.user.for_files {
+        let is_granted = if self.owner.includes(who.user.for_files) {
             grants(self.permissions >> 6)
         } else if let Some(list) = self.acl(super::acl::ACCESS_ACL) {
             list.grants(who, self.owner.group, wanted as u16)
@@ -181,13 +183,19 @@ impl Inode {
     }
 
     pub(super) fn check_owner(&self, who: &ProcessCredentials) -> CallResult<()> {
-        if self.owner.user == who.user.for_files || who.can(CAP_FOWNER) { Ok(()) } else { Err(Errno(EPERM)) }
+        if self.owner.includes(who.user.for_files) || who.can(CAP_FOWNER) {
+            Ok(())
+        } else {
+            Err(Errno(EPERM))
+        }
     }
 }
 
 impl NodeFiles {
     pub(super) fn inode(&self, inode: InodeId) -> &Inode {
-        &self.inodes[&inode]
+        self.inodes
+            .get(&inode)
+            .expect("inodes are kept, and shared ones are used only while they are borrowed")
     }
 
     pub(super) fn inode_mut(&mut self, inode: InodeId) -> &mut Inode {
@@ -207,9 +215,20 @@ impl NodeFiles {
 
     /// Returns the user and the group that an executable sets.
     pub(in crate::kernel) fn granted_ids(&self, inode: InodeId) -> [Option<u32>; 2] {
-        let Inode { owner, permissions, .. } = self.inode(inode);
+        let owner = self.visible_owner(self.inode(inode));
+        let permissions = self.inode(inode).permissions;
         [(S_ISUID, owner.user), (S_ISGID | S_IXGRP, owner.group)]
             .map(|(bits, id)| (permissions & bits == bits).then_some(id))
+    }
+
+    /// Returns the owner that the programs of this node see.
+    pub(super) fn visible_owner(&self, inode: &Inode) -> FileOwner {
+        let FileOwner { user, group } = inode.owner;
+        let own = self.machine.root.owner;
+        FileOwner {
+            user: if user == FileOwner::ANY.user { own.user } else { user },
+            group: if group == FileOwner::ANY.group { own.group } else { group },
+        }
     }
 
     pub(super) fn is_removed(&self, inode: InodeId) -> bool {
@@ -217,8 +236,11 @@ impl NodeFiles {
     }
 
     /// Returns an entry that refers to an inode, or else the last one that did.
-    pub(super) fn last_entry(&self, inode: InodeId) -> Option<&EntryKey> {
-        self.names.entry_of(inode).or(self.inode(inode).former_entry.as_ref())
+    pub(super) fn last_entry(&self, inode: InodeId) -> Option<Cow<'_, EntryKey>> {
+        self.names.entry_of(inode).or_else(|| {
+            let (directory, name) = self.inodes.get(&inode)?.former_entry.as_ref()?;
+            Some(Cow::Owned((in_mount_of(*directory, inode), name.clone())))
+        })
     }
 
     /// The size that `stat` reports.

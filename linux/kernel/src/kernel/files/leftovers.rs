@@ -1,7 +1,8 @@
 //! The files of an earlier start that a host removes before a server starts again.
 
-use super::inodes::{InodeKind, Mount};
+use super::inodes::InodeKind;
 use super::names::ROOT;
+use super::shared::is_shared;
 use super::{FileCall, InodeId, NodeFiles, PowerDamage};
 use std::collections::{BTreeSet, VecDeque};
 
@@ -34,15 +35,17 @@ impl NodeFiles {
         let is_torn = |id: InodeId| self.store.length(id) == 0 || self.remains.torn_pid_files.contains(&id);
         let files = self
             .inodes
+            .own
             .iter()
             .filter(|(id, inode)| self.is_of_program(**id) && matches!(inode.kind, InodeKind::File));
-        let named = files.filter_map(|(id, _)| Some((*id, self.names.entry_of(*id)?)));
-        let torn = named.filter(|(id, (_, name))| name.ends_with(b".pid") && is_torn(*id));
-        let torn = Vec::from_iter(torn.map(|(id, entry)| (id, entry.clone())));
+        let files = files.map(|(id, _)| id).chain(&self.shared.pid_files);
+        let named = files.filter_map(|id| Some((*id, self.names.entry_of(*id)?)));
+        let torn = named.filter(|(id, entry)| entry.1.ends_with(b".pid") && is_torn(*id));
+        let torn = Vec::from_iter(torn.map(|(id, entry)| (id, entry.into_owned())));
         let mut paths = Vec::new();
         for (id, entry) in torn {
             paths.extend(self.names.path_of_entry(&entry));
-            if self.inode(id).mount == Mount::Disk {
+            if self.is_on_disk(id) {
                 self.names.change(vec![(entry, None)]);
             } else {
                 self.names.set(&entry, None);
@@ -69,7 +72,7 @@ impl FileCall<'_> {
 
     fn remove_files_of_program(&mut self, directory: InodeId) {
         let path = self.files.path_of(directory);
-        if self.node.setup.container.mounts.iter().any(|(mounted, _)| *mounted == path) {
+        if is_shared(directory) || self.node.setup.container.mounts.iter().any(|mount| mount.path == path) {
             return;
         }
         let entries = self.files.names.entries(directory).map(|(name, id)| ((directory, name.to_vec()), id));

@@ -2,12 +2,15 @@
 //!
 //! The locks of `flock` are independent of the others. Sources: `flock(2)`, `fcntl_locking(2)`.
 
+use super::shared::{is_shared, without_mount};
 use super::{FileCall, InodeId, file_calls};
 use crate::kernel::CallStop::{Errno, Wait};
 use crate::kernel::base::ObjectId;
 use crate::kernel::base::arguments::{CallArgument, Fd, choices, flags};
+use crate::kernel::progress::volumes::VolumeMessage;
 use crate::kernel::{Awaited, CallResult};
 use libc::*;
+use seedfast_boundary::NodeId;
 use std::ops::Range;
 
 flags! {
@@ -40,15 +43,26 @@ enum LockTarget {
     Anonymous(u64),
 }
 
+impl LockTarget {
+    fn is_shared(self) -> bool {
+        matches!(self, LockTarget::File(inode) if is_shared(inode))
+    }
+}
+
 #[derive(Clone)]
 struct FileLock {
     target: LockTarget,
+    node: u8,
     owner: LockOwner,
     kind: LockType,
     bytes: Range<u64>,
 }
 
 impl FileLock {
+    fn has_owner_of(&self, other: &FileLock) -> bool {
+        (self.node, self.owner) == (other.node, other.owner)
+    }
+
     fn overlaps(&self, other: &FileLock) -> bool {
         self.target == other.target
             && self.bytes.start < other.bytes.end
@@ -59,7 +73,7 @@ impl FileLock {
         let is_flock = |lock: &FileLock| matches!(lock.owner, LockOwner::Flock(_));
         let kinds = [self.kind, other.kind];
         self.overlaps(other)
-            && self.owner != other.owner
+            && !self.has_owner_of(other)
             && is_flock(self) == is_flock(other)
             && kinds.contains(&LockType::F_WRLCK)
             && !kinds.contains(&LockType::F_UNLCK)
@@ -79,7 +93,8 @@ impl LockTable {
     fn set(&mut self, mut lock: FileLock) {
         let Range { start, end } = lock.bytes;
         let touches = |held: &mut FileLock| {
-            (held.target, held.owner) == (lock.target, lock.owner)
+            held.target == lock.target
+                && held.has_owner_of(&lock)
                 && held.bytes.start <= end
                 && start <= held.bytes.end
         };
@@ -105,7 +120,10 @@ impl FileCall<'_> {
                 LockOwner::Flock(id) => ("FLOCK", self.objects.peek(id).map_or(0, |object| object.creator)),
             };
             let (device, inode) = match lock.target {
-                LockTarget::File(id) => (self.files.inode(id).mount as u64, super::status::inode_number(id)),
+                LockTarget::File(id) => {
+                    let open = self.files.opened.values().find(|open| without_mount(**open) == id);
+                    self.files.device_and_number(*open.unwrap_or(&id))
+                }
                 LockTarget::Anonymous(number) => (super::status::ANONYMOUS_DEVICE, number),
             };
             let access = if lock.kind == LockType::F_WRLCK { "WRITE" } else { "READ" };
@@ -114,39 +132,73 @@ impl FileCall<'_> {
             let file = format!("{:02x}:{:02x}:{inode}", major(device), minor(device));
             format!("{number}: {class:<6} ADVISORY  {access} {process} {file} {} {last}\n", lock.bytes.start)
         };
-        (1..).zip(&self.files.program.locks.0).map(describe).collect()
+        let shared = self.files.shared.state.locks.0.iter().filter(|lock| lock.node == self.node.setup.node);
+        (1..).zip(self.files.program.locks.0.iter().chain(shared)).map(describe).collect()
     }
 
     fn lock_target(&mut self, id: ObjectId) -> LockTarget {
         match self.files.inode_of_object(id) {
-            Some(inode) => LockTarget::File(inode),
+            Some(inode) => LockTarget::File(without_mount(inode)),
             None => LockTarget::Anonymous(self.objects.object_inode_number(id)),
         }
     }
 
+    fn lock_table(&mut self, is_shared: bool) -> &mut LockTable {
+        if is_shared { &mut self.files.shared.state.locks } else { &mut self.files.program.locks }
+    }
+
+    fn notify_unlock(&mut self, is_shared: bool) {
+        self.objects.notify(Awaited::FileLock);
+        if is_shared {
+            let node = self.node.setup.node;
+            for waiter in
+                std::mem::take(&mut self.files.shared.state.lock_waiters).without(NodeId(node)).iter()
+            {
+                self.progress.volumes.borrow_mut().send(node, waiter.0, VolumeMessage::Unlocked);
+            }
+        }
+    }
+
     fn acquire_lock(&mut self, lock: FileLock, waits: bool) -> CallResult {
-        let locks = &mut self.files.program.locks;
-        if locks.first(|held| held.conflicts_with(&lock)).is_some() {
+        let is_shared = lock.target.is_shared();
+        if self.lock_table(is_shared).first(|held| held.conflicts_with(&lock)).is_some() {
+            if waits && is_shared {
+                let waiters = &mut self.files.shared.state.lock_waiters;
+                *waiters = waiters.with(NodeId(lock.node));
+            }
             return Err(if waits { Wait(Awaited::FileLock) } else { Errno(EAGAIN) });
         }
         // A write lock gives up nothing for which another thread could be waiting.
         if lock.kind != LockType::F_WRLCK {
-            self.objects.notify(Awaited::FileLock);
+            self.notify_unlock(is_shared);
         }
-        locks.set(lock);
+        self.lock_table(is_shared).set(lock);
         Ok(0)
     }
 
+    /// Drops some locks of this node.
     fn drop_locks(&mut self, is_dropped: impl Fn(&FileLock) -> bool) {
-        let locks = &mut self.files.program.locks.0;
-        if locks.extract_if(.., |held| is_dropped(held)).count() > 0 {
-            self.objects.notify(Awaited::FileLock);
+        let node = self.node.setup.node;
+        for is_shared in [false, true] {
+            if self
+                .lock_table(is_shared)
+                .0
+                .extract_if(.., |held| held.node == node && is_dropped(held))
+                .count()
+                > 0
+            {
+                self.notify_unlock(is_shared);
+            }
         }
+    }
+
+    pub(super) fn drop_all_locks(&mut self) {
+        self.drop_locks(|_| true);
     }
 
     /// Drops the record locks of the process on a file, as the close of any of its descriptors does.
     pub(in crate::kernel) fn drop_process_locks(&mut self, id: ObjectId) {
-        if !self.files.program.locks.0.is_empty()
+        if !(self.files.program.locks.0.is_empty() && self.files.shared.state.locks.0.is_empty())
             && self.objects.get(id).is_ok_and(|open| open.flags & O_PATH == 0)
         {
             let target = self.lock_target(id);
@@ -170,7 +222,10 @@ impl FileCall<'_> {
         let (target, owner) = (self.lock_target(id), LockOwner::Flock(id));
         // A conversion is not atomic: the old lock is gone even if the new one is not granted.
         self.drop_locks(|held| held.owner == owner && held.kind != kind);
-        self.acquire_lock(FileLock { target, owner, kind, bytes: 0..UNBOUNDED }, !operation.has(LOCK_NB))
+        self.acquire_lock(
+            FileLock { target, node: self.node.setup.node, owner, kind, bytes: 0..UNBOUNDED },
+            !operation.has(LOCK_NB),
+        )
     }
 
     /// Returns the range of a `struct flock`.
@@ -204,8 +259,13 @@ impl FileCall<'_> {
             _ if request.l_pid != 0 => return Err(Errno(EINVAL)),
             _ => LockOwner::OpenFile(id),
         };
-        let lock =
-            FileLock { target: self.lock_target(id), owner, kind, bytes: self.locked_bytes(id, &request)? };
+        let lock = FileLock {
+            target: self.lock_target(id),
+            node: self.node.setup.node,
+            owner,
+            kind,
+            bytes: self.locked_bytes(id, &request)?,
+        };
         match (command, kind, self.objects.get(id)?.flags & O_ACCMODE) {
             (F_GETLK, LockType::F_UNLCK, _) => Err(Errno(EINVAL)),
             (F_GETLK | F_OFD_GETLK, ..) => self.test_lock(&lock, address),
@@ -215,15 +275,20 @@ impl FileCall<'_> {
     }
 
     fn test_lock(&mut self, lock: &FileLock, to: usize) -> CallResult {
-        let found = self.files.program.locks.first(|held| match lock.kind {
-            LockType::F_UNLCK => held.owner == lock.owner && held.overlaps(lock),
+        let found = self.lock_table(lock.target.is_shared()).first(|held| match lock.kind {
+            LockType::F_UNLCK => held.has_owner_of(lock) && held.overlaps(lock),
             _ => held.conflicts_with(lock),
         });
-        let Some(FileLock { owner, kind, bytes, .. }) = found else {
+        let Some(FileLock { node, owner, kind, bytes, .. }) = found else {
             return self.caller.put_value(to, F_UNLCK as u16).map(|()| 0);
         };
         let length = if bytes.end == UNBOUNDED { 0 } else { bytes.end - bytes.start };
-        let process = if let LockOwner::Process(id) = owner { id } else { -1 };
+        let process = match owner {
+            LockOwner::Process(id) if node == lock.node => id,
+            // A process of another container has no id in this one.
+            LockOwner::Process(_) => 0,
+            _ => -1,
+        };
         self.caller.put_struct(to, |to: &mut flock| {
             to.l_type = kind as i16;
             to.l_start = bytes.start as i64;

@@ -22,7 +22,7 @@ const BATCH: u64 = 16;
 
 /// The copy of a file. It is kept until the file is closed, because programs map a growing file again and again.
 pub(super) struct MappedFile {
-    pages: Rc<SharedPages>,
+    pub(super) pages: Rc<SharedPages>,
     mappings: u32,
     /// Whether a mapping is or was writable, so that the copy may be newer than the cache.
     has_stores: bool,
@@ -39,7 +39,9 @@ impl NodeFiles {
 
     /// Drops the copy of a file before its pages leave the cache. Returns false if it is mapped, so that they stay.
     pub(super) fn drop_mapped_copy(&mut self, inode: InodeId) -> bool {
-        self.mapped.retain(|own, file| *own != inode || file.mappings > 0);
+        if self.mapped.get(&inode).is_some_and(|file| file.mappings == 0) {
+            self.mapped.remove(&inode);
+        }
         !self.mapped.contains_key(&inode)
     }
 
@@ -68,6 +70,10 @@ impl FileCall<'_> {
         writes: bool,
     ) -> CallResult<MappingSource> {
         let inode = self.files.inode_of_object(object).ok_or(Errno(ENODEV))?;
+        if is_shared && super::shared::is_shared(inode) {
+            // The mapping has to show what another node writes later.
+            self.copy_contents(inode)?;
+        }
         let file = self.files.inode(inode);
         let is_sealed = file.seals & (F_SEAL_WRITE | F_SEAL_FUTURE_WRITE) != 0;
         let pages = match file.kind {
@@ -135,14 +141,15 @@ impl FileCall<'_> {
 
     /// Collects the stores that can reach the disk.
     pub(super) fn collect_mapped_on_disk(&mut self) {
-        let on_disk = self.files.mapped.keys().filter(|inode| self.files.inode(**inode).mount == Mount::Disk);
+        let on_disk =
+            self.files.mapped.own.keys().filter(|inode| self.files.inode(**inode).mount == Mount::Disk);
         for inode in on_disk.copied().collect::<Vec<_>>() {
             self.collect_mapped(inode, WHOLE_FILE);
         }
     }
 
     pub(super) fn collect_all_mapped(&mut self) {
-        for inode in self.files.mapped.keys().copied().collect::<Vec<_>>() {
+        for inode in self.files.mapped.own.keys().copied().collect::<Vec<_>>() {
             self.collect_mapped(inode, WHOLE_FILE);
         }
     }

@@ -150,7 +150,7 @@ impl FileCall<'_> {
                 self.files.program.anonymous.get(&self.objects.object_inode_number(id))
             }
         };
-        inode.map_or(self.caller.credentials().owner(), |inode| inode.owner)
+        inode.map_or(self.caller.credentials().owner(), |inode| self.files.visible_owner(inode))
     }
 
     fn set_owner(&mut self, file: ResolvedFile, ids: [u32; 2]) -> CallResult {

@@ -17,12 +17,14 @@ mod leftovers;
 mod locks;
 mod mapped;
 mod metadata;
+mod mounts;
 mod names;
 mod open;
 mod paths;
 mod power;
 mod requests;
 mod root;
+mod shared;
 mod space;
 mod status;
 mod store;
@@ -32,9 +34,11 @@ mod system;
 mod watches;
 
 pub(super) use data::CALLS as DATA_CALLS;
+pub(super) use mounts::SHARED_MAJOR;
 pub(super) use names::InodeId;
 pub use power::PowerDamage;
 pub(super) use requests::FileRequest;
+pub use shared::SharedVolumes;
 pub(super) use space::CALLS as SPACE_CALLS;
 pub(super) use sync::CALLS as SYNC_CALLS;
 pub(super) use system::HOME;
@@ -52,6 +56,7 @@ use call::file_calls;
 use inodes::{FileTimes, Inode};
 use names::Namespace;
 use seedfast_sim::Formatted;
+use shared::{InodeMap, is_shared};
 use std::collections::BTreeMap;
 use store::FileStore;
 
@@ -102,14 +107,15 @@ struct ProgramFiles {
 
 #[derive(Default)]
 pub(super) struct NodeFiles {
-    inodes: BTreeMap<InodeId, Inode>,
+    inodes: InodeMap<Inode>,
     /// The inode that was created last. Numbers are not reused.
     last_inode: InodeId,
     names: Namespace,
     store: FileStore,
     /// The inode of each object that has one, including devices and FIFOs.
     opened: BTreeMap<ObjectId, InodeId>,
-    mapped: BTreeMap<InodeId, mapped::MappedFile>,
+    mapped: InodeMap<mapped::MappedFile>,
+    shared: shared::VolumeAccess,
     /// The time of the initial files, and the key of the order in directories. Both are 0 before the first boot.
     formatted_at: i128,
     salt: u64,
@@ -124,13 +130,17 @@ impl NodeFiles {
     fn format(&mut self, setup: &NodeSetup) -> Formatted {
         // The fault outlasts the replacement of a disk.
         let is_full = self.store.is_full;
+        let volumes = self.shared.volumes.take();
         *self = NodeFiles { last_inode: system::EXECUTABLE, ..NodeFiles::default() };
         self.store = FileStore::new(setup.disk);
         self.store.is_full = is_full;
         self.machine.root = root::RootView::new(&setup.container);
-        self.mount_container(&setup.container);
+        volumes.into_iter().for_each(|volumes| self.join_volumes(volumes));
+        let has_borrowed = self.borrow_volumes();
+        self.mount_container(setup);
         setup.files.iter().for_each(|(path, contents)| self.install(path, contents));
         self.protect_mounts(&setup.container);
+        self.return_volumes(has_borrowed);
         self.remains.last_installed = self.last_inode;
         self.store.formatted()
     }
@@ -172,7 +182,8 @@ impl NodeFiles {
             self.names.entries(directory).map(|(name, inode)| (name.to_vec(), inode)).collect();
         for (name, inode) in entries {
             let mounted = &self.machine.root.mounted;
-            if mounted.contains_key(&inode)
+            if is_shared(inode)
+                || mounted.contains_key(&inode)
                 || (mounted.contains_key(&directory) && self.inode(inode).mount == inodes::Mount::Disk)
             {
                 // The test has put it there.
@@ -187,8 +198,9 @@ impl NodeFiles {
     /// Returns the paths and the lengths of the files of the program and of the test.
     pub(super) fn list_files(&self) -> Vec<(String, u64)> {
         let NodeFiles { inodes, names, store, .. } = self;
-        let regular = inodes.iter().filter(|(_, inode)| matches!(inode.kind, inodes::InodeKind::File));
-        regular.filter_map(|(id, _)| Some((names.path_of(*id)?, store.length(*id)))).collect()
+        let regular = inodes.own.iter().filter(|(_, inode)| matches!(inode.kind, inodes::InodeKind::File));
+        let all = regular.map(|(id, _)| *id).chain(self.shared_files());
+        all.filter_map(|id| Some((names.path_of(id)?, store.length(id)))).collect()
     }
 }
 
@@ -200,8 +212,10 @@ impl FileCall<'_> {
             (self.files.salt, self.files.formatted_at) = (self.random.next() | 1, now);
             self.files
                 .inodes
+                .own
                 .range_mut(..root::TREE_INODES.start)
                 .for_each(|(_, inode)| inode.times = FileTimes::at(now));
+            self.files.finish_volumes();
             self.files.first_boot.ends_at = Some(self.caller.now() + self.cluster.supervision.warm_up);
         }
     }

@@ -3,9 +3,13 @@
 //! Each change is atomic. A power loss leaves a prefix of those that were not synced or, under POSIX, any subset in which
 //! no change lacks an earlier one that it builds on.
 
+use super::shared::{VOLUMES, in_mount_of, is_shared, mount_index, without_mount};
 use super::store::{PowerCut, SyncRequest};
 use crate::kernel::file_system::{CrashRules, NamesOnSync};
+use std::borrow::Cow;
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 /// An inode, by number.
 pub(in crate::kernel) type InodeId = usize;
@@ -78,11 +82,44 @@ pub(super) struct NameLoss {
     pub(super) exceeds_ext4: bool,
 }
 
+/// The entries that programs see.
 #[derive(Default)]
-pub(in crate::kernel) struct Namespace {
+pub(super) struct EntryTable {
     visible: BTreeMap<EntryKey, InodeId>,
     /// The same entries, by their inode.
     by_inode: BTreeSet<(InodeId, EntryKey)>,
+}
+
+impl EntryTable {
+    fn entries(&self, directory: InodeId) -> impl Iterator<Item = (&[u8], InodeId)> {
+        let entries = self.visible.range((directory, Vec::new())..(directory + 1, Vec::new()));
+        entries.map(|((_, name), inode)| (&name[..], *inode))
+    }
+
+    fn entries_of(&self, inode: InodeId) -> impl Iterator<Item = &EntryKey> {
+        self.by_inode
+            .range((inode, EntryKey::default())..(inode + 1, EntryKey::default()))
+            .map(|(_, key)| key)
+    }
+
+    fn set(&mut self, key: &EntryKey, target: Option<InodeId>) -> Option<InodeId> {
+        let old = match target {
+            Some(inode) => self.visible.insert(key.clone(), inode),
+            None => self.visible.remove(key),
+        };
+        if let Some(old) = old {
+            self.by_inode.remove(&(old, key.clone()));
+        }
+        self.by_inode.extend(target.map(|inode| (inode, key.clone())));
+        old
+    }
+}
+
+#[derive(Default)]
+pub(in crate::kernel) struct Namespace {
+    /// The node's entries. Those in a shared directory are mount points, and hide the shared entries of their names.
+    own: EntryTable,
+    pub(super) shared: Option<Rc<RefCell<EntryTable>>>,
     /// The number of further names that a file has in the root, where they have not been looked up yet.
     pub(super) unlisted: BTreeMap<InodeId, u32>,
     /// The changes that are not durable, in order.
@@ -98,34 +135,52 @@ pub(in crate::kernel) struct Namespace {
 }
 
 impl Namespace {
+    fn shared_table(&self, inode: InodeId) -> Option<&RefCell<EntryTable>> {
+        self.shared.as_deref().filter(|_| is_shared(inode))
+    }
+
     pub(super) fn get(&self, directory: InodeId, name: &[u8]) -> Option<InodeId> {
-        self.visible.get(&(directory, name.to_vec())).copied()
+        let key = (directory, name.to_vec());
+        self.own.visible.get(&key).copied().or_else(|| {
+            let inode =
+                *self.shared_table(directory)?.borrow().visible.get(&(without_mount(directory), key.1))?;
+            Some(in_mount_of(inode, directory))
+        })
     }
 
-    pub(super) fn entries(&self, directory: InodeId) -> impl Iterator<Item = (&[u8], InodeId)> {
-        let entries = self.visible.range((directory, Vec::new())..(directory + 1, Vec::new()));
-        entries.map(|((_, name), inode)| (&name[..], *inode))
-    }
-
-    fn entries_of(&self, inode: InodeId) -> impl Iterator<Item = &EntryKey> {
-        self.by_inode
-            .range((inode, EntryKey::default())..(inode + 1, EntryKey::default()))
-            .map(|(_, key)| key)
+    pub(super) fn entries(&self, directory: InodeId) -> impl Iterator<Item = (Cow<'_, [u8]>, InodeId)> {
+        let mut shared = Vec::new();
+        if let Some(table) = self.shared_table(directory) {
+            for (name, inode) in table.borrow().entries(without_mount(directory)) {
+                let key = (directory, name.to_vec());
+                if !self.own.visible.contains_key(&key) {
+                    shared.push((key.1.into(), in_mount_of(inode, directory)));
+                }
+            }
+        }
+        self.own.entries(directory).map(|(name, inode)| (name.into(), inode)).chain(shared)
     }
 
     /// Returns an entry that refers to an inode, unless it is the root or was removed.
-    pub(super) fn entry_of(&self, inode: InodeId) -> Option<&EntryKey> {
-        self.entries_of(inode).next()
+    pub(super) fn entry_of(&self, inode: InodeId) -> Option<Cow<'_, EntryKey>> {
+        self.own.entries_of(inode).next().map(Cow::Borrowed).or_else(|| {
+            let table = self.shared_table(inode)?.borrow();
+            let (directory, name) = table.entries_of(without_mount(inode)).find(|key| key.0 != VOLUMES)?;
+            Some(Cow::Owned((in_mount_of(*directory, inode), name.clone())))
+        })
     }
 
     /// Counts the entries that refer to an inode.
     pub(super) fn links(&self, inode: InodeId) -> u32 {
-        self.entries_of(inode).count() as u32 + self.unlisted.get(&inode).unwrap_or(&0)
+        match self.shared_table(inode) {
+            Some(table) => table.borrow().entries_of(without_mount(inode)).count() as u32,
+            None => self.own.entries_of(inode).count() as u32 + self.unlisted.get(&inode).unwrap_or(&0),
+        }
     }
 
     /// Returns an absolute path of an inode, if it has one.
     pub(in crate::kernel) fn path_of(&self, inode: InodeId) -> Option<String> {
-        if inode == ROOT { Some("/".into()) } else { self.path_of_entry(self.entry_of(inode)?) }
+        if inode == ROOT { Some("/".into()) } else { self.path_of_entry(&*self.entry_of(inode)?) }
     }
 
     pub(super) fn path_of_entry(&self, (directory, name): &EntryKey) -> Option<String> {
@@ -134,15 +189,14 @@ impl Namespace {
 
     /// Sets or removes an entry, and returns what it referred to.
     pub(super) fn set(&mut self, key: &EntryKey, target: Option<InodeId>) -> Option<InodeId> {
-        let old = match target {
-            Some(inode) => self.visible.insert(key.clone(), inode),
-            None => self.visible.remove(key),
-        };
-        if let Some(old) = old {
-            self.by_inode.remove(&(old, key.clone()));
+        match self.shared_table(key.0) {
+            Some(table) if target.is_none_or(|inode| mount_index(inode) == mount_index(key.0)) => {
+                let old =
+                    table.borrow_mut().set(&(without_mount(key.0), key.1.clone()), target.map(without_mount));
+                old.map(|old| in_mount_of(old, key.0))
+            }
+            _ => self.own.set(key, target),
         }
-        self.by_inode.extend(target.map(|inode| (inode, key.clone())));
-        old
     }
 
     /// Adds an entry that is durable at once.
@@ -161,7 +215,7 @@ impl Namespace {
     }
 
     pub(super) fn entry_count(&self) -> u64 {
-        self.visible.len() as u64
+        (self.own.visible.len() + self.shared.as_ref().map_or(0, |table| table.borrow().visible.len())) as u64
     }
 
     /// Returns the inodes to which a power loss can give a name again, among others.

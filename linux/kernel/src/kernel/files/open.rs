@@ -3,6 +3,7 @@
 use super::inodes::{Inode, InodeKind, Mount};
 use super::names::ROOT;
 use super::paths::{LONGEST_NAME, PathArgument, ResolveFlags, ResolvedFile};
+use super::shared::without_mount;
 use super::{FileCall, InodeId, OpenInode, file_calls};
 use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
@@ -154,7 +155,10 @@ impl FileCall<'_> {
 
     pub(in crate::kernel) fn open_descriptor(&mut self, inode: InodeId, flags: i32) -> CallResult {
         let fd = match self.files.inode(inode).kind {
-            InodeKind::Fifo if flags & O_PATH == 0 => self.objects.open_fifo(self.caller, inode, flags)?,
+            InodeKind::Fifo if flags & O_PATH == 0 => {
+                self.claim_fifo(inode)?;
+                self.objects.open_fifo(self.caller, without_mount(inode), flags)?
+            }
             InodeKind::Device(device) if flags & O_PATH == 0 => self.open_device(device, flags)?,
             _ => {
                 let open = OpenInode {
@@ -241,6 +245,7 @@ impl FileCall<'_> {
     /// Releases all files of a program that has ended. What it stored in shared mappings stays in the page cache.
     pub(in crate::kernel) fn release_files(&mut self) {
         self.collect_all_mapped();
+        self.release_shared();
 
         while let Some((&id, _)) = self.files.opened.first_key_value() {
             self.release_inode(id);

@@ -89,7 +89,7 @@ impl NodeFiles {
     }
 
     pub(super) fn parent(&self, directory: InodeId) -> InodeId {
-        self.last_entry(directory).map_or(ROOT, |(parent, _)| *parent)
+        self.last_entry(directory).map_or(ROOT, |entry| entry.0)
     }
 
     fn check_searchable(&self, who: &ProcessCredentials, directory: InodeId) -> CallResult<()> {
@@ -98,10 +98,10 @@ impl NodeFiles {
     }
 
     pub(super) fn absolute_path(&self, inode: InodeId) -> Vec<u8> {
-        let entries = std::iter::successors(self.last_entry(inode), |(parent, _)| self.last_entry(*parent));
+        let entries = std::iter::successors(self.last_entry(inode), |entry| self.last_entry(entry.0));
         // After a power loss, the former entries of lost directories may form a cycle.
         let entries = entries.take(PATH_MAX as usize);
-        let path = entries.fold(Vec::new(), |below, (_, name)| [b"/", &name[..], &below].concat());
+        let path = entries.fold(Vec::new(), |below, entry| [b"/", &entry.1[..], &below].concat());
         match path.is_empty() {
             _ if self.is_removed(inode) => [&path[..], b" (deleted)"].concat(),
             true => b"/".to_vec(),
@@ -143,7 +143,7 @@ impl FileCall<'_> {
             _ if name.len() > LONGEST_NAME => return Err(Errno(ENAMETOOLONG)),
             _ => self.follow_name(directory, name),
         };
-        let is_elsewhere = |inode| self.files.inode(inode).mount != self.files.inode(walk.start).mount;
+        let is_elsewhere = |inode| !self.files.is_same_mount(inode, walk.start);
         if walk.rules.has(RESOLVE_NO_XDEV) && found.is_some_and(is_elsewhere) {
             Err(Errno(EXDEV))
         } else {

@@ -142,7 +142,9 @@ impl FileCall<'_> {
 
     /// Makes the entries of a directory durable, if its flags ask for that after each change.
     pub(super) fn sync_if_flagged(&mut self, directory: InodeId) {
-        if self.files.inode(directory).flags & (FS_SYNC_FL | FS_DIRSYNC_FL) != 0 {
+        if self.files.inode(directory).flags & (FS_SYNC_FL | FS_DIRSYNC_FL) != 0
+            && self.files.is_on_disk(directory)
+        {
             let before = self.files.names.clock;
             let request =
                 SyncRequest { inode: Some(directory), bytes: WHOLE_FILE, is_data_only: false, before };

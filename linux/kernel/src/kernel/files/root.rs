@@ -1,4 +1,4 @@
-//! A read-only tree below the files of a node, and the mounts over it.
+//! A read-only tree below the files of a node.
 //!
 //! As with the machine's files, a name enters the node's tree when it is first looked up. From then on it is a name like
 //! any other. As in overlayfs, the contents of a file are copied to the disk when it is first opened for writing.
@@ -6,18 +6,18 @@
 use super::inodes::{Inode, InodeKind, LinkTarget, Mount, SECOND};
 use super::names::{EntryKey, ROOT};
 use super::paths::{MOST_LINKS, ResolvedFile};
+use super::shared::{is_shared, without_mount};
 use super::system::FileGenerator;
 use super::{FileCall, InodeId, NodeFiles};
 use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::credentials::ProcessCredentials;
-use crate::kernel::settings::container::{FileOwner, MountSource, NodeContainer, RootTree};
+use crate::kernel::settings::container::{FileOwner, NodeContainer, RootTree, VolumeOrigin};
 use crate::platform::{SharedPages, machine_files};
 use libc::{AT_FDCWD, EACCES, ENOSPC, EROFS, S_IFDIR, S_IFLNK, S_IFMT, S_IFREG};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::io;
-use std::iter::successors;
 use std::ops::Range;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
@@ -35,8 +35,6 @@ pub(super) struct RootView {
     pub(super) mounted: BTreeMap<InodeId, Option<PathBuf>>,
     /// The positions of the names that were imported. One that the node has removed must not return.
     imported: BTreeSet<u32>,
-    /// Whether each mount point is read-only. It is empty unless one is.
-    read_only: BTreeMap<InodeId, bool>,
 }
 
 fn names(path: &[u8]) -> impl DoubleEndedIterator<Item = Vec<u8>> {
@@ -54,14 +52,29 @@ impl RootView {
         let tree = self.tree.as_deref().filter(|_| inode == ROOT || TREE_INODES.contains(&inode))?;
         Some((tree, inode.saturating_sub(TREE_INODES.start) as u32))
     }
+}
 
-    /// Whether a directory may have entries that were not imported yet.
-    pub(super) fn is_lazy(&self, directory: InodeId) -> bool {
-        self.origin(directory).is_some() || matches!(self.mounted.get(&directory), Some(Some(_)))
-    }
+pub(super) fn tree_inode(tree: &dyn RootTree, position: u32) -> Inode {
+    let entry = tree.entry(position);
+    let kind = match entry.mode & S_IFMT {
+        S_IFDIR => InodeKind::Directory,
+        S_IFLNK => InodeKind::Link(LinkTarget::Path(entry.target.to_vec().into())),
+        S_IFREG => InodeKind::Real(SharedPages::of_root(tree.contents(position), entry.length).into()),
+        _ => InodeKind::Fifo,
+    };
+    let modified = i128::from(entry.modified) * SECOND;
+    Inode { owner: entry.owner, ..Inode::new(kind, Mount::Disk, entry.mode & !S_IFMT, modified) }
 }
 
 impl NodeFiles {
+    /// Whether a directory may have entries that were not imported yet.
+    pub(super) fn is_lazy(&self, directory: InodeId) -> bool {
+        let root = &self.machine.root;
+        root.origin(directory).is_some()
+            || matches!(root.mounted.get(&directory), Some(Some(_)))
+            || self.shared.state.initial.origins.contains_key(&without_mount(directory))
+    }
+
     /// Returns an entry of the node, of its tree or of a mount.
     pub(super) fn own_child(&mut self, directory: InodeId, name: &[u8]) -> Option<InodeId> {
         self.populate(directory);
@@ -70,6 +83,9 @@ impl NodeFiles {
 
     /// Adds the entry of the tree or of a mount for a name that the node lacks.
     pub(super) fn import_lower(&mut self, directory: InodeId, name: &[u8]) -> Option<InodeId> {
+        if is_shared(directory) {
+            return self.import_shared(directory, name);
+        }
         if let Some(on_machine) = self.machine.root.mounted.get(&directory) {
             let path = on_machine.as_ref()?.join(OsStr::from_bytes(name));
             let key = (directory, name.to_vec());
@@ -81,18 +97,7 @@ impl NodeFiles {
         let tree = self.machine.root.tree.as_deref()?;
         let entry = tree.entry(position);
         let id = TREE_INODES.start + entry.first_name as usize;
-        self.inodes.entry(id).or_insert_with(|| {
-            let kind = match entry.mode & S_IFMT {
-                S_IFDIR => InodeKind::Directory,
-                S_IFLNK => InodeKind::Link(LinkTarget::Path(entry.target.to_vec().into())),
-                S_IFREG => {
-                    InodeKind::Real(SharedPages::of_root(tree.contents(position), entry.length).into())
-                }
-                _ => InodeKind::Fifo,
-            };
-            let modified = i128::from(entry.modified) * SECOND;
-            Inode { owner: entry.owner, ..Inode::new(kind, Mount::Disk, entry.mode & !S_IFMT, modified) }
-        });
+        self.inodes.entry(id).or_insert_with(|| tree_inode(tree, position));
         if entry.links > 1 {
             *self.names.unlisted.entry(id).or_insert(entry.links) -= 1;
         }
@@ -111,12 +116,12 @@ impl NodeFiles {
                 let new = tree.entry(position).children.filter(|child| !root.imported.contains(child));
                 new.map(|child| tree.entry(child).name.into()).collect()
             }
-            _ => return,
+            _ => self.initial_names(directory),
         };
         names.iter().for_each(|name| _ = self.own_child(directory, name));
     }
 
-    fn mount_machine_path(&mut self, key: EntryKey, path: PathBuf) -> Option<InodeId> {
+    pub(super) fn mount_machine_path(&mut self, key: EntryKey, path: PathBuf) -> Option<InodeId> {
         let inode = Inode { owner: self.machine.root.owner, ..self.machine_inode(path.clone())? };
         if self.machine.root.tree.is_none() && path.starts_with("/usr") {
             self.machine.follow_package_link(&inode);
@@ -157,12 +162,15 @@ impl NodeFiles {
             reached = match found.map(|id| (id, self.inode(id))) {
                 Some((id, Inode { kind: InodeKind::Directory, .. })) => id,
                 Some((id, Inode { kind: InodeKind::Link(LinkTarget::Path(target)), .. }))
-                    if TREE_INODES.contains(&id) && links < MOST_LINKS =>
+                    if (TREE_INODES.contains(&id) || is_shared(id)) && links < MOST_LINKS =>
                 {
                     links += 1;
                     pending.extend(names(target).rev());
                     if target.starts_with(b"/") { ROOT } else { reached }
                 }
+                None if is_shared(reached) => self
+                    .add_shared((reached, name), VolumeOrigin::Empty)
+                    .expect("an empty directory needs no source"),
                 _ => self.add_initial((reached, name), InodeKind::Directory, 0o755),
             };
         }
@@ -176,76 +184,6 @@ impl NodeFiles {
         // What is replaced must not appear when its replacement is removed.
         self.own_child(directory, name.as_bytes());
         (directory, name.into())
-    }
-
-    /// Gives a new disk its mounts and its working directory.
-    pub(super) fn mount_container(&mut self, container: &NodeContainer) {
-        let volumes = container.mounts.iter().filter(|(_, source)| matches!(source, MountSource::Volume));
-        let volumes = BTreeMap::from_iter(volumes.map(|(path, _)| (path, self.make_directories(path))));
-        for (path, source) in &container.mounts {
-            let covered = match source {
-                MountSource::Machine(file) if !file.is_dir() => {
-                    let key = self.make_room(path);
-                    self.mount_machine_path(key, file.clone());
-                    continue;
-                }
-                _ => self.make_directories(path),
-            };
-            // The directories of the kernel, such as `/dev/shm`, stay.
-            let key = self.names.entry_of(covered).filter(|_| self.inode(covered).mount == Mount::Disk);
-            let Some(key) = key.cloned() else { continue };
-            match source {
-                MountSource::Volume => {
-                    if let Some(former) = self.names.entry_of(volumes[path]).cloned() {
-                        self.names.set(&former, None);
-                    }
-                    self.names.install(key, volumes[path]);
-                }
-                MountSource::New => {
-                    let directory = self.add_initial(key, InodeKind::Directory, 0o755);
-                    self.machine.root.mounted.insert(directory, None);
-                }
-                MountSource::Tmpfs => {
-                    let directory = self.add_initial(key, InodeKind::Directory, 0o1777);
-                    self.inode_mut(directory).mount = Mount::Memory;
-                    self.machine.root.mounted.insert(directory, None);
-                }
-                MountSource::Machine(directory) => _ = self.mount_machine_path(key, directory.clone()),
-            }
-        }
-        if container.root.is_some() {
-            self.add_engine_files();
-        }
-        if let Some(path) = &container.working_directory {
-            self.make_directories(path);
-        }
-    }
-
-    /// Marks the read-only paths of a new disk that has all of its files.
-    pub(super) fn protect_mounts(&mut self, container: &NodeContainer) {
-        if container.read_only.is_empty() {
-            return;
-        }
-        let writable = container.mounts.iter().map(|(path, _)| (path, false));
-        for (path, is_read_only) in writable.chain(container.read_only.iter().map(|path| (path, true))) {
-            let (directory, name) = self.make_room(path);
-            let file =
-                self.names.get(directory, &name).filter(|file| self.inode(*file).file_type() == S_IFREG);
-            let inode = file.unwrap_or_else(|| self.make_directories(path));
-            self.machine.root.read_only.insert(inode, is_read_only);
-        }
-    }
-
-    /// Checks that an inode is not in a read-only mount. Devices, FIFOs and sockets can be written even there.
-    pub(super) fn check_writable_mount(&self, inode: InodeId) -> CallResult<()> {
-        let marks = &self.machine.root.read_only;
-        if marks.is_empty() || !matches!(self.inode(inode).file_type(), S_IFREG | S_IFDIR | S_IFLNK) {
-            return Ok(());
-        }
-        let nearest = successors(Some(inode), |below| Some(self.names.entry_of(*below)?.0))
-            .take_while(|above| self.inode(*above).mount == self.inode(inode).mount)
-            .find_map(|above| marks.get(&above));
-        if nearest == Some(&true) { Err(Errno(EROFS)) } else { Ok(()) }
     }
 }
 
@@ -273,7 +211,7 @@ impl FileCall<'_> {
         if self.files.machine.root.tree.is_none() {
             return Ok(());
         }
-        let paths = self.files.inodes.keys().filter_map(|inode| self.files.names.path_of(*inode));
+        let paths = self.files.inodes.own.keys().filter_map(|inode| self.files.names.path_of(*inode));
         let mut links = BTreeMap::new();
         for path in Vec::from_iter(paths.filter(|path| path.contains(".so"))) {
             let inode = self.find_path(AT_FDCWD, path.as_bytes(), 0).ok().and_then(ResolvedFile::inode);
@@ -293,6 +231,11 @@ impl FileCall<'_> {
     /// Turns a file that is about to be written into one of the disk, unless it is one.
     pub(super) fn copy_up(&mut self, id: InodeId) -> CallResult<()> {
         self.files.check_writable_mount(id)?;
+        self.copy_contents(id)
+    }
+
+    /// Does the same even in a read-only mount.
+    pub(super) fn copy_contents(&mut self, id: InodeId) -> CallResult<()> {
         let inode = self.files.inode(id);
         match &inode.kind {
             InodeKind::Real(file) if file.open().is_none() => return Err(Errno(EACCES)),

@@ -5,6 +5,7 @@ use super::data::LONGEST_FILE;
 use super::inodes::{InodeKind, Mount};
 use super::names::ROOT;
 use super::paths::ResolvedFile;
+use super::shared::is_shared;
 use super::store::{PAGE, Volume, VolumeSpace, WHOLE_FILE, pages_of};
 use super::{FileCall, InodeId, NodeFiles, file_calls};
 use crate::kernel::CallResult;
@@ -53,8 +54,11 @@ impl NodeFiles {
 
     /// Returns the volume of a directory, if it has room for another inode.
     pub(super) fn volume_for_inode(&self, directory: InodeId, kind: &InodeKind) -> CallResult<Volume> {
-        let volume =
-            if self.inode(directory).mount == Mount::Disk { Volume::Disk } else { Volume::SharedMemory };
+        let volume = if self.inode(directory).mount == Mount::Disk {
+            Volume::of_disk(directory)
+        } else {
+            Volume::SharedMemory
+        };
         let free = self.store.free(volume);
         let needs_block = volume == Volume::Disk && matches!(kind, InodeKind::Directory);
         if free.inodes == 0 || (needs_block && free.pages == 0) { Err(Errno(ENOSPC)) } else { Ok(volume) }
@@ -225,14 +229,17 @@ impl FileCall<'_> {
             },
         };
         let store = &self.files.store;
+        let is_shared = file.inode().is_some_and(is_shared);
         let [all, mut free] = match magic {
+            _ if is_shared => [store.capacity(Volume::Shared), store.free(Volume::Shared)],
             TMPFS_MAGIC => [store.capacity(Volume::SharedMemory), store.free(Volume::SharedMemory)],
             _ if magic == disk_magic => [store.capacity(Volume::Disk), store.free(Volume::Disk)],
             _ => [VolumeSpace::default(); 2],
         };
-        if magic == disk_magic && store.is_full {
+        if magic == disk_magic && store.is_full && !is_shared {
             free.pages = 0;
         }
+        let is_read_only = file.inode().is_some_and(|inode| self.files.check_writable_mount(inode).is_err());
         self.caller.put_struct(to, |status: &mut statfs64| {
             status.f_type = magic;
             status.f_bsize = PAGE as i64;
@@ -243,7 +250,7 @@ impl FileCall<'_> {
             status.f_files = all.inodes;
             status.f_ffree = free.inodes;
             status.f_namelen = u8::MAX.into();
-            status.f_flags = (ST_VALID | ST_RELATIME) as i64;
+            status.f_flags = (ST_VALID | ST_RELATIME | if is_read_only { ST_RDONLY } else { 0 }) as i64;
         })?;
         Ok(0)
     }

@@ -2,6 +2,7 @@
 
 use super::inodes::{CharacterDevice, FileTimes, InodeKind, Mount, SECOND};
 use super::paths::{PathArgument, ResolvedFile};
+use super::shared::{VOLUMES, is_shared, without_mount};
 use super::{FileCall, InodeId, file_calls};
 use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
@@ -48,9 +49,12 @@ const REPORTED_FLAGS: u64 =
 /// The device number of the objects that are in no directory.
 pub(super) const ANONYMOUS_DEVICE: u64 = 14;
 
+/// The lowest number of a shared inode. Those of a node's own disk are below it, and those of its image above.
+const FIRST_SHARED: usize = 1 << 29;
+
 /// Returns the number that programs see. The root has 2, as on ext4.
 pub(in crate::kernel) fn inode_number(inode: InodeId) -> u64 {
-    inode as u64 + 2
+    (if is_shared(inode) { without_mount(inode) - VOLUMES + FIRST_SHARED } else { inode + 2 }) as u64
 }
 
 #[derive(Default)]
@@ -88,7 +92,7 @@ fn device_number(device: CharacterDevice) -> u64 {
 impl super::NodeFiles {
     /// Returns `st_dev` and `st_ino`.
     pub(in crate::kernel) fn device_and_number(&self, id: super::InodeId) -> (u64, u64) {
-        (self.inode(id).mount as u64, inode_number(id))
+        (self.device(id), inode_number(id))
     }
 }
 
@@ -116,7 +120,7 @@ impl FileCall<'_> {
         self.generate(id);
         let links = match self.files.is_directory(id) && !self.files.is_removed(id) {
             // Like overlayfs, it does not count what it has not read.
-            true if self.files.machine.root.is_lazy(id) => 1,
+            true if self.files.is_lazy(id) => 1,
             true => {
                 2 + self.children(id).iter().filter(|(_, child)| self.files.is_directory(*child)).count()
                     as u32
@@ -130,11 +134,11 @@ impl FileCall<'_> {
             _ => size.next_multiple_of(PAGE as u64) / u64::from(SECTOR),
         };
         FileStatus {
-            device: inode.mount as u64,
+            device: self.files.device(id),
             number: inode_number(id),
             mode: inode.file_type() | inode.permissions,
             links,
-            owner: inode.owner,
+            owner: self.files.visible_owner(inode),
             special: if let InodeKind::Device(device) = inode.kind { device_number(device) } else { 0 },
             size,
             sectors,
@@ -182,11 +186,9 @@ impl FileCall<'_> {
         }
         let file = self.find_for_status(path, flags.bits())?;
         let status = self.file_status(file);
-        let optional = match status.device {
-            device if device == Mount::Disk as u64 && status.mode & S_IFMT == S_IFREG => {
-                STATX_BTIME | STATX_DIOALIGN
-            }
-            device if device == Mount::Disk as u64 || device == Mount::Memory as u64 => STATX_BTIME,
+        let optional = match file.inode().map(|inode| self.files.inode(inode).mount) {
+            Some(Mount::Disk) if status.mode & S_IFMT == S_IFREG => STATX_BTIME | STATX_DIOALIGN,
+            Some(Mount::Disk | Mount::Memory) => STATX_BTIME,
             _ => 0,
         };
         let mask = STATX_BASIC_STATS | STATX_MNT_ID | mask & optional;
@@ -217,7 +219,7 @@ impl FileCall<'_> {
             to.stx_rdev_minor = minor(status.special);
             to.stx_dev_major = major(status.device);
             to.stx_dev_minor = minor(status.device);
-            to.stx_mnt_id = status.device;
+            to.stx_mnt_id = file.inode().map_or(status.device, |inode| self.files.mount_id(inode));
             to.stx_dio_mem_align = alignment;
             to.stx_dio_offset_align = alignment;
         })?;

@@ -77,6 +77,7 @@ impl FileCall<'_> {
         let files = &mut *self.files;
         let regular = files
             .inodes
+            .own
             .iter()
             .filter(|(_, inode)| matches!(inode.kind, InodeKind::File) && inode.mount == Mount::Disk);
         let mut found =

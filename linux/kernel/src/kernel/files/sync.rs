@@ -2,6 +2,7 @@
 
 use super::data::CHANGE;
 use super::inodes::Mount;
+use super::shared::is_shared;
 use super::store::{DiskTask, SyncRequest, WHOLE_FILE};
 use super::{FileCall, InodeId, file_calls};
 use crate::kernel::CallStop::{self, Errno};
@@ -11,6 +12,9 @@ use crate::kernel::crash_points::CrashCounter;
 use crate::kernel::{CallPhase, CallResult};
 use libc::*;
 use std::ops::Range;
+
+/// The time that a sync takes on a shared volume, in nanoseconds.
+const SHARED_SYNC: u64 = 200_000;
 
 flags! {
     struct WriteBackFlags {
@@ -45,6 +49,9 @@ impl FileCall<'_> {
         self.caller.call.phase = CallPhase::Syncing { written: 0 };
         if inode.is_some_and(|inode| self.files.inode(inode).mount == Mount::Memory) {
             return self.caller.pause(CHANGE);
+        }
+        if inode.is_some_and(is_shared) {
+            return self.caller.pause(SHARED_SYNC);
         }
         let before = self.files.names.clock;
         let wait = self.wait_for_disk(DiskTask::Sync(SyncRequest { inode, bytes, is_data_only, before }));

@@ -1,12 +1,14 @@
 //! Reports what happens to files and directories. Source: `inotify(7)`.
 
 use super::paths::PathTarget;
+use super::shared::{is_shared, without_mount};
 use super::{FileCall, InodeId, NodeFiles, file_calls};
 use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::base::arguments::{Address, Fd, Signed, flags};
 use crate::kernel::base::{ObjectId, READABLE};
 use crate::kernel::descriptors::ObjectKind;
+use crate::kernel::progress::volumes::{SharedFileEvent, VolumeMessage};
 use libc::*;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -133,7 +135,7 @@ impl NodeFiles {
 
     #[inline]
     fn has_watchers(&self) -> bool {
-        !self.program.watchers.objects.is_empty()
+        !self.program.watchers.objects.is_empty() || !self.shared.state.watches.is_empty()
     }
 
     fn event_about(&self, inode: InodeId, mask: u32) -> WatchEvent<'static> {
@@ -168,6 +170,16 @@ impl FileCall<'_> {
             return Err(Errno(ENOTDIR));
         }
         self.files.inode(inode).check_access(self.caller.credentials(), R_OK)?;
+        let inode = without_mount(inode);
+        if is_shared(inode) {
+            *self
+                .files
+                .shared
+                .state
+                .watches
+                .entry((inode, self.node.setup.node))
+                .or_insert(IN_DELETE_SELF) |= mask;
+        }
         let FileWatcher { watches, last_number, .. } = self.watcher(id)?;
         if has(IN_MASK_CREATE) && watches.contains_key(&inode) {
             return Err(Errno(EEXIST));
@@ -190,6 +202,26 @@ impl FileCall<'_> {
     }
 
     fn post_event(&mut self, watched: InodeId, event: WatchEvent<'_>) {
+        let watched = without_mount(watched);
+        let own = self.node.setup.node;
+        let WatchEvent { mask, cookie, name, is_unlinked } = event;
+        for (&(_, node), wanted) in self.files.shared.state.watches.range((watched, 0)..=(watched, u8::MAX)) {
+            if node != own && wanted & mask & IN_ALL_EVENTS != 0 {
+                // Each node counts its own renames.
+                let cookie = if cookie == 0 { 0 } else { cookie ^ (u32::from(own) + 1) << 24 };
+                let event = SharedFileEvent { watched, mask, cookie, name: name.to_vec(), is_unlinked };
+                self.progress.volumes.borrow_mut().send(own, node, VolumeMessage::FileEvent(event));
+            }
+        }
+        self.queue_event(watched, event);
+    }
+
+    pub(in crate::kernel) fn receive_file_event(&mut self, event: &SharedFileEvent) {
+        let SharedFileEvent { watched, mask, cookie, ref name, is_unlinked } = *event;
+        self.queue_event(watched, WatchEvent { mask, cookie, name, is_unlinked });
+    }
+
+    fn queue_event(&mut self, watched: InodeId, event: WatchEvent<'_>) {
         for id in self.files.program.watchers.objects.clone() {
             if self.watcher(id).is_ok_and(|watcher| watcher.report(watched, event)) {
                 self.objects.wake(id, READABLE);
@@ -204,7 +236,7 @@ impl FileCall<'_> {
         }
         let event =
             WatchEvent { is_unlinked: self.files.is_removed(inode), ..self.files.event_about(inode, mask) };
-        if let Some((directory, name)) = self.files.last_entry(inode).cloned() {
+        if let Some((directory, name)) = self.files.last_entry(inode).as_deref().cloned() {
             self.post_event(directory, WatchEvent { name: &name, ..event });
         }
         self.post_event(inode, event);

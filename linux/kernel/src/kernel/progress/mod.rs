@@ -5,6 +5,7 @@ mod findings;
 mod operations;
 mod readiness;
 mod strikes;
+pub(super) mod volumes;
 
 pub(super) use composer::TestRequest;
 pub use composer::{TestComposer, TestKind};
@@ -33,6 +34,7 @@ pub struct ClusterProgress {
     pub switches: RefCell<SwitchLog>,
     pub recovery: RunRecovery,
     pub judge_input: JudgeInput,
+    pub volumes: RefCell<volumes::VolumeMail>,
     pub findings: findings::RunFindings,
     pub activity: RefCell<RunActivity>,
 }

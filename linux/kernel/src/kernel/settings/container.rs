@@ -55,6 +55,12 @@ pub struct FileOwner {
 
 impl FileOwner {
     pub(crate) const ROOT: Self = FileOwner { user: 0, group: 0 };
+    /// The owner of a shared file that came from the machine. Each node sees its own user, and every user has its rights.
+    pub(crate) const ANY: Self = FileOwner { user: u32::MAX, group: u32::MAX };
+
+    pub(crate) fn includes(self, user: u32) -> bool {
+        self.user == user || self.user == Self::ANY.user
+    }
 }
 
 impl Default for FileOwner {
@@ -81,6 +87,49 @@ pub enum MountSource {
     /// An empty directory on the disk.
     New,
     Machine(PathBuf),
+    Shared(SharedMount),
+}
+
+/// The devices of the machine that a mount can name. It shows those of the node.
+pub const MOUNTABLE_DEVICES: [&str; 5] =
+    ["/dev/full", "/dev/null", "/dev/random", "/dev/urandom", "/dev/zero"];
+
+/// A part of a volume that other mounts show too.
+#[derive(Clone)]
+pub struct SharedMount {
+    /// The number of the volume in its cluster.
+    pub volume: u32,
+    pub origin: VolumeOrigin,
+    pub subpath: PathBuf,
+    /// Whether it is known to show a regular file.
+    pub is_file: bool,
+}
+
+/// What a shared volume, or a file in it, begins as.
+#[derive(Clone)]
+pub enum VolumeOrigin {
+    Empty,
+    /// The entry at a position of a tree.
+    Image(Arc<dyn RootTree>, u32),
+    Machine(PathBuf),
+}
+
+/// How a mount differs from the directory above it. A shared one is always strict.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum MountBoundary {
+    /// It stands for a copy of its files.
+    Invisible,
+    /// It has a device of its own, but renames and links cross it.
+    Device,
+    /// As on Linux, those fail with `EXDEV`, and its removal with `EBUSY`.
+    Strict,
+}
+
+#[derive(Clone)]
+pub struct NodeMount {
+    pub path: String,
+    pub source: MountSource,
+    pub boundary: MountBoundary,
 }
 
 #[derive(Default)]
@@ -90,7 +139,7 @@ pub struct NodeContainer {
     pub user: Option<NodeUser>,
     pub working_directory: Option<String>,
     /// The absolute paths are sorted, so that each mount follows those above it.
-    pub mounts: Vec<(String, MountSource)>,
+    pub mounts: Vec<NodeMount>,
     /// The absolute paths that cannot be changed, except in the mounts below them.
     pub read_only: Vec<String>,
 }

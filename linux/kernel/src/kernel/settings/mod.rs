@@ -83,6 +83,8 @@ pub struct NodeSetup {
 #[derive(Clone, Copy, Default)]
 pub struct DiskSetup {
     pub size: u64,
+    /// The size of the file system that holds the shared volumes.
+    pub shared_size: u64,
     /// The amount of data in all files of the node above which the run fails.
     pub max_file_data: u64,
     /// Whether a fault of the run can change or hide what the disk has stored.

@@ -99,8 +99,13 @@ impl Kernel {
 
     /// Closes a Unix socket, and with it the objects that only its unread messages kept open.
     pub(in crate::kernel) fn close_unix(&mut self, id: ObjectId, socket: UnixSocket) {
+        self.with_unix_sockets(|call| call.close_unix(id, socket));
+    }
+
+    /// Runs an operation that belongs to no call, and releases the objects that it has given up.
+    pub(in crate::kernel) fn with_unix_sockets(&mut self, operation: impl FnOnce(&mut SocketCall<'_>)) {
         let mut call = self.sockets();
-        call.close_unix(id, socket);
+        operation(&mut call);
         let effects = call.effects;
         self.apply_socket_effects(effects);
     }

@@ -138,6 +138,9 @@ impl Kernel {
             |time: Option<u64>| time.map_or(FutexTimeout::After(None), |time| FutexTimeout::At(clock, time));
         // Linux compares with the count only after it has woken a thread.
         let (key, count) = (key_of(self, word)?, (value as i32).max(1));
+        if let FutexIdentity::Mapped(pages, _) = key.identity {
+            self.files.check_futex_is_local(pages)?;
+        }
         match operation {
             Op::FUTEX_WAIT_BITSET | Op::FUTEX_WAKE_BITSET if last == 0 => Err(Errno(EINVAL)),
             Op::FUTEX_WAIT | Op::FUTEX_WAIT_BITSET => {

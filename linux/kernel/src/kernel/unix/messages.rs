@@ -39,6 +39,15 @@ pub(super) struct UnixMessage {
 }
 
 impl UnixMessage {
+    /// Returns a message that has come from another node.
+    pub(super) fn forwarded(bytes: Vec<u8>, sender_ids: [u32; 3]) -> Self {
+        UnixMessage { bytes, sender_ids, has_credentials: true, ..UnixMessage::default() }
+    }
+
+    pub(super) fn to_forward(&self) -> (Vec<u8>, [u32; 3]) {
+        (self.bytes.clone(), self.sender_ids)
+    }
+
     fn credentials(&self) -> [u32; 3] {
         if self.has_credentials { self.sender_ids } else { NO_CREDENTIALS }
     }
@@ -126,6 +135,13 @@ impl SocketCall<'_> {
 
     pub(in crate::kernel) fn send_unix(&mut self, id: ObjectId, outgoing: &OutgoingMessage) -> CallResult {
         let message = self.decode_unix_control(outgoing)?;
+        if !message.rights.is_empty()
+            && let UnixSocket { path, remote, .. } = &*self.unix(id)?
+            && remote.bridge.is_some()
+        {
+            let path = if remote.path.is_empty() { path } else { &remote.path };
+            return Err(super::bridges::refusal("passing descriptors", path));
+        }
         match (self.unix(id)?.options.kind, outgoing.flags.has(MSG_OOB)) {
             (SOCK_STREAM, true) => Err(Refused("`MSG_OOB` on a Unix socket")),
             (_, true) => Err(Errno(EOPNOTSUPP)),
@@ -203,7 +219,12 @@ impl SocketCall<'_> {
         Ok(length as i64)
     }
 
-    fn enqueue_unix(&mut self, from: ObjectId, to: ObjectId, mut message: UnixMessage) -> CallResult<()> {
+    pub(super) fn enqueue_unix(
+        &mut self,
+        from: ObjectId,
+        to: ObjectId,
+        mut message: UnixMessage,
+    ) -> CallResult<()> {
         message.rights.iter().for_each(|id| self.objects.retain(*id));
         message.sent_at = self.caller.wall_clock();
         if !message.has_credentials {

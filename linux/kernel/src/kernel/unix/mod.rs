@@ -1,8 +1,9 @@
 //! Unix sockets: their names, connections and readiness.
 //!
 //! Both ends are objects of one program. A connection's second end exists from `connect` on, and gets its descriptor
-//! from `accept`.
+//! from `accept`. [`bridges`] joins two such connections on different nodes.
 
+mod bridges;
 mod listing;
 mod messages;
 
@@ -16,6 +17,7 @@ use super::descriptors::{ObjectKind, ObjectTable};
 use super::sockets::{EncodedAddress, SocketCall, SocketOptions, SocketType, decode_socket_type};
 use crate::kernel::Awaited;
 use crate::kernel::base::{FAILED, HUNG_UP, ObjectId, READ_ENDED, READABLE, WRITABLE, when};
+use bridges::{BridgeRole, UnixBridge};
 use libc::*;
 use messages::UnixMessage;
 use seedfast_sim::explanation::{SocketChannel, TrafficKind};
@@ -35,6 +37,8 @@ pub(super) struct UnixDirectory {
     names: BTreeMap<UnixName, ObjectId>,
     /// The open sockets of type `SOCK_DGRAM`.
     datagram: Vec<ObjectId>,
+    /// The connections to other nodes, by their numbers.
+    pub(super) bridges: BTreeMap<u64, UnixBridge>,
 }
 
 /// The device and the inode number of a socket's file.
@@ -58,6 +62,8 @@ struct PeerIdentity {
     path: Vec<u8>,
     /// The process that called `connect`, `listen` or `socketpair` for the peer. A listener has its own.
     process: Option<ucred>,
+    /// `None` if the peer is on the same node.
+    bridge: Option<BridgeRole>,
 }
 
 pub(super) struct UnixSocket {
@@ -134,8 +140,12 @@ impl UnixSocket {
     fn channel(&self, id: ObjectId, node: u8) -> Option<(SocketChannel, bool)> {
         let has_name = !self.path.is_empty() || !self.remote.path.is_empty();
         let peer = self.peer.filter(|_| has_name && self.options.kind == SOCK_STREAM)?;
-        // `connect` creates the second end, which so has the higher id.
-        Some((SocketChannel::new([(node, 0); 2], Some(id.max(peer) as u64)), id < peer))
+        match self.remote.bridge {
+            // `connect` creates the second end, which so has the higher id.
+            None => Some((SocketChannel::new([(node, 0); 2], Some(id.max(peer) as u64)), id < peer)),
+            Some(BridgeRole::End(channel, is_opener)) => Some((channel, is_opener)),
+            Some(BridgeRole::Proxy) => None,
+        }
     }
 
     pub(super) fn describe(&self) -> String {
@@ -228,7 +238,7 @@ impl SocketCall<'_> {
         }
         let socket = self.unix(id)?;
         (socket.name, socket.path) = (Some(name), path);
-        Ok(())
+        self.publish_socket(id)
     }
 
     /// Gives a socket without a name an abstract one of five hexadecimal digits.
@@ -243,6 +253,11 @@ impl SocketCall<'_> {
 
     /// Returns the socket that a socket reaches under an address.
     fn find_unix(&mut self, from: ObjectId, address: &[u8]) -> CallResult<ObjectId> {
+        let name = self.resolve_unix(from, address)?;
+        self.local_socket(from, &name)
+    }
+
+    fn resolve_unix(&mut self, from: ObjectId, address: &[u8]) -> CallResult<UnixName> {
         let kind = self.unix(from)?.options.kind;
         let name = match decode_path(address)? {
             name @ [0, ..] => UnixName::Abstract(kind, name.to_vec()),
@@ -251,7 +266,19 @@ impl SocketCall<'_> {
         if self.unix(from)?.passes_credentials() {
             self.autobind(from)?;
         }
-        let found = *self.objects.unix_sockets.names.get(&name).ok_or(Errno(ECONNREFUSED))?;
+        Ok(name)
+    }
+
+    fn local_socket(&mut self, from: ObjectId, name: &UnixName) -> CallResult<ObjectId> {
+        let kind = self.unix(from)?.options.kind;
+        if let Some((_, remote)) = self.remote_socket(name) {
+            return Err(if remote.kind == kind {
+                bridges::refusal("datagrams", &remote.path)
+            } else {
+                Errno(EPROTOTYPE)
+            });
+        }
+        let found = *self.objects.unix_sockets.names.get(name).ok_or(Errno(ECONNREFUSED))?;
         if self.unix(found)?.options.kind == kind { Ok(found) } else { Err(Errno(EPROTOTYPE)) }
     }
 
@@ -266,14 +293,18 @@ impl SocketCall<'_> {
         (socket.options.is_listening, socket.backlog) = (true, backlog);
         self.unix(id)?.remote.process = Some(self.caller.as_peer());
         self.objects.notify(Awaited::Backlog);
-        Ok(())
+        self.publish_socket(id)
     }
 
     pub(super) fn connect_unix(&mut self, id: ObjectId, address: &[u8]) -> CallResult<()> {
         if !self.unix(id)?.has_connections() {
             return self.connect_unix_datagrams(id, address);
         }
-        let (found, second) = (self.find_unix(id, address)?, self.objects.next_id());
+        let name = self.resolve_unix(id, address)?;
+        if let Some((file, server)) = self.remote_socket(&name) {
+            return self.connect_remote(id, file, server);
+        }
+        let (found, second) = (self.local_socket(id, &name)?, self.objects.next_id());
         let listener = self.unix(found)?;
         if !listener.options.is_listening || listener.is_read_shut {
             return Err(Errno(ECONNREFUSED));
@@ -421,6 +452,7 @@ impl SocketCall<'_> {
         }
         if let Some(name) = &socket.name {
             self.objects.unix_sockets.names.remove(name);
+            self.withdraw_socket(name);
         }
         if let Some(peer) = socket.peer.filter(|_| socket.has_connections()) {
             if !socket.received.is_empty() {

@@ -1,15 +1,18 @@
 //! The key `compose`. Each service becomes a table `[server.NAME]`, which the one in the cluster file overrides.
 
-mod mounts;
+mod problems;
 mod source;
 mod tables;
 
 use super::keys::keys_of;
 use super::values::{Mistake, ParseResult, TomlEntry, in_order, suggestion};
 use crate::Cluster;
+use crate::cluster::volumes::VolumeName;
+use crate::kernel::settings::container::MountBoundary;
+pub(super) use problems::report;
 use seedfast_campaign::scenario_files::ScenarioSource;
 use seedfast_containers::compose::{
-    ComposePlace, ComposeProject, ComposeRequest, ComposeService, ServiceMountSource, load,
+    ComposePlace, ComposeProject, ComposeRequest, ComposeService, ServiceMountSource, examine,
 };
 use source::ProjectSource;
 use std::collections::BTreeSet;
@@ -57,9 +60,18 @@ pub(super) fn expand(
 ) -> ParseResult<Option<ComposeProject>> {
     let entries = in_order(document);
     let find = |key| entries.iter().copied().find(|entry| entry.key == key);
-    let Some(entry) = find("compose") else { return Ok(None) };
-    let project = load(&request(entry)?, &mut ProjectSource(source));
-    let project = project.map_err(|error| {
+    let Some(entry) = find("compose") else {
+        return find("omit")
+            .map_or(Ok(None), |omit| Err(omit.needs("the key `compose`, whose services it concerns")));
+    };
+    let mut request = request(entry)?;
+    request.omissions = find("omit")
+        .into_iter()
+        .flat_map(TomlEntry::elements)
+        .map(problems::omission)
+        .collect::<ParseResult<_>>()?;
+    let project = examine(&request, &mut ProjectSource(source));
+    let mut project = project.map_err(|error| {
         if error.place == ComposePlace::default() {
             entry.mistake(error.what)
         } else {
@@ -68,11 +80,12 @@ pub(super) fn expand(
     })?;
     project.services.iter().for_each(|service| add_names(service, source));
     let overrides = find("server").map_or(Ok(Vec::new()), |servers| servers.entries("[server.NAME]"))?;
-    check_names(&project, &overrides, origins)?;
-    let copied = mounts::check(&project, &overrides, source, origins)?;
+    project.problems.retain(|problem| !problems::is_overridden(problem, &overrides));
+    if project.problems.is_empty() {
+        check_names(&project, &overrides, origins)?;
+    }
     note("keys without effect in a simulation", &project.irrelevant_keys);
     note("variables that are not set, and so are empty", &project.unset_variables);
-    note("shared paths in which each node sees only its own changes", &copied);
     let mut servers = DeTable::new();
     for service in &project.services {
         let (name, mut table) = origins.server(service, source);
@@ -86,7 +99,11 @@ pub(super) fn expand(
     let mut servers = Spanned::new(0..0, DeValue::Table(servers));
     document.remove("server").into_iter().for_each(|own| merge(&mut servers, own));
     document.insert(Spanned::new(0..0, "server".into()), servers);
-    Ok(Some(project))
+    if project.problems.is_empty() {
+        Ok(Some(project))
+    } else {
+        Err(report(project.problems, None, document, source, origins))
+    }
 }
 
 /// Keeps what errors and remedies say of a service from being masked.
@@ -153,7 +170,12 @@ fn merge<'a>(base: &mut Spanned<DeValue<'a>>, own: Spanned<DeValue<'a>>) {
 }
 
 /// Sets what differs for containers, unless the document has its own setting.
-pub(super) fn finish(mut cluster: Cluster, project: &ComposeProject, document: &DeTable<'_>) -> Cluster {
+pub(super) fn finish(
+    mut cluster: Cluster,
+    project: &ComposeProject,
+    document: &DeTable<'_>,
+    source: &ScenarioSource,
+) -> Cluster {
     let mut knows_boot = true;
     for service in &project.services {
         let name = program_name(&service.name);
@@ -163,7 +185,20 @@ pub(super) fn finish(mut cluster: Cluster, project: &ComposeProject, document: &
         let words = service.process.command.iter().chain(check).flatten();
         program.verbatim = words.chain(service.process.environment.values()).cloned().collect();
         knows_boot &= program.ready.is_some();
+        program.container.is_service = true;
+        for mount in &service.mounts {
+            if let Some(spec) = program.container.mount_at(&mount.target) {
+                spec.mount.boundary = MountBoundary::Strict;
+            }
+        }
     }
+    let shared = cluster.mounts().into_iter().flat_map(|mounts| mounts.shared).map(|name| match name {
+        VolumeName::Named(path) | VolumeName::Machine(path) => {
+            source::portable(&path.to_string_lossy(), source)
+        }
+        VolumeName::Anonymous(name) => name,
+    });
+    note("shared volumes, which power losses and disk faults spare", &shared.collect());
     if !knows_boot && !document.contains_key("warm_up") {
         cluster = cluster.warm_up(WARM_UP);
     }

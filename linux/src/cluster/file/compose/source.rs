@@ -21,6 +21,15 @@ impl ComposeFiles for ProjectSource<'_> {
         self.0.has_file(&portable(path, self.0))
     }
 
+    fn has_path(&self, path: &str) -> bool {
+        // A replay does not need the secrets that its run has not read.
+        self.0.is_bundle() || self.0.directory().join(portable(path, self.0)).exists()
+    }
+
+    fn project_path(&self, path: &str) -> String {
+        portable(path, self.0)
+    }
+
     fn text(&mut self, path: &str) -> Result<String, String> {
         let path = portable(path, self.0);
         Ok(decode(&self.0.read(&path)?).ok_or("it is not text; save it as UTF-8")?)

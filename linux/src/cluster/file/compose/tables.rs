@@ -82,8 +82,12 @@ impl ValueOrigin {
     /// Returns an entry of `mounts` or, for a secret or a config, of `files`.
     fn mount(self, service: &str, mount: &ServiceMount, source: &mut ScenarioSource) -> TomlPair {
         let from = |path: String| table(vec![self.pair("from", text(path))]);
+        let flag = |key, is_on| self.pair(key, DeValue::Boolean(is_on));
         let value = match &mount.source {
             ServiceMountSource::Tmpfs => text("tmpfs"),
+            ServiceMountSource::Volume { name: Some(name), copies_image } => {
+                table(vec![self.pair("volume", text(name)), flag("empty", !copies_image)])
+            }
             ServiceMountSource::Volume { copies_image, .. } => {
                 text(if *copies_image { "volume" } else { "empty" })
             }
@@ -94,7 +98,12 @@ impl ValueOrigin {
                 );
                 // A replay must not take sources that it lacks for a new directory.
                 let is_absent = source.answer(&format!("mount {service}:{}", mount.target), found).is_empty();
-                if is_absent && *may_be_absent { text("empty") } else { from(on_machine) }
+                let is_empty = is_absent && *may_be_absent;
+                table(vec![
+                    self.pair("from", text(on_machine)),
+                    flag("shared", true),
+                    flag("empty", is_empty),
+                ])
             }
             ServiceMountSource::File(path) => from(portable(path, source)),
             ServiceMountSource::Text(contents) => {
@@ -142,12 +151,17 @@ impl ComposeOrigins {
         let grace = lifecycle.stop_grace_period.unwrap_or(STOP_GRACE_PERIOD);
         let read_only = service.mounts.iter().filter(|mount| mount.is_read_only).map(|mount| &*mount.target);
         let read_only = read_only.chain(service.is_read_only.then_some("/")).map(text);
+        let volumes_from = service
+            .volumes_from
+            .iter()
+            .map(|(other, is_read_only)| text(program_name(other) + if *is_read_only { ":ro" } else { "" }));
         let mut keys = vec![
             at("image").texts("image", [(kind.to_owned(), service.image.clone())].into()),
             at("deploy").pair("instances", text(service.replicas)),
             at("environment").texts("env", process.environment.clone()),
             at("secrets").list("files", vec![table(files)]),
             at("volumes").pair("mounts", table(mounts)),
+            at("volumes_from").list("volumes_from", volumes_from.collect()),
             at("read_only").list("read_only", read_only.collect()),
             at("depends_on").texts("after", after.collect()),
             at("restart").pair("restart", text(&lifecycle.restart)),

@@ -149,7 +149,7 @@ impl FileStore {
 
     /// Assigns blocks to the dirty pages of a sync.
     pub(super) fn plan_writes(&mut self, request: &SyncRequest) -> &[PageWrite] {
-        for (&inode, file) in self.files.range_mut(request.inodes()) {
+        for (&inode, file) in self.files.own.range_mut(request.inodes()) {
             for (page, version) in file.dirty(&request.bytes, request.before) {
                 if version.is_blank() && !file.blocks.contains_key(&page) {
                     continue;
@@ -192,7 +192,7 @@ impl FileCall<'_> {
     pub(in crate::kernel) fn wait_for_disk(&mut self, task: DiskTask) -> CallStop {
         let FileStore { disk, files, .. } = &mut self.files.store;
         if let DiskTask::Sync(request) = &task {
-            files.range_mut(request.inodes()).for_each(|(_, file)| file.is_writing_back = true);
+            files.own.range_mut(request.inodes()).for_each(|(_, file)| file.is_writing_back = true);
         }
         disk.tickets += 1;
         self.caller.call.ticket = Some(disk.tickets);
@@ -247,7 +247,7 @@ impl FileCall<'_> {
         // Writes reserve their space, so a full disk does not fail a sync.
         if !matches!(completion, Completion::Done | Completion::Failed(Failure::NoSpace)) {
             let mut is_recorded = request.inode.is_none();
-            for (_, file) in store.files.range_mut(request.inodes()) {
+            for (_, file) in store.files.own.range_mut(request.inodes()) {
                 if !file.dirty(&request.bytes, request.before).is_empty() {
                     file.fail_sync(request, !rules.copies_on_write, self.random);
                     is_recorded = true;
@@ -257,7 +257,7 @@ impl FileCall<'_> {
             return if is_recorded { Ok(()) } else { Err(libc::EIO) };
         }
         let mut journal_needed = 0;
-        for (_, file) in store.files.range_mut(request.inodes()) {
+        for (_, file) in store.files.own.range_mut(request.inodes()) {
             journal_needed = journal_needed.max(file.journal_needed(request));
             file.commit(&request.bytes, request.before);
         }

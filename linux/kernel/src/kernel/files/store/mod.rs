@@ -19,10 +19,11 @@ pub(super) use disk::{DiskTask, SyncRequest};
 pub(super) use file::WHOLE_FILE;
 pub(super) use image::{PAGE, PageBytes, SECTOR, pages_of};
 pub(super) use survival::{FileLoss, PowerCut};
-pub(super) use usage::{Volume, VolumeSpace};
+pub(super) use usage::{SharedContents, Volume, VolumeSpace};
 
 use super::InodeId;
 use super::names::{ChangeStamp, Namespace};
+use super::shared::InodeMap;
 use crate::kernel::settings::DiskSetup;
 use crate::platform::FileContents;
 use disk::DiskQueue;
@@ -30,7 +31,7 @@ use file::{DiskBlock, RegularFile};
 use flusher::Flusher;
 use image::{FileChange, FileImage, ZEROS, split_into_pages};
 use seedfast_sim::Formatted;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 use usage::SpaceUsage;
@@ -41,7 +42,7 @@ const MOST_UNSYNCED: usize = 1 << 14;
 #[derive(Default)]
 pub(in crate::kernel) struct FileStore {
     /// A file that is not here is empty.
-    files: BTreeMap<InodeId, RegularFile>,
+    files: InodeMap<RegularFile>,
     /// The files that were removed, as long as a power loss can bring them back.
     removed: BTreeSet<InodeId>,
     setup: DiskSetup,
@@ -197,7 +198,7 @@ impl FileStore {
     /// Gives a file durable contents at once, in place of generated ones.
     pub(super) fn copy_up(&mut self, inode: InodeId, contents: Vec<u8>) {
         self.reclaim(inode);
-        self.create(inode, Volume::Disk);
+        self.create(inode, Volume::of_disk(inode));
         let file = self.files.entry(inode).or_default();
         file.durable = FileImage::initial(&Arc::new(FileContents::on_heap(contents)));
         self.space.account(file, |file| file.visible = file.durable.clone());
@@ -205,7 +206,7 @@ impl FileStore {
 
     /// Makes all changes durable at once, as a write-back would have.
     pub(super) fn commit_all(&mut self, names: &mut Namespace) {
-        self.files.values_mut().for_each(|file| file.commit(&WHOLE_FILE, names.clock));
+        self.files.own.values_mut().for_each(|file| file.commit(&WHOLE_FILE, names.clock));
         names.commit_journal(names.clock);
         self.discard_removed(names);
     }

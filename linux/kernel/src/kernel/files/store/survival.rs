@@ -250,14 +250,14 @@ impl RegularFile {
 impl FileStore {
     /// Returns the times of the changes that are ordered with those of names, in no order.
     pub(in crate::kernel) fn journalled_stamps(&self) -> impl Iterator<Item = ChangeStamp> {
-        self.files.values().flat_map(|file| file.stamps(FileChange::is_journalled))
+        self.files.own.values().flat_map(|file| file.stamps(FileChange::is_journalled))
     }
 
     /// Draws what is left of the files that still have a name, and empties the cache.
     pub(in crate::kernel) fn lose_power(&mut self, cut: &PowerCut, names: &Namespace) -> Vec<FileLoss> {
         let (removed, mut losses) = (std::mem::take(&mut self.removed), Vec::new());
         self.space.of(Volume::Disk).inodes = 0;
-        self.files.retain(|&inode, file| {
+        self.files.own.retain(|&inode, file| {
             if file.volume != Volume::Disk {
                 return true;
             }

@@ -4,10 +4,11 @@ use super::file::RegularFile;
 use super::image::FileChange;
 use super::{FileStore, PAGE, WHOLE_FILE};
 use crate::kernel::file_system::CrashRules;
-use crate::kernel::files::NodeFiles;
 use crate::kernel::files::names::ChangeStamp;
+use crate::kernel::files::shared::is_shared;
+use crate::kernel::files::{InodeId, NodeFiles};
 use crate::kernel::machine::MEMORY;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of pages for which a disk has one inode, as with the default of `mke2fs`.
 const PAGES_PER_INODE: u64 = 4;
@@ -24,11 +25,28 @@ const COUNT_INTERVAL: ChangeStamp = 1 << 15;
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(in crate::kernel) enum Volume {
     Disk,
+    /// The volumes that nodes share.
+    Shared,
     /// `/dev/shm`.
     SharedMemory,
     /// Generated files, and those of `memfd_create`.
     #[default]
     Unlimited,
+}
+
+impl Volume {
+    /// Returns the volume of an inode that is not in memory.
+    pub(in crate::kernel) fn of_disk(inode: InodeId) -> Self {
+        if is_shared(inode) { Volume::Shared } else { Volume::Disk }
+    }
+}
+
+/// The part of a [`FileStore`] that belongs to the shared volumes.
+#[derive(Default)]
+pub(in crate::kernel) struct SharedContents {
+    files: BTreeMap<InodeId, RegularFile>,
+    used: VolumeSpace,
+    written_pages: u64,
 }
 
 /// An amount of the space of a [`Volume`].
@@ -41,9 +59,9 @@ pub(in crate::kernel) struct VolumeSpace {
 /// The use of all volumes. Block 0 of the disk receives the writes that stand for those of the journal.
 #[derive(Default)]
 pub(super) struct SpaceUsage {
-    used: [VolumeSpace; 3],
-    /// The pages that are not only allocated, and how many of those the node has started with.
-    written_pages: u64,
+    used: [VolumeSpace; 4],
+    /// The pages of each volume that are not only allocated, and how many of those the node has started with.
+    written_pages: [u64; 4],
     pub(super) initial_pages: u64,
     /// The number of bytes that programs have written.
     pub(super) traffic: u64,
@@ -68,10 +86,10 @@ impl SpaceUsage {
     /// Changes the visible image of a file, and accounts for the space that this takes or frees.
     pub(super) fn account(&mut self, file: &mut RegularFile, change: impl FnOnce(&mut RegularFile)) {
         self.of(file.volume).pages -= file.visible.allocated.count();
-        self.written_pages -= file.visible.pages.len() as u64;
+        self.written_pages[file.volume as usize] -= file.visible.pages.len() as u64;
         change(file);
         self.of(file.volume).pages += file.visible.allocated.count();
-        self.written_pages += file.visible.pages.len() as u64;
+        self.written_pages[file.volume as usize] += file.visible.pages.len() as u64;
     }
 
     /// Frees the blocks of pages that a file no longer has.
@@ -83,13 +101,27 @@ impl SpaceUsage {
 }
 
 impl FileStore {
+    pub(in crate::kernel) fn exchange_shared(&mut self, other: &mut SharedContents) {
+        std::mem::swap(&mut self.files.shared, &mut other.files);
+        std::mem::swap(self.space.of(Volume::Shared), &mut other.used);
+        std::mem::swap(&mut self.space.written_pages[Volume::Shared as usize], &mut other.written_pages);
+    }
+
     pub(in crate::kernel) fn capacity(&self, volume: Volume) -> VolumeSpace {
         let pages = match volume {
             Volume::Disk => self.setup.size / PAGE,
+            Volume::Shared => self.setup.shared_size / PAGE,
             Volume::SharedMemory => MEMORY / 2 / PAGE,
             Volume::Unlimited => u64::MAX,
         };
-        VolumeSpace { pages, inodes: if volume == Volume::Disk { pages / PAGES_PER_INODE } else { pages } }
+        VolumeSpace {
+            pages,
+            inodes: if matches!(volume, Volume::Disk | Volume::Shared) {
+                pages / PAGES_PER_INODE
+            } else {
+                pages
+            },
+        }
     }
 
     /// Returns what is left of a volume. Stores to mappings, and files that a power loss brings back, can overdraw it.
@@ -117,9 +149,10 @@ impl NodeFiles {
     pub(in crate::kernel::files) fn excess(&self) -> Option<String> {
         let FileStore { space, setup, .. } = &self.store;
         let limit = setup.max_file_data;
-        let data = space.written_pages.saturating_sub(space.initial_pages) * PAGE;
+        let data = space.written_pages.iter().sum::<u64>().saturating_sub(space.initial_pages) * PAGE;
         // The inodes of removed files are kept, so they count too.
-        let metadata = (self.inodes.len() as u64 + self.names.entry_count()) * METADATA;
+        let metadata =
+            ((self.inodes.own.len() + self.inodes.shared.len()) as u64 + self.names.entry_count()) * METADATA;
         if data + metadata > limit {
             let what = if data > metadata { "data in files" } else { "inodes and names" };
             return Some(format!(
@@ -143,8 +176,8 @@ impl NodeFiles {
     fn count_former_pages(&mut self, rules: CrashRules) {
         let NodeFiles { store, names, .. } = self;
         store.space.counted_at = names.clock;
-        let removed: usize = store.removed.iter().map(|inode| store.files[inode].former_pages()).sum();
-        let replaced = store.files.values().map(RegularFile::former_pages).sum::<usize>() - removed;
+        let removed: usize = store.removed.iter().map(|inode| store.files.own[inode].former_pages()).sum();
+        let replaced = store.files.own.values().map(RegularFile::former_pages).sum::<usize>() - removed;
         let of_names = names.unsynced_stamps().count() / (PAGE / METADATA) as usize;
         if removed + replaced + of_names <= MOST_FORMER_PAGES {
             return;
@@ -152,7 +185,7 @@ impl NodeFiles {
         // Only the larger share becomes durable, so that a missing sync of anything else can still show.
         let commits_files = replaced > removed + of_names;
         if commits_files {
-            let files = store.files.values_mut().filter(|file| file.former_pages() > 0);
+            let files = store.files.own.values_mut().filter(|file| file.former_pages() > 0);
             files.for_each(|file| file.commit(&WHOLE_FILE, names.clock));
         }
         if !commits_files || rules.orders_lengths {

@@ -3,6 +3,7 @@
 use crate::kernel::base::CLOCK_TICK;
 use crate::kernel::files::FileCall;
 use crate::kernel::files::inodes::{Mount, SECOND};
+use crate::kernel::files::names::ROOT;
 use crate::kernel::machine::{MEMORY, RESIDENT};
 use crate::kernel::network::node_address;
 use crate::platform::PAGE;
@@ -119,36 +120,74 @@ pub(super) fn uptime(call: &mut FileCall<'_>) -> String {
     format!("{}.{:02} {}.{:02}\n", up / 100, up % 100, idle / 100, idle % 100)
 }
 
-/// Returns each file system with its source, its path and its type.
-fn mount_table(call: &FileCall<'_>) -> [(Mount, &'static str, &'static str, &'static str); 5] {
+/// A line of `mounts` and of `mountinfo`.
+struct ListedMount {
+    id: u64,
+    parent: u64,
+    device: u64,
+    source: String,
+    subpath: String,
+    path: String,
+    kind: &'static str,
+    access: &'static str,
+}
+
+fn escaped(path: &str) -> String {
+    path.replace('\\', "\\134").replace(' ', "\\040").replace('\t', "\\011").replace('\n', "\\012")
+}
+
+fn mount_table(call: &FileCall<'_>) -> Vec<ListedMount> {
+    let files = &*call.files;
     let disk = match call.cluster.files.file_system.magic() {
         libc::XFS_SUPER_MAGIC => "xfs",
         libc::BTRFS_SUPER_MAGIC => "btrfs",
         _ => "ext4",
     };
-    [
+    let access = |inode| if files.check_writable_mount(inode).is_ok() { "rw" } else { "ro" };
+    let of_kernel = [
         (Mount::Disk, "/dev/sda1", "/", disk),
         (Mount::Memory, "tmpfs", "/dev", "tmpfs"),
         (Mount::Terminals, "devpts", "/dev/pts", "devpts"),
         (Mount::Proc, "proc", "/proc", "proc"),
         (Mount::Sys, "sysfs", "/sys", "sysfs"),
-    ]
+    ];
+    let of_kernel = of_kernel.map(|(mount, source, path, kind)| ListedMount {
+        id: mount as u64,
+        parent: Mount::Disk as u64,
+        device: mount as u64,
+        source: source.into(),
+        subpath: String::new(),
+        path: path.into(),
+        kind,
+        access: if mount == Mount::Disk { access(ROOT) } else { "rw" },
+    });
+    let of_node = files.machine.mounts.points.iter().filter_map(|point| {
+        let is_in_memory = files.inode(point.root).mount == Mount::Memory;
+        Some(ListedMount {
+            id: point.id,
+            parent: files.mount_id(files.parent(point.root)),
+            device: point.device,
+            source: if is_in_memory { "tmpfs".into() } else { format!("/dev/volume{:x}", point.device) },
+            subpath: escaped(&point.subpath.to_string_lossy()),
+            path: escaped(&files.names.path_of(point.root)?),
+            kind: if is_in_memory { "tmpfs" } else { disk },
+            access: access(point.root),
+        })
+    });
+    of_kernel.into_iter().chain(of_node).collect()
 }
 
 pub(super) fn mounts(call: &mut FileCall<'_>) -> String {
-    mount_table(call)
-        .map(|(_, source, path, kind)| format!("{source} {path} {kind} rw,relatime 0 0\n"))
-        .concat()
+    let line = |ListedMount { source, path, kind, access, .. }| {
+        format!("{source} {path} {kind} {access},relatime 0 0\n")
+    };
+    mount_table(call).into_iter().map(line).collect()
 }
 
 pub(super) fn mount_details(call: &mut FileCall<'_>) -> String {
-    let lines = mount_table(call).map(|(mount, source, path, kind)| {
-        let (id, parent) = (mount as u64, Mount::Disk as u64);
-        format!(
-            "{id} {parent} {}:{} / {path} rw,relatime - {kind} {source} rw\n",
-            libc::major(id),
-            libc::minor(id)
-        )
-    });
-    lines.concat()
+    let line = |ListedMount { id, parent, device, source, subpath, path, kind, access }| {
+        let device = format!("{}:{}", libc::major(device), libc::minor(device));
+        format!("{id} {parent} {device} /{subpath} {path} {access},relatime - {kind} {source} rw\n")
+    };
+    mount_table(call).into_iter().map(line).collect()
 }

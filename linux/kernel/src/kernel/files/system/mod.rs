@@ -19,6 +19,7 @@ use crate::kernel::console::{ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, ConsoleKind,
 use crate::kernel::descriptors::ObjectKind;
 use crate::kernel::machine::RELEASE;
 use crate::kernel::processes::ProcessTable;
+use crate::kernel::settings::container::MOUNTABLE_DEVICES;
 use crate::kernel::terminals::{TerminalDevice, TerminalTable};
 use crate::platform::{FileContents, has_magic};
 use InodeKind::{Device, Directory, Generated, Link};
@@ -61,6 +62,7 @@ pub(in crate::kernel) const HOME: InodeId = 1;
 const PROC: InodeId = 2;
 const TERMINALS: InodeId = 3;
 pub(super) const SHARED_MEMORY: InodeId = 4;
+pub(super) const DATA: InodeId = 5;
 /// The inode of `/dev/pts/0`.
 const FIRST_TERMINAL: InodeId = 1 << 31;
 /// The inode behind `/proc/self/exe`. Those of programs' files follow it.
@@ -198,6 +200,12 @@ const TREE: &[(&str, InodeKind)] = &[
     (ANTITHESIS_DIRECTORY, Directory),
     ("/run/antithesis/sdk.jsonl", link(ANTITHESIS_PATH)),
 ];
+
+/// Returns the device that a mount of this path of the machine shows, if any.
+pub(super) fn mountable_device(path: &std::path::Path) -> Option<InodeKind> {
+    let path = path.to_str().filter(|path| MOUNTABLE_DEVICES.contains(path))?;
+    TREE.iter().find(|(own, _)| *own == path).map(|(_, kind)| kind.clone())
+}
 
 impl NodeFiles {
     /// Creates an inode of the initial tree. The program owns the directories on the disk, so it can write anywhere.

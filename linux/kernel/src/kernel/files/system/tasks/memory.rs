@@ -75,7 +75,7 @@ pub(super) fn maps(task: &TaskView<'_>) -> String {
         let access = letters.concat() + if region.is_shared { "s" } else { "p" };
         let (place, name) = match &region.source {
             Some(source) => (
-                [region.offset, files.inode(source.inode).mount as u64, inode_number(source.inode)],
+                [region.offset, files.device(source.inode), inode_number(source.inode)],
                 files.path_of(source.inode),
             ),
             None if mappings.heap.contains(&region.range.start) => ([0; 3], "[heap]".into()),

@@ -15,6 +15,7 @@ use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::descriptors::IoBuffers;
 use crate::kernel::files::inodes::{Inode, InodeKind, LinkTarget, Mount};
+use crate::kernel::files::shared::is_shared;
 use crate::kernel::files::{FileCall, InodeId, OpenInode};
 use crate::kernel::processes::{FIRST_PROCESS, NodeProcess, ProcessFamily, SUPERVISOR};
 use crate::kernel::settings::container::FileOwner;
@@ -90,7 +91,7 @@ impl ProcEntry {
     }
 
     pub(super) fn of(inode: InodeId) -> Option<Self> {
-        let bits = inode.checked_sub(FIRST_INODE)?;
+        let bits = inode.checked_sub(FIRST_INODE).filter(|_| !is_shared(inode))?;
         let fd = (bits % (1 << 21)).checked_sub(1).map(|fd| fd as i32);
         Some(ProcEntry {
             task: (bits >> 28) as i32,
@@ -245,7 +246,7 @@ impl FileCall<'_> {
         let time = i128::from(started) + i128::from(self.caller.clock().wall_offset);
         self.files.renew_inode(id, Inode { owner, ..Inode::new(kind, Mount::Proc, permissions, time) });
         // After a restart, the id of a thread may belong to another process.
-        if self.files.names.entry_of(id).is_none_or(|(parent, _)| *parent != directory) {
+        if self.files.names.entry_of(id).is_none_or(|entry| entry.0 != directory) {
             self.remove_name(id);
             self.files.names.install((directory, entry.name().into()), id);
         }
@@ -253,7 +254,7 @@ impl FileCall<'_> {
     }
 
     fn remove_name(&mut self, inode: InodeId) {
-        if let Some(entry) = self.files.names.entry_of(inode).cloned() {
+        if let Some(entry) = self.files.names.entry_of(inode).as_deref().cloned() {
             self.files.names.set(&entry, None);
         }
     }
@@ -262,7 +263,7 @@ impl FileCall<'_> {
     fn discard_ended_tasks(&mut self) {
         let tasks = self.tasks();
         let existing = BTreeSet::from_iter(tasks.all().flat_map(TaskView::thread_ids));
-        let inodes = self.files.inodes.range(FIRST_INODE..);
+        let inodes = self.files.inodes.own.range(FIRST_INODE..);
         let is_used = |id, inode: &Inode| {
             inode.opens > 0 || ProcEntry::of(id).is_some_and(|entry| existing.contains(&entry.task))
         };

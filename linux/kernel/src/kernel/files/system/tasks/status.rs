@@ -159,7 +159,7 @@ pub(super) fn descriptor(task: &TaskView<'_>, fd: i32) -> Option<String> {
         | (O_NONBLOCK * i32::from(object.is_nonblocking))
         | (O_CLOEXEC * i32::from(entry.closes_on_exec));
     let (mount, inode) = match node.files.inode_of_object(entry.object) {
-        Some(inode) => (node.files.inode(inode).mount as u64, inode_number(inode)),
+        Some(inode) => (node.files.mount_id(inode), inode_number(inode)),
         None => (ANONYMOUS_DEVICE, node.objects.object_inode_number(entry.object)),
     };
     let (position, more) = match &object.kind {

@@ -1,0 +1,129 @@
+//! Volumes that nodes share, and the devices of mounts.
+
+use crate::compose::{CLUSTER, project, run};
+use crate::fakes::Ran;
+
+const LOGS: &str = "replay c.toml 0 --verbose --kind log";
+
+/// Runs functions of `volumes.py` on two instances of a program.
+fn on_two_nodes(top: &str, role: &str, cases: &str, line: &str) -> Ran {
+    let cluster = format!(
+        "{top}\n[{role}.p]\ninstances = 2\nfiles = 'p.py'\nmounts.'/v'.volume = 'v'\n\
+         command = '/usr/bin/python3 -S p.py {{instance}} {cases}'"
+    );
+    run(&project(&[("c.toml", &cluster), ("p.py", include_str!("volumes.py"))]), line)
+}
+
+#[test]
+fn nodes_share_files_locks_watches_and_sockets() {
+    on_two_nodes("faults = []", "test", "files watches sockets", LOGS).exits(0);
+}
+
+#[test]
+fn a_crash_releases_locks_and_sockets_and_loses_no_write() {
+    for fault in ["kill", "power_loss"] {
+        let top = format!(
+            "faults_for = '9s'\nscript.steps = [{{ at = '3s', fault = '{fault}', on = 'p-0', lasts = '5s' }}]"
+        );
+        on_two_nodes(&top, "server", "crash", LOGS).exits(0).prints("took over");
+    }
+}
+
+#[test]
+fn a_replay_shows_the_shared_files_of_a_stopped_run() {
+    on_two_nodes("faults = []", "server", "crash", "replay c.toml 0 --at 2s").exits(0).prints("/v/file");
+}
+
+#[test]
+fn sqlite_shares_its_log_through_a_mapping_under_faults_and_after_a_shared_boot() {
+    let top =
+        "faults = ['crashes', 'power_losses', 'pauses']\nboot_once = true\nfaults_for = '3s'\nsettle = '5s'
+        judges.intact.never = 'damaged|Error'\njudges.both.at_end = '2 writers'";
+    on_two_nodes(top, "server", "database", "run c.toml --seeds 3 --jobs 1 --no-shrink").exits(0);
+}
+
+#[test]
+fn sharing_that_is_not_modelled_is_refused_by_name() {
+    for (case, expected) in [
+        ("fifo", "a FIFO between nodes, at /v/fifo"),
+        ("datagrams", "datagrams between nodes, at /v/socket"),
+        ("descriptors", "passing descriptors between nodes, at /v/socket"),
+        ("futex", "a futex between nodes, at /v/semaphore"),
+    ] {
+        on_two_nodes("faults = []", "test", case, LOGS).exits(1).prints(expected);
+    }
+}
+
+#[test]
+fn services_share_volumes_and_bind_mounts_as_on_one_host() {
+    let compose = "
+services:
+  b:
+    image: b
+    command: /part/second
+    depends_on: { a: { condition: service_completed_successfully } }
+    volumes_from: ['a:ro']
+    volumes:
+      - data:/whole
+      - { type: volume, source: data, target: /part, volume: { subpath: sub } }
+      - ./src/out:/out
+      - /dev/null:/whole/hidden
+  a:
+    image: a
+    command: sh -e /src/first
+    volumes: [data:/data, /data/nested, ./src:/src]
+volumes: { data: }
+";
+    let first = "mkdir /data/sub /src/out; cp /src/second /data/sub; rm /src/gone
+        echo one >/data/nested/f; echo two >/src/out/f; echo three >>/src/text; echo four >/data/hidden";
+    let second = "#!/bin/sh
+        echo read $(cat /data/nested/f /out/f /src/text /whole/hidden) /whole/* /whole/nested/* /src/g*.
+        echo paths $(for d in /part /part/.. /whole/sub /data/sub/..; do env -C $d pwd -P; done).
+        echo wrote $(for d in /data/sub /part /whole/sub /src/out /out; do touch $d/new && echo $d; done).
+        [ /part/new -ef /data/sub/new ] && ! ln /part/new /whole/link && grep /part /proc/self/mountinfo
+        grep ' /data ' /proc/mounts";
+    let cluster = format!("{CLUSTER}test.t = {{ command = 'ls /d/sub/new', mounts.'/d'.volume = 'data' }}");
+    let scratch = project(&[
+        ("compose.yaml", compose),
+        ("c.toml", &cluster),
+        ("src/first", first),
+        ("src/second", second),
+        ("src/text", "zero\n"),
+        ("src/gone", ""),
+    ]);
+    let ran = run(&scratch, LOGS).exits(0);
+    ran.prints(
+        "read one two zero three /whole/hidden /whole/nested /whole/old /whole/sub /whole/nested/* /src/g*.",
+    );
+    ran.prints("paths /part / /whole/sub /data.").prints("wrote /part /whole/sub /out.");
+    ran.prints("253:0 /sub /part rw,").prints("/data ext4 ro,").notes("spare: a-0:/data/nested, data, src");
+    assert!(scratch.0.join("src/gone").exists() && !scratch.0.join("src/out").exists());
+}
+
+#[test]
+fn a_volume_has_its_own_device_and_only_compose_forbids_links_to_it() {
+    let script = "touch /f; echo $HOSTNAME $(stat -c %d / /data /v /t | sort -u | wc -l) \
+        $(grep -cE ' /(data|v|t) ' /proc/mounts) $(ln /f /v/f && echo linked).";
+    let compose = "services:\n  a: &a { image: a, command: sh /s, volumes: [./s:/s:ro, /data, /v], tmpfs: /t }\n  b: *a";
+    let cluster = format!(
+        "{CLUSTER}test.t = {{ command = 'sh s', files = 's', mounts = {{ '/v' = 'empty', '/t' = 'tmpfs' }} }}"
+    );
+    let scratch = project(&[("compose.yaml", compose), ("c.toml", &cluster), ("s", script)]);
+    run(&scratch, LOGS).exits(0).prints("a-0 4 3 .").prints("t-0 4 3 linked.");
+}
+
+#[test]
+fn mistakes_in_volumes_have_their_lines() {
+    for (key, expected) in [
+        ("mounts.'/v'.volume = 'medai'", "did you mean `media`?"),
+        ("mounts.'/v'.volume = 'media/../x'", "cannot name a volume"),
+        ("mounts.'/v' = { volume = 'media', shared = true }", "unknown key `shared`"),
+        ("volumes_from = 'other'", "`other`, which is no program"),
+        ("volumes_from = 't'", "lead back to it"),
+    ] {
+        let cluster = format!(
+            "server.s = {{ command = 'true', mounts.'/v'.volume = 'media' }}\n[test.t]\ncommand = 'true'\n{key}"
+        );
+        run(&project(&[("c.toml", &cluster)]), LOGS).exits(2).notes("line 4: ").notes(expected);
+    }
+}
