@@ -1,58 +1,49 @@
 //! HTTP/1.0 and HTTP/1.1 (RFC 9112).
 
+use super::fields::HttpFields;
 use super::{WireCursor, WireExchange, WireMessage, printable};
-use crate::base::secrets::is_secret_header;
 
-/// The beginnings of the names of the fields that say nothing about one request.
-const OMITTED_FIELDS: &str = "accept access-control allow authorization cache-control connection content- cookie \
-    cross-origin date etag expect host http2-settings keep-alive last-modified pragma proxy-auth referrer-policy sec- \
-    server set-cookie strict-transport trailer transfer-encoding upgrade user-agent vary www-authenticate \
-    x-content-type x-forwarded x-frame x-powered-by x-xss";
-
-/// Reads the fields and the body of a message, and appends them to its text. Returns `None` if it is incomplete.
-fn read_message(
-    from: &mut WireCursor<'_>,
-    text: &mut String,
-    has_body: bool,
-    default_length: usize,
-) -> Option<()> {
-    let mut length = None;
-    let mut is_chunked = false;
-    let mut fields = String::new();
-    while let Some((name, value)) = from.line()?.split_once(':') {
-        let lower = name.to_ascii_lowercase();
-        if lower == "content-length" {
-            length = value.trim().parse().ok();
-        }
-        is_chunked |= lower == "transfer-encoding" && value.to_ascii_lowercase().contains("chunked");
-        if !OMITTED_FIELDS.split(' ').any(|start| lower.starts_with(start)) {
-            let value = if is_secret_header(name, value.trim()) { " ***" } else { value };
-            fields += &format!(" [{name}:{value}]");
-        }
-    }
-    let mut body = Vec::new();
-    let end = match (has_body, is_chunked) {
-        (false, _) => Some(()),
-        (_, true) => read_chunks(from, &mut body),
-        _ => {
-            body.extend(from.take_up_to(length.unwrap_or(default_length)));
-            length.is_none_or(|length| length == body.len()).then_some(())
-        }
-    };
-    if !body.is_empty() {
-        *text += &format!(" {}", printable(&body));
-    }
-    *text += &fields;
-    end
+#[derive(Default)]
+struct HttpContent {
+    fields: HttpFields,
+    body: Vec<u8>,
 }
 
-fn read_chunks(from: &mut WireCursor<'_>, body: &mut Vec<u8>) -> Option<()> {
-    while let length @ 1.. = usize::from_str_radix(from.line()?.split(';').next()?.trim(), 16).ok()? {
-        body.extend(from.take_up_to(length));
-        from.line()?;
+impl HttpContent {
+    /// Reads what follows the first line of a message. Returns `None` if that is incomplete.
+    fn read(&mut self, from: &mut WireCursor<'_>, has_body: bool, default_length: usize) -> Option<()> {
+        while let line @ [_, ..] = from.until(b'\n')?.trim_ascii_end() {
+            let mut value = WireCursor::new(line);
+            // A line without a name continues the previous value, in an obsolete form.
+            match (value.until(b':').filter(|_| !line[0].is_ascii_whitespace()), self.fields.0.last_mut()) {
+                (Some(name), _) => self.fields.0.push((printable(name), printable(value.rest.trim_ascii()))),
+                (None, Some((_, previous))) => *previous += &format!(" {}", printable(line.trim_ascii())),
+                (None, None) => {}
+            }
+        }
+        if !has_body {
+            return Some(());
+        }
+        if self
+            .fields
+            .get("transfer-encoding")
+            .is_some_and(|list| list.to_ascii_lowercase().contains("chunked"))
+        {
+            return self.read_chunks(from);
+        }
+        let length = self.fields.get("content-length").and_then(|length| length.parse().ok());
+        self.body.extend(from.take_up_to(length.unwrap_or(default_length)));
+        length.is_none_or(|length| length == self.body.len()).then_some(())
     }
-    while !from.line()?.is_empty() {}
-    Some(())
+
+    fn read_chunks(&mut self, from: &mut WireCursor<'_>) -> Option<()> {
+        while let length @ 1.. = usize::from_str_radix(from.line()?.split(';').next()?.trim(), 16).ok()? {
+            self.body.extend(from.take_up_to(length));
+            from.line()?;
+        }
+        while !from.line()?.is_empty() {}
+        Some(())
+    }
 }
 
 fn message(
@@ -62,7 +53,10 @@ fn message(
     has_body: bool,
     default_length: usize,
 ) -> WireMessage {
-    if read_message(from, &mut text, has_body, default_length).is_none() {
+    let mut content = HttpContent::default();
+    let is_complete = content.read(from, has_body, default_length).is_some();
+    text += &content.fields.with_body(&content.body);
+    if !is_complete {
         from.take_up_to(usize::MAX);
         text += " (incomplete)";
     }
@@ -71,9 +65,17 @@ fn message(
 
 fn request(client: &mut WireCursor<'_>) -> Option<WireMessage> {
     let start = client.at;
-    let line = std::iter::from_fn(|| client.line()).find(|line| !line.is_empty())?;
-    let text = line.strip_suffix(" HTTP/1.1").or(line.strip_suffix(" HTTP/1.0"))?;
-    Some(message(client, start, text.to_owned(), true, 0))
+    let mut ahead = *client;
+    let line = std::iter::from_fn(|| ahead.until(b'\n'))
+        .map(<[u8]>::trim_ascii_end)
+        .find(|line| !line.is_empty())?;
+    let text = line.strip_suffix(b" HTTP/1.1").or(line.strip_suffix(b" HTTP/1.0"))?;
+    *client = ahead;
+    Some(message(client, start, printable(text), true, 0))
+}
+
+fn is_upgrade(request: &str, status: u16) -> bool {
+    status == 101 || (request.starts_with("CONNECT ") && status / 100 == 2)
 }
 
 /// Returns the final response to a request, and its status.
@@ -83,7 +85,7 @@ fn response(server: &mut WireCursor<'_>, request: &str) -> Option<(WireMessage, 
         let status: u16 = server.line()?.strip_prefix("HTTP/1.")?.split(' ').nth(1)?.parse().ok()?;
         let has_body = !matches!(status, ..200 | 204 | 304)
             && !request.starts_with("HEAD ")
-            && !request.starts_with("CONNECT ");
+            && !is_upgrade(request, status);
         let mut response = message(server, start, status.to_string(), has_body, usize::MAX);
         if request.starts_with("GET ") && response.text == "200" {
             response.text += " (empty body)";
@@ -101,9 +103,17 @@ pub(super) fn decode(mut client: WireCursor<'_>, mut server: WireCursor<'_>) -> 
         if let Some((response, status)) = response(&mut server, &request.text) {
             exchange.reply = Some(response);
             exchange.traits.is_error = status >= 500;
-            exchange.traits.is_upgrade = status == 101 || request.text.starts_with("CONNECT ");
+            exchange.traits.is_upgrade = is_upgrade(&request.text, status);
         }
         exchange.request = Some(request);
+        if exchange.traits.is_upgrade {
+            break;
+        }
+    }
+    // HTTP/2 begins a connection, or follows an upgrade.
+    #[cfg(feature = "http2")]
+    if exchanges.last().is_none_or(|last| last.traits.is_upgrade) {
+        super::http2::decode(client, server, &mut exchanges);
     }
     (!exchanges.is_empty()).then_some(exchanges)
 }

@@ -36,14 +36,17 @@ pub(super) fn abridged(script: &[u8]) -> String {
     while let Some(first) = rest.chars().next() {
         if let Some(comment) = rest.strip_prefix("--") {
             rest = &comment[long_bracket(comment).or_else(|| comment.find('\n')).unwrap_or(comment.len())..];
-            code.push(' ');
+            code.extend((!code.ends_with(' ')).then_some(' '));
+        } else if first.is_whitespace() {
+            rest = rest.trim_start();
+            code.extend((!code.ends_with(' ')).then_some(' '));
         } else {
             let length = long_bracket(rest).or_else(|| short_string(rest)).unwrap_or(first.len_utf8());
             code += &rest[..length];
             rest = &rest[length..];
         }
     }
-    let code = super::printable(Vec::from_iter(code.split_whitespace()).join(" ").as_bytes());
+    let code = super::text::escaped(code.trim().as_bytes());
     if code.len() <= LONGEST {
         format!("'{code}'")
     } else {

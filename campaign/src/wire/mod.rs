@@ -2,24 +2,31 @@
 //!
 //! A protocol is recognised by its first bytes. The streams may end anywhere, because a fault may have cut them.
 
+mod compression;
+mod fields;
+#[cfg(test)]
+mod fuzz;
 mod http;
+#[cfg(feature = "http2")]
+mod http2;
 mod lua;
 mod mysql;
 mod postgres;
+mod protobuf;
 mod resp;
 pub(crate) mod shape;
 mod sql;
 #[cfg(test)]
 mod tests;
+mod text;
+#[cfg(test)]
+mod value_tests;
 
 use std::ops::Range;
 
-/// Maximum number of bytes of a value or a body that become text.
-const LONGEST_TEXT: usize = 16 << 10;
-/// The least number of printable bytes in a row that count as text within binary data.
-const SHORTEST_TEXT: usize = 3;
-/// Maximum number of bytes of binary data that are shown one by one.
-const SHORT_BINARY: usize = 24;
+pub(crate) use text::{CUT_MARK, printable};
+
+const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// A request or a reply.
 pub(crate) struct WireMessage {
@@ -48,6 +55,10 @@ pub(crate) struct ExchangeTraits {
     pub(crate) is_in_transaction: bool,
     /// Whether the connection continues in another protocol.
     pub(crate) is_upgrade: bool,
+    /// Whether other exchanges share the connection at the same time. Their bytes may then lie within its ranges.
+    pub(crate) is_multiplexed: bool,
+    /// The offset in the client's stream at which it has cancelled the request.
+    pub(crate) cancelled_at: Option<usize>,
 }
 
 impl WireExchange {
@@ -79,31 +90,18 @@ pub(crate) fn decode(client: &[u8], server: &[u8], port: u16) -> Option<(WirePro
     Some((WireProtocol::Database, of_sql.or_else(|| resp::decode(client, server, port))?))
 }
 
-/// Returns text as one line, and of binary data what can be read.
-pub(crate) fn printable(all: &[u8]) -> String {
-    let bytes = &all[..all.len().min(LONGEST_TEXT)];
-    let text = String::from_utf8_lossy(bytes);
-    let is_binary = |c: char| c == char::REPLACEMENT_CHARACTER || (c.is_control() && !"\r\n\t".contains(c));
-    if !text.contains(is_binary) {
-        return text.trim_end_matches(['\r', '\n']).replace('\r', "").replace('\n', "\\n").replace('\t', " ");
+/// Names a protocol that [`decode`] cannot read and whose bytes would mean nothing to a reader, by the client's first ones.
+pub(crate) fn unreadable(client: &[u8]) -> Option<&'static str> {
+    // A client of PostgreSQL first sends one or two requests of 8 bytes, and one of MySQL a packet of 36.
+    let has_hello_at = |at| matches!(client.get(at..), Some([22, 3, 0..=3, _, _, 1, 0, ..]));
+    // The beginning of a long run is discarded, so a stream may begin with application data.
+    if [0, 8, 16, 36].into_iter().any(has_hello_at) || client.starts_with(&[23, 3, 3]) {
+        return Some("TLS (encrypted: turn it off to see the requests)");
     }
-    if bytes.len() <= SHORT_BINARY || 10 * text.matches(is_binary).count() <= bytes.len() {
-        return bytes.escape_ascii().to_string().replace("\\\"", "\"");
-    }
-    if matches!(bytes, [20..=23, 3, 1..=4, ..]) {
-        return format!("({} bytes of TLS)", all.len());
-    }
-    if bytes.starts_with(b"\x1f\x8b") {
-        return format!("({} bytes of gzip)", all.len());
-    }
-    let runs =
-        text.split(|c: char| !c.is_ascii_graphic() && c != ' ').filter(|run| run.len() >= SHORTEST_TEXT);
-    match Vec::from_iter(runs).join(" .. ") {
-        runs if runs.is_empty() => {
-            format!("({} bytes) {}..", all.len(), bytes[..SHORT_BINARY / 2].escape_ascii())
-        }
-        runs => format!("({} bytes) {runs}", all.len()),
-    }
+    client.starts_with(HTTP2_PREFACE).then_some(match cfg!(feature = "http2") {
+        true => "HTTP/2 (not decoded: it is malformed or too long)",
+        false => "HTTP/2 (not decoded: enable the feature `http2`)",
+    })
 }
 
 /// A position in a stream or a message. A read beyond the end returns `None`.

@@ -1,6 +1,7 @@
 //! The protocol of Redis, in versions 2 and 3.
 
-use super::{WireCursor, WireExchange, WireMessage, lua, printable};
+use super::text::escaped;
+use super::{WireCursor, WireExchange, WireMessage, lua};
 
 /// Maximum depth of nested values.
 const DEEPEST: usize = 16;
@@ -23,9 +24,15 @@ impl RespElement {
             }
             b'+' | b'-' | b':' | b',' | b'(' | b'#' => vec![line],
             b'$' | b'!' | b'=' => {
-                let text = printable(from.take(line.parse().ok()?)?);
+                let bytes = from.take(line.parse().ok()?)?;
+                // A verbatim string begins with its format, such as `txt:`.
+                let text = escaped(if kind == b'=' { bytes.get(4..)? } else { bytes });
                 from.take(2)?;
-                vec![if text.is_empty() || text.contains(' ') { format!("'{text}'") } else { text }]
+                vec![if matches!(&*text, "" | "nil") || text.contains(' ') {
+                    format!("'{text}'")
+                } else {
+                    text
+                }]
             }
             b'*' | b'~' | b'>' | b'%' | b'|' if depth < DEEPEST => {
                 let count =
@@ -65,6 +72,8 @@ impl RespElement {
 struct RespReplies<'a> {
     server: WireCursor<'a>,
     has_subscribed: bool,
+    /// The number of further channels that the server will confirm for the previous command.
+    confirmations: usize,
     pushed: Vec<WireExchange>,
 }
 
@@ -80,7 +89,9 @@ impl RespReplies<'_> {
             let is_of_channel = name.ends_with("MESSAGE") || name.ends_with("SUBSCRIBE");
             let is_pushed =
                 value.kind == b'>' || (self.has_subscribed && value.kind == b'*' && is_of_channel);
-            if !is_pushed || name == command {
+            if is_pushed && name.ends_with("SUBSCRIBE") && self.confirmations > 0 {
+                self.confirmations -= 1;
+            } else if !is_pushed || name == command {
                 return Some((message, b"-!".contains(&value.kind)));
             }
             self.pushed.push(WireExchange::of_server(message.range, message.text));
@@ -141,10 +152,12 @@ pub(super) fn decode(
     server: WireCursor<'_>,
     port: u16,
 ) -> Option<Vec<WireExchange>> {
-    let mut replies = RespReplies { server, has_subscribed: false, pushed: Vec::new() };
+    let mut replies = RespReplies { server, has_subscribed: false, confirmations: 0, pushed: Vec::new() };
     let mut exchanges = Vec::<WireExchange>::new();
     let mut is_queuing = false;
     let mut is_replica = false;
+    // The number of commands, from this one on, to which the client wants no reply.
+    let mut unanswered = 0;
     loop {
         let start = client.at;
         let Some(mut command) = command(&mut client, USUAL_PORTS.contains(&port) || start > 0) else {
@@ -155,6 +168,12 @@ pub(super) fn decode(
             command.parts.truncate(1);
         }
         let mut text = command.parts.join(" ");
+        match &*text.to_ascii_uppercase() {
+            "CLIENT REPLY OFF" => unanswered = usize::MAX,
+            "CLIENT REPLY SKIP" => unanswered = unanswered.max(2),
+            "CLIENT REPLY ON" | "RESET" => unanswered = 0,
+            _ => {}
+        }
         // The commands of a transaction take effect together, with its `EXEC`.
         let queued = exchanges.pop_if(|last| is_queuing && !last.traits.is_error);
         if let Some(queued) = queued.and_then(|queued| queued.request) {
@@ -169,6 +188,11 @@ pub(super) fn decode(
         );
         exchange.traits.is_one_way = is_replica;
         exchange.traits.is_in_transaction = is_queuing;
+        if unanswered > 0 {
+            unanswered -= 1;
+            exchange.traits.is_one_way = true;
+            continue;
+        }
         // A primary sends empty lines while it prepares a snapshot.
         replies.server.take(replies.server.rest.iter().take_while(|byte| **byte == b'\n').count());
         if let Some((reply, is_error)) = replies.reply_to(&name) {
@@ -177,6 +201,9 @@ pub(super) fn decode(
                 && !matches!(&*name, "CLIENT" | "HELLO" | "COMMAND")
                 && !reply.text.starts_with("NOSCRIPT");
             exchange.reply = Some(reply);
+            if name.ends_with("SUBSCRIBE") && !is_error {
+                replies.confirmations = command.parts.len().saturating_sub(2);
+            }
             if name == "PSYNC" && !is_error {
                 is_replica = true;
                 replies.replicate();

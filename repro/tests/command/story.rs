@@ -129,3 +129,15 @@ fn a_variable_of_the_shell_that_changes_the_run_does_not_change_its_story() {
     );
     assert!(replay(&["--verbose"]).contains("level-01"));
 }
+
+#[test]
+fn tls_is_one_row_and_a_stream_of_http2_can_be_cancelled() {
+    let scratch = Scratch::new("story-binary");
+    let script = r"exec 3<>/dev/tcp/api/80 4<>/dev/tcp/api/80
+        for record in '\x16\3\1\0\2\1\0' '\x17\3\3\0\1a' '\x17\3\3\0\1b'; do printf $record >&3; sleep 0.01; done
+        printf 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\x0c\1\5\0\0\0\1\x83\4\x09/order-77' >&4; sleep 0.2
+        printf '\0\0\4\3\0\0\0\0\1\0\0\0\x08' >&4; echo order-77 is unpaid; exit 1";
+    let text = report(&scratch, "", "true", &format!("test.t.command = ['bash', '-c', {script:?}]"));
+    assert!(text.contains("POST /order-77 t-0 cancels it after 0.2"), "{text}");
+    assert_eq!(text.matches("TLS").count(), 1, "{text}");
+}

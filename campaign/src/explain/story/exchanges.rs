@@ -9,6 +9,8 @@ use std::ops::Range;
 const DNS_PORT: u16 = 53;
 /// The number of consecutive awaited replies from which a client is taken to await each one.
 const MANY_TURNS: usize = 8;
+/// The number of writes within which a client begins TLS, also if it first asks a database for that.
+const OPENING_WRITES: usize = 4;
 
 /// A place in the order of all actions and events of sockets.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,6 +60,8 @@ pub(super) struct StoryExchange<'a> {
     pub(super) expired: Option<StoryMoment>,
     /// When the client, which until then had awaited each reply, sent another request without having read this reply.
     pub(super) abandoned: Option<StoryMoment>,
+    /// When the client cancelled the request, if it had not read the reply by then.
+    pub(super) cancelled: Option<StoryMoment>,
 }
 
 impl StoryExchange<'_> {
@@ -98,8 +102,13 @@ impl<'a> OneWayStream<'a> {
         is_whole.then(|| joined(&self.writes))
     }
 
+    /// Returns the write with which the stream has reached a length.
+    fn write_up_to(&self, length: usize) -> Option<&StreamPiece<'a>> {
+        self.writes.get(self.writes.partition_point(|write| write.range.end < length))
+    }
+
     fn fate(&self, WireMessage { range, text }: WireMessage) -> Option<MessageFate<'a>> {
-        let write = self.writes.get(self.writes.partition_point(|write| write.range.end < range.end))?;
+        let write = self.write_up_to(range.end)?;
         let reads = &self.reads[self.reads.partition_point(|read| read.range.end <= range.start)..];
         let reads = &reads[..reads.partition_point(|read| read.range.start < range.end)];
         let pieces =
@@ -124,7 +133,10 @@ impl<'a> OneWayStream<'a> {
             writes.chunk_by(|one, next| context(one) == context(next) && !one.event.bytes.ends_with(b"\n"));
         let message = |group: &[StreamPiece<'_>]| {
             let range = group[0].range.start..group[group.len() - 1].range.end;
-            (group[0].moment, WireMessage { range, text: printable(&joined(group)) })
+            (
+                group[0].moment,
+                WireMessage { range, text: written_text(group.iter().map(|write| write.event)) },
+            )
         };
         groups.map(message).collect()
     }
@@ -132,6 +144,18 @@ impl<'a> OneWayStream<'a> {
 
 fn joined(writes: &[StreamPiece<'_>]) -> Vec<u8> {
     Vec::from_iter(writes.iter().map(|write| &write.event.bytes[..])).concat()
+}
+
+/// Returns the text of writes, up to the first of which only the beginning was kept.
+fn written_text<'a>(writes: impl IntoIterator<Item = &'a TrafficEvent>) -> String {
+    let mut bytes = Vec::new();
+    for write in writes {
+        bytes.extend(&write.bytes);
+        if write.bytes.len() < write.length {
+            return printable(&bytes) + wire::CUT_MARK;
+        }
+    }
+    printable(&bytes)
 }
 
 fn unread(text: String, sent: StoryMoment, event: &TrafficEvent) -> MessageFate<'_> {
@@ -152,6 +176,12 @@ fn undecoded(
     from: [usize; 2],
     has_replies: bool,
 ) -> Vec<WireExchange> {
+    let writes = &client.writes[client.writes.partition_point(|write| write.range.start < from[0])..];
+    if let Some(text) = wire::unreadable(&joined(&writes[..writes.len().min(OPENING_WRITES)])) {
+        let mut exchange = WireExchange::of_request(writes[0].range.clone(), text.into());
+        exchange.traits.is_one_way = true;
+        return vec![exchange];
+    }
     let requests = client.messages(server, from[0]);
     let replies = server.messages(client, from[1]);
     let take_turns = has_replies
@@ -200,6 +230,7 @@ fn lone(request: MessageFate<'_>, channel: SocketChannel) -> StoryExchange<'_> {
         is_left_open: false,
         expired: None,
         abandoned: None,
+        cancelled: None,
     }
 }
 
@@ -222,7 +253,7 @@ fn mark_abandoned(exchanges: &mut [StoryExchange<'_>], expiries: &[StoryMoment])
         let before_next = &expiries[..expiries.partition_point(|expiry| *expiry < next)];
         exchange.expired = before_next.last().copied().filter(|expiry| *expiry > sent);
         // One write may hold a pipeline.
-        if next < read && next != sent && !exchange.traits.is_routine {
+        if next < read && next != sent && !exchange.traits.is_routine && !exchange.traits.is_multiplexed {
             // The timeouts of an event loop are invisible, so an unusually long wait stands for one. It counts only once,
             // because a client that shares the connection overlaps its requests all the time.
             let waited = next.at.saturating_sub(sent.at);
@@ -249,9 +280,16 @@ fn of_connection<'a>(
     let ends = [sides[0].end, sides[1].end];
     let (protocol, decoded) = decoded(sides, channel.ends[1].1, has_replies);
     let located = |WireExchange { request, reply, traits }| {
-        let mut reply = reply.and_then(|reply| sides[1].fate(reply));
+        let fate = |side: usize, mut message: WireMessage| {
+            // A read within the range may be of another stream, so only that of the last byte counts.
+            if traits.is_multiplexed {
+                message.range.start = message.range.end - 1;
+            }
+            sides[side].fate(message)
+        };
+        let mut reply = reply.and_then(|reply| fate(1, reply));
         let is_of_server = request.is_none();
-        let request = request.map_or_else(|| reply.take(), |request| sides[0].fate(request))?;
+        let request = request.map_or_else(|| reply.take(), |request| fate(0, request))?;
         let mut exchange = StoryExchange {
             connection: Some(number),
             ends,
@@ -260,6 +298,10 @@ fn of_connection<'a>(
             protocol,
             ..lone(request, channel)
         };
+        let cancelled =
+            traits.cancelled_at.and_then(|at| sides[0].write_up_to(at + 1)).map(|write| write.moment);
+        exchange.cancelled =
+            cancelled.filter(|moment| exchange.completed().is_none_or(|read| *moment < read));
         if is_of_server {
             exchange.nodes.reverse();
             exchange.ends.reverse();
@@ -302,7 +344,7 @@ pub(super) fn exchanges<'a>(
                 .entry((channel, event.length, &event.bytes[..event.bytes.len().min(256)]))
                 .or_default();
             if kind == TrafficKind::Sent {
-                alike.push(lone(unread(format!("UDP {}", printable(&event.bytes)), moment, event), channel));
+                alike.push(lone(unread(format!("UDP {}", written_text([event])), moment, event), channel));
             } else if let Some(last) = alike.len().checked_sub(1) {
                 // Equal datagrams cannot be distinguished.
                 let index = alike.iter().rposition(|one| one.request.read.is_none()).unwrap_or(last);

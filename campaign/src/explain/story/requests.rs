@@ -13,14 +13,14 @@ pub(crate) fn client_requests(explanation: &Explanation) -> Vec<PlottedOperation
     });
     let servers = all.iter().map(|exchange| exchange.nodes[1]).collect_set();
     let operation = |exchange: &StoryExchange<'_>| {
-        let answered = exchange.completed();
+        let answered = exchange.completed().filter(|_| exchange.cancelled.is_none());
         let result = match answered {
             _ if exchange.request.length == 0 => PlottedResult::Failed,
             Some(_) if exchange.traits.is_error => PlottedResult::Failed,
             Some(_) => PlottedResult::Succeeded,
             None => PlottedResult::Unknown,
         };
-        let given_up = exchange.ends[0].map(|(moment, _)| moment);
+        let given_up = exchange.cancelled.or(exchange.ends[0].map(|(moment, _)| moment));
         let refused = (result == PlottedResult::Failed).then_some(exchange.request.sent);
         Some(PlottedOperation {
             client: explanation.nodes.get(usize::from(exchange.nodes[0]))?.name.clone(),

@@ -120,6 +120,9 @@ impl<'a> StoryRows<'a> {
         let after = |end: StoryMoment| time(end.at.saturating_sub(sent.at));
         let is_closed = matches!(exchange.ends[0], Some((_, Some(TrafficKind::Closed))));
         match exchange.ends {
+            _ if let Some(moment) = exchange.cancelled => {
+                format!("{client} cancels it after {}", after(moment))
+            }
             [_, Some(end)] if has_hung_up(end) => {
                 format!("no reply: {server} closes the connection at {}", time(end.0.at))
             }
@@ -211,7 +214,8 @@ impl<'a> StoryRows<'a> {
         let mut rows = Vec::new();
         let mut parts = Vec::new();
         let is_unread = exchange.reply.is_some() && exchange.ends[0].is_none();
-        if !exchange.traits.is_one_way && exchange.completed().is_none() && !is_unread {
+        let is_unanswered = !exchange.traits.is_one_way && exchange.completed().is_none() && !is_unread;
+        if is_unanswered || exchange.cancelled.is_some() {
             parts.push(self.failure(exchange));
         }
         if let Some(next) = exchange.abandoned {
@@ -396,7 +400,7 @@ impl<'a> StoryRows<'a> {
             for step in all.iter().rev().map(|index| &steps[*index]) {
                 let Some(exchange) = &step.exchange else { continue };
                 has_later_reply |= exchange.completed().is_some();
-                let is_open = exchange.ends[0].is_none();
+                let is_open = exchange.ends[0].is_none() && exchange.cancelled.is_none();
                 if exchange.completed().is_none()
                     && !exchange.traits.is_one_way
                     && (is_open || (!has_later_reply && exchange.request.length > 0))
@@ -416,7 +420,9 @@ impl<'a> StoryRows<'a> {
             let [client, server] = self.hosts(exchange);
             let read = alike.iter().filter(|(_, exchange)| exchange.request.read.is_some()).count();
             let outcome = match (alike.len(), read) {
-                (1, _) if exchange.ends[0].is_some() => self.failure(exchange),
+                (1, _) if exchange.ends[0].is_some() || exchange.cancelled.is_some() => {
+                    self.failure(exchange)
+                }
                 (1, _) if exchange.reply.is_some() => format!("{client} never reads the reply"),
                 (1, 0) => format!("{server} has not read it"),
                 (1, _) => format!("{server} has read it"),

@@ -342,6 +342,7 @@ impl<'a> RunSteps<'a> {
             let contact = self.last_contacts.entry(exchange.nodes).or_insert(step.moment);
             *contact = step.moment.max(*contact);
             let has_failed = match exchange.completed() {
+                _ if exchange.cancelled.is_some() => true,
                 Some(_) => {
                     exchange.traits.is_error
                         || exchange.request.pieces.iter().sum::<usize>() > exchange.request.length

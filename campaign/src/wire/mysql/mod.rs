@@ -1,8 +1,13 @@
 //! The protocol of MySQL and MariaDB, with queries as text and as prepared statements.
 
+pub(super) mod types;
+
+use super::sql::SqlDialect;
+use super::text::{LONGEST_TEXT, bounded};
 use super::{WireCursor, WireExchange, WireMessage, printable, sql};
 use crate::base::text::count;
 use std::collections::BTreeMap;
+use types::{MysqlType, binary, is_set, row};
 
 /// Capabilities. Those from bit 32 on are MariaDB's.
 const COMPRESSED_OR_ENCRYPTED: u64 = 1 << 5 | 1 << 11 | 1 << 26;
@@ -14,6 +19,9 @@ const QUERY_ATTRIBUTES: u64 = 1 << 27;
 const IN_TRANSACTION: u64 = 1;
 const MORE_RESULTS: u64 = 8;
 const CURSOR_EXISTS: u64 = 0x40;
+const NO_BACKSLASH_ESCAPES: u64 = 0x200;
+/// Only MariaDB reports this mode.
+const ANSI_QUOTES: u64 = 0x8000;
 
 /// The first bytes of responses.
 const OK: u8 = 0;
@@ -23,20 +31,19 @@ const ERROR: u8 = 0xff;
 
 /// Commands.
 const QUIT: u8 = 0x01;
+const INIT_DB: u8 = 0x02;
 const QUERY: u8 = 0x03;
 const PING: u8 = 0x0e;
 const PREPARE: u8 = 0x16;
 const EXECUTE: u8 = 0x17;
 const SEND_LONG_DATA: u8 = 0x18;
 const CLOSE: u8 = 0x19;
+const RESET: u8 = 0x1a;
 const FETCH: u8 = 0x1c;
 const BULK_EXECUTE: u8 = 0xfa;
 
 /// The id by which a client of MariaDB executes a statement before the response to its `PREPARE`.
 const LAST_PREPARED: u64 = 0xffff_ffff;
-
-/// The number of a type, and whether it is unsigned.
-type MysqlType = (u8, bool);
 
 #[derive(Clone, Default)]
 struct MysqlStatement<'a> {
@@ -54,6 +61,8 @@ struct MysqlSession<'a> {
     statements: BTreeMap<u64, MysqlStatement<'a>>,
     last_prepared: u64,
     status: u64,
+    /// The number of files that the server has asked for, and the client has not yet sent.
+    awaited_files: usize,
     /// The error with which the current response has ended.
     error: Option<String>,
 }
@@ -79,46 +88,6 @@ fn encoded_number(from: &mut WireCursor<'_>) -> Option<u64> {
 fn encoded_bytes<'a>(from: &mut WireCursor<'a>) -> Option<&'a [u8]> {
     let length = encoded_number(from)?;
     from.take(length as usize)
-}
-
-fn binary(from: &mut WireCursor<'_>, (kind, is_unsigned): MysqlType) -> Option<String> {
-    // The numbers are those of `enum_field_types`: integers, floats, NULL, and dates.
-    let width = match kind {
-        1 => 1,
-        2 | 13 => 2,
-        3 | 9 => 4,
-        8 => 8,
-        4 => return Some(f32::from_bits(from.little_endian(4)? as u32).to_string()),
-        5 => return Some(f64::from_bits(from.little_endian(8)?).to_string()),
-        6 => return Some("NULL".into()),
-        7 | 10 | 12 => {
-            let mut date = WireCursor::new(encoded_bytes(from)?);
-            let [year, month, day, hour, minute, second] =
-                [2, 1, 1, 1, 1, 1].map(|width| date.little_endian(width).unwrap_or(0));
-            return Some(format!("'{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}'"));
-        }
-        _ => return encoded_bytes(from).map(sql::literal),
-    };
-    let bits = from.little_endian(width)?;
-    let unused = 64 - 8 * width;
-    Some(if is_unsigned { bits.to_string() } else { ((bits << unused) as i64 >> unused).to_string() })
-}
-
-fn is_set(bitmap: &[u8], bit: usize) -> bool {
-    bitmap.get(bit / 8).is_some_and(|byte| byte >> (bit % 8) & 1 == 1)
-}
-
-fn row(mut from: WireCursor<'_>, types: &[MysqlType], is_binary: bool) -> Option<Vec<String>> {
-    // The bitmap of a binary row follows one byte and two unused bits.
-    const FIRST_BIT: usize = 10;
-    let nulls = from.take(if is_binary { (FIRST_BIT + types.len()).div_ceil(8) } else { 0 })?;
-    let value = |(index, kind): (usize, &MysqlType)| match is_binary {
-        true if is_set(nulls, FIRST_BIT + index) => Some("NULL".into()),
-        true => binary(&mut from, *kind),
-        false if from.rest.starts_with(&[NULL_OR_FILE]) => from.byte().map(|_| "NULL".into()),
-        false => encoded_bytes(&mut from).map(sql::literal),
-    };
-    types.iter().enumerate().map(value).collect()
 }
 
 impl MysqlStatement<'_> {
@@ -151,35 +120,52 @@ impl MysqlStatement<'_> {
         (0..count).map(value).collect()
     }
 
-    fn execution(&mut self, mut from: WireCursor<'_>, has_names: bool) -> Option<String> {
+    fn execution(
+        &mut self,
+        dialect: SqlDialect,
+        mut from: WireCursor<'_>,
+        has_names: bool,
+    ) -> Option<String> {
         // The flags and the number of iterations.
         from.take(5)?;
         let count = if has_names { encoded_number(&mut from)? as usize } else { self.parameters };
-        Some(sql::statement(self.sql, '?', &self.read_values(&mut from, count, has_names)?))
+        Some(dialect.statement(self.sql, &self.read_values(&mut from, count, has_names)?))
     }
 
-    fn bulk_execution(&mut self, mut from: WireCursor<'_>) -> Option<String> {
+    fn bulk_execution(&mut self, dialect: SqlDialect, mut from: WireCursor<'_>) -> Option<String> {
         const HAS_TYPES: u64 = 128;
         if from.little_endian(2)? & HAS_TYPES != 0 {
             self.read_types(&mut from, self.parameters, false)?;
         }
-        let mut texts = Vec::new();
-        while !from.rest.is_empty() && !self.parameter_types.is_empty() {
+        let mut text = String::new();
+        while !from.rest.is_empty() && !self.parameter_types.is_empty() && text.len() <= LONGEST_TEXT {
             let value = |kind: &MysqlType| match from.byte()? {
                 0 => binary(&mut from, *kind),
                 1 => Some("NULL".into()),
-                _ => Some("DEFAULT".into()),
+                2 => Some("DEFAULT".into()),
+                3 => Some("IGNORE".into()),
+                _ => None,
             };
             let values: Vec<_> = self.parameter_types.iter().map(value).collect::<Option<_>>()?;
-            texts.push(sql::statement(self.sql, '?', &values));
+            text += if text.is_empty() { "" } else { "; " };
+            text += &dialect.statement(self.sql, &values);
         }
-        Some(texts.join("; "))
+        Some(bounded(text))
     }
 }
 
 impl<'a> MysqlSession<'a> {
     fn has(&self, capability: u64) -> bool {
         self.capabilities & capability != 0
+    }
+
+    fn dialect(&self) -> SqlDialect {
+        let escaping_quotes: &[u8] = match self.status & (NO_BACKSLASH_ESCAPES | ANSI_QUOTES) {
+            0 => b"'\"",
+            ANSI_QUOTES => b"'",
+            _ => b"",
+        };
+        SqlDialect { is_mysql: true, escaping_quotes }
     }
 
     /// Returns the server's next packet, unless it is an error.
@@ -231,7 +217,7 @@ impl<'a> MysqlSession<'a> {
                 self.end(packet)?;
                 return Some(sql::rows(&rows));
             }
-            rows.push(row(packet, types, is_binary).unwrap_or_else(|| vec![printable(packet.rest)]));
+            rows.push(row(packet, types, is_binary).unwrap_or_else(|| vec![sql::unknown(None, packet.rest)]));
         }
     }
 
@@ -243,7 +229,7 @@ impl<'a> MysqlSession<'a> {
             self.status &= !CURSOR_EXISTS;
             let mut first = self.next()?;
             match *first.rest.first()? {
-                NULL_OR_FILE => {}
+                NULL_OR_FILE => self.awaited_files += 1,
                 OK => {
                     let changed = self.end(first)?;
                     results.push(if changed > 0 || changes_rows {
@@ -259,11 +245,13 @@ impl<'a> MysqlSession<'a> {
                     } else {
                         *types = self.definitions(columns)?;
                     }
-                    results.push(if self.status & CURSOR_EXISTS != 0 {
-                        "a cursor".into()
-                    } else {
+                    // The status that announces a cursor ends the definitions, or else an empty list of rows.
+                    let rows = if self.status & CURSOR_EXISTS == 0 {
                         self.rows(types, is_binary)?
-                    });
+                    } else {
+                        String::new()
+                    };
+                    results.push(if self.status & CURSOR_EXISTS == 0 { rows } else { "a cursor".into() });
                 }
             }
         }
@@ -272,7 +260,7 @@ impl<'a> MysqlSession<'a> {
 
     fn prepare(&mut self, sql: &'a [u8]) -> Option<String> {
         let mut statement = MysqlStatement { sql, ..MysqlStatement::default() };
-        statement.parameters = sql.iter().filter(|byte| **byte == b'?').count();
+        statement.parameters = self.dialect().count_parameters(sql);
         self.last_prepared = LAST_PREPARED;
         self.statements.insert(LAST_PREPARED, statement.clone());
         let mut first = self.next()?;
@@ -289,15 +277,19 @@ impl<'a> MysqlSession<'a> {
 
     /// Skips a response that has no rows. The first packet of the next one has the number 1.
     fn skip_response(&mut self) -> Option<String> {
-        self.next()?;
+        let mut last = self.next()?;
         while self.server.rest.get(3).is_some_and(|number| *number != 1) {
-            self.next()?;
+            last = self.next()?;
+        }
+        if last.rest.starts_with(&[OK]) {
+            self.end(last);
         }
         Some("ok".into())
     }
 
     /// Returns the texts of a command and of its response, unless none is due.
     fn follow(&mut self, mut command: WireCursor<'a>) -> Option<(String, Option<String>)> {
+        let dialect = self.dialect();
         let has_attributes = self.has(QUERY_ATTRIBUTES);
         match command.byte()? {
             QUIT | CLOSE => None,
@@ -307,35 +299,40 @@ impl<'a> MysqlSession<'a> {
                     encoded_number(&mut command)?;
                     MysqlStatement::default().read_values(&mut command, count, true);
                 }
-                let text = sql::statement(command.rest, '?', &[]);
+                let text = dialect.statement(command.rest, &[]);
                 let response = self.results(&text, &mut Vec::new(), false);
                 Some((text, response))
             }
             PREPARE => Some((
-                format!("prepare {}", sql::statement(command.rest, '?', &[])),
+                format!("prepare {}", dialect.statement(command.rest, &[])),
                 self.prepare(command.rest),
             )),
-            kind @ (EXECUTE | BULK_EXECUTE | FETCH | SEND_LONG_DATA) => {
+            kind @ (EXECUTE | BULK_EXECUTE | FETCH | RESET | SEND_LONG_DATA) => {
                 let id = Some(command.little_endian(4)?)
                     .filter(|id| *id != LAST_PREPARED)
                     .unwrap_or(self.last_prepared);
                 let statement = self.statements.entry(id).or_default();
                 let mut types = statement.column_types.clone();
                 let text = match kind {
-                    EXECUTE => statement.execution(command, has_attributes),
-                    BULK_EXECUTE => statement.bulk_execution(command),
+                    EXECUTE => statement.execution(dialect, command, has_attributes),
+                    BULK_EXECUTE => statement.bulk_execution(dialect, command),
                     FETCH => return Some(("fetch rows".into(), self.rows(&types, true))),
+                    RESET => {
+                        statement.long_data.clear();
+                        return Some(("reset a statement".into(), self.skip_response()));
+                    }
                     _ => {
                         let parameter = command.little_endian(2)? as usize;
                         statement.long_data.entry(parameter).or_default().extend(command.rest);
                         return None;
                     }
                 };
-                let text = text.unwrap_or_else(|| sql::statement(statement.sql, '?', &[]));
+                let text = text.unwrap_or_else(|| dialect.statement(statement.sql, &[]));
                 let response = self.results(&text, &mut types, true);
                 self.statements.entry(id).or_default().column_types = types;
                 Some((text, response))
             }
+            INIT_DB => Some((format!("USE {}", printable(command.rest)), self.skip_response())),
             PING => Some(("ping".into(), self.skip_response())),
             other => Some((format!("command {other:#04x}"), self.skip_response())),
         }
@@ -386,6 +383,7 @@ pub(super) fn decode<'a>(
         statements: BTreeMap::new(),
         last_prepared: 0,
         status: 0,
+        awaited_files: 0,
         error: None,
     };
     let response = session.skip_response();
@@ -400,8 +398,9 @@ pub(super) fn decode<'a>(
         let response_start = session.server.at;
         let Some((number, command)) = packet(&mut client) else { return Some(exchanges) };
         let is_query = matches!(command.rest, [QUERY | EXECUTE | BULK_EXECUTE | FETCH, ..]);
-        if number > 0 {
-            // It continues the login or a command.
+        if number > 0 || session.awaited_files > 0 {
+            // It continues the login or a command. The numbers wrap around within a file, which an empty packet ends.
+            session.awaited_files = session.awaited_files.saturating_sub(command.rest.is_empty().into());
             exchanges.last_mut()?.request.as_mut()?.range.end = client.at;
         } else if let Some((text, response)) = session.follow(command) {
             exchanges.push(session.exchange(
