@@ -16,13 +16,37 @@ pub struct ExplanationRequest<'a> {
     pub environment: &'a [(String, String)],
     /// Where [`debugger_stop`] is called.
     pub stop: Option<StopPoint>,
+    /// The files to copy out. The explanation then has only the hash, and [`ProgramSnapshot::copied`] with the names.
+    pub files: Option<&'a FileCopyRequest>,
 }
 
 impl<'a> ExplanationRequest<'a> {
     /// Requests the explanation of a run as it is.
     pub fn of(run: RunRequest<'a>) -> Self {
-        ExplanationRequest { run, environment: &[], stop: None }
+        ExplanationRequest { run, environment: &[], stop: None, files: None }
     }
+}
+
+/// Which files of the nodes are copied to the machine when a replay stops.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FileCopyRequest {
+    /// A directory that belongs to this request. It is replaced by one with a directory for each node.
+    pub directory: std::ffi::OsString,
+    /// Each node with an absolute path, or with `None` for all that it has written.
+    pub sources: Vec<(u8, Option<String>)>,
+}
+
+/// What was copied of one node.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CopiedFiles {
+    /// The number of regular files.
+    pub count: u64,
+    /// The sum of their lengths.
+    pub bytes: u64,
+    /// The paths that were left out, because they are private or the machine's.
+    pub withheld: Vec<String>,
 }
 
 /// The moment at which a debugger takes over.
@@ -253,6 +277,9 @@ pub struct ProgramSnapshot {
     /// Whether its program is stuck, or a stuck one awaits its reply, directly or through other nodes.
     #[serde(default)]
     pub is_awaited: bool,
+    /// The result of [`ExplanationRequest::files`], if that names the node.
+    #[serde(default)]
+    pub copied: Option<Result<CopiedFiles, String>>,
 }
 
 /// What a thread or a task waits for.

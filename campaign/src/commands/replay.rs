@@ -64,6 +64,7 @@ pub(crate) fn replay(
     if options.gdb {
         return debugger::replay(&case, options);
     }
+    let copy = explain::node_files::PlannedCopy::of(&case, options)?;
     let (collect, until) = (options.events.is_some(), options.until_time()?);
     let plan = case.plan.clone();
     // A deadline cannot follow the machine's load, so it is set only where the events until then are wanted.
@@ -125,6 +126,9 @@ pub(crate) fn replay(
 
     console.print(&report::kinds::of_run(scenario, &replayed.outcome))?;
     console.print(&explain::pcap::write(&case, options)?)?;
+    if let Some(copy) = copy {
+        console.print(&copy.write(&case, options, &replayed.outcome)?)?;
+    }
     if let Some(path) = &options.redact {
         let bundle = redacted(&case, &replayed)?.without_parameter_values()?;
         files::write(path, bundle.to_text()?.as_bytes())?;

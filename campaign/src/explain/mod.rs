@@ -8,6 +8,7 @@ pub(crate) mod cut;
 pub(crate) mod debugger;
 pub(crate) mod faults;
 pub(crate) mod inputs;
+pub(crate) mod node_files;
 pub(crate) mod operations;
 pub(crate) mod pcap;
 pub(crate) mod replayed;

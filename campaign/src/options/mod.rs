@@ -35,6 +35,12 @@ pub struct ReplayArgs {
     /// Write the traffic of programs, for Wireshark
     #[arg(long, value_name = "FILE")]
     pub pcap: Option<PathBuf>,
+    /// Copy the files that each node has written into DIR/HOST, as they are at the end, or at --at or --until
+    #[arg(long, value_name = "DIR", conflicts_with = "gdb")]
+    pub files: Option<PathBuf>,
+    /// With --files, only these nodes, or all that they have at a path, such as db-0:/data,web-1
+    #[arg(long, value_name = "HOST[:PATH]", value_delimiter = ',', requires = "files")]
+    pub files_of: Vec<String>,
     /// Stop at this simulated time; in a recording, at this time since its beginning by the replica's clock, or
     /// after this turn, which is printed
     #[arg(long, value_name = "TIME | TURN")]

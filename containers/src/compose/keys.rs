@@ -7,16 +7,17 @@ use std::collections::BTreeSet;
 
 const HONOURED: &str = "build command configs container_name depends_on deploy domainname entrypoint env_file environment \
     extends extra_hosts healthcheck hostname image links network_mode networks platform profiles read_only restart scale \
-    secrets stop_grace_period stop_signal tmpfs user volumes volumes_from working_dir";
+    secrets stop_grace_period stop_signal tmpfs user volumes volumes_from working_dir group_add init";
 
 /// These concern the host, tools or the world outside, or they only restrict a container. [`lack`] has the exceptions.
 const IRRELEVANT: &str = "annotations attach blkio_config cap_add cap_drop cgroup cgroup_parent cpu_count cpu_percent \
     cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares cpus cpuset credential_spec develop device_cgroup_rules dns \
-    dns_opt dns_search expose init ipc isolation label_file labels logging mac_address mem_limit mem_reservation \
+    dns_opt dns_search expose ipc isolation label_file labels logging mac_address mem_limit mem_reservation \
     mem_swappiness memswap_limit oom_kill_disable oom_score_adj pids_limit ports privileged pull_policy pull_refresh_after \
     runtime security_opt shm_size stdin_open storage_opt sysctls tty ulimits userns_mode";
 
-const REFUSED: &str = "devices external_links gpus group_add models pid post_start pre_start pre_stop provider use_api_socket uts";
+const REFUSED: &str =
+    "devices external_links gpus models pid post_start pre_start pre_stop provider use_api_socket uts";
 
 const IRRELEVANT_IN_DEPLOY: &str =
     "endpoint_mode labels mode placement resources rollback_config update_config";
@@ -69,7 +70,6 @@ fn lack(entry: &YamlNode) -> Option<&'static str> {
         "ipv4_address" | "ipv6_address" | "link_local_ips" => "nodes have the addresses 10.0.0.1 and up",
         "external_links" | "models" | "provider" | "use_api_socket" => "nothing exists outside the cluster",
         "post_start" | "pre_start" | "pre_stop" => "hooks are not run",
-        "group_add" => "a user has only the groups that the image gives it",
         _ => return None,
     })
 }

@@ -21,6 +21,8 @@ pub struct ComposeService {
     pub name: String,
     /// The name of its image, which for `build` is the one that Compose gives it.
     pub image: String,
+    /// The name that podman-compose gives the image, if that differs.
+    pub podman_image: Option<String>,
     /// Whether Compose builds the image.
     pub is_built: bool,
     /// The number of containers, at least 1.
@@ -52,6 +54,10 @@ pub struct ServiceProcess {
     pub environment: BTreeMap<String, String>,
     /// `USER` or `USER:GROUP`, as names or numbers.
     pub user: Option<String>,
+    /// The groups of `group_add`, as names or numbers.
+    pub added_groups: Vec<String>,
+    /// Whether it runs below an init.
+    pub has_init: bool,
     /// The working directory.
     pub directory: Option<String>,
 }
@@ -131,6 +137,7 @@ impl ComposeService {
         Ok(ComposeService {
             name: node.key.clone(),
             image: node.setting("image")?.or(built).ok_or_else(|| node.needs("an `image` or a `build`"))?,
+            podman_image: node.setting("image")?.is_none().then(|| format!("{}_{}", scope.project, node.key)),
             is_built,
             replicas: replicas(node)?,
             process: ServiceProcess {
@@ -138,6 +145,8 @@ impl ComposeService {
                 command: command(node, "command")?,
                 environment: loader.environment(node)?,
                 user: node.setting("user")?,
+                added_groups: node.texts_of("group_add")?,
+                has_init: node.flag("init", false)?,
                 directory: node.setting("working_dir")?,
             },
             lifecycle: ServiceLifecycle {

@@ -13,6 +13,7 @@ use super::catalog::{ArchiveBlob, ListedImage};
 use super::config::{ConfigDocument, ImageConfig, parse};
 use super::index::{ImageIndex, IndexEntry};
 use super::layer::{self, ImageUsage, MOST_BYTES, refused};
+use super::scratch::{CacheScratch, remove_abandoned};
 use super::stream::{ContentDigest, HashingReader, ProgressReader, announce, decompressed};
 use super::{damaged, merge};
 use std::fs::{self, DirBuilder, File, Metadata, TryLockError};
@@ -47,15 +48,6 @@ impl CachedImage {
     pub fn contents(&self, entry: &IndexEntry<'_>) -> PathBuf {
         let [layer, number] = entry.place;
         self.layers[layer as usize].join(number.to_string())
-    }
-}
-
-/// A directory that is removed with this value, unless it was renamed.
-pub(super) struct CacheScratch(pub(super) PathBuf);
-
-impl Drop for CacheScratch {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
     }
 }
 
@@ -124,6 +116,9 @@ impl ImageCache {
             // An image may contain secrets.
             DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
             let lock = open_for_update(&directory.join("lock"))?;
+            let is_alone = lock.try_lock().is_ok();
+            remove_abandoned(&directory.join(VERSION).join("scratch"), is_alone);
+            lock.unlock()?;
             lock.lock_shared()?;
             for part in ["layers", "images", "known", "scratch"] {
                 fs::create_dir_all(directory.join(VERSION).join(part))?;
@@ -181,16 +176,11 @@ impl ImageCache {
     }
 
     pub(super) fn scratch(&self) -> io::Result<CacheScratch> {
-        // Containers that share the cache may have the same process ids.
-        let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
-        let path =
-            self.path("scratch", &format!("{}-{:?}-{now}", std::process::id(), std::thread::current().id()));
-        fs::create_dir(&path).map_err(|why| unwritable(&self.directory, &why))?;
-        Ok(CacheScratch(path))
+        CacheScratch::create(&self.path("scratch", "")).map_err(|why| unwritable(&self.directory, &why))
     }
 
     pub(super) fn unnamed_file(&self) -> io::Result<File> {
-        File::create_new(self.scratch()?.0.join("file"))
+        File::create_new(self.scratch()?.path().join("file"))
     }
 
     /// Adds the remedy to an error that occurred while a member was read and stored.
@@ -210,7 +200,7 @@ impl ImageCache {
     pub(super) fn remember(
         &self,
         key: &str,
-        import: &dyn Fn() -> io::Result<Option<ContentDigest>>,
+        import: impl FnOnce() -> io::Result<Option<ContentDigest>>,
     ) -> io::Result<Option<ContentDigest>> {
         const ABSENT: &str = "absent";
         let path = self.path("known", ContentDigest::of(key.as_bytes()).hex());
@@ -233,9 +223,11 @@ impl ImageCache {
         if path.exists() {
             return Ok(());
         }
+        // The process that held the lock may have been killed.
+        remove_abandoned(&self.path("scratch", ""), false);
         let scratch = self.scratch()?;
-        fill(&scratch.0)?;
-        fs::rename(&scratch.0, path)
+        fill(&scratch.path())?;
+        fs::rename(scratch.path(), path)
     }
 
     /// Returns the table of a layer. If it is new, `unpack` fills its directory and supplies the table.

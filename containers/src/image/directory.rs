@@ -94,5 +94,5 @@ pub(super) fn import(cache: &ImageCache, root: &Path) -> io::Result<ContentDiges
             .add_image(config.as_bytes(), &[cache.layer(&layer, &copy)?], &root.display().to_string())
             .map(Some)
     };
-    Ok(cache.remember(&stamps, &import)?.expect("a directory is always an image"))
+    Ok(cache.remember(&stamps, import)?.expect("a directory is always an image"))
 }

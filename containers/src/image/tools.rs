@@ -67,7 +67,7 @@ fn identify(cache: &ImageCache, tool: &str, name: &ImageName) -> io::Result<Stri
 fn copy(cache: &ImageCache, tool: &str, name: &ImageName) -> io::Result<Option<ContentDigest>> {
     announce(format_args!("getting {} from {tool}", name.text));
     let scratch = cache.scratch()?;
-    let path = scratch.0.join("image");
+    let path = scratch.path().join("image");
     let copied = if tool == "skopeo" {
         // A conversion to OCI's format would drop the health check.
         let arguments = ["copy", &name.in_registry(), &format!("dir:{}", path.display())];
@@ -103,7 +103,7 @@ pub(super) fn fetch(
         match identify(cache, tool, name) {
             Ok(identity) => {
                 let key = format!("{tool} {} {identity}", name.text);
-                return Ok(cache.remember(&key, &|| copy(cache, tool, name))?.ok_or(replies));
+                return Ok(cache.remember(&key, || copy(cache, tool, name))?.ok_or(replies));
             }
             Err(why) if why.kind() == ErrorKind::NotFound => {}
             Err(why) => replies.push(format!("{tool}: {why}")),

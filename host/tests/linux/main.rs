@@ -12,6 +12,7 @@ macro_rules! cases {
     };
 }
 
+mod sys_aio;
 mod sys_attributes;
 mod sys_children;
 mod sys_contents;
@@ -52,6 +53,7 @@ fn main() -> std::process::ExitCode {
         sys_pipes::CASES,
         sys_epoll::CASES,
         sys_rings::CASES,
+        sys_aio::CASES,
         sys_unix::CASES,
         // The network.
         sys_tcp::CASES,

@@ -41,6 +41,15 @@ impl HealthCheck {
         Self::new(command).interval(Duration::from_secs(30)).retries(3).start_interval(Duration::from_secs(5))
     }
 
+    /// Replaces the command, and keeps the times.
+    ///
+    /// # Panics
+    /// If the command is empty.
+    #[track_caller]
+    pub fn with_command(self, command: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        HealthCheck { command: Self::new(command).command, ..self }
+    }
+
     /// Sets the time from the start of the server, or from the end of an attempt, to the next attempt.
     pub fn interval(self, interval: Duration) -> Self {
         HealthCheck { interval, ..self }
@@ -51,7 +60,8 @@ impl HealthCheck {
         HealthCheck { timeout, ..self }
     }
 
-    /// Sets the number of failed attempts at which a boot without faults has failed.
+    /// Sets the number of failed attempts at which a boot without faults has failed. As in Docker, the check of a
+    /// container goes on unless another server waits for it to be ready.
     pub fn retries(self, retries: u32) -> Self {
         HealthCheck { retries, ..self }
     }

@@ -33,6 +33,8 @@ pub(crate) struct ProgramImage {
     pub(super) user: String,
     pub(super) working_directory: String,
     pub(super) volumes: Vec<String>,
+    #[cfg(feature = "cluster-file")]
+    pub(super) health_check: Option<crate::HealthCheck>,
 }
 
 impl ProgramImage {
@@ -69,6 +71,8 @@ pub(crate) struct ContainerSpec {
     pub(super) problem: Option<String>,
     entrypoint: Option<Vec<String>>,
     user: Option<String>,
+    added_groups: Vec<String>,
+    has_init: bool,
     working_directory: Option<String>,
     pub(super) mounts: BTreeMap<String, MountSpec>,
     pub(super) read_only: Vec<String>,
@@ -121,7 +125,7 @@ impl Cluster {
         let text = reference.as_ref();
         cfg_select! {
             feature = "cluster-file" => {
-                self.load_image(seedfast_containers::image::ImageReference::PathOrName(text), Path::new(""), None)
+                self.load_image(seedfast_containers::image::ImageReference::PathOrName(text), None, Path::new(""), None)
             }
             _ => self.without_image(format!("the image `{text}` cannot be used: enable the feature `images` of seedfast-host")),
         }
@@ -150,6 +154,21 @@ impl Cluster {
     #[track_caller]
     pub fn user(mut self, user: impl Into<String>) -> Self {
         self.last().container.user = Some(user.into());
+        self.changed()
+    }
+
+    /// Gives the [user](Self::user) of the executable that was added last a further group, by name or number.
+    #[track_caller]
+    pub fn group_add(mut self, group: impl Into<String>) -> Self {
+        self.last().container.added_groups.push(group.into());
+        self.changed()
+    }
+
+    /// Runs the program that was added last below an init that forwards signals and reaps orphans, as `docker run --init`
+    /// does. Otherwise a program with an [image](Self::image) is process 1 itself; one without always has an init.
+    #[track_caller]
+    pub fn with_init(mut self) -> Self {
+        self.last().container.has_init = true;
         self.changed()
     }
 
@@ -318,15 +337,16 @@ impl ProgramSpec {
     }
 
     pub(super) fn node_user(&self) -> Result<Option<NodeUser>, String> {
-        let ContainerSpec { user, image, .. } = &self.container;
-        let Some(user) = user.as_ref().or(image.as_ref().map(|image| &image.user)) else { return Ok(None) };
+        let ContainerSpec { user, image, added_groups, .. } = &self.container;
+        let stated = user.as_deref().or(image.as_ref().map(|image| &*image.user));
+        let Some(user) = stated.or(added_groups.first().map(|_| "service")) else { return Ok(None) };
         let [users, groups] =
             [("/etc/passwd", USUAL_USERS), ("/etc/group", USUAL_GROUPS)].map(|(path, usual)| {
                 self.initial_text(path)
                     .or_else(|| image.is_none().then(|| usual.to_owned()))
                     .unwrap_or_default()
             });
-        users::resolve(user, &users, &groups)
+        users::resolve(user, added_groups, &users, &groups)
             .map(Some)
             .map_err(|why| format!("`{}` cannot start, because {why}", self.name))
     }
@@ -337,7 +357,10 @@ impl ProgramSpec {
             &self.container;
         problem.clone().map_or(Ok(()), Err)?;
         mounts.values().flat_map(|spec| &spec.name).try_for_each(VolumeName::check)?;
-        let needs_executable = self.stated_directory().is_some() || entrypoint.is_some() || user.is_some();
+        let needs_executable = self.stated_directory().is_some()
+            || entrypoint.is_some()
+            || user.is_some()
+            || !self.container.added_groups.is_empty();
         if needs_executable && !matches!(self.main, ProgramMain::Executable(_)) {
             return Err(format!(
                 "`{}` is a function: only an executable can have an image, an entry point, a user or a directory",
@@ -392,6 +415,7 @@ impl ProgramSpec {
         Ok(NodeContainer {
             root: image.as_ref().map(|image| image.tree.clone()),
             user: self.node_user()?,
+            has_init: self.container.has_init,
             // A mount may cover the usual directory.
             working_directory: self
                 .stated_directory()

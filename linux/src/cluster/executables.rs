@@ -22,6 +22,8 @@ pub(crate) struct ExecutableSettings {
     /// The paths of the machine that nodes see under another.
     pub(super) moved_paths: Vec<VisiblePath>,
     pub(super) image_archives: Vec<PathBuf>,
+    #[cfg(feature = "cluster-file")]
+    pub(super) open_archives: seedfast_containers::__private::OpenArchives,
     /// The relative machine paths of a cluster file, on a node and on the machine, which each program mounts.
     #[cfg(feature = "cluster-file")]
     pub(super) project_paths: Vec<(String, String)>,
@@ -143,9 +145,15 @@ impl Cluster {
             let mains = [Some(&entry), spec.setup.main.as_ref(), self.crashes.audits.get(spec.name)];
             for main in mains.into_iter().chain(further.iter().map(Some)) {
                 if let Some(ProgramMain::Executable(program)) = main {
-                    self.executables
-                        .add(spec, program, &mut paths)
-                        .map_err(|why| format!("the executable `{program}` of `{}` {why}", spec.name))?;
+                    let is_check = spec.health_command().is_some_and(|words| words[0] == *program);
+                    let advice = if is_check {
+                        "; `ready = false` in its table turns the health check off"
+                    } else {
+                        ""
+                    };
+                    self.executables.add(spec, program, &mut paths).map_err(|why| {
+                        format!("the executable `{program}` of `{}` {why}{advice}", spec.name)
+                    })?;
                 }
             }
         }

@@ -72,6 +72,11 @@ fn read_trace(trace: &[u8], nodes: usize) -> (Vec<NodeTurns>, Vec<ProgramAction>
     (turns, actions)
 }
 
+/// Returns whether each node is up at the end of a trace.
+pub(super) fn nodes_up(trace: &[u8], nodes: usize) -> Vec<bool> {
+    read_trace(trace, nodes).0.iter().map(|turns| turns.is_up).collect()
+}
+
 /// Whether a run failed at a limit that requests reach when they pile up behind a hang.
 pub(crate) fn is_pile_up(output: &RunOutput) -> bool {
     let invariant = output.outcome.broken.as_ref().map(|broken| broken.violation.invariant.as_str());

@@ -6,6 +6,7 @@
 //!
 //! A long outage delays the heal, and the end of the run with it. A program that doubles its pause after each attempt may
 //! then sleep for as long as the outage has lasted, so the run has settled only after that time too.
+//! The same wait covers the restart of a container that ignores its stop signal, and is yet to be killed.
 
 use crate::cluster::Cluster;
 use crate::kernel::ProgramRole;
@@ -65,6 +66,8 @@ pub(super) struct RunHealing {
     overtime: Nanos,
     /// The spread of the wall clocks when their steps were last undone.
     pub(super) clock_spread: Nanos,
+    /// The time from the heal until the containers that ignore their stop signals have started again.
+    pub(super) forced_restart: Nanos,
     /// The length of the quiet stretch that is about to begin.
     pub(super) next_quiet: Option<Nanos>,
     /// Whether any fault has been injected.
@@ -81,6 +84,7 @@ impl RunHealing {
             settling: 0,
             overtime: 0,
             clock_spread: 0,
+            forced_restart: 0,
             next_quiet: None,
             has_faults: false,
         }
@@ -102,11 +106,13 @@ impl RunHealing {
         Some(Instant::from_nanos(at.as_nanos() + delay))
     }
 
-    /// Returns when no pause that a program has begun in the long outage lasts any more, if that is after the heal.
+    /// Returns when no pause that a program has begun in the long outage lasts any more and no forced restart is
+    /// pending, if that is after the heal.
     pub(super) fn end_of_backoff(&self) -> Option<Instant> {
         let healed = self.healed?;
         let ended = self.outage.end.min(healed);
         let end = ended + ended.saturating_sub(self.outage.start);
+        let end = end.max(healed.saturating_add(self.forced_restart));
         (end > healed).then(|| Instant::from_nanos(end))
     }
 

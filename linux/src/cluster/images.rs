@@ -86,13 +86,14 @@ impl Cluster {
     pub(super) fn load_image(
         mut self,
         reference: ImageReference<'_>,
+        alias: Option<&str>,
         directory: &Path,
         pinned: Option<&str>,
     ) -> Self {
         prepare_for_children();
         let request =
             ImageRequest { reference, directory, archives: &self.executables.image_archives, pinned };
-        let mut image = match request.load() {
+        let mut image = match self.executables.open_archives.load(&request, alias) {
             Ok(image) => image,
             Err(why) => return self.without_image(why),
         };
@@ -122,6 +123,7 @@ impl Cluster {
             name: reference.text().to_owned(),
             digest,
             tree,
+            health_check: health_check(&config),
             environment: variables.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
             entrypoint: config.entrypoint.unwrap_or_default(),
             command: config.cmd.unwrap_or_default(),

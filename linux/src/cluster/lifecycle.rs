@@ -102,7 +102,7 @@ impl Cluster {
 }
 
 impl ProgramSpec {
-    fn health_command(&self) -> Option<&Vec<String>> {
+    pub(super) fn health_command(&self) -> Option<&Vec<String>> {
         self.ready.as_ref().and_then(ReadySign::command)
     }
 

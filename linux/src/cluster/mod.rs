@@ -5,6 +5,7 @@ pub(crate) mod boot;
 pub(crate) mod calendar;
 pub(crate) mod certificates;
 mod container;
+mod copies;
 pub(crate) mod crash_points;
 pub(crate) mod crashes;
 mod damage;

@@ -101,6 +101,9 @@ impl Cluster {
 
     /// Like [`Self::warm_up_until_ready`]. The trace is that of the boot, if it has failed.
     pub(crate) fn warm_up_with_trace(mut self, trace: &mut Memory) -> Result<Self, String> {
+        // All images are loaded, so the decompressed archives can free their space.
+        #[cfg(feature = "cluster-file")]
+        self.executables.open_archives.close();
         self.check_order()?;
         if !self.knows_boot() {
             return Ok(self);
@@ -263,6 +266,10 @@ impl Cluster {
             signs: self.nodes().map(|(program, _)| program.ready.clone()).collect(),
             awaited: self.nodes().zip(nodes).map(awaited_by).collect(),
             awaited_starts: self.nodes().map(starts_awaited_by).collect(),
+            with_dependants: servers(&|server, _| {
+                let mut others = self.programs.iter().filter(|other| other.role.is_in_boot());
+                others.any(|other| other.lifecycle.after.contains(&(server.name, StartCondition::Ready)))
+            }),
             ends_the_run: self.times.ends_when_ready,
         };
         let pending = servers(&|server, _| server.ready.is_some() && !server.lifecycle.policy.is_standby);

@@ -58,6 +58,7 @@ enum Remedy {
     NoTimeout {
         server: u8,
     },
+    Unhealthy,
     Detached,
     Quit,
     StatusOfScript,
@@ -127,6 +128,10 @@ impl Remedy {
             Remedy::NoTimeout { server } => format!(
                 "{host} still waits for {}: give each request a timeout and retry it, because a lost peer sends nothing",
                 name(server)
+            ),
+            Remedy::Unhealthy => format!(
+                "{host} runs, but fails its health check: if it is only slow, raise the check's `start_period`; otherwise \
+                 give it another `ready`, or ready = false"
             ),
             Remedy::Detached => format!(
                 "{host} went into the background, and all processes of a node end with the first: keep it in the foreground"
@@ -218,6 +223,8 @@ impl FailedRun<'_> {
             found.push(Remedy::Detached);
         } else if kernel.has_server_quit() && (is_service || involved.contains(NodeId(node))) {
             found.push(Remedy::Quit);
+        } else if self.invariant == "ready" && is_relevant && kernel.is_unhealthy() {
+            found.push(Remedy::Unhealthy);
         }
         let lost = kernel
             .power_damage()

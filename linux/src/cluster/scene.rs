@@ -289,6 +289,8 @@ impl Scene for ProgramScene {
         self.steering.tracker.cancel();
         self.steering.publish(&self.progress);
         self.progress.recovery.is_healed.set(true);
+        let restarts = self.kernels.iter().filter_map(|kernel| kernel.borrow().time_until_forced_restart());
+        self.healing.forced_restart = restarts.max().unwrap_or(0);
         let settled = self.healing.heal(at);
         self.progress.recovery.has_settled.set(settled == at);
         self.kernels.iter().for_each(|kernel| kernel.borrow_mut().end_timed_stop());

@@ -7,7 +7,7 @@ use seedfast_campaign::executor::MachineReads;
 use seedfast_sim::__private::{FailureRecord, RunActivity};
 use seedfast_sim::draw::Branch;
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::explanation::{Explanation, SourceFrame, StopPoint};
+use seedfast_sim::explanation::{Explanation, FileCopyRequest, SourceFrame, StopPoint};
 use seedfast_sim::{Plan, Timed};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -51,6 +51,7 @@ pub(crate) struct DiagnosisRequest {
     pub(crate) environment: Vec<(String, String)>,
     pub(crate) stop: Option<StopPoint>,
     pub(crate) core_files: Option<CoreFiles>,
+    pub(crate) files: Option<FileCopyRequest>,
 }
 
 /// The results of a run.

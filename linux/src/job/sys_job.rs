@@ -105,11 +105,14 @@ pub(crate) fn prepare_for_children() {
     });
 }
 
-/// Ends the jobs of the workers that are still running, as they do after a failure or a signal.
+/// Ends the jobs of the workers that are still running, as they do after a failure or a signal, and removes an image
+/// that is being unpacked.
 extern "C" fn end_all() {
     if PARENT.get() == Some(&std::process::id()) {
         mem::forget(EXIT.write());
         running().iter().for_each(|id| _ = end(*id));
+        #[cfg(feature = "cluster-file")]
+        seedfast_containers::__private::remove_scratch_at_exit();
     }
 }
 

@@ -39,6 +39,7 @@ pub(crate) fn replay(
         ("--history", &options.history),
         ("--events", &options.events),
         ("--pcap", &options.pcap),
+        ("--files", &options.files),
     ];
     if let Some((flag, _)) = exports.iter().find(|(_, path)| path.is_some()) {
         return Err(UserError::new(format!(

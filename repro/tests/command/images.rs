@@ -60,7 +60,7 @@ fn a_container_keeps_its_process_id_and_only_its_shell_is_signalled() {
         "server.s.image = 'i.tar'\nrules.r = { fault = 'terminate', on = 's', at = '0.5s' }",
     )
     .out;
-    crate::lifecycle::assert_in_order(&text, &["runs as 1000", "only the shell receives", "runs as 1000"]);
+    crate::lifecycle::assert_in_order(&text, &["runs as 1\n", "only the shell receives", "runs as 1\n"]);
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn a_server_is_checked_and_stopped_as_its_image_says_and_keeps_its_installation(
     scratch.put("c.toml", text);
     run(&scratch, REPLAY).exits(0).prints("[seedfast] ready").prints("stopped\n");
     run(&scratch, "run c.toml --seeds 0..6 --jobs 1 --no-shrink").exits(0);
-    one_seed(&scratch, "server.s = { image = 'i.tar', ready = { retries = 1 } }")
+    one_seed(&scratch, "server.s = { image = 'i.tar', ready = { retries = 1 } }\nserver.t = { image = 'i.tar', after = 's' }")
         .exits(2)
         .notes("do not start");
 }
@@ -315,4 +315,64 @@ fn a_moved_library_and_an_own_program_are_found_beside_a_wider_machine_path() {
         "machine_paths = { '/' = '/', '/usr/lib/libown.so' = 'libown.so' }\ntest.t.command = './needy'",
     )
     .exits(0);
+}
+
+#[test]
+fn an_archive_is_decompressed_once_for_all_names_and_has_the_builds_of_podman() {
+    let scratch = Scratch::new("image-once");
+    let small = TestImage::new(json!({}), &[tar().file("a", "")]);
+    scratch.put("first.tar.gz", filtered("gzip", &small.saved("other")));
+    scratch.put("i.tar", running("echo built").saved("localhost/my-shop_web-api:latest"));
+    scratch.put(
+        "compose.yaml",
+        "name: my-shop\nservices: { web-api: { build: . }, b: { image: my-shop_web-api } }",
+    );
+    let ran = one_seed(&scratch, "compose = 'compose.yaml'\nimages = ['first.tar.gz', 'i.tar']").exits(0);
+    assert_eq!(ran.prints("built\n").err.matches("decompressing").count(), 1, "{ran:?}");
+    scratch.put("compose.yaml", "name: my-shop\nservices: { web-api: { build: ., image: my-shop-web-api } }");
+    run(&scratch, REPLAY).exits(2).notes("was not found");
+}
+
+#[test]
+fn an_interrupted_unpacking_is_removed_and_a_running_one_is_not() {
+    let scratch = Scratch::new("image-interrupted");
+    // The tool saves for as long as the test keeps the FIFO open.
+    scratch.put("script", "#!/bin/sh\necho part; [ $1 = image ] || read line <fifo");
+    shell(&scratch, "install script docker; mkfifo fifo");
+    scratch.put("c.toml", "test.t.image = 'slow'");
+    let incomplete = scratch.0.join("cache/seedfast/images/v1/scratch");
+    let left = || incomplete.read_dir().unwrap().count();
+    run(&scratch, "images").exits(0);
+    let of_other_campaign = fs::File::open(scratch.file("cache/seedfast/images/lock")).unwrap();
+    of_other_campaign.lock_shared().unwrap();
+    for signal in ["INT", "TERM", "KILL"] {
+        let mut child = command(&scratch, "run c.toml").spawn().unwrap();
+        let _fifo = fs::File::create(scratch.file("fifo")).unwrap();
+        shell(&scratch, "rm fifo; mkfifo fifo");
+        run(&scratch, "images").exits(0);
+        assert_eq!(left(), 1);
+        shell(&scratch, &format!("kill -{signal} {}", child.id()));
+        child.wait().unwrap();
+        assert_eq!(left(), usize::from(signal == "KILL"));
+    }
+    fs::create_dir(incomplete.join("of-an-earlier-release")).unwrap();
+    run(&scratch, "images").exits(0);
+    assert!(left() == 1 && incomplete.join("of-an-earlier-release").exists());
+    of_other_campaign.unlock().unwrap();
+    run(&scratch, "images").exits(0);
+    assert_eq!(left(), 0);
+}
+
+#[test]
+fn the_health_check_of_a_service_keeps_the_times_of_its_image() {
+    let scratch = Scratch::new("image-check");
+    let check = json!({"Test": ["CMD", "absent"], "Retries": 5});
+    let config = json!({"Cmd": ["sleep", "999"], "Healthcheck": check});
+    scratch.put("i.tar", TestImage::new(config, &[tar().programs("sh sleep")]).saved("i"));
+    let services = "services:
+      a: { image: i, healthcheck: { test: exit 1 } }
+      b: { image: i, healthcheck: { disable: true }, depends_on: { a: { condition: service_healthy } } }";
+    scratch.put("compose.yaml", services);
+    one_seed(&scratch, "compose = 'compose.yaml'\nimages = 'i.tar'").exits(2).notes("attempt 5 of");
+    one_seed(&scratch, "server.s.image = 'i.tar'").exits(2).notes("`absent`").notes("`ready = false`");
 }

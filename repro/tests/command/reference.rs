@@ -66,7 +66,7 @@ fn plain_forms() -> Value {
         "end": { "const": "end" },
         "lines": schema_of("text or selector"),
         "source": only(json!({ "from": text })),
-        "image": only(json!({ "name": text, "built": text })),
+        "image": only(json!({ "name": text, "built": text, "alias": text })),
         "file": { "anyOf": [text, schema_of("{text or source}")] },
         "mount": { "anyOf": [{ "enum": ["volume", "empty", "tmpfs"] }, schema_of("bind or volume or parameter")] },
         "bind": only(json!({ "from": text, "shared": schema_of("boolean"), "empty": schema_of("boolean") })),

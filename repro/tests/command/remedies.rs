@@ -72,10 +72,10 @@ fn a_program_that_does_not_come_up_shows_its_first_error() {
 #[test]
 fn a_refused_call_is_named_and_a_routine_probe_is_not() {
     let scratch = Scratch::new("refused-calls");
-    let (keyctl, io_setup, work) = ("syscall(250)", "syscall(206, 1, 0)", "getppid for 1..99");
+    let (keyctl, userfaultfd, work) = ("syscall(250)", "syscall(323, 0)", "getppid for 1..99");
     let server = |perl: String| format!("[server.s]\ncommand = ['perl', '-e', '{perl}; exit 1']\n");
-    let refused = server(format!("{keyctl}; syscall(161, 0); {io_setup}; {work}"));
-    let calls = "refused `io_setup` (Function not implemented), `chroot` (Operation not permitted), which";
+    let refused = server(format!("{keyctl}; syscall(161, 0); {userfaultfd}; {work}"));
+    let calls = "refused `userfaultfd` (Function not implemented), `chroot` (Operation not permitted), which";
     assert_remedy(&scratch, calls, &refused, &server(format!("{keyctl}; {work}")));
     assert_in_order(&report(&scratch, &(refused + "ready.port = 1")), &["What may help:", calls]);
     assert_in_order(&report(&scratch, &server(keyctl.to_owned())), &[HELP, "`keyctl`"]);

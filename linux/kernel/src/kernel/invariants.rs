@@ -3,7 +3,7 @@
 
 use super::Kernel;
 use super::descriptors::ObjectTable;
-use super::processes::{FIRST_PROCESS, NodeProcess};
+use super::processes::{INIT, NodeProcess};
 use crate::kernel::base::ObjectId;
 use seedfast_boundary::invariant;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +25,7 @@ fn check_family(processes: &[&NodeProcess]) {
     let mut ids = BTreeSet::new();
     for process in processes {
         let parent = process.attributes.ids.parent;
-        let has_parent = parent < FIRST_PROCESS || processes.iter().any(|other| other.id() == parent);
+        let has_parent = parent <= INIT || processes.iter().any(|other| other.id() == parent);
         invariant!("processes", has_parent, "the orphan {} was not adopted", process.id());
         for (_, thread) in process.threads.records() {
             let is_new = ids.insert(thread.id);

@@ -10,6 +10,7 @@
 //! The kernel outlasts the incarnations of its node, like the page cache outlasts a process. A crash may drop the last
 //! outputs of a turn, so it changes files only at the beginning of a later turn (`FileCall::commit_point`).
 
+mod aio;
 pub mod antithesis;
 mod base;
 mod caller;
@@ -52,7 +53,9 @@ mod waits;
 pub use base::call_name;
 pub use console::{ANTITHESIS, ANTITHESIS_DIRECTORY, ANTITHESIS_PATH};
 pub use driven::{DrivenProgram, ProgramDriver};
-pub use files::{PowerDamage, SharedVolumes, USUAL_GROUPS, USUAL_USERS, WORKING_DIRECTORY};
+pub use files::{
+    ExportedFile, ExportedKind, PowerDamage, SharedVolumes, USUAL_GROUPS, USUAL_USERS, WORKING_DIRECTORY,
+};
 pub use memory::loader::ProgramStart;
 pub(crate) use network::NetworkInterface;
 pub use network::{NetworkUse, describe, node_address};
@@ -71,7 +74,7 @@ use seedfast_boundary::random::Random;
 use seedfast_boundary::{Completion, Incarnation, Input, Instant, Now, Outbox, TimerId};
 use std::rc::Rc;
 
-/// The id of the first process in the first start of every program. Its threads and its children have the following ones.
+/// The id of the first process in the first start of a program on a host. Its threads and children have the following ones.
 pub(crate) const PROCESS_ID: i64 = 1_000;
 /// Number of calls in one turn after which time has to pass. Without it, a thread that polls would stop the world.
 const CALLS_PER_TURN: i32 = 4_000;
@@ -87,6 +90,8 @@ struct RunningProgram {
     health: operator::HealthProbe,
     /// The shells that get a stop signal when their children have ended, with that signal.
     signalled_shells: std::collections::BTreeMap<i32, i32>,
+    /// Whether process 1 has discarded its stop signal, so that the end of the grace period will kill it.
+    ignores_stop: bool,
     /// The number of waits for futexes that have begun.
     futex_waits: u64,
     switches: threads::SwitchAccount,

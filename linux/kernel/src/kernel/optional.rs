@@ -13,8 +13,6 @@ calls! { |kernel, _|
     /// No program has the capability for these.
     SYS_sethostname() => Err(Errno(EPERM));
     /// `ENOSYS`, as in a kernel that is built without them.
-    SYS_io_setup() => Err(Errno(ENOSYS));
-    /// `ENOSYS`, as in a kernel that is built without them.
     SYS_perf_event_open() => Err(Errno(ENOSYS));
     /// `ENOSYS`, as in a kernel that is built without them.
     SYS_bpf() => Err(Errno(ENOSYS));
@@ -45,7 +43,9 @@ pub(super) fn error_when_restricted(
     Some(match call.number {
         SYS_chroot | SYS_pivot_root | SYS_umount2 | SYS_unshare | SYS_setns | SYS_setdomainname => EPERM,
         SYS_ptrace | SYS_process_vm_readv | SYS_process_vm_writev | SYS_pidfd_getfd | SYS_kcmp => EPERM,
-        SYS_syslog | SYS_adjtimex | SYS_clock_adjtime | SYS_iopl | SYS_ioperm | SYS_acct => EPERM,
+        SYS_syslog | SYS_adjtimex | SYS_clock_adjtime | SYS_iopl | SYS_ioperm | SYS_acct | SYS_reboot => {
+            EPERM
+        }
         SYS_fanotify_init | SYS_quotactl | SYS_memfd_secret => ENOSYS,
         SYS_add_key | SYS_request_key | SYS_move_pages | SYS_migrate_pages => ENOSYS,
         SYS_sched_getattr | SYS_sched_setattr | SYS_futex_waitv | SYS_process_madvise => ENOSYS,

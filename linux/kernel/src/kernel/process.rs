@@ -4,7 +4,7 @@ use super::CallStop::Errno;
 use super::base::arguments::{Address, Dependent, Length, Signed, choices};
 use super::calls::calls;
 use super::credentials::ProcessCredentials;
-use super::processes::{ChildChange, ProcessIds, SUPERVISOR};
+use super::processes::{ChildChange, ProcessIds};
 use super::{CallResult, Kernel, pseudo};
 use crate::kernel::Caller;
 use libc::*;
@@ -208,7 +208,8 @@ impl Kernel {
         let new = new.map(|new| self.caller.get(new)).transpose()?;
         let mut family = self.family();
         let id = family.named_process(process)?.own;
-        let attributes = family.attributes(id).ok_or(Errno(if id == SUPERVISOR { EPERM } else { ESRCH }))?;
+        let error = if family.table.is_supervisor(id) { EPERM } else { ESRCH };
+        let attributes = family.attributes(id).ok_or(Errno(error))?;
         let former = attributes.limits(resource as u32);
         if let Some(new) = new {
             attributes.set_limits(resource as u32, new)?;

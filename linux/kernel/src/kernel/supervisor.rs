@@ -186,10 +186,7 @@ impl Kernel {
 
     /// Does for an executable what a host does between two starts.
     fn clean_up_for_restart(&mut self) {
-        // Each start of a container has the same ids.
-        if !self.has_image() {
-            self.take_new_ids();
-        }
+        self.assign_first_ids();
         if self.setup.role == ProgramRole::Server {
             for path in self.files.remove_torn_pid_files() {
                 self.notice(format_args!("removed the incomplete pid file {path}"));

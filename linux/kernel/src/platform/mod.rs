@@ -46,7 +46,7 @@ pub(crate) use internet::dns::{DnsKey, DnsMessage, DnsRecord, DomainName};
 pub(crate) use internet::{NetworkInterface, dns, encode_address, encode_ipv4, node_address};
 pub(crate) use machine_files::PathAspect;
 pub(crate) use processor::sites::{CodeOrigin, CodeSite, SiteKind};
-pub(crate) use ring_abi::{CompletionEntry, SubmissionEntry};
+pub(crate) use ring_abi::{AioControlBlock, CompletionEntry, SubmissionEntry};
 pub(crate) use socket_abi::{
     InetDiagCondition, InetDiagId, InetDiagInstruction, InetDiagRequest, InetDiagResponse, InterfaceList,
     InterfaceRequest, OldInetDiagRequest, UnixDiagRequest, UnixDiagResponse,

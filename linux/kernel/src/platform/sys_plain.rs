@@ -89,7 +89,7 @@ unpadded!(ring_abi::SubmissionEntry, ring_abi::CompletionEntry, io_uring::io_uri
 unpadded!(io_uring::io_uring_rsrc_update, io_uring::io_uring_buf_status, io_uring::io_uring_probe_op);
 plain!(io_uring::io_uring_rsrc_register, io_uring::io_uring_rsrc_update2, io_uring::io_uring_getevents_arg);
 plain!(io_uring::io_uring_buf, io_uring::io_uring_buf_reg, io_uring::io_uring_sync_cancel_reg);
-plain!(io_uring::io_uring_file_index_range);
+plain!(io_uring::io_uring_file_index_range, ring_abi::AioControlBlock);
 
 /// Returns the value that the first bytes stand for.
 ///

@@ -77,7 +77,10 @@ impl Cluster {
     /// Returns the loops of a run that end when other threads can run.
     fn find_loops(&self, request: &JobRequest, first: CountingLoop) -> Result<Vec<CountingLoop>, String> {
         let mut request = JobRequest { until: None, wants_trace: false, ..request.clone() };
-        request.diagnosis.iter_mut().for_each(|diagnosis| diagnosis.stop = None);
+        if let Some(diagnosis) = &mut request.diagnosis {
+            diagnosis.stop = None;
+            diagnosis.files = None;
+        }
         let mut loops = vec![first];
         loop {
             request.loops = Some(loops.clone());

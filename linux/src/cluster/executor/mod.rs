@@ -127,6 +127,7 @@ impl PlanExecutor for Cluster {
                 environment: request.environment.to_vec(),
                 stop: request.stop,
                 core_files: CoreFiles::requested(),
+                files: request.files.cloned(),
             }),
             ..JobRequest::default()
         };

@@ -3,6 +3,7 @@
 use super::requests;
 use crate::cluster::Cluster;
 use crate::cluster::boot::BOOT_SEED;
+use crate::cluster::copies;
 use crate::cluster::explain;
 use crate::cluster::limits;
 use crate::cluster::scene::{PreparedRun, ProgramScene, RunVariant};
@@ -299,7 +300,15 @@ impl Cluster {
         }
         output.outcome.activity = progress.activity.take();
         let sender = requests::collect(&kernels, &mut output.outcome.activity);
-        let mut explanation = request.diagnosis.as_ref().map(|DiagnosisRequest { stop, .. }| {
+        let mut explanation = request.diagnosis.as_ref().map(|DiagnosisRequest { stop, files, .. }| {
+            if let Some(files) = files {
+                return copies::copy_files(
+                    &kernels,
+                    &output,
+                    sink.kept.as_deref().unwrap_or_default(),
+                    files,
+                );
+            }
             let (explanation, step) = explain::assemble(
                 &kernels,
                 &output,

@@ -39,6 +39,12 @@ pub(super) fn apply(
                     .into_iter()
                     .try_fold(cluster, |cluster, path| Ok(cluster.read_only(path.text()?)))?,
             },
+            "init" if entry.is_on()? => cluster.with_init(),
+            "init" => cluster,
+            "group_add" => entry
+                .elements()
+                .into_iter()
+                .try_fold(cluster, |cluster, group| Ok(cluster.group_add(group.word()?)))?,
             _ => cluster.user(entry.word()?),
         };
         cluster.last().check_container().map_err(|why| entry.mistake(why))?;
@@ -92,7 +98,10 @@ pub(super) fn image(
     entry: TomlEntry<'_>,
     source: &mut ScenarioSource,
 ) -> ParseResult<Cluster> {
-    let fields = if entry.value.is_table() { entry.fields("", &["name", "built"])? } else { vec![entry] };
+    let mut fields =
+        if entry.value.is_table() { entry.fields("", &["name", "built", "alias"])? } else { vec![entry] };
+    fields.retain(|field| field.key != "alias");
+    let alias = entry.get("alias").map(TomlEntry::text).transpose()?;
     let reference = match fields[..] {
         [name @ TomlEntry { key: "name", .. }] => ImageReference::Name(name.text()?),
         [name @ TomlEntry { key: "built", .. }] => ImageReference::Built(name.text()?),
@@ -100,7 +109,7 @@ pub(super) fn image(
     };
     source.add_name(reference.text());
     let mut cluster =
-        cluster.load_image(reference, source.directory(), source.pinned_image(reference.text()));
+        cluster.load_image(reference, alias, source.directory(), source.pinned_image(reference.text()));
     if let Some(image) = &cluster.last().container.image {
         source.pin_image(&image.name, &image.digest);
     }

@@ -5,7 +5,6 @@ use super::container::is_on_node;
 use super::keys::keys_of;
 use super::values::{ParseResult, TomlEntry, in_order, suggestion};
 use crate::cluster::lifecycle::signal_number;
-use crate::kernel::ReadySign;
 use crate::{Cluster, HealthCheck, StartCondition};
 use seedfast_campaign::names::kept;
 use seedfast_campaign::scenario_files::ScenarioSource;
@@ -120,7 +119,7 @@ fn readiness(
     };
     let set = |cluster: Cluster, check: HealthCheck| {
         let check = fields.iter().try_fold(check, |check, field| match field.key {
-            "command" => Ok(check),
+            "command" | "inherit" => Ok(check),
             "port" | "line" => Err(ambiguous()),
             "retries" => Ok(check.retries(field.number(1..=u32::MAX.into())? as u32)),
             "start_period" => Ok(check.start_period(field.duration()?)),
@@ -131,11 +130,18 @@ fn readiness(
         })?;
         Ok(cluster.ready_on_command(check))
     };
-    match (command, cluster.last().ready.clone()) {
+    let inherits = ready.get("inherit").map_or(Ok(false), TomlEntry::is_on)?;
+    let of_image = cluster.last().container.image.as_ref().and_then(|image| image.health_check.clone());
+    match (command, of_image) {
+        (Some(command), of_image) if inherits => with_command(cluster, command, source, |cluster, words| {
+            set(cluster, of_image.unwrap_or_else(|| HealthCheck::docker(&words)).with_command(words))
+        }),
         (Some(command), _) => {
             with_command(cluster, command, source, |cluster, words| set(cluster, HealthCheck::new(words)))
         }
-        (None, Some(ReadySign::Command(of_image))) => set(cluster, of_image),
-        (None, _) => Err(ambiguous()),
+        (None, Some(of_image)) => set(cluster, of_image),
+        // To Docker, times without a command are no check.
+        (None, None) if inherits && ready.get("port").or(ready.get("line")).is_none() => Ok(cluster),
+        (None, None) => Err(ambiguous()),
     }
 }

@@ -97,7 +97,8 @@ pub(super) fn add(
     }
     cluster = host_names::apply(cluster, program)?;
     cluster = projects::install(cluster, program, [files.mounted, templates.mounted].concat(), source)?;
-    cluster.last().node_user().map_err(|why| program.get("user").unwrap_or(entry).mistake(why))?;
+    let groups = program.get("group_add").filter(|groups| !groups.elements().is_empty());
+    cluster.last().node_user().map_err(|why| program.get("user").or(groups).unwrap_or(entry).mistake(why))?;
     if entry.key == "command" {
         cluster = super::suites::compile(cluster, entry, source)?;
         cluster = container::set_command(cluster, entry, source)?;

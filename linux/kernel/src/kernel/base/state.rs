@@ -30,6 +30,8 @@ pub(crate) enum Awaited {
     FifoPeer,
     /// A listening Unix socket has room for a connection, or stops listening.
     Backlog,
+    /// A request of `io_submit` ends, or a context is destroyed.
+    AioEvent,
 }
 
 /// The step at which a call continues when it is attempted again.

@@ -100,6 +100,7 @@ impl Kernel {
     /// Releases what the current process has open when it ends, or when it executes another program.
     pub(in crate::kernel) fn close_descriptors(&mut self, is_for_exec: bool) {
         self.abandon_rings();
+        self.abandon_contexts();
         let own = &mut self.caller.process.descriptors;
         let (held, rings) = (std::mem::take(&mut own.held), std::mem::take(&mut own.registered_rings));
         held.into_iter().chain(rings.into_values()).for_each(|id| self.release(id));
@@ -120,7 +121,7 @@ impl Kernel {
         (0..self.objects.objects.len()).for_each(|id| self.destroy(id));
     }
 
-    /// Returns when the next timer, or the next operation of a ring, is due.
+    /// Returns when the next timer, operation of a ring or request of `io_submit` is due.
     pub(in crate::kernel) fn descriptors_deadline(&self) -> Option<u64> {
         let table = &self.objects;
         let deadlines = table.active.iter().filter_map(|id| match &table.objects[*id].as_ref()?.kind {
@@ -128,6 +129,6 @@ impl Kernel {
             ObjectKind::Ring(ring) => self.ring_deadline(ring),
             _ => None,
         });
-        deadlines.min()
+        deadlines.chain(self.requests_deadline()).min()
     }
 }

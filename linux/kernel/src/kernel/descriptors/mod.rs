@@ -147,6 +147,7 @@ pub(super) struct ObjectTable {
     /// The last sequence number. They order the events that `epoll` reports.
     pub(super) sequence: u64,
     pub(super) wakeups: Wakeups,
+    pub(super) aio: super::aio::AioTable,
 }
 
 impl ProcessDescriptors {

@@ -79,7 +79,7 @@ impl Kernel {
     }
 
     #[inline]
-    fn read_with(
+    pub(in crate::kernel) fn read_with(
         &mut self,
         fd: i32,
         buffers: IoBuffers,
@@ -107,7 +107,7 @@ impl Kernel {
     }
 
     #[inline]
-    fn write_with(
+    pub(in crate::kernel) fn write_with(
         &mut self,
         fd: i32,
         buffers: IoBuffers,

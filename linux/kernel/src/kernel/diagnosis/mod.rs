@@ -356,6 +356,13 @@ impl Kernel {
         }
     }
 
+    /// Records the end of a request of `io_submit` as that of a call. Its thread has gone on, so it has no stack.
+    pub(super) fn narrate_request(&mut self, thread: usize, call: &SystemCall, result: i64) {
+        if let Some(action) = self.describe_call(thread, call, result) {
+            self.record(None, action, self.out.outputs().len());
+        }
+    }
+
     /// Logs the text of an action as a notice, and records the action with its data in place of that line.
     pub(super) fn log_action(&mut self, action: ProgramAction) {
         if self.diagnosis.is_none() {

@@ -40,8 +40,18 @@ fn awaited(frames: &[SourceFrame]) -> (WaitKind, &'static str) {
 pub(super) fn wait_kind(call: &SystemCall) -> WaitKind {
     use libc::*;
     match call.number {
-        SYS_epoll_wait | SYS_epoll_pwait | SYS_epoll_pwait2 | SYS_poll | SYS_ppoll | SYS_select
-        | SYS_pselect6 | SYS_accept | SYS_accept4 | SYS_io_uring_enter => WaitKind::Poll,
+        SYS_epoll_wait
+        | SYS_epoll_pwait
+        | SYS_epoll_pwait2
+        | SYS_poll
+        | SYS_ppoll
+        | SYS_select
+        | SYS_pselect6
+        | SYS_accept
+        | SYS_accept4
+        | SYS_io_uring_enter
+        | SYS_io_getevents
+        | crate::kernel::aio::SYS_io_pgetevents => WaitKind::Poll,
         SYS_nanosleep
         | SYS_clock_nanosleep
         | SYS_pause

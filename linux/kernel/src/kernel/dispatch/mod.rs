@@ -22,6 +22,7 @@ const SUBJECTS: &[(&str, &[&[CallEntry]])] = &[
             super::poll::epoll::CALLS,
             super::poll::select::CALLS,
             super::ring::CALLS,
+            super::aio::CALLS,
         ],
     ),
     // TCP, UDP and Unix sockets.

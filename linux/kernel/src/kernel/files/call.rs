@@ -162,6 +162,31 @@ impl Kernel {
         self.close_descriptor(fd).and(source)
     }
 
+    /// Lists the files at an absolute path, or all that the node has written. The run cannot continue afterwards.
+    ///
+    /// # Errors
+    /// If the path leads to nothing that can be copied.
+    pub fn exported_files(
+        &mut self,
+        path: Option<&str>,
+        is_up: bool,
+    ) -> Result<Vec<super::ExportedFile>, String> {
+        if !is_up {
+            // The kernel otherwise learns of a crash only at the next start.
+            self.with_files(|call| call.release_files());
+            self.discard_processes();
+        }
+        self.with_files(|call| call.exported_files(path))
+    }
+
+    /// Writes the contents of one of the [exported files](Self::exported_files) to an empty file of the machine.
+    ///
+    /// # Errors
+    /// If that cannot be written.
+    pub fn export_contents(&mut self, file: &super::ExportedFile, to: &std::fs::File) -> std::io::Result<()> {
+        self.with_files(|call| call.export_contents(file.inode, to))
+    }
+
     /// Translates a range of the disk to ranges of the file at the absolute `path`, if that holds all of it.
     pub fn offsets_in_file(&self, path: &str, range: DiskRange) -> Option<Vec<DiskRange>> {
         self.files.offsets_in_file(path, range)

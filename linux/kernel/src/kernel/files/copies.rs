@@ -19,7 +19,7 @@ impl ProjectCopies {
         }
     }
 
-    fn origin(&self, inode: InodeId) -> Option<&FileOrigin> {
+    pub(super) fn origin(&self, inode: InodeId) -> Option<&FileOrigin> {
         self.0.get(&inode)?.origin.as_ref()
     }
 

@@ -10,6 +10,7 @@ mod call;
 mod copies;
 mod data;
 mod directories;
+mod export;
 mod first_boot;
 mod imported;
 mod inodes;
@@ -34,6 +35,7 @@ mod system;
 mod watches;
 
 pub(super) use data::CALLS as DATA_CALLS;
+pub use export::{ExportedFile, ExportedKind};
 pub(super) use mounts::SHARED_MAJOR;
 pub(super) use names::InodeId;
 pub use power::PowerDamage;

@@ -2,7 +2,7 @@
 
 use crate::kernel::Kernel;
 use crate::kernel::console::ConsoleKind;
-use crate::kernel::processes::{NodeProcess, ProcessEnd, ProcessIds};
+use crate::kernel::processes::{NodeProcess, ProcessEnd};
 use crate::platform::Launch;
 use std::rc::Rc;
 
@@ -43,7 +43,7 @@ impl Kernel {
     pub(super) fn start_command(&mut self, launch: Rc<Launch>, purpose: CommandPurpose) {
         let id = self.program.processes.next_id();
         let mut process = NodeProcess::first(self.caller.process.space.on_same_node());
-        process.attributes.ids = ProcessIds::of_leader(id);
+        process.attributes.ids = self.program.processes.next_leader();
         self.program.processes.parked.push(process);
         self.in_process(id, |kernel| {
             kernel.start_executable(launch);

@@ -2,6 +2,7 @@
 
 use super::commands::CommandPurpose;
 use crate::kernel::{Kernel, ReadySign};
+use seedfast_boundary::NodeId;
 use std::time::Duration;
 
 /// The attempts since the start of the program.
@@ -60,12 +61,20 @@ impl Kernel {
             Err(failure) => failure,
         };
         probe.failures += u32::from(later(self.operator.restarts.started_at, check.start_period) <= began_at);
+        // Docker goes on checking an unhealthy container, and only a dependant gives up on it.
+        let may_recover = self.setup.container.root.is_some()
+            && !readiness.with_dependants.contains(NodeId(self.setup.node));
         // Under faults, a correct server may need any number of attempts.
-        if probe.failures >= check.retries.max(1) && readiness.ends_the_run {
+        if probe.failures >= check.retries.max(1) && readiness.ends_the_run && !may_recover {
             let what = format!("is unhealthy: attempt {} of its health check {failure}", probe.failures);
             self.violate("ready", &what);
         }
         self.operator.health_failure = Some(failure);
+    }
+
+    /// Whether the program runs, and has failed its health check without ever passing it.
+    pub fn is_unhealthy(&self) -> bool {
+        self.program.health.failures > 0 && self.missing_sign().is_some()
     }
 
     /// Returns how the health check has failed last. It is not logged, because judges read notices too.

@@ -4,6 +4,7 @@ mod actions;
 mod commands;
 pub mod composer;
 mod dependencies;
+mod grace;
 mod health;
 mod restarts;
 mod shells;
@@ -44,6 +45,9 @@ impl Kernel {
         if self.progress.operations.is_active.get() {
             self.step_actions();
             self.step_tests();
+        }
+        if self.program.ignores_stop {
+            self.step_grace_period();
         }
         if self.setup.lifecycle.health_check.is_some() {
             self.check_health();

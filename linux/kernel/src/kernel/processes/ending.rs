@@ -1,5 +1,6 @@
 //! The end of a process, and the calls that wait for it. Sources: `_exit(2)`, `wait(2)`.
 
+use super::INIT;
 use super::family::ProcessFamily;
 use crate::kernel::CallStop::{Ended, Errno, Wait};
 use crate::kernel::base::arguments::{Address, Signed, choices, flags};
@@ -24,12 +25,16 @@ choices! {
 
 calls! { |kernel, _|
     /// As in a container, all processes of a node end with the first.
-    SYS_exit_group(status: Signed) => Err(kernel.end_process(ProcessEnd::Exited(status & 255)));
+    SYS_exit_group(status: Signed) => {
+        kernel.finish_disk_requests()?;
+        Err(kernel.end_process(ProcessEnd::Exited(status & 255)))
+    };
     SYS_wait4(selector: Signed, to: Address, options: WaitOptions, usage: Address) => {
         if options.has(WEXITED | WNOWAIT) {
             return Err(Errno(EINVAL));
         }
         let options = WaitOptions(options.0 | WEXITED as u32);
+        let selector = (selector != -1).then_some(selector);
         let Some((child, _, change)) = kernel.family().await_child(selector, options, usage)? else { return Ok(0) };
         if to != 0 {
             kernel.caller.put_value(to, change.status())?;
@@ -39,10 +44,10 @@ calls! { |kernel, _|
     SYS_waitid(scope: WaitScope, id: Signed, to: Address, options: WaitOptions, usage: Address) => {
         let selector = match scope {
             _ if !options.has(WEXITED | WUNTRACED | WCONTINUED) => return Err(Errno(EINVAL)),
-            WaitScope::P_ALL => -1,
-            WaitScope::P_PID if id > 0 => id,
-            WaitScope::P_PGID if id >= 0 => -id,
-            WaitScope::P_PIDFD => kernel.family().process_of(id)?,
+            WaitScope::P_ALL => None,
+            WaitScope::P_PID if id > 0 => Some(id),
+            WaitScope::P_PGID if id >= 0 => Some(-id),
+            WaitScope::P_PIDFD => Some(kernel.family().process_of(id)?),
             _ => return Err(Errno(EINVAL)),
         };
         let change = kernel.family().await_child(selector, options, usage)?;
@@ -201,7 +206,8 @@ impl ProcessFamily<'_> {
         {
             ancestor = process.attributes.ids.parent;
         }
-        ancestor
+        // The search leaves a container above its first process, and above a command.
+        ancestor.max(INIT)
     }
 
     fn report_end(&mut self, zombie: ZombieProcess) {
@@ -240,7 +246,7 @@ impl ProcessFamily<'_> {
     /// Returns a selected child that has changed and its user, or `None` if there is none and the call does not wait.
     fn await_child(
         &mut self,
-        selector: i32,
+        selector: Option<i32>,
         options: WaitOptions,
         usage: usize,
     ) -> CallResult<Option<(i32, u32, ChildChange)>> {

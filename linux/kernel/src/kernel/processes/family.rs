@@ -1,8 +1,9 @@
 //! The ids of a process, its group and its session. Sources: `credentials(7)`, `setpgid(2)`, `pidfd_open(2)`.
 //!
-//! The first process leads its own session, as under systemd, and is a child of the supervisor.
+//! The first process leads its own session, as under systemd, and is a child of the supervisor. [`super::namespace`] has
+//! what differs in a container.
 
-use super::{FIRST_PROCESS, NodeProcess, ProcessTable};
+use super::{FIRST_PROCESS, INIT, NodeProcess, ProcessTable};
 use crate::kernel::CallStop::Errno;
 use crate::kernel::base::arguments::{Signed, flags};
 use crate::kernel::calls::calls;
@@ -10,9 +11,6 @@ use crate::kernel::descriptors::{ObjectKind, ObjectTable};
 use crate::kernel::process::ProcessAttributes;
 use crate::kernel::{Awaited, CallResult, Caller, Kernel};
 use libc::*;
-
-/// The id of the supervisor, which also adopts and awaits orphans.
-pub(in crate::kernel) const SUPERVISOR: i32 = 1;
 
 flags! {
     struct ProcessFileFlags { modelled: [PIDFD_NONBLOCK], otherwise: EINVAL }
@@ -46,12 +44,9 @@ pub(in crate::kernel) struct ProcessIds {
 }
 
 impl ProcessIds {
-    pub(in crate::kernel) const OF_SUPERVISOR: Self =
-        ProcessIds { own: SUPERVISOR, parent: 0, group: SUPERVISOR, session: SUPERVISOR, origin: SUPERVISOR };
-
     /// Returns the ids of a process that the supervisor starts.
-    pub(in crate::kernel) fn of_leader(id: i32) -> Self {
-        ProcessIds { own: id, parent: SUPERVISOR, group: id, session: id, origin: id }
+    pub(super) fn of_leader(id: i32) -> Self {
+        ProcessIds { own: id, parent: INIT, group: id, session: id, origin: id }
     }
 }
 
@@ -65,7 +60,7 @@ impl Default for ProcessIds {
 pub(in crate::kernel) struct ProcessFamily<'a> {
     pub(in crate::kernel) caller: &'a mut Caller,
     pub(in crate::kernel) objects: &'a mut ObjectTable,
-    pub(super) table: &'a mut ProcessTable,
+    pub(in crate::kernel) table: &'a mut ProcessTable,
 }
 
 impl Kernel {
@@ -74,7 +69,7 @@ impl Kernel {
     }
 
     pub(in crate::kernel) fn has_process_ended(&self, id: i32) -> bool {
-        id != SUPERVISOR && self.processes().all(|process| process.id() != id)
+        !self.program.processes.is_supervisor(id) && self.processes().all(|process| process.id() != id)
     }
 }
 
@@ -139,7 +134,7 @@ impl<'a> ProcessFamily<'a> {
             Some(process) => Ok(process.attributes.ids),
             None => self
                 .all_processes()
-                .chain([ProcessIds::OF_SUPERVISOR])
+                .chain(self.table.supervisor())
                 .find(|ids| ids.own == id)
                 .ok_or(Errno(ESRCH)),
         }
@@ -147,7 +142,7 @@ impl<'a> ProcessFamily<'a> {
 
     /// Like Linux, this also accepts a process that has not founded its group yet.
     pub(in crate::kernel) fn session_of_group(&self, group: i32) -> CallResult<i32> {
-        let mut all = self.all_processes().chain([ProcessIds::OF_SUPERVISOR]);
+        let mut all = self.all_processes().chain(self.table.supervisor());
         all.find(|ids| ids.group == group || ids.own == group).map(|ids| ids.session).ok_or(Errno(ESRCH))
     }
 
@@ -162,13 +157,14 @@ impl<'a> ProcessFamily<'a> {
         !all.iter().filter(|ids| ids.group == group).any(is_controlled)
     }
 
-    /// Returns the processes that the first argument of `kill` or `waitpid` selects.
-    pub(in crate::kernel) fn selected_processes(&self, selector: i32) -> Vec<ProcessIds> {
+    /// Returns the processes that the first argument of `kill` or `waitpid` selects. `None` stands for their -1, because
+    /// here that is the group of process 1.
+    pub(in crate::kernel) fn selected_processes(&self, selector: Option<i32>) -> Vec<ProcessIds> {
         let is_selected = |ids: &ProcessIds| match selector {
-            1.. => ids.own == selector,
-            0 => ids.group == self.caller.process.attributes.ids.group,
-            -1 => ids.own != self.caller.process.id(),
-            _ => -ids.group == selector,
+            Some(id @ 1..) => ids.own == id,
+            Some(0) => ids.group == self.caller.process.attributes.ids.group,
+            None => ids.own != self.caller.process.id() && ids.own != INIT,
+            Some(negated) => -ids.group == negated,
         };
         self.all_processes().filter(is_selected).collect()
     }

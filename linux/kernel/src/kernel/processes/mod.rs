@@ -7,12 +7,14 @@
 mod ending;
 mod execution;
 mod family;
+mod namespace;
 mod semaphores;
 mod sharing;
 mod spawning;
 
 pub(super) use ending::{ChildChange, ProcessEnd, ZombieProcess};
-pub(super) use family::{ProcessFamily, ProcessIds, SUPERVISOR};
+pub(super) use family::{ProcessFamily, ProcessIds};
+pub(super) use namespace::{INIT, InitKind};
 pub(super) use semaphores::SemaphoreTable;
 
 use super::calls::CallEntry;
@@ -29,8 +31,8 @@ use crate::platform::AddressSpace;
 pub(super) const TABLES: &[&[CallEntry]] =
     &[spawning::CALLS, execution::CALLS, ending::CALLS, family::CALLS, semaphores::CALLS];
 
-/// The id of the process that the supervisor starts first.
-pub(super) const FIRST_PROCESS: i32 = PROCESS_ID as i32;
+/// The id of the process that the supervisor starts first, outside a container.
+const FIRST_PROCESS: i32 = PROCESS_ID as i32;
 /// The ids of each start begin at a multiple of this number.
 const ID_BLOCK: i32 = 1_000;
 /// The number of ids after which they begin anew, well below `pid_max`.
@@ -94,6 +96,7 @@ pub(super) struct ProcessTable {
     created: i32,
     /// The distance of the first id from [`FIRST_PROCESS`].
     offset: i32,
+    pub(super) init: InitKind,
     /// The first id that was taken in each tick of the clock, and the beginning of that tick.
     start_times: Vec<(i32, u64)>,
 }
@@ -237,12 +240,6 @@ impl Kernel {
     #[inline]
     pub(super) fn processes_deadline(&self) -> Option<u64> {
         self.active_processes().filter_map(|process| self.process_deadline(process)).min()
-    }
-
-    /// Gives the program that is about to start ids that no earlier start had, so that their pid files name no process.
-    pub(super) fn take_new_ids(&mut self) {
-        self.program.processes.offset = self.operator.used_ids;
-        self.caller.process.attributes.ids = ProcessIds::of_leader(self.program.processes.first_id());
     }
 
     /// Discards all processes, without closing what they have open.

@@ -218,8 +218,11 @@ impl Kernel {
     /// the program is still running.
     #[inline]
     pub(in crate::kernel) fn run_task_work(&mut self) -> bool {
-        if self.objects.wakeups.needs_round() && !self.objects.active.is_empty() {
-            self.advance_rings();
+        if self.objects.wakeups.needs_round() {
+            if !self.objects.active.is_empty() {
+                self.advance_rings();
+            }
+            self.advance_requests();
         }
         self.supervisor.is_running
     }

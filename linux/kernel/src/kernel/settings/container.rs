@@ -137,6 +137,8 @@ pub struct NodeContainer {
     /// What takes the place of the machine's system and of the model's files on the disk.
     pub root: Option<Arc<dyn RootTree>>,
     pub user: Option<NodeUser>,
+    /// Whether the engine adds an init, so that the first process is not process 1.
+    pub has_init: bool,
     pub working_directory: Option<String>,
     /// The absolute paths are sorted, so that each mount follows those above it.
     pub mounts: Vec<NodeMount>,

@@ -4,6 +4,9 @@ use seedfast_boundary::PeerSet;
 use std::fmt;
 use std::time::Duration;
 
+/// Maximum number of attempts of a health check for which a boot is prolonged.
+const MOST_ATTEMPTS: u32 = 1_000;
+
 /// What shows that a server is ready.
 #[derive(Clone)]
 pub enum ReadySign {
@@ -25,7 +28,8 @@ impl ReadySign {
     /// Returns the time by which the pauses of a health check may prolong a boot.
     pub fn boot_delay(&self) -> Duration {
         let ReadySign::Command(check) = self else { return Duration::ZERO };
-        check.interval.saturating_mul(3).saturating_add(check.start_period)
+        let attempts = if check.retries == u32::MAX { 3 } else { check.retries.clamp(3, MOST_ATTEMPTS) };
+        check.interval.saturating_mul(attempts).saturating_add(check.start_period)
     }
 
     /// Whether the kernel can notice it again after each restart, without running anything.
@@ -55,6 +59,8 @@ pub struct ReadinessRules {
     pub awaited: Vec<PeerSet>,
     /// The nodes for whose start each node waits.
     pub awaited_starts: Vec<PeerSet>,
+    /// The nodes whose readiness another server states as the condition of its start.
+    pub with_dependants: PeerSet,
     /// Whether the run only measures the time until all nodes have shown their signs.
     pub ends_the_run: bool,
 }

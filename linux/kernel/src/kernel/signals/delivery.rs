@@ -5,10 +5,11 @@
 //! builds a [frame](super::frames) instead.
 
 use super::stopping::STOPPING;
-use super::{SentSignal, SignalAction, bit};
+use super::{SentSignal, SignalAction, UNBLOCKABLE, bit};
 use crate::kernel::CallStop::{Ended, Errno, Wait};
+use crate::kernel::aio::SYS_io_pgetevents;
 use crate::kernel::descriptors::ObjectTable;
-use crate::kernel::processes::{NodeProcess, ProcessEnd};
+use crate::kernel::processes::{INIT, NodeProcess, ProcessEnd};
 use crate::kernel::threads::{ThreadState, locks_futex};
 use crate::kernel::waits::QueuedThread;
 use crate::kernel::{Awaited, CallPhase, CallResult, Caller, Kernel, SystemCall, pseudo};
@@ -17,7 +18,9 @@ use libc::*;
 use std::mem::offset_of;
 
 /// The calls that fail with `EINTR` in spite of `SA_RESTART`. So does every call that has a timeout.
-const NEVER_RESTARTED: [i64; 13] = [
+const NEVER_RESTARTED: [i64; 15] = [
+    SYS_io_getevents,
+    SYS_io_pgetevents,
     SYS_semop,
     SYS_semtimedop,
     SYS_pause,
@@ -33,7 +36,10 @@ const NEVER_RESTARTED: [i64; 13] = [
     SYS_io_uring_enter,
 ];
 /// The calls that return what they have transferred so far, if that is anything.
-const TRANSFERS: [i64; 10] = [
+const TRANSFERS: [i64; 13] = [
+    SYS_io_submit,
+    SYS_io_getevents,
+    SYS_io_pgetevents,
     SYS_write,
     SYS_writev,
     SYS_pwritev2,
@@ -75,14 +81,14 @@ impl NodeProcess {
     }
 
     /// Discards the unblocked signals that are ignored, and removes the first other one that has no handler.
-    fn take_unhandled(&mut self) -> Option<i32> {
+    fn take_unhandled(&mut self) -> Option<SentSignal> {
         loop {
             let index = self
                 .signals
                 .first(|sent| !self.signals.handles(sent.number) && self.recipient(sent).is_some())?;
-            let signal = self.signals.pending.remove(index).number;
-            if !self.signals.is_ignored(signal) {
-                return Some(signal);
+            let sent = self.signals.pending.remove(index);
+            if !self.signals.is_ignored(sent.number) {
+                return Some(sent);
             }
         }
     }
@@ -135,8 +141,15 @@ impl Kernel {
     /// Handles the unblocked signals that have no handler. Returns [`Ended`] if one ends the process, and [`Wait`] if one
     /// stops it.
     pub(in crate::kernel) fn apply_default_actions(&mut self) -> CallResult<()> {
-        while let Some(signal) = self.caller.process.take_unhandled() {
+        while let Some(SentSignal { number: signal, code, .. }) = self.caller.process.take_unhandled() {
             let ids = self.caller.process.attributes.ids;
+            // Process 1 gets only the signals that it handles. On Linux its `abort` therefore ends in a fault that libc
+            // provokes, which would hide the cause.
+            let is_abort = (signal, code) == (SIGABRT, SI_TKILL);
+            if ids.own == INIT && UNBLOCKABLE & bit(signal) == 0 && !is_abort {
+                self.note_discarded_signal(signal);
+                continue;
+            }
             // Only a plan can send `SIGSTOP` to the first process.
             if STOPPING & bit(signal) == 0
                 || (signal, ids.own) == (SIGSTOP, self.program.processes.first_id())
@@ -160,6 +173,7 @@ impl Kernel {
             Ok(value) => Some(value),
             Err(Errno(number)) => Some(-i64::from(number)),
             // A wait for the disk cannot be interrupted.
+            Err(Wait(Awaited::Disk)) => return result,
             Err(Wait(_)) if self.caller.call.ticket.is_none() && self.caller.call.paused.is_none() => None,
             Err(_) => return result,
         };
@@ -187,6 +201,9 @@ impl Kernel {
         // `VTIME` is the only timeout that does not prevent a restart.
         let is_on_terminal = self.caller.call.held.is_some_and(|(_, id)| self.objects.terminal(id).is_some());
         self.release_held();
+        if call.number == SYS_io_submit {
+            self.interrupt_submission();
+        }
         self.caller.process.threads.set_futex(self.caller.process.signals.caller, None);
         if self.caller.call.transferred > 0 && TRANSFERS.contains(&call.number) {
             return self.caller.call.transferred as i64;

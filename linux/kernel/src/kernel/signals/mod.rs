@@ -22,6 +22,8 @@ use std::collections::BTreeMap;
 const FIRST_REAL_TIME: i32 = 32;
 const LAST: i32 = 64;
 const UNBLOCKABLE: u64 = bit(SIGKILL) | bit(SIGSTOP);
+const FAULTS: u64 =
+    bit(SIGSEGV) | bit(SIGBUS) | bit(SIGILL) | bit(SIGFPE) | bit(SIGTRAP) | bit(SIGABRT) | bit(SIGSYS);
 const IGNORED_BY_DEFAULT: u64 = bit(SIGCHLD) | bit(SIGURG) | bit(SIGWINCH) | bit(SIGCONT);
 
 /// Returns the set that contains only this signal.
@@ -309,7 +311,9 @@ impl Caller {
 impl Kernel {
     /// Sends a signal from the supervisor to the program.
     pub(super) fn raise(&mut self, number: i32) -> CallResult<()> {
-        self.caller.process.post_signal(SentSignal::from_supervisor(number), &mut self.objects);
+        let origin = [self.caller.process.attributes.ids.parent, 0];
+        let sent = SentSignal { origin, ..SentSignal::from_supervisor(number) };
+        self.caller.process.post_signal(sent, &mut self.objects);
         self.apply_default_actions()
     }
 }

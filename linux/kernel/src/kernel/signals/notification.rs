@@ -23,7 +23,7 @@ impl Kernel {
             self.objects.owners.remove(&id);
             return Ok(0);
         }
-        if self.family().selected_processes(selector).is_empty() {
+        if self.family().selected_processes(Some(selector)).is_empty() {
             return Err(CallStop::Errno(ESRCH));
         }
         self.objects.owners.insert(id, ObjectOwner { selector, ..ObjectOwner::default() });

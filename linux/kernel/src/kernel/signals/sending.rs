@@ -1,14 +1,17 @@
 //! How a signal reaches another process. Source: `kill(2)`.
 
-use super::{FIRST_REAL_TIME, LAST, SentSignal};
+use super::{FIRST_REAL_TIME, LAST, SentSignal, bit};
 use crate::kernel::CallResult;
 use crate::kernel::CallStop::{Errno, Refused};
-use crate::kernel::processes::{ProcessFamily, SUPERVISOR};
+use crate::kernel::processes::{INIT, InitKind, ProcessFamily};
 use crate::platform::SignalInfo;
 use libc::{
-    EAGAIN, EINVAL, EPERM, ESRCH, RLIMIT_SIGPENDING, SI_TKILL, SI_USER, SIG_DFL, SIGCONT, SIGSTOP, SIGTSTP,
-    SIGTTIN, SIGTTOU,
+    EAGAIN, EINVAL, EPERM, ESRCH, RLIMIT_SIGPENDING, SI_TKILL, SI_USER, SIG_DFL, SIGCHLD, SIGCONT, SIGKILL,
+    SIGSTOP, SIGTSTP, SIGTTIN, SIGTTOU,
 };
+
+/// The signals that Docker's init does not forward.
+const NOT_FORWARDED: u64 = super::UNBLOCKABLE | super::FAULTS | bit(SIGCHLD) | bit(SIGTTIN) | bit(SIGTTOU);
 
 impl ProcessFamily<'_> {
     /// Makes a signal pending for a process, unless that has ended.
@@ -21,7 +24,7 @@ impl ProcessFamily<'_> {
 
     /// Sends a signal from the kernel to a process, or to a group if `selector` is negative.
     pub(in crate::kernel) fn post_to_selected(&mut self, selector: i32, signal: i32) {
-        for ids in self.selected_processes(selector) {
+        for ids in self.selected_processes(Some(selector)) {
             self.post_signal(ids.own, SentSignal::from_kernel(signal));
         }
     }
@@ -42,10 +45,10 @@ impl ProcessFamily<'_> {
         self.send_signal(process, self.caller.process.own_signal(signal, SI_TKILL, Some(id)))
     }
 
-    pub(in crate::kernel) fn signal_selected(&mut self, selector: i32, signal: i32) -> CallResult {
+    pub(in crate::kernel) fn signal_selected(&mut self, selector: Option<i32>, signal: i32) -> CallResult {
         let sent = self.caller.process.own_signal(signal, SI_USER, None);
-        if selector > 0 {
-            return self.send_signal(self.named_process(selector)?.own, sent);
+        if let Some(id @ 1..) = selector {
+            return self.send_signal(self.named_process(id)?.own, sent);
         }
         let mut result = Err(Errno(ESRCH));
         for process in self.selected_processes(selector) {
@@ -57,13 +60,21 @@ impl ProcessFamily<'_> {
         result
     }
 
+    /// Does what Docker's init does with a signal. It counts as a process of the same user as its child.
+    fn forward_signal(&mut self, number: i32) -> CallResult {
+        let is_dropped = (1..=LAST).contains(&number) && NOT_FORWARDED & bit(number) != 0;
+        self.send_signal(self.first_id(), SentSignal::from_supervisor(if is_dropped { 0 } else { number }))
+    }
+
     fn send_signal(&mut self, id: i32, sent: SentSignal) -> CallResult {
         match (id, sent.thread_id) {
             (_, Some(..=0)) | (..=0, Some(_)) => return Err(Errno(EINVAL)),
-            (..=0, None) | (SUPERVISOR, Some(_)) => return Err(Errno(ESRCH)),
+            (..=0, None) => return Err(Errno(ESRCH)),
+            _ if !self.table.is_supervisor(id) => {}
+            (_, Some(_)) => return Err(Errno(ESRCH)),
+            _ if self.table.init == InitKind::Engine => return self.forward_signal(sent.number),
             // The supervisor belongs to root.
-            (SUPERVISOR, None) => return Err(Errno(EPERM)),
-            _ => {}
+            _ => return Err(Errno(EPERM)),
         }
         if let Some((ids, user)) = self.attributes(id).map(|other| (other.ids, other.credentials.user)) {
             let continues_own_session =
@@ -81,6 +92,8 @@ impl ProcessFamily<'_> {
         let is_full = process.signals.pending.len() as u64 >= process.attributes.limits(RLIMIT_SIGPENDING)[0];
         match sent.number {
             0 => {}
+            // These reach process 1 only from outside its container.
+            SIGKILL | SIGSTOP if id == INIT => {}
             SIGSTOP if is_first => return Err(Refused("a stop of the first process")),
             // Its parent is suspended, and could not continue it.
             SIGSTOP | SIGTSTP | SIGTTIN | SIGTTOU

@@ -8,14 +8,15 @@ use crate::kernel::threads::ThreadState;
 use crate::kernel::{Awaited, CallState, Kernel, SystemCall};
 use libc::{
     EINTR, SA_NOCLDSTOP, SIGCHLD, SIGCONT, SIGHUP, SIGKILL, SIGSTOP, SIGTSTP, SIGTTIN, SIGTTOU,
-    SYS_epoll_pwait, SYS_epoll_pwait2, SYS_epoll_wait, SYS_io_uring_enter, SYS_rt_sigtimedwait, SYS_semop,
-    SYS_semtimedop,
+    SYS_epoll_pwait, SYS_epoll_pwait2, SYS_epoll_wait, SYS_io_getevents, SYS_io_uring_enter,
+    SYS_rt_sigtimedwait, SYS_semop, SYS_semtimedop,
 };
 
 /// The signals whose default action stops a process.
 pub(super) const STOPPING: u64 = bit(SIGSTOP) | bit(SIGTSTP) | bit(SIGTTIN) | bit(SIGTTOU);
 /// The calls that fail with `EINTR` after a stop. So do those on a socket with a timeout.
-const NOT_CONTINUED: [i64; 7] = [
+const NOT_CONTINUED: [i64; 8] = [
+    SYS_io_getevents,
     SYS_epoll_wait,
     SYS_epoll_pwait,
     SYS_epoll_pwait2,

@@ -56,14 +56,14 @@ calls! { |kernel, thread|
     SYS_signalfd4(fd: Fd, set: Address, size: Length, flags: SignalFileFlags) =>
         kernel.caller.signal_file(&mut kernel.objects, fd, set, size, flags);
     /// `SIGSTOP` is refused for the first process of a node.
-    SYS_kill(selector: Signed, signal: Signed) => kernel.family().signal_selected(selector, signal);
+    SYS_kill(selector: Signed, signal: Signed) => kernel.family().signal_selected((selector != -1).then_some(selector), signal);
     SYS_pidfd_send_signal(fd: Fd, signal: Signed, info: Address) => {
         let process = match &kernel.objects.get(kernel.caller.object_id(fd)?)?.kind {
             ObjectKind::File(open) => open.process().ok_or(Errno(EBADF))?,
             _ => kernel.family().process_of(fd)?,
         };
         let mut family = kernel.family();
-        if info == 0 { family.signal_selected(process, signal) } else { family.queue_signal(process, None, signal, info) }
+        if info == 0 { family.signal_selected(Some(process), signal) } else { family.queue_signal(process, None, signal, info) }
     };
     SYS_tkill(id: Signed, signal: Signed) => kernel.family().signal_thread(None, id, signal);
     SYS_tgkill(process: Signed, id: Signed, signal: Signed) => kernel.family().signal_thread(Some(process), id, signal);

@@ -108,7 +108,7 @@ impl TerminalCalls<'_> {
         if let Some(session) = self.detach_caller() {
             for signal in [SIGHUP, SIGCONT] {
                 // The group may have ended.
-                let _ = self.family.signal_selected(-session.foreground, signal);
+                let _ = self.family.signal_selected(Some(-session.foreground), signal);
             }
         }
         Ok(())

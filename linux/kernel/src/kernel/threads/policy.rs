@@ -8,7 +8,7 @@ use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::base::arguments::{Address, CallArgument, Dependent, Signed, Unsigned, choices, flags};
 use crate::kernel::calls::calls;
-use crate::kernel::processes::{ProcessFamily, SUPERVISOR};
+use crate::kernel::processes::ProcessFamily;
 use libc::*;
 use std::ops::RangeInclusive;
 
@@ -201,7 +201,7 @@ impl ProcessFamily<'_> {
         id: i32,
         change: impl FnOnce(&mut SchedulingAttributes),
     ) -> CallResult {
-        if id == SUPERVISOR {
+        if self.table.is_supervisor(id) {
             return Err(Errno(EPERM));
         }
         if let Some(own) = self.find_scheduling(caller, id)? {

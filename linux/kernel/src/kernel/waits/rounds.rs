@@ -87,6 +87,7 @@ impl Kernel {
             || process.threads.next_attempt().is_some_and(|deadline| deadline <= self.caller.now())
             || process.timers.has_expired(self.caller.now(), process.attributes.processor_time)
             || self.objects.active.iter().any(|id| self.objects.ring_of(*id, process.id()).is_some())
+            || self.objects.aio.has_requests_of(process.id())
     }
 
     fn advance_processes(&mut self) {
@@ -111,6 +112,7 @@ impl Kernel {
     #[inline]
     fn advance_process(&mut self) {
         self.advance_rings();
+        self.advance_requests();
         let process = self.caller.process.id();
         let threads = &self.caller.process.threads;
         if threads.next_attempt().is_some_and(|deadline| deadline <= self.caller.now()) {

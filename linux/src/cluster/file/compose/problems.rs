@@ -47,6 +47,7 @@ fn missing_images(document: &DeTable<'_>, source: &mut ScenarioSource) -> Vec<Mi
     let servers = find("server").and_then(|servers| servers.entries("").ok()).unwrap_or_default();
     let mut tried = Vec::new();
     let mut mistakes = Vec::new();
+    let mut archives = Default::default();
     for image in servers.into_iter().filter_map(|server| server.get("image")) {
         let name = image.get("name").or(image.get("built")).and_then(|name| name.text().ok());
         // A variable that has no value is reported already.
@@ -55,14 +56,14 @@ fn missing_images(document: &DeTable<'_>, source: &mut ScenarioSource) -> Vec<Mi
         }
         tried.push(name);
         let mut load = || {
-            let cluster = Cluster::new().executables("image", 1, "");
+            let mut cluster = Cluster::new().executables("image", 1, "");
+            cluster.executables.open_archives = std::mem::take(&mut archives);
             let cluster = find("images")
                 .into_iter()
                 .try_fold(cluster, |cluster, entry| apply(cluster, entry, source))?;
-            container::image(cluster, image, source)?
-                .last()
-                .check_container()
-                .map_err(|why| image.mistake(why))
+            let mut cluster = container::image(cluster, image, source)?;
+            archives = std::mem::take(&mut cluster.executables.open_archives);
+            cluster.last().check_container().map_err(|why| image.mistake(why))
         };
         mistakes.extend(load().err());
     }

@@ -13,9 +13,7 @@ use toml::de::{DeString, DeValue};
 
 /// The offset of the first place in a Compose file. No cluster file is as long.
 const FIRST_OFFSET: usize = 1 << 48;
-/// Docker's defaults, which differ from ours.
-const CHECK_TIMES: [(&str, &str); 4] =
-    [("interval", "30s"), ("timeout", "30s"), ("start_interval", "5s"), ("retries", "3")];
+/// Docker's default, which differs from ours.
 const STOP_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 type TomlPair = (Spanned<DeString<'static>>, Spanned<DeValue<'static>>);
@@ -65,13 +63,10 @@ impl ValueOrigin {
     }
 
     fn ready(self, check: &ServiceHealthCheck) -> TomlPair {
-        let mut fields = Vec::new();
+        let mut fields = vec![self.pair("inherit", DeValue::Boolean(true))];
         match &check.command {
             Some(words) if words.is_empty() => return self.pair("ready", DeValue::Boolean(false)),
-            Some(words) => {
-                fields.push(self.words("command", words));
-                fields.extend(CHECK_TIMES.map(|(key, value)| self.pair(key, text(value))));
-            }
+            Some(words) => fields.push(self.words("command", words)),
             None => {}
         }
         fields.extend(check.times.iter().map(|(key, value)| self.pair(key, text(time(*value)))));
@@ -144,6 +139,8 @@ impl ComposeOrigins {
         }
         let mut at = |key| self.at(service.place(key));
         let kind = if service.is_built { "built" } else { "name" };
+        let mut image = BTreeMap::from([(kind.to_owned(), service.image.clone())]);
+        image.extend(service.podman_image.clone().map(|name| ("alias".to_owned(), name)));
         let after =
             lifecycle.depends_on.iter().map(|(other, until)| (program_name(other), (*until).to_owned()));
         let hosts = names.extra_hosts.iter().map(|(name, address)| (name.clone(), address.to_string()));
@@ -156,7 +153,9 @@ impl ComposeOrigins {
             .iter()
             .map(|(other, is_read_only)| text(program_name(other) + if *is_read_only { ":ro" } else { "" }));
         let mut keys = vec![
-            at("image").texts("image", [(kind.to_owned(), service.image.clone())].into()),
+            at("image").texts("image", image),
+            at("init").pair("init", DeValue::Boolean(process.has_init)),
+            at("group_add").words("group_add", &process.added_groups),
             at("deploy").pair("instances", text(service.replicas)),
             at("environment").texts("env", process.environment.clone()),
             at("secrets").list("files", vec![table(files)]),

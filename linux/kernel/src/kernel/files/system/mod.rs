@@ -201,6 +201,13 @@ const TREE: &[(&str, InodeKind)] = &[
     ("/run/antithesis/sdk.jsonl", link(ANTITHESIS_PATH)),
 ];
 
+/// The files of `/proc/sys/fs` that are numbered down from [`FIRST_TERMINAL`]. In [`TREE`] they would renumber the files of
+/// all programs, and with that change their traces.
+const AIO_FILES: [(&str, InodeKind); 2] = [
+    ("aio-max-nr", of_node(|_| format!("{}\n", crate::kernel::aio::MOST_EVENTS))),
+    ("aio-nr", of_node(|call| format!("{}\n", call.objects.aio.reserved_events()))),
+];
+
 /// Returns the device that a mount of this path of the machine shows, if any.
 pub(super) fn mountable_device(path: &std::path::Path) -> Option<InodeKind> {
     let path = path.to_str().filter(|path| MOUNTABLE_DEVICES.contains(path))?;
@@ -259,6 +266,12 @@ impl NodeFiles {
         if !std::mem::take(&mut self.inode_mut(directory).is_unpopulated) {
             return;
         }
+        if TREE[directory].0 == "/proc/sys/fs" {
+            for (id, (name, kind)) in (0..FIRST_TERMINAL).rev().zip(AIO_FILES) {
+                self.add_system_inode(id, &format!("/proc/sys/fs/{name}"), kind);
+                self.names.install((directory, name.into()), id);
+            }
+        }
         for (id, (path, kind)) in TREE.iter().enumerate() {
             if let Some([b'/', name @ ..]) = path.as_bytes().strip_prefix(TREE[directory].0.as_bytes())
                 && !name.contains(&b'/')
@@ -275,6 +288,11 @@ impl NodeFiles {
     }
 
     pub(super) fn add_engine_files(&mut self) {
+        let marker = self.make_room("/.dockerenv");
+        if self.names.get(marker.0, &marker.1).is_none() {
+            let inode = self.add_inode(Inode::new(text(""), Mount::Disk, 0o755, self.formatted_at));
+            self.names.install(marker, inode);
+        }
         for (id, (path, kind)) in TREE.iter().enumerate().filter(|(_, (path, _))| ENGINE_FILES.contains(path))
         {
             let entry = self.make_room(path);

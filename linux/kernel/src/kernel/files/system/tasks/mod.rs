@@ -17,7 +17,7 @@ use crate::kernel::descriptors::IoBuffers;
 use crate::kernel::files::inodes::{Inode, InodeKind, LinkTarget, Mount};
 use crate::kernel::files::shared::is_shared;
 use crate::kernel::files::{FileCall, InodeId, OpenInode};
-use crate::kernel::processes::{FIRST_PROCESS, NodeProcess, ProcessFamily, SUPERVISOR};
+use crate::kernel::processes::{INIT, InitKind, NodeProcess, ProcessFamily};
 use crate::kernel::settings::container::FileOwner;
 use TaskItem::{DescriptorDetails, Descriptors, Fixed, Magic, OfNode, Report, Strings, Threads, Top};
 use libc::{EACCES, EINVAL, ENOENT, ESRCH};
@@ -136,11 +136,8 @@ impl FileCall<'_> {
 
     /// Returns a process whose links the caller may follow.
     pub(super) fn inspected(&self, id: i32) -> CallResult<&NodeProcess> {
-        self.tasks().live().find(|process| process.id() == id).ok_or(Errno(if id == SUPERVISOR {
-            EACCES
-        } else {
-            ENOENT
-        }))
+        let error = if self.node.processes.is_supervisor(id) { EACCES } else { ENOENT };
+        self.tasks().live().find(|process| process.id() == id).ok_or(Errno(error))
     }
 
     fn task_entries(&self, directory: InodeId) -> Vec<ProcEntry> {
@@ -181,12 +178,13 @@ impl FileCall<'_> {
         {
             return Some(replacement);
         }
-        // In a container the first process has the id 1, and scripts reach its output and its variables that way.
-        if directory == (ProcEntry { task: SUPERVISOR, ..ProcEntry::default() }).inode()
+        // Docker's init has the output and the variables of its child, and scripts reach them that way.
+        if directory == (ProcEntry { task: INIT, ..ProcEntry::default() }).inode()
             && matches!(name, b"fd" | b"environ")
-            && self.node.setup.container.root.is_some()
+            && self.node.processes.init == InitKind::Engine
         {
-            let first = self.update_entry(PROC, ProcEntry { task: FIRST_PROCESS, ..ProcEntry::default() })?;
+            let task = self.node.processes.first_id();
+            let first = self.update_entry(PROC, ProcEntry { task, ..ProcEntry::default() })?;
             return self.task_child(first, name);
         }
         let name = str::from_utf8(name).ok()?;
@@ -290,7 +288,9 @@ impl FileCall<'_> {
         Ok(match entry.kind() {
             Report(report) => report(&task).into(),
             OfNode(generate) => generate(self).into(),
-            Strings(_, text) if id == SUPERVISOR => text.into(),
+            Strings(_, text) if self.node.processes.is_supervisor(id) => {
+                text.replace("init", &task.name()).into()
+            }
             Strings(read, _) => ProcessFamily::new(self.caller, self.objects, self.node.processes)
                 .get(id)
                 .map(read)

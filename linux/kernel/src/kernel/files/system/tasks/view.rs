@@ -6,7 +6,7 @@ use crate::kernel::descriptors::ObjectTable;
 use crate::kernel::files::NodeFiles;
 use crate::kernel::memory::MappingTable;
 use crate::kernel::process::ProcessAttributes;
-use crate::kernel::processes::{NodeProcess, ProcessIds, ProcessTable, SUPERVISOR, ZombieProcess};
+use crate::kernel::processes::{InitKind, NodeProcess, ProcessIds, ProcessTable, ZombieProcess};
 use crate::kernel::terminals::TerminalTable;
 use crate::kernel::threads::{ThreadRecord, ThreadState};
 use crate::kernel::{CallPhase, Caller};
@@ -59,7 +59,7 @@ impl<'a> NodeTasks<'a> {
             .zombies()
             .iter()
             .map(move |zombie| TaskView { zombie: Some(zombie), ..bare(zombie.attributes.ids) });
-        live.chain(zombies).chain([bare(ProcessIds::OF_SUPERVISOR)])
+        live.chain(zombies).chain(self.processes.supervisor().map(bare))
     }
 
     /// Returns the ids of all processes, the oldest first.
@@ -126,7 +126,9 @@ impl<'a> TaskView<'a> {
         let name = match (self.process, self.thread) {
             (Some(process), Some(thread)) => process.threads.name(thread),
             (Some(process), None) => process.name(),
-            (None, _) => self.zombie.map_or(&b"init"[..], |zombie| &zombie.name),
+            (None, _) if let Some(zombie) = self.zombie => &zombie.name,
+            (None, _) if self.node.processes.init == InitKind::Engine => b"docker-init",
+            (None, _) => b"init",
         };
         String::from_utf8_lossy(name).into()
     }
@@ -134,7 +136,7 @@ impl<'a> TaskView<'a> {
     /// Returns the letter of the state, and its name.
     pub(super) fn state(&self) -> &'static str {
         let (Some(process), Some(record)) = (self.process, self.record()) else {
-            return if self.id == SUPERVISOR { "S (sleeping)" } else { "Z (zombie)" };
+            return if self.node.processes.is_supervisor(self.id) { "S (sleeping)" } else { "Z (zombie)" };
         };
         match record.state {
             _ if self.node.caller.process.caller_id() == Some(self.id) => "R (running)",
