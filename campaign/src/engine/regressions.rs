@@ -172,23 +172,35 @@ impl Campaign {
         let stored = regression.stored_case();
         let stem = file_stem(scenario.name(), stored.seed);
         let bundle = out.join(format!("{stem}-regression-{}.repro", short_id(file)));
-        let result = match (RequestDeviation::of_plan(&stored.plan), regression.case(scenario)) {
-            (Some(deviation), _) => self.try_requests(scenario, &stored, &deviation, &bundle)?,
-            (None, Ok(case)) => {
-                match self.try_case(scenario, pool, &case, &bundle)? {
-                    // The range of a number may have been narrowed.
-                    RegressionResult::Stale { .. } => {
-                        self.try_case(scenario, pool, &variation::clamped(scenario, case), &bundle)?
-                    }
-                    result => result,
-                }
-            }
-            (None, Err(why)) => RegressionResult::Stale { why },
+        let result = match RequestDeviation::of_plan(&stored.plan) {
+            Some(deviation) => self.try_requests(scenario, &stored, &deviation, &bundle)?,
+            None => self.try_timed(scenario, pool, regression, &bundle)?,
         };
         let is_inconclusive = matches!(result, RegressionResult::Held | RegressionResult::Stale { .. })
             && regression.lacks_parameter(scenario);
         let flags = regression.flags().filter(|_| is_inconclusive);
         Ok(flags.map_or(result, |flags| RegressionResult::Skipped { why: format!("needs its {flags}") }))
+    }
+
+    /// Tries a regression whose faults have times.
+    fn try_timed(
+        &self,
+        scenario: &'static dyn Scenario,
+        pool: &RunPool,
+        regression: &Regression,
+        bundle: &Path,
+    ) -> Result<RegressionResult, UserError> {
+        let case = match regression.case(scenario) {
+            Ok(case) => case,
+            Err(why) => return Ok(RegressionResult::Stale { why }),
+        };
+        match self.try_case(scenario, pool, &case, bundle)? {
+            // The range of a number may have been narrowed.
+            RegressionResult::Stale { .. } => {
+                self.try_case(scenario, pool, &variation::clamped(scenario, case), bundle)
+            }
+            result => Ok(result),
+        }
     }
 
     fn try_case(

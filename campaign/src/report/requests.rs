@@ -73,7 +73,7 @@ pub(super) fn summary(conclusion: &Conclusion, is_whole: bool) -> Vec<(&'static 
     let most = if is_whole || tally.is_empty() { usize::MAX } else { LISTED };
     let left_out = census.left_out.iter().map(|(test, why)| format!("{test}: {why}"));
     let shapes = format!(
-        "{} of the {} of {}",
+        "{} of {} among {}",
         grouped(tally.shapes.len() as u64),
         count(census.shapes, "shape"),
         count(census.requests, "request")

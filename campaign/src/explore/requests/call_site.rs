@@ -7,6 +7,10 @@ const TEST_PATHS: [&str; 5] = ["test", "tests", "spec", "conftest", "testutil"];
 /// The beginnings of the functions that a runner calls. Any other function in a test's file may be the code under test.
 const TEST_FUNCTIONS: [&str; 6] = ["test", "setup", "teardown", "asyncsetup", "asyncteardown", "<anonymous>"];
 
+/// The names of the functions through which a project sends all of its requests, in lower case and with letters only.
+const WRAPPERS: &str = "call cmd command do exec execute executecommand executesql inner invoke lambda post query request \
+    retry retrying roundtrip rpc send sendcommand sendrequest withretries withretry wrapped wrapper";
+
 /// The line that sends a request.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct RequestSender {
@@ -23,6 +27,15 @@ fn package(frame: &SourceFrame) -> Option<&str> {
     frame.place.split_once('/').map(|(package, _)| package)
 }
 
+fn is_in_tests(frame: &SourceFrame) -> bool {
+    frame.place.split(|c: char| !c.is_alphanumeric()).any(|word| TEST_PATHS.contains(&word))
+}
+
+fn is_wrapper(frame: &SourceFrame) -> bool {
+    let name = frame.function.rsplit(['.', ':']).next().unwrap_or_default().replace(['_', '<', '>', '#'], "");
+    WRAPPERS.split(' ').any(|wrapper| wrapper.eq_ignore_ascii_case(&name))
+}
+
 impl RequestSender {
     /// Finds it in a stack whose innermost frame is the first.
     pub(super) fn of(frames: &[SourceFrame]) -> Self {
@@ -33,8 +46,10 @@ impl RequestSender {
             ..Self::default()
         };
         let own = &frames[index];
-        if !own.place.split(|c: char| !c.is_alphanumeric()).any(|word| TEST_PATHS.contains(&word)) {
-            return at(own);
+        if !is_in_tests(own) {
+            let mut of_project =
+                frames.iter().filter(|frame| frame.is_own).take_while(|frame| !is_in_tests(frame));
+            return at(of_project.find(|frame| !is_wrapper(frame)).unwrap_or(own));
         }
         // The first frame may be the runtime's.
         let libraries = frames.get(1..index).unwrap_or_default();

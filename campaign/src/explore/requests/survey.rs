@@ -116,7 +116,18 @@ impl RequestSurvey {
             plan.workload.extend([(test.key(), 1), (TEST_TURNS.to_owned(), BASELINE_TURNS)]);
         }
         set_deadline(test.and_then(|_| Instant::now().checked_add(stretched(self.watchdog))));
-        let outcome = execute(world, self.scenario, self.bounds.seed, &plan, &mut NoTrace)?;
+        let outcome = match (execute(world, self.scenario, self.bounds.seed, &plan, &mut NoTrace), test) {
+            (Err(problem), Some(test)) => {
+                let failures = vec![(test_name(test).to_owned(), problem.without_advice())];
+                return Ok(BaselineRun {
+                    test: Some(test.clone()),
+                    plan,
+                    failures,
+                    ..BaselineRun::default()
+                });
+            }
+            (result, _) => result?,
+        };
         let requests = traffic::requests(&outcome.activity.conversations);
         let mut run = BaselineRun {
             test: test.cloned(),

@@ -1,0 +1,104 @@
+//! `explore` with one fault at each request: its verdicts, and what the other commands do with a finding.
+
+use crate::cluster_file::in_directory;
+use crate::fakes::{Scratch, read_text, seedfast};
+use serde_json::{Value, json};
+
+const STORE: &str = r#"parameters.fix = 0
+server.store = { command = "python3 -S store.py", files = ["store.py"] }
+"#;
+const SUITE: &str = r#"suite.tests = { command = "python3 -m unittest", files = ["shop.py", "test_shop.py"], env.FIX = "{fix}" }"#;
+const CLIENT: &str = r#"client.shop = { command = "python3 -S shop.py", files = ["shop.py"], env.FIX = "{fix}" }
+judges."one charge".never = "charged 2"
+"#;
+const CHARGED_TWICE: &str = "if the reply to `INCR` at shop.py:26 is lost, it is sent again, and \
+    test_shop.Shop.test_charge fails: AssertionError: 2 != 1";
+
+fn shop(name: &str, tables: &str) -> Scratch {
+    let scratch = Scratch::new(name);
+    scratch.put("c.toml", [STORE, tables].concat());
+    scratch.put("store.py", include_str!("requests/store.py"));
+    scratch.put("shop.py", include_str!("requests/shop.py"));
+    scratch.put("test_shop.py", include_str!("requests/test_shop.py"));
+    scratch
+}
+
+fn strings<'a>(array: &'a Value, field: &str) -> Vec<&'a str> {
+    array.as_array().unwrap().iter().filter_map(|one| one[field].as_str()).collect()
+}
+
+#[test]
+fn each_test_gets_its_verdict_whatever_the_jobs_and_shards() {
+    let scratch = shop("requests-verdicts", SUITE);
+    let whole = in_directory(&scratch, "explore c.toml -j 2 --json --junit j.xml").exits(1).json();
+    assert_eq!(
+        strings(&whole["signatures"], "kind"),
+        [
+            "tests (fault at a request): INCR at charge in shop.py",
+            "tests (fault at a request): LOCK at succeeds in shop.py",
+            "tests (no timeout): tests to store",
+        ]
+    );
+    let requests = &whole["exploration"]["requests"];
+    assert_eq!(requests["left_out"], json!({ "test_shop.Shop.test_wrong": "AssertionError: 0 != 7" }));
+    // Nine requests have four faults each. The findings are two charges, two hangs, and a hold of each shape.
+    let verdicts = json!({
+        "tolerated": 12, "repeated": 1, "waited": 1, "reported": 3, "fails_at_reads": 6, "uncontrolled": 1, "finding": 12,
+    });
+    assert_eq!(requests["verdicts"], verdicts);
+    assert!(read_text(scratch.file("j.xml")).contains(CHARGED_TWICE));
+
+    for shard in [1, 2] {
+        in_directory(
+            &scratch,
+            &format!("explore c.toml -j 1 --rerun 0 --shard {shard}/2 --out parts/{shard}"),
+        );
+    }
+    let merged = in_directory(&scratch, "merge parts --json").exits(1).json();
+    assert_eq!(merged["exploration"], whole["exploration"]);
+    assert_eq!(merged["trace_hash_sum"], whole["trace_hash_sum"]);
+    in_directory(&scratch, "merge parts --verbose")
+        .prints(&format!("FINDING  {CHARGED_TWICE} (2 tests)"))
+        .prints("tests-0 -> store-0  INCR charges => 1  THE REPLY IS LOST")
+        .prints("if the reply to `RPUSH` at shop.py:10 is lost, it is executed twice (1 test)")
+        .prints("6 set aside: the test also fails after a fault at a read");
+}
+
+#[test]
+fn a_finding_is_replayed_kept_fixed_and_made_known() {
+    let scratch = shop("requests-finding", SUITE);
+    let command = |line: &str, code| in_directory(&scratch, line).exits(code);
+    let found = command("explore c.toml -j 1 --test charge --json", 1).json();
+    let bundle = strings(&found["signatures"], "bundle")[0];
+    command(&format!("replay {bundle}"), 1).prints(CHARGED_TWICE).prints("recorded the same trace");
+    command(&format!("keep {bundle}"), 0);
+
+    // The request moves to another connection, so that the plan of the bundle misses it.
+    let moved = include_str!("requests/shop.py")
+        .replace("    return retry(", "    retry('GET a')\n    return retry(");
+    scratch.put("shop.py", moved);
+    command(&format!("fixed {bundle} -j 1"), 1).prints("NOT FIXED");
+    command("run c.toml -j 1 --seeds 1", 1).prints("1 of 1 regression");
+    command(&format!("fixed {bundle} -j 1 --set fix=1"), 0)
+        .prints("2 affected tests causes it (20 schedules)");
+
+    let known = strings(&found["signatures"], "known_line").join("\n");
+    scratch.put("c.toml", format!("{STORE}{SUITE}\n[known]\n{known}"));
+    command("explore c.toml -j 1 --test charge_total", 0).prints("no new failure");
+}
+
+#[test]
+fn without_a_suite_the_judges_of_the_cluster_decide() {
+    let scratch = shop("requests-judges", CLIENT);
+    let explore =
+        |flags: &str| in_directory(&scratch, &format!("explore c.toml -j 1 --deviations requests{flags}"));
+    explore("")
+        .exits(1)
+        .prints("one charge  if the reply to `INCR` at shop.py:26 is lost: ")
+        .prints("3 tolerated");
+    explore(" --set fix=1").exits(0).prints("4 tolerated");
+    explore(",loss").exits(2).notes("cannot be combined");
+    explore(" -k 2").exits(2).notes("at most one fault");
+    explore(" --test charge").exits(2).notes("has no table [suite.NAME]");
+    seedfast(&["explore", "toy", "--deviations", "requests"]).exits(2).notes("only programs send requests");
+}

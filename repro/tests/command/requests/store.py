@@ -1,0 +1,13 @@
+"""A server of counters, with a protocol that Seedfast has no decoder for."""
+
+import contextlib
+import socket
+
+counters: dict[bytes, int] = {}
+listener = socket.create_server(("", 7000))
+while True:
+    with listener.accept()[0] as connection, contextlib.suppress(OSError, ValueError):
+        verb, key = connection.recv(100).split()
+        if verb != b"GET":
+            counters[key] = 1 if verb == b"SET" else counters.get(key, 0) + 1
+        connection.sendall(b"%d\n" % counters.get(key, 0))
