@@ -111,7 +111,11 @@ pub(super) fn finding(conclusion: &Conclusion, signature: &Signature, paint: Pai
     let mut text = format!("{}  {}\n\n", paint.bad("FINDING"), paint.bold(&sentence(group)));
     text.extend(group.story.iter().map(|row| format!("  {row}\n")));
     text.extend(signature.shown().what.lines().skip(1).map(|line| format!("{:16}{line}\n", "")));
-    Some(text + "\n")
+    text.push('\n');
+    if group.faults.len() > 1 {
+        let _ = writeln!(text, "  caused by    {}", Vec::from_iter(group.faults.iter().cloned()).join(", "));
+    }
+    Some(text)
 }
 
 pub(super) fn json(conclusion: &Conclusion) -> Option<Value> {
@@ -124,7 +128,7 @@ pub(super) fn json(conclusion: &Conclusion) -> Option<Value> {
             json!({
                 "verdict": verdict, "kind": (*verdict == RequestVerdict::Finding).then_some(cause),
                 "sentence": group.sentence, "story": group.story, "tests": test_names(group),
-                "schedules": group.schedules, "first_schedule": group.first,
+                "faults": group.faults, "schedules": group.schedules, "first_schedule": group.first,
             })
         })
     });

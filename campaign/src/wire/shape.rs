@@ -57,10 +57,12 @@ impl RequestShape {
         match statements.next().unwrap_or_default() {
             first if is_among(first, "MULTI") => {
                 let commands = statements.filter(|command| !is_among(command, "EXEC"));
-                RequestShape {
-                    name: "MULTI .. EXEC".to_owned(),
-                    ..Self::of_batch(commands.map(Self::of_one))
-                }
+                let batch = Self::of_batch(commands.map(Self::of_one));
+                let name = match batch.access {
+                    DataAccess::Cumulative => format!("MULTI .. {} .. EXEC", batch.name),
+                    _ => "MULTI .. EXEC".to_owned(),
+                };
+                RequestShape { name, ..batch }
             }
             first if is_among(first, "BEGIN") => Self::of_batch(text.split("; ").map(Self::of_one)),
             _ => Self::of_one(text),

@@ -22,7 +22,6 @@ mod healing;
 mod host_names;
 #[cfg(feature = "cluster-file")]
 mod images;
-mod injected;
 mod judge_programs;
 pub(crate) mod libraries;
 pub(crate) mod lifecycle;

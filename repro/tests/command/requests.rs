@@ -1,7 +1,7 @@
 //! `explore` with one fault at each request: its verdicts, and what the other commands do with a finding.
 
 use crate::cluster_file::in_directory;
-use crate::fakes::{Scratch, read_text, seedfast};
+use crate::fakes::{Scratch, read_text};
 use serde_json::{Value, json};
 
 const STORE: &str = r#"parameters.fix = 0
@@ -100,5 +100,5 @@ fn without_a_suite_the_judges_of_the_cluster_decide() {
     explore(",loss").exits(2).notes("cannot be combined");
     explore(" -k 2").exits(2).notes("at most one fault");
     explore(" --test charge").exits(2).notes("has no table [suite.NAME]");
-    seedfast(&["explore", "toy", "--deviations", "requests"]).exits(2).notes("only programs send requests");
+    in_directory(&scratch, "explore toy --deviations requests").exits(2).notes("only programs send requests");
 }

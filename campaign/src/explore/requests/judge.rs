@@ -272,7 +272,8 @@ impl<'a> ScheduleJudge<'a> {
         let mut add = |cause: &str, sentence: &str, story| {
             let tests = self.baseline().test.iter().map(SuiteTest::key).collect();
             let sentence = mask(sentence.lines().next().unwrap_or_default());
-            let group = RequestGroup { schedules: 1, tests, first: number, sentence, story };
+            let faults = BTreeSet::from([fault_name(deviation.fault).to_owned()]);
+            let group = RequestGroup { schedules: 1, tests, faults, first: number, sentence, story };
             tally.groups.entry(verdict).or_default().entry(cause.to_owned()).or_insert(group);
         };
         match verdict {
@@ -295,6 +296,16 @@ impl<'a> ScheduleJudge<'a> {
             _ => add(&clause, outcome.failures.first().map_or(&clause, |failure| &failure.what), Vec::new()),
         }
         tally
+    }
+}
+
+fn fault_name(fault: RequestFault) -> &'static str {
+    match fault {
+        RequestFault::LostRequest => "lost request",
+        RequestFault::LostReply => "lost reply",
+        RequestFault::HeldReply(_) => "held reply",
+        RequestFault::ServerKilled => "server killed",
+        RequestFault::CallerKilled => "caller killed",
     }
 }
 

@@ -13,7 +13,24 @@ const BEFORE: usize = 1;
 const AFTER: usize = 3;
 const LAST: usize = 2;
 /// Maximum numbers of characters of a request and of a reply.
-const WIDTHS: [usize; 2] = [90, 50];
+const WIDTHS: [usize; 2] = [100, 50];
+/// An argument of which fewer characters would remain is left out.
+const SHORTEST_ARGUMENT: usize = 10;
+
+/// Shortens a text. The commands of a transaction share the room, because the last may be the one that matters.
+fn abridged(text: &str, width: usize) -> String {
+    let commands = Vec::from_iter(text.split("; "));
+    let with_share = |share: usize| {
+        let shortened = commands.iter().map(|command| match command.split_once(' ') {
+            Some((verb, _)) if verb.len() + SHORTEST_ARGUMENT > share => verb.to_owned(),
+            Some(_) => clipped(command, share),
+            None => (*command).to_owned(),
+        });
+        Vec::from_iter(shortened).join("; ")
+    };
+    let fitting = (1..=width).rev().map(with_share).find(|text| text.len() <= width);
+    fitting.unwrap_or_else(|| clipped(&with_share(0), width))
+}
 
 /// Returns the rows, given the requests of the run with the fault, and the time at which its test ended.
 pub(super) fn rows(
@@ -36,7 +53,7 @@ pub(super) fn rows(
     shown.extend(later.rev().take(LAST));
     let row = |index: &usize| {
         let request = requests[*index];
-        let [text, reply] = [0, 1].map(|side| clipped(&mask_data(&request.texts[side]), WIDTHS[side]));
+        let [text, reply] = [0, 1].map(|side| abridged(&mask_data(&request.texts[side]), WIDTHS[side]));
         let reply = if request.has_reply { format!(" => {reply}") } else { String::new() };
         let fate = match deviation.fault {
             _ if *index != hit => reply,

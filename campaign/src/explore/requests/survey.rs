@@ -23,10 +23,9 @@ use std::time::{Duration, Instant};
 
 /// The turns that a test may take without faults.
 const BASELINE_TURNS: u64 = 1_000_000;
-/// After a fault, it may take this multiple of its turns, and these spare ones. They suffice to poll ten times a
-/// second for ten minutes, and end a loop without a pause within seconds.
+/// After a fault, it may take this multiple of its turns, and these spare ones. That ends a loop without a pause soon.
 const TURN_FACTOR: u64 = 4;
-const SPARE_TURNS: u64 = 20_000;
+const SPARE_TURNS: u64 = 3_000;
 /// Maximum number of characters of the reason for which a test is left out.
 const REASON_WIDTH: usize = 200;
 

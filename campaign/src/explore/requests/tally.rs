@@ -64,6 +64,8 @@ pub(crate) struct RequestGroup {
     pub(crate) schedules: u64,
     /// The affected tests, as the numbers of a plan that select them.
     pub(crate) tests: BTreeSet<String>,
+    /// The names of the faults.
+    pub(crate) faults: BTreeSet<String>,
     /// The lowest schedule, which the other fields describe.
     pub(crate) first: u64,
     pub(crate) sentence: String,
@@ -113,6 +115,7 @@ impl RequestGroup {
     fn merge(&mut self, other: &RequestGroup) {
         self.schedules += other.schedules;
         self.tests.extend(other.tests.iter().cloned());
+        self.faults.extend(other.faults.iter().cloned());
         if other.first < self.first {
             self.first = other.first;
             self.sentence.clone_from(&other.sentence);

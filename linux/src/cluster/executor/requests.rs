@@ -75,7 +75,7 @@ fn consequence(test: &TestExecution) -> String {
         _ => format!("{short} fails: {}", test.error),
     };
     if !test.line.is_empty() {
-        text += &format!("\nthe test fails at {}", test.line);
+        text += &format!("\nit fails at {}", test.line);
     }
     text
 }

@@ -13,6 +13,8 @@ use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
 
+/// One turn in this time does not count towards the bound, so that a test which polls slowly can wait out a lease.
+const FREE_TURN: Nanos = 10_000_000;
 /// The time that servers without a sign of readiness get before the runner starts.
 const START_DELAY: Nanos = 100 * MILLI;
 /// The number of a test's last lines that are kept, and the bytes of each.
@@ -250,7 +252,9 @@ impl SuiteDriver {
                 TestEnding::Hung,
                 format!("no verdict after {}", human(self.spec.hang_after.into())),
             ),
-            _ if state.turns >= state.order.max_turns => {
+            _ if state.turns.saturating_sub(state.now.saturating_sub(self.warm_up) / FREE_TURN)
+                >= state.order.max_turns =>
+            {
                 unfinished(TestEnding::Busy, format!("no verdict after {} turns of its node", state.turns))
             }
             _ => return Some(deadline),

@@ -1,9 +1,9 @@
 //! Decides which results of a suite's tests are failures of the run, and counts the others.
 
 use super::driver::SuiteDriver;
-use crate::cluster::injected::is_reported;
 use crate::kernel::ClusterProgress;
 use crate::kernel::diagnosis::PrintedError;
+use seedfast_campaign::__private::fault_mentions;
 use seedfast_sim::__private::{FailureClass, FailureRecord, TestEnding, TestExecution};
 use seedfast_sim::evidence::Evidence;
 
@@ -34,6 +34,12 @@ pub(super) fn ending_clause(execution: &TestExecution) -> String {
 pub(super) fn last_lines(execution: &TestExecution) -> Vec<String> {
     let lines = Vec::from_iter(execution.output.lines().map(str::to_owned));
     lines[lines.len().saturating_sub(QUOTED_LINES)..].to_vec()
+}
+
+/// Whether a test has failed with the error that a fault causes, which is no bug.
+fn is_reported(execution: &TestExecution) -> bool {
+    execution.ending != TestEnding::Hung
+        && fault_mentions(&execution.error) + fault_mentions(&execution.output) > 0
 }
 
 impl EndedTest {
@@ -78,7 +84,9 @@ impl SuiteDriver {
             _ if state.order.left_out.contains(&execution.test.name) => false,
             TestEnding::Passed | TestEnding::Skipped | TestEnding::Busy => false,
             TestEnding::Hung => has_recovered || is_injected,
-            _ => !((has_faults || is_injected) && is_reported(execution)),
+            // A retry that is logged may still repeat a write. An exploration decides that by control runs.
+            _ if is_injected => fault_mentions(&execution.error) == 0,
+            _ => !(has_faults && is_reported(execution)),
         });
         let failures = failed.map(EndedTest::failure).collect();
         activity.tests.extend(tests.into_iter().map(|test| test.execution));
