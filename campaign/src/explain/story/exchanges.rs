@@ -70,6 +70,15 @@ impl StoryExchange<'_> {
         if self.traits.is_one_way { self.request.read } else { self.reply.as_ref()?.read }
     }
 
+    /// Returns whether another request is pending on its connection at the same time, and either may be answered first.
+    pub(super) fn interleaves_with(&self, other: &StoryExchange<'_>) -> bool {
+        self.traits.is_multiplexed
+            && !other.traits.is_one_way
+            && self.connection == other.connection
+            && other.request.sent < self.served()
+            && self.request.sent < other.served()
+    }
+
     /// Returns when the receiver was done with the request.
     pub(super) fn served(&self) -> StoryMoment {
         let ended = self.ends[1].map(|(moment, _)| moment);

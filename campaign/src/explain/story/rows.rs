@@ -234,11 +234,18 @@ impl<'a> StoryRows<'a> {
         if let Some(reply) = &exchange.reply {
             let text = format!("=> {}", excerpt(&reply.text, self.values, REPLY_WIDTH));
             let reading = self.reading(reply, client, exchange.protocol);
-            if later.clone().any(|other| {
-                other.moment < reply.sent
-                    && other.action.node == reply.sender.node
-                    && other.kind != ActionKind::Fault
-            }) {
+            // In a row of its own, the reply could be taken for that of another stream.
+            let others = shown.iter().filter(|other| **other != index);
+            let is_ambiguous = others
+                .filter_map(|other| self.run.steps[*other].exchange.as_ref())
+                .any(|other| exchange.interleaves_with(other));
+            if !is_ambiguous
+                && later.clone().any(|other| {
+                    other.moment < reply.sent
+                        && other.action.node == reply.sender.node
+                        && other.kind != ActionKind::Fault
+                })
+            {
                 rows.push(row(
                     reply.sent,
                     server,
