@@ -39,12 +39,18 @@ struct PostgresPortal<'a> {
     text: Option<String>,
 }
 
-struct PostgresSession<'a> {
-    server: WireCursor<'a>,
+/// What the client has created in the server with extended queries.
+#[derive(Default)]
+struct PostgresObjects<'a> {
     statements: BTreeMap<&'a [u8], PostgresStatement<'a>>,
     /// The latest description of each text. Some drivers parse a statement again without types, and rely on that.
     described: BTreeMap<&'a [u8], PostgresDescription>,
     portals: BTreeMap<&'a [u8], PostgresPortal<'a>>,
+}
+
+struct PostgresSession<'a> {
+    server: WireCursor<'a>,
+    objects: PostgresObjects<'a>,
     exchanges: Vec<WireExchange>,
     notifications: Vec<WireExchange>,
     /// The results that belong to no exchange yet.
@@ -172,10 +178,10 @@ impl<'a> PostgresSession<'a> {
             kind == b'E' && fields.rest.split(|byte| *byte == 0).any(|field| field == DUPLICATE_STATEMENT)
         });
         if !is_name_taken {
-            let known = self.described.get(sql).filter(|_| parameter_types.is_empty()).cloned();
+            let known = self.objects.described.get(sql).filter(|_| parameter_types.is_empty()).cloned();
             let description =
                 known.unwrap_or(PostgresDescription { parameter_types, ..PostgresDescription::default() });
-            self.statements.insert(name, PostgresStatement { sql: Some(sql), description });
+            self.objects.statements.insert(name, PostgresStatement { sql: Some(sql), description });
         }
         Some(())
     }
@@ -183,7 +189,7 @@ impl<'a> PostgresSession<'a> {
     fn bind(&mut self, mut body: WireCursor<'a>) -> Option<()> {
         let name = body.until(0)?;
         let statement_name = body.until(0)?;
-        let mut statement = self.statements.entry(statement_name).or_default().clone();
+        let mut statement = self.objects.statements.entry(statement_name).or_default().clone();
         let formats = numbers(&mut body, 2)?;
         let values = values(&mut body, &formats, &statement.description.parameter_types)?;
         statement.description.column_formats = numbers(&mut body, 2)?;
@@ -191,7 +197,7 @@ impl<'a> PostgresSession<'a> {
             Some(sql) => self.dialect.statement(sql, &values),
             None => format!("EXECUTE {}({})", printable(statement_name), values.join(", ")),
         };
-        self.portals.insert(name, PostgresPortal { statement_name, statement, text: Some(text) });
+        self.objects.portals.insert(name, PostgresPortal { statement_name, statement, text: Some(text) });
         self.skip_through(b"2");
         Some(())
     }
@@ -202,14 +208,14 @@ impl<'a> PostgresSession<'a> {
             return;
         }
         if !is_portal {
-            let statement = self.statements.entry(name).or_default();
-            self.described.extend(statement.sql.map(|sql| (sql, description.clone())));
+            let statement = self.objects.statements.entry(name).or_default();
+            self.objects.described.extend(statement.sql.map(|sql| (sql, description.clone())));
             statement.description = description;
             return;
         }
-        let portal = self.portals.entry(name).or_default();
+        let portal = self.objects.portals.entry(name).or_default();
         // A driver may have only the first execution of a statement described.
-        if let Some(statement) = self.statements.get_mut(portal.statement_name)
+        if let Some(statement) = self.objects.statements.get_mut(portal.statement_name)
             && statement.sql == portal.statement.sql
         {
             statement.description.column_types.clone_from(&description.column_types);
@@ -262,7 +268,7 @@ impl<'a> PostgresSession<'a> {
             b'D' => self.describe(body.byte()? == b'P', body.until(0)?),
             b'E' => {
                 let name = body.until(0)?;
-                let mut portal = self.portals.entry(name).or_default().clone();
+                let mut portal = self.objects.portals.entry(name).or_default().clone();
                 let is_answered = self.read_through(b"CsI", &mut portal.statement.description).is_some();
                 self.prepared = None;
                 let text = portal.text.unwrap_or_else(|| format!("FETCH FROM {}", printable(name)));
@@ -271,8 +277,8 @@ impl<'a> PostgresSession<'a> {
             b'C' => {
                 match (body.byte()?, body.until(0)?) {
                     _ if self.has_failed => {}
-                    (b'S', name) => _ = self.statements.remove(name),
-                    (_, name) => _ = self.portals.remove(name),
+                    (b'S', name) => _ = self.objects.statements.remove(name),
+                    (_, name) => _ = self.objects.portals.remove(name),
                 }
                 self.skip_through(b"3");
             }
@@ -330,9 +336,7 @@ pub(super) fn decode<'a>(
     }
     let mut session = PostgresSession {
         server,
-        statements: BTreeMap::new(),
-        described: BTreeMap::new(),
-        portals: BTreeMap::new(),
+        objects: PostgresObjects::default(),
         exchanges: Vec::new(),
         notifications: Vec::new(),
         results: Vec::new(),
