@@ -1,6 +1,6 @@
 //! What only the crates of Seedfast need of this one. It may change in any release.
 
-use crate::judges::{LogJudge, LogLine};
+use crate::judges::{Judges, LogJudge, LogLine};
 use crate::printed::PrintedHistory;
 use seedfast_boundary::Instant;
 use seedfast_sim::__private::FailureRecord;
@@ -14,6 +14,11 @@ pub use crate::workloads::source::WorkloadSource;
 /// Returns the node and the times of each operation that has completed.
 pub fn operation_times(history: &PrintedHistory) -> Vec<(u16, Range<u64>)> {
     history.operation_times()
+}
+
+/// Whether a judge can fail at the end of a run because a line is missing.
+pub fn demands_lines(judges: &Judges) -> bool {
+    judges.demands_lines()
 }
 
 /// Judges a line as [`LogJudge::line`] does, and returns a record for each judge that is violated.

@@ -37,6 +37,8 @@ const KINDS: [(Effect, &str); 24] = [
 pub(super) fn by_frequency(tally: &Tally) -> Vec<(&'static str, Frequency)> {
     let frequency = |effect: Effect| tally.effects.get(effect.name()).copied().unwrap_or_default();
     let mut all = Vec::from(KINDS.map(|(effect, name)| (name, frequency(effect))));
+    // Only the kernels of programs count these.
+    all.extend(tally.effects.get("reset").map(|frequency| ("connection resets", *frequency)));
     all.shared_sort_by_key(|(_, frequency)| Reverse(frequency.seeds));
     all
 }

@@ -6,11 +6,13 @@ use seedfast_sim::{Atlas, Caches, Cut, Disk, Fault, Loss, Nanos, Network, Place,
 
 /// A crash is tried after every number of outputs of a turn below this one.
 const OUTPUTS: u16 = 8;
+/// The lengths that are tried for a long outage, in seconds. The shortest that fails shows when a program gives up.
+const OUTAGE_SECONDS: [u64; 8] = [1, 2, 5, 10, 20, 30, 60, 100];
 
 /// Returns everything that may replace `fault` in `schedule`, the simplest first.
 pub(crate) fn variants(fault: &Fault, schedule: &Schedule) -> Vec<Fault> {
     if let Some(strike) = PlannedStrike::of(fault) {
-        return of_strike(&strike, schedule);
+        return [shorter_outages(&strike), of_strike(&strike, schedule)].concat();
     }
     let mut found = Vec::new();
     if fault.target() == Some(Target::Focus) {
@@ -99,6 +101,15 @@ pub(crate) fn merged(first: &Fault, second: &Fault, between: Nanos) -> Option<Fa
     *alike.lasts_mut()? = first.lasts()?;
     *merged.lasts_mut()? = until;
     (alike == *first).then_some(merged)
+}
+
+fn shorter_outages(strike: &PlannedStrike) -> Vec<Fault> {
+    let lengths = OUTAGE_SECONDS.into_iter().map(|seconds| seconds * 1_000_000_000);
+    let with = |length| {
+        changed(strike, |strike| strike.effect.durations_mut().into_iter().for_each(|lasts| *lasts = length))
+            .fault()
+    };
+    lengths.filter(|length| strike.delays_heal && Some(*length) < strike.lasts()).map(with).collect()
 }
 
 /// A strike keeps its role and its moment, which explain the failure and still hit when a fix has changed the timing.

@@ -162,6 +162,13 @@ impl Judges {
         self.0.iter().filter_map(|(_, rule)| rule.recovery()).max()
     }
 
+    pub(crate) fn demands_lines(&self) -> bool {
+        self.0.iter().any(|(_, rule)| match rule {
+            LogRule::Lines(rule) => matches!(**rule, LineRule::AtEnd(_) | LineRule::Has(..)),
+            rule => matches!(rule, LogRule::AtEnd(_)),
+        })
+    }
+
     /// Whether there is no judge.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()

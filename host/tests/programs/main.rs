@@ -1,6 +1,7 @@
 //! Programs that use only the standard library, as the nodes of clusters. `examples/services` has those with tokio.
 
 mod boots;
+mod connections;
 mod crashes;
 mod draws;
 mod endings;
@@ -13,6 +14,7 @@ mod judges;
 mod mixture;
 mod names;
 mod network;
+mod outages;
 mod races;
 mod refusals;
 mod reports;

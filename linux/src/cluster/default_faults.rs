@@ -5,7 +5,7 @@ use crate::cluster::plan::nanos;
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::ProgramRole;
 use crate::platform::ProgramMain;
-use seedfast_harness::__private::{default_strike, default_targets};
+use seedfast_harness::__private::{default_strike, default_targets, demands_lines};
 use seedfast_harness::rules::{FaultShape, FaultSurface, HostKind};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{Draw, Draws, SECOND};
@@ -85,41 +85,65 @@ impl Cluster {
         if self.outer.is_some() || self.times.faults.is_zero() {
             return;
         }
-        let mut added = Vec::new();
-        if self.default_faults.has_resets {
-            added.extend(draw_resets(&surface, &mut draws.of("default resets")));
-        }
-        if self.default_faults.has_slow_threads {
-            added.extend(draw_slow_threads(&surface, &mut draws.of("default slow threads")));
-        }
-        added.retain(|timed| !is_quiet(schedule, timed.at));
-        schedule.faults.extend(added);
         if seed % OUTAGE_PERIOD == OUTAGE_PERIOD - 1
             && let Some(outage) = self.draw_outage(&surface, &mut draws.of("default outage"))
         {
-            // A later crash would restart the program that has given up. A drift would add up to seconds.
-            schedule.faults.retain(|timed| match timed.fault {
-                Fault::Heal => true,
-                Fault::Drift { .. } => false,
-                _ => {
-                    timed.at <= outage.at
-                        || PlannedStrike::of(&timed.fault).is_some_and(|strike| !strike.rule.is_empty())
-                }
+            // Other faults would hide its effect. An earlier one disconnects a driver, and a later one restarts it.
+            schedule.faults.retain(|timed| {
+                timed.fault == Fault::Heal
+                    || PlannedStrike::of(&timed.fault).is_some_and(|strike| !strike.rule.is_empty())
             });
             schedule.faults.push(outage);
+        } else {
+            self.add_resets(schedule, &surface, &mut draws.of("default resets"));
+            self.add_slow_threads(schedule, &surface, &mut draws.of("default slow threads"));
         }
         schedule.faults.shared_sort_by_key(|timed| timed.at);
     }
 
+    fn add_resets(&self, schedule: &mut Schedule, surface: &FaultSurface<'_>, draw: &mut Draw) {
+        let targets = default_targets(surface, FaultShape::Reset, HostKind::Server, &RESET_FAMILIES);
+        let is_possible = self.default_faults.has_resets && !targets.is_empty() && surface.hosts.len() > 1;
+        if !is_possible || !draw.percent(RESET_PERCENT) {
+            return;
+        }
+        let count = draw.one_of(&[2, 4, 8, 16]);
+        let resets = Vec::from_iter((0..count).filter_map(|_| {
+            let strike = default_strike(surface, FaultShape::Reset, draw.one_of(&targets), 0, draw)?;
+            let at = surface.mix.time(draw);
+            (!is_quiet(schedule, at)).then(|| Timed { at, fault: strike.fault() })
+        }));
+        schedule.faults.extend(resets);
+    }
+
+    fn add_slow_threads(&self, schedule: &mut Schedule, surface: &FaultSurface<'_>, draw: &mut Draw) {
+        let tests = default_targets(surface, FaultShape::SlowThreads, HostKind::Test, &[FaultFamily::Pauses]);
+        if !self.default_faults.has_slow_threads || tests.is_empty() || !draw.percent(SLOW_PERCENT) {
+            return;
+        }
+        // The faults of a suite are fitted into the usual time of its test, which the first stall could use up.
+        let window = &surface.mix.window;
+        let end = window.end.max(window.start + nanos(self.times.faults));
+        schedule.faults.iter_mut().filter(|timed| timed.fault == Fault::Heal).for_each(|heal| heal.at = end);
+        schedule.end += end - window.end;
+        for node in tests {
+            let strike = default_strike(surface, FaultShape::SlowThreads, node, end - window.start, draw);
+            schedule.faults.extend(strike.map(|strike| Timed { at: window.start, fault: strike.fault() }));
+        }
+    }
+
     /// Whether a correct cluster may fail merely because its faults last longer than `faults_for`.
     fn relies_on_fault_time(&self) -> bool {
+        // A client may end at its usual time, before it has caused the line that a judge awaits.
+        let has_final_reader = self.programs.iter().any(|program| program.role == ProgramRole::AfterHeal);
+        let needs_clients =
+            !self.judges.longest_wait().is_zero() || (demands_lines(&self.judges) && !has_final_reader);
         let is_reliant = |program: &ProgramSpec| {
             // A test that gives up is a violation, as is a function that panics. Other clients start again.
             let has_one_attempt = program.runs_once
                 || (matches!(program.main, ProgramMain::Function(_))
                     && !self.workloads.contains_key(program.name));
-            // A judge with a deadline may need the load of a client, which ends at its usual time.
-            program.role == ProgramRole::Client && (has_one_attempt || !self.judges.longest_wait().is_zero())
+            program.role == ProgramRole::Client && (has_one_attempt || needs_clients)
         };
         // Requests pile up during an outage.
         let limits = [self.growth.descriptors, self.growth.threads, self.growth.memory, self.growth.output];
@@ -148,8 +172,9 @@ impl Cluster {
             targets.retain(is_dependency);
         }
         let window = &surface.mix.window;
-        // It begins early, while the clients are still at work.
-        let at = window.start + (surface.mix.time(draw) - window.start) / 3;
+        // It begins when the clients have done some of their work, which judges may expect, and have more to do.
+        let length = window.end - window.start;
+        let at = window.start + draw.between(length / 10, length / 3);
         let most = longest.unwrap_or(LONGEST_OUTAGE);
         let mut lasts = draw.between(most / 2, most);
         if longest.is_none() && self.relies_on_fault_time() {
@@ -168,30 +193,4 @@ fn is_quiet(schedule: &Schedule, at: Nanos) -> bool {
         let effect = PlannedStrike::of(&timed.fault).map(|strike| strike.effect);
         matches!(effect, Some(StrikeEffect::Quiet { lasts }) if at < timed.at + lasts)
     })
-}
-
-fn draw_resets(surface: &FaultSurface<'_>, draw: &mut Draw) -> Vec<Timed> {
-    let targets = default_targets(surface, FaultShape::Reset, HostKind::Server, &RESET_FAMILIES);
-    if targets.is_empty() || surface.hosts.len() == 1 || !draw.percent(RESET_PERCENT) {
-        return Vec::new();
-    }
-    let count = draw.one_of(&[2, 4, 8, 16]);
-    let reset = |_| {
-        let strike = default_strike(surface, FaultShape::Reset, draw.one_of(&targets), 0, draw)?;
-        Some(Timed { at: surface.mix.time(draw), fault: strike.fault() })
-    };
-    (0..count).filter_map(reset).collect()
-}
-
-fn draw_slow_threads(surface: &FaultSurface<'_>, draw: &mut Draw) -> Vec<Timed> {
-    if !draw.percent(SLOW_PERCENT) {
-        return Vec::new();
-    }
-    let window = &surface.mix.window;
-    let slow = |node| {
-        let strike = default_strike(surface, FaultShape::SlowThreads, node, window.end - window.start, draw)?;
-        Some(Timed { at: window.start, fault: strike.fault() })
-    };
-    let tests = default_targets(surface, FaultShape::SlowThreads, HostKind::Test, &[FaultFamily::Pauses]);
-    tests.into_iter().filter_map(slow).collect()
 }

@@ -110,6 +110,7 @@ impl Cluster {
         }
         let (least, families, preempts) = (self.times.warm_up, self.families.clone(), self.preempts);
         let boots_once = std::mem::take(&mut self.times.boots_once);
+        let default_faults = std::mem::take(&mut self.default_faults);
         self.times.ends_when_ready = true;
         let waits = self.programs.iter().flat_map(|program| &program.ready).map(ReadySign::boot_delay);
         let longest = waits.fold(LONGEST_BOOT, Duration::saturating_add);
@@ -117,6 +118,7 @@ impl Cluster {
         let needed = self.measure_boots(trace)?;
         (self.times.ends_when_ready, self.families, self.preempts) = (false, families, preempts);
         self.times.boots_once = boots_once;
+        self.default_faults = default_faults;
         // The margin is for the seeds whose messages and disks are a little slower.
         Ok(self.warm_up(least.max(Duration::from_millis(needed.as_millis() as u64 * 5 / 4 + 1))))
     }

@@ -12,7 +12,7 @@ server.db = { instances = 3, command = ["bash", "-c", "[ {instance} = 2 ] && ech
 
 /// Runs a command on a cluster file, and checks its exit code and its output.
 #[track_caller]
-fn check(scratch: &Scratch, line: &str, code: u8, parts: &[&str]) -> String {
+pub(crate) fn check(scratch: &Scratch, line: &str, code: u8, parts: &[&str]) -> String {
     let result = in_directory(scratch, line);
     let text = result.out + &result.err;
     assert_eq!(result.code, code, "{line}: {text}");
@@ -21,7 +21,7 @@ fn check(scratch: &Scratch, line: &str, code: u8, parts: &[&str]) -> String {
 }
 
 #[track_caller]
-fn run(scratch: &Scratch, file: &str, code: u8, parts: &[&str]) -> String {
+pub(crate) fn run(scratch: &Scratch, file: &str, code: u8, parts: &[&str]) -> String {
     scratch.put("c.toml", file);
     check(scratch, "run c.toml --seeds 0..2 --rerun 0 --jobs 1 --no-shrink --out o", code, parts)
 }
@@ -178,5 +178,9 @@ fn stored_strikes_replay_and_newer_ones_are_refused() {
         "right after a line",
     ];
     check(&scratch, "replay c.toml 1.repro --verbose --kind fault", 0, &sentences);
-    check(&scratch, "replay c.toml 2.repro", 2, &["only strikes with `version = 1`"]);
+    check(&scratch, "replay c.toml 2.repro", 2, &["only strikes with a `version` from 1 to 2"]);
+    scratch.put("3.repro", include_str!("strikes-2.repro"));
+    let sentences =
+        ["db-0 is reset", "a request is lost", "a reply is lost", "each by up to 50 ms", "a long outage"];
+    check(&scratch, "replay c.toml 3.repro --verbose --kind fault", 0, &sentences);
 }
