@@ -1,13 +1,16 @@
 //! Writes the cluster file of a Compose project.
 
-use super::sources::{collect, names_in, read, route};
-use super::{CLUSTER_FILE, ClusterDraft, machine, quoted};
+use super::settings::repository;
+use super::sources::{collect, names_in, pattern, port, read, route, uses_http};
+use super::{CLUSTER_FILE, ClusterDraft, machine, quoted_array};
 use seedfast_containers::compose::{ComposeFiles, ComposeRequest, ComposeService, load};
 use std::path::Path;
 
 /// The names of the file, in the order in which Compose prefers them.
 const NAMES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
 const HTTP_PORTS: [u16; 5] = [80, 3000, 5000, 8000, 8080];
+/// The images that serve HTTP/1 on any of those ports.
+const WEB_SERVERS: [&str; 4] = ["nginx", "httpd", "caddy", "wordpress"];
 /// The ports of images whose services often publish none.
 const IMAGE_PORTS: [(&str, u16); 6] = [
     ("postgres", 5432),
@@ -46,55 +49,79 @@ impl ComposeFiles for ProjectDirectory<'_> {
     }
 }
 
-/// Returns what the test requests of a service. `route` is a path that the project's own code serves.
-fn target(service: &ComposeService, route: Option<&str>) -> Option<String> {
-    let image = service.image.rsplit('/').next()?.split([':', '@']).next()?;
+/// Returns the port and the path of a request that the service is known to answer in HTTP/1.
+fn http_request(service: &ComposeService, project: &Path) -> Option<(u16, String)> {
+    let ports = service.ports();
+    let check = service.lifecycle.health_check.as_ref().and_then(|check| check.command.as_ref());
+    let check = check.map(|words| words.join(" ")).unwrap_or_default();
+    let url = pattern!(r"http://(?:localhost|127\.0\.0\.1|0\.0\.0\.0)(?::(\d+))?(/[\w/.-]*)?");
+    let checked = url.captures(&check).filter(|_| !check.contains("http2")).and_then(|url| {
+        let port = url.get(1).map_or("80", |port| port.as_str()).parse().ok()?;
+        // Another port may be bound to the loopback address.
+        ports.contains(&port).then(|| (port, url.get(2).map_or("/", |path| path.as_str()).to_owned()))
+    });
+    let usual = ports.iter().copied().find(|port| HTTP_PORTS.contains(port));
+    let Some(context) = service.build_context() else {
+        let is_web_server = WEB_SERVERS.contains(&repository(&service.image));
+        return checked
+            .or(usual.filter(|port| is_web_server || *port == 80).map(|port| (port, "/".to_owned())));
+    };
+    let sources = collect(&project.join(context), &[".py", ".js", ".ts", ".go", ".rs"]);
+    let source =
+        String::from_iter(sources.iter().filter(|file| !file.is_test()).map(|file| file.text.as_str()));
+    // Services may share their sources, so the port has to fit too.
+    let own = port(&source).filter(|port| ports.contains(port)).or(usual);
+    own.zip(route(&source).filter(|_| uses_http(&source)).map(str::to_owned)).or(checked)
+}
+
+/// Returns what the test requests of a service: only a connection, unless its protocol is known.
+fn target(service: &ComposeService, project: &Path) -> Option<String> {
+    if let Some((port, path)) = http_request(service, project) {
+        return Some(format!("{}:{port}{path}", service.name));
+    }
+    let image = repository(&service.image);
     // With a command of its own, it may be a client from the server's image.
     let program = service.process.command.iter().flatten().next();
     let is_server = service.process.entrypoint.is_none()
         && program.is_none_or(|word| word.starts_with('-') || word == image || word.ends_with("-server"));
     let usual = IMAGE_PORTS.iter().find(|(name, _)| is_server && *name == image).map(|(_, port)| *port);
-    let port = service.port().or(usual)?;
-    let path = match route {
-        Some(route) if service.is_built => route,
-        _ if !service.is_built && HTTP_PORTS.contains(&port) => "/",
-        _ => "",
-    };
-    Some(format!("{}:{port}{path}", service.name))
+    let of_the_web = service.ports().into_iter().find(|port| HTTP_PORTS.contains(port));
+    Some(format!("{}:{}", service.name, of_the_web.or(service.port()).or(usual)?))
+}
+
+/// Returns the archives and layouts of container images in a directory.
+pub(super) fn archives(project: &Path) -> Vec<String> {
+    let mut names = names_in(project);
+    names.retain(|name| project.join(name).join("oci-layout").is_file() || name.starts_with("images.tar"));
+    names
 }
 
 pub(super) fn draft(project: &Path) -> Option<ClusterDraft> {
     let file = NAMES.into_iter().find(|name| project.join(name).is_file())?;
     let mut draft = ClusterDraft::new(format!("the Compose project of {file}"));
-    draft.text += &format!("compose = \"{file}\"  # each service is a server, which faults strike\n");
-    let mut archives = names_in(project);
-    archives.retain(|name| project.join(name).join("oci-layout").is_file() || name.starts_with("images.tar"));
+    draft.settings += &format!("compose = \"{file}\"  # each service is a server, which faults strike\n");
+    let archives = archives(project);
     if !archives.is_empty() {
-        draft.text +=
-            &format!("images = [{}]\n", Vec::from_iter(archives.iter().map(|name| quoted(name))).join(", "));
-    } else if let Some(tool) = ["docker", "podman"].into_iter().find(|tool| machine::in_path(tool).is_some())
-    {
+        draft.settings += &format!("images = {}\n", quoted_array(&archives));
+    } else if let Some(tool) = machine::container_tool() {
         draft
             .lacks
             .push(format!("unless the images exist, run `{tool} compose build` and `{tool} compose pull`"));
     } else {
-        draft.text += "images = [\"images.tar\"]\n";
+        draft.settings += "images = [\"images.tar\"]\n";
         draft.lacks.push("neither docker nor podman is installed: bring the images from another machine, with `docker save -o images.tar IMAGE..`".to_owned());
     }
     let mut request = ComposeRequest::default();
     request.files.push(file.to_owned());
     request.finds_override = true;
-    let sources = collect(project, &[".py", ".js", ".ts", ".go", ".rs"]);
-    let source =
-        String::from_iter(sources.iter().filter(|file| !file.is_test()).map(|file| file.text.as_str()));
-    let route = route(&source);
     let mut targets = Vec::new();
     match load(&request, &mut ProjectDirectory(project)) {
-        Ok(loaded) => targets.extend(loaded.services.iter().filter_map(|service| target(service, route))),
+        Ok(loaded) => targets.extend(loaded.services.iter().filter_map(|service| target(service, project))),
         Err(error) => draft.lacks.push(error.to_string()),
     }
     if !targets.iter().any(|target| target.contains('/')) {
-        draft.lacks.push(format!(
+        let list = if targets.is_empty() { &mut draft.lacks } else { &mut draft.notes };
+        list.push(format!(
             "no route for GET was found: add HOST:PORT/PATH to the test's command in {CLUSTER_FILE}"
         ));
     }

@@ -1,30 +1,39 @@
-//! The command `init`, which writes a first cluster file. It reads the project, and runs nothing of it.
+//! The command `init`, which writes a first cluster file for a project and tries it.
 //!
 //! It is a crate so that it can be compiled without the optimisation that `seedfast` needs. It is no public interface.
 #![forbid(unsafe_code)]
 
+mod command;
 mod compose;
-mod languages;
+mod databases;
+mod environments;
 mod machine;
-mod service;
+mod migrations;
+mod programs;
+mod project;
+mod settings;
 mod sources;
+mod suites;
+mod trial;
 
+use command::{InitSteps, run_with};
+use project::ProjectSurvey;
 use seedfast_campaign::cli::Console;
-use seedfast_campaign::files;
-use seedfast_campaign::text::shell_word;
 use seedfast_campaign::user_error::UserError;
-use std::fs::File;
-use std::io::{ErrorKind, Write};
+use settings::ProjectSettings;
 use std::path::Path;
 
 const CLUSTER_FILE: &str = "cluster.toml";
-const SCHEMA_FILE: &str = "cluster.schema.json";
 const TEST_FILE: &str = "cluster-test.sh";
 
 const SETTINGS: &str = r#"
 strict = true  # a warning, such as that of a test that reached no server, fails the campaign
 faults = ["crashes", "partitions", "messages", "pauses"]  # add "power_losses" once this holds
 faults_for = "3s"
+"#;
+const SETTINGS_WITHOUT_SERVERS: &str = r#"
+strict = true  # a warning fails the campaign
+faults = ["preemption"]  # most others need a [server.NAME]
 "#;
 const JUDGES: &str = r#"
 # Crashes, deadlocks and failed tests are always judged. Add what the printed lines have to satisfy:
@@ -37,23 +46,47 @@ const JUDGES: &str = r#"
 #[derive(Default)]
 struct ClusterDraft {
     /// What the directory holds.
-    found: String,
-    text: String,
+    found: Vec<String>,
+    /// The keys of the whole cluster.
+    settings: String,
+    machine_paths: Vec<String>,
+    tables: String,
+    /// The names and the contents of further files to write.
+    files: Vec<(&'static str, &'static str)>,
     /// What the user has to do before the first run, each as a cause and its remedy.
     lacks: Vec<String>,
+    /// The same for what does not prevent a run.
+    notes: Vec<String>,
+    has_servers: bool,
+    has_suite: bool,
 }
 
 impl ClusterDraft {
     fn new(found: impl Into<String>) -> Self {
-        ClusterDraft { found: found.into(), text: SETTINGS.to_owned(), lacks: Vec::new() }
+        ClusterDraft { found: vec![found.into()], has_servers: true, ..ClusterDraft::default() }
     }
 
-    fn sample() -> Self {
-        let mut draft =
-            ClusterDraft::new("no project of Compose, Cargo, Go, Python or Node, so this is a sample");
-        draft.text = include_str!("sample.toml").to_owned();
-        draft.need("sync", "coreutils");
-        draft
+    /// Prefers the project's own tests to a Compose file, unless the images of that file were saved beside it.
+    fn of(directory: &Path, wants_suite: bool) -> Option<Self> {
+        let settings = ProjectSettings::read(directory);
+        match ProjectSurvey::of(directory, &settings, wants_suite) {
+            Some(survey) if survey.tests_a_server() && compose::archives(directory).is_empty() => {
+                Some(survey.draft())
+            }
+            survey => compose::draft(directory).or_else(|| Some(survey?.draft())),
+        }
+    }
+
+    fn text(&self) -> String {
+        let (mut settings, judges) = match (self.has_suite, self.has_servers) {
+            (true, _) => (String::new(), ""),
+            (false, true) => (SETTINGS.to_owned(), JUDGES),
+            (false, false) => (SETTINGS_WITHOUT_SERVERS.to_owned(), JUDGES),
+        };
+        if !self.machine_paths.is_empty() {
+            settings += &format!("machine_paths = {}\n", quoted_array(&self.machine_paths));
+        }
+        settings + &self.settings + &self.tables + judges
     }
 
     /// Notes if nodes will not find a program.
@@ -67,8 +100,9 @@ impl ClusterDraft {
     fn test_requests(&mut self, targets: &[String]) {
         self.need("bash", "bash");
         self.need("timeout", "coreutils");
-        self.text += "\n# It runs on a host of its own during the faults, and has to exit with status 0.\n";
-        self.text += &format!(
+        self.files.push((TEST_FILE, include_str!("cluster-test.sh")));
+        self.tables += "\n# It runs on a host of its own during the faults, and has to exit with status 0.\n";
+        self.tables += &format!(
             "[test.requests]\ncommand = {}\n",
             quoted(&format!("./{TEST_FILE} {}", targets.join(" ")))
         );
@@ -80,15 +114,8 @@ fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
-/// Creates a file, and returns false if its name is taken.
-fn create(path: &Path, text: &str) -> Result<bool, UserError> {
-    match File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes())) {
-        Ok(()) => Ok(true),
-        Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(false),
-        Err(error) => {
-            Err(UserError::new(format!("cannot write {}: {}", path.display(), files::plain(&error))))
-        }
-    }
+fn quoted_array(texts: &[String]) -> String {
+    format!("[{}]", Vec::from_iter(texts.iter().map(|text| quoted(text))).join(", "))
 }
 
 /// Runs the command, and returns its exit code.
@@ -96,25 +123,10 @@ fn create(path: &Path, text: &str) -> Result<bool, UserError> {
 /// # Errors
 /// If the directory has a cluster file, or cannot be written.
 pub fn run(directory: &Path, schema: &str, console: &mut Console<'_>) -> Result<u8, UserError> {
-    files::prepare_directory(directory)?;
-    let path = directory.join(CLUSTER_FILE);
-    let typed = shell_word(&path.strip_prefix(".").unwrap_or(&path).to_string_lossy());
-    let mut draft = match compose::draft(directory).or_else(|| languages::draft(directory)) {
-        Some(draft) => ClusterDraft { text: draft.text + JUDGES, ..draft },
-        None => ClusterDraft::sample(),
-    };
-    if !create(&path, &format!("#:schema ./{SCHEMA_FILE}\n{}", draft.text))? {
-        return Err(UserError::new(format!(
-            "{typed} exists, so nothing was written: run `seedfast run {typed}`, or move it away first"
-        )));
-    }
-    let mut report = format!("  found  {}\n  wrote  {CLUSTER_FILE}\n", draft.found);
-    let test = draft.text.contains(TEST_FILE).then_some((TEST_FILE, include_str!("cluster-test.sh")));
-    for (name, text) in test.into_iter().chain([(SCHEMA_FILE, schema)]) {
-        let verb = if create(&directory.join(name), text)? { "wrote" } else { "kept " };
-        report += &format!("  {verb}  {name}\n");
-    }
-    draft.lacks.extend(machine::refusal());
-    report.extend(draft.lacks.iter().map(|lack| format!("  to do  {lack}\n")));
-    console.print(&format!("{report}\nRead the file, and then run:  seedfast run {typed}\n")).map(|()| 0)
+    run_with(directory, schema, InitSteps { uses_suite: true, tries_draft: true }, console)
+}
+
+#[doc(hidden)]
+pub mod __private {
+    pub use crate::command::{InitSteps, run_with};
 }

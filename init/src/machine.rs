@@ -1,8 +1,8 @@
 //! What this machine offers to a cluster.
 
-use seedfast_campaign::cli::{Console, run_with};
+use seedfast_campaign::text::shell_word;
+use std::env;
 use std::path::{Path, PathBuf};
-use std::{env, fs, process};
 
 /// Whether a program is in the `PATH` that nodes have by default.
 pub(super) fn nodes_have(program: &str) -> bool {
@@ -16,25 +16,27 @@ pub(super) fn in_path(program: &str) -> Option<PathBuf> {
     env::split_paths(&env::var_os("PATH")?).find_map(|directory| directory.join(program).canonicalize().ok())
 }
 
-/// Returns the directory of PostgreSQL's server, which Debian keeps out of the `PATH`.
-pub(super) fn postgres_directory() -> Option<String> {
-    let of_debian = (10..40).rev().map(|version| format!("/usr/lib/postgresql/{version}/bin"));
-    of_debian.chain(["/usr/bin".to_owned()]).find(|directory| Path::new(directory).join("initdb").is_file())
+/// Returns the word with which a node starts an installed server. A program of conda brings its environment.
+pub(super) fn command_for_nodes(program: &str) -> Option<String> {
+    if nodes_have(program) {
+        return Some(program.to_owned());
+    }
+    // A link is not resolved, because Redis acts by the name under which it starts.
+    let search_path = env::var_os("PATH").unwrap_or_default();
+    let mut files =
+        env::split_paths(&search_path).chain(["/usr/sbin".into()]).map(|directory| directory.join(program));
+    files.find(|file| file.is_absolute() && file.is_file()).map(|file| shell_word(&file.to_string_lossy()))
 }
 
-/// Runs the smallest cluster, and returns why that failed. A run knows the kernel and the limits that it needs.
-pub(super) fn refusal() -> Option<String> {
-    let path = env::temp_dir().join(format!("seedfast-init-{}.toml", process::id()));
-    if super::create(&path, "faults = []\nclient.probe.command = 'true'\n") != Ok(true) {
-        return Some(format!("this machine was not checked, because {} cannot be created", path.display()));
-    }
-    let mut out = Vec::new();
-    let mut err = Vec::new();
-    let mut console = Console { out: &mut out, err: &mut err, colour: false, live: false };
-    let name = path.to_string_lossy();
-    let code = run_with(&[], ["seedfast", "replay", &name, "0"], &mut console);
-    let _ = fs::remove_file(&path);
-    let why = String::from_utf8_lossy(if err.is_empty() { &out } else { &err }).replace(&*name, "a probe");
-    (code != 0)
-        .then(|| format!("this machine cannot run programs: {}", why.trim().trim_start_matches("error: ")))
+pub(super) fn container_tool() -> Option<&'static str> {
+    ["docker", "podman"].into_iter().find(|tool| in_path(tool).is_some())
+}
+
+/// Returns the directory of PostgreSQL's server, which distributions keep out of the `PATH`.
+pub(super) fn postgres_directory() -> Option<String> {
+    let packaged = (10..40).rev().flat_map(|version| {
+        [format!("/usr/lib/postgresql/{version}/bin"), format!("/usr/pgsql-{version}/bin")]
+    });
+    let own = in_path("initdb").and_then(|file| Some(file.parent()?.to_str()?.to_owned()));
+    packaged.chain(own).find(|directory| Path::new(directory).join("initdb").is_file())
 }

@@ -1,20 +1,47 @@
-//! Guesses from the text of a project how its service is reached. A wrong port fails the boot of the first run.
+//! Reads the text of a project, and guesses from it how its service is reached.
 
 use seedfast_campaign::scenario_files::decode;
 use std::collections::VecDeque;
 use std::path::Path;
 
-const MOST_FILES: usize = 500;
+const MOST_FILES: usize = 1_000;
 const MOST_ENTRIES: usize = 20_000;
 const LARGEST_FILE: u64 = 256 << 10;
-const FOREIGN_DIRECTORIES: [&str; 6] = ["node_modules", "target", "vendor", "venv", "env", "examples"];
+const FOREIGN_DIRECTORIES: [&str; 11] = [
+    "node_modules",
+    "target",
+    "vendor",
+    "venv",
+    "env",
+    "example",
+    "examples",
+    "docs",
+    "bench",
+    "benchmarks",
+    "site-packages",
+];
 /// The ports that a program is more likely to connect to than to listen on.
 const DATABASE_PORTS: [u16; 8] = [2379, 3306, 4222, 5432, 5672, 6379, 9092, 27017];
+
+/// Returns a regular expression that is compiled once.
+macro_rules! pattern {
+    ($text:literal) => {{
+        static COMPILED: std::sync::LazyLock<regex_lite::Regex> =
+            std::sync::LazyLock::new(|| regex_lite::Regex::new($text).expect("the pattern is valid"));
+        &*COMPILED
+    }};
+}
+pub(super) use pattern;
 
 /// Returns the text of a small file, and an empty one for anything else.
 pub(super) fn read(path: &Path) -> String {
     let is_small = path.metadata().is_ok_and(|file| file.is_file() && file.len() <= LARGEST_FILE);
     is_small.then(|| decode(&std::fs::read(path).ok()?)).flatten().unwrap_or_default()
+}
+
+/// Returns `package.json`, or null.
+pub(super) fn package_manifest(project: &Path) -> serde_json::Value {
+    serde_json::from_str(&read(&project.join("package.json"))).unwrap_or_default()
 }
 
 /// Returns the names in a directory, in order.
@@ -35,6 +62,13 @@ pub(super) struct ProjectFile {
 impl ProjectFile {
     pub(super) fn is_test(&self) -> bool {
         self.path.split(['/', '_', '.']).any(|word| matches!(word, "test" | "tests" | "spec" | "conftest"))
+    }
+
+    /// Whether it defines tests, unlike a file of fixtures.
+    pub(super) fn is_test_case(&self) -> bool {
+        mentions(&self.text, "def test|func Test|\nit(| it(|\ttest(|\ntest(| test(|describe|test]|@Test")
+            && !self.path.ends_with("conftest.py")
+            && !self.text.contains("func TestMain(")
     }
 }
 
@@ -77,7 +111,14 @@ pub(super) fn listens(text: &str) -> bool {
 }
 
 pub(super) fn uses_http(text: &str) -> bool {
-    let fragments = "http|flask|fastapi|starlette|django|wsgi|express|fastify|koa|axum|actix|hyper|warp|rocket|gin-gonic|fiber";
+    // A server of HTTP/2 refuses HTTP/1, and it is not known which port is the other's.
+    if mentions(
+        text,
+        "grpc.server(|grpc.aio.server(|grpc.NewServer(|grpc.Server(|tonic::transport::Server|http2.create",
+    ) {
+        return false;
+    }
+    let fragments = "http|.route(|flask|fastapi|starlette|django|wsgi|express|fastify|koa|axum|actix|hyper|warp|rocket|gin-gonic|fiber";
     mentions(&text.to_lowercase(), fragments)
 }
 
@@ -94,6 +135,15 @@ pub(super) fn port(text: &str) -> Option<u16> {
     };
     let listening = text.lines().filter(|line| listens(line) || line.contains("bind("));
     listening.chain(text.lines().filter(has_address)).find_map(number)
+}
+
+/// Returns the hosts in `shop:8000` and in `"shop", 8000`.
+pub(super) fn hosts_with_port(text: &str, port: u16) -> Vec<&str> {
+    let port = port.to_string();
+    let address = pattern!(r#"(?://|["'])([a-z0-9][a-z0-9.-]*)(?::|["'], *(?:port *[=:] *)?)(\d+)"#);
+    let lines = text.lines().filter(|line| line.contains(&port));
+    let found = lines.flat_map(|line| address.captures_iter(line)).filter(|found| found[2] == port);
+    found.filter_map(|found| Some(found.get(1)?.as_str())).filter(|host| *host != "port").collect()
 }
 
 /// Returns a path that answers `GET` without parameters. A health check comes last, since it exercises the least.

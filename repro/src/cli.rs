@@ -32,15 +32,21 @@ enum CoreCommand {
     /// Recover every image that a crash may leave of a journal, and check the result
     #[command(name = EXPLORE_JOURNAL, hide = true, override_usage = "seedfast explore journal [OPTIONS]")]
     Explore(explore::Explore),
-    /// Write a first cluster file for a project, and report what it still needs
+    /// Write a first cluster file for a project's tests, try it, and report what it still needs
     #[command(
         display_order = 0,
-        after_help = "It recognises Compose, Cargo, Go, Python and Node, and otherwise writes a sample. It overwrites nothing."
+        after_help = "It recognises Compose, Cargo, Go, Maven, Node, Python and Ruby, and otherwise writes a sample. It overwrites nothing."
     )]
     Init {
         /// The directory of the project
         #[arg(value_name = "DIR", default_value = ".")]
         directory: PathBuf,
+        /// Draft the service or the Compose project, even if there are tests
+        #[arg(long)]
+        no_suite: bool,
+        /// Only write the files, and run nothing of the project
+        #[arg(long)]
+        no_trial: bool,
     },
     /// Print the JSON schema of cluster files, for editors
     Schema,
@@ -64,14 +70,22 @@ impl Extension for CoreCommand {
                 target_arch = "x86_64",
                 target_env = "gnu"
             ))]
-            CoreCommand::Init { directory } => seedfast_init::run(&directory, SCHEMA, console),
+            CoreCommand::Init { directory, no_suite, no_trial } => {
+                use seedfast_init::__private::{InitSteps, run_with};
+                run_with(
+                    &directory,
+                    SCHEMA,
+                    InitSteps { uses_suite: !no_suite, tries_draft: !no_trial },
+                    console,
+                )
+            }
             #[cfg(not(all(
                 feature = "executables",
                 target_os = "linux",
                 target_arch = "x86_64",
                 target_env = "gnu"
             )))]
-            CoreCommand::Init { directory } => Err(UserError::new(format!(
+            CoreCommand::Init { directory, .. } => Err(UserError::new(format!(
                 "nothing was written to {}: cluster files need Linux on x86-64 with glibc, and the feature `executables`",
                 directory.display()
             ))),

@@ -6,6 +6,7 @@
 mod keys;
 mod long_form;
 mod mounts;
+pub(crate) mod outline;
 mod problems;
 mod project;
 mod service;

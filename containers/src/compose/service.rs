@@ -115,11 +115,31 @@ impl ComposeService {
 
     /// Returns the first TCP port of the container in `ports` or `expose`.
     pub fn port(&self) -> Option<u16> {
-        self.node.elements_of("ports").iter().chain(self.node.elements_of("expose")).find_map(|port| {
+        self.ports().first().copied()
+    }
+
+    /// Returns all those ports.
+    pub fn ports(&self) -> Vec<u16> {
+        let number = |port: &YamlNode| {
             let text = port.get("target").unwrap_or(port).text().ok()?;
             let is_udp = text.ends_with("/udp") || matches!(port.text_of("protocol"), Ok(Some("udp")));
             text.rsplit(':').next()?.split(['-', '/']).next()?.parse().ok().filter(|_| !is_udp)
-        })
+        };
+        self.node
+            .elements_of("ports")
+            .iter()
+            .chain(self.node.elements_of("expose"))
+            .filter_map(number)
+            .collect()
+    }
+
+    /// Returns the directory with the sources of a built image, as it is written: that of its Dockerfile, if that lies
+    /// in a folder with the name of the service, and else the context.
+    pub fn build_context(&self) -> Option<String> {
+        let build = self.node.get("build")?;
+        let context = build.get("context").unwrap_or(build).text().unwrap_or(".");
+        let folder = build.get("dockerfile").and_then(|file| Some(file.text().ok()?.rsplit_once('/')?.0));
+        Some(super::join_path(context, folder.filter(|folder| folder.ends_with(&self.name)).unwrap_or(".")))
     }
 
     pub(super) fn read(

@@ -35,6 +35,19 @@ fn project(files: &[(&str, &str)]) -> Scratch {
     scratch
 }
 
+/// Checks that the report or the draft has each part, and none of those that begin with `!`.
+#[track_caller]
+fn finds(files: &[(&str, &str)], parts: &[&str]) {
+    let scratch = project(files);
+    scratch.put("cluster-test.sh", "mine");
+    let all =
+        in_directory(&scratch, "init --no-trial").exits(0).out + &read_text(scratch.file("cluster.toml"));
+    for part in parts {
+        assert_eq!(all.contains(part.trim_start_matches('!')), !part.starts_with('!'), "{part}: {all}");
+    }
+    assert_eq!(read_text(scratch.file("cluster-test.sh")), "mine");
+}
+
 #[test]
 fn the_sample_holds_until_its_sync_is_deleted_and_is_never_overwritten() {
     let scratch = project(&[]);
@@ -67,16 +80,9 @@ fn the_written_test_finds_a_service_that_does_not_recover() {
 
 #[test]
 fn each_kind_of_project_gets_its_command_and_what_it_lacks() {
-    let finds = |files: &[(&str, &str)], parts: &[&str]| {
-        let scratch = project(files);
-        scratch.put("cluster-test.sh", "mine");
-        let all = in_directory(&scratch, "init").exits(0).out + &read_text(scratch.file("cluster.toml"));
-        assert!(parts.iter().all(|part| all.contains(part)), "{parts:?}: {all}");
-        assert_eq!(read_text(scratch.file("cluster-test.sh")), "mine");
-    };
     let compose =
         "services:\n  web: { image: shop, ports: ['53:53/udp', '9:8080'] }\n  db: { image: 'postgres:16' }";
-    finds(&[("compose.yml", compose), ("go.mod", "")], &["compose = \"compose.yml\"", "web:8080/ db:5432"]);
+    finds(&[("compose.yml", compose), ("go.mod", "")], &["compose = \"compose.yml\"", "web:8080 db:5432"]);
     finds(&[("compose.yaml", "services: [")], &["to do  compose.yaml, line"]);
     let main = "fn main() { TcpListener::bind(\"0.0.0.0:7000\"); }";
     finds(
@@ -85,7 +91,10 @@ fn each_kind_of_project_gets_its_command_and_what_it_lacks() {
     );
     finds(&[("Cargo.toml", ""), ("src/lib.rs", "")], &["no entry point"]);
     let library = "def reserve(login): return login.name";
-    finds(&[("stock.py", library), ("test_stock.py", "def test_it(): pass")], &["[test.app]", "pytest -q"]);
+    finds(
+        &[("stock.py", library), ("test_stock.py", "def test_it(): pass")],
+        &["[suite.tests]", "-m pytest", "no database"],
+    );
     let api = "import redis\napi = FastAPI()\n@api.post('/pay')\n@api.get('/health')\n@api.get('/orders')";
     finds(
         &[("requirements.txt", "fastapi"), ("shop/web.py", api)],
@@ -95,6 +104,101 @@ fn each_kind_of_project_gets_its_command_and_what_it_lacks() {
     let web = "require('pg'); http.createServer(shop).listen(process.env.PORT || 3000)";
     finds(
         &[("package.json", package), ("web.js", web), ("main.py", "")],
-        &["\"node web.js\"", "[server.db]", "app:3000/", "npm install"],
+        &["\"node web.js\"", "[server.postgres]", "app:3000/", "npm install"],
     );
+}
+
+#[test]
+fn a_service_of_compose_gets_a_request_only_with_evidence_of_http() {
+    let compose = "services:
+  web: { build: web, ports: [25, 8000] }
+  same: { build: web, ports: [50051] }
+  pay: { build: { context: ., dockerfile: pay/Dockerfile }, ports: [8080] }
+  proxy: { image: haproxy, ports: [5000] }
+  api: { image: api, ports: [9000], healthcheck: { test: 'curl -f http://localhost:9000/up' } }";
+    finds(
+        &[("compose.yaml", compose), ("web/a.py", "@app.route('/a')"), ("pay/a.go", "grpc.NewServer()")],
+        &["web:8000/a same:50051 pay:8080 proxy:5000 api:9000/up"],
+    );
+}
+
+#[test]
+fn servers_get_the_names_that_the_code_uses_and_tests_go_before_compose() {
+    let files = [
+        ("shop.py", "db = redis.Redis(\"db\")\nHTTPServer((\"\", 8000), Shop)"),
+        ("test_shop.py", "class T(TestCase):\n  def test_it(self): HTTPConnection(\"shop\", 8000)"),
+        ("compose.yaml", "services: { cache: { image: redis } }"),
+    ];
+    finds(
+        &files,
+        &["[server.db]", "[server.shop]", "[suite.tests]", "explore cluster.toml --for 2m", "!compose ="],
+    );
+    in_directory(&project(&files), "init --no-suite --no-trial").exits(0).prints("the Compose project");
+}
+
+#[test]
+fn settings_are_taken_over_without_their_secrets() {
+    let workflow = "jobs:
+  test:
+    services: { pg: { image: 'postgres:16', ports: ['5433:5432'], env: { POSTGRES_PASSWORD: hunter } } }
+    steps:
+      - run: pytest
+        env: { DATABASE_URL: 'postgresql+psycopg://ann:hunter@localhost:5433/shop?password=hunter', MODE: ci, API_TOKEN: hunter }";
+    let code = "import redis\nos.environ['MODE'], os.environ['API_TOKEN'], os.environ['OTHER']";
+    finds(
+        &[
+            (".github/workflows/ci.yml", workflow),
+            (
+                ".env",
+                "BROKER=redis://:hunter@cache:6380/2\nOTHER=hunter\nDB_PASSWORD=hunter\nDB_NAME=\"a; hunter\"",
+            ),
+            ("shop.py", code),
+            ("alembic.ini", ""),
+            ("tests/test_shop.py", "def test_it(): pass"),
+        ],
+        &[
+            "env.DATABASE_URL = \"postgresql+psycopg://ann@pg:5433/shop\"",
+            "env.BROKER = \"redis://cache:6380/2\"",
+            "env.MODE = \"ci\"",
+            "env.API_TOKEN = \"placeholder",
+            "CREATE USER",
+            "alembic upgrade head",
+            "!hunter",
+        ],
+    );
+}
+
+#[test]
+fn each_language_gets_its_runner() {
+    let go = "//go:build integration\npackage a\nimport \"github.com/lib/pq\"\nvar url = os.Getenv(\"TEST_DB_URL\")";
+    finds(
+        &[("go.mod", ""), ("a_test.go", go), ("db/migrations/1.up.sql", "")],
+        &["go test -tags integration ./...", "env.TEST_DB_URL = \"postgresql://", "find ./db/migrations"],
+    );
+    finds(
+        &[("Cargo.toml", ""), ("src/lib.rs", "use redis::Client;\n#[test]")],
+        &["\"cargo test\"", "[server.redis]"],
+    );
+    finds(&[("Gemfile", ""), ("spec/a_spec.rb", "Redis.new")], &["exec rspec", "junit = ", "bundle add"]);
+    let properties = ("src/test/application.properties", "spring.datasource.url=jdbc:mysql://sql/shop");
+    finds(
+        &[("pom.xml", ""), ("src/test/A.java", "@Test"), properties],
+        &["surefire:test", "[server.sql]", "`shop`"],
+    );
+    finds(
+        &[("package.json", r#"{ "scripts": { "test": "nyc mocha -R dot" } }"#)],
+        &["\"mocha --exit -R xunit"],
+    );
+    let test = "from testcontainers.redis import RedisContainer\ndef test_it(): pass";
+    finds(&[("test_a.py", test)], &["wrote  cluster_containers.py", "env.CLUSTER_REDIS_URL"]);
+}
+
+#[test]
+fn the_trial_reports_why_a_draft_fails_and_leaves_nothing_behind() {
+    for (status, report) in [(0, "tried  it runs"), (1, "| no licence")] {
+        let program = format!("#!/bin/sh\necho no licence\nexit {status}");
+        let scratch = project(&[("main.go", "func main() {}"), ("bin/app", &program)]);
+        in_directory(&scratch, "init").exits(0).prints(report);
+        assert_eq!(scratch.0.read_dir().unwrap().count(), 4);
+    }
 }

@@ -4,7 +4,7 @@ mod marked;
 mod names;
 
 pub(crate) use marked::is_secret_header;
-pub(crate) use names::{is_secret_name, looks_generated};
+pub use names::{is_secret_name, looks_generated};
 
 use seedfast_sim::sorting::SharedSort;
 use serde::ser::Error;

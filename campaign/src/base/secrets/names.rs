@@ -56,7 +56,7 @@ fn has_secret_word(words: &[String]) -> bool {
 }
 
 /// Whether the value under a name grants access.
-pub(crate) fn is_secret_name(name: &str) -> bool {
+pub fn is_secret_name(name: &str) -> bool {
     let mut words = words_of(name);
     words.pop_if(|last| is_among(last, NEUTRAL_LAST_WORDS));
     let Some(last) = words.last() else { return false };
@@ -143,6 +143,6 @@ pub(crate) fn generated_parts(value: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Whether a part of a value looks generated.
-pub(crate) fn looks_generated(value: &str) -> bool {
+pub fn looks_generated(value: &str) -> bool {
     generated_parts(value).next().is_some()
 }

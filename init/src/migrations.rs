@@ -1,0 +1,65 @@
+//! Finds the command that creates a project's tables.
+
+use super::databases::ProjectDatabase;
+use super::sources::{ProjectFile, collect, mentions, package_manifest, pattern};
+use seedfast_campaign::text::shell_word;
+use std::path::Path;
+
+/// The file by which each tool is recognised, and its command.
+const TOOLS: [(&str, &str); 9] = [
+    ("alembic.ini", "python3 -m alembic upgrade head"),
+    ("manage.py", "python3 manage.py migrate"),
+    ("prisma/migrations", "prisma migrate deploy"),
+    ("prisma/schema.prisma", "prisma db push"),
+    ("knexfile.js", "knex migrate:latest"),
+    ("knexfile.ts", "knex migrate:latest"),
+    ("drizzle.config.ts", "drizzle-kit migrate"),
+    (".sequelizerc", "sequelize db:migrate"),
+    ("db/schema.rb", "bundle exec rake db:schema:load"),
+];
+
+/// Returns the command, unless the code that will run creates the tables itself.
+pub(super) fn command(
+    project: &Path,
+    code: &[ProjectFile],
+    database: &ProjectDatabase<'_>,
+    is_for_tests: bool,
+) -> Option<String> {
+    let client = database.sql_client()?;
+    let scripts = database.init_scripts(project);
+    if !scripts.is_empty() {
+        return Some(format!("cat {} | {client}", scripts.join(" ")));
+    }
+    let migrates = |file: &ProjectFile| {
+        file.is_test() == is_for_tests
+            && mentions(
+                &file.text,
+                "migrate|Migrate|create_all|.upgrade(|.sql\"|.sql'|sqlx::test|django.test|django_db",
+            )
+    };
+    if code.iter().any(migrates) {
+        return None;
+    }
+    if let Some((_, command)) = TOOLS.iter().find(|(file, _)| project.join(file).exists()) {
+        return Some((*command).to_owned());
+    }
+    let manifest = package_manifest(project);
+    if let Some(script) =
+        ["db:migrate", "migrate:up", "migrate"].iter().find(|name| manifest["scripts"][**name].is_string())
+    {
+        return Some(format!("npm run {script}"));
+    }
+    let mut files = collect(project, &[".sql"]);
+    if let Some(schema) =
+        files.iter().find(|file| pattern!(r"(^|/)(schema|structure|init)\.sql$").is_match(&file.path))
+    {
+        return Some(format!("{client} <{}", shell_word(&schema.path)));
+    }
+    files.retain(|file| file.path.contains("migrations/"));
+    let (parent, _) = files.first()?.path.split_once("migrations/")?;
+    // The files of goose, dbmate and sql-migrate also have the way back.
+    Some(format!(
+        "find {} -name '*.sql' ! -name '*down.sql' -print0 | sort -zV | xargs -0 sed -sE '/^-- *(.goose |.migrate |migrate:)down/I,$d' | {client}",
+        shell_word(&format!("./{parent}migrations"))
+    ))
+}

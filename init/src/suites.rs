@@ -1,0 +1,189 @@
+//! Finds the command that runs a project's tests.
+
+use super::environments::python_environment;
+use super::machine;
+use super::sources::{ProjectFile, mentions, names_in, package_manifest, pattern, read};
+use seedfast_campaign::text::shell_word;
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::path::Path;
+
+/// How deeply scripts of `package.json` may call each other.
+const MAX_SCRIPT_DEPTH: usize = 4;
+
+pub(super) type SuiteFinder = fn(&Path, &[ProjectFile]) -> Option<ProjectSuite>;
+
+pub(super) struct ProjectSuite {
+    pub(super) command: String,
+    /// Further lines of its table.
+    pub(super) keys: &'static str,
+    /// What the user has to do before it can run.
+    pub(super) lack: Option<String>,
+}
+
+impl ProjectSuite {
+    fn new(command: impl Into<String>) -> Self {
+        ProjectSuite { command: command.into(), keys: "", lack: None }
+    }
+
+    /// Returns a suite that `tool` compiles on the machine.
+    fn compiled(tool: &str, arguments: &str) -> Self {
+        let lack = machine::in_path(tool).is_none().then(|| format!("{tool} is not in PATH: install it"));
+        ProjectSuite { lack, ..Self::new(format!("{tool} test{arguments}")) }
+    }
+}
+
+fn any_test(files: &[ProjectFile], fragments: &str) -> bool {
+    files.iter().any(|file| file.is_test() && mentions(&file.text, fragments))
+}
+
+pub(super) fn python(project: &Path, files: &[ProjectFile]) -> Option<ProjectSuite> {
+    let first = files.iter().find(|file| file.is_test() && file.text.contains("def test"))?;
+    let configuration = ["pyproject.toml", "setup.cfg", "tox.ini", "pytest.ini"]
+        .map(|name| read(&project.join(name)))
+        .concat();
+    let has_pytest = python_environment(project).is_some_and(|top| top.join("bin/pytest").exists());
+    let needs_pytest = any_test(files, "pytest|\ndef test|\nasync def test|testcontainers")
+        || !any_test(files, "TestCase")
+        || configuration.contains("pytest");
+    if project.join("manage.py").is_file() && !needs_pytest {
+        return Some(ProjectSuite::new("python3 manage.py test --noinput"));
+    }
+    if needs_pytest || has_pytest {
+        let mut command = "python3 -m pytest".to_owned();
+        // Coverage makes each of thousands of runs slower.
+        if pattern!(r#"addopts *=(\n\s|[^\n])*--cov"#).is_match(&configuration) {
+            command += " --no-cov";
+        }
+        // By default, pytest does not collect `tests.py`.
+        if !files.iter().any(|file| mentions(&file.path, "test_|_test.")) {
+            command += &format!(" {}", shell_word(&first.path));
+        }
+        return Some(ProjectSuite::new(command));
+    }
+    // Discovery descends only into packages.
+    let directory = first.path.rsplit_once('/').map(|(directory, _)| directory);
+    Some(ProjectSuite::new(
+        match directory.filter(|directory| !project.join(directory).join("__init__.py").exists()) {
+            Some(directory) => format!("python3 -m unittest discover -s {}", shell_word(directory)),
+            None => "python3 -m unittest".to_owned(),
+        },
+    ))
+}
+
+/// Returns the step of a script that starts a runner, without the linters, containers and coverage around it.
+fn runner_in(scripts: &Value, name: &str, depth: usize) -> Option<String> {
+    let script = scripts[name].as_str().filter(|_| depth < MAX_SCRIPT_DEPTH)?;
+    pattern!(r"&&|\|\||;").split(script).find_map(|step| {
+        if let Some(call) = pattern!(r"\b(?:npm|pnpm|yarn)(?: run)?(?: -\S+)* ([\w:-]+)").captures(step)
+            && scripts[&call[1]].is_string()
+        {
+            return runner_in(scripts, &call[1], depth + 1);
+        }
+        let runner =
+            pattern!(r"(?:^| )((?:jest|vitest|mocha|node .*(?:jest(?:\.js)?|--test)|tsx .*--test)(?: .*|$))");
+        let runner = runner.captures(step)?.get(1)?;
+        // Addresses and secrets are left to `env`.
+        let settings =
+            pattern!(r#"\b(NODE_\w+|TS_\w+|TZ)=("[^"]*"|'[^']*'|\S+) "#).find_iter(&step[..runner.start()]);
+        let settings = settings.map(|setting| setting.as_str()).filter(|setting| !setting.contains("TOKEN"));
+        let flags = pattern!(r" --(coverage|watch|watchAll|experimental-test-coverage)\b\S*");
+        Some(String::from_iter(settings) + flags.replace_all(runner.as_str(), "").trim())
+    })
+}
+
+pub(super) fn node(project: &Path, files: &[ProjectFile]) -> Option<ProjectSuite> {
+    let manifest = package_manifest(project);
+    let scripts = &manifest["scripts"];
+    let others = scripts.as_object().into_iter().flat_map(|scripts| scripts.keys());
+    let others = others.map(String::as_str).filter(|name| name.starts_with("test:"));
+    let command =
+        ["test:integration", "test"].into_iter().chain(others).find_map(|name| runner_in(scripts, name, 0));
+    let listed =
+        ["vitest", "jest", "mocha"].into_iter().find(|name| manifest["devDependencies"][*name].is_string());
+    let implied = any_test(files, "node:test").then_some("node --test").or(listed);
+    let scripted = scripts["test"].as_str().filter(|script| !script.contains("no test specified"));
+    let command = command.or(implied.or(scripted.map(|_| "npm test")).map(str::to_owned))?;
+    if command.split(' ').any(|word| word == "mocha") {
+        let command = pattern!(r" (-R|--reporter)[ =]\S+").replace_all(&command, "");
+        let keys = "junit = \"junit.xml\"\nselect = \"--fgrep {test}\"\n";
+        return Some(ProjectSuite {
+            keys,
+            ..ProjectSuite::new(command + " --exit -R xunit -O output=junit.xml")
+        });
+    }
+    let lack = "the runner of `npm test` is not known: let it write JUnit XML, and name that file as `junit`";
+    Some(ProjectSuite {
+        lack: (command == "npm test").then(|| lack.to_owned()),
+        ..ProjectSuite::new(command)
+    })
+}
+
+pub(super) fn go(project: &Path, files: &[ProjectFile]) -> Option<ProjectSuite> {
+    let tests = Vec::from_iter(files.iter().filter(|file| file.path.ends_with("_test.go")));
+    // The text of a `ProjectFile` lacks the comments.
+    let tag = |file: &&ProjectFile| {
+        let constraint = pattern!(r"(?m)^//go:build (integration\w*|e2e|functional|db|database)\b");
+        let text = read(&project.join(&file.path));
+        Some(constraint.captures(text.split("\npackage ").next()?)?[1].to_owned())
+    };
+    let tags = Vec::from_iter(BTreeSet::from_iter(tests.iter().filter_map(tag))).join(",");
+    let flag = if tags.is_empty() { tags } else { format!(" -tags {tags}") };
+    (!tests.is_empty()).then(|| ProjectSuite::compiled("go", &format!("{flag} ./...")))
+}
+
+pub(super) fn cargo(project: &Path, files: &[ProjectFile]) -> Option<ProjectSuite> {
+    let scope = if read(&project.join("Cargo.toml")).contains("[workspace") { " --workspace" } else { "" };
+    let has_tests = files.iter().any(|file| mentions(&file.text, "#[test]|::test]|::test("));
+    has_tests.then(|| ProjectSuite::compiled("cargo", scope))
+}
+
+pub(super) fn ruby(project: &Path, files: &[ProjectFile]) -> Option<ProjectSuite> {
+    files.iter().find(|file| file.is_test())?;
+    let (gem, command, keys) = if names_in(&project.join("spec")).is_empty() {
+        (
+            "minitest-junit",
+            "bundle exec ruby -Ilib -Itest -e 'Dir[\"./test/**/{test_*,*_test}.rb\"].each { require _1 }' -- --junit",
+            "junit = \"report.xml\"\nselect = \"--name {test}\"\n",
+        )
+    } else {
+        (
+            "rspec_junit_formatter",
+            "bundle exec rspec --format RspecJunitFormatter --out junit.xml",
+            "junit = \"junit.xml\"\nselect = \"--example {test}\"\n",
+        )
+    };
+    let has_gem = ["Gemfile", "Gemfile.lock"].iter().any(|name| read(&project.join(name)).contains(gem));
+    let lack = (!has_gem)
+        .then(|| format!("the verdicts are read from JUnit XML: run `bundle add {gem} --group test`"));
+    Some(ProjectSuite { keys, lack, ..ProjectSuite::new(command) })
+}
+
+pub(super) fn maven(_: &Path, files: &[ProjectFile]) -> Option<ProjectSuite> {
+    let keys = "junit = \"target/surefire-reports/TEST-*.xml\"\nselect = \"-Dtest={class}#{test}\"\n";
+    any_test(files, "@Test")
+        .then(|| ProjectSuite { keys, ..ProjectSuite::new("mvn --offline -q -DforkCount=0 surefire:test") })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::runner_in;
+    use serde_json::json;
+
+    #[test]
+    fn only_the_runner_is_taken_from_a_script() {
+        for (script, expected) in [
+            (
+                "eslint . && docker compose up -d && c8 node --test test/; docker compose down",
+                Some("node --test test/"),
+            ),
+            ("cross-env NODE_ENV=test API_KEY=x jest --coverage -i", Some("NODE_ENV=test jest -i")),
+            ("npm run lint && pnpm unit", Some("vitest run")),
+            ("yarn jest", Some("jest")),
+            ("npm test", None),
+        ] {
+            let scripts = json!({ "test": script, "lint": "eslint jest.config.js", "unit": "vitest run" });
+            assert_eq!(runner_in(&scripts, "test", 0).as_deref(), expected, "{script}");
+        }
+    }
+}

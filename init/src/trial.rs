@@ -1,0 +1,54 @@
+//! Runs a draft once without faults.
+
+use seedfast_campaign::cli::{Console, run_with};
+use serde_json::Value;
+use std::path::Path;
+
+/// The real time after which no further test starts.
+const TIME_LIMIT: &str = "20s";
+
+/// Returns the report of the run, as an error if it has failed.
+pub(super) fn run(file: &Path) -> Result<String, String> {
+    let scratch = tempfile::tempdir().map_err(|why| format!("cannot create a temporary directory: {why}"))?;
+    let mut out = Vec::new();
+    let mut err = Vec::new();
+    let mut console = Console { out: &mut out, err: &mut err, colour: false, live: false };
+    let flags = [
+        "seedfast",
+        "explore",
+        "--bound=0",
+        "--jobs=1",
+        "--rerun=0",
+        "--no-shrink",
+        "--json",
+        "--for",
+        TIME_LIMIT,
+        "--out",
+    ];
+    let code = run_with(
+        &[],
+        flags.map(Path::new).into_iter().chain([scratch.path(), Path::new("--"), file]),
+        &mut console,
+    );
+    let Ok(result) = serde_json::from_slice::<Value>(&out) else {
+        return Err(String::from_utf8_lossy(&err).trim().trim_start_matches("error: ").to_owned());
+    };
+    match result["failed"][0]["what"].as_str() {
+        Some(what) => Err(format!("it fails without faults: {what}")),
+        // A warning fails a strict campaign, and one that no fault was injected is expected here.
+        None if code == 0
+            || (code == 1 && result["stuck"].is_null() && result["warnings"][0].is_object()) =>
+        {
+            Ok("it runs without faults".to_owned())
+        }
+        None => Err(format!("the trial gave no verdict\n{}", String::from_utf8_lossy(&err).trim())),
+    }
+}
+
+/// Runs the smallest cluster, and returns why that failed. A run knows the kernel and the limits that it needs.
+pub(super) fn refusal_of_machine() -> Option<String> {
+    let file = tempfile::NamedTempFile::with_suffix(".toml").ok()?;
+    std::fs::write(&file, "faults = []\nclient.probe.command = 'true'\n").ok()?;
+    let why = run(file.path()).err()?.replace(&*file.path().to_string_lossy(), "a probe");
+    Some(format!("this machine cannot run programs: {why}"))
+}
