@@ -2,10 +2,13 @@
 
 use seedfast_campaign::cli::{Console, run_with};
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::path::Path;
 
 /// The real time after which no further test starts.
 const TIME_LIMIT: &str = "20s";
+/// The number of distinct errors of tests that are shown.
+const MOST_ERRORS: usize = 5;
 
 /// Returns the report of the run, as an error if it has failed.
 pub(super) fn run(file: &Path) -> Result<String, String> {
@@ -33,6 +36,10 @@ pub(super) fn run(file: &Path) -> Result<String, String> {
     let Ok(result) = serde_json::from_slice::<Value>(&out) else {
         return Err(String::from_utf8_lossy(&err).trim().trim_start_matches("error: ").to_owned());
     };
+    let suite = &result["exploration"]["requests"];
+    if code == 0 && suite["tests"].as_u64() > Some(0) {
+        return summary_of_suite(suite);
+    }
     match result["failed"][0]["what"].as_str() {
         Some(what) => Err(format!("it fails without faults: {what}")),
         // A warning fails a strict campaign, and one that no fault was injected is expected here.
@@ -43,6 +50,24 @@ pub(super) fn run(file: &Path) -> Result<String, String> {
         }
         None => Err(format!("the trial gave no verdict\n{}", String::from_utf8_lossy(&err).trim())),
     }
+}
+
+fn summary_of_suite(suite: &Value) -> Result<String, String> {
+    let mut summary = format!(
+        "{} of {} tests without faults: {} passed, with {} requests",
+        suite["tests_run"], suite["tests"], suite["tests_passed"], suite["requests"]
+    );
+    let mut errors = BTreeSet::new();
+    let left_out = suite["left_out"].as_object().into_iter().flatten();
+    for (name, error) in left_out.filter(|(_, error)| errors.insert(error.as_str())).take(MOST_ERRORS) {
+        summary += &format!("\nleft out: {name}: {:.200}", error.as_str().unwrap_or_default());
+    }
+    if suite["requests"] == 0 && suite["tests_run"] == suite["tests"] {
+        return Err(format!(
+            "no passing test reaches a server: compare the file with the addresses and variables that the tests expect\n{summary}"
+        ));
+    }
+    Ok(summary)
 }
 
 /// Runs the smallest cluster, and returns why that failed. A run knows the kernel and the limits that it needs.
