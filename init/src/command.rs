@@ -78,7 +78,7 @@ pub fn run_with(
     }
     console.print(&(report + &labelled("note", &draft.notes)))?;
     if steps.tries_draft && draft.lacks.is_empty() {
-        match trial::run(path) {
+        match trial::run(path, draft.has_suite) {
             Ok(summary) => console.print(&labelled("tried", &[summary]))?,
             Err(why) => draft.lacks.push(why),
         }
@@ -87,6 +87,8 @@ pub fn run_with(
     }
     let advice = if draft.lacks.is_empty() {
         format!("Read the file, and then run:  {next}")
+    } else if !draft.has_suite {
+        format!("After that, run:  {next}")
     } else {
         format!("After that, try it without faults:  seedfast explore {typed} --bound 0\nThen run:  {next}")
     };

@@ -120,12 +120,18 @@ impl<'a> ProjectSurvey<'a> {
         self.suite.is_some() && (!self.databases.is_empty() || self.tests_call_the_service())
     }
 
-    /// Whether tests have the address of the service, and do not start it themselves.
+    /// Whether tests, or a client that they import, have the address of the service, and do not start it themselves.
     fn tests_call_the_service(&self) -> bool {
         let mut tests = self.code.iter().filter(|file| file.is_test());
         let port = self.program.port();
+        let is_imported = |file: &ProjectFile| {
+            let module = Path::new(&file.path).file_stem().unwrap_or_default().to_string_lossy();
+            let mut lines = tests.clone().flat_map(|test| test.text.lines());
+            lines.any(|line| mentions(line, "import|require") && line.contains(&*module))
+        };
+        let mut clients = self.code.iter().filter(|file| !hosts_with_port(&file.text, port).is_empty());
         self.program.is_server()
-            && tests.clone().any(|file| !hosts_with_port(&file.text, port).is_empty())
+            && clients.any(|file| file.is_test() || (!listens(&file.text) && is_imported(file)))
             && !tests.any(|file| {
                 listens(&file.text) || mentions(&file.text, "Popen(|spawn(|TestClient|test_client")
             })

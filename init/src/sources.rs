@@ -64,11 +64,12 @@ impl ProjectFile {
         self.path.split(['/', '_', '.']).any(|word| matches!(word, "test" | "tests" | "spec" | "conftest"))
     }
 
-    /// Whether it defines tests, unlike a file of fixtures.
-    pub(super) fn is_test_case(&self) -> bool {
-        mentions(&self.text, "def test|func Test|\nit(| it(|\ttest(|\ntest(| test(|describe|test]|@Test")
-            && !self.path.ends_with("conftest.py")
-            && !self.text.contains("func TestMain(")
+    /// Whether a file among the tests prepares them, unlike their cases and their sample data.
+    pub(super) fn prepares_tests(&self) -> bool {
+        let name = self.path.rsplit('/').next().unwrap_or_default().to_lowercase();
+        let has_cases = mentions(&self.text, "def test|func Test|\nit(| it(|\ntest(| test(|describe|test]|@Test");
+        let is_support = mentions(&name, "__init__|helper|util|setup|config|settings|common|fixture|base|env|db|application");
+        name == "conftest.py" || self.text.contains("func TestMain(") || (is_support && !has_cases)
     }
 }
 

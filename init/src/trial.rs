@@ -11,15 +11,17 @@ const TIME_LIMIT: &str = "20s";
 const MOST_ERRORS: usize = 5;
 
 /// Returns the report of the run, as an error if it has failed.
-pub(super) fn run(file: &Path) -> Result<String, String> {
+pub(super) fn run(file: &Path, has_suite: bool) -> Result<String, String> {
     let scratch = tempfile::tempdir().map_err(|why| format!("cannot create a temporary directory: {why}"))?;
     let mut out = Vec::new();
     let mut err = Vec::new();
     let mut console = Console { out: &mut out, err: &mut err, colour: false, live: false };
+    // At the bound 0 none is injected, but a file without faults has no default.
+    let deviations = if has_suite { "--deviations=requests" } else { "--deviations=loss" };
     let flags = [
         "seedfast",
         "explore",
-        "--bound=0",
+        "--bound=0", deviations,
         "--jobs=1",
         "--rerun=0",
         "--no-shrink",
@@ -74,6 +76,6 @@ fn summary_of_suite(suite: &Value) -> Result<String, String> {
 pub(super) fn refusal_of_machine() -> Option<String> {
     let file = tempfile::NamedTempFile::with_suffix(".toml").ok()?;
     std::fs::write(&file, "faults = []\nclient.probe.command = 'true'\n").ok()?;
-    let why = run(file.path()).err()?.replace(&*file.path().to_string_lossy(), "a probe");
+    let why = run(file.path(), false).err()?.replace(&*file.path().to_string_lossy(), "a probe");
     Some(format!("this machine cannot run programs: {why}"))
 }

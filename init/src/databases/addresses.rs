@@ -67,7 +67,7 @@ fn of_urls(line: &str) -> Vec<AddressClue<'_>> {
 
 /// Returns the parts in `Redis("db", 6380)`, `Redis()` and `Addr: "db:6380"`.
 fn of_redis_clients(line: &str) -> Vec<AddressClue<'_>> {
-    let call = pattern!(r#"(?:Redis|Jedis|JedisPool|Valkey)\((?:["']([\w.-]+)["'](?:, *(\d+))?|\))"#);
+    let call = pattern!(r#"(?:Redis|Jedis|JedisPool|Valkey)\((?:["']([\w.-]+)["'](?:, *(\d+))?|(?:\*\*\w+|db=[\w.]+)?\))"#);
     let address = pattern!(r#"(?i)(?:addr|dial).*?["']([\w.-]*):(\d+)["']"#);
     let Some(found) = call.captures(line).or_else(|| address.captures(line)) else { return Vec::new() };
     let redis = DatabaseEngine::Redis;
@@ -148,6 +148,7 @@ mod tests {
             ("db = redis.Redis(\"db\", socket_timeout=5)", "db 6379"),
             ("Redis(host='cache', port=6380, password='x')", "cache 6380"),
             ("'postgresql+asyncpg://ann:p@ss/1@pg:5433/shop?x=1'", "pg 5433 ann shop"),
+            ("Redis(**options)", "localhost 6379"),
             ("redis://hunter2@cache", "cache 6379"),
             ("f'redis://{host}:{port}'", ""),
             ("Open(\"ann:x@tcp(db:3307)/shop\")", "db 3307 ann shop"),

@@ -48,8 +48,9 @@ impl DatabaseEngine {
 
     /// Whether the name of a setting refers to any database.
     fn is_meant_by(name: &str) -> bool {
-        Self::named(name).is_some()
-            || pattern!(r"(?i)(^|[_.])(db|database|datasource|sql)([_.]|$)").is_match(name)
+        // `PGBOSS_PORT` only begins like the variables of PostgreSQL.
+        let words = pattern!(r"(?i)redis|valkey|postgres|mysql|mariadb|(^|[_.])(db|database|datasource|sql|pg(sql|host|port|user|password|database|url|dsn)?)([_.]|$)");
+        words.is_match(name)
     }
 
     pub(super) fn title(self) -> &'static str {
@@ -169,8 +170,8 @@ pub(super) fn find<'a>(
     for (files, is_configuration) in [(code, false), (&configuration, true)] {
         for file in files {
             let weight = match file.is_test() {
-                true if file.is_test_case() => WEIGHT_OF_TEST,
-                true => WEIGHT_OF_FIXTURE,
+                true if file.prepares_tests() => WEIGHT_OF_FIXTURE,
+                true => WEIGHT_OF_TEST,
                 false => WEIGHT_OF_CODE,
             };
             vote(&mut databases, &file.text, is_configuration, weight);

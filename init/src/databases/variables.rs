@@ -13,7 +13,7 @@ const PLACEHOLDER: &str = "placeholder-that-seedfast-init-wrote";
 /// Returns the variables that the code reads, each with whether its line has a default.
 fn read_by(code: &[ProjectFile]) -> BTreeMap<&str, bool> {
     let access = pattern!(
-        r#"(?i:env)\w*(?:\.get|\.fetch|::var|!)?(?:[(\[] *["']|\.)([A-Z][A-Z0-9_]+)\b["'\])]*( *(?:,|\|\||\?\?|or|\.unwrap_or) *[^ "'N]*["']?\w)?"#
+        r#"(?i:env)\w*(?:\.get|\.fetch|::var|!)?(?:[(\[] *["']|\.)([A-Z][A-Z0-9_]+)\b["'\])]*( *(?:,|\|\||\?\?|or|\.unwrap_or\() *(?:["']\w|\d))?"#
     );
     let lines = code.iter().flat_map(|file| file.text.lines()).filter(|line| mentions(line, "env|Env|ENV"));
     let mut names = BTreeMap::new();

@@ -126,12 +126,14 @@ fn a_service_of_compose_gets_a_request_only_with_evidence_of_http() {
 fn servers_get_the_names_that_the_code_uses_and_tests_go_before_compose() {
     let files = [
         ("shop.py", "db = redis.Redis(\"db\")\nHTTPServer((\"\", 8000), Shop)"),
-        ("test_shop.py", "class T(TestCase):\n  def test_it(self): HTTPConnection(\"shop\", 8000)"),
+        ("test_shop.py", "class T(TestCase):\n  def test_it(self): import client"),
+("client.py", "HTTPConnection(\"shop\", 8000)"),
+("tests/samples/other.py", "REDIS_PORT = 6378"),
         ("compose.yaml", "services: { cache: { image: redis } }"),
     ];
     finds(
         &files,
-        &["[server.db]", "[server.shop]", "[suite.tests]", "explore cluster.toml --for 2m", "!compose ="],
+        &["Redis at db:6379", "[server.db]", "[server.shop]", "[suite.tests]", "explore cluster.toml --for 2m", "!compose ="],
     );
     in_directory(&project(&files), "init --no-suite --no-trial").exits(0).prints("the Compose project");
 }
