@@ -3,7 +3,9 @@
 use super::settings::repository;
 use super::sources::{collect, names_in, pattern, port, read, route, uses_http};
 use super::{CLUSTER_FILE, ClusterDraft, machine, quoted_array};
-use seedfast_containers::compose::{ComposeFiles, ComposeRequest, ComposeService, load};
+use seedfast_containers::compose::{
+    ComposeFiles, ComposeRequest, ComposeService, examine, join_path, omissions,
+};
 use std::path::Path;
 
 /// The names of the file, in the order in which Compose prefers them.
@@ -28,6 +30,17 @@ impl ComposeFiles for ProjectDirectory<'_> {
         self.0.join(path).is_file()
     }
 
+    fn has_path(&self, path: &str) -> bool {
+        self.0.join(path).exists()
+    }
+
+    fn project_path(&self, path: &str) -> String {
+        match self.0.canonicalize().ok().and_then(|top| Path::new(path).strip_prefix(top).ok()) {
+            Some(below) => join_path(".", &below.to_string_lossy()),
+            None => path.to_owned(),
+        }
+    }
+
     fn text(&mut self, path: &str) -> Result<String, String> {
         if self.exists(path) { Ok(read(&self.0.join(path))) } else { Err("there is no such file".to_owned()) }
     }
@@ -40,7 +53,10 @@ impl ComposeFiles for ProjectDirectory<'_> {
     fn conceal(&mut self, _: &str, _: &str) {}
 
     fn variable(&mut self, name: &str) -> Option<String> {
-        std::env::var(name).ok()
+        match name {
+            "PWD" => Some(self.0.canonicalize().ok()?.to_str()?.to_owned()),
+            _ => std::env::var(name).ok(),
+        }
     }
 
     fn directory_name(&mut self, path: &str) -> String {
@@ -115,8 +131,17 @@ pub(super) fn draft(project: &Path) -> Option<ClusterDraft> {
     request.files.push(file.to_owned());
     request.finds_override = true;
     let mut targets = Vec::new();
-    match load(&request, &mut ProjectDirectory(project)) {
-        Ok(loaded) => targets.extend(loaded.services.iter().filter_map(|service| target(service, project))),
+    match examine(&request, &mut ProjectDirectory(project)) {
+        Ok(loaded) => {
+            targets.extend(loaded.services.iter().filter_map(|service| target(service, project)));
+            draft.lacks.extend(loaded.problems.iter().map(ToString::to_string));
+            let tables = omissions(&loaded.problems);
+            if !tables.is_empty() {
+                draft.lacks.push(format!(
+                    "to run without those parts, add this to the end of {CLUSTER_FILE}:\n{tables}"
+                ));
+            }
+        }
         Err(error) => draft.lacks.push(error.to_string()),
     }
     if !targets.iter().any(|target| target.contains('/')) {

@@ -67,8 +67,12 @@ impl ProjectFile {
     /// Whether a file among the tests prepares them, unlike their cases and their sample data.
     pub(super) fn prepares_tests(&self) -> bool {
         let name = self.path.rsplit('/').next().unwrap_or_default().to_lowercase();
-        let has_cases = mentions(&self.text, "def test|func Test|\nit(| it(|\ntest(| test(|describe|test]|@Test");
-        let is_support = mentions(&name, "__init__|helper|util|setup|config|settings|common|fixture|base|env|db|application");
+        let has_cases =
+            mentions(&self.text, "def test|func Test|\nit(| it(|\ntest(| test(|describe|test]|@Test");
+        let is_support = mentions(
+            &name,
+            "__init__|helper|util|setup|config|settings|common|fixture|base|env|db|application",
+        );
         name == "conftest.py" || self.text.contains("func TestMain(") || (is_support && !has_cases)
     }
 }

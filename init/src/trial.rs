@@ -21,7 +21,8 @@ pub(super) fn run(file: &Path, has_suite: bool) -> Result<String, String> {
     let flags = [
         "seedfast",
         "explore",
-        "--bound=0", deviations,
+        "--bound=0",
+        deviations,
         "--jobs=1",
         "--rerun=0",
         "--no-shrink",

@@ -67,7 +67,9 @@ fn of_urls(line: &str) -> Vec<AddressClue<'_>> {
 
 /// Returns the parts in `Redis("db", 6380)`, `Redis()` and `Addr: "db:6380"`.
 fn of_redis_clients(line: &str) -> Vec<AddressClue<'_>> {
-    let call = pattern!(r#"(?:Redis|Jedis|JedisPool|Valkey)\((?:["']([\w.-]+)["'](?:, *(\d+))?|(?:\*\*\w+|db=[\w.]+)?\))"#);
+    let call = pattern!(
+        r#"(?:Redis|Jedis|JedisPool|Valkey)\((?:["']([\w.-]+)["'](?:, *(\d+))?|(?:\*\*\w+|db=[\w.]+)?\))"#
+    );
     let address = pattern!(r#"(?i)(?:addr|dial).*?["']([\w.-]*):(\d+)["']"#);
     let Some(found) = call.captures(line).or_else(|| address.captures(line)) else { return Vec::new() };
     let redis = DatabaseEngine::Redis;

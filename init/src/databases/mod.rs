@@ -49,7 +49,9 @@ impl DatabaseEngine {
     /// Whether the name of a setting refers to any database.
     fn is_meant_by(name: &str) -> bool {
         // `PGBOSS_PORT` only begins like the variables of PostgreSQL.
-        let words = pattern!(r"(?i)redis|valkey|postgres|mysql|mariadb|(^|[_.])(db|database|datasource|sql|pg(sql|host|port|user|password|database|url|dsn)?)([_.]|$)");
+        let words = pattern!(
+            r"(?i)redis|valkey|postgres|mysql|mariadb|(^|[_.])(db|database|datasource|sql|pg(sql|host|port|user|password|database|url|dsn)?)([_.]|$)"
+        );
         words.is_match(name)
     }
 

@@ -98,7 +98,11 @@ pub(crate) fn variables_for(
         }
         variables.insert("PGSSLMODE".to_owned(), "disable".to_owned());
     }
-    let read = read_by(code);
+    let mut read = read_by(code);
+    // Frameworks read these without a line in the project.
+    for name in ["DATABASE_URL", "REDIS_URL"] {
+        read.entry(name).or_insert(false);
+    }
     for (name, _) in read.iter().filter(|(_, has_default)| !**has_default) {
         let value = of_database(name, "", databases).filter(|value| !value.is_empty());
         variables.extend(value.map(|value| ((*name).to_owned(), value)));

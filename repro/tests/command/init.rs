@@ -127,13 +127,20 @@ fn servers_get_the_names_that_the_code_uses_and_tests_go_before_compose() {
     let files = [
         ("shop.py", "db = redis.Redis(\"db\")\nHTTPServer((\"\", 8000), Shop)"),
         ("test_shop.py", "class T(TestCase):\n  def test_it(self): import client"),
-("client.py", "HTTPConnection(\"shop\", 8000)"),
-("tests/samples/other.py", "REDIS_PORT = 6378"),
+        ("client.py", "HTTPConnection(\"shop\", 8000)"),
+        ("tests/samples/other.py", "REDIS_PORT = 6378"),
         ("compose.yaml", "services: { cache: { image: redis } }"),
     ];
     finds(
         &files,
-        &["Redis at db:6379", "[server.db]", "[server.shop]", "[suite.tests]", "explore cluster.toml --for 2m", "!compose ="],
+        &[
+            "Redis at db:6379",
+            "[server.db]",
+            "[server.shop]",
+            "[suite.tests]",
+            "explore cluster.toml --for 2m",
+            "!compose =",
+        ],
     );
     in_directory(&project(&files), "init --no-suite --no-trial").exits(0).prints("the Compose project");
 }
@@ -203,4 +210,10 @@ fn the_trial_reports_why_a_draft_fails_and_leaves_nothing_behind() {
         in_directory(&scratch, "init").exits(0).prints(report);
         assert_eq!(scratch.0.read_dir().unwrap().count(), 4);
     }
+}
+
+#[test]
+fn all_refusals_of_a_compose_project_are_reported() {
+    let compose = "services:\n  a: { image: a, privileged: true }\n  b: { image: b, devices: [/dev/fuse] }";
+    finds(&[("compose.yaml", compose)], &["compose.yaml, line 2", "compose.yaml, line 3", "[[omit]]"]);
 }
