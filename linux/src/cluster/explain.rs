@@ -92,6 +92,7 @@ fn stuck_nodes(progress: &ClusterProgress, output: &RunOutput, invariant: &str, 
         .any(|kind| tests.unfinished(kind).is_some_and(|(node, _)| node == failed));
     let is_unready = progress.readiness.pending.get().contains(NodeId(failed));
     if is_pile_up(output)
+        || output.outcome.failures.first().is_some_and(is_hung_test)
         || invariant == "deadlock"
         || (output.is_judged_at_end && (is_in_test || is_unready))
     {
@@ -104,10 +105,14 @@ fn stuck_nodes(progress: &ClusterProgress, output: &RunOutput, invariant: &str, 
     }
 }
 
-/// Adds to each hang the functions in which its program waits.
+fn is_hung_test(failure: &FailureRecord) -> bool {
+    failure.class == FailureClass::Hang && !failure.identity.test.is_empty()
+}
+
+/// Adds to each hang the functions in which its program waits. That can take seconds, and a test's name serves as well.
 pub(crate) fn locate_hangs(failures: &mut [FailureRecord], snapshot_of: impl Fn(usize) -> ProgramSnapshot) {
     for failure in failures.iter_mut().filter(|failure| failure.class == FailureClass::Hang) {
-        if let Some(node) = failure.node {
+        if let Some(node) = failure.node.filter(|_| !is_hung_test(failure)) {
             failure.identity.frames = waiting_functions(&snapshot_of(node.into()));
         }
     }
@@ -137,7 +142,7 @@ pub(crate) fn assemble(
         explanation.failed_node = failure.node;
         let failed = failure.node.map(usize::from);
         let invariant = failure.identity.invariant.as_str();
-        explanation.is_hang = output.is_judged_at_end || is_pile_up(output);
+        explanation.is_hang = output.is_judged_at_end || is_pile_up(output) || is_hung_test(failure);
         if let Some(failed) = explanation.failed_node.filter(|_| explanation.is_hang) {
             let stuck = stuck_nodes(kernels[0].progress(), output, invariant, failed);
             let up = kernels.iter_mut().zip(&turns).filter(|(_, turns)| turns.is_up);

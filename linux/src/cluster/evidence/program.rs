@@ -416,8 +416,9 @@ impl ProgramWatch {
         to: &mut SubjectEvidence,
     ) {
         const KIND: &str = "no-connection";
-        let is_meant_to =
-            self.is_client() && has_listener && (self.program.runs_once || network.last_at.is_some());
+        // Many tests of a suite need no server.
+        let is_test = self.program.runs_once && !self.program.is_suite;
+        let is_meant_to = self.is_client() && has_listener && (is_test || network.last_at.is_some());
         if let Some((port, (node, _))) = network.dialled.iter().find(|(_, (_, has_connected))| !has_connected)
         {
             to.expect(KIND, false, || {

@@ -11,7 +11,7 @@ use crate::kernel::ProgramRole;
 use seedfast_campaign::executor::is_overdue;
 use seedfast_harness::rules::FaultSurface;
 use seedfast_harness::sampler::environment::calm_disk;
-use seedfast_harness::sampler::{Draws, MILLI};
+use seedfast_harness::sampler::{Draws, MICRO};
 use seedfast_sim::__private::{SuiteTest, TEST_TURNS, TestEnding, TestExecution};
 use seedfast_sim::evidence::Doubt;
 use seedfast_sim::scope::DeviationKind;
@@ -30,7 +30,7 @@ const BASELINE_TURNS: u64 = 1_000_000;
 const TURNS_FACTOR: u64 = 10;
 const SPARE_TURNS: u64 = 50_000;
 /// The least time in which faults are injected.
-const SHORTEST_WINDOW: Nanos = MILLI;
+const SHORTEST_WINDOW: Nanos = 200 * MICRO;
 
 type BaselineResult = Result<Arc<[TestExecution]>, String>;
 

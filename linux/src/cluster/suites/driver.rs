@@ -1,7 +1,7 @@
 //! Drives the runner of one suite: starts it in the boot, selects a test when that ends, and waits for the verdict.
 
 use super::messages::{HookMessage, ListedTest, RunnerVerdict};
-use super::runners::{HOOKS_DIRECTORY, RunnerHooks, crash};
+use super::runners::{HOOKS_DIRECTORY, RunnerHooks, binary_message, crash};
 use super::verdicts::EndedTest;
 use super::{SuiteSpec, junit};
 use crate::kernel::{DrivenProgram, ProgramDriver, ProgramStart};
@@ -88,6 +88,9 @@ impl ProgramDriver for SuiteDriver {
         } else if let Some(report) = state.reports.last_mut() {
             report.extend([&*line, "\n"]);
         } else if !line.is_empty() {
+            if let Some(message) = state.program.and_then(|_| binary_message(&line)) {
+                self.receive(state, message);
+            }
             if state.output.len() == KEPT_LINES {
                 state.output.pop_front();
             }

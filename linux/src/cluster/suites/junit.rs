@@ -31,7 +31,7 @@ pub(super) fn selection(arguments: &[String], name: &str) -> String {
 
 #[cfg(not(feature = "cluster-file"))]
 pub(super) fn cases(_: &str) -> Result<Vec<JunitCase>, String> {
-    Err("JUnit XML needs the feature `full` of seedfast-host".to_owned())
+    Err("JUnit XML needs the feature `images` of seedfast-host".to_owned())
 }
 
 #[cfg(feature = "cluster-file")]

@@ -109,7 +109,7 @@ impl Cluster {
     }
 
     /// Reads the verdicts of the suite that was added last from the JUnit XML that it writes to this path, which may
-    /// contain `*`. It needs the feature `full`.
+    /// contain `*`. It needs the feature `images`.
     #[track_caller]
     pub fn junit_report(mut self, path: impl Into<String>) -> Self {
         self.last_suite().junit = Some(path.into());

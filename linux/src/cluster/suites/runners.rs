@@ -2,7 +2,7 @@
 //!
 //! Interpreters get a hook through their variables. A test binary gets other arguments.
 
-use super::messages::{ListedTest, RunnerVerdict};
+use super::messages::{HookMessage, ListedTest, RunnerVerdict};
 use crate::SuiteRunner::{self, Cargo, Go, Jest, Node, Pytest, Unittest, Vitest};
 use crate::cluster::evidence::failed_tests::failed_tests;
 use crate::kernel::ProgramStart;
@@ -193,6 +193,17 @@ impl TestProgram {
         let ending = if is_assertion { TestEnding::Failed } else { TestEnding::Raised };
         RunnerVerdict { ending, error, line: places.last().unwrap_or_default(), statement: None }
     }
+}
+
+/// Returns what a line of a test binary means for the time of its test. `TestMain` runs before and after that.
+pub(super) fn binary_message(line: &str) -> Option<HookMessage<'static>> {
+    if line == "running 1 test" || (line.starts_with("=== RUN ") && !line.contains('/')) {
+        return Some(HookMessage::Begin);
+    }
+    ["--- PASS: ", "--- FAIL: ", "test result: "]
+        .iter()
+        .any(|mark| line.starts_with(mark))
+        .then_some(HookMessage::End)
 }
 
 /// Returns the verdict for a runner that has ended without one. The status is a shell's; without one, that was killed too.

@@ -18,6 +18,7 @@ module.exports = async (main) => {
     Object.assign(config, { pool: 'forks', isolate: false, fileParallelism: false, maxWorkers: 1, minWorkers: 1 });
     Object.assign(config, { poolOptions: { forks }, runner: `${__dirname}/vitest_runner.mjs` });
     Object.assign(config, { testTimeout: 0, hookTimeout: 0, bail: 0, disableConsoleIntercept: true });
+    config.typecheck.enabled = false;
   }
   for (const isListing of [true, false]) {
     vitest.projects.forEach((project) => (project.config.env = { ...project.config.env, SEEDFAST_LISTS: `${isListing}` }));

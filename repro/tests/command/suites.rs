@@ -1,0 +1,116 @@
+//! `[suite.NAME]`: its mistakes, its campaigns, and a runner in the shell that writes JUnit XML.
+
+mod runners;
+
+use crate::cluster_file::{in_directory, one_seed};
+use crate::fakes::Scratch;
+
+const RUNNER: &str = r#"#!/bin/sh
+mkdir -p out
+for test in "it's good" wrong second; do
+    [ "${1:-$test}" = "$test" ] || continue
+    result=
+    [ "$test" = wrong ] && result='<failure type="AssertionError" message="1 &lt; 2"/>'
+    [ "$test" = second ] && [ ! -e out/wrong.xml ] && result='<error><![CDATA[no earlier test]]></error>'
+    echo "<testsuite><testcase classname='Shop' name=\"$test\">$result</testcase></testsuite>" >"out/$test.xml"
+done
+exit 1
+"#;
+const JUNIT: &str = "[suite.tests]\ncommand = 'true && ./runner'\nfiles = ['runner']\njunit = 'out/*.xml'\n";
+
+#[test]
+fn each_mistake_of_a_suite_has_its_sentence() {
+    let scratch = Scratch::new("suite-mistakes");
+    for (keys, sentence) in [
+        ("runner = 'pytes'", "did you mean `pytest`"),
+        ("runner = 'junit'", "needs `junit`"),
+        ("runner = 'go'\njunit = 'r.xml'", "has both"),
+        ("select = '-k {test}'", "only for a suite with `junit`"),
+        ("junit = 'r.xml'\nselect = '-k'", "needs {test} or {class}"),
+        ("junit = 'r.xml'\nselect = '-k ^{test}$'", "an array of arguments"),
+        ("hang_after = '0s'", "above 0"),
+        ("instances = 2", "unknown key `instances`"),
+        ("", "found no test, and exited with status 0"),
+        ("", "\n    nothing to do"),
+        ("junit = 'r.xml'\nfiles.'r.xml' = '<testcase name=\"stale\"/>'", "r.xml was not written"),
+    ] {
+        one_seed(&scratch, format!("[suite.a]\ncommand = 'echo nothing to do'\n{keys}"))
+            .exits(2)
+            .notes(sentence);
+    }
+    for (file, sentence) in [
+        ("[suite]\ncommand = 'true'", "[suite.NAME]"),
+        ("suite.a = { command = 'echo text >r', junit = 'r' }", "is not XML"),
+        ("suite.a = { command = 'echo \"<a/>\" >r', junit = 'r' }", "r has no test"),
+        ("suite.a.command = 'go test -exec true'", "`-exec` would run"),
+        ("suite.a.command = 'cd absent && cargo test'", "cannot be compiled in"),
+    ] {
+        one_seed(&scratch, file).exits(2).notes(sentence);
+    }
+}
+
+#[test]
+fn tests_that_fail_without_faults_are_listed_and_left_out() {
+    let scratch = Scratch::new("suite-junit");
+    scratch.put("runner", RUNNER);
+    one_seed(&scratch, JUNIT).exits(0).prints("2 passed tests").prints("test Shop > wrong: it is left out");
+
+    scratch.put("c.toml", format!("{JUNIT}select = '{{test}}'"));
+    let ran = in_directory(&scratch, "run c.toml --seeds 0..12 -j1 --verbose").exits(0);
+    ran.prints("12 passed tests").prints("failed: AssertionError: 1 < 2").prints("failed: no earlier test");
+}
+
+const COUNTER: &str = r#"
+import socket
+listener, count = socket.create_server(("", 80)), 0
+while True:
+    with listener.accept()[0] as peer:
+        try:
+            count += len(peer.recv(1))
+            peer.send(bytes([count]))
+        except OSError:
+            pass
+"#;
+const COUNTER_TESTS: &str = r#"
+import socket, time, unittest
+def add() -> int:
+    with socket.create_connection(("counter", 80)) as peer:
+        peer.send(b"+")
+        return peer.recv(1)[0]
+class Counter(unittest.TestCase):
+    def setUp(self) -> None:
+        time.sleep(100)
+    def test_gives_up(self) -> None:
+        self.assertEqual([add() for _ in range(9)][-1], 9)
+    def test_retries(self) -> None:
+        for expected in range(1, 10):
+            try:
+                count = add()
+            except OSError:
+                count = add()
+            self.assertEqual(count, expected)
+"#;
+
+#[test]
+fn faults_meet_the_drawn_test_and_only_its_wrong_result_is_a_failure() {
+    if !runners::is_installed("/usr/bin/python3") {
+        return;
+    }
+    let scratch = Scratch::new("suite-campaign");
+    let run = |line: &str| in_directory(&scratch, line);
+    scratch.put("counter.py", COUNTER);
+    scratch.put("test_counter.py", COUNTER_TESTS);
+    scratch.put(
+        "c.toml",
+        "server.counter = { command = '/usr/bin/python3 counter.py', files = 'counter.py', ready.port = 80 }\n\
+         suite.tests = { command = '/usr/bin/python3 -m unittest', files = 'test_counter.py' }",
+    );
+    let ran = run("run c.toml --seeds 0..80 -j1 --keep-going --no-shrink --json").exits(1);
+    ran.prints("expected errors").prints("test_retries failed at test_counter.py:18: AssertionError");
+    assert!(!ran.out.contains("test_gives_up"), "{}", ran.out);
+
+    let bundle = format!("seedfast-failures/c-{}.repro", ran.json()["failed"][0]["seed"]);
+    run(&format!("replay {bundle}")).exits(1).prints("recorded the same trace");
+    scratch.put("test_counter.py", COUNTER_TESTS.replace("test_retries", "test_again"));
+    run(&format!("replay c.toml {bundle}")).exits(2).notes("has no test `test_counter.Counter.test_retries`");
+}

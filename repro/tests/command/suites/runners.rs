@@ -1,0 +1,164 @@
+//! Each runner lists its tests, runs one alone, and reports how it has ended.
+
+use crate::binary::{ended, seedfast};
+use crate::fakes::Scratch;
+use seedfast_testkit::skip::leave_out;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+pub(super) fn is_installed(program: &str) -> bool {
+    let is_found = Command::new(program).arg("--version").output().is_ok();
+    if !is_found {
+        leave_out(&format!("{program} is not installed"));
+    }
+    is_found
+}
+
+/// Returns `.venv` or `node_modules` of the directory that has the runners which CI does not install.
+fn packages(name: &str) -> Option<PathBuf> {
+    let path = std::env::var_os("SEEDFAST_RUNNERS").map(|top| Path::new(&top).join(name));
+    if path.is_none() {
+        leave_out("SEEDFAST_RUNNERS is not set");
+    }
+    path
+}
+
+/// Runs each test of a project without faults, and expects these parts of the report.
+#[track_caller]
+fn check(runner: &str, command: &str, packages: Option<&Path>, files: &[(&str, &str)], expected: &[&str]) {
+    let scratch = Scratch::new(&format!("suite-{runner}"));
+    for (name, text) in files {
+        scratch.put(name, text);
+    }
+    if let Some(path) = packages {
+        std::os::unix::fs::symlink(path, Path::new(scratch.path()).join(path.file_name().unwrap())).unwrap();
+    }
+    scratch.put("c.toml", format!("[suite.tests]\ncommand = '{command}'\nfiles = ['.']"));
+    let mut explore = seedfast(&["explore", "c.toml", "--bound", "0", "-j1", "--rerun", "0", "--verbose"]);
+    let ran = ended(explore.current_dir(scratch.path()).env_remove("CARGO_TARGET_DIR").output());
+    for part in expected {
+        assert!(ran.out.contains(part), "{part:?} is missing in {ran:?}");
+    }
+}
+
+const PYTHON: [(&str, &str); 2] = [
+    ("test_b.py", "import absent"),
+    (
+        "test_a.py",
+        "import os, time, unittest
+seen = []
+class A(unittest.TestCase):
+    def test_first(self) -> None: seen.append(1)
+    def test_long(self) -> None: time.sleep(300)
+    def test_second(self) -> None: seen[0]
+    def test_wrong(self) -> None: self.assertEqual(1, 2)
+    def test_hangs(self) -> None: time.sleep(9999)
+    def test_aborts(self) -> None: os.abort()
+    def test_skips(self) -> None: self.skipTest('')
+",
+    ),
+];
+const PYTHON_VERDICTS: [&str; 6] = [
+    "2 of 8 pass",
+    "test_second: IndexError",
+    "test_wrong: AssertionError: 1 != 2",
+    "test_hangs: no verdict after 10 min",
+    "test_aborts: the runner was killed by signal 6",
+    "test_b",
+];
+
+#[test]
+fn unittest_is_found_behind_a_shell_that_replaces_its_path() {
+    if is_installed("/usr/bin/python3") {
+        check(
+            "unittest",
+            "PYTHONPATH=. /usr/bin/python3 -m unittest | cat",
+            None,
+            &PYTHON,
+            &PYTHON_VERDICTS[..4],
+        );
+    }
+}
+
+#[test]
+fn pytest_is_found_in_an_environment() {
+    if let Some(venv) = packages(".venv") {
+        check("pytest", "pytest -x", Some(&venv), &PYTHON, &PYTHON_VERDICTS);
+    }
+}
+
+fn check_javascript(runner: &str, command: &str, packages: Option<&Path>, imports: &str) {
+    let tests = "const assert = require('assert');
+        describe('shop', () => {
+            it('pays', () => new Promise((done) => setTimeout(done, 20000)));
+            it('pays (twice)', () => assert.ok(false, 'charged twice'));
+            it('raises', () => null.x);
+        });
+        describe('other', () => {
+            beforeAll(() => { throw new Error('no fixture'); });
+            it('pays', () => {});
+        });";
+    let manifest = format!(r#"{{ "scripts": {{ "test": "NODE_OPTIONS=--no-warnings {command}" }} }}"#);
+    let tests = [imports, tests].concat();
+    let files =
+        [("package.json", &*manifest), ("a.test.js", &tests), ("b.test.js", "throw new Error('no file')")];
+    let expected = [
+        "1 of 5 pass",
+        "a.test.js > shop > pays (twice): AssertionError: charged twice",
+        "a.test.js > shop > raises: TypeError",
+        "a.test.js > other > pays: Error: no fixture",
+        "b.test.js: Error: no file",
+    ];
+    check(runner, "npm test", packages, &files, &expected);
+}
+
+#[test]
+fn the_runner_of_node_is_found_behind_npm() {
+    if is_installed("/usr/bin/npm") {
+        check_javascript(
+            "node",
+            "node --test",
+            None,
+            "const { describe, it, before: beforeAll } = require('node:test');",
+        );
+    }
+}
+
+#[test]
+fn jest_and_vitest_are_found_behind_npm() {
+    if let Some(modules) = packages("node_modules") {
+        check_javascript("jest", "jest", Some(&modules), "");
+        check_javascript("vitest", "vitest --globals", Some(&modules), "");
+    }
+}
+
+#[test]
+fn cargo_compiles_on_the_machine_and_keeps_its_filter() {
+    let files = [
+        ("Cargo.toml", "package = { name = 'shop', edition = '2021' }\nlib.path = 'lib.rs'\n[workspace]"),
+        ("lib.rs", "#[test] fn pays() {} #[test] fn pays_twice() { assert!(1 > 2) } #[test] fn other() {}"),
+    ];
+    let expected = ["1 of 2 pass", "shop::pays_twice: assertion failed: 1 > 2"];
+    check("cargo", "cargo test --offline -p shop pays", None, &files, &expected);
+}
+
+#[test]
+fn go_compiles_on_the_machine_and_keeps_its_filter() {
+    let tests = r#"package shop
+        import "testing"
+        func TestPay(t *testing.T) {}
+        func TestPayTwice(t *testing.T) { t.Run("again", func(t *testing.T) { t.Error("charged twice") }) }
+        func TestPayPanics(t *testing.T) { panic("no order") }
+        func TestOther(t *testing.T) {}"#;
+    if is_installed("go") {
+        let expected =
+            ["1 of 3 pass", "shop::TestPayTwice: charged twice", "shop::TestPayPanics: panic: no order"];
+        check(
+            "go",
+            "go test -run Pay ./...",
+            None,
+            &[("go.mod", "module shop"), ("a_test.go", tests)],
+            &expected,
+        );
+    }
+}
