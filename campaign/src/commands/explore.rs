@@ -11,9 +11,10 @@ use crate::explore::NumberedSchedules;
 use crate::explore::census::{self, Census};
 use crate::explore::options::ExploreArgs;
 use crate::explore::requests::RequestSpace;
-use crate::explore::requests::survey::{RequestSurvey, list_tests, test_name};
+use crate::explore::requests::survey::{RequestSurvey, test_name};
 use crate::explore::space::ScheduleSpace;
 use crate::report::json::FormerName;
+use crate::run::threads::WorkerThreads;
 use crate::store::{regression, scenarios};
 use seedfast_sim::__private::SuiteTest;
 use seedfast_sim::Scenario;
@@ -43,8 +44,14 @@ pub(crate) fn explore(
     let is_of_requests = bounds.is_of_requests();
     let (space, census): (Arc<dyn NumberedSchedules>, _) = if is_of_requests {
         let jobs = options.campaign.jobs();
-        let survey =
-            RequestSurvey { scenario, plan: scope.plan, bounds, jobs, watchdog: options.campaign.watchdog };
+        let survey = RequestSurvey {
+            scenario,
+            plan: scope.plan,
+            bounds,
+            jobs,
+            threads: WorkerThreads::default(),
+            watchdog: options.campaign.watchdog,
+        };
         let (space, census) = survey_requests(&survey, options, console)?;
         (Arc::new(space), census)
     } else {
@@ -79,8 +86,8 @@ pub(crate) fn explore(
 }
 
 /// Returns the tests that `--test` selects.
-fn selected_tests(scenario: &dyn Scenario, options: &ExploreArgs) -> Result<Vec<SuiteTest>, UserError> {
-    let mut tests = list_tests(scenario)?;
+fn selected_tests(survey: &RequestSurvey, options: &ExploreArgs) -> Result<Vec<SuiteTest>, UserError> {
+    let mut tests = survey.list_tests()?;
     if !tests.is_empty() && (options.from.is_some() || options.until.is_some()) {
         return Err(UserError::new(
             "each test of a suite is explored whole; select with --test, not --from or --until",
@@ -92,7 +99,7 @@ fn selected_tests(scenario: &dyn Scenario, options: &ExploreArgs) -> Result<Vec<
             Some(first) => {
                 format!("no test has `{part}` in its name; the names are like `{}`", test_name(first))
             }
-            None => format!("{} has no table [suite.NAME]; add one, or omit --test", scenario.name()),
+            None => format!("{} has no table [suite.NAME]; add one, or omit --test", survey.scenario.name()),
         }));
     }
     tests.retain(|test| options.test.is_empty() || options.test.iter().any(|part| selects(part, test)));
@@ -105,7 +112,7 @@ fn survey_requests(
     options: &ExploreArgs,
     console: &mut Console<'_>,
 ) -> Result<(RequestSpace, Census), UserError> {
-    let tests = selected_tests(survey.scenario, options)?;
+    let tests = selected_tests(survey, options)?;
     let began = Instant::now();
     let flags = &options.campaign;
     // All shards, and a resumption, have to number the schedules of the same tests.

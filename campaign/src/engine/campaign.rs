@@ -386,10 +386,10 @@ impl Campaign {
             let (shared, sender, percent) = (board.clone(), sender.clone(), self.rerun_percent);
             let space = state.space.clone();
             let keeps_going = self.keep_going;
-            let thread = std::thread::Builder::new().name(format!("worker {worker}"));
-            if let Err(error) = thread
-                .spawn(move || worker::work(worker, &shared, space.as_deref(), percent, keeps_going, &sender))
-            {
+            let threads = space.as_ref().map(|space| space.threads()).unwrap_or_default();
+            if let Err(error) = threads.run_on(worker, move || {
+                worker::work(worker, &shared, space.as_deref(), percent, keeps_going, &sender)
+            }) {
                 board.close();
                 let sentence =
                     format!("worker {worker} of {jobs} cannot be started: {error}; ask for fewer --jobs");

@@ -18,6 +18,7 @@ mod tests;
 mod volatile;
 
 use crate::base::user_error::UserError;
+use crate::run::threads::WorkerThreads;
 use crate::run::trial::Trial;
 use requests::tally::RequestTally;
 use seedfast_sim::{Outcome, World};
@@ -26,6 +27,11 @@ use seedfast_sim::{Outcome, World};
 pub(crate) trait NumberedSchedules: Send + Sync {
     /// Returns the seed and the plan of a schedule. Others may have to run in `world` for that.
     fn trial(&self, world: &mut World, number: u64) -> Result<Trial, UserError>;
+
+    /// Returns the threads on which the schedules are to run.
+    fn threads(&self) -> WorkerThreads {
+        WorkerThreads::default()
+    }
 
     /// Revises the outcome of a schedule by further runs, before each of which it calls `before_run`. The trace of the
     /// trial stays the same.

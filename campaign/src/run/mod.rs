@@ -10,5 +10,6 @@ pub(crate) mod pool;
 pub(crate) mod replayed;
 pub mod rerun;
 pub(crate) mod template;
+pub(crate) mod threads;
 pub(crate) mod trial;
 pub(crate) mod variation;

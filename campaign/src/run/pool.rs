@@ -6,6 +6,7 @@ use crate::base::text::{count, grouped};
 use crate::base::user_error::UserError;
 use crate::base::watchdog::{TICK, is_overdue};
 use crate::run::execute;
+use crate::run::threads::WorkerThreads;
 use crate::run::trial::Trial;
 use seedfast_sim::draw::Branch;
 use seedfast_sim::{NoTrace, Outcome, Scenario, World};
@@ -49,6 +50,16 @@ impl<Task: Send + 'static, Output: Send + 'static> RunPool<Task, Output> {
         jobs: usize,
         watchdog: Duration,
     ) -> Result<Self, UserError> {
+        Self::on(&WorkerThreads::default(), work, jobs, watchdog)
+    }
+
+    /// Starts the workers on threads that may have run plans before.
+    pub(crate) fn on(
+        threads: &WorkerThreads,
+        work: impl Fn(&mut World, &Task) -> Result<Output, UserError> + Send + Sync + 'static,
+        jobs: usize,
+        watchdog: Duration,
+    ) -> Result<Self, UserError> {
         let ((tasks, queue), (done, results)) = (mpsc::channel(), mpsc::channel());
         let pool = RunPool {
             work: Arc::new(work),
@@ -58,11 +69,15 @@ impl<Task: Send + 'static, Output: Send + 'static> RunPool<Task, Output> {
             results,
             watchdog,
         };
-        (0..jobs).try_for_each(|_| pool.add_worker())?;
+        (0..jobs).try_for_each(|number| pool.add_worker_on(threads, number))?;
         Ok(pool)
     }
 
     pub(crate) fn add_worker(&self) -> Result<(), UserError> {
+        self.add_worker_on(&WorkerThreads::default(), 0)
+    }
+
+    fn add_worker_on(&self, threads: &WorkerThreads, number: usize) -> Result<(), UserError> {
         let (perform, queue, done) = (self.work.clone(), self.queue.clone(), self.done.clone());
         let work = move || {
             let mut world = World::new();
@@ -78,7 +93,7 @@ impl<Task: Send + 'static, Output: Send + 'static> RunPool<Task, Output> {
                 }
             }
         };
-        std::thread::Builder::new().name("pool".to_owned()).spawn(work).map(drop).map_err(|error| {
+        threads.run_on(number, work).map_err(|error| {
             UserError::new(format!("no worker can be started: {error}; ask for fewer --jobs"))
         })
     }

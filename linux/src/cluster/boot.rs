@@ -60,7 +60,10 @@ impl Cluster {
             boot.workload.insert(BEFORE_DAMAGE.to_owned(), 1);
         }
         boot.workload.extend(self.tests().boot_number(plan));
-        boot.workload.extend(plan.workload.get(RECORDS_TRAFFIC).map(|is| (RECORDS_TRAFFIC.to_owned(), *is)));
+        // All runs of a suite share one boot, and a connection can be decoded only from its beginning.
+        if !self.suites.is_empty() || plan.workload.get(RECORDS_TRAFFIC) == Some(&1) {
+            boot.workload.insert(RECORDS_TRAFFIC.to_owned(), 1);
+        }
         Some(boot)
     }
 

@@ -4,7 +4,7 @@
 //! that the tests send now.
 
 use super::RequestSpace;
-use super::survey::{RequestCensus, RequestSurvey, list_tests, test_name};
+use super::survey::{RequestCensus, RequestSurvey, test_name};
 use super::tally::RequestTally;
 use crate::base::user_error::UserError;
 use crate::explore::NumberedSchedules;
@@ -52,18 +52,19 @@ impl RepeatedExploration {
         jobs: usize,
         watchdog: Duration,
     ) -> Result<Option<Self>, UserError> {
-        let listed = list_tests(scenario)?;
-        let (tests, missing): (Vec<_>, Vec<_>) = tests.into_iter().partition(|test| listed.contains(test));
-        if tests.is_empty() && !(missing.is_empty() && listed.is_empty()) {
-            return Ok(None);
-        }
         let scope = scenario.exploration_scope(seed);
         let mut bounds = ExplorationBounds::of_requests(scenario, &scope, seed);
         bounds.skips_equivalent = false;
         if let RequestFault::HeldReply(hold) = former.fault {
             bounds.delay = hold;
         }
-        let survey = RequestSurvey { scenario, plan: scope.plan, bounds, jobs, watchdog };
+        let survey =
+            RequestSurvey { scenario, plan: scope.plan, bounds, jobs, threads: Default::default(), watchdog };
+        let listed = survey.list_tests()?;
+        let (tests, missing): (Vec<_>, Vec<_>) = tests.into_iter().partition(|test| listed.contains(test));
+        if tests.is_empty() && !(missing.is_empty() && listed.is_empty()) {
+            return Ok(None);
+        }
         let (mut space, census) = survey.run(tests, &mut |_, _| ControlFlow::Continue(()))?;
         let mut schedules = std::mem::take(&mut space.schedules);
         let distance = |schedule: &_| {
@@ -99,7 +100,12 @@ impl RepeatedExploration {
             Ok(JudgedSchedule { trial, outcome, tally })
         };
         let jobs = self.survey.jobs.min(last as usize).max(1);
-        let pool = RunPool::of(work, jobs, self.survey.watchdog.saturating_mul(RUNS_OF_SCHEDULE))?;
+        let pool = RunPool::on(
+            &self.survey.threads,
+            work,
+            jobs,
+            self.survey.watchdog.saturating_mul(RUNS_OF_SCHEDULE),
+        )?;
         pool.run_in_order((0..=last).collect(), jobs, visit)
     }
 }

@@ -4,7 +4,10 @@ use seedfast_sim::explanation::SourceFrame;
 
 /// The words in the paths of tests.
 const TEST_PATHS: [&str; 5] = ["test", "tests", "spec", "conftest", "testutil"];
-/// The beginnings of the functions that a runner calls. Any other function in a test's file may be the code under test.
+/// Parts of the paths of the files that have only tests and their helpers.
+const TEST_SUPPORT: [&str; 8] =
+    ["tests/", "test/", "spec/", "conftest", "fixtures", "_test.go", ".test.", ".spec."];
+/// The beginnings of the functions that a runner calls. A lone `test_x.py` may also have the code under test.
 const TEST_FUNCTIONS: [&str; 6] = ["test", "setup", "teardown", "asyncsetup", "asyncteardown", "<anonymous>"];
 
 /// The names of the functions through which a project sends all of its requests, in lower case and with letters only.
@@ -63,7 +66,7 @@ impl RequestSender {
         let name = own.function.to_ascii_lowercase();
         let is_test =
             name.split(['.', ':']).any(|part| TEST_FUNCTIONS.iter().any(|start| part.starts_with(start)))
-                || ["conftest", "fixtures"].iter().any(|file| own.place.contains(file));
+                || TEST_SUPPORT.iter().any(|part| own.place.contains(part));
         RequestSender {
             line: own.place.clone(),
             function: if is_test { String::new() } else { own.function.clone() },
@@ -96,6 +99,7 @@ mod tests {
     fn the_sender_is_the_project_even_if_that_is_installed() {
         assert_eq!(sender(&["latest.py:3", "api.py:4"]), ("latest.py:3".into(), false));
         assert_eq!(sender(&["jobs/queue.py:3", "jobs/api.py:4"]), ("jobs/queue.py:3".into(), false));
+        assert_eq!(sender(&["conftest.py:3", "worker.py:4"]), ("conftest.py:3".into(), true));
         assert_eq!(sender(&[]), ("test_jobs.py:9".into(), true));
     }
 }

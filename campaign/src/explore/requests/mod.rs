@@ -18,6 +18,7 @@ mod traffic;
 
 use super::NumberedSchedules;
 use crate::base::user_error::UserError;
+use crate::run::threads::WorkerThreads;
 use crate::run::trial::Trial;
 use judge::{RunSymptoms, ScheduleJudge};
 use seedfast_sim::__private::{DecodedFault, RequestDeviation, RequestFault, RequestLabel};
@@ -40,6 +41,7 @@ struct RequestSchedule {
 pub(crate) struct RequestSpace {
     scenario: &'static dyn Scenario,
     seed: u64,
+    threads: WorkerThreads,
     baselines: Vec<BaselineRun>,
     /// The schedules from number 1 on.
     schedules: Vec<RequestSchedule>,
@@ -80,6 +82,10 @@ impl NumberedSchedules for RequestSpace {
             Some(schedule) => self.trial_with(schedule, self.deviation(schedule)),
             None => Trial { seed: self.seed, plan: self.baselines[0].plan.clone() },
         })
+    }
+
+    fn threads(&self) -> WorkerThreads {
+        self.threads.clone()
     }
 
     fn judge(

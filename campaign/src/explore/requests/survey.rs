@@ -12,6 +12,7 @@ use crate::run::execute::execute;
 use crate::run::executor::set_deadline;
 use crate::run::known::short_id;
 use crate::run::pool::RunPool;
+use crate::run::threads::WorkerThreads;
 use seedfast_sim::__private::{RECORDS_TRAFFIC, SuiteTest, TEST_TURNS, TestEnding, TestExecution};
 use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::sorting::SharedSort;
@@ -19,6 +20,7 @@ use seedfast_sim::{Fault, NoTrace, Plan, Scenario, World};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 /// The turns that a test may take without faults.
@@ -66,12 +68,6 @@ pub(crate) fn test_name(test: &SuiteTest) -> &str {
     if test.name.is_empty() { &test.suite } else { &test.name }
 }
 
-/// Returns the tests of a scenario's suites.
-pub(crate) fn list_tests(scenario: &dyn Scenario) -> Result<Vec<SuiteTest>, UserError> {
-    let listed = scenario.executor().map_or(Ok(Vec::new()), |executor| executor.list_tests());
-    listed.map_err(|why| UserError::new(format!("{}: {why}", scenario.name())))
-}
-
 /// The settings of the runs without faults.
 #[derive(Clone)]
 pub(crate) struct RequestSurvey {
@@ -80,10 +76,25 @@ pub(crate) struct RequestSurvey {
     pub(crate) plan: Plan,
     pub(crate) bounds: ExplorationBounds,
     pub(crate) jobs: usize,
+    pub(crate) threads: WorkerThreads,
     pub(crate) watchdog: Duration,
 }
 
 impl RequestSurvey {
+    /// Returns the tests of the scenario's suites.
+    pub(crate) fn list_tests(&self) -> Result<Vec<SuiteTest>, UserError> {
+        let scenario = self.scenario;
+        let (sender, result) = mpsc::channel();
+        let list = move || {
+            _ = sender.send(scenario.executor().map_or(Ok(Vec::new()), |executor| executor.list_tests()))
+        };
+        self.threads
+            .run_on(0, list)
+            .map_err(|error| UserError::new(format!("no worker can be started: {error}")))?;
+        let listed = result.recv().expect("listing the tests does not panic");
+        listed.map_err(|why| UserError::new(format!("{}: {why}", scenario.name())))
+    }
+
     /// Runs these tests, or the cluster if there are none, and numbers the schedules. `progress` receives the number of
     /// tests that have run and whether any has a request, and can leave out the others.
     pub(crate) fn run(
@@ -98,7 +109,8 @@ impl RequestSurvey {
         let survey = self.clone();
         let work = move |world: &mut World, test: &Option<SuiteTest>| survey.baseline(world, test.as_ref());
         // A worker ends a slow test itself, before the pool gives up.
-        let pool = RunPool::of(work, self.jobs.min(tasks.len()), self.watchdog.saturating_mul(3))?;
+        let pool =
+            RunPool::on(&self.threads, work, self.jobs.min(tasks.len()), self.watchdog.saturating_mul(3))?;
         let mut baselines = Vec::new();
         pool.run_in_order(tasks, self.jobs, &mut |baseline| {
             baselines.push(baseline);
@@ -115,7 +127,9 @@ impl RequestSurvey {
             plan.workload.extend([(test.key(), 1), (TEST_TURNS.to_owned(), BASELINE_TURNS)]);
         }
         set_deadline(test.and_then(|_| Instant::now().checked_add(stretched(self.watchdog))));
-        let outcome = match (execute(world, self.scenario, self.bounds.seed, &plan, &mut NoTrace), test) {
+        let result = execute(world, self.scenario, self.bounds.seed, &plan, &mut NoTrace);
+        set_deadline(None);
+        let outcome = match (result, test) {
             (Err(problem), Some(test)) => {
                 let failures = vec![(test_name(test).to_owned(), problem.without_advice())];
                 return Ok(BaselineRun {
@@ -155,7 +169,7 @@ impl RequestSurvey {
 
     fn number(&self, mut baselines: Vec<BaselineRun>, tests: u64) -> (RequestSpace, Census) {
         // Of the tests with a shape, the smallest costs least and has the shortest story.
-        baselines.shared_sort_by_key(|run| (!run.has_passed, run.events));
+        baselines.shared_sort_by_key(|run| (!run.has_passed, run.requests.is_empty(), run.events));
         let count = |is_counted: fn(&BaselineRun) -> bool| {
             baselines.iter().filter(|run| run.test.is_some() && is_counted(run)).count() as u64
         };
@@ -180,6 +194,7 @@ impl RequestSurvey {
         let space = RequestSpace {
             scenario: self.scenario,
             seed: self.bounds.seed,
+            threads: self.threads.clone(),
             baselines,
             schedules,
             symptoms: Default::default(),

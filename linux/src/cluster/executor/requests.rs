@@ -7,8 +7,8 @@ use crate::cluster::Cluster;
 use crate::kernel::{Kernel, ProgramRole};
 use seedfast_campaign::__private::{FAULT_AT_REQUEST, NO_TIMEOUT};
 use seedfast_sim::__private::{
-    Conversation, FailureIdentity, FailureRecord, RequestDeviation, RequestFault, RunActivity, TestEnding,
-    TestExecution,
+    Conversation, FailureIdentity, FailureRecord, RECORDS_TRAFFIC, RequestDeviation, RequestFault,
+    RunActivity, TestEnding, TestExecution,
 };
 use seedfast_sim::explanation::SourceFrame;
 use seedfast_sim::{Plan, Scenario};
@@ -23,10 +23,16 @@ pub(super) fn seek(kernels: &[Rc<RefCell<Kernel>>], plan: &Plan) {
 }
 
 /// Adds the traffic of a run to its activity, and returns the stack of the request that was [sought](seek).
-pub(super) fn collect(kernels: &[Rc<RefCell<Kernel>>], activity: &mut RunActivity) -> Vec<SourceFrame> {
+pub(super) fn collect(
+    kernels: &[Rc<RefCell<Kernel>>],
+    plan: &Plan,
+    activity: &mut RunActivity,
+) -> Vec<SourceFrame> {
     let Some(log) = kernels[0].borrow().network_use().conversations.clone() else { return Vec::new() };
     let mut log = log.borrow_mut();
-    activity.conversations = log.take();
+    if plan.workload.get(RECORDS_TRAFFIC) == Some(&1) {
+        activity.conversations = log.take();
+    }
     for Conversation { end, restarts, .. } in &mut activity.conversations {
         let is_server = |node: u8| {
             kernels.get(usize::from(node)).is_some_and(|kernel| kernel.borrow().role() == ProgramRole::Server)
@@ -107,9 +113,6 @@ impl Cluster {
                 && is_sent_again(&deviation, activity) == Some(true);
             let again = if is_repeated { "it is sent again, and " } else { "" };
             failure.what = format!("if {clause}, {again}{}", consequence(test));
-            if !failure.identity.frames.is_empty() && test.ending == TestEnding::Hung {
-                failure.what += &format!("\nit waits in {}", failure.identity.frames.join(", "));
-            }
             failure.headline = None;
             failure.identity = self.cause(&deviation, test);
         }

@@ -299,7 +299,7 @@ impl Cluster {
             hindsight.suspect_locks = suspects.collect();
         }
         output.outcome.activity = progress.activity.take();
-        let sender = requests::collect(&kernels, &mut output.outcome.activity);
+        let sender = requests::collect(&kernels, &request.plan, &mut output.outcome.activity);
         let mut explanation = request.diagnosis.as_ref().map(|DiagnosisRequest { stop, files, .. }| {
             if let Some(files) = files {
                 return copies::copy_files(

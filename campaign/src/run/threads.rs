@@ -1,0 +1,29 @@
+//! Threads that the stages of a command use one after another.
+//!
+//! A booted cluster belongs to the thread that has started it, so a stage on new threads would have to boot again.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::io;
+use std::sync::mpsc::{self, Sender};
+use std::sync::{Arc, Mutex, PoisonError};
+
+type ThreadWork = Box<dyn FnOnce() + Send>;
+
+/// Numbered threads, which end once all clones of this are dropped and their work is done.
+#[derive(Clone, Default)]
+pub(crate) struct WorkerThreads(Arc<Mutex<BTreeMap<usize, Sender<ThreadWork>>>>);
+
+impl WorkerThreads {
+    /// Runs `work` on a thread after its earlier work, and starts the thread if it is new.
+    pub(crate) fn run_on(&self, number: usize, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+        let mut threads = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Entry::Vacant(place) = threads.entry(number) {
+            let (sender, queue) = mpsc::channel::<ThreadWork>();
+            let thread = std::thread::Builder::new().name(format!("worker {number}"));
+            thread.spawn(move || queue.into_iter().for_each(|work| work()))?;
+            place.insert(sender);
+        }
+        threads[&number].send(Box::new(work)).map_err(|_| io::Error::other("its thread has panicked"))
+    }
+}
