@@ -31,10 +31,13 @@ impl ComposeFiles for ProjectDirectory<'_> {
     }
 
     fn has_path(&self, path: &str) -> bool {
-        self.0.join(path).exists()
+        self.0.join(self.project_path(path)).exists()
     }
 
     fn project_path(&self, path: &str) -> String {
+        if let Ok(below) = Path::new(path).strip_prefix("~") {
+            return std::env::home_dir().unwrap_or_default().join(below).display().to_string();
+        }
         match self.0.canonicalize().ok().and_then(|top| Path::new(path).strip_prefix(top).ok()) {
             Some(below) => join_path(".", &below.to_string_lossy()),
             None => path.to_owned(),

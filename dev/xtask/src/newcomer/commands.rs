@@ -81,7 +81,7 @@ fn check(line: &str) -> Option<CommandCheck> {
         "seedfast explore steady -k 2" => CommandCheck::CoveredBy("cargo xtask explore"),
         "seedfast init" | "seedfast play" => CommandCheck::CoveredBy(TESTS),
         // A test finds these lines in the tutorial.
-        _ if line.starts_with("seedfast run cluster.toml ") || line.starts_with("seedfast fixed ") => {
+        _ if line.starts_with("seedfast explore cluster.toml") => {
             CommandCheck::CoveredBy("cargo xtask tutorial")
         }
         _ if line.starts_with("cargo install ") => INSTALLATION,
