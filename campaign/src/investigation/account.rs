@@ -184,6 +184,11 @@ impl RunAccount<'_> {
         if has_crashes && plan.workload.get(UNSYNCED_BOOT) == Some(&1) {
             rows.push(format!("first boot  {UNSYNCED_BOOT_NOTE}"));
         }
+        if struck.iter().any(|fault| fault.long_outage(&plan.schedule).is_some()) {
+            rows.push(
+                "outage      if the programs need not survive one this long, set `longest_outage`".to_owned(),
+            );
+        }
         let end = self.end();
         let mut acting = faults::wrong_clocks(&plan.schedule, struck, names);
         let lasting = struck.iter().filter(|fault| fault.acts_at(end));

@@ -148,7 +148,8 @@ impl Picture {
         for fault in &self.faults {
             let Some(number) = self.record_of(fault.event) else { continue };
             let record = &mut self.records[number];
-            record.text = format!("fault {:<7} {}", fault.number, fault.label(record.at));
+            let number = fault.number.map(|number| number.to_string()).unwrap_or_default();
+            record.text = format!("fault {number:<7} {}", fault.label(record.at));
         }
     }
 

@@ -7,6 +7,13 @@ use seedfast_sim::__private::DecodedFault;
 use seedfast_sim::strike::{FileFault, ResetPoint, StrikeEffect};
 use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Place, Target};
 
+/// The most that a slow thread loses, in milliseconds: more than tests sleep, and less than their timeouts.
+const THREAD_DELAYS: [u64; 4] = [50, 250, 1_000, 1_000];
+/// The bounds on the requests or replies that a reset skips, up to the length of a long transaction.
+const MOST_SKIPS: [u64; 4] = [0, 3, 7, 15];
+/// The number of connections among which a reset at once selects, which covers a usual pool.
+const CONNECTION_CHOICES: u64 = 16;
+
 macro_rules! shapes {
     ($($(#[$doc:meta])* $shape:ident $name:literal $family:ident $weight:literal,)*) => {
         /// One kind of fault within a [`FaultFamily`].
@@ -210,10 +217,7 @@ impl StrikeSite<'_> {
             FaultShape::Damage => Fault::Rot { target, device, place: Place::Drawn(1), bits: 1 },
             FaultShape::Truncation => return None,
             FaultShape::SlowThreads => {
-                return Some(StrikeEffect::SlowThreads {
-                    delay: draw.one_of(&[50, 250, 1_000, 1_000]) * MILLI,
-                    lasts,
-                });
+                return Some(StrikeEffect::SlowThreads { delay: draw.one_of(&THREAD_DELAYS) * MILLI, lasts });
             }
             _ if shape.is_reset() => return Some(self.reset(shape, draw)),
             FaultShape::LostWrite => Fault::LoseWrite { target, device },
@@ -232,10 +236,10 @@ impl StrikeSite<'_> {
             _ => draw.one_of(&[ResetPoint::Now, ResetPoint::Request, ResetPoint::Reply, ResetPoint::Reply]),
         };
         let most = match point {
-            ResetPoint::Now => 15,
+            ResetPoint::Now => CONNECTION_CHOICES - 1,
             _ if self.is_timed => 0,
             // Requests come in bursts, such as transactions, so the next one would always be the first of a burst.
-            _ => draw.one_of(&[0, 3, 7, 15]),
+            _ => draw.one_of(&MOST_SKIPS),
         };
         // The other end of a connection that the node has opened may be a server that is spared.
         StrikeEffect::Reset { point, skip: draw.between(0, most) as u32, only_accepted: !self.is_aimed }

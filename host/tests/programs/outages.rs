@@ -62,6 +62,10 @@ fn an_outage_ends_with_the_faults_if_a_test_or_a_judge_may_rely_on_that() {
     let loaded = || Cluster::new().programs("db", 1, listen).client_executables("c", 1, "true");
     let judged = || loaded().at_end("done", |log| log.contains("done"));
     assert_eq!(end(judged()), Some(10_100 * MILLI));
+    let bounded =
+        loaded().programs("api", 1, listen).restart(seedfast_host::RestartPolicy::OnFailureAtMost(3));
+    assert_eq!(end(bounded), Some(10_100 * MILLI));
+    assert_eq!(end(tested().faults_for(Duration::from_secs(2))), None);
     for cluster in [loaded(), judged().after_heal("reader", || {})] {
         assert!(end(cluster) > Some(90_000 * MILLI));
     }

@@ -1,6 +1,7 @@
 //! The default faults that only programs have: resets of connections, slow threads of tests, and long outages
 //! (`docs/simulating/steering.md`). Each has its own draws, so a seed that gets none of them keeps its plan.
 
+use crate::RestartPolicy;
 use crate::cluster::plan::nanos;
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::ProgramRole;
@@ -17,12 +18,19 @@ use std::time::Duration;
 /// The shares of the seeds with resets, and with slow threads.
 const RESET_PERCENT: u64 = 25;
 const SLOW_PERCENT: u64 = 30;
+/// The numbers of resets in such a seed.
+const RESET_COUNTS: [u64; 4] = [2, 4, 8, 16];
+/// The same for one test of a suite, which has few requests, and few other faults that can show a bug.
+const SUITE_RESET_PERCENT: u64 = 60;
+const SUITE_RESET_COUNTS: [u64; 3] = [1, 1, 2];
 /// A program that is tested without one of these families may rely on connections that never break.
 const RESET_FAMILIES: [FaultFamily; 3] =
     [FaultFamily::Messages, FaultFamily::Partitions, FaultFamily::Crashes];
 /// One in this number of consecutive seeds has a long outage, so that even a short campaign has its share.
 const OUTAGE_PERIOD: u64 = 7;
 const LONGEST_OUTAGE: Nanos = 180 * SECOND;
+/// An outage that has to end sooner than this is not worth a seed of its own.
+const SHORTEST_OUTAGE: Nanos = 5 * SECOND;
 /// The forms of a long outage, with their weights. Refused connections use up the retries of a driver soonest.
 const OUTAGES: [(FaultShape, usize); 4] =
     [(FaultShape::Kill, 10), (FaultShape::Isolation, 2), (FaultShape::PowerLoss, 1), (FaultShape::Pause, 1)];
@@ -33,7 +41,7 @@ const DEPENDENCY_PERCENT: u64 = 90;
 pub(super) struct DefaultFaults {
     has_resets: bool,
     has_slow_threads: bool,
-    longest_outage: Option<Duration>,
+    pub(super) longest_outage: Option<Duration>,
 }
 
 impl Default for DefaultFaults {
@@ -68,8 +76,8 @@ impl Cluster {
     /// Sets the longest time for which every seventh seed takes one server out of service, even beyond
     /// [`faults_for`](Self::faults_for). Zero turns these outages off.
     ///
-    /// By default it is three minutes. The outage ends with the other faults instead, if a test, a function as a client,
-    /// a judge, an operator or a limit may rely on their length.
+    /// By default it is three minutes, or less if the programs are busy meanwhile. The outage ends with `faults_for` instead,
+    /// if a test, a function as a client, a judge, an operator or a limit may rely on that time.
     pub fn longest_outage(mut self, time: Duration) -> Self {
         self.default_faults.longest_outage = Some(time);
         self.changed()
@@ -104,13 +112,17 @@ impl Cluster {
     fn add_resets(&self, schedule: &mut Schedule, surface: &FaultSurface<'_>, draw: &mut Draw) {
         let targets = default_targets(surface, FaultShape::Reset, HostKind::Server, &RESET_FAMILIES);
         let is_possible = self.default_faults.has_resets && !targets.is_empty() && surface.hosts.len() > 1;
-        if !is_possible || !draw.percent(RESET_PERCENT) {
+        let is_for_suite = !self.suites.is_empty();
+        if !is_possible || !draw.percent(if is_for_suite { SUITE_RESET_PERCENT } else { RESET_PERCENT }) {
             return;
         }
-        let count = draw.one_of(&[2, 4, 8, 16]);
+        let count = draw.one_of(if is_for_suite { &SUITE_RESET_COUNTS } else { &RESET_COUNTS });
         let resets = Vec::from_iter((0..count).filter_map(|_| {
-            let strike = default_strike(surface, FaultShape::Reset, draw.one_of(&targets), 0, draw)?;
-            let at = surface.mix.time(draw);
+            let mut strike = default_strike(surface, FaultShape::Reset, draw.one_of(&targets), 0, draw)?;
+            let at = if is_for_suite { draw.time(&surface.mix.window) } else { surface.mix.time(draw) };
+            if is_for_suite && let StrikeEffect::Reset { skip, .. } = &mut strike.effect {
+                *skip = 0;
+            }
             (!is_quiet(schedule, at)).then(|| Timed { at, fault: strike.fault() })
         }));
         schedule.faults.extend(resets);
@@ -136,14 +148,19 @@ impl Cluster {
     fn relies_on_fault_time(&self) -> bool {
         // A client may end at its usual time, before it has caused the line that a judge awaits.
         let has_final_reader = self.programs.iter().any(|program| program.role == ProgramRole::AfterHeal);
-        let needs_clients =
-            !self.judges.longest_wait().is_zero() || (demands_lines(&self.judges) && !has_final_reader);
+        let awaits_lines = demands_lines(&self.judges) || self.has_judge_programs();
+        let needs_clients = !self.judges.longest_wait().is_zero() || (awaits_lines && !has_final_reader);
         let is_reliant = |program: &ProgramSpec| {
             // A test that gives up is a violation, as is a function that panics. Other clients start again.
             let has_one_attempt = program.runs_once
                 || (matches!(program.main, ProgramMain::Function(_))
                     && !self.workloads.contains_key(program.name));
-            program.role == ProgramRole::Client && (has_one_attempt || needs_clients)
+            let has_few_restarts = program.role != ProgramRole::OneShot
+                && matches!(
+                    program.lifecycle.policy.restart,
+                    Some(RestartPolicy::Never | RestartPolicy::OnFailureAtMost(_))
+                );
+            has_few_restarts || (program.role == ProgramRole::Client && (has_one_attempt || needs_clients))
         };
         // Requests pile up during an outage.
         let limits = [self.growth.descriptors, self.growth.threads, self.growth.memory, self.growth.output];
@@ -179,6 +196,9 @@ impl Cluster {
         let mut lasts = draw.between(most / 2, most);
         if longest.is_none() && self.relies_on_fault_time() {
             lasts = lasts.min(window.end - at);
+            if lasts < SHORTEST_OUTAGE {
+                return None;
+            }
         }
         let mut strike = default_strike(surface, shape, draw.one_of(&targets), lasts, draw)?;
         strike.delays_heal = true;

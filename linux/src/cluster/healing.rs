@@ -60,6 +60,8 @@ pub(super) struct RunHealing {
     healed: Option<Nanos>,
     /// The planned times of the long outage, once it has begun.
     outage: Range<Nanos>,
+    /// Whether [`OUTAGE_BUDGET`] applies. A length that the user has stated is kept whatever it costs.
+    has_budget: bool,
     /// The time from the heal until the run has settled.
     settling: Nanos,
     /// What clients that need long even without faults have been granted.
@@ -81,6 +83,7 @@ impl RunHealing {
             planned_end: schedule.end,
             healed: None,
             outage: 0..0,
+            has_budget: cluster.default_faults.longest_outage.is_none(),
             settling: 0,
             overtime: 0,
             clock_spread: 0,
@@ -98,7 +101,7 @@ impl RunHealing {
     pub(super) fn postpone(&mut self, at: Instant, cost: &Cell<Option<u64>>) -> Option<Instant> {
         let delay = self.outage.end.saturating_sub(at.as_nanos()).min(OUTAGE_CHECK);
         let spent = cost.get().unwrap_or_default();
-        if delay == 0 || spent >= OUTAGE_BUDGET {
+        if delay == 0 || (self.has_budget && spent >= OUTAGE_BUDGET) {
             return None;
         }
         cost.set(Some(spent));

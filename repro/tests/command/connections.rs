@@ -65,7 +65,7 @@ fn a_long_outage_shrinks_to_the_patience_of_its_victim() {
     scratch.put("c.toml", format!("longest_outage = '2s'\n{file}"));
     check(&scratch, line, 0, &[]);
     scratch.put("c.toml", file);
-    check(&scratch, line, 1, &["(a long outage)"]);
+    check(&scratch, line, 1, &["(a long outage)", "set `longest_outage`"]);
     check_script(&scratch, file, 6, &["down for at least 5 s (a long outage)"]);
 }
 
@@ -95,8 +95,9 @@ fn the_latency_of_regions_outlasts_shrinking() {
 fn mistakes_are_named_with_their_line() {
     let scratch = Scratch::new("connection-mistakes");
     for (setting, advice) in [
-        ("rules.r = { fault = 'reset', lasts = '1s' }", "remove `lasts`"),
+        ("rules.r = { fault = 'resets', lasts = '1s' }", "remove `lasts`"),
         ("rules.r = { fault = 'lost_reply', at = 'end' }", "give `at` a time"),
+        ("spare.db = 'resets'", "spare it `messages`"),
         ("longest_outage = '2d'", "at most 24h"),
         ("regions.eu = {}", "needs `hosts`"),
         ("regions.eu.hosts = []", "is empty"),

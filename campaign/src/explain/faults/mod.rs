@@ -19,7 +19,7 @@ use seedfast_sim::__private::{DecodedFault, KernelNotice, KillCause, RequestFaul
 use seedfast_sim::deviation::Deviation;
 use seedfast_sim::explanation::{ActionKind, Explanation};
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::strike::{FileFault, StrikeEffect};
+use seedfast_sim::strike::{FileFault, PlannedStrike, StrikeEffect};
 use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
 use seedfast_sim::{Fault, Loss, Nanos, Scenario, Schedule, Timed};
 use std::collections::{BTreeMap, HashMap};
@@ -43,8 +43,8 @@ pub(crate) enum FaultCourse {
 pub(crate) struct InjectedFault {
     /// Its index in the schedule.
     pub(crate) index: usize,
-    /// Its number in the trace; `u32::MAX` for a fault at a request, which has none.
-    pub(crate) number: u32,
+    /// Its number in the trace. A fault at a request has none.
+    pub(crate) number: Option<u32>,
     /// The index of its record in the trace.
     pub(crate) event: u64,
     /// What it does. For a strike that consists of one fault, it is that fault.
@@ -66,6 +66,11 @@ pub(crate) struct InjectedFault {
 }
 
 impl InjectedFault {
+    /// Returns its planned length, if it is a long outage.
+    pub(crate) fn long_outage(&self, schedule: &Schedule) -> Option<Nanos> {
+        PlannedStrike::of(&schedule.faults[self.index].fault).filter(|strike| strike.delays_heal)?.lasts()
+    }
+
     /// Describes its record, which has the time `recorded`.
     pub(crate) fn label(&self, recorded: Nanos) -> String {
         match self.at.saturating_sub(recorded) {
@@ -177,7 +182,7 @@ fn begun(
     let has_effect = AwaitedEvent::by(&what).is_none();
     Some(InjectedFault {
         index,
-        number,
+        number: Some(number),
         event: event.index,
         recorded: at,
         shown_at: event.index,
@@ -217,7 +222,7 @@ fn at_request(
     let what = DecodedFault::Request(deviation);
     Some(InjectedFault {
         index,
-        number: u32::MAX,
+        number: None,
         event: event.index,
         sentence: wording.sentence(&what, Some(target)),
         what,
@@ -258,6 +263,12 @@ pub(crate) fn injected(schedule: &Schedule, trace: &[u8], wording: &FaultWording
             supersede(&mut all, &next);
             if next.course == FaultCourse::Heal {
                 armed.clear();
+                for fault in &mut all {
+                    if fault.long_outage(schedule).is_some_and(|lasts| at - fault.recorded < lasts) {
+                        fault.sentence += &format!("; ended after {}", approximate(at - fault.recorded));
+                        fault.end = at;
+                    }
+                }
             }
             if let Some(awaited) = next.target.zip(AwaitedEvent::by(&next.what)) {
                 armed.insert(awaited, all.len());

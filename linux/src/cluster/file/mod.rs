@@ -145,7 +145,7 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
                 _ => cluster.without(family.choice(&FAMILIES)?),
             })
         })?,
-        "longest_outage" if entry.duration()? > Duration::from_secs(86_400) => {
+        "longest_outage" if entry.duration()? > Duration::from_hours(24) => {
             return Err(entry.needs("at most 24h"));
         }
         "longest_outage" => cluster.longest_outage(entry.duration()?),

@@ -1,9 +1,9 @@
 //! The key `spare`, and the tables `[roles]` and `[rules]`.
 
-use super::FAMILIES;
 use super::judges::{programs, selector};
 use super::keys::keys_of;
 use super::values::{ParseResult, TomlEntry, in_order, suggestion};
+use super::{FAMILIES, PROGRAM_FAMILIES};
 use crate::Cluster;
 use seedfast_harness::judges::LineSelector;
 use seedfast_harness::rules::{FaultRole, FaultRule, FaultShape};
@@ -54,6 +54,14 @@ pub(super) fn spare(mut cluster: Cluster, entry: TomlEntry<'_>) -> ParseResult<C
     for spared in in_order(table) {
         let name = target(&cluster, spared, spared.key)?;
         for family in spared.elements() {
+            if let Some(name) = family.value.as_str().filter(|name| PROGRAM_FAMILIES.contains(name)) {
+                let advice = match name {
+                    "resets" => "spare it `messages`, which includes them",
+                    "slow_threads" => "spare it `pauses`, which includes them",
+                    _ => "leave it out for all with `without`",
+                };
+                return Err(family.mistake(format!("a program cannot be spared `{name}` alone: {advice}")));
+            }
             cluster = cluster.spare(name, [family.choice(&FAMILIES)?]);
         }
     }
@@ -103,6 +111,7 @@ pub(super) fn add_rule(cluster: Cluster, entry: TomlEntry<'_>) -> ParseResult<Cl
 pub(super) fn of_faults(entry: TomlEntry<'_>) -> ParseResult<FaultRule> {
     let mut options = Vec::from_iter(FAMILIES.map(|(name, family)| (name, NamedFault::Family(family))));
     options.extend(FaultShape::NAMED.iter().map(|(name, shape)| (*name, NamedFault::Shape(*shape))));
+    options.push(("resets", NamedFault::Shape(FaultShape::Reset)));
     let mut whole = Vec::new();
     let mut shapes = Vec::new();
     for name in entry.elements() {

@@ -58,7 +58,7 @@ impl Kernel {
             *count = StallCount::default();
             return;
         }
-        if count.stalls == STALLS {
+        if count.stalls == STALLS || slowness.stall == 0 {
             return;
         }
         count.calls += 1;
