@@ -2,6 +2,7 @@
 
 use super::sources::{names_in, package_manifest, pattern, read};
 use super::{ClusterDraft, machine};
+use seedfast_campaign::text::shell_word;
 use std::collections::BTreeMap;
 use std::env;
 use std::path::{Path, PathBuf};
@@ -38,7 +39,7 @@ pub(super) fn python_environment(project: &Path) -> Option<PathBuf> {
     let whole = project.canonicalize().ok()?;
     let mut candidates = vec![whole.join(".venv")];
     candidates.extend(names_in(project).iter().map(|name| whole.join(name)));
-    candidates.extend(["VIRTUAL_ENV", "CONDA_PREFIX"].into_iter().filter_map(env::var_os).map(PathBuf::from));
+    candidates.extend(env::var_os("VIRTUAL_ENV").map(PathBuf::from));
     let workspaces = whole.ancestors().take(3).filter(|top| top.join("uv.lock").exists());
     candidates.extend(workspaces.map(|top| top.join(".venv")));
     let manifest = read(&project.join("pyproject.toml"));
@@ -56,6 +57,8 @@ pub(super) fn python_environment(project: &Path) -> Option<PathBuf> {
         };
         candidates.extend(names_in(&store).iter().filter(is_own).map(|entry| store.join(entry)));
     }
+    // Many shells always have the base environment of conda active.
+    candidates.extend(env::var_os("CONDA_PREFIX").map(PathBuf::from));
     candidates.into_iter().find(|top| top.join("pyvenv.cfg").is_file() || top.join("conda-meta").is_dir())
 }
 
@@ -70,14 +73,31 @@ fn python_installer(project: &Path) -> Option<String> {
         return Some((*command).to_owned());
     }
     let mut lists = names_in(project);
+    lists.extend(names_in(&project.join("requirements")).iter().map(|name| format!("requirements/{name}")));
     lists.retain(|name| {
-        pattern!(r"^((dev|test)[-_])?requirements([-_](dev|tests?))?\.txt$").is_match(name)
+        pattern!(r"^((dev|test)[-_])?requirements([-_/](base|local|dev|tests?|testing))?\.txt$")
+            .is_match(name)
             && !read(&project.join(name)).trim().is_empty()
     });
     let mut packages = String::from_iter(lists.iter().map(|name| format!(" -r {name}")));
     let manifest = read(&project.join("pyproject.toml")).replace("dependencies = []", "");
     if manifest.contains("dependencies") || project.join("setup.py").exists() {
-        packages += " -e .";
+        let tables = manifest.parse::<toml::Table>().unwrap_or_default();
+        let for_tests = |table: &toml::Value| {
+            ["test", "tests", "testing", "dev"].into_iter().find(|name| table.get(name).is_some())
+        };
+        let extra = tables.get("project").and_then(|table| for_tests(table.get("optional-dependencies")?));
+        packages += &extra.map_or(" -e .".to_owned(), |extra| format!(" -e '.[{extra}]'"));
+        // Only recent versions of pip install a group by its name.
+        let group =
+            tables.get("dependency-groups").and_then(|groups| groups.get(for_tests(groups)?)?.as_array());
+        packages.extend(
+            group
+                .into_iter()
+                .flatten()
+                .filter_map(toml::Value::as_str)
+                .map(|package| format!(" {}", shell_word(package))),
+        );
     }
     (!packages.is_empty()).then(|| format!("python3 -m venv .venv && .venv/bin/pip install{packages}"))
 }
@@ -108,7 +128,10 @@ pub(super) fn node(project: &Path, draft: &mut ClusterDraft) -> BTreeMap<String,
         let managers = [("pnpm-lock.yaml", "pnpm"), ("yarn.lock", "yarn")];
         let manager =
             managers.iter().find(|(lock, _)| project.join(lock).exists()).map_or("npm", |(_, name)| name);
-        draft.lacks.push(format!("there is no node_modules: run `{manager} install`"));
+        draft.lacks.push(match ["..", "../.."].iter().find(|top| project.join(top).join("node_modules").is_dir()) {
+            Some(top) => format!("the packages are in {top}/node_modules, which nodes do not see: run `seedfast init {top}`"),
+            None => format!("there is no node_modules: run `{manager} install`"),
+        });
     }
     interpreter("node", "include/node", "nodejs", draft)
 }

@@ -27,15 +27,26 @@ pub(super) fn command(
 ) -> Option<String> {
     let client = database.sql_client()?;
     let scripts = database.init_scripts(project);
-    if !scripts.is_empty() {
-        return Some(format!("cat {} | {client}", scripts.join(" ")));
-    }
+    let initial = (!scripts.is_empty()).then(|| format!("cat {} | {client}", scripts.join(" ")));
+    let steps =
+        Vec::from_iter(initial.into_iter().chain(migration(project, code, &client, &scripts, is_for_tests)));
+    (!steps.is_empty()).then(|| steps.join(" && "))
+}
+
+/// Returns the command that follows the `applied` files of SQL.
+fn migration(
+    project: &Path,
+    code: &[ProjectFile],
+    client: &str,
+    applied: &[String],
+    is_for_tests: bool,
+) -> Option<String> {
+    // Each test runs alone, so a test of the migrations prepares no other.
     let migrates = |file: &ProjectFile| {
-        file.is_test() == is_for_tests
-            && mentions(
-                &file.text,
-                "migrate|Migrate|create_all|.upgrade(|.sql\"|.sql'|sqlx::test|django.test|django_db",
-            )
+        let always_runs =
+            if is_for_tests { file.is_test() && file.prepares_tests() } else { !file.is_test() };
+        (always_runs && mentions(&file.text, "migrate|Migrate|create_all|.upgrade(|.sql\"|.sql'"))
+            || (is_for_tests && mentions(&file.text, "sqlx::test|django.test|django_db"))
     };
     if code.iter().any(migrates) {
         return None;
@@ -50,6 +61,12 @@ pub(super) fn command(
         return Some(format!("npm run {script}"));
     }
     let mut files = collect(project, &[".sql"]);
+    // The code applies a file that it names or embeds, perhaps as a template.
+    let is_in_code = |path: &str| {
+        let name = path.rsplit('/').next().unwrap_or(path);
+        code.iter().any(|file| !file.is_test() && file.text.contains(name))
+    };
+    files.retain(|file| !applied.contains(&shell_word(&file.path)) && !is_in_code(&file.path));
     if let Some(schema) =
         files.iter().find(|file| pattern!(r"(^|/)(schema|structure|init)\.sql$").is_match(&file.path))
     {

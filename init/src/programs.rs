@@ -1,7 +1,7 @@
 //! Finds the program of a project in Rust, Go, Python or JavaScript.
 
 use super::machine;
-use super::sources::{ProjectFile, listens, mentions, package_manifest, port, read};
+use super::sources::{ProjectFile, listens, may_hold_secret, mentions, package_manifest, port, read};
 use seedfast_campaign::text::shell_word;
 use std::path::Path;
 
@@ -151,7 +151,7 @@ pub(super) fn node(project: &Path, files: &[ProjectFile]) -> ProjectProgram {
     let is_built = scripts["build"].is_null()
         || ["dist", "build", ".next"].iter().any(|name| project.join(name).exists());
     // Without npm in between, the service itself receives the signals, and starts sooner. Variables may be secret.
-    let command = if start.contains('=') { "npm start" } else { start };
+    let command = if start.contains('=') || may_hold_secret(start) { "npm start" } else { start };
     ProjectProgram {
         lack: (!is_built).then(|| "the project is not built: run `npm run build`".to_owned()),
         port: start.starts_with("next ").then_some(3000),

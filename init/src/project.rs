@@ -4,7 +4,9 @@ use super::databases::{self, ProjectDatabase, is_node_name, variables_for};
 use super::environments::{self, EnvironmentFinder};
 use super::programs::{self, ProgramFinder, ProjectProgram};
 use super::settings::{ProjectSettings, repository};
-use super::sources::{ProjectFile, collect, hosts_with_port, listens, mentions, names_in, route, uses_http};
+use super::sources::{
+    ProjectFile, collect, hosts_with_port, listens, mentions, names_in, read, route, uses_http,
+};
 use super::suites::{self, ProjectSuite, SuiteFinder};
 use super::{CLUSTER_FILE, ClusterDraft, TEST_FILE, migrations, quoted};
 use std::path::Path;
@@ -102,7 +104,12 @@ impl<'a> ProjectSurvey<'a> {
             let suite = (language.suite)(directory, &code).filter(|_| wants_suite);
             let mut program = language.program.map(|find| find(directory, &code)).unwrap_or_default();
             program.source.extend(code.iter().filter(|file| !file.is_test()).map(|file| file.text.as_str()));
-            let databases = databases::find(directory, &code, settings);
+            let manifest =
+                String::from_iter(language.manifests.iter().map(|name| read(&directory.join(name))));
+            let manifest = String::from_iter(
+                manifest.split_inclusive('\n').filter(|line| !line.contains("// indirect")),
+            );
+            let databases = databases::find(directory, &code, &manifest, settings);
             surveys.push(ProjectSurvey { directory, settings, language, code, databases, program, suite });
         }
         surveys.into_iter().min_by_key(|survey| {
@@ -248,6 +255,9 @@ impl<'a> ProjectSurvey<'a> {
         draft.has_suite = true;
         draft.found.push(format!("tests, which `{}` runs", suite.command));
         draft.lacks.extend(suite.lack.clone());
+        if suite.command == "npm test" {
+            draft.notes.push("unless `npm test` starts Jest, Vitest or `node --test`, let it write JUnit XML, and name that as `junit`".to_owned());
+        }
         if !self.tests_a_server() {
             draft.notes.push(
                 "no database was found: add a [server.NAME] for each server that the tests use".to_owned(),

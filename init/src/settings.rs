@@ -101,6 +101,12 @@ impl ProjectSettings {
 
     fn add_variables(&mut self, variables: impl IntoIterator<Item = (String, String)>, is_public: bool) {
         for (name, value) in variables {
+            // The rest of a URL is of use without its password, host or port.
+            let value = if value.contains("://") {
+                pattern!(r":?\$(\{+[^}]*\}+|\([^)]*\))").replace_all(&value, "").into_owned()
+            } else {
+                value
+            };
             // Only CI or `make` can evaluate these.
             if !value.is_empty() && !mentions(&value, "${|$(") && !value.starts_with('$') {
                 self.variables.entry(name).or_insert(DeclaredVariable { value, is_public });

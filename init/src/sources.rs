@@ -1,5 +1,6 @@
 //! Reads the text of a project, and guesses from it how its service is reached.
 
+use seedfast_campaign::__private::is_secret_name;
 use seedfast_campaign::scenario_files::decode;
 use std::collections::VecDeque;
 use std::path::Path;
@@ -7,19 +8,10 @@ use std::path::Path;
 const MOST_FILES: usize = 1_000;
 const MOST_ENTRIES: usize = 20_000;
 const LARGEST_FILE: u64 = 256 << 10;
-const FOREIGN_DIRECTORIES: [&str; 11] = [
-    "node_modules",
-    "target",
-    "vendor",
-    "venv",
-    "env",
-    "example",
-    "examples",
-    "docs",
-    "bench",
-    "benchmarks",
-    "site-packages",
-];
+const FOREIGN_DIRECTORIES: [&str; 4] = ["node_modules", "target", "vendor", "site-packages"];
+/// These are skipped only at the top. Further down they are packages, such as `com/example` and `config/env`.
+const SIDE_DIRECTORIES: [&str; 8] =
+    ["example", "examples", "docs", "bench", "benchmarks", "dist", "build", "coverage"];
 /// The ports that a program is more likely to connect to than to listen on.
 const DATABASE_PORTS: [u16; 8] = [2379, 3306, 4222, 5432, 5672, 6379, 9092, 27017];
 
@@ -55,7 +47,7 @@ pub(super) fn names_in(directory: &Path) -> Vec<String> {
 pub(super) struct ProjectFile {
     /// The path below the project.
     pub(super) path: String,
-    /// Its lines, except those that are comments.
+    /// Its lines, except comments. The directives of Go stay.
     pub(super) text: String,
 }
 
@@ -85,13 +77,21 @@ pub(super) fn collect(project: &Path, endings: &[&str]) -> Vec<ProjectFile> {
         let Some(path) = pending.pop_front().filter(|_| files.len() < MOST_FILES) else { break };
         let whole = project.join(&path);
         let name = path.rsplit('/').next().unwrap_or(&path);
-        if name.starts_with('.') || FOREIGN_DIRECTORIES.contains(&name) {
+        if name.starts_with('.')
+            || FOREIGN_DIRECTORIES.contains(&name)
+            || SIDE_DIRECTORIES.contains(&path.as_str())
+            || whole.join("pyvenv.cfg").exists()
+            || whole.join("conda-meta").exists()
+        {
             continue;
         }
         if whole.is_dir() && !whole.is_symlink() && pending.len() < MOST_ENTRIES {
             pending.extend(names_in(&whole).iter().map(|name| format!("{path}/{name}")));
         } else if endings.iter().any(|ending| name.ends_with(ending)) {
-            let is_code = |line: &&str| !["//", "# "].iter().any(|mark| line.trim_start().starts_with(mark));
+            let is_code = |line: &&str| {
+                line.starts_with("//go:")
+                    || !["//", "# "].iter().any(|mark| line.trim_start().starts_with(mark))
+            };
             files.push(ProjectFile {
                 text: read(&whole).split_inclusive('\n').filter(is_code).collect(),
                 path,
@@ -104,6 +104,13 @@ pub(super) fn collect(project: &Path, endings: &[&str]) -> Vec<ProjectFile> {
 /// Whether a text has one of the fragments that `|` separates.
 pub(super) fn mentions(text: &str, fragments: &str) -> bool {
     fragments.split('|').any(|fragment| text.contains(fragment))
+}
+
+/// Whether a command may contain a secret: after the name of one, or in a URL.
+pub(super) fn may_hold_secret(command: &str) -> bool {
+    let names = pattern!(r"--[\w-]+|\w+=").find_iter(command);
+    command.contains("://")
+        || names.map(|name| name.as_str()).any(|name| !name.contains("NoTests") && is_secret_name(name))
 }
 
 pub(super) fn listens(text: &str) -> bool {

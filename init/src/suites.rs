@@ -2,7 +2,7 @@
 
 use super::environments::python_environment;
 use super::machine;
-use super::sources::{ProjectFile, mentions, names_in, package_manifest, pattern, read};
+use super::sources::{ProjectFile, may_hold_secret, mentions, names_in, package_manifest, pattern, read};
 use seedfast_campaign::text::shell_word;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -59,7 +59,12 @@ pub(super) fn python(project: &Path, files: &[ProjectFile]) -> Option<ProjectSui
         if !files.iter().any(|file| mentions(&file.path, "test_|_test.")) {
             command += &format!(" {}", shell_word(&first.path));
         }
-        return Some(ProjectSuite::new(command));
+        let lacks_pytest = python_environment(project).is_some_and(|top| {
+            !has_pytest && !read(&top.join("pyvenv.cfg")).contains("site-packages = true")
+        });
+        let lack = lacks_pytest
+            .then(|| "the environment has no pytest: install the dependencies of the tests".to_owned());
+        return Some(ProjectSuite { lack, ..ProjectSuite::new(command) });
     }
     // Discovery descends only into packages.
     let directory = first.path.rsplit_once('/').map(|(directory, _)| directory);
@@ -74,21 +79,35 @@ pub(super) fn python(project: &Path, files: &[ProjectFile]) -> Option<ProjectSui
 /// Returns the step of a script that starts a runner, without the linters, containers and coverage around it.
 fn runner_in(scripts: &Value, name: &str, depth: usize) -> Option<String> {
     let script = scripts[name].as_str().filter(|_| depth < MAX_SCRIPT_DEPTH)?;
+    let mut directory = String::new();
     pattern!(r"&&|\|\||;").split(script).find_map(|step| {
-        if let Some(call) = pattern!(r"\b(?:npm|pnpm|yarn)(?: run)?(?: -\S+)* ([\w:-]+)").captures(step)
-            && scripts[&call[1]].is_string()
-        {
-            return runner_in(scripts, &call[1], depth + 1);
+        if step.trim().starts_with("cd ") {
+            directory += &format!("{} && ", step.trim());
+            return None;
         }
-        let runner =
-            pattern!(r"(?:^| )((?:jest|vitest|mocha|node .*(?:jest(?:\.js)?|--test)|tsx .*--test)(?: .*|$))");
-        let runner = runner.captures(step)?.get(1)?;
         // Addresses and secrets are left to `env`.
-        let settings =
-            pattern!(r#"\b(NODE_\w+|TS_\w+|TZ)=("[^"]*"|'[^']*'|\S+) "#).find_iter(&step[..runner.start()]);
-        let settings = settings.map(|setting| setting.as_str()).filter(|setting| !setting.contains("TOKEN"));
-        let flags = pattern!(r" --(coverage|watch|watchAll|experimental-test-coverage)\b\S*");
-        Some(String::from_iter(settings) + flags.replace_all(runner.as_str(), "").trim())
+        let preparation = |before: &str| {
+            let kept =
+                pattern!(r#"\b[A-Z]\w*=("[^"]*"|'[^']*'|\S+) |\bdotenv (\S+ )*?-- |\benv-cmd (-[fe] \S+ )*"#);
+            let kept = kept.find_iter(before).map(|found| found.as_str());
+            directory.clone() + &String::from_iter(kept.filter(|part| !may_hold_secret(part)))
+        };
+        if let Some(call) = pattern!(r"^(.*?)\b(?:npm|pnpm|yarn)(?: run)?(?: -\S+)* ([\w:-]+)").captures(step)
+            && scripts[&call[2]].is_string()
+        {
+            return Some(preparation(&call[1]) + &runner_in(scripts, &call[2], depth + 1)?);
+        }
+        let runner = pattern!(
+            r"(?:^| |\.bin/)((?:jest|vitest|mocha|node .*(?:jest(?:\.js)?|--test)|tsx .*--test)(?: .*|$))"
+        );
+        let runner = runner.captures(step)?.get(1)?;
+        if may_hold_secret(runner.as_str()) {
+            return Some(format!("npm run {}", shell_word(name)));
+        }
+        let flags = pattern!(
+            r" --coverage\.\w+ [^-\s]\S*| --(coverage|watch|watchAll|experimental-test-coverage)\b\S*"
+        );
+        Some(preparation(&step[..runner.start()]) + flags.replace_all(runner.as_str(), "").trim())
     })
 }
 
@@ -104,28 +123,29 @@ pub(super) fn node(project: &Path, files: &[ProjectFile]) -> Option<ProjectSuite
     let implied = any_test(files, "node:test").then_some("node --test").or(listed);
     let scripted = scripts["test"].as_str().filter(|script| !script.contains("no test specified"));
     let command = command.or(implied.or(scripted.map(|_| "npm test")).map(str::to_owned))?;
+    let steps = ["pretest", "test"].map(|name| scripts[name].as_str().unwrap_or_default()).join(" && ");
+    let builds = pattern!(r"\b(tsc|build)\b").is_match(&steps)
+        && !format!("{steps}{}", scripts["tsc"]).contains("noEmit");
+    let is_built = ["dist", "build", "lib", "out"].iter().any(|name| project.join(name).is_dir());
+    let lack = (builds && !is_built)
+        .then(|| "the tests follow a build, whose output is missing: run `npm test` once".to_owned());
     if command.split(' ').any(|word| word == "mocha") {
         let command = pattern!(r" (-R|--reporter)[ =]\S+").replace_all(&command, "");
-        let keys = "junit = \"junit.xml\"\nselect = \"--fgrep {test}\"\n";
+        let keys = "junit = \"junit.xml\"\nselect = \"--fgrep '{class} {test}'\"\n";
         return Some(ProjectSuite {
             keys,
+            lack,
             ..ProjectSuite::new(command + " --exit -R xunit -O output=junit.xml")
         });
     }
-    let lack = "the runner of `npm test` is not known: let it write JUnit XML, and name that file as `junit`";
-    Some(ProjectSuite {
-        lack: (command == "npm test").then(|| lack.to_owned()),
-        ..ProjectSuite::new(command)
-    })
+    Some(ProjectSuite { lack, ..ProjectSuite::new(command) })
 }
 
-pub(super) fn go(project: &Path, files: &[ProjectFile]) -> Option<ProjectSuite> {
+pub(super) fn go(_: &Path, files: &[ProjectFile]) -> Option<ProjectSuite> {
     let tests = Vec::from_iter(files.iter().filter(|file| file.path.ends_with("_test.go")));
-    // The text of a `ProjectFile` lacks the comments.
     let tag = |file: &&ProjectFile| {
         let constraint = pattern!(r"(?m)^//go:build (integration\w*|e2e|functional|db|database)\b");
-        let text = read(&project.join(&file.path));
-        Some(constraint.captures(text.split("\npackage ").next()?)?[1].to_owned())
+        Some(constraint.captures(file.text.split("\npackage ").next()?)?[1].to_owned())
     };
     let tags = Vec::from_iter(BTreeSet::from_iter(tests.iter().filter_map(tag))).join(",");
     let flag = if tags.is_empty() { tags } else { format!(" -tags {tags}") };
@@ -179,6 +199,12 @@ mod tests {
             ),
             ("cross-env NODE_ENV=test API_KEY=x jest --coverage -i", Some("NODE_ENV=test jest -i")),
             ("npm run lint && pnpm unit", Some("vitest run")),
+            (
+                "cd api && DB=pg dotenv -e .env.test -- ./node_modules/.bin/jest",
+                Some("cd api && DB=pg dotenv -e .env.test -- jest"),
+            ),
+            ("vitest --coverage.provider v8 --passWithNoTests", Some("vitest --passWithNoTests")),
+            ("jest --token abc", Some("npm run test")),
             ("yarn jest", Some("jest")),
             ("npm test", None),
         ] {

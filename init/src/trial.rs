@@ -60,6 +60,12 @@ fn summary_of_suite(suite: &Value) -> Result<String, String> {
         "{} of {} tests without faults: {} passed, with {} requests",
         suite["tests_run"], suite["tests"], suite["tests_passed"], suite["requests"]
     );
+    let count = |key: &str| suite[key].as_u64().unwrap_or_default();
+    let failed = suite["left_out"].as_object().map_or(0, |tests| tests.len() as u64);
+    let skipped = count("tests_run").saturating_sub(count("tests_passed") + failed);
+    if skipped > 0 {
+        summary += &format!("\n{skipped} skipped: if they need a variable, add it to `env`");
+    }
     let mut errors = BTreeSet::new();
     let left_out = suite["left_out"].as_object().into_iter().flatten();
     for (name, error) in left_out.filter(|(_, error)| errors.insert(error.as_str())).take(MOST_ERRORS) {
@@ -69,6 +75,9 @@ fn summary_of_suite(suite: &Value) -> Result<String, String> {
         return Err(format!(
             "no passing test reaches a server: compare the file with the addresses and variables that the tests expect\n{summary}"
         ));
+    }
+    if suite["requests"] == 0 {
+        summary += "\nno server was reached in that time, so the addresses are unchecked: `explore --bound 0` runs all tests";
     }
     Ok(summary)
 }

@@ -35,7 +35,7 @@ enum CoreCommand {
     /// Write a first cluster file for a project's tests, try it, and report what it still needs
     #[command(
         display_order = 0,
-        after_help = "It recognises Compose, Cargo, Go, Maven, Node, Python and Ruby, and otherwise writes a sample. It overwrites nothing."
+        after_help = "It recognises Compose, Cargo, Go, Maven, Node, Python and Ruby, and otherwise writes a sample. It overwrites nothing. Tests go before a Compose file. The trial compiles those of Go and Cargo on this machine, which runs their build scripts."
     )]
     Init {
         /// The directory of the project

@@ -85,7 +85,8 @@ impl DatabaseEngine {
         match self {
             Self::Postgres => {
                 "psycopg|asyncpg|pg8000|postgres:/|postgres::|postgresql:/|backends.postg|PgPool|\"pg\"|'pg'|pg-promise|\
-                 from 'postgres'|from \"postgres\"|jackc/pgx|lib/pq|adapter: postg|= \"postgresql\"|testcontainers.postgres"
+                 from 'postgres'|from \"postgres\"|jackc/pgx|lib/pq|adapter: postg|= \"postgresql\"|testcontainers.postgres|\
+                 node-postgres|driver/postgres|pgdriver|PgConnection|require('postgres')|type: 'postgres'|dialect: 'postgres'"
             }
             Self::MySql => {
                 "pymysql|MySQLdb|aiomysql|mysql.connector|backends.mysql|mysql:/|mariadb:/|mysql2|driver/mysql|MySqlPool|\
@@ -93,7 +94,8 @@ impl DatabaseEngine {
             }
             Self::Redis => {
                 "import redis|from redis|redis.|redis:/|redis::|redis\"|redis'|go-redis|Redis.new|redis-client|bullmq|\
-                 import valkey|from valkey|io.lettuce|testcontainers.redis"
+                 import valkey|from valkey|io.lettuce|testcontainers.redis|\
+                 'bull'|\"bull\"|from rq |from arq |sidekiq|hibiken/asynq|rueidis|redigo"
             }
         }
     }
@@ -141,10 +143,11 @@ pub(super) fn is_node_name(host: &str) -> bool {
     host != "localhost" && pattern!(r"^[a-z]([\w.-]*[a-z0-9])?$").is_match(host)
 }
 
-/// Returns the databases whose drivers the `code` uses, or whose URLs are among the variables.
+/// Returns the databases whose drivers the code or its manifest names, or that the project declares.
 pub(super) fn find<'a>(
     project: &Path,
     code: &[ProjectFile],
+    manifest: &str,
     settings: &'a ProjectSettings,
 ) -> Vec<ProjectDatabase<'a>> {
     let mut configuration = collect(project, &CONFIGURATION_FILES);
@@ -156,15 +159,26 @@ pub(super) fn find<'a>(
     for engine in [DatabaseEngine::Postgres, DatabaseEngine::MySql, DatabaseEngine::Redis] {
         let texts = code.iter().chain(&configuration).map(|file| &file.text);
         let mut texts = texts.chain(settings.variables.values().map(|variable| &variable.value));
-        if texts.any(|text| mentions(text, engine.drivers())) {
-            let runs_it = |service: &&DeclaredService| {
-                let image = repository(&service.image);
-                DatabaseEngine::named(image) == Some(engine)
-                    && !mentions(image, "admin|exporter|commander|insight|cluster|sentinel")
-            };
-            let service = settings.services.iter().find(runs_it);
+        let runs_it = |service: &&DeclaredService| {
+            let image = repository(&service.image);
+            DatabaseEngine::named(image) == Some(engine)
+                && !mentions(image, "admin|exporter|commander|insight|cluster|sentinel")
+        };
+        let service = settings.services.iter().find(runs_it);
+        // The service may be that of a part in another language, so this code has to refer to some database.
+        let refers_to_one =
+            |file: &ProjectFile| mentions(&file.text.to_ascii_lowercase(), "database|db_|sql|postgres|redis");
+        if mentions(manifest, engine.drivers())
+            || texts.any(|text| mentions(text, engine.drivers()))
+            || (service.is_some() && code.iter().any(refers_to_one))
+        {
             databases.push(ProjectDatabase { engine, name: String::new(), service, votes: BTreeMap::new() });
         }
+    }
+    // A library for several SQL databases is tested with those that it declares.
+    let is_sql = |database: &ProjectDatabase<'_>| database.engine != DatabaseEngine::Redis;
+    if databases.iter().any(|database| is_sql(database) && database.service.is_some()) {
+        databases.retain(|database| !is_sql(database) || database.service.is_some());
     }
     if databases.is_empty() {
         return databases;
@@ -179,7 +193,12 @@ pub(super) fn find<'a>(
             vote(&mut databases, &file.text, is_configuration, weight);
         }
     }
+    let remote_host = pattern!(r"(^|@|//|host=|tcp\()[\w-]+(\.[\w-]+)*\.[a-zA-Z]+(:\d+)?([/?) ]|$)");
     for (name, variable) in &settings.variables {
+        // A private file may have the address of production, which does not belong in a file that is committed.
+        if !variable.is_public && remote_host.is_match(&variable.value) {
+            continue;
+        }
         vote(&mut databases, &format!("{name}={}", variable.value), true, WEIGHT_OF_VARIABLE);
     }
     let mut taken = BTreeSet::new();

@@ -62,8 +62,13 @@ impl ProjectDatabase<'_> {
         if names.is_empty() {
             names.extend(users.first());
         }
-        let is_created =
-            |name: &str| code.iter().any(|file| file.text.contains(&format!("CREATE DATABASE {name}")));
+        let fixtures = code
+            .iter()
+            .filter(|file| file.is_test() && file.prepares_tests() && file.text.contains("CREATE DATABASE"));
+        let created = Vec::from_iter(
+            fixtures.flat_map(|file| pattern!(r"CREATE DATABASE \W{0,2}(\w+)").captures_iter(&file.text)),
+        );
+        let is_created = |name: &str| created.iter().any(|found| &found[1] == name);
         names.retain(|name| *name != "postgres" && !name.starts_with("template") && !is_created(name));
         let users = users.iter().filter(|user| **user != "postgres");
         let mut statements =
@@ -148,11 +153,9 @@ ready = {{ line = "ready to accept connections" }}
                 // Debian's `/usr/bin/psql` is a script that needs files in `/etc`.
                 let program = machine::postgres_directory()
                     .map_or("psql".to_owned(), |bin| shell_word(&format!("{bin}/psql")));
-                Some(format!("{program} -q -h {host} -p {port} -U {user} {name}"))
+                Some(format!("{program} -q -v ON_ERROR_STOP=1 -h {host} -p {port} -U {user} {name}"))
             }
-            DatabaseEngine::MySql => {
-                Some(format!("mariadb --no-defaults --force -h {host} -P {port} {name}"))
-            }
+            DatabaseEngine::MySql => Some(format!("mariadb --no-defaults -h {host} -P {port} {name}")),
             DatabaseEngine::Redis => None,
         }
     }

@@ -29,6 +29,9 @@ impl ProjectDatabase<'_> {
     pub(crate) fn url(&self, declared: &str) -> String {
         let clues = clues_in(declared, true);
         let name = clues.iter().find(|(_, part, _)| *part == AddressPart::Database);
+        let name = name.filter(|(_, part, name)| self.votes.contains_key(&(*part, (*name).to_owned())));
+        let schema = pattern!(r"[?&]((?:schema|search_path)=\w+)").captures(declared);
+        let query = schema.map(|found| format!("?{}", &found[1])).unwrap_or_default();
         let name = name.map_or(self.part(AddressPart::Database), |(_, _, name)| name);
         let user = self.part(AddressPart::User);
         let address = self.address();
@@ -38,7 +41,7 @@ impl ProjectDatabase<'_> {
             (_, Some(scheme)) if scheme.starts_with("jdbc:") => {
                 format!("{scheme}{address}/{name}?user={user}")
             }
-            (_, Some(scheme)) => format!("{scheme}{user}@{address}/{name}"),
+            (_, Some(scheme)) => format!("{scheme}{user}@{address}/{name}{query}"),
             (DatabaseEngine::Postgres, None) if declared.contains('=') => {
                 format!("host={} port={} user={user} dbname={name}", self.name, self.part(AddressPart::Port))
             }
@@ -103,13 +106,22 @@ pub(crate) fn variables_for(
     for name in ["DATABASE_URL", "REDIS_URL"] {
         read.entry(name).or_insert(false);
     }
-    for (name, _) in read.iter().filter(|(_, has_default)| !**has_default) {
-        let value = of_database(name, "", databases).filter(|value| !value.is_empty());
+    let has_go_mysql =
+        code.iter().any(|file| mentions(&file.text, "go-sql-driver/mysql|gorm.io/driver/mysql"));
+    // These drivers refuse a URL.
+    let form = if has_go_mysql { "@tcp(" } else { "" };
+    for (name, _) in
+        read.iter().filter(|(name, has_default)| !**has_default && !settings.variables.contains_key(**name))
+    {
+        let value = of_database(name, form, databases).filter(|value| !value.is_empty());
         variables.extend(value.map(|value| ((*name).to_owned(), value)));
     }
     for (name, declared) in &settings.variables {
         let is_plain = pattern!(r"^[\w.-]+$").is_match(&declared.value) && !looks_generated(&declared.value);
-        let is_needed = declared.is_public && (read.contains_key(name.as_str()) || name.ends_with("_ENV"));
+        // Libraries for settings take the name of a field, in either case.
+        let spellings = format!("{name}|{}:", name.to_lowercase());
+        let is_needed = declared.is_public
+            && (code.iter().any(|file| mentions(&file.text, &spellings)) || name.ends_with("_ENV"));
         let value = match of_database(name, &declared.value, databases) {
             Some(value) => value,
             None if is_needed && is_secret_name(name) => PLACEHOLDER.to_owned(),

@@ -189,9 +189,11 @@ fn each_language_gets_its_runner() {
         &["\"cargo test\"", "[server.redis]"],
     );
     finds(&[("Gemfile", ""), ("spec/a_spec.rb", "Redis.new")], &["exec rspec", "junit = ", "bundle add"]);
+    let embeds = ("a.go", "//go:embed schema.sql");
+    finds(&[("go.mod", ""), ("a_test.go", go), embeds, ("schema.sql", "")], &["!migrate"]);
     let properties = ("src/test/application.properties", "spring.datasource.url=jdbc:mysql://sql/shop");
     finds(
-        &[("pom.xml", ""), ("src/test/A.java", "@Test"), properties],
+        &[("pom.xml", ""), ("src/test/com/example/A.java", "@Test"), properties],
         &["surefire:test", "[server.sql]", "`shop`"],
     );
     finds(
@@ -216,4 +218,22 @@ fn the_trial_reports_why_a_draft_fails_and_leaves_nothing_behind() {
 fn all_refusals_of_a_compose_project_are_reported() {
     let compose = "services:\n  a: { image: a, privileged: true }\n  b: { image: b, devices: [/dev/fuse] }";
     finds(&[("compose.yaml", compose)], &["compose.yaml, line 2", "compose.yaml, line 3", "[[omit]]"]);
+}
+
+#[test]
+fn a_declared_database_is_migrated_and_production_stays_out() {
+    let compose =
+        "services: { db: { image: postgres, volumes: ['./a.sql:/docker-entrypoint-initdb.d/a.sql'] } }";
+    finds(
+        &[
+            ("compose.yaml", compose),
+            ("a.sql", ""),
+            ("alembic.ini", ""),
+            (".env", "DATABASE_URL=postgres://hunter:x@hunter.example.com/hunter?schema=shop"),
+            (".env.example", "REGION=north"),
+            ("shop.py", "region: str\nOTHER = 'mysql://'"),
+            ("test_migrations.py", "def test_it(): migrate()"),
+        ],
+        &["cat a.sql", "&& python3 -m alembic", "?schema=shop", "env.REGION", "!MySQL", "!hunter"],
+    );
 }
