@@ -16,6 +16,8 @@ use std::collections::BTreeMap;
 const POLLS: u64 = 4;
 /// A repetition within a test counts as this number of other tests.
 const REPETITION: u64 = 3;
+/// A test is postponed by a further factor for each multiple of this number of requests, because its runs cost more.
+const LONG_TEST: u64 = 500;
 /// The factors by which faults are postponed. A lost reply finds most, and the slow faults mostly find the same again.
 const LOST_REQUEST_DELAY: u64 = 2;
 const SLOW_FAULT_DELAY: u64 = 16;
@@ -68,6 +70,7 @@ pub(super) fn schedules(
                 DataAccess::Read => READ_DELAY,
                 DataAccess::Write | DataAccess::Cumulative => 1,
             };
+            rank *= 1 + requests.len() as u64 / LONG_TEST;
             let is_polling = request.shape.access <= DataAccess::Read && in_test[&contexts[2]] > POLLS;
             for (fault, delay) in faults(request, bounds) {
                 if is_polling && bounds.skips_equivalent {
