@@ -112,5 +112,5 @@ pub use {
 pub mod __private {
     pub use crate::base::secrets::{is_secret_name, looks_generated};
     pub use crate::explain::faults::FaultWording;
-    pub use crate::run::injected::{FAULT_AT_REQUEST, NO_TIMEOUT, fault_mentions};
+    pub use crate::run::injected::{FAULT_AT_REQUEST, NO_TIMEOUT, connection_mentions, fault_mentions};
 }

@@ -52,6 +52,8 @@ pub struct RequestLabel {
     pub line: String,
     /// The function of that line.
     pub function: String,
+    /// A digest of the test and the error that the fault has caused, by which a later run recognises them.
+    pub symptom: String,
 }
 
 /// One fault at one request. The run before it is that without the fault.

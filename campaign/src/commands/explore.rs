@@ -11,7 +11,7 @@ use crate::explore::NumberedSchedules;
 use crate::explore::census::{self, Census};
 use crate::explore::options::ExploreArgs;
 use crate::explore::requests::RequestSpace;
-use crate::explore::requests::survey::{RequestSurvey, test_name};
+use crate::explore::requests::survey::{RequestCensus, RequestSurvey, test_name};
 use crate::explore::space::ScheduleSpace;
 use crate::report::json::FormerName;
 use crate::run::threads::WorkerThreads;
@@ -131,11 +131,19 @@ fn survey_requests(
     meter.clear();
     let (space, census) = surveyed?;
     let name = survey.scenario.name();
+    let is_cut =
+        |found: &&RequestCensus| found.tests_run < found.tests && found.requests == 0 && options.bound > 0;
+    if let Some(found) = census.requests.as_ref().filter(is_cut) {
+        return Err(UserError::new(format!(
+            "--for left time for only {}, of which none passed with a request; allow more, or list their results with --bound 0",
+            count(found.tests_run, "test")
+        )));
+    }
     if let Some(found) = census.requests.as_ref().filter(|found| found.tests > 0 && found.tests_passed == 0) {
         let reasons = found.left_out.iter().map(|(test, why)| format!("{test}: {why}")).collect();
         at_most(reasons, FAILURES_SHOWN).iter().for_each(|line| console.note(&format!("  {line}\n")));
         return Err(UserError::new(format!(
-            "no test of {name} passes without faults, so there is nothing to compare; check that the file has the \
+            "no test of {name} that ran passes without faults, so there is nothing to compare; check that the file has the \
              servers and the variables that they need"
         )));
     }

@@ -253,7 +253,7 @@ impl Campaign {
         let tests = SuiteTest::selected_by(&stored.plan);
         let again =
             RepeatedExploration::prepare(scenario, stored.seed, deviation, tests, self.jobs, self.watchdog)?;
-        let Some(again) = again.filter(|again| again.of_fault > 0) else {
+        let Some(again) = again.filter(|again| again.nearest() > 0) else {
             let why =
                 "its test no longer exists, does not pass without faults, or sends no request".to_owned();
             return Ok(RegressionResult::Stale { why });
@@ -261,7 +261,7 @@ impl Campaign {
         let known = KnownTally::of(scenario);
         let mut seen = Vec::new();
         let mut failed = None;
-        again.run(if again.alike > 0 { again.alike } else { again.of_fault }, &mut |run| {
+        again.run(again.nearest(), &mut |run| {
             let kinds = FailureKind::all(&run.outcome);
             failed = known.first_new(&kinds).map(|kind| (kind.clone(), run));
             seen.extend(kinds.into_iter().map(|kind| kind.name));

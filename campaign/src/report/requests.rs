@@ -58,6 +58,10 @@ fn tests(census: &RequestCensus) -> String {
         grouped(census.tests_run),
         grouped(census.tests_with_requests)
     );
+    let skipped = (census.tests_run - census.tests_passed).saturating_sub(census.left_out.len() as u64);
+    if skipped > 0 {
+        text += &format!("; {} skipped", grouped(skipped));
+    }
     if census.tests_run < census.tests {
         text += &format!("; --for left no time for {} more", grouped(census.tests - census.tests_run));
     }

@@ -6,26 +6,40 @@ pub const NO_TIMEOUT: &str = "no timeout";
 pub const FAULT_AT_REQUEST: &str = "fault at a request";
 
 /// Parts of such errors, in lower case and with letters only, so that one stands for a message, a class and a code.
-const PHRASES: &str = "badconnection badgateway brokenpipe busyloading cannotconnect cantconnect channelclosed \
-    clientisclosed closedconnection closednetworkconnection closedtheconnection closedunexpectedly codeunavailable \
-    communicationslinkfailure connclosed connecterror connectexception connectionaborted connectionalreadyclosed \
-    connectionbad connectionbroken connectionclosed connectiondestroyed connectiondoesnotexist connectiondropped \
-    connectionended connectionerror connectionexception connectionfail connectionisclosed connectionislost \
-    connectionlost connectionrefused connectionreset connectionterminated connectionwasclosed consuminginputfailed \
-    couldnotconnect couldnotreceivedata databasesystemis deadlineexceeded econnaborted econnrefused econnreset \
-    eofdetected eoferror eofexception eofoccurred errorcommunicatingwith errorconnecting failedtoconnect fetchfailed \
-    gatewaytimeout incompletemessage incompleteread invalidconnection iotimeout loadingthedataset lostconnection \
-    maxretriesperrequest othersideclosed readtimeout remotedisconnected resetbypeer serverdisconnected \
-    serverhasgoneaway serviceunavailable socketclosed socketexception sockethangup terminatingconnection timedout \
-    timeouterror timeoutexceeded timeoutexception timeoutexpired timeoutreading unexpectedendoffile unexpectedeof";
+const CONNECTION_ERRORS: &str = "badconnection badgateway brokenpipe busyloading cannotconnect cantconnect \
+    cantreachdatabase channelclosed clientisclosed clientisoffline closedconnection closednetworkconnection \
+    closedtheconnection closedunexpectedly codeunavailable communicationslinkfailure connclosed connecterror \
+    connectexception connectionaborted connectionalreadyclosed connectionbad connectionbroken connectionclosed \
+    connectiondestroyed connectiondoesnotexist connectiondropped connectionended connectionerror connectionexception \
+    connectionfail connectionhasbeenclosed connectionisalreadyclosed connectionisclosed connectionislost \
+    connectionlost connectionnotestablished connectionrefused connectionreset connectionterminated \
+    connectionwasclosed consuminginputfailed couldnotconnect couldnotreceivedata cursoralreadyclosed \
+    databasesystemis duetoconnectionclose econnaborted econnrefused econnreset endofstream eofdetected eoferror \
+    eofexception eofoccurred errorcommunicatingwith errorconnecting failedtoconnect fetchfailed incompletemessage \
+    incompleteread invalidconnection ioerroroccurred kindclosed loadingthedataset lostconnection \
+    maxretriesperrequest noconnectiontotheserver notqueryable othersideclosed pendingrollbackerror \
+    remotedisconnected resetbypeer serverdisconnected serverhasgoneaway serviceunavailable socketclosed \
+    socketexception sockethangup streamisntwriteable terminatingconnection unabletosend unexpectedendoffile \
+    unexpectedeof unexpectedlyterminated";
+const TIMEOUTS: &str = "deadlineexceeded gatewaytimeout iotimeout msexceeded pooltimeout readtimeout timedout \
+    timeouterror timeoutexceeded timeoutexception timeoutexpired timeoutreading";
 /// The codes that are too short to be recognised within other words.
 const CODES: [&str; 4] = ["EOF", "EPIPE", "UNAVAILABLE", "ReadError"];
 
-/// Returns how often a text names an error that an injected fault causes.
+fn occurrences(text: &str, phrases: &str) -> usize {
+    let letters = text.to_ascii_lowercase().replace([' ', '_', '-', '/', '\'', '=', ':'], "");
+    phrases.split(' ').map(|phrase| letters.matches(phrase).count()).sum()
+}
+
+/// Returns how often a text names an error that any injected fault causes.
 pub fn fault_mentions(text: &str) -> usize {
-    let letters = text.to_ascii_lowercase().replace([' ', '_', '-', '/', '\'', '='], "");
-    let phrases: usize = PHRASES.split(' ').map(|phrase| letters.matches(phrase).count()).sum();
-    phrases + text.split(|c: char| !c.is_alphanumeric()).filter(|word| CODES.contains(word)).count()
+    connection_mentions(text) + occurrences(text, TIMEOUTS)
+}
+
+/// Does the same without timeouts, which a reset does not cause.
+pub fn connection_mentions(text: &str) -> usize {
+    occurrences(text, CONNECTION_ERRORS)
+        + text.split(|c: char| !c.is_alphanumeric()).filter(|word| CODES.contains(word)).count()
 }
 
 #[cfg(test)]

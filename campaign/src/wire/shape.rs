@@ -47,7 +47,7 @@ fn is_among(word: &str, list: &str) -> bool {
 }
 
 fn without_values(subject: &str) -> String {
-    template(&mask_data(&format!("{subject:.LONGEST_SUBJECT$}")))
+    template(&format!("{:.LONGEST_SUBJECT$}", mask_data(subject)))
 }
 
 impl RequestShape {

@@ -61,7 +61,7 @@ fn each_test_gets_its_verdict_whatever_the_jobs_and_shards() {
         .prints(&format!("FINDING  {CHARGED_TWICE} (2 tests)"))
         .prints("tests-0 -> store-0  INCR charges => 1  THE REPLY IS LOST")
         .prints("if the reply to `RPUSH` at shop.py:10 is lost, it is executed twice (1 test)")
-        .prints("6 set aside: the test also fails after a fault at a read");
+        .prints("6 set aside: the test fails even after a fault at a read");
 }
 
 #[test]
@@ -101,4 +101,24 @@ fn without_a_suite_the_judges_of_the_cluster_decide() {
     explore(" -k 2").exits(2).notes("at most one fault");
     explore(" --test charge").exits(2).notes("has no table [suite.NAME]");
     in_directory(&scratch, "explore toy --deviations requests").exits(2).notes("only programs send requests");
+}
+
+#[test]
+fn a_swallowed_error_is_found_however_the_test_waits_and_logging_it_is_no_fix() {
+    let scratch = shop("requests-handlers", SUITE);
+    scratch.put("test_shop.py", include_str!("requests/test_handlers.py"));
+    let found = in_directory(&scratch, "explore c.toml -j 1 --rerun 0 --json").exits(1).json();
+    assert_eq!(
+        strings(&found["signatures"], "kind"),
+        [
+            "tests (fault at a request): ADD at succeeds in shop.py",
+            "tests (fault at a request): PUT at succeeds in shop.py",
+            "tests (fault at a request): TAKE at take in shop.py",
+            "tests (no timeout): tests to store",
+        ]
+    );
+    let logging = include_str!("requests/shop.py").replace("return False", "print('connection lost')");
+    scratch.put("shop.py", logging);
+    let bundle = strings(&found["signatures"], "bundle")[0];
+    in_directory(&scratch, &format!("fixed {bundle} -j 1")).exits(1).prints("NOT FIXED");
 }

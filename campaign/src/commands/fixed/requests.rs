@@ -29,6 +29,8 @@ struct RequestEvidence {
     /// The run in which the finding has recurred.
     same: Option<Trial>,
     others: OtherFailures,
+    /// Whether one of those may be the finding in another place.
+    has_moved: bool,
     /// Whether a schedule like that of the finding has no verdict.
     is_undecided: bool,
 }
@@ -47,7 +49,7 @@ impl RequestEvidence {
             census.left_out.first_key_value().filter(|_| census.tests_passed < census.tests)
         {
             (FixVerdict::Broken, format!("{test} now fails without faults: {why}"))
-        } else if !self.others.met.is_empty() {
+        } else if self.has_moved {
             (
                 FixVerdict::Broken,
                 "the failure did not recur, but another did, to which it may have moved".to_owned(),
@@ -146,8 +148,8 @@ impl FixCheck<'_> {
             self.bundle.finding.as_ref().map(|finding| &finding.other_kinds[..]).unwrap_or_default();
         let ended = again.run(again.schedules, &mut |JudgedSchedule { trial, outcome, tally }| {
             evidence.tally.merge(&tally);
-            evidence.is_undecided |= evidence.schedules() <= again.alike
-                && tally.verdicts.contains_key(&RequestVerdict::Undecided);
+            evidence.is_undecided |= evidence.schedules() <= again.nearest()
+                && tally.in_class(RequestVerdict::Undecided.class()) > 0;
             if kind.is_in(&outcome) {
                 evidence.same = Some(trial);
                 return ControlFlow::Break(());
@@ -156,7 +158,7 @@ impl FixCheck<'_> {
             let failures = outcome.failures.iter().filter(|failure| failure.identity.rule != NO_TIMEOUT);
             let kinds = failures.map(|failure| FailureKind::of_identity(&failure.identity));
             let new = Vec::from_iter(kinds.filter(|other| !earlier.contains(&short_id(&other.name))));
-            evidence.others.add(kind, &new, &trial);
+            evidence.has_moved |= evidence.others.add(kind, &new, &trial) && again.may_have_moved_to(&trial);
             let text = format!("{} of {}", grouped(evidence.schedules()), count(again.schedules, "schedule"));
             console.note(&meter.show_text(began.elapsed(), text).unwrap_or_default());
             if began.elapsed() < self.limit() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }

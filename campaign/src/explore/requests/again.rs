@@ -4,6 +4,7 @@
 //! that the tests send now.
 
 use super::RequestSpace;
+use super::judge::has_shape;
 use super::survey::{RequestCensus, RequestSurvey, test_name};
 use super::tally::RequestTally;
 use crate::base::user_error::UserError;
@@ -37,8 +38,8 @@ pub(crate) struct RepeatedExploration {
     /// The names of the tests that no longer exist.
     pub(crate) missing: Vec<String>,
     /// The numbers of schedules with the same fault at the same shape, with the same fault, and of all.
-    pub(crate) alike: u64,
-    pub(crate) of_fault: u64,
+    alike: u64,
+    of_fault: u64,
     pub(crate) schedules: u64,
 }
 
@@ -69,12 +70,13 @@ impl RepeatedExploration {
         let mut schedules = std::mem::take(&mut space.schedules);
         let distance = |schedule: &_| {
             let deviation = space.deviation(*schedule);
-            (deviation.fault != former.fault, deviation.label.shape != former.label.shape)
+            (deviation.fault != former.fault, !has_shape(&former.label, &deviation.label.shape))
         };
         schedules.shared_sort_by_key(distance);
         let alike = schedules.partition_point(|schedule| distance(schedule) == (false, false)) as u64;
         let of_fault = schedules.partition_point(|schedule| schedule.fault == former.fault) as u64;
         space.schedules = schedules;
+        space.former = Some(former.clone());
         Ok(Some(RepeatedExploration {
             schedules: space.schedules.len() as u64,
             space: Arc::new(space),
@@ -84,6 +86,25 @@ impl RepeatedExploration {
             alike,
             of_fault,
         }))
+    }
+
+    /// Returns the number of the first schedules, among which the request of the finding must be.
+    pub(crate) fn nearest(&self) -> u64 {
+        if self.alike > 0 { self.alike } else { self.of_fault }
+    }
+
+    /// Whether a failure of another kind may be the finding, after its request or its function was changed.
+    pub(crate) fn may_have_moved_to(&self, trial: &Trial) -> bool {
+        let (Some(former), Some(new)) = (&self.space.former, RequestDeviation::of_plan(&trial.plan)) else {
+            return true;
+        };
+        let has_symptom = former.label.symptom == new.label.symptom;
+        let has_function = former.label.function == new.label.function;
+        let is_alike = former.label.shape == new.label.shape;
+        // Without a function, the request has no other mark than its shape.
+        let is_gone = self.alike == 0 || former.label.function.is_empty();
+        former.fault == new.fault
+            && ((has_symptom && (is_alike || is_gone)) || (has_function && self.alike == 0))
     }
 
     /// Passes the run without faults and the schedules up to number `last` to `visit`, in their order.

@@ -30,8 +30,8 @@ fn package(frame: &SourceFrame) -> Option<&str> {
     frame.place.split_once('/').map(|(package, _)| package)
 }
 
-fn is_in_tests(frame: &SourceFrame) -> bool {
-    frame.place.split(|c: char| !c.is_alphanumeric()).any(|word| TEST_PATHS.contains(&word))
+pub(super) fn is_test_path(path: &str) -> bool {
+    path.split(|c: char| !c.is_alphanumeric()).any(|word| TEST_PATHS.contains(&word))
 }
 
 fn is_wrapper(frame: &SourceFrame) -> bool {
@@ -49,9 +49,9 @@ impl RequestSender {
             ..Self::default()
         };
         let own = &frames[index];
-        if !is_in_tests(own) {
+        if !is_test_path(&own.place) {
             let mut of_project =
-                frames.iter().filter(|frame| frame.is_own).take_while(|frame| !is_in_tests(frame));
+                frames.iter().filter(|frame| frame.is_own).take_while(|frame| !is_test_path(&frame.place));
             return at(of_project.find(|frame| !is_wrapper(frame)).unwrap_or(own));
         }
         // The first frame may be the runtime's.

@@ -3,7 +3,7 @@
 //! A test may fail only because it reports errors in its own way, measures time, or has a server that keeps no data. It
 //! then also fails after a fault at a read, which cannot have changed anything.
 
-use super::call_site::RequestSender;
+use super::call_site::{RequestSender, is_test_path};
 use super::survey::BaselineRun;
 use super::tally::{RequestGroup, RequestTally, RequestVerdict};
 use super::traffic::{self, SeenRequest};
@@ -12,11 +12,15 @@ use crate::base::secrets::mask;
 use crate::base::user_error::UserError;
 use crate::run::execute::execute;
 use crate::run::failure_kind::FailureKind;
-use crate::run::injected::{FAULT_AT_REQUEST, NO_TIMEOUT, fault_mentions};
+use crate::run::injected::{FAULT_AT_REQUEST, NO_TIMEOUT, connection_mentions, fault_mentions};
+use crate::run::known::short_id;
+use crate::run::template::template;
 use crate::run::trial::Trial;
 use crate::wire::WireProtocol;
 use crate::wire::shape::DataAccess;
-use seedfast_sim::__private::{FailureRecord, RequestDeviation, RequestFault, SuiteTest, TestEnding};
+use seedfast_sim::__private::{
+    FailureRecord, RequestDeviation, RequestFault, RequestLabel, SuiteTest, TestEnding,
+};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{Nanos, NoTrace, Outcome, World};
 use std::collections::BTreeSet;
@@ -24,6 +28,8 @@ use std::sync::PoisonError;
 
 /// Maximum number of reads near a request that are its controls. The test's last read is one too.
 const CONTROLS: usize = 4;
+/// What precedes the number of a shape in a label.
+const VARIANT: &str = " no. ";
 /// The statuses of HTTP by which a service passes on an error.
 const SERVER_ERRORS: [&str; 4] = ["500", "502", "503", "504"];
 /// Parts of the errors that a language raises for a mistake, and no program in order to report a fault.
@@ -40,25 +46,51 @@ const MISTAKES: [&str; 9] = [
 ];
 
 /// What one run shows by itself.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(super) struct RunSymptoms {
     /// The verdict before any control.
     verdict: RequestVerdict,
     ending: TestEnding,
     is_mistake: bool,
+    /// Whether the error was raised outside the tests.
+    is_in_project: bool,
+    /// A digest of the test and its error without values.
+    digest: String,
+}
+
+/// How often a run shows the errors that a reset causes, and those that any fault causes.
+#[derive(Default)]
+pub(super) struct ErrorSigns {
+    of_resets: usize,
+    of_all: usize,
+}
+
+fn is_reset(fault: RequestFault) -> bool {
+    matches!(fault, RequestFault::LostRequest | RequestFault::LostReply)
+}
+
+/// Whether a label is that of requests with this name.
+pub(super) fn has_shape(label: &RequestLabel, name: &str) -> bool {
+    label.shape.split(VARIANT).next() == Some(name)
 }
 
 /// Returns how often the tests of a run show the error of a fault, or receive one as a status of HTTP.
-pub(super) fn error_signs(outcome: &Outcome, requests: &[SeenRequest]) -> usize {
+pub(super) fn error_signs(outcome: &Outcome, requests: &[SeenRequest]) -> ErrorSigns {
     let mut signs =
         requests.iter().filter(|one| one.protocol == WireProtocol::Http && one.traits.is_error).count();
     for test in &outcome.activity.tests {
         let words = Vec::from_iter(test.error.split(|c: char| !c.is_alphanumeric()));
-        let expects_status = words.iter().any(|word| matches!(word.parse(), Ok(200..=204 | 400..=429_u16)));
+        let expects_status = words.iter().any(|word| {
+            matches!(word.parse(), Ok(200..=204 | 400..=429_u16))
+                || ["HTTP", "status", "Server"].contains(word)
+        });
         signs += usize::from(expects_status && words.iter().any(|word| SERVER_ERRORS.contains(word)));
-        signs += fault_mentions(&test.output);
     }
-    signs
+    let texts = outcome.activity.tests.iter().flat_map(|test| [test.error.as_str(), &test.output]);
+    ErrorSigns {
+        of_resets: signs + texts.clone().map(connection_mentions).sum::<usize>(),
+        of_all: signs + texts.map(fault_mentions).sum::<usize>(),
+    }
 }
 
 fn is_of_test(failure: &FailureRecord) -> bool {
@@ -102,7 +134,12 @@ impl<'a> ScheduleJudge<'a> {
             RequestVerdict::Tolerated if self.is_repeated(outcome) => RequestVerdict::Repeated,
             // Each finding costs several runs, and this one would recur at every request.
             RequestVerdict::Waited if self.is_first_of_shape() => RequestVerdict::Finding,
-            RequestVerdict::Finding | RequestVerdict::Logged => self.apply_controls(symptoms)?,
+            RequestVerdict::Finding | RequestVerdict::Logged => match self.apply_controls(&symptoms)? {
+                verdict if verdict == RequestVerdict::Finding || self.is_former(&symptoms, trial) => {
+                    RequestVerdict::Finding
+                }
+                verdict => verdict,
+            },
             verdict => verdict,
         };
         let mut deviation = self.space.deviation(self.schedule);
@@ -117,10 +154,17 @@ impl<'a> ScheduleJudge<'a> {
                     RequestVerdict::Tolerated
                 };
             }
+            if sender.function.is_empty()
+                && ["EVAL", "MULTI"].iter().any(|name| deviation.label.shape.starts_with(name))
+            {
+                // All scripts, or all transactions, would otherwise be one finding.
+                deviation.label.shape += &format!("{VARIANT}{:04x}", self.request().shape_id as u16);
+            }
+            deviation.label.symptom = symptoms.digest;
             deviation.label.line = sender.line;
             deviation.label.function = sender.function;
         }
-        if verdict == RequestVerdict::Finding && !deviation.label.line.is_empty() {
+        if verdict == RequestVerdict::Finding {
             // The kind and the sentence follow from the plan, so that a replay has the same.
             *trial = self.space.trial_with(self.schedule, deviation.clone());
             *outcome = self.run(trial)?;
@@ -142,7 +186,13 @@ impl<'a> ScheduleJudge<'a> {
         let has_pass = compared.clone().any(|test| test.ending == TestEnding::Passed);
         let failed = compared.find(|test| !matches!(test.ending, TestEnding::Passed | TestEnding::Skipped));
         let ending = failed.map_or(TestEnding::Passed, |test| test.ending);
-        let signs = || error_signs(outcome, &traffic::requests(&outcome.activity.conversations));
+        let shows_error = || {
+            let signs = error_signs(outcome, &traffic::requests(&outcome.activity.conversations));
+            signs.of_resets > baseline.error_signs.of_resets
+                || (!is_reset(schedule.fault) && signs.of_all > baseline.error_signs.of_all)
+        };
+        let is_timeout =
+            failed.is_some_and(|test| fault_mentions(&test.error) > connection_mentions(&test.error));
         let verdict = match ending {
             _ if outcome.activity.injected.is_none() => RequestVerdict::Missed,
             _ if outcome.failures.iter().any(|failure| failure.identity.rule == NO_TIMEOUT) => {
@@ -151,12 +201,18 @@ impl<'a> ScheduleJudge<'a> {
             TestEnding::Passed if has_pass || baseline.test.is_none() => RequestVerdict::Tolerated,
             TestEnding::Passed | TestEnding::Busy | TestEnding::TimedOut => RequestVerdict::Undecided,
             _ if outcome.failures.is_empty() => RequestVerdict::Reported,
-            _ if signs() > baseline.error_signs => RequestVerdict::Logged,
+            _ if is_timeout && !is_reset(schedule.fault) => RequestVerdict::Reported,
+            // The request may have taken a lease that outlasts the test's own deadline. A lost request has taken none.
+            _ if is_timeout && schedule.fault == RequestFault::LostReply => RequestVerdict::Undecided,
+            _ if shows_error() => RequestVerdict::Logged,
             _ => RequestVerdict::Finding,
         };
         let is_mistake = failed.is_some_and(|test| MISTAKES.iter().any(|name| test.error.contains(name)));
-        let symptoms = RunSymptoms { verdict, ending, is_mistake };
-        self.space.symptoms.lock().unwrap_or_else(PoisonError::into_inner).insert(schedule, symptoms);
+        let is_in_project = failed.is_some_and(|test| !test.line.is_empty() && !is_test_path(&test.line));
+        let digest =
+            failed.map(|test| short_id(&(test.test.key() + &template(&test.error)))).unwrap_or_default();
+        let symptoms = RunSymptoms { verdict, ending, is_mistake, is_in_project, digest };
+        self.space.symptoms.lock().unwrap_or_else(PoisonError::into_inner).insert(schedule, symptoms.clone());
         symptoms
     }
 
@@ -165,16 +221,20 @@ impl<'a> ScheduleJudge<'a> {
         let schedule = RequestSchedule { request, fault, ..self.schedule };
         if let Some(known) = self.space.symptoms.lock().unwrap_or_else(PoisonError::into_inner).get(&schedule)
         {
-            return Ok(*known);
+            return Ok(known.clone());
         }
         let outcome = self.run(&self.space.trial_with(schedule, self.space.deviation(schedule)))?;
         Ok(self.examine(schedule, &outcome))
     }
 
-    fn apply_controls(&mut self, symptoms: RunSymptoms) -> Result<RequestVerdict, UserError> {
+    fn apply_controls(&mut self, symptoms: &RunSymptoms) -> Result<RequestVerdict, UserError> {
         let RequestSchedule { request, fault, .. } = self.schedule;
         let is_write = self.request().shape.access >= DataAccess::Write;
-        let is_reset = matches!(fault, RequestFault::LostRequest | RequestFault::LostReply);
+        let is_reset = is_reset(fault);
+        // The handler of the injected error may have a mistake of its own.
+        if is_reset && symptoms.is_mistake && symptoms.is_in_project {
+            return Ok(RequestVerdict::Finding);
+        }
         // The caller gets the same error whether the request or the reply is lost. If it recovers from the former, only
         // the effect of the write explains the failure, whatever it has logged.
         let recovers = is_write
@@ -201,10 +261,26 @@ impl<'a> ScheduleJudge<'a> {
         let lacks_control = match fault {
             // The test may depend on time, or on data that its server does not keep.
             RequestFault::HeldReply(_) | RequestFault::ServerKilled => !has_later_pass,
-            // The exception may be the program's own name for a broken connection.
-            _ => reads.is_empty() && symptoms.ending == TestEnding::Raised && !symptoms.is_mistake,
+            // An exception or a result that is the same whether or not the write took effect may stand for the error.
+            _ => {
+                is_reset
+                    && reads.is_empty()
+                    && self.request().has_reply
+                    && self.control(request, RequestFault::LostRequest)?.digest
+                        == self.control(request, RequestFault::LostReply)?.digest
+            }
         };
         Ok(if lacks_control { RequestVerdict::Uncontrolled } else { RequestVerdict::Finding })
+    }
+
+    /// Whether the test fails as in the finding that is explored again. An edit that only logs the error is no fix.
+    fn is_former(&self, symptoms: &RunSymptoms, trial: &Trial) -> bool {
+        self.space.former.as_ref().is_some_and(|former| {
+            former.fault == self.schedule.fault
+                && former.label.symptom == symptoms.digest
+                && has_shape(&former.label, &self.request().shape.name)
+                && self.locate(trial).function == former.label.function
+        })
     }
 
     /// Returns reads of different shapes between the same two programs, the nearest first.

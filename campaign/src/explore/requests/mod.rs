@@ -45,6 +45,8 @@ pub(crate) struct RequestSpace {
     baselines: Vec<BaselineRun>,
     /// The schedules from number 1 on.
     schedules: Vec<RequestSchedule>,
+    /// The fault of the finding for which the tests are explored again.
+    former: Option<RequestDeviation>,
     /// What the runs so far have shown. It only saves repeating them as controls, so no result depends on their order.
     symptoms: Mutex<BTreeMap<RequestSchedule, RunSymptoms>>,
 }

@@ -40,9 +40,11 @@ pub(super) struct BaselineRun {
     /// The requests that get faults.
     pub(super) requests: Vec<SeenRequest>,
     /// How often it shows errors of connections by itself.
-    pub(super) error_signs: usize,
+    pub(super) error_signs: judge::ErrorSigns,
     events: u64,
     has_passed: bool,
+    /// Whether a server or a judge of the cluster has failed, which is reported and not only left out.
+    breaks_cluster: bool,
     /// The tests that have failed, with the reasons. A runner that cannot select a test runs several.
     pub(super) failures: Vec<(String, String)>,
 }
@@ -126,7 +128,10 @@ impl RequestSurvey {
         if let Some(test) = test {
             plan.workload.extend([(test.key(), 1), (TEST_TURNS.to_owned(), BASELINE_TURNS)]);
         }
-        set_deadline(test.and_then(|_| Instant::now().checked_add(stretched(self.watchdog))));
+        // The first test of a worker also boots.
+        set_deadline(
+            test.and_then(|_| Instant::now().checked_add(stretched(self.watchdog.saturating_mul(2)))),
+        );
         let result = execute(world, self.scenario, self.bounds.seed, &plan, &mut NoTrace);
         set_deadline(None);
         let outcome = match (result, test) {
@@ -149,6 +154,13 @@ impl RequestSurvey {
             requests,
             events: outcome.events,
             has_passed: outcome.broken.is_none(),
+            breaks_cluster: outcome.failures.iter().any(|failure| {
+                let identity = &failure.identity;
+                identity.invariant != "stuck"
+                    && test.is_some_and(|test| {
+                        test.suite != identity.program && test.suite != identity.invariant
+                    })
+            }),
             failures: Vec::new(),
         };
         run.requests.iter_mut().for_each(|request| request.texts = Default::default());
@@ -169,7 +181,9 @@ impl RequestSurvey {
 
     fn number(&self, mut baselines: Vec<BaselineRun>, tests: u64) -> (RequestSpace, Census) {
         // Of the tests with a shape, the smallest costs least and has the shortest story.
-        baselines.shared_sort_by_key(|run| (!run.has_passed, run.requests.is_empty(), run.events));
+        baselines.shared_sort_by_key(|run| {
+            (!run.breaks_cluster, !run.has_passed, run.requests.is_empty(), run.events)
+        });
         let count = |is_counted: fn(&BaselineRun) -> bool| {
             baselines.iter().filter(|run| run.test.is_some() && is_counted(run)).count() as u64
         };
@@ -186,7 +200,7 @@ impl RequestSurvey {
         };
         let (schedules, skipped) = order::schedules(&baselines, &self.bounds);
         let mut levels = vec![CensusLevel { schedules: 1, ..CensusLevel::default() }];
-        if self.bounds.bound > 0 && baselines[0].has_passed {
+        if self.bounds.bound > 0 && baselines.iter().any(|run| run.has_passed) {
             let schedules = schedules.len() as u64;
             let by_last_deviation = BTreeMap::from([(DeviationKind::Requests, schedules)]);
             levels.push(CensusLevel { schedules, skipped, by_last_deviation });
@@ -197,6 +211,7 @@ impl RequestSurvey {
             threads: self.threads.clone(),
             baselines,
             schedules,
+            former: None,
             symptoms: Default::default(),
         };
         (space, Census { bounds: self.bounds.clone(), levels, requests: Some(found) })

@@ -46,7 +46,7 @@ impl RequestVerdict {
             Self::Waited => "the caller has no timeout, as at the first request of this shape",
             Self::Reported => "the test failed with the injected error",
             Self::Logged => "the injected error is in the test's output, or became a status 5xx",
-            Self::FailsAtReads => "the test also fails after a fault at a read",
+            Self::FailsAtReads => "the test fails even after a fault at a read",
             Self::Uncontrolled => "no read shows whether the test could pass after such a fault",
             Self::SentByTest => "the test itself sent the request",
             Self::Undecided => {

@@ -61,7 +61,22 @@ fn of_conversation(conversation: &Conversation) -> Vec<SeenRequest> {
     }
     let batches =
         exchanges.chunk_by(|one, next| last_write(conversation, one) == last_write(conversation, next));
-    batches.filter_map(|batch| of_batch(conversation, protocol, batch)).collect()
+    let mut requests = Vec::from_iter(batches.filter_map(|batch| of_batch(conversation, protocol, batch)));
+    requests.split_inclusive_mut(|request| !request.traits.is_in_transaction).for_each(name_commit);
+    requests
+}
+
+/// Makes the `COMMIT` of a transaction stand for the first of its statements that change most.
+fn name_commit(transaction: &mut [SeenRequest]) {
+    if let [statements @ .., commit] = transaction
+        && commit.shape.name == "COMMIT"
+        && let Some(main) = statements.iter().rev().max_by_key(|statement| statement.shape.access)
+    {
+        commit.shape.name = format!("{} .. COMMIT", main.shape.name);
+        commit.shape.access = main.shape.access;
+        commit.shape_id ^= main.shape_id;
+        commit.digest ^= main.digest;
+    }
 }
 
 /// Takes as one request what the caller writes between two reads, from an offset on.

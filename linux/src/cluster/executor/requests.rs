@@ -54,7 +54,12 @@ fn waiting_test<'a>(deviation: &RequestDeviation, activity: &'a RunActivity) -> 
     let arrival = activity.injected?.saturating_add(hold);
     let is_open = conversation_of(deviation, activity)?.closed.is_none_or(|closed| closed >= arrival);
     let spans = |test: &&TestExecution| test.time.start <= arrival - hold && test.time.end >= arrival;
-    activity.tests.iter().find(spans).filter(|_| is_open)
+    activity.tests.iter().find(spans).filter(|test| {
+        // A driver that shares its connection keeps it open after a timeout, so the test may be late for another reason.
+        is_open
+            && test.time.end - arrival < hold
+            && !matches!(test.ending, TestEnding::Hung | TestEnding::Busy)
+    })
 }
 
 /// Whether another connection has the same bytes after the fault.
@@ -137,11 +142,11 @@ impl Cluster {
         let mut identity = FailureIdentity {
             invariant: test.test.suite.clone(),
             rule: FAULT_AT_REQUEST.to_owned(),
-            error: label.shape.clone(),
+            program: label.shape.clone(),
             ..FailureIdentity::default()
         };
         if label.function.is_empty() {
-            identity.program = self.route(deviation);
+            identity.frames = vec![format!("a call from {}", self.route(deviation))];
         } else {
             let file = label.line.rsplit_once(':').map_or(&*label.line, |(file, _)| file);
             identity.frames =

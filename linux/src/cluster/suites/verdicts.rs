@@ -3,7 +3,7 @@
 use super::driver::SuiteDriver;
 use crate::kernel::ClusterProgress;
 use crate::kernel::diagnosis::PrintedError;
-use seedfast_campaign::__private::fault_mentions;
+use seedfast_campaign::__private::{connection_mentions, fault_mentions};
 use seedfast_sim::__private::{FailureClass, FailureRecord, TestEnding, TestExecution};
 use seedfast_sim::evidence::Evidence;
 
@@ -84,8 +84,10 @@ impl SuiteDriver {
             _ if state.order.left_out.contains(&execution.test.name) => false,
             TestEnding::Passed | TestEnding::Skipped | TestEnding::Busy => false,
             TestEnding::Hung => has_recovered || is_injected,
-            // A retry that is logged may still repeat a write. An exploration decides that by control runs.
-            _ if is_injected => fault_mentions(&execution.error) == 0,
+            // A logged retry may still repeat a write, and a timeout may be the test's own. An exploration decides those.
+            _ if is_injected => {
+                execution.ending == TestEnding::Crashed || connection_mentions(&execution.error) == 0
+            }
             _ => !(has_faults && is_reported(execution)),
         });
         let failures = failed.map(EndedTest::failure).collect();

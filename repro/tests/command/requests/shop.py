@@ -33,5 +33,12 @@ def succeeds(request: str) -> bool:
         return False
 
 
+def take() -> None:
+    try:
+        ticket = call("TAKE ticket")
+    finally:
+        print(ticket)
+
+
 if __name__ == "__main__":
     print("charged", charge())
