@@ -66,7 +66,6 @@ fn lack(entry: &YamlNode) -> Option<&'static str> {
         "network_mode" if text == "none" || text.contains(':') => "each node has an address of its own",
         "ipc" if !text.contains(':') => return None,
         "ipc" | "pid" | "uts" => "nodes share no namespace",
-
         "ipv4_address" | "ipv6_address" | "link_local_ips" => "nodes have the addresses 10.0.0.1 and up",
         "external_links" | "models" | "provider" | "use_api_socket" => "nothing exists outside the cluster",
         "post_start" | "pre_start" | "pre_stop" => "hooks are not run",

@@ -111,6 +111,11 @@ pub struct ComposePlace {
 }
 
 impl ComposePlace {
+    /// Returns the path of its file.
+    pub fn file(&self) -> &str {
+        &self.file
+    }
+
     /// Returns an error at this place.
     pub fn error(&self, what: impl Into<String>) -> ComposeError {
         ComposeError { place: self.clone(), what: what.into() }

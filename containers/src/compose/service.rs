@@ -152,6 +152,9 @@ impl ComposeService {
         let mut depends_on =
             BTreeMap::from_iter(volumes_from.iter().map(|(name, _)| (name.clone(), "started")));
         depends_on.extend(dependencies(node, scope)?);
+        // A cluster file for 0.1.3 has to ignore this key, whose groups the image may lack.
+        let added_groups =
+            if loader.problems.omits_key("group_add") { Vec::new() } else { node.texts_of("group_add")? };
         let is_built = node.get("build").is_some();
         let built = is_built.then(|| format!("{}-{}", scope.project, node.key));
         Ok(ComposeService {
@@ -165,7 +168,7 @@ impl ComposeService {
                 command: command(node, "command")?,
                 environment: loader.environment(node)?,
                 user: node.setting("user")?,
-                added_groups: node.texts_of("group_add")?,
+                added_groups,
                 has_init: node.flag("init", false)?,
                 directory: node.setting("working_dir")?,
             },

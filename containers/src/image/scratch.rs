@@ -57,10 +57,16 @@ fn remove(top: &Path) {
     let _ = fs::remove_dir_all(top);
 }
 
+/// Whether [`CacheScratch::create`] has made an entry. A user may have linked the parent to a directory with others.
+fn is_scratch(entry: &fs::DirEntry) -> bool {
+    entry.file_name().to_string_lossy().contains("-ThreadId(")
+        && entry.file_type().is_ok_and(|kind| kind.is_dir())
+}
+
 /// Removes what killed processes have left. Release 0.1.3 takes no lock, so a directory without one is removed only if
 /// no other process has the cache open.
 pub(super) fn remove_abandoned(parent: &Path, is_alone: bool) {
-    for entry in parent.read_dir().into_iter().flatten().flatten() {
+    for entry in parent.read_dir().into_iter().flatten().flatten().filter(is_scratch) {
         let lock = File::options().write(true).open(entry.path().join("lock"));
         if is_alone || lock.is_ok_and(|lock| lock.try_lock().is_ok()) {
             remove(&entry.path());

@@ -227,7 +227,7 @@ impl Cluster {
     #[track_caller]
     fn add_mount(mut self, path: &str, source: MountSource) -> Self {
         let mount = NodeMount { path: mount_key(path), source, boundary: MountBoundary::Device };
-        self.last().container.mounts.insert(mount_key(path), MountSpec { mount, name: None });
+        self.last().container.mounts.insert(mount_key(path), mount.into());
         self.changed()
     }
 
@@ -387,7 +387,7 @@ impl ProgramSpec {
     /// Whether an absolute path lies in a volume that another program may fill.
     pub(super) fn may_receive(&self, path: &Path) -> bool {
         match self.container.mounts.values().rfind(|spec| path.starts_with(&spec.mount.path)) {
-            Some(MountSpec { name, mount }) => {
+            Some(MountSpec { name, mount, .. }) => {
                 name.is_some() && !matches!(mount.source, MountSource::Machine(_))
             }
             None => !self.container.volumes_from.is_empty(),
@@ -398,7 +398,7 @@ impl ProgramSpec {
         let boundary = if self.container.is_service { MountBoundary::Strict } else { MountBoundary::Device };
         self.container.image.iter().flat_map(|image| &image.volumes).map(move |path| {
             let path = mount_key(&format!("/{path}"));
-            MountSpec { mount: NodeMount { path, source: MountSource::Volume, boundary }, name: None }
+            NodeMount { path, source: MountSource::Volume, boundary }.into()
         })
     }
 
@@ -412,7 +412,13 @@ impl ProgramSpec {
         let image = &self.container.image;
         let all = Vec::from_iter(mounts.uses.iter().filter(|one| one.node == usize::from(node)));
         let read_only = all.iter().filter(|one| one.is_read_only).map(|one| &one.spec.mount.path);
+        // A further mount may hide such a directory.
+        let is_visible = |path: &&PathBuf| {
+            let nearest = all.iter().rfind(|one| path.starts_with(&one.spec.mount.path));
+            nearest.is_some_and(|one| one.spec.detached.contains(path))
+        };
         Ok(NodeContainer {
+            detached: all.iter().flat_map(|one| &one.spec.detached).filter(is_visible).cloned().collect(),
             root: image.as_ref().map(|image| image.tree.clone()),
             user: self.node_user()?,
             has_init: self.container.has_init,

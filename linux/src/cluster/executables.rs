@@ -145,7 +145,8 @@ impl Cluster {
             let mains = [Some(&entry), spec.setup.main.as_ref(), self.crashes.audits.get(spec.name)];
             for main in mains.into_iter().chain(further.iter().map(Some)) {
                 if let Some(ProgramMain::Executable(program)) = main {
-                    let is_check = spec.health_command().is_some_and(|words| words[0] == *program);
+                    let is_check = !matches!(&entry, ProgramMain::Executable(own) if own == program)
+                        && spec.health_command().is_some_and(|words| words[0] == *program);
                     let advice = if is_check {
                         "; `ready = false` in its table turns the health check off"
                     } else {

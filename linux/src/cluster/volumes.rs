@@ -51,6 +51,14 @@ impl VolumeName {
 pub(super) struct MountSpec {
     pub(super) mount: NodeMount,
     pub(super) name: Option<VolumeName>,
+    /// The paths of the node within it of which another mount has its own copy.
+    pub(super) detached: Vec<PathBuf>,
+}
+
+impl From<NodeMount> for MountSpec {
+    fn from(mount: NodeMount) -> Self {
+        MountSpec { mount, name: None, detached: Vec::new() }
+    }
 }
 
 /// A mount of one node.
@@ -60,6 +68,29 @@ pub(super) struct MountUse<'a> {
     pub(super) is_read_only: bool,
     /// The program that has declared it.
     pub(super) program: &'a ProgramSpec,
+}
+
+impl MountUse<'_> {
+    /// Returns the path at which it shows the root of another mount, if both come from the machine.
+    pub(super) fn path_of(&self, inner: &Self) -> Option<PathBuf> {
+        let (VolumeName::Machine(top), VolumeName::Machine(path)) =
+            (self.spec.name.as_ref()?, inner.spec.name.as_ref()?)
+        else {
+            return None;
+        };
+        Some(Path::new(&self.spec.mount.path).join(path.strip_prefix(top).ok()?))
+    }
+
+    pub(super) fn is_file(&self) -> bool {
+        matches!(&self.spec.mount.source, MountSource::Machine(path) if path.is_file())
+    }
+
+    /// Whether it shows the files of another mount of the machine in a second place, and one of them can write.
+    fn exchanges_with(&self, inner: &Self) -> bool {
+        let Some(path) = self.path_of(inner) else { return false };
+        let is_elsewhere = self.node != inner.node || path != Path::new(&inner.spec.mount.path);
+        is_elsewhere && !(self.is_read_only && inner.is_read_only)
+    }
 }
 
 /// The mounts of all nodes.
@@ -169,9 +200,8 @@ impl Cluster {
             let origin = self.origin(&Vec::from_iter(whole.map(|(index, _)| &mounts.uses[*index])));
             let volume = mounts.shared.len() as u32;
             for (index, subpath) in members {
-                let source = &mut mounts.uses[index].spec.mount.source;
-                let is_file = matches!(source, MountSource::Machine(path) if path.is_file());
-                *source =
+                let is_file = mounts.uses[index].is_file();
+                mounts.uses[index].spec.mount.source =
                     MountSource::Shared(SharedMount { volume, origin: origin.clone(), subpath, is_file });
             }
             mounts.shared.push(name);
@@ -218,7 +248,7 @@ impl Cluster {
 fn needs_sharing(name: &VolumeName, uses: &[&MountUse<'_>]) -> bool {
     match name {
         VolumeName::Machine(_) => {
-            uses.iter().any(|one| one.node != uses[0].node) && uses.iter().any(|one| !one.is_read_only)
+            uses.iter().any(|outer| uses.iter().any(|inner| outer.exchanges_with(inner)))
         }
         _ => uses.len() > 1,
     }

@@ -127,6 +127,15 @@ secrets: { external: { external: true }, absent: { file: absent.txt } }
 }
 
 #[test]
+fn one_message_also_has_what_the_images_lack() {
+    let compose = "services:
+      a: { image: a, command: sleep 99, user: absent, privileged: true }
+      b: { image: b, command: sleep 99, depends_on: [a], healthcheck: { test: [CMD, no-curl] } }";
+    let ran = run(&project(&[("compose.yaml", compose)]), LOGS).exits(2);
+    ran.notes("has 3 problems").notes("user `absent`").notes("`no-curl`").notes("ready = false");
+}
+
+#[test]
 fn a_bundle_has_no_secret_and_replays_beside_the_secrets() {
     let compose = "
 services:

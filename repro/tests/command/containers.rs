@@ -60,6 +60,7 @@ fn an_init_forwards_signals_and_reaps_orphans() {
         ["is 7 of 1, docker-init, in 6 29 77", "reaped", "forwarded", "killed by signal 15", "is 7 of 1"];
     assert_in_order(&text, &parts);
     replay("", ["group_add: [video]", ""], "").exits(2).notes("`video` is not in its /etc/group");
+    replay("sleep 99", ["group_add: [video]", ""], "omit = { service = 'a', keys = 'group_add' }").exits(0);
 }
 
 #[test]
@@ -72,6 +73,20 @@ fn the_final_checks_wait_for_a_container_that_ignores_its_stop_signal() {
     let parts =
         ["up as 1\n", "has no handler", "runs on\n", "killed by SIGKILL", "up as 1\n", "checked", "HELD"];
     assert_in_order(&text, &parts);
+}
+
+#[test]
+fn a_quiet_stretch_or_a_signal_that_arrives_after_the_heal_ends_the_grace_period() {
+    let stop = "faults_for = '6s'\nsettle = '5s'\nrules.r = { fault = 'terminate', on = 'a', at = '2s' }";
+    for cause in [
+        "server.b.actions.calm = 'echo stop faults for 9 >/dev/antithesis'
+        rules.q = { action = 'calm', on = 'b', at = '3s' }",
+        "rules.p = { fault = 'pause', on = 'a', at = '1s', lasts = '9s' }",
+    ] {
+        let cluster = format!("{stop}\n{cause}\ntest.t.command = 'sleep 9; echo nine seconds'");
+        let text = replay("echo is up; exec sleep 999", ["stop_grace_period: 1m", ""], &cluster).exits(0).out;
+        assert_in_order(&text, &["has no handler", "killed by SIGKILL", "is up", "nine seconds", "HELD"]);
+    }
 }
 
 #[test]

@@ -355,12 +355,14 @@ fn an_interrupted_unpacking_is_removed_and_a_running_one_is_not() {
         child.wait().unwrap();
         assert_eq!(left(), usize::from(signal == "KILL"));
     }
-    fs::create_dir(incomplete.join("of-an-earlier-release")).unwrap();
+    // Release 0.1.3 takes no lock.
+    fs::create_dir(incomplete.join("7-ThreadId(1)-0")).unwrap();
     run(&scratch, "images").exits(0);
-    assert!(left() == 1 && incomplete.join("of-an-earlier-release").exists());
+    assert!(left() == 1 && incomplete.join("7-ThreadId(1)-0").exists());
     of_other_campaign.unlock().unwrap();
+    fs::create_dir(incomplete.join("of-the-user")).unwrap();
     run(&scratch, "images").exits(0);
-    assert_eq!(left(), 0);
+    assert!(left() == 1 && incomplete.join("of-the-user").exists());
 }
 
 #[test]

@@ -120,6 +120,45 @@ def crash(instance: int) -> None:
     time.sleep(999)
 
 
+def contention(instance: int) -> None:
+    lock = open("lock", "w")
+    if instance == 1:
+        wait("looping")
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        mark("got through")
+        return
+    for _ in range(30):
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        mark("looping")
+        time.sleep(0.01)
+        fcntl.flock(lock, fcntl.LOCK_UN)
+    assert os.path.exists("got through")
+
+
+def backlog(instance: int) -> None:
+    """The writer is killed with full buffers. Its empty pid file is by then the lock of the reader."""
+    if instance == 0 and os.path.exists("count"):
+        print("lock kept:", os.path.exists("lock.pid"), flush=True)
+    elif instance == 0:
+        mark("lock.pid")
+        end = connection(instance)
+        count = 0
+        try:
+            while True:
+                print("sending", flush=True)
+                count += end.send(bytes(30_000), socket.MSG_DONTWAIT)
+                time.sleep(0.01)
+        except BlockingIOError:
+            with open("count", "w") as file:
+                file.write(str(count))
+    else:
+        end = connection(instance)
+        fcntl.flock(os.open("lock.pid", os.O_RDWR), fcntl.LOCK_EX)
+        time.sleep(6)
+        print("all arrived:", len(end.makefile("rb").read()) == int(open("count").read()) > 0, flush=True)
+    time.sleep(999)
+
+
 def database(instance: int) -> None:
     import sqlite3
 

@@ -16,7 +16,7 @@ fn on_two_nodes(top: &str, role: &str, cases: &str, line: &str) -> Ran {
 
 #[test]
 fn nodes_share_files_locks_watches_and_sockets() {
-    on_two_nodes("faults = []", "test", "files watches sockets", LOGS).exits(0);
+    on_two_nodes("faults = []", "test", "files contention watches sockets", LOGS).exits(0);
 }
 
 #[test]
@@ -26,7 +26,16 @@ fn a_crash_releases_locks_and_sockets_and_loses_no_write() {
             "faults_for = '9s'\nscript.steps = [{{ at = '3s', fault = '{fault}', on = 'p-0', lasts = '5s' }}]"
         );
         on_two_nodes(&top, "server", "crash", LOGS).exits(0).prints("took over");
+        on_two_nodes(&top, "server", "backlog", LOGS).exits(0).prints("arrived: True").prints("kept: True");
     }
+}
+
+#[test]
+fn a_sync_of_a_shared_volume_leaves_the_disk_of_the_node_unsynced() {
+    let cluster = "faults = []\nsettle = '1s'\nrules.r = { fault = 'blackout', at = '1s', lasts = '1s' }
+        [server.s]\ninstances = 4\nmounts.'/v'.volume = 'v'
+        command = 'sleep 0.5; echo text >/data/f; sync -f /v; sleep 99'";
+    run(&project(&[("c.toml", cluster)]), LOGS).exits(0).prints("power loss: ").prints("/data/f");
 }
 
 #[test]
@@ -98,6 +107,46 @@ volumes: { data: }
     ran.prints("paths /part / /whole/sub /data.").prints("wrote /part /whole/sub /out.");
     ran.prints("253:0 /sub /part rw,").prints("/data ext4 ro,").notes("spare: a-0:/data/nested, data, src");
     assert!(scratch.0.join("src/gone").exists() && !scratch.0.join("src/out").exists());
+}
+
+/// Runs a script of `a` and then one of `b`, each with its volumes.
+fn in_turn([a, of_a]: [&str; 2], [b, of_b]: [&str; 2], cluster: &str) -> Ran {
+    let compose = format!(
+        "services:
+          a: {{ image: a, command: [sh, -c, '{a}; sleep 999'], volumes: [{of_a}] }}
+          b: {{ image: b, command: [sh, -c, 'sleep 1; {b}; sleep 999'], volumes: [{of_b}] }}"
+    );
+    let cluster = format!("{CLUSTER}{cluster}");
+    run(&project(&[("compose.yaml", &compose), ("c.toml", &cluster), ("state/pg/old", "")]), LOGS)
+}
+
+#[test]
+fn one_node_sees_its_own_changes_through_overlapping_binds() {
+    in_turn([": >/inner/new; echo /outer/pg/*", "./state:/outer, ./state/pg:/inner"], [":", ""], "")
+        .exits(0)
+        .prints("/outer/pg/new");
+    let nested = in_turn([":", "./state:/outer, ./state/pg:/outer/pg"], [":", ""], "").exits(0);
+    assert!(!nested.err.contains("shared volumes"), "{}", nested.err);
+}
+
+#[test]
+fn a_mount_of_the_whole_project_does_not_protect_a_database_from_faults() {
+    let database = [": >/data/new", "./state/pg:/data"];
+    let reader = ["echo sees /app/state/pg/*", ".:/app"];
+    let ran = in_turn(database, reader, "").exits(0);
+    ran.notes("do not show: a:/data").prints("sees /app/state/pg/old\n");
+    assert!(!ran.err.contains("shared volumes"), "{}", ran.err);
+    in_turn(database, [": >/app/state/pg/f", ".:/app"], "")
+        .exits(1)
+        .prints("data directory (/app/state/pg; give");
+    in_turn(database, [": >/app/state/pg/f", ".:/app, /app/state/pg"], "").exits(0);
+    for shared in [
+        in_turn(database, reader, "server.a.mounts.'/data' = { from = 'state/pg', shared = true }"),
+        in_turn(database, [reader[0], "./state:/app/state"], ""),
+        in_turn([": >/uploads/new", "./state/pg:/uploads"], reader, ""),
+    ] {
+        shared.exits(0).prints("sees /app/state/pg/new");
+    }
 }
 
 #[test]

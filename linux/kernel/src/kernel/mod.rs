@@ -255,7 +255,7 @@ impl Kernel {
         }
         self.check_first_boot();
         if has_volumes {
-            self.exchange_volume_mail();
+            self.receive_volume_mail();
         }
         match input {
             Input::Start(start) => {

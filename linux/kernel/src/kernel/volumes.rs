@@ -17,9 +17,8 @@ impl Kernel {
         self.files.has_shared_volumes()
     }
 
-    /// Begins a turn: sends the messages of the last one, and handles those of other nodes.
-    pub(super) fn exchange_volume_mail(&mut self) {
-        self.progress.volumes.borrow_mut().flush(self.setup.node);
+    /// Handles the messages of other nodes, at the beginning of a turn.
+    pub(super) fn receive_volume_mail(&mut self) {
         let messages = self.progress.volumes.borrow_mut().receive(self.setup.node);
         for (from, message) in messages {
             match message {
@@ -45,8 +44,7 @@ impl Kernel {
     pub fn leave_volumes(&mut self) {
         if self.has_shared_volumes() {
             self.with_files(|call| call.release_files());
-            self.objects.unix_sockets.bridges.clear();
-            self.progress.volumes.borrow_mut().crash(self.setup.node);
+            self.end_bridges();
         }
     }
 }

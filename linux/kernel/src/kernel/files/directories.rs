@@ -109,6 +109,7 @@ impl FileCall<'_> {
     /// Returns when an entry may be added to a directory.
     fn prepare_entry(&mut self, directory: InodeId) -> CallResult<()> {
         self.check_changeable(directory)?;
+        self.check_not_detached(directory)?;
         self.commit_point(self.files.is_on_disk(directory))
     }
 

@@ -38,7 +38,9 @@ impl NodeFiles {
             .own
             .iter()
             .filter(|(id, inode)| self.is_of_program(**id) && matches!(inode.kind, InodeKind::File));
-        let files = files.map(|(id, _)| id).chain(&self.shared.pid_files);
+        // Another node may be about to fill such a file, or hold a lock on it.
+        let shared = self.shared.pid_files.iter().filter(|id| self.inode(**id).opens == 0);
+        let files = files.map(|(id, _)| id).chain(shared);
         let named = files.filter_map(|id| Some((*id, self.names.entry_of(*id)?)));
         let torn = named.filter(|(id, entry)| entry.1.ends_with(b".pid") && is_torn(*id));
         let torn = Vec::from_iter(torn.map(|(id, entry)| (id, entry.into_owned())));

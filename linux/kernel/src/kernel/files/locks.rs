@@ -13,6 +13,9 @@ use libc::*;
 use seedfast_boundary::NodeId;
 use std::ops::Range;
 
+/// The time for which a node that has woken others takes no lock, in nanoseconds. In most cases they have run by then.
+const HANDOVER: u64 = 15_000;
+
 flags! {
     struct FlockOperation { modelled: [LOCK_SH, LOCK_EX, LOCK_UN, LOCK_NB], otherwise: EINVAL }
 }
@@ -151,9 +154,9 @@ impl FileCall<'_> {
         self.objects.notify(Awaited::FileLock);
         if is_shared {
             let node = self.node.setup.node;
-            for waiter in
-                std::mem::take(&mut self.files.shared.state.lock_waiters).without(NodeId(node)).iter()
-            {
+            let waiters = std::mem::take(&mut self.files.shared.state.lock_waiters);
+            for waiter in waiters.without(NodeId(node)).iter() {
+                self.files.shared.has_woken_waiters = true;
                 self.progress.volumes.borrow_mut().send(node, waiter.0, VolumeMessage::Unlocked);
             }
         }
@@ -161,6 +164,13 @@ impl FileCall<'_> {
 
     fn acquire_lock(&mut self, lock: FileLock, waits: bool) -> CallResult {
         let is_shared = lock.target.is_shared();
+        // Computing takes no time, so a node that locks in a loop would otherwise starve all others.
+        if is_shared
+            && lock.kind != LockType::F_UNLCK
+            && std::mem::take(&mut self.files.shared.has_woken_waiters)
+        {
+            return Err(self.caller.pause(HANDOVER));
+        }
         if self.lock_table(is_shared).first(|held| held.conflicts_with(&lock)).is_some() {
             if waits && is_shared {
                 let waiters = &mut self.files.shared.state.lock_waiters;
@@ -180,13 +190,8 @@ impl FileCall<'_> {
     fn drop_locks(&mut self, is_dropped: impl Fn(&FileLock) -> bool) {
         let node = self.node.setup.node;
         for is_shared in [false, true] {
-            if self
-                .lock_table(is_shared)
-                .0
-                .extract_if(.., |held| held.node == node && is_dropped(held))
-                .count()
-                > 0
-            {
+            let LockTable(locks) = self.lock_table(is_shared);
+            if locks.extract_if(.., |held| held.node == node && is_dropped(held)).count() > 0 {
                 self.notify_unlock(is_shared);
             }
         }

@@ -96,8 +96,11 @@ impl FileCall<'_> {
 
     fn sync_file_system(&mut self, fd: i32) -> CallResult {
         // Other objects belong to file systems without a disk.
-        if self.open_inode(self.caller.object_id(fd)?).is_err() {
+        let Ok(inode) = self.open_inode(self.caller.object_id(fd)?).map(|open| open.inode) else {
             return Ok(0);
+        };
+        if is_shared(inode) {
+            return self.wait_for_sync(Some(inode), WHOLE_FILE, false).map(|()| 0);
         }
         self.wait_for_sync(None, WHOLE_FILE, false)?;
         if std::mem::take(&mut self.files.store.has_failed_sync) { Err(Errno(EIO)) } else { Ok(0) }

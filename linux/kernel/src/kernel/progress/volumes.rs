@@ -61,8 +61,6 @@ pub struct VolumeMail {
     pub woken: PeerSet,
     /// The messages for each node, with their senders.
     inboxes: BTreeMap<u8, Vec<(u8, VolumeMessage)>>,
-    /// The messages that each node sends in its next turn, with their receivers.
-    outboxes: BTreeMap<u8, Vec<(u8, VolumeMessage)>>,
     /// The sockets by the inode numbers of their files.
     pub(in crate::kernel) sockets: BTreeMap<u64, SharedSocket>,
     /// The number of connections so far, and the nodes that have had one.
@@ -74,19 +72,6 @@ impl VolumeMail {
     pub(in crate::kernel) fn send(&mut self, from: u8, to: u8, message: VolumeMessage) {
         self.inboxes.entry(to).or_default().push((from, message));
         self.woken = self.woken.with(NodeId(to));
-    }
-
-    /// Sends a message in the sender's next turn. A crash may drop the outputs of this one, which it must not overtake.
-    pub(in crate::kernel) fn send_later(&mut self, from: u8, to: u8, message: VolumeMessage) {
-        self.outboxes.entry(from).or_default().push((to, message));
-        self.woken = self.woken.with(NodeId(from));
-    }
-
-    /// Sends what a node has left for its next turn.
-    pub(in crate::kernel) fn flush(&mut self, node: u8) {
-        for (to, message) in self.outboxes.remove(&node).unwrap_or_default() {
-            self.send(node, to, message);
-        }
     }
 
     pub(in crate::kernel) fn receive(&mut self, node: u8) -> Vec<(u8, VolumeMessage)> {
@@ -105,15 +90,8 @@ impl VolumeMail {
         self.sockets.retain(|_, socket| socket.node != node);
         if self.connected.contains(NodeId(node)) {
             for peer in self.connected.without(NodeId(node)).iter() {
-                self.send_later(node, peer.0, VolumeMessage::Ended);
+                self.send(node, peer.0, VolumeMessage::Ended);
             }
         }
-    }
-
-    /// Does the same for a node that has no next turn.
-    pub(in crate::kernel) fn crash(&mut self, node: u8) {
-        self.outboxes.remove(&node);
-        self.end_program(node);
-        self.flush(node);
     }
 }

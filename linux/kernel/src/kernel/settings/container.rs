@@ -142,6 +142,8 @@ pub struct NodeContainer {
     pub working_directory: Option<String>,
     /// The absolute paths are sorted, so that each mount follows those above it.
     pub mounts: Vec<NodeMount>,
+    /// The directories within those mounts of which another mount has its own copy.
+    pub detached: Vec<PathBuf>,
     /// The absolute paths that cannot be changed, except in the mounts below them.
     pub read_only: Vec<String>,
 }

@@ -25,7 +25,7 @@ pub(super) enum BridgeRole {
 
 /// One node's half of a connection.
 #[derive(Clone, Copy, Default)]
-pub(in crate::kernel) struct UnixBridge {
+pub(super) struct UnixBridge {
     peer_node: u8,
     end: ObjectId,
     proxy: ObjectId,
@@ -79,8 +79,24 @@ impl SocketCall<'_> {
         (socket.node != self.network.node()).then_some((file, socket))
     }
 
+    /// Returns when a socket may send a message, which is at once if its peer is on the same node.
+    pub(super) fn check_bridge(&mut self, id: ObjectId, has_descriptors: bool) -> CallResult<()> {
+        let UnixSocket { path, remote, .. } = &*self.unix(id)?;
+        if remote.bridge.is_none() {
+            return Ok(());
+        }
+        if has_descriptors {
+            return Err(refusal(
+                "passing descriptors",
+                if remote.path.is_empty() { path } else { &remote.path },
+            ));
+        }
+        // The data arrives even if the node crashes. So it must not overtake outputs that this crash can still drop.
+        if self.out.outputs().is_empty() { Ok(()) } else { Err(self.caller.pause(1)) }
+    }
+
     fn send_on_bridge(&self, to: u8, number: u64, message: BridgeMessage) {
-        self.progress.volumes.borrow_mut().send_later(
+        self.progress.volumes.borrow_mut().send(
             self.network.node(),
             to,
             VolumeMessage::Socket(number, message),

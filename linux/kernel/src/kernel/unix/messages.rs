@@ -135,13 +135,7 @@ impl SocketCall<'_> {
 
     pub(in crate::kernel) fn send_unix(&mut self, id: ObjectId, outgoing: &OutgoingMessage) -> CallResult {
         let message = self.decode_unix_control(outgoing)?;
-        if !message.rights.is_empty()
-            && let UnixSocket { path, remote, .. } = &*self.unix(id)?
-            && remote.bridge.is_some()
-        {
-            let path = if remote.path.is_empty() { path } else { &remote.path };
-            return Err(super::bridges::refusal("passing descriptors", path));
-        }
+        self.check_bridge(id, !message.rights.is_empty())?;
         match (self.unix(id)?.options.kind, outgoing.flags.has(MSG_OOB)) {
             (SOCK_STREAM, true) => Err(Refused("`MSG_OOB` on a Unix socket")),
             (_, true) => Err(Errno(EOPNOTSUPP)),

@@ -38,7 +38,7 @@ pub(super) struct UnixDirectory {
     /// The open sockets of type `SOCK_DGRAM`.
     datagram: Vec<ObjectId>,
     /// The connections to other nodes, by their numbers.
-    pub(super) bridges: BTreeMap<u64, UnixBridge>,
+    bridges: BTreeMap<u64, UnixBridge>,
 }
 
 /// The device and the inode number of a socket's file.

@@ -1,5 +1,6 @@
 //! The key `compose`. Each service becomes a table `[server.NAME]`, which the one in the cluster file overrides.
 
+mod data_directories;
 mod problems;
 mod source;
 mod tables;
@@ -81,6 +82,7 @@ pub(super) fn expand(
     project.services.iter().for_each(|service| add_names(service, source));
     let overrides = find("server").map_or(Ok(Vec::new()), |servers| servers.entries("[server.NAME]"))?;
     project.problems.retain(|problem| !problems::is_overridden(problem, &overrides));
+    problems::remove_refused_mounts(&mut project);
     if project.problems.is_empty() {
         check_names(&project, &overrides, origins)?;
     }
@@ -192,6 +194,11 @@ pub(super) fn finish(
             }
         }
     }
+    let detached = data_directories::detach(&mut cluster, project, document, source);
+    note(
+        "data directories that faults reach, and whose changes the mounts of the whole project do not show",
+        &detached,
+    );
     let shared = cluster.mounts().into_iter().flat_map(|mounts| mounts.shared).map(|name| match name {
         VolumeName::Named(path) | VolumeName::Machine(path) => {
             source::portable(&path.to_string_lossy(), source)

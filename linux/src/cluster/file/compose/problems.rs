@@ -4,9 +4,13 @@ use super::tables::{ComposeOrigins, program_name};
 use crate::Cluster;
 use crate::cluster::file::keys::keys_of;
 use crate::cluster::file::values::{Mistake, ParseResult, TomlEntry, in_order};
-use crate::cluster::file::{apply, container};
+use crate::cluster::file::{apply, container, lifecycle, programs};
+use crate::kernel::ProgramRole;
 use seedfast_campaign::scenario_files::ScenarioSource;
-use seedfast_containers::compose::{ComposePlace, ComposeProblem, ServiceOmission, join_path, omissions};
+use seedfast_containers::__private::OpenArchives;
+use seedfast_containers::compose::{
+    ComposePlace, ComposeProblem, ComposeProject, ServiceOmission, join_path, omissions,
+};
 use toml::de::DeTable;
 
 pub(super) fn omission(table: TomlEntry<'_>) -> ParseResult<ServiceOmission> {
@@ -40,37 +44,57 @@ pub(super) fn is_overridden(problem: &ComposeProblem, overrides: &[TomlEntry<'_>
         .any(|own| mounts.iter().any(|target| own.get(target).is_some()))
 }
 
-/// Returns a mistake for each image of a service that cannot be loaded.
-fn missing_images(document: &DeTable<'_>, source: &mut ScenarioSource) -> Vec<Mistake> {
-    let entries = in_order(document);
-    let find = |key| entries.iter().copied().find(|entry| entry.key == key);
-    let servers = find("server").and_then(|servers| servers.entries("").ok()).unwrap_or_default();
-    let mut tried = Vec::new();
-    let mut mistakes = Vec::new();
-    let mut archives = Default::default();
-    for image in servers.into_iter().filter_map(|server| server.get("image")) {
-        let name = image.get("name").or(image.get("built")).and_then(|name| name.text().ok());
-        // A variable that has no value is reported already.
-        if name.is_none_or(|name| name.contains('$')) || tried.contains(&name) {
-            continue;
+/// Leaves the services as they will be after the paste, so that their further checks report nothing twice.
+pub(super) fn remove_refused_mounts(project: &mut ComposeProject) {
+    for remedy in project.problems.iter().filter_map(|problem| problem.remedy.as_ref()) {
+        for service in project.services.iter_mut().filter(|service| service.name == remedy.service) {
+            service.mounts.retain(|mount| !remedy.mounts.contains(&mount.target));
         }
-        tried.push(name);
-        let mut load = || {
-            let mut cluster = Cluster::new().executables("image", 1, "");
-            cluster.executables.open_archives = std::mem::take(&mut archives);
-            let cluster = find("images")
-                .into_iter()
-                .try_fold(cluster, |cluster, entry| apply(cluster, entry, source))?;
-            let mut cluster = container::image(cluster, image, source)?;
-            archives = std::mem::take(&mut cluster.executables.open_archives);
-            cluster.last().check_container().map_err(|why| image.mistake(why))
-        };
-        mistakes.extend(load().err());
     }
-    mistakes
 }
 
-/// Returns one mistake for the problems of a project and its missing images. `first` has stopped the cluster's build.
+/// Returns a cluster without programs, with the settings in which they find their files.
+fn empty_cluster(entries: &[TomlEntry<'_>], source: &mut ScenarioSource) -> ParseResult<Cluster> {
+    let mut settings = entries.iter().filter(|entry| matches!(entry.key, "images" | "machine_paths"));
+    settings.try_fold(Cluster::new(), |cluster, entry| apply(cluster, *entry, source))
+}
+
+/// Brings an image into the cache. The archives stay open even if it is missing, so each is decompressed once.
+fn load_image(
+    cluster: Cluster,
+    image: TomlEntry<'_>,
+    archives: &mut OpenArchives,
+    source: &mut ScenarioSource,
+) -> ParseResult<()> {
+    let mut cluster = cluster.executables("image", 1, "");
+    cluster.executables.open_archives = std::mem::take(archives);
+    let mut cluster = container::image(cluster, image, source)?;
+    *archives = std::mem::take(&mut cluster.executables.open_archives);
+    cluster.last().check_container().map_err(|why| image.mistake(why))
+}
+
+/// Builds each service alone, and returns the first mistake of each. A missing image is reported once.
+fn mistakes_of_services(document: &DeTable<'_>, source: &mut ScenarioSource) -> Vec<Mistake> {
+    let entries = in_order(document);
+    let servers = entries.iter().find(|entry| entry.key == "server");
+    let servers = servers.and_then(|servers| servers.entries("").ok()).unwrap_or_default();
+    let mut missing = Vec::new();
+    let mut archives = OpenArchives::default();
+    let check = |&server: &TomlEntry<'_>| {
+        let Some(image) = server.get("image") else { return Ok(()) };
+        let name = image.get("name").or(image.get("built")).unwrap_or(image).text()?.to_owned();
+        if missing.contains(&name) {
+            return Ok(());
+        }
+        load_image(empty_cluster(&entries, source)?, image, &mut archives, source)
+            .inspect_err(|_| missing.push(name))?;
+        let cluster = programs::add(empty_cluster(&entries, source)?, server, ProgramRole::Server, source)?;
+        lifecycle::apply(cluster, server, &servers, source).map(drop)
+    };
+    servers.iter().map(check).filter_map(Result::err).collect()
+}
+
+/// Returns one mistake for the problems of a project and of its services. `first` has stopped the cluster's build.
 pub(in crate::cluster::file) fn report(
     mut problems: Vec<ComposeProblem>,
     first: Option<Mistake>,
@@ -78,9 +102,14 @@ pub(in crate::cluster::file) fn report(
     source: &mut ScenarioSource,
     origins: &mut ComposeOrigins,
 ) -> Mistake {
-    for Mistake { offset, what } in first.into_iter().chain(missing_images(document, source)) {
-        if problems.iter().all(|known| known.error.what != what) {
-            problems.extend(origins.place(offset).map(|place| place.error(what).into()));
+    for Mistake { offset, what } in first.into_iter().chain(mistakes_of_services(document, source)) {
+        let Some(error) = origins.place(offset).map(|place| place.error(what)) else { continue };
+        // A variable that has no value stays in its string, and is reported already.
+        let is_cause = |known: &ComposeProblem| {
+            known.error.place == error.place && (known.error.what == error.what || error.what.contains('$'))
+        };
+        if !problems.iter().any(is_cause) {
+            problems.push(error.into());
         }
     }
     let mut what = match &problems[..] {

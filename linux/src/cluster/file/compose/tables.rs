@@ -113,6 +113,11 @@ impl ValueOrigin {
 }
 
 impl ComposeOrigins {
+    /// Whether an offset stands for a place in a Compose file.
+    pub(super) fn has(offset: usize) -> bool {
+        offset >= FIRST_OFFSET
+    }
+
     fn at(&mut self, place: &ComposePlace) -> ValueOrigin {
         self.0.push(place.clone());
         ValueOrigin(FIRST_OFFSET + self.0.len() - 1)

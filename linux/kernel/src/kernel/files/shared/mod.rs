@@ -21,6 +21,7 @@ use seedfast_boundary::PeerSet;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::mem::swap;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 /// The shared volumes of a run. Clones refer to the same ones.
@@ -62,6 +63,8 @@ pub(super) struct VolumeAccess {
     pub(super) volumes: Option<SharedVolumes>,
     is_borrowed: bool,
     pub(super) state: VolumeState,
+    /// Whether this node has woken another by the release of a lock, and has asked for none since.
+    pub(super) has_woken_waiters: bool,
     /// The pid files that this node has created there.
     pub(super) pid_files: Vec<InodeId>,
 }
@@ -177,6 +180,21 @@ impl FileCall<'_> {
             return Err(self.files.refuse_sharing("a FIFO", inode));
         }
         Ok(())
+    }
+
+    /// Refuses a new entry in a directory that stands for the data directory of a service, which would not see it.
+    pub(super) fn check_not_detached(&self, directory: InodeId) -> CallResult<()> {
+        let contains = |top: &&PathBuf| Path::new(&self.files.path_of(directory)).starts_with(top);
+        match self.node.setup.container.detached.iter().find(contains) {
+            None => Ok(()),
+            Some(top) => {
+                let what = format!(
+                    "a write to a service's own data directory ({}; give its mount `shared = true` in the cluster file)",
+                    top.display()
+                );
+                Err(Refused(what.leak()))
+            }
+        }
     }
 
     /// Gives up what a program that has ended holds in the shared volumes, before its files are released.
