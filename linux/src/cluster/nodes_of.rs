@@ -24,7 +24,7 @@ pub(crate) struct OuterScenario {
 
 /// The last start of a node's program.
 #[derive(Clone, Copy, Default)]
-struct ProgramStart {
+struct NodeProgramStart {
     incarnation: Incarnation,
     is_running: bool,
 }
@@ -33,12 +33,12 @@ pub(crate) struct ProgramsAsNodes {
     programs: ProgramScene,
     outer: Box<dyn Scene>,
     device: &'static str,
-    starts: Vec<ProgramStart>,
+    starts: Vec<NodeProgramStart>,
 }
 
 impl ProgramsAsNodes {
     pub(crate) fn new(programs: ProgramScene, outer: Box<dyn Scene>, device: &'static str) -> Self {
-        let starts = vec![ProgramStart::default(); programs.settings.names.len()];
+        let starts = vec![NodeProgramStart::default(); programs.settings.names.len()];
         ProgramsAsNodes { programs, outer, device, starts }
     }
 

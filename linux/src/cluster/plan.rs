@@ -5,7 +5,7 @@ use crate::cluster::disks::BEFORE_DAMAGE;
 use crate::cluster::executables::USUAL_PATH;
 use crate::cluster::nodes_of::ProgramsAsNodes;
 use crate::cluster::scene::{PreparedRun, ProgramScene, RunVariant};
-use crate::cluster::suites::DrawnTests;
+use crate::cluster::suites::{DrawnTests, USUAL_MENTIONS};
 use crate::cluster::test_templates::OPENING;
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::judging::JUDGE_PATHS;
@@ -422,7 +422,7 @@ impl Scenario for Cluster {
     }
 
     fn pinned(&self) -> Vec<&'static str> {
-        vec![OPENING, TEST_TURNS]
+        vec![OPENING, TEST_TURNS, USUAL_MENTIONS]
     }
 
     fn known_failures(&self) -> KnownFailures {

@@ -19,6 +19,8 @@ use std::time::Duration;
 
 /// The simulated time in which all servers have to become ready.
 const LONGEST_BOOT: Duration = Duration::from_secs(120);
+/// The same with a suite, whose runner may wait for each file that it lists.
+const LONGEST_SUITE_BOOT: Duration = Duration::from_secs(600);
 /// The number of lines that are shown of a server that does not.
 const LAST_LINES: usize = 15;
 /// Maximum number of remedies that are shown for it.
@@ -113,7 +115,10 @@ impl Cluster {
         let default_faults = std::mem::take(&mut self.default_faults);
         self.times.ends_when_ready = true;
         let waits = self.programs.iter().flat_map(|program| &program.ready).map(ReadySign::boot_delay);
-        let longest = waits.fold(LONGEST_BOOT, Duration::saturating_add);
+        let longest = waits.fold(
+            if self.suites.is_empty() { LONGEST_BOOT } else { LONGEST_SUITE_BOOT },
+            Duration::saturating_add,
+        );
         self = self.faults([]).warm_up(least.max(longest));
         let needed = self.measure_boots(trace)?;
         (self.times.ends_when_ready, self.families, self.preempts) = (false, families, preempts);

@@ -65,6 +65,12 @@ pub(crate) struct RunVariant<'a> {
 
 pub(crate) type PreparedRun = (Box<dyn Scene>, Rc<ClusterProgress>, Vec<Rc<RefCell<Kernel>>>);
 
+/// The drivers of the programs that no supervisor starts.
+struct SceneDrivers {
+    adapters: Vec<Rc<AdapterDriver>>,
+    suites: Vec<Rc<SuiteDriver>>,
+}
+
 pub(crate) struct ProgramScene {
     pub(crate) kernels: Vec<Rc<RefCell<Kernel>>>,
     pub(crate) settings: Rc<ClusterSettings>,
@@ -76,8 +82,7 @@ pub(crate) struct ProgramScene {
     is_complete: bool,
     healing: RunHealing,
     steering: RunSteering,
-    adapters: Vec<Rc<AdapterDriver>>,
-    suites: Vec<Rc<SuiteDriver>>,
+    drivers: SceneDrivers,
     watch: ClusterWatch,
     /// What was found wrong first.
     failures: Vec<FailureRecord>,
@@ -125,8 +130,7 @@ impl ProgramScene {
             observers: cluster.observers.iter().map(|create| create()).collect(),
             healing: RunHealing::new(cluster, schedule),
             steering,
-            adapters,
-            suites,
+            drivers: SceneDrivers { adapters, suites },
             watch: ClusterWatch::new(cluster, schedule),
             failures: Vec::new(),
         })
@@ -136,8 +140,16 @@ impl ProgramScene {
     pub(crate) fn adopt(&mut self, of_seed: ProgramScene) {
         // The switches of a plan count the starts of a program from the end of the boot.
         self.progress.switches.take();
-        self.adapters.iter().zip(&of_seed.adapters).for_each(|(adapter, of_seed)| adapter.adopt(of_seed));
-        self.suites.iter().zip(&of_seed.suites).for_each(|(suite, of_seed)| suite.adopt(of_seed));
+        self.drivers
+            .adapters
+            .iter()
+            .zip(&of_seed.drivers.adapters)
+            .for_each(|(adapter, of_seed)| adapter.adopt(of_seed));
+        self.drivers
+            .suites
+            .iter()
+            .zip(&of_seed.drivers.suites)
+            .for_each(|(suite, of_seed)| suite.adopt(of_seed));
         for (kernel, unbooted) in self.kernels.iter().zip(&of_seed.kernels) {
             kernel.borrow_mut().adopt(&unbooted.borrow());
         }
@@ -319,7 +331,7 @@ impl Scene for ProgramScene {
     }
 
     fn later_end(&mut self, at: Instant) -> Option<Instant> {
-        if self.suites.iter().any(|suite| suite.is_running()) {
+        if self.drivers.suites.iter().any(|suite| suite.is_running()) {
             return Some(Instant::from_nanos(at.as_nanos() + self.healing.patience().max(SECOND)));
         }
         if at >= self.healing.end() && self.had_time() && !self.progress.unfinished.borrow().is_empty() {
@@ -393,8 +405,8 @@ impl Scene for ProgramScene {
 
     fn evidence(&self, _at: Instant, evidence: &mut Evidence) {
         self.lines.evidence(&self.progress, evidence);
-        self.adapters.iter().for_each(|adapter| adapter.evidence(evidence));
-        self.suites.iter().for_each(|suite| suite.evidence(&self.progress, evidence));
+        self.drivers.adapters.iter().for_each(|adapter| adapter.evidence(evidence));
+        self.drivers.suites.iter().for_each(|suite| suite.evidence(&self.progress, evidence));
         operators::evidence(&self.progress, evidence);
         self.watch.complete(
             &self.kernels,

@@ -42,6 +42,10 @@ fn each_mistake_of_a_suite_has_its_sentence() {
         ("[suite]\ncommand = 'true'", "[suite.NAME]"),
         ("suite.a = { command = 'echo text >r', junit = 'r' }", "is not XML"),
         ("suite.a = { command = 'echo \"<a/>\" >r', junit = 'r' }", "r has no test"),
+        (
+            "suite.a = { command = 'echo \"<testcase name=\\\"a\\\"><error/></testcase>\" >r', junit = 'r' }",
+            "no test of the suite `a` passes",
+        ),
         ("suite.a.command = 'go test -exec true'", "`-exec` would run"),
         ("suite.a.command = 'cd absent && cargo test'", "cannot be compiled in"),
     ] {

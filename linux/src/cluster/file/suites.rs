@@ -54,7 +54,8 @@ pub(super) fn compile(
     source: &mut ScenarioSource,
 ) -> ParseResult<Cluster> {
     let name = cluster.last().name;
-    let Some(call) = CompilerCall::find(&words_of(command)?).filter(|_| cluster.suites.contains_key(name))
+    let Some(call) = CompilerCall::find(&words_of(command)?, &cluster.last().environment)
+        .filter(|_| cluster.suites.contains_key(name))
     else {
         return Ok(cluster);
     };

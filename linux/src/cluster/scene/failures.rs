@@ -36,7 +36,7 @@ impl ProgramScene {
     pub(super) fn judge_line(&mut self, seen: Seen<'_>) -> Vec<FailureRecord> {
         let mut failures = self.watch.line(seen, &self.kernels[usize::from(seen.node.0)]);
         // A driver ends its turn with a notice, so the lines of the test are in the trace by then.
-        if let Some(suite) = self.suites.iter().find(|suite| suite.node == seen.node.0)
+        if let Some(suite) = self.drivers.suites.iter().find(|suite| suite.node == seen.node.0)
             && seen.bytes.starts_with(NOTICE.as_bytes())
         {
             failures.extend(suite.judge(&self.progress, self.healing.has_faults, self.had_time()));
@@ -77,7 +77,8 @@ impl ProgramScene {
         let mut failures = history_failures(&mut self.lines.history);
         // An anomaly is the better account of the same loss.
         if failures.is_empty()
-            && let Some((node, loss)) = self.adapters.iter().find_map(|adapter| adapter.judge_durability())
+            && let Some((node, loss)) =
+                self.drivers.adapters.iter().find_map(|adapter| adapter.judge_durability())
         {
             failures.push(self.at_node(node, loss));
         }
@@ -148,7 +149,7 @@ impl ProgramScene {
 
     /// Names the adapters that are stuck, or else the servers that have never been ready and wait for no other.
     fn judge_readiness(&self) -> Vec<FailureRecord> {
-        let overdue = self.adapters.iter().filter_map(|adapter| adapter.judge_overdue());
+        let overdue = self.drivers.adapters.iter().filter_map(|adapter| adapter.judge_overdue());
         let mut failures = Vec::from_iter(overdue.map(|(node, failure)| self.at_node(node, failure)));
         let unready = self.kernels.iter().zip(0..).filter_map(|(kernel, node)| {
             let kernel = kernel.borrow();

@@ -3,27 +3,28 @@
 //! A seed draws one such test of each suite. These runs are made when a plan first needs them.
 
 use super::verdicts::{ending_clause, last_lines};
-use super::{LEFT_OUT, LISTS_TESTS, left_out_by};
+use super::{LEFT_OUT, LISTS_TESTS, USUAL_MENTIONS, left_out_by};
 use crate::cluster::Cluster;
 use crate::cluster::boot::BOOT_SEED;
 use crate::cluster::plan::nanos;
 use crate::kernel::ProgramRole;
+use seedfast_campaign::__private::fault_mentions;
 use seedfast_campaign::executor::is_overdue;
 use seedfast_harness::rules::FaultSurface;
 use seedfast_harness::sampler::environment::calm_disk;
-use seedfast_harness::sampler::{Draws, MICRO};
-use seedfast_sim::__private::{SuiteTest, TEST_TURNS, TestEnding, TestExecution};
+use seedfast_harness::sampler::{Draw, Draws, MICRO};
+use seedfast_sim::__private::{RECORDS_TRAFFIC, SuiteTest, TEST_TURNS, TestEnding, TestExecution};
 use seedfast_sim::evidence::Doubt;
 use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::trace::NoTrace;
 use seedfast_sim::{Fault, Nanos, Network, Outcome, Plan, PlanExecutor, RunRequest, Schedule, Timed};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// The number of tests that a seed draws until one passes without faults.
-const MOST_DRAWS: usize = 32;
+/// The number of tests that a seed draws until one uses the network. The others may still have races.
+const MOST_DRAWS: [usize; 4] = [1, 32, 32, 32];
 /// The turns that a test may take without faults.
 const BASELINE_TURNS: u64 = 1_000_000;
 /// Under faults it may take this multiple of its own turns, and this many more.
@@ -36,7 +37,10 @@ type BaselineResult = Result<Arc<[TestExecution]>, String>;
 
 /// The results of the runs so far, by the number of the plan that selects their test.
 #[derive(Default)]
-pub(crate) struct SuiteBaselines(Mutex<BTreeMap<String, BaselineResult>>);
+pub(crate) struct SuiteBaselines {
+    results: Mutex<BTreeMap<String, BaselineResult>>,
+    with_traffic: Mutex<BTreeSet<String>>,
+}
 
 /// What the suites contribute to the plan of a seed.
 #[derive(Default)]
@@ -54,6 +58,10 @@ impl DrawnTests {
         // Under another network or disk, the test would run at another time.
         Schedule { network: Network::lan(), disk: calm_disk(), ..surface.schedule(draws) }
     }
+}
+
+fn has_passed(execution: &TestExecution) -> bool {
+    execution.ending == TestEnding::Passed
 }
 
 fn is_unusable(execution: &TestExecution) -> bool {
@@ -77,14 +85,25 @@ impl Cluster {
     }
 
     fn baseline(&self, key: &str) -> BaselineResult {
-        let known = || self.baselines.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = || self.baselines.results.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(result) = known().get(key) {
             return result.clone();
         }
         let mut plan = self.calm_suite_plan(BOOT_SEED);
-        plan.workload.extend([(key.to_owned(), 1), (TEST_TURNS.to_owned(), BASELINE_TURNS)]);
+        plan.workload.extend([
+            (key.to_owned(), 1),
+            (RECORDS_TRAFFIC.to_owned(), 1),
+            (TEST_TURNS.to_owned(), BASELINE_TURNS),
+        ]);
         let result = self.execute(RunRequest::whole(BOOT_SEED, &plan), &mut NoTrace).and_then(|output| {
             let Outcome { activity, failures, .. } = output.outcome;
+            if !activity.conversations.is_empty() {
+                self.baselines
+                    .with_traffic
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .insert(key.to_owned());
+            }
             let Some(failure) = failures.first().filter(|_| activity.tests.is_empty()) else {
                 return Ok(activity.tests.into());
             };
@@ -125,7 +144,7 @@ impl Cluster {
                     ));
                 }
                 _ if spec.select.is_empty() => tests.push(whole),
-                parts => tests.extend(parts.iter().map(|part| part.test.clone())),
+                parts => tests.extend(BTreeSet::from_iter(parts.iter().map(|part| part.test.clone()))),
             }
         }
         Ok(tests)
@@ -151,6 +170,24 @@ impl Cluster {
         scope
     }
 
+    /// Returns the key of a test that passes, preferably one that uses the network, and notes those that do not pass.
+    fn draw_test(&self, mut keys: Vec<String>, draw: &mut Draw, drawn: &mut DrawnTests) -> Option<String> {
+        let most = draw.one_of(&MOST_DRAWS);
+        let mut offline = Vec::new();
+        while !keys.is_empty() && offline.len() < most {
+            let key = keys.swap_remove(draw.between(0, keys.len() as u64 - 1) as usize);
+            let Ok(executions) = self.baseline(&key) else { return Some(key) };
+            drawn.numbers.extend(left_out_numbers(&executions));
+            if executions.iter().any(has_passed) {
+                if self.baselines.with_traffic.lock().unwrap_or_else(PoisonError::into_inner).contains(&key) {
+                    return Some(key);
+                }
+                offline.push(key);
+            }
+        }
+        offline.into_iter().next()
+    }
+
     /// Draws the tests of a seed. If a run without faults has an error, the seed's own run meets it again.
     pub(crate) fn draw_suite_tests(&self, seed: u64) -> DrawnTests {
         let mut drawn = DrawnTests::default();
@@ -160,21 +197,15 @@ impl Cluster {
         let all = self.suite_tests().unwrap_or_default();
         let mut passed = Vec::new();
         for name in self.suites.keys() {
-            let mut tests = Vec::from_iter(all.iter().filter(|test| test.suite == *name));
-            let mut draw = Draws::new("suite", seed).of(name);
-            for _ in 0..MOST_DRAWS.min(tests.len()) {
-                let key = tests.swap_remove(draw.between(0, tests.len() as u64 - 1) as usize).key();
-                if let Ok(executions) = self.baseline(&key) {
-                    drawn.numbers.extend(left_out_numbers(&executions));
-                    let Some(one) = executions.iter().find(|one| one.ending == TestEnding::Passed) else {
-                        continue;
-                    };
-                    passed.push(one.clone());
-                }
+            let tests = all.iter().filter(|test| test.suite == *name).map(SuiteTest::key).collect();
+            if let Some(key) = self.draw_test(tests, &mut Draws::new("suite", seed).of(name), &mut drawn) {
+                let executions = self.baseline(&key).unwrap_or_default();
+                passed.extend(executions.iter().filter(|one| has_passed(one)).cloned());
                 drawn.numbers.insert(key, 1);
-                break;
             }
         }
+        let mentions = passed.iter().map(|one| fault_mentions(&one.output) as u64).max();
+        drawn.numbers.insert(USUAL_MENTIONS.to_owned(), mentions.unwrap_or(0));
         let turns = passed.iter().map(|one| one.turns * TURNS_FACTOR + SPARE_TURNS).max();
         drawn.numbers.insert(TEST_TURNS.to_owned(), turns.unwrap_or(BASELINE_TURNS));
         let times =
@@ -206,7 +237,17 @@ impl Cluster {
                 return Err(format!("the suite `{suite}` has no test `{name}`; it may have been renamed"));
             }
         }
-        let known = self.baselines.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if is_whole && !is_listing && request.plan.workload.contains_key(USUAL_MENTIONS) {
+            // Shrinking lowers the number of a drawn test, but keeps it.
+            let drawn = Vec::from_iter(request.plan.workload.keys().filter_map(|key| SuiteTest::of_key(key)));
+            if let Some(name) = self.suites.keys().find(|name| drawn.iter().all(|test| test.suite != **name))
+            {
+                return Err(format!(
+                    "no test of the suite `{name}` passes without faults; `explore --bound 0` lists their errors"
+                ));
+            }
+        }
+        let known = self.baselines.results.lock().unwrap_or_else(PoisonError::into_inner);
         for test in left_out_by(request.plan) {
             let whole = SuiteTest { name: String::new(), ..test.clone() };
             let executions = known.get(&test.key()).or(known.get(&whole.key())).into_iter().flatten();
@@ -219,14 +260,6 @@ impl Cluster {
                 None => doubt,
             };
             outcome.evidence.of(&format!("test {}", test.name)).warn("left-out", doubt);
-        }
-        for name in self.suites.keys() {
-            outcome.evidence.of(&format!("suite {name}")).expect("no-tests", has_run(name), || {
-                Doubt::new(
-                    "none of the drawn tests passes without faults",
-                    "`explore --bound 0` lists their errors",
-                )
-            });
         }
         self.warnings.apply(&mut outcome.evidence);
         Ok(())

@@ -22,6 +22,8 @@ const GO_RECORDER: &str = r#"-exec=sh -c 'cp "$0" "$SEEDFAST_OUT/$$" && printf "
 /// The flags of Go's test binaries that name temporary paths of the machine.
 const GO_PATH_FLAGS: [&str; 4] =
     ["-test.gocoverdir", "-test.coverprofile", "-test.outputdir", "-test.testlogfile"];
+/// The prefixes of the variables of a suite that its compiler gets. Others may name hosts and paths of the cluster.
+const BUILD_VARIABLES: [&str; 5] = ["GO", "CGO_", "CARGO_", "RUST", "SQLX_OFFLINE"];
 /// The flags of `cargo test` whose value is the next word.
 const CARGO_VALUE_FLAGS: &str = "-p --package --exclude --bin --example --test --bench -F --features -j --jobs --profile \
     --target --target-dir --manifest-path --color --config -Z";
@@ -47,11 +49,14 @@ pub(crate) struct CompiledBinary {
 
 impl CompilerCall {
     /// Finds the call in a command, which may be a list of simple commands for a shell.
-    pub(crate) fn find(words: &[String]) -> Option<Self> {
+    pub(crate) fn find(words: &[String], environment: &[(String, String)]) -> Option<Self> {
         let commands = match script_index(words) {
-            Some(script) => {
-                words[script].split([';', '\n']).flat_map(|part| part.split("&&")).filter_map(split).collect()
-            }
+            Some(script) => words[script]
+                .replace("2>&1", "")
+                .split([';', '|', '\n'])
+                .flat_map(|part| part.split("&&"))
+                .filter_map(split)
+                .collect(),
             None => vec![words.to_vec()],
         };
         let mut directory = PathBuf::new();
@@ -63,8 +68,11 @@ impl CompilerCall {
                 [cd, path] if cd == "cd" => directory.push(path),
                 [tool, test, arguments @ ..] if (tool == "go" || tool == "cargo") && test == "test" => {
                     let variables = start.filter_map(|word| word.split_once('='));
-                    let variables =
-                        variables.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+                    let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
+                    let of_suite = environment
+                        .iter()
+                        .filter(|(name, _)| BUILD_VARIABLES.iter().any(|prefix| name.starts_with(prefix)));
+                    let variables = of_suite.cloned().chain(variables).collect();
                     return Some(CompilerCall {
                         directory,
                         variables,
@@ -206,7 +214,7 @@ impl Cluster {
         if let ProgramMain::Executable(first) = &program.main {
             words.insert(0, first.clone());
         }
-        let call = CompilerCall::find(&words)
+        let call = CompilerCall::find(&words, &program.environment)
             .ok_or("has nothing to compile: its command is not `go test` or `cargo test`".to_owned());
         match call.and_then(|call| Ok((call.compile(project.as_ref())?, call))) {
             Ok((binaries, call)) => call.install(self, binaries),

@@ -23,13 +23,15 @@ const LONGEST_LINE: usize = 500;
 
 /// What a plan asks of a suite.
 #[derive(Clone, Default)]
-pub(super) struct SuiteOrder {
+pub(super) struct SuiteSelection {
     /// Whether all tests are to be reported as skipped.
     pub(super) lists: bool,
     pub(super) test: Option<String>,
     /// The tests that fail without faults.
     pub(super) left_out: BTreeSet<String>,
     pub(super) max_turns: u64,
+    /// How often the test prints the words of a connection error without faults.
+    pub(super) usual_mentions: u64,
     /// The time from the selection to the heal.
     pub(super) faults_for: Nanos,
 }
@@ -46,10 +48,21 @@ enum SuitePhase {
     Ended,
 }
 
+/// What the selected test has done so far.
+#[derive(Default)]
+struct RunningTest {
+    begin: Option<Nanos>,
+    end: Option<Nanos>,
+    turns: u64,
+    output: VecDeque<String>,
+    reports: Vec<String>,
+    verdict: Option<RunnerVerdict>,
+}
+
 /// All times are on the node's clock.
 #[derive(Default)]
 pub(super) struct SuiteState {
-    pub(super) order: SuiteOrder,
+    pub(super) selection: SuiteSelection,
     pub(super) hooks: RunnerHooks,
     phase: SuitePhase,
     booted_at: Option<Nanos>,
@@ -59,12 +72,7 @@ pub(super) struct SuiteState {
     awaits_selection: bool,
     /// The number of the program with the selected test.
     program: Option<usize>,
-    begin: Option<Nanos>,
-    end: Option<Nanos>,
-    turns: u64,
-    output: VecDeque<String>,
-    reports: Vec<String>,
-    verdict: Option<RunnerVerdict>,
+    test: RunningTest,
     status: Option<i32>,
     /// The results that the scene has not judged yet.
     pub(super) ended: Option<Vec<EndedTest>>,
@@ -85,16 +93,16 @@ impl ProgramDriver for SuiteDriver {
         let state = &mut *self.state.borrow_mut();
         if let Some(message) = HookMessage::parse(&line) {
             self.receive(state, message);
-        } else if let Some(report) = state.reports.last_mut() {
+        } else if let Some(report) = state.test.reports.last_mut() {
             report.extend([&*line, "\n"]);
         } else if !line.is_empty() {
             if let Some(message) = state.program.and_then(|_| binary_message(&line)) {
                 self.receive(state, message);
             }
-            if state.output.len() == KEPT_LINES {
-                state.output.pop_front();
+            if state.test.output.len() == KEPT_LINES {
+                state.test.output.pop_front();
             }
-            state.output.push_back(line[..line.floor_char_boundary(LONGEST_LINE)].to_owned());
+            state.test.output.push_back(clipped(&line));
             return false;
         }
         true
@@ -103,7 +111,7 @@ impl ProgramDriver for SuiteDriver {
     fn step(&self, program: &mut DrivenProgram<'_>) -> Option<u64> {
         let state = &mut *self.state.borrow_mut();
         let now = program.now();
-        state.turns += u64::from(now != state.now);
+        state.test.turns += u64::from(now != state.now);
         state.now = now;
         let booted_at = *state.booted_at.get_or_insert(now);
         match state.phase {
@@ -125,7 +133,7 @@ impl ProgramDriver for SuiteDriver {
         let state = &mut *self.state.borrow_mut();
         if state.phase == SuitePhase::Listing {
             state.hooks.install(start);
-        } else if let (Some(program), Some(test)) = (state.program, &state.order.test)
+        } else if let (Some(program), Some(test)) = (state.program, &state.selection.test)
             && start.path.strip_prefix(HOOKS_DIRECTORY.as_bytes()) == Some(b"/selected")
         {
             *start = state.hooks.programs[program].selecting(test);
@@ -140,7 +148,7 @@ impl ProgramDriver for SuiteDriver {
 impl SuiteDriver {
     /// Continues a boot with the selection of a seed.
     pub(crate) fn adopt(&self, of_seed: &SuiteDriver) {
-        self.state.borrow_mut().order = of_seed.state.borrow().order.clone();
+        self.state.borrow_mut().selection = of_seed.state.borrow().selection.clone();
     }
 
     /// Whether the run has to go on for its test. The driver ends that in time.
@@ -166,10 +174,10 @@ impl SuiteDriver {
             }
             HookMessage::Test(test) => state.tests.push(test),
             HookMessage::Ready => state.awaits_selection = true,
-            HookMessage::Begin => state.begin = Some(state.now),
-            HookMessage::End => state.end = state.end.or(Some(state.now)),
-            HookMessage::Verdict(verdict) => state.verdict = Some(verdict),
-            HookMessage::Report => state.reports.push(String::new()),
+            HookMessage::Begin => state.test.begin = Some(state.now),
+            HookMessage::End => state.test.end = state.test.end.or(Some(state.now)),
+            HookMessage::Verdict(verdict) => state.test.verdict = Some(verdict),
+            HookMessage::Report => state.test.reports.push(String::new()),
             HookMessage::Exit(status) => state.status = Some(status),
         }
     }
@@ -200,7 +208,7 @@ impl SuiteDriver {
             self.name,
             format!(
                 "found no test{end}; check its `command` and `files`, or set `junit` if its runner is none of pytest, \
-                 unittest, Go, Jest, Vitest, `node --test` and cargo"
+                 unittest, Jest, Vitest, `node --test`, a test binary, and a literal `go test` or `cargo test`"
             ),
         );
         failure.identity.rule = "no tests".to_owned();
@@ -210,13 +218,14 @@ impl SuiteDriver {
     }
 
     fn select(&self, state: &mut SuiteState, program: &mut DrivenProgram<'_>) -> Option<Nanos> {
-        state.output.clear();
-        state.turns = 0;
-        let listed = state.tests.iter().find(|test| Some(&test.name) == state.order.test.as_ref());
-        let Some(name) = state.order.test.as_ref().filter(|_| listed.is_some() || self.spec.junit.is_some())
+        state.test.output.clear();
+        state.test.turns = 0;
+        let listed = state.tests.iter().find(|test| Some(&test.name) == state.selection.test.as_ref());
+        let Some(name) =
+            state.selection.test.as_ref().filter(|_| listed.is_some() || self.spec.junit.is_some())
         else {
             let skipped = || RunnerVerdict { ending: TestEnding::Skipped, ..RunnerVerdict::default() };
-            let tests = state.tests.iter().filter(|_| state.order.lists);
+            let tests = state.tests.iter().filter(|_| state.selection.lists);
             state.ended = Some(tests.map(|test| self.ended_test(state, &test.name, skipped(), "")).collect());
             state.phase = SuitePhase::Ended;
             program.notice(format_args!("runs no test"));
@@ -225,7 +234,7 @@ impl SuiteDriver {
         program.notice(format_args!("runs {}", if name.is_empty() { "all tests" } else { name }));
         state.program = listed.and_then(|test| test.program);
         state.phase = SuitePhase::Running(state.now);
-        state.begin = Some(state.now);
+        state.test.begin = Some(state.now);
         self.await_verdict(state, program, state.now)
     }
 
@@ -235,7 +244,7 @@ impl SuiteDriver {
         program: &mut DrivenProgram<'_>,
         since: Nanos,
     ) -> Option<Nanos> {
-        let name = state.order.test.as_deref().unwrap_or_default();
+        let name = state.selection.test.as_deref().unwrap_or_default();
         if std::mem::take(&mut state.awaits_selection) {
             let line = match state.program {
                 Some(number) => state.hooks.programs[number].directory.clone(),
@@ -244,10 +253,10 @@ impl SuiteDriver {
             };
             program.send(format_args!("{line}"));
         }
-        let deadline = since + state.order.faults_for + self.spec.hang_after;
-        let lines = || Vec::from_iter(state.output.iter().map(String::as_str));
+        let deadline = since + state.selection.faults_for + self.spec.hang_after;
+        let lines = || Vec::from_iter(state.test.output.iter().map(String::as_str));
         let unfinished = |ending, error| RunnerVerdict { ending, error, ..RunnerVerdict::default() };
-        let verdict = match (state.verdict.take(), state.status, state.program) {
+        let verdict = match (state.test.verdict.take(), state.status, state.program) {
             (Some(verdict), ..) => verdict,
             (_, Some(status), Some(number)) => state.hooks.programs[number].verdict(status, &lines()),
             (_, status, _) if status.is_some() || !program.is_running() => crash(status, &lines()),
@@ -255,10 +264,13 @@ impl SuiteDriver {
                 TestEnding::Hung,
                 format!("no verdict after {}", human(self.spec.hang_after.into())),
             ),
-            _ if state.turns.saturating_sub(state.now.saturating_sub(self.warm_up) / FREE_TURN)
-                >= state.order.max_turns =>
+            _ if state.test.turns.saturating_sub(state.now.saturating_sub(self.warm_up) / FREE_TURN)
+                >= state.selection.max_turns =>
             {
-                unfinished(TestEnding::Busy, format!("no verdict after {} turns of its node", state.turns))
+                unfinished(
+                    TestEnding::Busy,
+                    format!("no verdict after {} turns of its node", state.test.turns),
+                )
             }
             _ => return Some(deadline),
         };
@@ -287,7 +299,7 @@ impl SuiteDriver {
         output: &str,
     ) -> Result<Vec<EndedTest>, String> {
         let mut tests = Vec::new();
-        for report in &state.reports {
+        for report in &state.test.reports {
             for case in junit::cases(report)?.into_iter().filter(|case| name.is_empty() || case.name == name)
             {
                 // What a whole suite has printed belongs to no test in particular.
@@ -296,7 +308,7 @@ impl SuiteDriver {
             }
         }
         match tests[..] {
-            [] if state.reports.is_empty() => Err(format!("{path} was not written")),
+            [] if state.test.reports.is_empty() => Err(format!("{path} was not written")),
             [] if name.is_empty() => Err(format!("{path} has no test")),
             [] => Err(format!("{path} lacks the test, so check `select`")),
             _ => Ok(tests),
@@ -311,14 +323,23 @@ impl SuiteDriver {
             test: SuiteTest { suite: self.name.to_owned(), name: name.to_owned() },
             node: self.node,
             ending: verdict.ending,
-            time: state.begin.unwrap_or(state.now)..state.end.unwrap_or(state.now),
-            turns: state.turns,
-            error: error[..error.floor_char_boundary(LONGEST_LINE)].to_owned(),
+            time: state.test.begin.unwrap_or(state.now)..state.test.end.unwrap_or(state.now),
+            turns: state.test.turns,
+            error: clipped(error),
             line: line.to_owned(),
             output: without_name(output, name),
         };
         EndedTest { execution, statement: verdict.statement }
     }
+}
+
+/// Shortens a line between two words, because a part of a secret would not be masked.
+fn clipped(line: &str) -> String {
+    if line.len() <= LONGEST_LINE {
+        return line.to_owned();
+    }
+    let end = line[..line.floor_char_boundary(LONGEST_LINE)].rfind(' ').unwrap_or(0);
+    format!("{} ..", &line[..end])
 }
 
 /// Removes the lines in which a runner names its test. A name such as `TestConnectionReset` is no error.

@@ -6,7 +6,7 @@ use super::messages::RunnerVerdict;
 const SEPARATOR: &str = " > ";
 
 /// A test of a report.
-pub(super) struct JunitCase {
+pub(super) struct ReportedCase {
     pub(super) name: String,
     pub(super) verdict: RunnerVerdict,
     pub(super) output: String,
@@ -30,12 +30,12 @@ pub(super) fn selection(arguments: &[String], name: &str) -> String {
 }
 
 #[cfg(not(feature = "cluster-file"))]
-pub(super) fn cases(_: &str) -> Result<Vec<JunitCase>, String> {
+pub(super) fn cases(_: &str) -> Result<Vec<ReportedCase>, String> {
     Err("JUnit XML needs the feature `images` of seedfast-host".to_owned())
 }
 
 #[cfg(feature = "cluster-file")]
-pub(super) fn cases(report: &str) -> Result<Vec<JunitCase>, String> {
+pub(super) fn cases(report: &str) -> Result<Vec<ReportedCase>, String> {
     // Runners copy the colours of messages, which XML does not allow.
     let report = report.replace(|c: char| c.is_control() && !c.is_whitespace(), "").replace("&#x1B;", "");
     let document =
@@ -44,8 +44,8 @@ pub(super) fn cases(report: &str) -> Result<Vec<JunitCase>, String> {
 }
 
 #[cfg(feature = "cluster-file")]
-fn case(test: roxmltree::Node<'_, '_>) -> JunitCase {
-    use seedfast_sim::__private::TestEnding::{Failed, Raised, Skipped};
+fn case(test: roxmltree::Node<'_, '_>) -> ReportedCase {
+    use seedfast_sim::__private::TestEnding::{Failed, Raised, Skipped, TimedOut};
 
     let joined = |parts: [Option<&str>; 2], separator| {
         Vec::from_iter(parts.into_iter().flatten().filter(|part| !part.is_empty())).join(separator)
@@ -64,12 +64,14 @@ fn case(test: roxmltree::Node<'_, '_>) -> JunitCase {
     if let Some((result, ending)) = result {
         let message = result.attribute("message").or(result.text()).unwrap_or_default().trim();
         let class = result.attribute("type").filter(|class| !message.starts_with(class));
-        verdict.ending = ending;
+        // These are the words of Mocha, Jest, JUnit 4 and pytest.
+        let timeouts = ["Timeout of ", "Exceeded timeout of ", "test timed out after ", "Failed: Timeout"];
+        verdict.ending = if timeouts.iter().any(|words| message.contains(words)) { TimedOut } else { ending };
         verdict.error = joined([class, Some(message)], ": ");
         verdict.line = joined([test.attribute("file"), test.attribute("line")], ":");
     }
     let texts = test.descendants().filter(roxmltree::Node::is_text).filter_map(|text| text.text());
-    JunitCase {
+    ReportedCase {
         name: joined([test.attribute("classname"), test.attribute("name")], SEPARATOR),
         verdict,
         output: Vec::from_iter(texts.map(str::trim).filter(|text| !text.is_empty())).join("\n"),

@@ -62,7 +62,11 @@ impl<'a> HookMessage<'a> {
             "ready" => Self::Ready,
             "begin" => Self::Begin,
             "end" => Self::End,
-            "verdict" => Self::Verdict(serde_json::from_str(value).ok()?),
+            "verdict" => Self::Verdict(serde_json::from_str(value).unwrap_or_else(|why| RunnerVerdict {
+                ending: TestEnding::Crashed,
+                error: format!("its verdict cannot be read: {why}"),
+                ..RunnerVerdict::default()
+            })),
             "report" => Self::Report,
             "exit" => Self::Exit(value.parse().ok()?),
             _ => return None,

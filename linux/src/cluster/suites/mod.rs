@@ -20,7 +20,7 @@ use crate::cluster::plan::nanos;
 use crate::cluster::{Cluster, ProgramSpec, strings};
 use crate::kernel::{NodeSetup, ReadySign};
 use crate::platform::{Launch, ProgramMain};
-use driver::{SuiteOrder, SuiteState};
+use driver::{SuiteSelection, SuiteState};
 use runners::{HOOKS, HOOKS_DIRECTORY, SHELL};
 use seedfast_harness::sampler::SECOND;
 use seedfast_harness::sampler::generic::FaultFamily;
@@ -31,10 +31,12 @@ use std::time::Duration;
 
 /// The number of a plan whose run only lists the tests.
 const LISTS_TESTS: &str = "lists-tests";
+/// The number of a plan that counts the words of connection errors which its tests print without faults.
+pub(super) const USUAL_MENTIONS: &str = "test-error-mentions";
 /// The beginning of the numbers that name a test which fails without faults. They are 0, so shrinking keeps them.
 const LEFT_OUT: &str = "left-out:";
 /// The families that are no default with a suite. Tests rightly assume that their data stays and that clocks agree.
-const UNASSUMED_FAULTS: [FaultFamily; 4] =
+const OPT_IN_FAMILIES: [FaultFamily; 4] =
     [FaultFamily::Crashes, FaultFamily::PowerLosses, FaultFamily::Clocks, FaultFamily::DiskErrors];
 
 #[derive(Clone)]
@@ -86,7 +88,7 @@ impl Cluster {
         let name = program.name;
         self.suites.entry(name).or_default();
         if !self.has_stated_families {
-            self.families.retain(|family| !UNASSUMED_FAULTS.contains(family));
+            self.families.retain(|family| !OPT_IN_FAMILIES.contains(family));
         }
         let install = |cluster: Self, (path, text)| cluster.file(format!("{HOOKS_DIRECTORY}/{path}"), text);
         HOOKS.into_iter().fold(self, install).once().boot_once()
@@ -165,20 +167,21 @@ impl Cluster {
     /// Whether a number of a plan concerns a suite of this cluster.
     pub(super) fn is_suite_number(&self, name: &str) -> bool {
         let test = SuiteTest::of_key(name.strip_prefix(LEFT_OUT).unwrap_or(name));
-        [LISTS_TESTS, TEST_TURNS].contains(&name)
+        [LISTS_TESTS, TEST_TURNS, USUAL_MENTIONS].contains(&name)
             || test.is_some_and(|test| self.suites.contains_key(&*test.suite))
     }
 
-    fn suite_order(&self, suite: &str, plan: &Plan) -> Result<SuiteOrder, String> {
+    fn suite_selection(&self, suite: &str, plan: &Plan) -> Result<SuiteSelection, String> {
         let own = |test: SuiteTest| (test.suite == suite).then_some(test.name);
         let mut selected = Vec::from_iter(SuiteTest::selected_by(plan).into_iter().filter_map(own));
         if selected.len() > 1 {
             return Err(format!("a run has only one test of the suite `{suite}`: remove the other numbers"));
         }
         let heal = plan.schedule.faults.iter().find(|timed| timed.fault == Fault::Heal);
-        Ok(SuiteOrder {
+        Ok(SuiteSelection {
             lists: plan.workload.contains_key(LISTS_TESTS),
             test: selected.pop(),
+            usual_mentions: plan.workload.get(USUAL_MENTIONS).copied().unwrap_or(0),
             left_out: left_out_by(plan).filter_map(own).collect(),
             max_turns: plan.workload.get(TEST_TURNS).copied().filter(|turns| *turns > 0).unwrap_or(u64::MAX),
             faults_for: heal.map_or(0, |heal| heal.at.saturating_sub(nanos(self.times.warm_up))),
@@ -196,7 +199,7 @@ impl Cluster {
             let (Some(spec), Some(launch)) = (self.suites.get(name), &setup.launch) else { continue };
             let mut words = launch.arguments.clone();
             let mut state = SuiteState::default();
-            state.order = self.suite_order(name, plan)?;
+            state.selection = self.suite_selection(name, plan)?;
             state.hooks.stated = spec.runner;
             let is_compiled = matches!(spec.runner, Some(SuiteRunner::Go | SuiteRunner::Cargo));
             let is_script = program.own_file(words[0].as_ref()).is_some_and(|file| file.starts_with(b"#!"));

@@ -178,21 +178,36 @@ impl TestProgram {
     pub(super) fn verdict(&self, status: i32, lines: &[&str]) -> RunnerVerdict {
         let has = |start: &str| lines.iter().any(|line| line.starts_with(start));
         if status == 0 && (has("PASS") || has("test result: ok.")) {
-            let has_passed = has("--- PASS: ") || has("test result: ok. 1 passed");
+            // The line of a pass may be far above those of its subtests, and no longer kept.
+            let has_passed = !["--- SKIP: ", "testing: warning: no tests", "test result: ok. 0 passed"]
+                .into_iter()
+                .any(has);
             let ending = if has_passed { TestEnding::Passed } else { TestEnding::Skipped };
             return RunnerVerdict { ending, ..RunnerVerdict::default() };
         }
         let failed = failed_tests(lines).into_iter().find(|test| !test.name.is_empty());
-        let Some(error) = failed.map(|test| test.error.message) else { return crash(Some(status), lines) };
+        let Some(error) = testify_error(lines).or(failed.map(|test| test.error.message)) else {
+            return crash(Some(status), lines);
+        };
         let is_assertion = if self.runner == Go { !has("panic: ") } else { error.starts_with("assertion") };
-        let places = lines.iter().flat_map(|line| line.split_whitespace()).filter_map(|word| {
+        let mut places = lines.iter().flat_map(|line| line.split_whitespace()).filter_map(|word| {
             let mut parts = word.split(':');
             let file = parts.next().filter(|file| file.ends_with("_test.go") || file.ends_with(".rs"))?;
             Some(format!("{file}:{}", parts.next()?.parse::<u32>().ok()?))
         });
         let ending = if is_assertion { TestEnding::Failed } else { TestEnding::Raised };
-        RunnerVerdict { ending, error, line: places.last().unwrap_or_default(), statement: None }
+        RunnerVerdict { ending, error, line: places.next_back().unwrap_or_default(), statement: None }
     }
+}
+
+/// Returns the first failure of testify, whose substance is in the lines below `Error:`.
+fn testify_error(lines: &[&str]) -> Option<String> {
+    let report = lines.iter().map(|line| line.trim()).skip_while(|line| !line.starts_with("Error Trace:"));
+    let error = report
+        .skip_while(|line| !line.starts_with("Error:"))
+        .take_while(|line| !line.starts_with("Test:") && *line != "Diff:");
+    let words = Vec::from_iter(error.flat_map(str::split_whitespace).skip(1));
+    (!words.is_empty()).then(|| words.join(" "))
 }
 
 /// Returns what a line of a test binary means for the time of its test. `TestMain` runs before and after that.

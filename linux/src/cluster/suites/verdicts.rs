@@ -37,9 +37,14 @@ pub(super) fn last_lines(execution: &TestExecution) -> Vec<String> {
 }
 
 /// Whether a test has failed with the error that a fault causes, which is no bug.
-fn is_reported(execution: &TestExecution) -> bool {
-    execution.ending != TestEnding::Hung
-        && fault_mentions(&execution.error) + fault_mentions(&execution.output) > 0
+fn is_reported(execution: &TestExecution, usual_mentions: u64) -> bool {
+    match execution.ending {
+        TestEnding::Hung => false,
+        TestEnding::TimedOut => true,
+        _ => {
+            fault_mentions(&execution.error) > 0 || fault_mentions(&execution.output) as u64 > usual_mentions
+        }
+    }
 }
 
 impl EndedTest {
@@ -81,14 +86,14 @@ impl SuiteDriver {
         let activity = &mut *progress.activity.borrow_mut();
         let is_injected = activity.injected.is_some();
         let failed = tests.iter().filter(|EndedTest { execution, .. }| match execution.ending {
-            _ if state.order.left_out.contains(&execution.test.name) => false,
+            _ if state.selection.left_out.contains(&execution.test.name) => false,
             TestEnding::Passed | TestEnding::Skipped | TestEnding::Busy => false,
             TestEnding::Hung => has_recovered || is_injected,
             // A logged retry may still repeat a write, and a timeout may be the test's own. An exploration decides those.
             _ if is_injected => {
                 execution.ending == TestEnding::Crashed || connection_mentions(&execution.error) == 0
             }
-            _ => !(has_faults && is_reported(execution)),
+            _ => !(has_faults && is_reported(execution, state.selection.usual_mentions)),
         });
         let failures = failed.map(EndedTest::failure).collect();
         activity.tests.extend(tests.into_iter().map(|test| test.execution));
@@ -99,11 +104,13 @@ impl SuiteDriver {
         let subject = evidence.of(&format!("suite {}", self.name));
         for execution in progress.activity.borrow().tests.iter().filter(|test| test.node == self.node) {
             let label = match execution.ending {
-                _ if self.state.borrow().order.left_out.contains(&execution.test.name) => continue,
+                _ if self.state.borrow().selection.left_out.contains(&execution.test.name) => continue,
                 TestEnding::Passed => "passed tests",
                 TestEnding::Skipped => "skipped tests",
                 TestEnding::Busy => "undecided tests",
-                _ if is_reported(execution) => "expected errors",
+                _ if is_reported(execution, self.state.borrow().selection.usual_mentions) => {
+                    "expected errors"
+                }
                 _ => "failed tests",
             };
             subject.count(label, 1);

@@ -54,12 +54,14 @@ class A(unittest.TestCase):
     def test_wrong(self) -> None: self.assertEqual(1, 2)
     def test_hangs(self) -> None: time.sleep(9999)
     def test_aborts(self) -> None: os.abort()
+    def test_bytes(self) -> None: raise ValueError(chr(0xdcff))
     def test_skips(self) -> None: self.skipTest('')
 ",
     ),
 ];
-const PYTHON_VERDICTS: [&str; 6] = [
-    "2 of 8 pass",
+const PYTHON_VERDICTS: [&str; 7] = [
+    "2 of 9 pass",
+    "test_bytes: ValueError: ?",
     "test_second: IndexError",
     "test_wrong: AssertionError: 1 != 2",
     "test_hangs: no verdict after 10 min",
@@ -75,7 +77,7 @@ fn unittest_is_found_behind_a_shell_that_replaces_its_path() {
             "PYTHONPATH=. /usr/bin/python3 -m unittest | cat",
             None,
             &PYTHON,
-            &PYTHON_VERDICTS[..4],
+            &PYTHON_VERDICTS[..5],
         );
     }
 }
@@ -92,7 +94,7 @@ fn check_javascript(runner: &str, command: &str, packages: Option<&Path>, import
         describe('shop', () => {
             it('pays', () => new Promise((done) => setTimeout(done, 20000)));
             it('pays (twice)', () => assert.ok(false, 'charged twice'));
-            it('raises', () => null.x);
+            it('pays', () => { throw new TypeError(String.fromCharCode(0xd83d)); });
         });
         describe('other', () => {
             beforeAll(() => { throw new Error('no fixture'); });
@@ -105,7 +107,7 @@ fn check_javascript(runner: &str, command: &str, packages: Option<&Path>, import
     let expected = [
         "1 of 5 pass",
         "a.test.js > shop > pays (twice): AssertionError: charged twice",
-        "a.test.js > shop > raises: TypeError",
+        "a.test.js > shop > pays #2: TypeError",
         "a.test.js > other > pays: Error: no fixture",
         "b.test.js: Error: no file",
     ];
@@ -147,7 +149,7 @@ fn go_compiles_on_the_machine_and_keeps_its_filter() {
     let tests = r#"package shop
         import "testing"
         func TestPay(t *testing.T) {}
-        func TestPayTwice(t *testing.T) { t.Run("again", func(t *testing.T) { t.Error("charged twice") }) }
+        func TestPayTwice(t *testing.T) { t.Run("again", func(t *testing.T) { t.Error("\n\tError Trace:\ta\n\tError:\tcharged\n\ttwice\n\tTest:\tb") }) }
         func TestPayPanics(t *testing.T) { panic("no order") }
         func TestOther(t *testing.T) {}"#;
     if is_installed("go") {
@@ -155,7 +157,7 @@ fn go_compiles_on_the_machine_and_keeps_its_filter() {
             ["1 of 3 pass", "shop::TestPayTwice: charged twice", "shop::TestPayPanics: panic: no order"];
         check(
             "go",
-            "go test -run Pay ./...",
+            "go test -run Pay ./... 2>&1 | cat",
             None,
             &[("go.mod", "module shop"), ("a_test.go", tests)],
             &expected,

@@ -17,13 +17,15 @@ function testsOf(block, titles) {
 /** Lists the tests of a file, or removes all but the selected one. @param {any} state @param {string} path */
 function prune(state, path) {
   const root = state.rootDescribeBlock;
-  const tests = testsOf(root, []).filter(([titles]) => state.testNamePattern?.test(titles.join(' ')) ?? true);
+  const unique = suite.numbering();
+  const wanted = testsOf(root, []).filter(([titles]) => state.testNamePattern?.test(titles.join(' ')) ?? true);
+  const tests = wanted.map(([titles, test]) => [unique(suite.nameOf(path, titles)), test]);
   if (selected === undefined) {
-    tests.forEach(([titles]) => suite.send('test', { name: suite.nameOf(path, titles) }));
+    tests.forEach(([name]) => suite.send('test', { name }));
     Object.assign(root, { children: [], hooks: [] });
     return;
   }
-  const [, test] = tests.find(([titles]) => suite.nameOf(path, titles) === selected) ?? suite.finish([], true);
+  const test = suite.find(tests, selected);
   test.timeout = NEVER;
   for (let child = test; child.parent; child = child.parent) {
     child.parent.children = [child];

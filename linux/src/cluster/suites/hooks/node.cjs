@@ -7,18 +7,17 @@
 'use strict';
 const suite = require('./suite.cjs');
 
-/** The milliseconds after which a file is taken to define no test, and no further test. */
-const FIRST_TEST = 5000;
-const NEXT_TEST = 100;
+/** The milliseconds after which a file is taken to define no further test. */
+const NEXT_TEST = 3000;
 const { setTimeout, clearTimeout } = globalThis;
 const { SEEDFAST_PROGRAM: program, SEEDFAST_TEST: selected } = process.env;
 const file = process.argv[1];
 let timer;
 
-/** Ends a listing. The hooks that would close the file's connections have not run. @param {number} delay */
-function exitAfter(delay) {
+/** Ends a listing. The hooks that would close the file's connections have not run. */
+function exitWhenIdle() {
   clearTimeout(timer);
-  timer = setTimeout(() => process.exit(0), delay).unref();
+  timer = setTimeout(() => process.exit(0), NEXT_TEST).unref();
 }
 
 /** @param {any} test @returns {string} */
@@ -33,6 +32,9 @@ const errorsOf = (test) => [...test.subtests.flatMap(errorsOf), ...(test.error &
 /** @param {any} prototype That of all tests, groups and hooks. */
 function install(prototype) {
   const { createHook, postRun, run } = prototype;
+  const unique = suite.numbering();
+  const names = new Map();
+  const listedName = (test) => names.get(test) ?? names.set(test, unique(nameOf(test))).get(test);
   const isWanted = (test) => selected !== undefined && suite.isWithin(selected, nameOf(test));
   const isUnit = (test) => test.constructor.name === 'Test' && test.parent && isGroup(test.parent);
 
@@ -40,7 +42,7 @@ function install(prototype) {
     return createHook.call(this, name, !isGroup(this) || isWanted(this) ? body : () => {}, options);
   };
   prototype.run = function (...rest) {
-    if (isUnit(this) && nameOf(this) === selected) {
+    if (isUnit(this) && listedName(this) === selected) {
       const body = this.fn;
       this.timeout = null;
       // A proxy keeps the number of parameters, by which Node recognises a callback.
@@ -53,8 +55,8 @@ function install(prototype) {
       });
     } else if (isUnit(this)) {
       if (selected === undefined) {
-        if (!this.skipped && !this.filtered) suite.send('test', { name: nameOf(this), program: Number(program) });
-        exitAfter(NEXT_TEST);
+        if (!this.skipped && !this.filtered) suite.send('test', { name: listedName(this), program: Number(program) });
+        exitWhenIdle();
       }
       this.fn = () => {};
       this.skip();
@@ -62,7 +64,7 @@ function install(prototype) {
     return run.apply(this, rest);
   };
   prototype.postRun = function (...rest) {
-    if (isUnit(this) && nameOf(this) === selected) {
+    if (isUnit(this) && listedName(this) === selected) {
       // Node cancels a test that waits although no timer or connection is left.
       const cancelled = this.passed || this.error ? [] : [new Error('the test never ended')];
       const ofGroups = [];
@@ -84,7 +86,7 @@ const watch = require('async_hooks').createHook({
 
 if (selected === undefined) {
   suite.log(`[suite] program ${program} ${process.cwd()}`);
-  exitAfter(FIRST_TEST);
+  exitWhenIdle();
   process.on('uncaughtExceptionMonitor', (error) => suite.listUnloaded(file, error, Number(program)));
 } else {
   // The reporter's stream is meant for a parent, and binary.

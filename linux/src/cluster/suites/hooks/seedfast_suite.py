@@ -14,10 +14,11 @@ from typing import Any, Callable, Iterable, Iterator
 
 HOOKS = os.path.dirname(__file__)
 LIBRARY = os.path.dirname(os.__file__)
+LONGEST_ERROR = 4000
 RUNNER = getpid()
 GATE = os.open(os.environ["SEEDFAST_SUITE"] + "/8", os.O_RDONLY)
 DRIVER = os.open(os.environ["SEEDFAST_SUITE"] + "/9", os.O_WRONLY)
-encode = json.JSONEncoder().encode
+encode = json.JSONEncoder(ensure_ascii=False).encode
 
 
 def log(text: str) -> None:
@@ -62,7 +63,8 @@ def select(names: Iterable[str]) -> str:
     for case in (unittest.TestCase, getattr(unittest, "IsolatedAsyncioTestCase", None)):
         if hasattr(case, "_callTestMethod"):
             case._callTestMethod = marked(case._callTestMethod)
-    for name in names:
+    by_listed_name = {name.encode(errors="backslashreplace").decode(): name for name in names}
+    for name in by_listed_name:
         send("test", {"name": name})
     # A collection would otherwise touch, and so copy, every page of the checkpoint.
     gc.collect()
@@ -71,7 +73,7 @@ def select(names: Iterable[str]) -> str:
     line = b""
     while not line.endswith(b"\n"):
         line += read(GATE, 4096)
-    return json.loads(line)
+    return by_listed_name[json.loads(line)]
 
 
 def describe(error: BaseException) -> str:
@@ -101,7 +103,7 @@ def finish(ending: str, error: BaseException | None = None) -> None:
     verdict = {"ending": ending}
     if error is not None:
         log_chain(error, set())
-        verdict["error"] = describe(error)
+        verdict["error"] = describe(error)[:LONGEST_ERROR]
         for frame, line in traceback.walk_tb(error.__traceback__):
             path = frame.f_code.co_filename
             if is_own(path):

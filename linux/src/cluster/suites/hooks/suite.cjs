@@ -10,6 +10,9 @@ const driver = openSync(`${process.env.SEEDFAST_SUITE}/9`, 'w');
 const directory = process.cwd();
 const TIMEOUT = /^(Error: )?(Exceeded timeout of|(test|hook) timed out (in|after)) /i;
 
+/** Bounds a string, and replaces its lone surrogates. @param {string} text @returns {string} */
+const wellFormed = (text) => Buffer.from(text.slice(0, 4000)).toString();
+
 /** @param {...unknown} values What `console.log` takes. */
 function log(...values) {
   let data = Buffer.from(`\n${format(...values)}\n`);
@@ -18,12 +21,27 @@ function log(...values) {
 
 /** @param {string} word @param {unknown} [value] */
 function send(word, value = null) {
-  log(`[suite] ${word} ${JSON.stringify(value)}`);
+  log(`[suite] ${word} ${JSON.stringify(value, (_, part) => (typeof part === 'string' ? wellFormed(part) : part))}`);
 }
 
 /** @param {string} file @param {string[]} [titles] @returns {string} The name of a test, or of its file. */
 function nameOf(file, titles = []) {
-  return [relative(directory, file), ...titles].join(' > ');
+  return wellFormed([relative(directory, file), ...titles].join(' > '));
+}
+
+/** @returns {(name: string) => string} A function that numbers the names which it has seen before. */
+function numbering() {
+  const counts = new Map();
+  return (name) => {
+    const count = (counts.get(name) ?? 0) + 1;
+    counts.set(name, count);
+    return wellFormed(count > 1 ? `${name} #${count}` : name);
+  };
+}
+
+/** @param {Array<[string, any]>} tests @param {string} selected @returns {any} The test with that name. */
+function find(tests, selected) {
+  return tests.find(([name]) => name === selected)?.[1] ?? finish([new Error('its file has other tests than when it was listed')]);
 }
 
 /** @param {string} name @param {string} group @returns {boolean} Whether a test is in a file or a group. */
@@ -83,4 +101,4 @@ function listUnloaded(file, error, program) {
   send('test', { name: nameOf(file), program, is_unloaded: true });
 }
 
-module.exports = { capture, finish, isWithin, listUnloaded, log, nameOf, select, send };
+module.exports = { capture, find, finish, isWithin, listUnloaded, log, nameOf, numbering, select, send };

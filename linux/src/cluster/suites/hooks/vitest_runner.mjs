@@ -5,6 +5,7 @@ const require = createRequire(import.meta.url);
 const suite = require('./suite.cjs');
 const home = process.env.SEEDFAST_VITEST;
 const Runner = (await import(`${home}/dist/index.js`)).TestRunner ?? (await import(`${home}/dist/runners.js`)).VitestTestRunner;
+const bodyOf = Runner.getTestFn ?? (await import(`${home}/dist/suite.js`)).getFn;
 
 /** @param {any} group @param {string} name @returns {Array<[string, any]>} The tests, after their names. */
 function testsOf(group, name) {
@@ -37,7 +38,9 @@ export default class extends Runner {
   /** Lists the tests of the files, or removes all but the selected one. @param {any[]} files */
   onBeforeRunFiles(files) {
     for (const file of files.splice(0).filter(() => this.isWanted)) {
-      const tests = testsOf(file, suite.nameOf(file.filepath)).filter(([, test]) => test.mode === 'run');
+      const unique = suite.numbering();
+      const wanted = testsOf(file, suite.nameOf(file.filepath)).filter(([, test]) => test.mode === 'run');
+      const tests = wanted.map(([name, test]) => [unique(name), test]);
       const errors = file.result?.errors ?? [];
       if (selected === undefined) {
         if (errors.length) suite.listUnloaded(file.filepath, errors[0]);
@@ -45,7 +48,7 @@ export default class extends Runner {
         continue;
       }
       if (errors.length) suite.finish(errors);
-      const [, test] = tests.find(([name]) => name === selected) ?? suite.finish([], true);
+      const test = suite.find(tests, selected);
       Object.assign(test, { retry: 0, repeats: 0 });
       for (let task = test; task !== file; task = task.suite ?? file) (task.suite ?? file).tasks = [task];
       files.push(file);
@@ -54,15 +57,13 @@ export default class extends Runner {
   }
 
   /** @param {any} test */
-  onBeforeTryTask(test, ...rest) {
+  async runTask(test) {
     suite.send('begin');
-    return super.onBeforeTryTask?.(test, ...rest);
-  }
-
-  /** @param {any} test */
-  onAfterTryTask(test, ...rest) {
-    suite.send('end');
-    return super.onAfterTryTask?.(test, ...rest);
+    try {
+      await bodyOf(test)();
+    } finally {
+      suite.send('end');
+    }
   }
 
   /** @param {any} test */
