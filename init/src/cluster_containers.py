@@ -9,7 +9,8 @@ import importlib
 import os
 import sys
 import types
-from typing import Any, Callable
+from collections.abc import Callable
+from typing import Any
 from urllib.parse import urlsplit
 
 
@@ -61,7 +62,9 @@ class RedisContainer(Container):
 
 class AsyncRedisContainer(RedisContainer):
     async def get_async_client(self, **options: Any) -> Any:
-        return importlib.import_module("redis.asyncio").Redis(host=self.url.hostname, port=self.port, **options)
+        return importlib.import_module("redis.asyncio").Redis(
+            host=self.url.hostname, port=self.port, **options
+        )
 
 
 class PostgresContainer(Container):

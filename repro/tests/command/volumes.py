@@ -10,6 +10,7 @@ import struct
 import sys
 import time
 from collections.abc import Callable
+from pathlib import Path
 
 
 def mark(name: str) -> None:
@@ -121,7 +122,7 @@ def crash(instance: int) -> None:
 
 
 def contention(instance: int) -> None:
-    lock = open("lock", "w")
+    lock = os.open("lock", os.O_WRONLY | os.O_CREAT)
     if instance == 1:
         wait("looping")
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -155,7 +156,9 @@ def backlog(instance: int) -> None:
         end = connection(instance)
         fcntl.flock(os.open("lock.pid", os.O_RDWR), fcntl.LOCK_EX)
         time.sleep(6)
-        print("all arrived:", len(end.makefile("rb").read()) == int(open("count").read()) > 0, flush=True)
+        print(
+            "all arrived:", len(end.makefile("rb").read()) == int(Path("count").read_text()) > 0, flush=True
+        )
     time.sleep(999)
 
 
@@ -180,7 +183,7 @@ def fifo(instance: int) -> None:
     if instance == 0:
         os.mkfifo("fifo")
     wait("fifo")
-    open("fifo", "rw"[instance])
+    open("fifo", "rw"[instance]).close()
 
 
 def datagrams(instance: int) -> None:

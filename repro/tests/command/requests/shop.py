@@ -6,7 +6,7 @@ import time
 
 
 def call(request: str) -> int:
-    with socket.create_connection((b"store", 7000)) as connection:
+    with socket.create_connection(("store", 7000)) as connection:
         connection.sendall(f"{request}\n".encode())
         if reply := connection.recv(100):
             return int(reply)

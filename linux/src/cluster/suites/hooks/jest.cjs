@@ -10,7 +10,7 @@ let selected;
 
 /** @param {any} block @param {string[]} titles @returns {Array<[string[], any]>} The tests, after their titles. */
 function testsOf(block, titles) {
-  return block.children.flatMap((child) =>
+  return block.children.flatMap((/** @type {any} */ child) =>
     child.children ? testsOf(child, [...titles, child.name]) : [[[...titles, child.name], child]]);
 }
 
@@ -19,6 +19,7 @@ function prune(state, path) {
   const root = state.rootDescribeBlock;
   const unique = suite.numbering();
   const wanted = testsOf(root, []).filter(([titles]) => state.testNamePattern?.test(titles.join(' ')) ?? true);
+  /** @type {Array<[string, any]>} */
   const tests = wanted.map(([titles, test]) => [unique(suite.nameOf(path, titles)), test]);
   if (selected === undefined) {
     tests.forEach(([name]) => suite.send('test', { name }));
@@ -29,17 +30,20 @@ function prune(state, path) {
   test.timeout = NEVER;
   for (let child = test; child.parent; child = child.parent) {
     child.parent.children = [child];
-    child.parent.hooks.forEach((hook) => (hook.timeout = NEVER));
+    for (const hook of child.parent.hooks) hook.timeout = NEVER;
   }
 }
 
 /**
  * Runs one file, as the setting `testRunner`.
  * @param {any} settings @param {any} config @param {any} environment @param {any} runtime @param {string} path
+ * @param {...unknown} rest
  */
 module.exports = (settings, config, environment, runtime, path, ...rest) => {
   const handle = environment.handleTestEvent?.bind(environment);
+  /** @type {unknown[]} */
   const errors = [];
+  /** @param {any} event @param {any} state */
   environment.handleTestEvent = (event, state) => {
     if (event.name === 'run_start') prune(state, path);
     if (event.name === 'test_fn_start') suite.send('begin');
@@ -57,15 +61,17 @@ module.exports = (settings, config, environment, runtime, path, ...rest) => {
 /** @param {any} Runner The class of `jest-runner`. */
 module.exports.install = (Runner) => {
   const { runTests } = Runner.prototype;
+  /** @param {Array<{context: any, path: string}>} files @param {...unknown} rest */
   Runner.prototype.runTests = async function (files, ...rest) {
     const settings = { ...this._globalConfig, maxWorkers: 1, collectCoverage: false, workerThreads: false };
     const hooked = files.map(({ context, path }) => {
       const config = { ...context.config, testRunner: __filename, ownTestRunner: context.config.testRunner };
       return { context: { ...context, config }, path };
     });
+    /** @param {unknown[]} some @param {boolean} serial @param {(path: string, error: unknown) => void} onFailure */
     const run = (some, serial, onFailure) => {
       const runner = new Runner(settings, this._context);
-      runner.on('test-file-failure', ([file, error]) => onFailure(file.path, error));
+      runner.on('test-file-failure', (/** @type {any[]} */ [file, error]) => onFailure(file.path, error));
       return runTests.call(runner, some, ...rest.slice(0, -1), { serial });
     };
     await run(hooked, false, suite.listUnloaded);
@@ -73,8 +79,9 @@ module.exports.install = (Runner) => {
     const { context } = hooked[0];
     const config = { ...context.config, setupFiles: [], setupFilesAfterEnv: [] };
     await run([{ context: { ...context, config }, path: EMPTY_FILE }], true, () => {});
-    selected = suite.select();
-    const file = hooked.find(({ path }) => suite.isWithin(selected, suite.nameOf(path)));
+    const name = suite.select();
+    selected = name;
+    const file = hooked.find(({ path }) => suite.isWithin(name, suite.nameOf(path)));
     await run([file], true, (_, error) => suite.finish([error]));
   };
 };

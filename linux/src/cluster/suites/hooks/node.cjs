@@ -12,6 +12,7 @@ const NEXT_TEST = 3000;
 const { setTimeout, clearTimeout } = globalThis;
 const { SEEDFAST_PROGRAM: program, SEEDFAST_TEST: selected } = process.env;
 const file = process.argv[1];
+/** @type {NodeJS.Timeout | undefined} */
 let timer;
 
 /** Ends a listing. The hooks that would close the file's connections have not run. */
@@ -34,13 +35,18 @@ function install(prototype) {
   const { createHook, postRun, run } = prototype;
   const unique = suite.numbering();
   const names = new Map();
+  /** @param {any} test @returns {string} */
   const listedName = (test) => names.get(test) ?? names.set(test, unique(nameOf(test))).get(test);
+  /** @param {any} test @returns {boolean} */
   const isWanted = (test) => selected !== undefined && suite.isWithin(selected, nameOf(test));
+  /** @param {any} test @returns {boolean} */
   const isUnit = (test) => test.constructor.name === 'Test' && test.parent && isGroup(test.parent);
 
+  /** @param {string} name @param {Function} body @param {unknown} options */
   prototype.createHook = function (name, body, options) {
     return createHook.call(this, name, !isGroup(this) || isWanted(this) ? body : () => {}, options);
   };
+  /** @this {any} @param {...unknown} rest */
   prototype.run = function (...rest) {
     if (isUnit(this) && listedName(this) === selected) {
       const body = this.fn;
@@ -63,6 +69,7 @@ function install(prototype) {
     }
     return run.apply(this, rest);
   };
+  /** @param {...unknown} rest */
   prototype.postRun = function (...rest) {
     if (isUnit(this) && listedName(this) === selected) {
       // Node cancels a test that waits although no timer or connection is left.
@@ -91,5 +98,5 @@ if (selected === undefined) {
 } else {
   // The reporter's stream is meant for a parent, and binary.
   const write = process.stdout.write.bind(process.stdout);
-  process.stdout.write = (data, ...rest) => data[0] === 0xff || write(data, ...rest);
+  process.stdout.write = (data, /** @type {any[]} */ ...rest) => data[0] === 0xff || write(data, ...rest);
 }

@@ -21,8 +21,8 @@ if (require('worker_threads').isMainThread) {
     Module.runMain = () => require('./vitest.cjs')(main);
   } else if (allows('jest')) {
     // Many tools call Jest as a library, so its command is no reliable sign.
-    const load = Module._extensions['.js'];
-    Module._extensions['.js'] = (module, path) => {
+    const load = require.extensions['.js'];
+    require.extensions['.js'] = (module, path) => {
       load(module, path);
       if (path.endsWith('/jest-runner/build/index.js')) {
         uninstall();

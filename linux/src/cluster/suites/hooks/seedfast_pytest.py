@@ -4,24 +4,24 @@ from __future__ import annotations
 
 import contextlib
 from collections import Counter
-from typing import Any, Generator
+from collections.abc import Generator
+from typing import Any
 
 import pytest
 from seedfast_suite import finish, log, select, send
 
-Wrapper = Generator[None, Any, None]
 unloaded: dict[str, str] = {}
 
 
 @pytest.hookimpl(hookwrapper=True)
-def pytest_load_initial_conftests(early_config: pytest.Config) -> Wrapper:
+def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None, Any, None]:
     # Coverage would slow every run down, and is never reported.
     early_config.known_args_namespace.cov_source = []
     yield
 
 
 @pytest.hookimpl(hookwrapper=True)
-def pytest_cmdline_main(config: pytest.Config) -> Wrapper:
+def pytest_cmdline_main(config: pytest.Config) -> Generator[None, Any, None]:
     vars(config.option).update(numprocesses=0, dist="no", maxfail=0)
     yield
 
@@ -40,7 +40,7 @@ def pytest_collectreport(report: pytest.CollectReport) -> None:
 def set_up_shared_fixtures(session: pytest.Session) -> None:
     """Moves the fixtures of the session that most tests use into the boot. They often create a database."""
     counts: Counter[Any] = Counter()
-    first_users = {}
+    first_users: dict[Any, Any] = {}
     shared = []
     for item in session.items:
         definitions = getattr(getattr(item, "_fixtureinfo", None), "name2fixturedefs", {})
@@ -58,7 +58,7 @@ def set_up_shared_fixtures(session: pytest.Session) -> None:
     for item, name in shared:
         # A fixture that fails here does so again in its tests, which report it.
         with contextlib.suppress(Exception, pytest.skip.Exception, pytest.fail.Exception):
-            session._setupstate.setup(session)
+            session._setupstate.setup(session)  # type: ignore[arg-type]
             item._request.getfixturevalue(name)
         item._initrequest()
 
@@ -72,7 +72,7 @@ def pytest_runtestloop(session: pytest.Session) -> None:
     name = select([*items, *unloaded])
     if name not in items:
         finish("Raised", RuntimeError(f"cannot be collected: {unloaded[name]}"))
-    item = items[name]
+    item: Any = items[name]
     # Formatting a traceback costs more than most tests.
     item.repr_failure = item._repr_failure_py = lambda *_, **__: ""
     # With a next test, the fixtures of wider scopes are not torn down.
@@ -83,14 +83,14 @@ def pytest_runtestloop(session: pytest.Session) -> None:
 
 
 @pytest.hookimpl(hookwrapper=True, trylast=True)
-def pytest_runtest_call() -> Wrapper:
+def pytest_runtest_call() -> Generator[None, Any, None]:
     send("begin")
     yield
     send("end")
 
 
 @pytest.hookimpl(hookwrapper=True, tryfirst=True)
-def pytest_runtest_makereport(call: pytest.CallInfo[None]) -> Wrapper:
+def pytest_runtest_makereport(call: pytest.CallInfo[None]) -> Generator[None, Any, None]:
     report = (yield).get_result()
     if report.skipped:
         finish("Skipped")

@@ -9,8 +9,9 @@ import os
 import sys
 import traceback
 import unittest
+from collections.abc import Callable, Iterable, Iterator
 from os import getpid, read, write  # Tests may mock the attributes of `os`.
-from typing import Any, Callable, Iterable, Iterator
+from typing import Any
 
 HOOKS = os.path.dirname(__file__)
 LIBRARY = os.path.dirname(os.__file__)
@@ -26,7 +27,7 @@ def log(text: str) -> None:
     if getpid() == RUNNER:
         data = f"\n{text}\n".encode(errors="replace")
         while data:
-            data = data[write(DRIVER, data):]
+            data = data[write(DRIVER, data) :]
 
 
 def send(word: str, value: Any = None) -> None:
@@ -61,7 +62,7 @@ def select(names: Iterable[str]) -> str:
 
     uninstall()
     for case in (unittest.TestCase, getattr(unittest, "IsolatedAsyncioTestCase", None)):
-        if hasattr(case, "_callTestMethod"):
+        if case and hasattr(case, "_callTestMethod"):
             case._callTestMethod = marked(case._callTestMethod)
     by_listed_name = {name.encode(errors="backslashreplace").decode(): name for name in names}
     for name in by_listed_name:
@@ -81,7 +82,7 @@ def describe(error: BaseException) -> str:
     name = kind.__name__ if kind.__module__ == "builtins" else f"{kind.__module__}.{kind.__name__}"
     try:
         return f"{name}: {error}" if str(error) else name
-    except Exception:
+    except Exception:  # noqa: BLE001 (a test defines `__str__`)
         return name
 
 
@@ -121,8 +122,8 @@ class FirstVerdict(unittest.TestResult):
     def addSuccess(self, test: unittest.TestCase) -> None:
         finish("Passed")
 
-    def addError(self, test: unittest.TestCase, error: Any) -> None:
-        finish("Failed" if isinstance(error[1], AssertionError) else "Raised", error[1])
+    def addError(self, test: unittest.TestCase, err: Any) -> None:
+        finish("Failed" if isinstance(err[1], AssertionError) else "Raised", err[1])
 
     addFailure = addError
 

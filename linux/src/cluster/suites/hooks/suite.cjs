@@ -60,7 +60,7 @@ function select() {
 
 /** Logs at once what a runner would print after the verdict. @param {Console} console */
 function capture(console) {
-  for (const level of ['debug', 'log', 'info', 'warn', 'error']) console[level] = log;
+  Object.assign(console, { debug: log, log, info: log, warn: log, error: log });
 }
 
 /** @param {any} error @returns {string} */
@@ -72,7 +72,7 @@ function describe(error) {
 
 /** @param {any} error @param {Set<unknown>} seen */
 function logChain(error, seen) {
-  if (error == null || seen.has(error)) return;
+  if (error === undefined || error === null || seen.has(error)) return;
   seen.add(error);
   for (const cause of [error.cause, error.errors].flat()) logChain(cause, seen);
   log(describe(error));
@@ -80,6 +80,7 @@ function logChain(error, seen) {
 
 /** Reports the verdict, and never returns. @param {any[]} errors @param {boolean} [isSkipped] */
 function finish(errors, isSkipped = false) {
+  /** @type {{ending: string, error?: string, line?: string}} */
   const verdict = { ending: isSkipped ? 'Skipped' : 'Passed' };
   if (errors.length && !isSkipped) {
     const [error] = errors;

@@ -21,9 +21,9 @@ module.exports = async (main) => {
     config.typecheck.enabled = false;
   }
   for (const isListing of [true, false]) {
-    vitest.projects.forEach((project) => (project.config.env = { ...project.config.env, SEEDFAST_LISTS: `${isListing}` }));
+    for (const { config } of vitest.projects) config.env = { ...config.env, SEEDFAST_LISTS: `${isListing}` };
     await vitest.start(filter);
-    vitest.state.getUnhandledErrors().forEach((error) => console.error(error.stack ?? error));
+    for (const error of vitest.state.getUnhandledErrors()) console.error(error.stack ?? error);
     await vitest.pool?.close();
     vitest.pool = undefined;
   }

@@ -9,7 +9,7 @@ const bodyOf = Runner.getTestFn ?? (await import(`${home}/dist/suite.js`)).getFn
 
 /** @param {any} group @param {string} name @returns {Array<[string, any]>} The tests, after their names. */
 function testsOf(group, name) {
-  return group.tasks.flatMap((task) =>
+  return group.tasks.flatMap((/** @type {any} */ task) =>
     task.tasks ? testsOf(task, `${name} > ${task.name}`) : [[`${name} > ${task.name}`, task]]);
 }
 
@@ -26,7 +26,8 @@ export default class extends Runner {
       for (const event of ['uncaughtException', 'unhandledRejection']) process.on(event, (error) => uncaught.push(error));
       selected = suite.select();
     }
-    this.isWanted = selected === undefined || paths.some((path) => suite.isWithin(selected, suite.nameOf(path)));
+    const name = selected;
+    this.isWanted = name === undefined || paths.some((path) => suite.isWithin(name, suite.nameOf(path)));
     return super.onBeforeCollect?.(paths);
   }
 
@@ -40,6 +41,7 @@ export default class extends Runner {
     for (const file of files.splice(0).filter(() => this.isWanted)) {
       const unique = suite.numbering();
       const wanted = testsOf(file, suite.nameOf(file.filepath)).filter(([, test]) => test.mode === 'run');
+      /** @type {Array<[string, any]>} */
       const tests = wanted.map(([name, test]) => [unique(name), test]);
       const errors = file.result?.errors ?? [];
       if (selected === undefined) {
