@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 
 /// Maximum number of separate ranges of the sums that a counter may have.
 const MOST_RANGES: usize = 1 << 16;
+/// Maximum number of ranges over all additions. Equal amounts above 1 would otherwise take quadratic time.
+const MOST_WORK: usize = 1 << 24;
 
 pub(super) fn echo(object: &KeyHistory<'_>, analysis: &mut Analysis) -> Result<(), MalformedHistory> {
     for (number, call) in object.operations().filter(|(_, call)| call.is_ok()) {
@@ -23,7 +25,9 @@ fn possible_sums(certain: i128, mut doubtful: Vec<i128>) -> Option<Vec<(i128, i1
     // Small amounts close the gaps that large ones would multiply.
     doubtful.sort_unstable_by_key(|amount| amount.abs());
     let mut ranges = vec![(certain, certain)];
+    let mut work = 0;
     for amount in doubtful {
+        work += ranges.len();
         ranges.extend(ranges.clone().iter().map(|(low, high)| (low + amount, high + amount)));
         ranges.sort_unstable();
         ranges.dedup_by(|next, kept| {
@@ -33,7 +37,7 @@ fn possible_sums(certain: i128, mut doubtful: Vec<i128>) -> Option<Vec<(i128, i1
             }
             touches
         });
-        if ranges.len() > MOST_RANGES {
+        if ranges.len() > MOST_RANGES || work > MOST_WORK {
             return None;
         }
     }

@@ -147,7 +147,8 @@ fn the_command_lines_of_elle_cli_work() {
     check("-c read-atomic,PL-SI -a G1,G-single -f json -s 1 -p svg -t 1 -b 1 -g 2").exits(0);
     check("-c read-committed,serializable,repeatable-read").exits(1).prints("repeatable-read: 1 G2-item");
     assert_eq!(check("-c read-committed -a G2 -v").exits(1).json()["model"], "read-committed, no G2");
-    check("-c prefix").exits(0).prints("only as far as the weaker read-atomic");
+    check("-c prefix --strict").exits(0).prints("prefix: no forbidden anomaly");
+    check("-c update-serializable").exits(2).prints("UNCHECKED").prints("stronger serializable has G2-item");
     check("-c causal").exits(2).notes("every history would pass");
     check("-a G7").exits(2).notes("not checked");
     let valid = scratch.put("valid", log(&[["add", "1", "1"], ["read", "nil", "1.0"]]));

@@ -28,6 +28,8 @@ pub(super) struct HistoryRequirement {
     /// What the verdict calls it.
     pub(super) name: String,
     pub(super) model: Model,
+    /// For a level without a checker, a model that implies it. The level in turn implies `model`.
+    pub(super) stronger: Option<Model>,
     /// The only anomalies of the model that count, without `-process` and `-realtime`.
     only: Option<String>,
     pub(super) warning: Option<String>,
@@ -35,19 +37,21 @@ pub(super) struct HistoryRequirement {
 
 impl HistoryRequirement {
     pub(super) fn of_model(model: Model) -> Self {
-        HistoryRequirement { name: model.name().into(), model, only: None, warning: None }
+        HistoryRequirement { name: model.name().into(), model, stronger: None, only: None, warning: None }
     }
 
     /// Parses an element of `--consistency-models`.
     pub(super) fn of_level(name: &str) -> Result<Self, String> {
         let name = name.trim().trim_start_matches(':');
-        let implied = match name {
+        let (weaker, stronger) = match name {
             // Without a level, elle-cli still looks for G0.
             "" => return Ok(Self::of_model(Model::ReadUncommitted)),
-            "monotonic-view" | "PL-2L" => Model::MonotonicAtomicView,
-            "monotonic-snapshot-read" | "PL-MSR" => Model::ReadCommitted,
-            "causal-cerone" | "prefix" => Model::ReadAtomic,
-            "forward-consistent-view" | "PL-FCV" | "update-serializable" | "PL-3U" => Model::ConsistentView,
+            "monotonic-view" | "PL-2L" => (Model::MonotonicAtomicView, Model::ConsistentView),
+            "monotonic-snapshot-read" | "PL-MSR" => (Model::ReadCommitted, Model::SnapshotIsolation),
+            "causal-cerone" => (Model::ReadAtomic, Model::ConsistentView),
+            "prefix" => (Model::ReadAtomic, Model::SnapshotIsolation),
+            "forward-consistent-view" | "PL-FCV" => (Model::ConsistentView, Model::SnapshotIsolation),
+            "update-serializable" | "PL-3U" => (Model::ConsistentView, Model::Serializable),
             "view-serializable"
             | "session-serializable"
             | "1SR"
@@ -62,8 +66,7 @@ impl HistoryRequirement {
             }
             _ => return name.parse().map(Self::of_model),
         };
-        let warning = format!("{name} was checked only as far as the weaker {implied}");
-        Ok(HistoryRequirement { warning: Some(warning), ..Self::of_model(implied) })
+        Ok(HistoryRequirement { name: name.into(), stronger: Some(stronger), ..Self::of_model(weaker) })
     }
 
     /// Parses an element of `--anomalies`. As in Elle, an anomaly includes its special cases.
@@ -89,7 +92,11 @@ impl HistoryRequirement {
         let model = format!("{prefix}{level}").parse().map_err(|_| {
             "this anomaly is not checked: name one such as G0, G1, G1a, G1b, G1c, G-single, G2, internal or lost-update"
         })?;
-        Ok(HistoryRequirement { name: format!("no {name}"), model, only: Some(only.into()), warning: None })
+        Ok(HistoryRequirement {
+            name: format!("no {name}"),
+            only: Some(only.into()),
+            ..Self::of_model(model)
+        })
     }
 
     pub(super) fn forbids(&self, anomaly: &str) -> bool {

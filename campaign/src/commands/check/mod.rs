@@ -131,6 +131,17 @@ impl CheckArgs {
             analysis.undecided = analysis.undecided.or(further.undecided);
             analysis.unchecked = analysis.unchecked.or(further.unchecked);
         }
+        for HistoryRequirement { name, model, stronger, .. } in &requirements {
+            let Some(stronger) = stronger.filter(|_| analysis.anomalies.is_empty()) else { continue };
+            let further = self.analyse(&file.history, stronger)?;
+            analysis.undecided = analysis.undecided.or(further.undecided);
+            if let Some(anomaly) = further.anomalies.first() {
+                analysis.unchecked = Some(format!(
+                    "{name} has no checker; the weaker {model} holds, and the stronger {stronger} has {}: choose one of these",
+                    anomaly.name
+                ));
+            }
+        }
         Ok(CheckReport { name: name.into(), file, requirements, analysis, is_strict: self.strict })
     }
 
