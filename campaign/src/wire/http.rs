@@ -10,8 +10,8 @@ struct HttpContent {
 }
 
 impl HttpContent {
-    /// Reads what follows the first line of a message. Returns `None` if that is incomplete.
-    fn read(&mut self, from: &mut WireCursor<'_>, has_body: bool, default_length: usize) -> Option<()> {
+    /// Reads headers or trailers.
+    fn read_fields(&mut self, from: &mut WireCursor<'_>) -> Option<()> {
         while let line @ [_, ..] = from.until(b'\n')?.trim_ascii_end() {
             let mut value = WireCursor::new(line);
             // A line without a name continues the previous value, in an obsolete form.
@@ -21,6 +21,12 @@ impl HttpContent {
                 (None, None) => {}
             }
         }
+        Some(())
+    }
+
+    /// Reads what follows the first line of a message. Returns `None` if that is incomplete.
+    fn read(&mut self, from: &mut WireCursor<'_>, has_body: bool, default_length: usize) -> Option<()> {
+        self.read_fields(from)?;
         if !has_body {
             return Some(());
         }
@@ -41,8 +47,7 @@ impl HttpContent {
             self.body.extend(from.take_up_to(length));
             from.line()?;
         }
-        while !from.line()?.is_empty() {}
-        Some(())
+        self.read_fields(from)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::WireCursor;
 use super::text::{as_text, bounded, escaped, float};
+use crate::base::secrets::mask_data;
 
 /// Maximum depth of nested messages. A deeper one is shown as bytes.
 const DEEPEST: usize = 12;
@@ -54,10 +55,13 @@ fn fixed(integer: i64, number: impl Into<f64> + Copy + std::fmt::Debug) -> Strin
 
 fn string(bytes: &[u8]) -> String {
     let text = escaped(bytes);
-    if text.contains('"') && !text.contains('\'') {
+    if !text.contains('"') {
+        format!("\"{text}\"")
+    } else if !text.contains('\'') {
         format!("'{text}'")
     } else {
-        format!("\"{}\"", text.replace('"', "\\\""))
+        // The escapes would keep a secret from being masked later.
+        format!("\"{}\"", mask_data(&text).replace('"', "\\\""))
     }
 }
 

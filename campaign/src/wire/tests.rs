@@ -41,7 +41,7 @@ fn http_is_pipelined_and_chunked() {
           3;x\r\nord\r\n4\r\ner-7\r\n0\r\nSum: 1\r\n\r\nGET /c HTTP/1.1\r\n\r\nGET /d HTTP/1.1\r\n\r\n",
         b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nHTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 204 No Content\r\n\r\n\
           HTTP/1.1 503 Busy\r\ncontent-length: 9\r\n\r\nlat",
-        &["HEAD /a => 200", "PUT /b order-7 [Idempotency-Key: 7] => 204", "GET /c => 503 lat (incomplete)", "GET /d => -"],
+        &["HEAD /a => 200", "PUT /b order-7 [Idempotency-Key: 7] [Sum: 1] => 204", "GET /c => 503 lat (incomplete)", "GET /d => -"],
     );
 }
 

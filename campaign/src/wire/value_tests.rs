@@ -109,3 +109,9 @@ fn compressed_data_is_whole_or_marked() {
     assert_eq!(inflate(MOST_INFLATED), "1048576");
     assert!(inflate(MOST_INFLATED + 1).ends_with("a .. (cut: the deflate holds more than 1 MiB)"));
 }
+
+#[test]
+fn a_secret_in_a_message_is_masked_before_its_quotes_are_escaped() {
+    let text = super::protobuf::message(b"\x0a\x1a{\"password\":\"it's-hidden\"}");
+    assert_eq!(text, r#"{1: "{\"password\":\"***\"}"}"#);
+}

@@ -141,3 +141,27 @@ fn tls_is_one_row_and_a_stream_of_http2_can_be_cancelled() {
     assert!(text.contains("POST /order-77 t-0 cancels it after 0.2"), "{text}");
     assert_eq!(text.matches("TLS").count(), 1, "{text}");
 }
+
+#[test]
+fn replies_of_http2_that_overtake_each_other_stay_with_their_requests() {
+    // After the 70 bytes of both requests, stream 3 gets the status 404, and then stream 1 gets 200.
+    let server = r"import socket, time
+peer, _ = socket.create_server(('', 80)).accept()
+peer.recv(70, socket.MSG_WAITALL)
+print('checking order-77')
+for frame in b'\0\0\1\1\5\0\0\0\3\x8d', b'\0\0\1\1\5\0\0\0\1\x88':
+    time.sleep(0.01)
+    peer.send(frame)
+time.sleep(99)";
+    let client = r"sleep 0.5; exec 3<>/dev/tcp/two/80
+        printf 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\x0e\1\5\0\0\0\1\x83\4\x0b/a/order-77' >&3; sleep 0.01
+        printf '\0\0\x0e\1\5\0\0\0\3\x83\4\x0b/b/order-77' >&3
+        head -c 20 <&3 >/dev/null; echo order-77 is unpaid; exit 1";
+    let rest = format!(
+        "server.two.command = ['/usr/bin/python3', '-c', {server:?}]\ntest.t.command = ['bash', '-c', {client:?}]"
+    );
+    let text = report(&Scratch::new("story-interleaved"), "", "true", &rest);
+    for row in ["POST /a/order-77 => 200", "POST /b/order-77 => 404", "checking order-77"] {
+        assert!(text.contains(row), "{text}");
+    }
+}

@@ -1,5 +1,6 @@
 //! Sorts the frames that one side has sent into its streams.
 
+use crate::base::secrets::mask_data;
 use crate::wire::WireCursor;
 use crate::wire::fields::HttpFields;
 use crate::wire::text::escaped;
@@ -27,6 +28,10 @@ const PRIORITY: u8 = 0x20;
 const STREAM_BITS: usize = 0x7fff_ffff;
 /// Maximum number of bytes of the fields of one message.
 const LONGEST_FIELDS: usize = 256 << 10;
+/// Maximum number of bytes of all fields that one side sends. One byte of HPACK can stand for a whole field.
+const MOST_FIELD_BYTES: usize = 64 << 20;
+/// What HPACK counts for a field besides its name and value.
+const FIELD_OVERHEAD: usize = 32;
 /// The instruction of HPACK that gives the table its initial size of 4,096 bytes.
 const INITIAL_TABLE: [u8; 3] = [0x3f, 0xe1, 0x1f];
 
@@ -121,6 +126,8 @@ fn printable_field(field: &HeaderField) -> (String, String) {
     let value = match &field.value[..] {
         _ if field.sensitive && !is_structural => "***".into(),
         _ if !name.ends_with("-bin") => text,
+        // A secret that is known in base64 would not be recognised once it is decoded.
+        _ if mask_data(&text) != text => "***".into(),
         // Binary metadata is in base64, except between peers that both use gRPC's core library.
         [0, bytes @ ..] => escaped(bytes),
         _ => STANDARD_NO_PAD.decode(text.trim_end_matches('=')).map_or(text, |bytes| escaped(&bytes)),
@@ -135,6 +142,7 @@ impl HalfConnection {
         let mut hpack = HpackDecoder::with_limits(u32::MAX as usize, LONGEST_FIELDS);
         hpack.decode(&INITIAL_TABLE).ok()?;
         let mut half = HalfConnection::default();
+        let mut allowance = MOST_FIELD_BYTES;
         loop {
             let start = from.at;
             let Some(frame) = frame(&mut from) else { return Some(half) };
@@ -145,6 +153,8 @@ impl HalfConnection {
                 HEADERS | PUSH_PROMISE => {
                     let Some(block) = field_block(frame, &mut from) else { return Some(half) };
                     let fields = hpack.decode(&block).ok()?;
+                    let size = |field: &HeaderField| field.name.len() + field.value.len() + FIELD_OVERHEAD;
+                    allowance = allowance.checked_sub(fields.iter().map(size).sum())?;
                     let is_interim = fields
                         .first()
                         .is_some_and(|first| first.name == b":status" && first.value.starts_with(b"1"));

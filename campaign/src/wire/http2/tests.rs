@@ -131,3 +131,18 @@ fn a_connection_that_fails_early_is_named() {
     assert!(decode(&client.bytes, &server.bytes, 0).is_none());
     assert!(unreadable(&client.bytes).unwrap().contains("malformed"));
 }
+
+#[test]
+fn the_fields_of_a_connection_have_a_limit() {
+    let is_decoded = |blocks| {
+        let [client, mut server] = FrameWriter::pair(b"", b"");
+        let entry = server.block(&format!("a={}", "a".repeat(4000)));
+        server.frame(1, 0, 1, b"");
+        entry.chunks(200).for_each(|part| _ = server.frame(9, 0, 1, part));
+        server.frame(9, 4, 1, b"");
+        // Each promise refers to that entry 60 times.
+        (0..blocks).for_each(|_| _ = server.frame(5, 4, 1, &[0xbe; 64]));
+        decode(&client.bytes, &server.bytes, 0).is_some()
+    };
+    assert!(is_decoded(270) && !is_decoded(280));
+}
