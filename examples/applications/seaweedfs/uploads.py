@@ -27,5 +27,5 @@ for _ in range(4):
 while not soon(lambda: is_copied(names[-1])):
     upload()
 for name in names:
-    _, text = call("GET", f"/files/{name}")
+    text = call("GET", f"/files/{name}")[1]
     assert text == f"text of {name}", f"{name} is lost"
