@@ -88,9 +88,9 @@ pub(crate) struct Restore {
     /// Size of the journal, the same on every replica [default: the original size]
     #[arg(long, value_name = "SIZE", value_parser = size::parse)]
     pub(crate) size: Option<u64>,
-    /// Keep the time of the cluster even if it is ahead of the clock that dated the backups
+    /// Set a time that has run ahead back to that of the newest backup, with all deadlines
     #[arg(long, conflicts_with = "replace")]
-    pub(crate) keep_time: bool,
+    pub(crate) rewind_time: bool,
     /// The journal is on persistent memory
     #[arg(long)]
     pub(crate) nvm: bool,

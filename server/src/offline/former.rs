@@ -181,7 +181,7 @@ mod tests {
             found: Some("larger".into()),
             replace: false,
             size: Some(mebibytes << 20),
-            keep_time: false,
+            rewind_time: false,
             nvm: false,
         };
         restore::run(&options, &machine)?;

@@ -57,11 +57,15 @@ pub(crate) fn run(options: &cli::Restore, machine: &ServedMachine) -> Result<(),
     if source.version < NEWEST_VERSION {
         options.backups.iter().try_for_each(|path| check_meaning(path, &machine.for_cluster(&source)))?;
     }
-    let may_rewind = !options.replace && !options.keep_time && rewind::is_supported(machine, &source);
+    if options.rewind_time && !rewind::is_supported(machine, &source) {
+        return Err(ExitError::usage(
+            "the state machine does not implement `rewind`: add that, or omit --rewind-time",
+        ));
+    }
     let read = |index| history::read(&archives, index).map_err(ExitError::wrong);
     // The identity depends on all groups. Only the first history is kept, because all of them may not fit in memory.
     let (mut rewinds, mut first) = (vec![None; source.journals().count()], None);
-    for (index, seconds) in rewinds.iter_mut().enumerate().rev().filter(|_| may_rewind) {
+    for (index, seconds) in rewinds.iter_mut().enumerate().rev().filter(|_| options.rewind_time) {
         let history = read(index)?;
         *seconds =
             rewind::distance(&history, archives.iter().map(|archive| archive.taken).fold(0, u64::max))?;
@@ -109,12 +113,10 @@ pub(crate) fn run(options: &cli::Restore, machine: &ServedMachine) -> Result<(),
                 format!("{label}the time of the log is {seconds} s ahead of the backups: it is set back, with all deadlines")
             }));
             if let Some(seconds) = rewind::ahead_of_now(&history) {
-                let why = if may_rewind {
+                let why = if options.rewind_time {
                     "so was the clock that dated a backup"
-                } else if options.replace || options.keep_time {
-                    "only --found without --keep-time sets it back"
                 } else {
-                    "the state machine does not implement `rewind`"
+                    "if this clock is right, restore every replica with --found and --rewind-time"
                 };
                 summaries
                     .push(format!("{label}the time stays {seconds} s ahead of this machine's clock: {why}"));

@@ -2,6 +2,8 @@
 //!
 //! The target is the time at which the newest backup was made, and not the clock of this machine: all replicas are
 //! restored separately, and have to get the same state. This clock can only stop the restore.
+//!
+//! The operator has to ask for it: on a machine whose clock is behind, a right time seems ahead, and keys would expire early.
 
 use super::decode::ID;
 use super::history::MergedBackups;
@@ -42,7 +44,7 @@ pub(super) fn distance(history: &MergedBackups, taken: u64) -> Result<Option<u64
     match ahead_of(history, taken) {
         Some(seconds) if ahead_of_now(history).is_none() => Err(ExitError::usage(format!(
             "the time of the log is {seconds} s ahead of the backups, but not of this machine's clock: if this clock \
-             is right, restore every replica with --keep-time"
+             is right, restore every replica without --rewind-time"
         ))),
         seconds => Ok(seconds),
     }
@@ -69,7 +71,7 @@ pub(super) fn set_back(
     let initial = machine.for_cluster(source).initial(source.size);
     (*digest, *pieces) =
         rewind_snapshot(config, source.cluster, initial, pieces, Duration::from_secs(seconds)).ok_or_else(
-            || ExitError::wrong("the state machine cannot set its time back: pass --keep-time"),
+            || ExitError::wrong("the state machine cannot set its time back: omit --rewind-time"),
         )?;
     Ok(())
 }
@@ -92,7 +94,7 @@ mod tests {
             };
             distance(&history, seconds - 86_400).map_err(|why| why.to_string())
         };
-        assert!(a_day_after_its_backup(1_000_000_000).is_err_and(|why| why.contains("--keep-time")));
+        assert!(a_day_after_its_backup(1_000_000_000).is_err_and(|why| why.contains("--rewind-time")));
         assert_eq!(a_day_after_its_backup(9_000_000_000), Ok(Some(86_400)));
     }
 }

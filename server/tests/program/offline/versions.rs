@@ -20,13 +20,14 @@ fn a_transfer_at_a_full_store_keeps_the_meaning_of_its_version() {
 }
 
 #[test]
-fn a_restore_sets_back_a_time_that_has_run_ahead() {
+fn a_restore_sets_back_a_time_that_has_run_ahead_only_on_request() {
     let old = stored("version-3");
     let backups = [old.directory.path("saved")];
     command("backup {} --to {}", &[&old.nodes[0].data, &backups[0]]).ended(0);
-    found(&backups, "--keep-time").wait_for_log(0, "time_ahead");
+    // To `restore`, this is the same as a right time on a machine whose clock is behind.
+    found(&backups, "").wait_for_log(0, "time_ahead");
 
-    let new = found(&backups, "");
+    let new = found(&backups, "--rewind-time");
     assert_eq!(new.ask(&["GET", "alice"]), "70");
     let left: u64 = new.ask(&["TTL", "session"]).parse().expect("the key exists");
     assert!((80_000..=86_400).contains(&left), "{left}");
