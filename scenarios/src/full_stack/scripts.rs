@@ -442,3 +442,18 @@ fn is_limit(reply: &RespValue) -> bool {
         _ => false,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_discarded_transaction_has_met_a_limit_only_if_its_cause_is_one() {
+        let is_excused =
+            |cause| is_limit(&RespValue::Error(format!("EXECABORT Transaction discarded because of{cause}")));
+        assert_eq!(
+            [": OOM the store is full", ": ERR syntax error", " previous errors."].map(is_excused),
+            [true, false, false]
+        );
+    }
+}

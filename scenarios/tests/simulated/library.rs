@@ -155,6 +155,16 @@ fn plans_that_found_bugs_pass() {
     }
 }
 
+/// The removal of the smallest member raised the quota. It lost that decision in a crash, and asked for a snapshot (I48).
+#[test]
+fn a_removed_member_may_be_outgrown() {
+    let plan = include_str!("../plans/rdma-1775980281214.json");
+    let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+    let outcome = run_plan(&mut World::new(), &RDMA, &plan, 1_775_980_281_214);
+    assert_eq!(outcome.broken, None);
+    assert!(outcome.probes.contains_key("peer-snapshot-too-large"));
+}
+
 /// A candidate counted on a voter whose device hung, and its prepares kept a healthy quorum from electing a leader (I27).
 #[test]
 fn a_candidate_that_counts_on_a_hung_device_is_given_up() {

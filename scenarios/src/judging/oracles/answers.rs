@@ -28,13 +28,13 @@ pub(crate) struct MeasuredState {
     capacity: u64,
     /// The true length in bytes of the state's snapshot.
     pub(crate) len: u64,
-    /// Whether a refusal has reported `over quota`.
-    was_full: bool,
+    /// The least length at which a refusal has reported `over quota`.
+    full_len: Option<u64>,
 }
 
 impl MeasuredState {
     pub(crate) fn new(capacity: u64) -> Self {
-        MeasuredState { capacity, len: 0, was_full: false }
+        MeasuredState { capacity, len: 0, full_len: None }
     }
 
     /// Half of an area leaves the core free to size its reserve and its margins. Long kept replies can lower the quota
@@ -55,8 +55,9 @@ pub struct Answers {
     open: Vec<OpenRequest>,
     answered: u64,
     refused: u64,
-    /// How many of those were `near quota`. They are excused at the end if a measured state has been found full.
-    near_quota: u64,
+    /// For each `near quota` among those, the length of the measured state and the request. It is excused at the end if
+    /// that is at least half of a length at which the state was found full.
+    near_quota: Vec<u64>,
 }
 
 impl Answers {
@@ -71,7 +72,7 @@ impl Answers {
             open: Vec::new(),
             answered: 0,
             refused: 0,
-            near_quota: 0,
+            near_quota: Vec::new(),
         }
     }
 
@@ -83,7 +84,7 @@ impl Answers {
     /// Restarts the bound at `at` for all open requests, because a fault or an impairment began or ended.
     pub fn disturbed(&mut self, at: Instant) {
         self.open.iter_mut().for_each(|request| request.at = at);
-        (self.answered, self.refused, self.near_quota) = (0, 0, 0);
+        (self.answered, self.refused, self.near_quota) = (0, 0, Vec::new());
     }
 
     /// Records an output of a client.
@@ -125,13 +126,16 @@ impl Answers {
     /// Counts the refusal of a request, unless the state may have no room for it. The audit judges each `over quota`.
     fn note_refusal(&mut self, payload: &[u8], request_len: usize) {
         match (payload, &mut self.measured) {
-            (OVER_QUOTA, Some(state)) => state.was_full = true,
+            (OVER_QUOTA, Some(state)) => {
+                state.full_len = Some(state.len.min(state.full_len.unwrap_or(u64::MAX)))
+            }
             (OVER_QUOTA, None) => {}
             (NEAR_QUOTA, Some(state)) if state.may_lack_room_for(request_len) => {}
-            _ => {
+            (NEAR_QUOTA, Some(state)) => {
                 self.refused += 1;
-                self.near_quota += u64::from(payload == NEAR_QUOTA);
+                self.near_quota.push(state.len + request_len as u64);
             }
+            _ => self.refused += 1,
         }
     }
 
@@ -157,8 +161,8 @@ impl Answers {
     /// # Errors
     /// I31 if it exceeds the limit.
     pub fn finish(&self) -> Verdict {
-        let was_full = self.measured.as_ref().is_some_and(|state| state.was_full);
-        let excused = if was_full { self.near_quota } else { 0 };
+        let full_len = self.measured.as_ref().and_then(|state| state.full_len).unwrap_or(u64::MAX);
+        let excused = self.near_quota.iter().filter(|len| **len >= full_len / 2).count() as u64;
         let (refused, answered) = (self.refused - excused, self.answered);
         if answered < ENOUGH || refused * 100 <= answered * self.most_refused {
             return Ok(());
@@ -248,6 +252,17 @@ mod tests {
                 let (connection, bytes) = (ConnectionId(1), Buffer::from(bytes));
                 answers.received(CLIENT, &ClientInput::Response { connection, node: NODE, bytes });
             }
+            assert_eq!(answers.finish().is_ok(), holds);
+        }
+    }
+
+    #[test]
+    fn near_quota_is_not_excused_after_most_of_a_full_state_was_removed() {
+        for (len, holds) in [(1_000, true), (100, false)] {
+            let mut answers = healed();
+            answers.measured = Some(MeasuredState { len, full_len: Some(1_500), capacity: 3_200 });
+            (0..400).for_each(|_| answers.note_refusal(NEAR_QUOTA, 20));
+            answers.answered = 400;
             assert_eq!(answers.finish().is_ok(), holds);
         }
     }

@@ -23,7 +23,7 @@ use crate::numbering::Numbering;
 use crate::old_device;
 use crate::oracles::calm::Calm;
 use crate::oracles::events::Events;
-use crate::oracles::fit::FittingSnapshots;
+use crate::oracles::fit::{FittingSnapshots, LatestMembers};
 use crate::oracles::held::LogSizes;
 use crate::oracles::leases::ExclusiveLeases;
 use crate::oracles::regular::RegularSnapshots;
@@ -76,6 +76,7 @@ pub struct PaxosScene {
     builds: Builds,
     addresses: Option<AddressBook>,
     numbering: Numbering,
+    latest_members: LatestMembers,
     workload: Workload,
     seed: u64,
     heals: bool,
@@ -175,6 +176,7 @@ impl PaxosScene {
             judge.damage_may_affect_every_node();
         }
         Ok(PaxosScene {
+            latest_members: LatestMembers::default(),
             judge,
             replay: ReferenceStore::new(&workload).with_clocks(schedule),
             held: LogSizes::new(nodes, config.log_bytes, config.tail_slots),
@@ -277,7 +279,7 @@ impl Scene for PaxosScene {
         } else {
             replica()
         };
-        let process = FittingSnapshots::wrap(process, self.workload.has_quota());
+        let process = FittingSnapshots::wrap(process, self.workload.has_quota(), &self.latest_members);
         let process = self.numbering.translate(Straying::wrap(process, self.workload.stray));
         AddressBook::connect(self.addresses.as_ref(), node, process)
     }
