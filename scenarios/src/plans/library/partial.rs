@@ -22,6 +22,10 @@ pub const PARTIAL_FAILURE: Mix = Mix::new(
     plan,
 );
 
+/// The limit in bytes of a state that is large compared to a log of about 20 KiB. Such a log forces a snapshot every few
+/// commands, so the cost of a run would otherwise grow with the square of its length. Refused appends still fill the log.
+const LARGE_STATE: u64 = 320 << 10;
+
 fn plan(seed: u64) -> Plan {
     let draws = Draws::new("partial-failure", seed);
     let mut draw = draws.of("cluster");
@@ -92,6 +96,7 @@ fn leader_with_slow_snapshots(sketch: &mut Sketch, draw: &mut Draw, when: &Range
     (workload.padding, workload.piece_bytes) = (draw.between(1_200, 1_500), 920);
     (workload.commands, workload.think_micros) = (60, 100_000);
     (workload.lists, workload.read_percent, workload.registers) = (16, 5, 0);
+    workload.store_total = LARGE_STATE;
     // By then the state has hundreds of pieces.
     sketch.impair(when.end + 4 * SECOND, Target::Focus, Impairment::DevicesSlow(100), None);
     sketch.workers = 4;
@@ -137,6 +142,7 @@ fn return_under_load(sketch: &mut Sketch, draw: &mut Draw, when: &Range<Nanos>) 
     sketch.network = Network { latency_min, latency_max: latency_min + 10 * MILLI, ..sketch.network };
     sketch.workload.log_kib = draw.between(16, 24);
     sketch.workload.padding = draw.between(1_200, 1_500);
+    sketch.workload.store_total = LARGE_STATE;
     // Ten clients that never pause execute about sixty commands a second over such links.
     (sketch.workers, sketch.workload.think_micros, sketch.workload.commands) = (10, 0, 60);
     // All replicas use disks, because the simulated cache in front of NVM is slow with snapshots of this size.

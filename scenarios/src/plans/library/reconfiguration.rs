@@ -6,7 +6,7 @@
 
 use super::Mix;
 use crate::sampler::clients::clients;
-use crate::sampler::{Draw, Draws, MILLI, SECOND, Sketch, age, environment, faults, media, operator};
+use crate::sampler::{Draw, Draws, MILLI, SECOND, Sketch, age, environment, faults, media, operator, space};
 use crate::stray;
 use seedfast_core::NodeId;
 use seedfast_core::paxos::MemberChange;
@@ -30,6 +30,7 @@ fn plan(seed: u64) -> Plan {
     match draw.between(0, 9) {
         0 => grow_and_shrink(&mut sketch, &mut draw),
         1 => replace_lost_device(&mut sketch, &mut draw),
+        2 | 3 => short_of_space(&mut sketch, &mut draw),
         _ => disturbed(&mut sketch, &mut draw),
     }
     sketch.plan()
@@ -52,6 +53,30 @@ fn replace_lost_device(sketch: &mut Sketch, draw: &mut Draw) {
     let crash = faults::crash(draw, Target::Node((lost + 1) % 3), SECOND);
     sketch.fault(5_500 * MILLI, crash);
     (sketch.workload.spares, sketch.workload.configurations) = (2, 2);
+}
+
+/// Replicas rewrite their logs while these hold votes of an earlier configuration, or learned values above a gap.
+fn short_of_space(sketch: &mut Sketch, draw: &mut Draw) {
+    space::smallest_log(sketch);
+    sketch.nodes = 4;
+    let workload = &mut sketch.workload;
+    workload.spares = 1;
+    workload.batch_commands = 1;
+    workload.pipeline = 8;
+    workload.registers = 0;
+    workload.tail_slots = 1_024;
+    workload.padding = draw.between(100, 300);
+    // A frame holds a single value, so that the loss of one leaves a gap in a response.
+    workload.batch_bytes = workload.padding + 128;
+    sketch.frame_limit = 1;
+    sketch.network.loss = 100_000;
+    late_leader(sketch, draw);
+    for at in [2_500, 4_000, 5_500] {
+        let (to, lasts) = (Some(draw.node(3)), draw.between(500, 1_000) * MILLI);
+        for message in [kind::ACCEPT.0, kind::LEARN.0] {
+            sketch.fault(at * MILLI, Fault::Starve { message, to, lasts });
+        }
+    }
 }
 
 fn disturbed(sketch: &mut Sketch, draw: &mut Draw) {

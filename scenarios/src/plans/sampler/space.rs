@@ -63,9 +63,8 @@ pub(crate) fn small_server_loses_its_leader(sketch: &mut Sketch, draw: &mut Draw
     }
 }
 
-/// Uses the smallest log that meets the inequality, with sectors so large that a few elections fill it. For some seconds
-/// no leader receives a vote, and each one crashes. Only rewrites free space then.
-pub(crate) fn elections_without_decisions(sketch: &mut Sketch, draw: &mut Draw) {
+/// Uses the smallest log that meets the inequality, with sectors so large that a few elections fill it.
+pub(crate) fn smallest_log(sketch: &mut Sketch) {
     let workload = &mut sketch.workload;
     workload.nvm = 0;
     workload.sector = 1;
@@ -74,6 +73,11 @@ pub(crate) fn elections_without_decisions(sketch: &mut Sketch, draw: &mut Draw) 
     // A snapshot is due every few slots, so the state stays small.
     workload.store_total = workload.store_total.min(16 << 10);
     workload.piece_bytes = 64 << 10;
+}
+
+/// For some seconds no leader receives a vote, and each one crashes. Only rewrites free space in the smallest log then.
+pub(crate) fn elections_without_decisions(sketch: &mut Sketch, draw: &mut Draw) {
+    smallest_log(sketch);
     // Earlier, it would stop the writes that every run is to tear.
     let (at, lasts) = (draw.between(4_200, 4_400) * MILLI, draw.between(2 * SECOND, 3 * SECOND));
     sketch.fault(at, Fault::Starve { message: kind::ACCEPTED.0, to: None, lasts });
