@@ -30,7 +30,7 @@
 use crate::expiry::NEVER;
 use crate::lineage::Lineage;
 use crate::table::{GROUPS, KeyPosition, OVERHEAD, Revised, Table, fresh_share};
-use crate::value::StoredValue;
+use crate::value::{FreshHash, StoredValue};
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::collections::btree_map::{BTreeMap, OccupiedEntry};
@@ -69,6 +69,8 @@ pub(crate) struct FrozenStore {
     digest: u64,
     /// The sum of the shares in the digest of the entries that are not written yet. Anything left at the end is damage.
     unwritten: u64,
+    /// The hash of the written part of the current value.
+    hash: FreshHash,
     /// The lineage at the freeze, which selects the encoding.
     lineage: Lineage,
     part: StoreSection,
@@ -200,11 +202,9 @@ impl FrozenStore {
         }
         *room -= to - from;
         self.offset = length + to;
-        let is_whole = to == value.size();
-        if is_whole {
-            self.unwritten = self.unwritten.wrapping_sub(fresh_share(&place.key, content));
-        }
-        is_whole
+        let Some(hash) = self.hash.advance(value, to) else { return false };
+        self.unwritten = self.unwritten.wrapping_sub(fresh_share(&place.key, hash, content));
+        true
     }
 
     /// Appends at most `room` bytes. Returns whether the snapshot is complete.
@@ -267,6 +267,7 @@ pub(crate) fn freeze(table: &mut Table) {
     table.frozen = Some(Box::new(FrozenStore {
         digest: table.digest(),
         unwritten: table.sum_of_entries(),
+        hash: FreshHash::default(),
         lineage: table.lineage(),
         part: StoreSection::Head,
         offset: 0,

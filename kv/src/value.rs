@@ -41,22 +41,6 @@ impl StoredValue {
         }
     }
 
-    /// Computes the [`hash`](Self::hash) anew from the bytes that a snapshot contains, which may be damaged.
-    pub(crate) fn fresh_hash(&self) -> u64 {
-        let extend = |chain, bytes| xxh3_64_with_seed(bytes, chain);
-        match self {
-            StoredValue::String(text) => {
-                let blocks = text.bytes.chunks_exact(BLOCK);
-                let rest = blocks.remainder();
-                extend(blocks.fold(STRING, extend), rest)
-            }
-            StoredValue::List(list) => {
-                let mut elements = Reader::new(&list.bytes);
-                (0..list.len()).map_while(|_| elements.block().ok()).fold(LIST, extend)
-            }
-        }
-    }
-
     /// Flips a bit in the middle of the bytes, and leaves the stored hash as it is.
     pub(crate) fn flip_bit(&mut self) {
         let middle = self.size() / 2;
@@ -76,6 +60,39 @@ impl StoredValue {
             StoredValue::String(text) => text.bytes.len(),
             StoredValue::List(list) => list.size(),
         }
+    }
+}
+
+/// Computes the [hash](StoredValue::hash) of a value anew from the bytes that a snapshot contains, which may be damaged.
+/// It keeps pace with the chunks, because a long list would stall all replicas at once.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct FreshHash {
+    chain: u64,
+    /// The number of bytes in `chain`.
+    hashed: usize,
+}
+
+impl FreshHash {
+    /// Adds the blocks or elements that are complete within the first `end` bytes. If that is all of the value, returns
+    /// its hash and is ready for the next one.
+    pub(crate) fn advance(&mut self, value: &StoredValue, end: usize) -> Option<u64> {
+        let (seed, bytes) = match value {
+            StoredValue::String(text) => (STRING, &text.bytes),
+            StoredValue::List(list) => (LIST, &list.bytes),
+        };
+        let start = self.hashed;
+        if start == 0 {
+            self.chain = seed;
+        }
+        let mut parts = Reader::new(&bytes[start..end]);
+        while let Ok(part) = if seed == LIST { parts.block() } else { parts.bytes(BLOCK) } {
+            self.chain = xxh3_64_with_seed(part, self.chain);
+            self.hashed = start + parts.position();
+        }
+        (end == bytes.len()).then(|| {
+            let FreshHash { chain, hashed } = core::mem::take(self);
+            if seed == LIST { chain } else { xxh3_64_with_seed(&bytes[hashed..], chain) }
+        })
     }
 }
 
@@ -268,6 +285,20 @@ mod tests {
         }
         assert!(list.range(0..6).eq(elements));
         assert_eq!((list.encoded(), list.size(), list.range_size(1..5)), (&whole[..], whole.len(), 8));
+    }
+
+    #[test]
+    fn a_fresh_hash_keeps_pace_with_the_chunks() {
+        let mut list = List::new();
+        (0..100).for_each(|len| list.push(&vec![7; len]));
+        let mut fresh = FreshHash::default();
+        for value in [StoredValue::List(list.into()), StoredValue::String(Text::new(&[7; 5_000]))] {
+            for end in (0..value.size()).step_by(7) {
+                assert_eq!(fresh.advance(&value, end), None);
+                assert!(end - fresh.hashed < BLOCK);
+            }
+            assert_eq!(fresh.advance(&value, value.size()), Some(value.hash()));
+        }
     }
 
     #[test]

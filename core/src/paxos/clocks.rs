@@ -52,6 +52,15 @@ struct ClockReading {
 }
 
 impl ClockReading {
+    fn estimate(&self, now: Now) -> ClockEstimate {
+        let if_read_at = |monotonic| carried_forward(Now { monotonic, wall: self.wall }, now);
+        ClockEstimate {
+            node: self.peer,
+            earliest: if_read_at(self.received.monotonic),
+            latest: if_read_at(self.asked),
+        }
+    }
+
     /// Whether the own wall clock has jumped ahead since. Either it is wrong, or the machine was suspended and the
     /// reading is older than it seems. Only a new one can tell.
     fn precedes_jump(&self, now: Now) -> bool {
@@ -88,7 +97,7 @@ pub(crate) struct GroupClock {
     /// The highest hybrid timestamp of all batches known, including the open one.
     pub(crate) last: WallTime,
     readings: Vec<ClockReading>,
-    /// The last time on which most of the clocks agreed. It decides between two halves.
+    /// The last time on which most of the clocks agreed, here or at a peer. It decides between two halves.
     confirmed: Option<Now>,
     /// A token is the time of its request plus this number, so that replies to other incarnations seem too old.
     token_offset: u64,
@@ -122,7 +131,8 @@ impl Acceptor {
             .fold(self.config.peers(self.me), |due, reading| due.without(reading.peer));
         if !due.is_empty() {
             let token = now.monotonic.as_nanos().wrapping_add(self.clock.token_offset);
-            ClockFrame { address: self.address(), sender: self.me, token, wall: None }.send(due, out);
+            ClockFrame { address: self.address(), sender: self.me, token, wall: None, confirmed: None }
+                .send(due, out);
         }
     }
 
@@ -136,20 +146,29 @@ impl Acceptor {
             return;
         }
         let Some(wall) = frame.wall else {
+            let is_disputed = self.clocks(now).any(|clock| self.is_outlier(&clock, now));
+            let confirmed =
+                self.clock.confirmed.filter(|_| is_disputed).map(|then| carried_forward(then, now));
             // This is the replica's own clock and not its estimate, or one wrong clock could count twice.
-            return ClockFrame { sender: self.me, wall: Some(now.wall), ..frame }
+            return ClockFrame { sender: self.me, wall: Some(now.wall), confirmed, ..frame }
                 .send(PeerSet::one(from), out);
         };
         let asked = Instant::from_nanos(frame.token.wrapping_sub(self.clock.token_offset));
-        if self.readings(now, MAX_AGE).next().is_none() {
-            // The gap may be a jump of the monotonic clock, which would carry that time too far.
+        let reading = ClockReading { peer: from, wall, asked, received: now };
+        let is_continued =
+            |old: &ClockReading| old.peer == from && lead(old.estimate(now).earliest, wall) <= TOLERANCE;
+        if self.readings(now, MAX_AGE).next().is_none() && !self.clock.readings.iter().any(is_continued) {
+            // The peer's clock has not advanced as far, so the gap may be a jump of the monotonic clock, which would carry
+            // that time too far.
             self.clock.confirmed = None;
         }
         let readings = &mut self.clock.readings;
         let is_overtaken = readings.iter().any(|reading| reading.peer == from && reading.asked >= asked);
         if asked <= now.monotonic && !is_overtaken {
             readings.retain(|reading| reading.peer != from);
-            readings.push(ClockReading { peer: from, wall, asked, received: now });
+            readings.push(reading);
+            // After a restart, only a peer can show which of two clocks is right.
+            self.clock.confirmed = self.clock.confirmed.or(frame.confirmed.map(|wall| Now { wall, ..now }));
             if self.clocks(now).filter(|clock| !self.is_outlier(clock, now)).count() > 1 {
                 self.clock.confirmed = Some(Now { wall: self.time(now), ..now });
             }
@@ -210,14 +229,7 @@ impl Acceptor {
 
     /// This replica's clock, and those that it has read.
     fn clocks(&self, now: Now) -> impl Iterator<Item = ClockEstimate> {
-        once(self.own_clock(now)).chain(self.readings(now, MAX_AGE).map(move |reading| {
-            let if_read_at = |monotonic| carried_forward(Now { monotonic, wall: reading.wall }, now);
-            ClockEstimate {
-                node: reading.peer,
-                earliest: if_read_at(reading.received.monotonic),
-                latest: if_read_at(reading.asked),
-            }
-        }))
+        once(self.own_clock(now)).chain(self.readings(now, MAX_AGE).map(move |reading| reading.estimate(now)))
     }
 
     fn is_outlier(&self, clock: &ClockEstimate, now: Now) -> bool {

@@ -80,6 +80,7 @@ impl DigestCheck {
         limits: &mut MemberLimits,
         from: NodeId,
         frame: &[u8],
+        out: &mut Outbox,
     ) -> Option<Slot> {
         let frame = DigestFrame::decode(frame).ok()?;
         let (own, theirs) = (acceptor.address(), frame.address);
@@ -109,9 +110,42 @@ impl DigestCheck {
                 }
                 return Some(frame.slot);
             }
-            DigestPurpose::Area => {}
+            DigestPurpose::Doubt if acceptor.has_state => {
+                let window = self.witnesses(acceptor.me, frame.slot).0;
+                DigestFrame { window, ..plain_frame(acceptor, DigestPurpose::Witnesses, frame.slot, 0) }
+                    .send(PeerSet::one(from), out);
+            }
+            DigestPurpose::Witnesses => self.standing.note_witnesses(from, frame.slot, PeerSet(frame.window)),
+            DigestPurpose::Area | DigestPurpose::Doubt => {}
         }
         None
+    }
+
+    /// Returns the peers that have had this replica's digest at the slot `from` or a later one.
+    fn witnesses(&self, me: NodeId, from: Slot) -> PeerSet {
+        let is_shared = |theirs: &DigestReport| {
+            let mut own = self.reports.get(&me).into_iter().flatten();
+            theirs.slot >= from && own.any(|own| (own.slot, own.digest) == (theirs.slot, theirs.digest))
+        };
+        let agreeing = self.reports.iter().filter(|(_, reports)| reports.iter().any(is_shared));
+        PeerSet::from_iter(agreeing.map(|(node, _)| *node)).without(me)
+    }
+
+    /// Returns whether the snapshot of `slot` may be fetched from `peer`, and otherwise asks for its witnesses. The dispute
+    /// may have ended while this replica was down, and it cannot reach a compared slot without a snapshot.
+    pub(crate) fn check_source(
+        &self,
+        acceptor: &Acceptor,
+        peer: NodeId,
+        slot: Slot,
+        out: &mut Outbox,
+    ) -> bool {
+        let is_accepted =
+            self.standing.accepts(peer, acceptor) || self.standing.witnessed == Some((peer, slot));
+        if !is_accepted && acceptor.has_state {
+            plain_frame(acceptor, DigestPurpose::Doubt, slot, 0).send(PeerSet::one(peer), out);
+        }
+        is_accepted
     }
 
     /// Compares a machine that has applied the slots below `slot`, if a leader's digest is of that slot.
@@ -198,15 +232,7 @@ impl DigestCheck {
                 self.standing.confirm();
                 // A replica that differs may reach only a part of the majority.
                 let (purpose, window) = (DigestPurpose::Majority, with(own).and(counted).0);
-                let votes = DigestFrame {
-                    address: acceptor.address(),
-                    sender: me,
-                    slot,
-                    digest: own,
-                    purpose,
-                    area: (me, 0),
-                    window,
-                };
+                let votes = DigestFrame { window, ..plain_frame(acceptor, purpose, slot, own) };
                 for peer in against(own).iter().filter(|peer| !self.informed.contains(*peer)) {
                     votes.send(PeerSet::one(peer), out);
                 }
@@ -218,6 +244,12 @@ impl DigestCheck {
     }
 }
 
+/// Returns a frame without limits.
+fn plain_frame(acceptor: &Acceptor, purpose: DigestPurpose, slot: Slot, digest: u64) -> DigestFrame {
+    let (address, sender) = (acceptor.address(), acceptor.me);
+    DigestFrame { address, sender, slot, digest, purpose, area: (sender, 0), window: 0 }
+}
+
 /// Sends a frame without limits to all other members, and returns it.
 pub(crate) fn broadcast(
     acceptor: &Acceptor,
@@ -226,9 +258,8 @@ pub(crate) fn broadcast(
     digest: u64,
     out: &mut Outbox,
 ) -> DigestFrame {
-    let (address, sender) = (acceptor.address(), acceptor.me);
-    let frame = DigestFrame { address, sender, slot, digest, purpose, area: (sender, 0), window: 0 };
-    let peers = acceptor.members.all().without(sender);
+    let frame = plain_frame(acceptor, purpose, slot, digest);
+    let peers = acceptor.members.all().without(acceptor.me);
     if !peers.is_empty() {
         frame.send(peers, out);
     }

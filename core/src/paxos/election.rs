@@ -91,9 +91,6 @@ impl Election {
     /// After a restart of the whole cluster there is no leader, and every replica would wait a full timeout in vain.
     /// The time since the start counts, because a leader would have connected meanwhile.
     pub(crate) fn arm_first(&mut self, now: Now, config: &Config, out: &mut Outbox) {
-        if self.last_contact.is_some() {
-            return;
-        }
         self.arm(now, config, out);
         let first = self.timeout.over(3).max(config.heartbeat.times(2));
         let apart = Duration::from_nanos(self.random.below(first.as_nanos()));

@@ -3,8 +3,9 @@
 //! They travel in [`DigestFrame`]s: with each comparison, and once to the owner of each new ballot. The member with
 //! the smallest area may be absent, so its peers pass that area on to each replica that names a larger one.
 //!
-//! Reports are not stored. A member whose area no running replica has received is presumed to be formatted like this
-//! one, on a disk. To wait for its report would stop a group that has a majority.
+//! A member whose area no running replica has received is presumed to be formatted like this one, on a disk. To wait
+//! for its report would stop a group that has a majority. An area below that presumption is stored in the metadata, and
+//! replaces it until all members have reported again.
 
 use super::acceptor::Acceptor;
 use super::quota::{AreaCapacities, Quota};
@@ -28,6 +29,8 @@ pub(crate) struct MemberLimits {
     areas: BTreeMap<NodeId, u64>,
     /// The capacity that a member is presumed to have until its area is reported.
     presumed: u64,
+    /// The capacity below `presumed` that a member has reported, also to an earlier incarnation.
+    pub(crate) stored: Option<u64>,
     /// The peers to which the smallest area has to be passed on.
     uninformed: PeerSet,
     /// This replica's window in bytes, and those that its peers have reported.
@@ -56,7 +59,11 @@ impl MemberLimits {
     pub(crate) fn capacities(&self, acceptor: &Acceptor) -> AreaCapacities {
         let reported = self.smallest_area(acceptor).1;
         let is_complete = acceptor.members.all().iter().all(|node| self.areas.contains_key(&node));
-        let presumed = if is_complete { reported } else { reported.min(self.presumed) };
+        let presumed = if is_complete {
+            reported
+        } else {
+            reported.min(self.presumed).min(self.stored.unwrap_or(u64::MAX))
+        };
         AreaCapacities { own: self.own_area(acceptor).1, reported, presumed }
     }
 
@@ -68,8 +75,10 @@ impl MemberLimits {
     }
 
     /// Limits this replica to the smallest area and the smallest window of the members, as far as they are known.
-    pub(crate) fn apply(&self, acceptor: &Acceptor, quota: &mut Quota, reservation: &mut Reservation) {
-        quota.resize(self.capacities(acceptor));
+    pub(crate) fn apply(&mut self, acceptor: &Acceptor, quota: &mut Quota, reservation: &mut Reservation) {
+        let areas = self.capacities(acceptor);
+        self.stored = Some(areas.presumed).filter(|smallest| *smallest < self.presumed.min(areas.own));
+        quota.resize(areas);
         let windows = acceptor.members.all().iter().filter_map(|node| self.windows.get(&node).copied());
         reservation.smallest_window = windows.fold(self.window, u64::min);
     }

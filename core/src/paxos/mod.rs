@@ -76,6 +76,7 @@ pub use versions::{FIRST_VERSION, NEWEST_VERSION};
 #[doc(hidden)]
 pub mod __private {
     pub use super::rewind::{latest_timestamp, rewind_snapshot};
+    pub use super::sessions::flip_session_bit;
     pub use super::standing::{stored_epoch, stored_trust, stores_dispute};
 }
 

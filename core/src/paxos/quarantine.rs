@@ -115,10 +115,13 @@ impl Running {
         let (acceptor, standing) = (&self.paxos.acceptor, &mut self.paxos.digests.standing);
         let (status, refusal) = if self.snapshots.is_fetching() {
             (Status::Overloaded, "this replica is fetching a snapshot: try again when that has ended")
+        } else if self.snapshots.operator.is_some() {
+            (Status::Overloaded, "this replica is storing an earlier choice: try again in a second")
         } else if source == acceptor.me && standing.is_rejected() {
             standing.is_released = true;
-            self.snapshots.wake();
-            (Status::Done, "")
+            // The operator restarts the replica next, so the response waits for the metadata.
+            self.snapshots.operator = Some(waiter);
+            return self.snapshots.wake();
         } else if source == acceptor.me {
             (Status::Malformed, "this replica has not given up its stored state: name another one")
         } else if !acceptor.members.voters.iter().any(|voter| voter == source) {

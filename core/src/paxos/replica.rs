@@ -17,6 +17,7 @@ use super::restart::Restart;
 use super::running::Running;
 use super::service::{Service, Waiter};
 use super::sessions::Sessions;
+use super::standing::stored_area;
 use super::{Ballot, Members, QuarantineCause, Slot, control, wire};
 use crate::client::{REQUEST_HEADER, RESPONSE_HEADER, Status};
 use crate::id::{GroupId, Kind, NodeId, PeerSet};
@@ -133,7 +134,7 @@ impl<M: ChunkedMachine> Replica<M> {
 
     /// States, before the start, the smallest [`area_capacity`](crate::journal::Layout::area_capacity) of a group whose
     /// journals differ in their options or sectors. The quota presumes it of each member whose area is not reported,
-    /// such as one that has been down since the others started. A capacity of 0, that of a journal without areas, is ignored.
+    /// such as one that has never been up. A capacity of 0, that of a journal without areas, is ignored.
     pub fn set_smallest_area(&mut self, capacity: u64) {
         self.smallest_area = if capacity == 0 { u64::MAX } else { capacity };
     }
@@ -302,6 +303,7 @@ impl<M: ChunkedMachine> Replica<M> {
                     let Running { paxos, storage, snapshots, .. } = &mut *running;
                     let (layout, window) = (storage.journal.layout(), storage.reservation.window());
                     paxos.limits = MemberLimits::new(&paxos.acceptor, layout, window, self.smallest_area);
+                    paxos.limits.stored = stored_area(storage.journal.metadata().epoch);
                     let areas = paxos.limits.capacities(&paxos.acceptor);
                     if self.has_quota && areas.own > 0 {
                         snapshots.quota = Quota::new(areas, &self.service.machine);

@@ -78,7 +78,7 @@ impl Running {
         match input {
             Input::Receive { from, kind: DigestFrame::KIND, frame, .. } => {
                 let Paxos { acceptor, digests, limits, .. } = paxos;
-                let reported = digests.receive(acceptor, limits, from, &frame);
+                let reported = digests.receive(acceptor, limits, from, &frame, turn.out);
                 limits.pass_on(acceptor, turn.out);
                 limits.apply(acceptor, &mut snapshots.quota, &mut turn.storage.reservation);
                 let compared =

@@ -19,9 +19,11 @@
 //! sequence number is kept: the command still takes effect only once, and a client that retransmits it receives
 //! [`Status::Stale`](crate::client::Status::Stale).
 
+mod damage;
 mod legacy;
 mod snapshot;
 
+pub use damage::flip_session_bit;
 pub(crate) use snapshot::SessionsDecoder;
 
 use legacy::TableOrigin;
@@ -54,9 +56,16 @@ struct StoredReply {
     /// Whether `bytes` holds the reply; otherwise the reply was discarded or never stored.
     kept: bool,
     bytes: Vec<u8>,
+    checksum: u32,
 }
 
 impl StoredReply {
+    fn new(sequence: u64, kept: bool, bytes: Vec<u8>) -> Self {
+        let mut reply = StoredReply { sequence, kept, bytes, checksum: 0 };
+        reply.seal();
+        reply
+    }
+
     /// Discards the reply's bytes and returns their number. A buffer above [`SPARE`] bytes is deallocated.
     #[inline(always)]
     fn forget(&mut self) -> u64 {
@@ -87,6 +96,8 @@ struct Session {
     /// A ring whose length is a power of two, or zero. It is long enough for all commands from `acknowledged_below` to the
     /// highest one that took effect. Entries of acknowledged commands stay, so that their buffers are reused.
     replies: Vec<StoredReply>,
+    /// The checksum of the three numbers. Commands apply their differences to it, so that earlier damage stays visible.
+    checksum: u64,
 }
 
 impl Session {
@@ -129,7 +140,9 @@ impl Session {
             let position = self.position(sequence);
             *bytes -= self.replies[position].forget();
         }
+        self.checksum ^= self.acknowledged_below;
         self.acknowledged_below = self.acknowledged_below.max(below);
+        self.checksum ^= self.acknowledged_below;
     }
 
     /// Records what a command acknowledges, and returns the entry for it if it lies within the window.
@@ -143,6 +156,7 @@ impl Session {
         let BatchCommand { sequence, acknowledged_below, .. } = *command;
         // Most clients wait for each response, so the new command takes the place of the only earlier one.
         if self.replies.len() == 1 && self.acknowledged_below < sequence && sequence <= acknowledged_below {
+            self.checksum ^= self.acknowledged_below ^ sequence;
             self.acknowledged_below = sequence;
             *bytes -= self.replies[0].forget();
             return Ok(&mut self.replies[0]);
@@ -174,6 +188,8 @@ pub(crate) struct Sessions {
     digest: u64,
     origin: TableOrigin,
     frozen: Option<Box<FrozenSessions>>,
+    /// Whether a snapshot has found a session damaged.
+    pub(crate) found_damage: bool,
 }
 
 /// The state of a snapshot of the table that is being written.
@@ -196,7 +212,17 @@ impl Sessions {
     pub(crate) fn new(most: u32, window: u32, max_bytes: u32) -> Self {
         let (window, max_bytes) = (window.into(), max_bytes.into());
         let origin = TableOrigin::Current;
-        Sessions { places: Vec::new(), most, window, max_bytes, bytes: 0, digest: 0, origin, frozen: None }
+        Sessions {
+            places: Vec::new(),
+            most,
+            window,
+            max_bytes,
+            bytes: 0,
+            digest: 0,
+            origin,
+            frozen: None,
+            found_damage: false,
+        }
     }
 
     /// Replaces the three limits of [`new`](Self::new).
@@ -228,6 +254,7 @@ impl Sessions {
         };
         self.keep(index);
         let place = &mut self.places[index];
+        let damage = place.checksum ^ place.fresh_checksum();
         // From now on, a session that was evicted from this place is unknown, because its id contains a lower
         // generation (I24).
         place.generation += 1;
@@ -235,6 +262,7 @@ impl Sessions {
         place.last_used = slot;
         self.bytes -= place.replies.iter_mut().map(StoredReply::forget).sum::<u64>();
         place.replies.clear();
+        place.checksum = place.fresh_checksum() ^ damage;
         let id = SessionId(u64::from(place.generation) << 32 | index as u64);
         self.digest = mix(self.digest ^ id.0);
         ensures!("I13", self.get(id).is_some(), "a session just opened is not in the table");
@@ -262,6 +290,7 @@ impl Sessions {
         if generation == 0 || place.generation != generation {
             return Err(NotExecuted::Unknown);
         }
+        place.checksum ^= place.last_used.0 ^ slot.0;
         place.last_used = slot;
         let below = place.acknowledged_below.max(acknowledged_below.min(sequence));
         let reply = place.admit(command, self.window, &mut self.bytes)?;
@@ -272,6 +301,7 @@ impl Sessions {
         requires!("I18", sequence - below < self.window, "a command takes effect beyond its window");
         (reply.sequence, reply.kept) = (sequence, true);
         execute(&mut reply.bytes);
+        reply.seal();
         let (length, capacity) = (reply.bytes.len() as u64, reply.bytes.capacity());
         ensures!("I18", place.replies.len() as u64 / 2 < self.window, "a session keeps too many replies");
         if capacity > SPARE || length > self.max_bytes / SHARE || self.bytes + length > self.max_bytes {
@@ -300,7 +330,7 @@ impl Sessions {
         }
         bytes.shrink_to(SPARE);
         self.bytes += bytes.len() as u64;
-        *self.places[index].entry(sequence) = StoredReply { sequence, kept, bytes };
+        *self.places[index].entry(sequence) = StoredReply::new(sequence, kept, bytes);
     }
 
     /// Discards the replies of the least recently used session that has any. The sequence numbers stay, so that none of
@@ -313,6 +343,7 @@ impl Sessions {
         let (index, _) = oldest.expect("I18: the bytes that are counted belong to a session");
         self.keep(index);
         self.bytes -= self.places[index].replies.iter_mut().map(StoredReply::forget).sum::<u64>();
+        self.places[index].replies.iter_mut().for_each(StoredReply::seal);
     }
 
     /// Returns the reply of a command that took effect and is not acknowledged, if the reply was kept. This changes

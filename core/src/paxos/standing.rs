@@ -8,8 +8,10 @@
 //!
 //! ```text
 //! bits 0-7 epoch | 8-9 version = 1 | 10 copy | 11 disputed | 12 outvoted | 13 discarded | 14-31 three trusted ids
+//! bits 0-7 epoch | 8-9 version = 2 | 10 copy | 11-13 zero | 14-19 shift | 20-31 capacity >> shift
 //! ```
-//! Without any of the four flags, all bits above the epoch are 0. The replica's own id fills unused places.
+//! The replica's own id fills unused places. While no ids are needed, version 2 has the capacity of a member's area that is
+//! [smaller than presumed](super::member_limits). Without that and without a flag, all bits above the epoch are 0.
 
 use super::Slot;
 use super::acceptor::Acceptor;
@@ -20,6 +22,7 @@ use crate::time::{Duration, Instant, Now};
 const EPOCH: u32 = 0xff;
 const VERSION_MASK: u32 = 3 << 8;
 const VERSION: u32 = 1 << 8;
+const WITH_AREA: u32 = 2 << 8;
 const COPY: u32 = 1 << 10;
 const DISPUTED: u32 = 1 << 11;
 const OUTVOTED: u32 = 1 << 12;
@@ -41,6 +44,17 @@ pub fn stores_dispute(field: u32) -> bool {
 /// Returns the trusted ids in a field that holds a standing. The replica's own may be among them.
 pub fn stored_trust(field: u32) -> PeerSet {
     PeerSet::from_iter(ID_SHIFTS.map(|shift| NodeId((field >> shift & ID_MASK) as u8)))
+}
+
+/// Returns the capacity of the smallest area in this field of the metadata, if it has one.
+pub(crate) fn stored_area(field: u32) -> Option<u64> {
+    (field & VERSION_MASK == WITH_AREA).then(|| u64::from(field >> 20) << (field >> 14 & 63))
+}
+
+/// Returns the bits for a capacity, which is rounded down to its highest twelve.
+fn area_bits(capacity: u64) -> u32 {
+    let shift = capacity.max(1).ilog2().saturating_sub(11);
+    WITH_AREA | shift << 14 | ((capacity >> shift) as u32) << 20
 }
 
 /// Whether a replica that starts with this field in its metadata does not use its stored state.
@@ -73,13 +87,18 @@ pub(crate) struct Standing {
     suspects: PeerSet,
     /// The peers that have given up their states. They choose their sources themselves.
     pub(crate) quarantined: PeerSet,
+    /// Another peer and the slot of its snapshot, from which it has reached the state of a trusted one.
+    pub(crate) witnessed: Option<(NodeId, Slot)>,
 }
 
 impl Standing {
     /// Decodes the standing in the metadata. One of a later version is ignored, as earlier releases ignore this one.
     pub(crate) fn restore(field: u32, acceptor: &Acceptor) -> Self {
         if field & VERSION_MASK != VERSION {
-            return Standing::default();
+            return Standing {
+                is_copy: stored_area(field).is_some() && field & COPY != 0,
+                ..Standing::default()
+            };
         }
         let has = |flag: u32| field & flag != 0;
         let trusted = stored_trust(field);
@@ -96,14 +115,17 @@ impl Standing {
         }
     }
 
-    /// Returns the metadata's field with the epoch of `field` and this standing.
-    pub(crate) fn encode(&self, field: u32, acceptor: &Acceptor) -> u32 {
+    /// Returns the metadata's field with the epoch of `field`, this standing and the capacity of a small `area`.
+    pub(crate) fn encode(&self, field: u32, area: Option<u64>, acceptor: &Acceptor) -> u32 {
         let flag = |flag: u32, is_set: bool| if is_set { flag } else { 0 };
         let cause = self.quarantine.filter(|_| !self.is_released);
         let flags = flag(COPY, self.is_copy)
             | flag(DISPUTED, !self.differing(acceptor).is_empty())
             | flag(OUTVOTED, cause == Some(QuarantineCause::Outvoted))
             | flag(DISCARDED, cause == Some(QuarantineCause::Discarded));
+        if let Some(capacity) = area.filter(|_| flags & !COPY == 0) {
+            return stored_epoch(field) | flags | area_bits(capacity);
+        }
         if flags == 0 {
             return stored_epoch(field);
         }
@@ -152,6 +174,7 @@ impl Standing {
         let is_new = !except(different, self.differing).is_empty();
         if is_new {
             self.trusted = PeerSet::EMPTY;
+            self.witnessed = None;
             self.suspects = members;
             self.has_majority = false;
         }
@@ -163,6 +186,13 @@ impl Standing {
     /// Records which peers are sources of snapshots, and which are not.
     pub(crate) fn trust(&mut self, right: PeerSet, wrong: PeerSet) {
         self.trusted = except(union(self.trusted, right), wrong);
+    }
+
+    /// Records which replicas have agreed with `peer` since its snapshot of `slot`.
+    pub(crate) fn note_witnesses(&mut self, peer: NodeId, slot: Slot, witnesses: PeerSet) {
+        if !witnesses.and(self.trusted).is_empty() {
+            self.witnessed = Some((peer, slot));
+        }
     }
 
     /// Records that this state is that of the group.
@@ -183,6 +213,7 @@ impl Standing {
     pub(crate) fn concede(&mut self, sources: PeerSet) {
         self.differing = PeerSet::EMPTY;
         self.trusted = sources;
+        self.witnessed = None;
         self.is_released = false;
     }
 }
@@ -193,4 +224,20 @@ fn union(some: PeerSet, others: PeerSet) -> PeerSet {
 
 fn except(all: PeerSet, excluded: PeerSet) -> PeerSet {
     PeerSet(all.0 & !excluded.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stored_area_keeps_its_bits_and_is_never_rounded_up() {
+        for (capacity, field, read) in
+            [(1_840, 0x7300_0200, 1_840), (26_687, 0xd070_c200, 26_680), (1 << 40, 0x8007_4200, 1 << 40)]
+        {
+            assert_eq!((area_bits(capacity), stored_area(field | COPY | 7)), (field, Some(read)));
+            assert!(!stores_dispute(field) && !stores_quarantine(field));
+        }
+        assert_eq!(stored_area(0x0410_4500), None);
+    }
 }

@@ -92,6 +92,49 @@ pub fn newest_of(frame: &[u8]) -> u8 {
     frame.get(11).copied().unwrap_or_default()
 }
 
+/// Returns a frame with its header and checksum, and the fields that `body` appends.
+#[inline(always)]
+fn seal(
+    kind: Kind,
+    address: &Address,
+    sender: NodeId,
+    newest: u8,
+    out: &mut Outbox,
+    body: impl FnOnce(&mut Vec<u8>),
+) -> Buffer {
+    let mut frame = out.buffer();
+    let mut header = [0; HEADER];
+    header[8] = VERSION;
+    header[9] = kind.0;
+    header[10] = sender.0;
+    header[11] = newest;
+    header[12..16].copy_from_slice(&address.group.0.to_le_bytes());
+    header[16..32].copy_from_slice(&address.cluster.0.to_le_bytes());
+    header[32..].copy_from_slice(&address.epoch.to_le_bytes());
+    let bytes = &mut *frame;
+    bytes.bytes(&header);
+    body(bytes);
+    let (checksum, checked) = bytes.split_at_mut(8);
+    checksum.copy_from_slice(&xxh3_64(checked).to_le_bytes());
+    frame.freeze()
+}
+
+/// Returns the address, the sender and the fields of a frame that is no [`Message`].
+///
+/// # Errors
+/// It is damaged, or of another kind or version.
+fn unseal(kind: Kind, frame: &[u8]) -> Result<(Address, NodeId, Reader<'_>), Malformed> {
+    let mut fields = Reader::new(frame);
+    let checksum = fields.u64()?;
+    if fields.bytes(2)? != [VERSION, kind.0] || checksum != xxh3_64(&frame[8..]) {
+        return Err(Malformed);
+    }
+    let sender = NodeId(fields.bytes(2)?[0]);
+    let group = GroupId(fields.u32()?);
+    let address = Address { group, cluster: ClusterId(fields.u128()?), epoch: fields.u32()? };
+    Ok((address, sender, fields))
+}
+
 impl Message {
     /// Whether the message is only about decided values or snapshots, which are the same in every configuration.
     pub(crate) fn is_about_decisions(&self) -> bool {
@@ -114,21 +157,7 @@ impl Message {
     /// Encodes the message for a sender that supports the versions up to `newest`.
     #[inline]
     pub fn encode_as(&self, address: &Address, sender: NodeId, newest: u8, out: &mut Outbox) -> Buffer {
-        let mut frame = out.buffer();
-        let mut header = [0; HEADER];
-        header[8] = VERSION;
-        header[9] = self.kind().0;
-        header[10] = sender.0;
-        header[11] = newest;
-        header[12..16].copy_from_slice(&address.group.0.to_le_bytes());
-        header[16..32].copy_from_slice(&address.cluster.0.to_le_bytes());
-        header[32..].copy_from_slice(&address.epoch.to_le_bytes());
-        let bytes = &mut *frame;
-        bytes.bytes(&header);
-        self.write_body(bytes);
-        let (checksum, checked) = bytes.split_at_mut(8);
-        checksum.copy_from_slice(&xxh3_64(checked).to_le_bytes());
-        frame.freeze()
+        seal(self.kind(), address, sender, newest, out, |bytes| self.write_body(bytes))
     }
 
     /// Decodes a frame that a member of `address` received from `sender` with the kind `as_kind`.
@@ -191,12 +220,10 @@ impl Message {
         Self::read_body(kind, &mut BodyReader { fields, frame, spare })
     }
 
-    /// Returns the vector of the message's entries, emptied for reuse.
+    /// Returns the vector of the entries of an accept or a learn message, emptied for reuse.
     pub(crate) fn into_entries(self) -> Vec<Entry> {
         match self {
-            Message::Promise(Promise { votes: mut entries, .. })
-            | Message::Accept(Accept { mut entries, .. })
-            | Message::Learn(Learn { mut entries, .. }) => {
+            Message::Accept(Accept { mut entries, .. }) | Message::Learn(Learn { mut entries, .. }) => {
                 entries.clear();
                 entries
             }

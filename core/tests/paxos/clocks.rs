@@ -3,6 +3,7 @@
 
 use crate::common::elected;
 use seedfast_core::client::{Request, Response, Status, TIME_UNKNOWN, Verb};
+use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::ClockFrame;
 use seedfast_core::{
     ConnectionId, Duration, Input, NodeId, Now, Outbox, Output, PeerSet, Process, SessionId, WallTime,
@@ -99,4 +100,32 @@ fn a_command_gets_the_time_of_its_arrival_and_none_from_before_a_suspension() {
         assert_eq!(out.outputs().iter().any(is_refusal), is_refused);
         assert!(cluster.nodes[leader].replica.last_timestamp().0.abs_diff(cluster.now().wall.0) <= 1);
     }
+}
+
+/// Lets `asker` read the clock of `peer`. That of node 1 is half a minute behind.
+fn read_clock(cluster: &mut TestCluster, asker: usize, peer: usize) {
+    let mut input = Some(Input::Timer { id: Timer::Election.id() });
+    for node in [asker, peer, asker] {
+        let (now, mut out) =
+            (stepped(cluster, if node == 1 { -30_000_000_000 } else { 0 }), Outbox::new(false));
+        cluster.nodes[node].replica.turn(now, input.expect("a frame was sent"), &mut out);
+        input = out.outputs_mut().drain(..).find_map(|output| match output {
+            Output::Send { kind: kind @ ClockFrame::KIND, frame, group, .. } => {
+                Some(Input::Receive { from: NodeId(node as u8), kind, group, frame })
+            }
+            _ => None,
+        });
+    }
+}
+
+#[test]
+fn the_last_agreement_outlasts_an_isolation_and_the_restart_of_one_of_two_replicas() {
+    let (mut cluster, _) = elected(3, |config| config.least_version = 4);
+    cluster.run(Duration::from_secs(3));
+    cluster.nodes.iter_mut().for_each(|node| node.cut = true);
+    cluster.restart_with(0, |_| ());
+    cluster.run(Duration::from_secs(60));
+    read_clock(&mut cluster, 1, 0);
+    read_clock(&mut cluster, 0, 1);
+    assert_eq!(cluster.nodes[0].replica.time(cluster.now()), cluster.now().wall);
 }

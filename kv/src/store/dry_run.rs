@@ -3,6 +3,7 @@
 //! The dry run follows the sizes of the entries and borrows their strings, because copies of large values would stall
 //! all replicas at once. Each command makes the same checks as when it is executed.
 
+use super::size::DIGITS;
 use super::{Store, fits, room};
 use crate::blocks::Blocks;
 use crate::command::{Command, Condition};
@@ -55,6 +56,7 @@ impl<'a> DryEntry<'a> {
         self.front.map(|_| self.size).ok_or(Error::WrongType)
     }
 
+    /// Copies a string that was appended to, so it is only for commands that read all of it anyway.
     fn text(&self) -> Result<Cow<'a, [u8]>, Error> {
         let front = self.front.ok_or(Error::WrongType)?;
         Ok(if self.appended.is_empty() { front.into() } else { [front, &self.appended[..]].concat().into() })
@@ -94,6 +96,7 @@ impl<'a> DryRun<'a> {
             Command::IncrementBy { key, by } => {
                 fits(key.len(), limits.key)?;
                 let old = match self.entry(key) {
+                    Some(entry) if entry.text_len()? > DIGITS => return Err(Error::NotAnInteger),
                     Some(entry) => integer::parse(&entry.text()?).ok_or(Error::NotAnInteger)?,
                     None => 0,
                 };
@@ -167,6 +170,12 @@ impl<'a> DryRun<'a> {
 
     fn holds(&mut self, key: &'a [u8], condition: Condition<'_>) -> Result<bool, Error> {
         let entry = self.entry(key).as_ref();
+        if let (Condition::IfEqual(operand) | Condition::IfNotEqual(operand), Some(entry)) =
+            (condition, entry)
+            && entry.text_len()? != operand.len()
+        {
+            return Ok(matches!(condition, Condition::IfNotEqual(_)));
+        }
         let text = condition.operand().and(entry).map(DryEntry::text).transpose()?;
         Ok(condition.holds(entry.is_some(), text.as_deref()))
     }

@@ -10,7 +10,7 @@ use crate::table::{OVERHEAD, deadline_size};
 /// The length of a deadline, of the clock and of the digest.
 const WORD: usize = 8;
 /// The length of the longest integer in decimal form.
-const DIGITS: usize = 20;
+pub(super) const DIGITS: usize = 20;
 
 /// Returns the length of a number in LEB128.
 fn leb128_len(number: u64) -> usize {

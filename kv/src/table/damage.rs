@@ -6,9 +6,8 @@ use crate::expiry::NEVER;
 
 /// Returns an entry's share in the digest from its bytes, without any stored hash, plus 1 if it expires. A damaged
 /// deadline stays in the index of deadlines when its entry is gone, and only this count shows that.
-pub(crate) fn fresh_share(key: &[u8], content: &Revised) -> u64 {
-    share_of(hash_of(key), content.value.fresh_hash(), content)
-        .wrapping_add(u64::from(content.deadline != NEVER))
+pub(crate) fn fresh_share(key: &[u8], fresh_hash: u64, content: &Revised) -> u64 {
+    share_of(hash_of(key), fresh_hash, content).wrapping_add(u64::from(content.deadline != NEVER))
 }
 
 impl Table {

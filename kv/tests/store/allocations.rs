@@ -132,3 +132,25 @@ fn a_query_outside_the_log_allocates_nothing() {
         assert_eq!(cost(in_flight, Verb::Query, 10_000), (0, 0), "{in_flight} in flight");
     }
 }
+
+#[test]
+fn the_dry_run_of_a_transaction_copies_no_large_value() {
+    use seedfast_core::machine::ChunkedMachine;
+    let (mut store, key) = (Store::new(), &b"key"[..]);
+    store.set_version(4);
+    let append = Command::Append { key, suffix: b"1" };
+    // The append leaves spare capacity for the next one.
+    for command in [Command::set(key, &[b'1'; 100_000]), append] {
+        store.execute(&command, &mut Vec::new());
+    }
+    let removal = Command::DeleteIf { key, condition: seedfast_kv::Condition::IfEqual(b"1") };
+    let parts = [append, Command::IncrementBy { key, by: 1 }, removal].map(|command| {
+        let mut bytes = Vec::new();
+        command.encode(&mut bytes);
+        bytes
+    });
+    let parts = parts.each_ref().map(Vec::as_slice);
+    let transaction = Command::Transaction { watched: parts[..0].into(), commands: parts[..].into() };
+    let counted = measure(|| store.execute(&transaction, &mut Vec::new()));
+    assert!(counted.bytes_total < 10_000, "{counted:?}");
+}

@@ -220,15 +220,15 @@ fn an_absent_small_member_is_not_outgrown_after_the_others_have_restarted() {
         group.0.nodes[small].device =
             MemoryDevice::formatted(&founding(CLUSTER, GROUP, NodeId(small as u8)), DEVICE, &layout);
         let capacity = Layout::new(&DEVICE, &layout).expect("it fits").area_capacity(8 << 10);
-        group.0.elect();
+        // Only a member that has never reported needs the declaration.
+        group.0.nodes[small].cut = is_declared;
+        group.0.run(Duration::from_secs(2));
         group.0.crash(small);
+        group.0.nodes[small].cut = false;
         for node in (0..3).filter(|node| *node != small) {
             group.0.restart_with(node, |_| ());
-            // If all restart at once, no replica has the report any more.
             if is_declared {
                 group.0.nodes[node].replica.set_smallest_area(capacity);
-            } else {
-                group.0.run(Duration::from_secs(1));
             }
         }
         let stored = group.fill(set);

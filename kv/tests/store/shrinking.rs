@@ -170,3 +170,11 @@ fn sessions_leave_room_for_an_update_and_a_small_removal() {
     assert!(executes(group, 1, b"0"));
     assert!(executes(group, 1, b"-1"));
 }
+
+#[test]
+fn thousands_of_small_removals_need_no_reported_growth() {
+    let group = &mut oversized::<false>();
+    assert!((0..20).all(|_| executes(group, 250, b"-300")));
+    group.run(Duration::from_secs(3));
+    assert!(!is_oversized(group));
+}

@@ -81,8 +81,7 @@ impl GroupAdmin {
         self.request(&command, || Ok(())).await?;
         info!(group = self.replica.label(), %command, "a command was accepted");
         Ok(if source == self.me {
-            "this replica uses its stored state again from its next start on: restart it in a few seconds"
-                .into()
+            "this replica uses its stored state again from its next start on: restart it".into()
         } else {
             format!("this replica is quarantined until it has the state of replica {}", source.0)
         })

@@ -9,6 +9,7 @@
 //! | one for which the machine reports no growth | always | until an eighth of the log is left; then as a copy shows, if there is one |
 //! | one that leaves a copy as long as it was | no member's area is outgrown | for an eighth of the log in each term, in the first three quarters |
 //! | one that shortens a copy | always | in the first three quarters; then if it frees its share of the excess |
+//! | a short one that follows such a removal, without time for a trial | as any other | [a few hundred](CopyTrials::credit) for each trial, in the first three quarters |
 //! | a short one of unknown effect | it stays within the quota and an allowance | in the first three quarters |
 //! | a query in the log | always | in the first quarter |
 //! | a new session | it fits into the area | for an eighth of the log in each term, until a sixteenth is left |
@@ -46,6 +47,8 @@ const TRIAL_NANOS: u64 = 20;
 const TRIAL_BURST: Duration = Duration::from_millis(150);
 /// Number of [writers](CopyTrials::writers) at which they are forgotten, because most will have disconnected.
 const MAX_WRITERS: usize = 4096;
+/// Number of short commands that may follow a tried removal untried. They fill a few sectors.
+const UNTRIED_REMOVALS: u32 = 256;
 
 /// The growth to [reserve](Quota::reserve) for a request, or the payload of its refusal.
 type QuotaDecision = Result<u64, &'static [u8]>;
@@ -71,6 +74,20 @@ pub(super) struct CopyTrials {
     until: Instant,
     /// The connections whose last trial showed no removal.
     writers: BTreeSet<ConnectionId>,
+    /// The connection whose last trial showed a short removal, and how many more of its short commands are presumed to be
+    /// removals. At the pace of trials each would take a sector, and the log would not last for thousands.
+    credit: Option<(ConnectionId, u32)>,
+    /// The least length at a tried removal since a snapshot last fitted. If that presumption was wrong and the state has
+    /// grown, there is no credit until it is as short again.
+    pub(super) least_len: Option<u64>,
+}
+
+impl CopyTrials {
+    /// Takes one command from the credit of `connection`, and returns whether it had any.
+    fn use_credit(&mut self, connection: ConnectionId) -> bool {
+        let credit = self.credit.as_mut().filter(|(owner, left)| *owner == connection && *left > 0);
+        credit.map(|(_, left)| *left -= 1).is_some()
+    }
 }
 
 /// When and from where a request came.
@@ -316,7 +333,7 @@ impl Quota {
             }
             (reported, _) => {
                 let untried = (size, reported.map_or(SizeEffect::Unknown, SizeEffect::AddsAtMost));
-                self.try_on_copy(machine, command, size, arrival, log.acceptor)?.unwrap_or(untried)
+                self.try_on_copy(machine, command, size, arrival, log)?.unwrap_or(untried)
             }
         };
         if self.is_oversized(size) {
@@ -375,7 +392,7 @@ impl Quota {
         }
     }
 
-    /// Applies a command to a copy of the state, if the machine can make one.
+    /// Applies a command to a copy of the state, if the machine can make one and the command is not presumed a removal.
     ///
     /// # Errors
     /// Earlier trials have used up the time.
@@ -385,15 +402,18 @@ impl Quota {
         command: &[u8],
         size: StateSize,
         RequestArrival { now, connection }: RequestArrival,
-        acceptor: &Acceptor,
+        log: &LogSpace<'_>,
     ) -> Result<Option<(StateSize, SizeEffect)>, &'static [u8]> {
+        let may_presume = self.is_oversized(size) && !log.is_filled(3);
         let is_writer = self.trials.writers.contains(&connection);
-        let burst = TRIAL_BURST.times(1 + u64::from(command.len() <= SHORT_COMMAND) + u64::from(!is_writer));
+        let is_short = command.len() <= SHORT_COMMAND;
+        let burst = TRIAL_BURST.times(1 + u64::from(is_short) + u64::from(!is_writer));
         if self.trials.until > now.monotonic + burst {
-            return Err(NEAR_QUOTA);
+            let is_presumed = is_short && may_presume && self.trials.use_credit(connection);
+            return if is_presumed { Ok(None) } else { Err(NEAR_QUOTA) };
         }
         // A machine may rely on a time that never decreases.
-        let time = acceptor.time(now).max(acceptor.clock.last);
+        let time = log.acceptor.time(now).max(log.acceptor.clock.last);
         let (size, effect) = if let Some((before, after)) = machine.lengths_on_copy(time, command) {
             let effect = match after.cmp(&before) {
                 Ordering::Greater => SizeEffect::AddsAtMost(after - before),
@@ -415,6 +435,12 @@ impl Quota {
             SizeEffect::Frees(_) => self.trials.writers.remove(&connection),
             _ => self.trials.writers.insert(connection),
         };
+        self.trials.credit.take_if(|(owner, _)| *owner == connection);
+        let has_grown = self.trials.least_len.is_some_and(|least| size.len > least);
+        if may_presume && is_short && !has_grown && matches!(effect, SizeEffect::Frees(_)) {
+            self.trials.least_len = Some(size.len);
+            self.trials.credit = Some((connection, UNTRIED_REMOVALS));
+        }
         Ok(Some((size, effect)))
     }
 

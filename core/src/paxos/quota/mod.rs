@@ -150,6 +150,7 @@ impl Quota {
         if len.is_some() {
             self.term.update_bytes = 0;
             self.term.session_bytes = 0;
+            self.trials.least_len = None;
         }
         let len = len.unwrap_or(self.areas.own);
         let limit = self.limit(sessions);

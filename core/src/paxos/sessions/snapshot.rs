@@ -46,11 +46,11 @@ impl Sessions {
             0
         });
         while index < frozen.count && out.len() < end {
-            match frozen.kept.remove(&index) {
-                // The session has changed since the freeze, and the snapshot needs its earlier state.
-                Some(kept) => kept.encode(frozen.is_legacy, out),
-                None => self.places[index].encode(frozen.is_legacy, out),
-            }
+            // If the session has changed since the freeze, the snapshot needs its earlier state.
+            let kept = frozen.kept.remove(&index);
+            let session = kept.as_ref().unwrap_or(&self.places[index]);
+            self.found_damage |= session.is_damaged();
+            session.encode(frozen.is_legacy, out);
             index += 1;
         }
         frozen.next = Some(index);
@@ -139,7 +139,9 @@ impl Session {
             acknowledged_below: fields.u64()?,
             last_used: Slot(fields.u64()?),
             replies: Vec::new(),
+            checksum: 0,
         };
+        session.checksum = session.fresh_checksum();
         let count = fields.u32()?;
         require(session.generation > 0 && session.acknowledged_below > 0 && u64::from(count) <= window)?;
         let mut least = Some(session.acknowledged_below);
@@ -151,7 +153,7 @@ impl Session {
             least = sequence.checked_add(1);
             let (kept, bytes) = (is_legacy || fields.u8()? == 1, fields.block()?);
             require(kept || bytes.is_empty())?;
-            *session.entry(sequence) = StoredReply { sequence, kept, bytes: bytes.into() };
+            *session.entry(sequence) = StoredReply::new(sequence, kept, bytes.into());
         }
         fields.end()?;
         Ok(session)

@@ -219,8 +219,8 @@ impl Snapshots {
         // Even if the snapshot is of no use, this replica learns how far the log is decided.
         turn.step(|turn| paxos.note_commit(turn, from, decided));
         paxos.repair.offered(turn.now, from, &paxos.acceptor.config);
-        let is_accepted = paxos.digests.standing.accepts(from, &paxos.acceptor);
-        if self.is_useful(paxos, name) && is_accepted && !paxos.digests.standing.backs_off(turn.now) {
+        let is_wanted = self.is_useful(paxos, name) && !paxos.digests.standing.backs_off(turn.now);
+        if is_wanted && paxos.digests.check_source(&paxos.acceptor, from, name.slot, turn.out) {
             if let Role::Leader(leader) = &paxos.role {
                 // Promises reported the votes in these slots, so that a quorum can decide them without the peer that
                 // trimmed them, whose snapshot may never arrive.

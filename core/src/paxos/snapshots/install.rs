@@ -307,7 +307,7 @@ impl Snapshots {
             let (epoch, members) = members.unwrap_or_else(|| (stored.epoch, stored.configuration.clone()));
             // One update stores both, so that no restart takes the state of a peer for this replica's own (I51).
             paxos.digests.standing.is_copy |= persisting.is_fetched();
-            let field = paxos.digests.standing.encode(epoch, &paxos.acceptor);
+            let field = paxos.digests.standing.encode(epoch, paxos.limits.stored, &paxos.acceptor);
             // Only the slots that the snapshot covers are certain to be durable on the device. The segment with the
             // record of the highest promise may be released, so the metadata takes over the promise (I4).
             let checkpoint = Checkpoint {

@@ -22,12 +22,13 @@ use super::Slot;
 use super::observe::{Observation, observe};
 use super::protocol::Paxos;
 use super::quota::Quota;
-use super::service::Service;
+use super::service::{Service, Waiter};
 use super::snapshot::SnapshotHeader;
 use super::storage::Storage;
 use super::timer::Timer;
 use super::turn::StorageTurn;
 use super::wire::SnapshotName;
+use crate::client::Status;
 use crate::id::NodeId;
 use crate::journal::{Checkpoint, JournalEvent};
 use crate::machine::ChunkedMachine;
@@ -104,6 +105,8 @@ pub(crate) struct Snapshots {
     pub(crate) has_unknown_format: bool,
     /// Whether the last step has found the state damaged, and has cancelled its snapshot.
     pub(crate) found_damage: bool,
+    /// The command that gets its response once the standing is durable.
+    pub(crate) operator: Option<Waiter>,
 }
 
 impl Snapshots {
@@ -214,6 +217,9 @@ impl Snapshots {
         // discarded in the same turn.
         self.release_segments(paxos, turn);
         let is_stored = quarantine::store_standing(paxos, turn);
+        if let Some(waiter) = self.operator.take_if(|_| is_stored) {
+            waiter.respond(Status::Done, paxos.leader, &[], turn.out);
+        }
         self.serve(paxos, turn);
         self.trim_log(paxos, turn);
         self.set_timer(paxos, turn);

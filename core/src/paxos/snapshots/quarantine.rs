@@ -38,7 +38,7 @@ impl Snapshots {
 /// Begins to write the standing to the metadata, unless that has it. Returns whether it has.
 pub(super) fn store_standing(paxos: &Paxos, turn: &mut StorageTurn<'_>) -> bool {
     let metadata = turn.storage.journal.metadata();
-    let field = paxos.digests.standing.encode(metadata.epoch, &paxos.acceptor);
+    let field = paxos.digests.standing.encode(metadata.epoch, paxos.limits.stored, &paxos.acceptor);
     if field == metadata.epoch {
         // An update in flight may hold a standing that is outdated by now.
         return !turn.storage.journal.is_updating();

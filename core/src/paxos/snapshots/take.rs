@@ -212,7 +212,7 @@ impl Snapshots {
         }
         let done = taking.writing.is_done();
         // The previous snapshot and the log after it are intact, and must not be replaced (I52).
-        if done && service.machine.found_damage() {
+        if done && (service.machine.found_damage() || service.sessions.found_damage) {
             turn.storage.journal.abandon_snapshot();
             self.found_damage = true;
             return SnapshotTask::Idle;

@@ -112,6 +112,8 @@ pub fn describe(as_kind: Kind, frame: &[u8]) -> Option<alloc::string::String> {
             DigestPurpose::Area => alloc::format!("digest area={bytes} window={window}"),
             DigestPurpose::Quarantined => "digest quarantined".into(),
             DigestPurpose::Majority => alloc::format!("digest majority slot={slot} state={digest:016x}"),
+            DigestPurpose::Doubt => alloc::format!("digest doubt slot={slot}"),
+            DigestPurpose::Witnesses => alloc::format!("digest witnesses={window:#b} slot={slot}"),
             DigestPurpose::Vote => alloc::format!("digest vote slot={slot} state={digest:016x}"),
             DigestPurpose::Copy => alloc::format!("digest copy slot={slot} state={digest:016x}"),
             _ => alloc::format!("digest slot={slot} state={digest:016x}"),

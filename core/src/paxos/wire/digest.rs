@@ -2,10 +2,9 @@
 //! consensus. Releases up to 0.1.2 ignore it, as they do any frame of an unknown kind. Release 0.1.3 ignores the
 //! purposes from 4 on.
 
-use super::{Address, VERSION};
-use crate::checksum::xxh3_64;
-use crate::codec::{Malformed, Reader, Write};
-use crate::id::{ClusterId, GroupId, Kind, NodeId, PeerSet};
+use super::{Address, seal, unseal};
+use crate::codec::{Malformed, Write};
+use crate::id::{Kind, NodeId, PeerSet};
 use crate::outbox::Outbox;
 use crate::paxos::{NEWEST_VERSION, Slot};
 use crate::{Buffer, Output};
@@ -31,6 +30,10 @@ pub enum DigestPurpose {
     Quarantined = 6,
     /// A member of the majority passes its votes on to a replica that differs. The window is the set of those voters.
     Majority = 7,
+    /// A replica distrusts the offered snapshot of this slot. The digest is 0.
+    Doubt = 8,
+    /// The reply. The window is the set of peers that have had the sender's digest at that slot or a later one.
+    Witnesses = 9,
 }
 
 impl DigestPurpose {
@@ -67,22 +70,14 @@ impl DigestFrame {
 
     /// Encodes the frame.
     pub fn encode(&self, out: &mut Outbox) -> Buffer {
-        let mut frame = out.buffer();
-        let bytes = &mut *frame;
-        bytes.u64(0);
-        bytes.bytes(&[VERSION, Self::KIND.0, self.sender.0, NEWEST_VERSION]);
-        bytes.u32(self.address.group.0);
-        bytes.u128(self.address.cluster.0);
-        bytes.u32(self.address.epoch);
-        bytes.u64(self.slot.0);
-        bytes.u64(self.digest);
-        bytes.u8(self.purpose as u8);
-        bytes.u8(self.area.0.0);
-        bytes.u64(self.area.1);
-        bytes.u64(self.window);
-        let (checksum, checked) = bytes.split_at_mut(8);
-        checksum.copy_from_slice(&xxh3_64(checked).to_le_bytes());
-        frame.freeze()
+        seal(Self::KIND, &self.address, self.sender, NEWEST_VERSION, out, |bytes| {
+            bytes.u64(self.slot.0);
+            bytes.u64(self.digest);
+            bytes.u8(self.purpose as u8);
+            bytes.u8(self.area.0.0);
+            bytes.u64(self.area.1);
+            bytes.u64(self.window);
+        })
     }
 
     /// Decodes a frame.
@@ -90,13 +85,7 @@ impl DigestFrame {
     /// # Errors
     /// It is damaged, or of another kind or version.
     pub fn decode(frame: &[u8]) -> Result<Self, Malformed> {
-        let mut fields = Reader::new(frame);
-        if fields.u64()? != xxh3_64(&frame[8..]) || fields.bytes(2)? != [VERSION, Self::KIND.0] {
-            return Err(Malformed);
-        }
-        let sender = NodeId(fields.bytes(2)?[0]);
-        let group = GroupId(fields.u32()?);
-        let address = Address { group, cluster: ClusterId(fields.u128()?), epoch: fields.u32()? };
+        let (address, sender, mut fields) = unseal(Self::KIND, frame)?;
         let (slot, digest) = (Slot(fields.u64()?), fields.u64()?);
         let purpose = match fields.u8()? {
             0 => DigestPurpose::Compare,
@@ -107,6 +96,8 @@ impl DigestFrame {
             5 => DigestPurpose::Copy,
             6 => DigestPurpose::Quarantined,
             7 => DigestPurpose::Majority,
+            8 => DigestPurpose::Doubt,
+            9 => DigestPurpose::Witnesses,
             _ => return Err(Malformed),
         };
         let (area, window) = ((NodeId(fields.u8()?), fields.u64()?), fields.u64()?);

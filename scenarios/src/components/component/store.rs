@@ -7,6 +7,7 @@
 
 mod chunks;
 mod driver;
+mod encodings;
 mod format;
 mod freeing;
 mod history;
@@ -36,9 +37,12 @@ const SUFFIX: u64 = 1_500;
 const EDGE_KEY: usize = 8;
 
 /// The cases that all run if the plan has `small-cases`.
-const SMALL_CASES: [fn(&mut Random) -> Verdict; 13] = [
+const SMALL_CASES: [fn(&mut Random) -> Verdict; 18] = [
     chunks::changes_between_chunks,
     chunks::skipped_keys,
+    encodings::odd_patterns,
+    encodings::through_resp,
+    encodings::truncated,
     format::versions,
     freeing::flush_during_a_snapshot,
     freeing::mass_expiry,
@@ -48,8 +52,10 @@ const SMALL_CASES: [fn(&mut Random) -> Verdict; 13] = [
     history::shrinking_string,
     history::watches,
     limits::estimates,
+    limits::growth_of_overwrites,
     listing::page_of_a_count,
     listing::shared_position,
+    transactions::failing_parts,
 ];
 /// The cases that take as long as the rest of a run. `large-case` selects one, counting from 1, so new ones go last.
 const LARGE_CASES: [fn(&mut Random) -> Verdict; 6] = [

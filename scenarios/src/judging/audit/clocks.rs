@@ -52,8 +52,8 @@ pub(super) struct ClockAudit {
     asked: BTreeMap<NodeId, Instant>,
     /// The highest timestamp that the replica had stored before this turn, or has received in a promise.
     known: WallTime,
-    /// The [`offset`] of the last time on which most clocks agreed.
-    confirmed: Option<i64>,
+    /// The [`offset`] of the last time on which most clocks agreed, and of those that peers have reported after a gap.
+    confirmed: Vec<i64>,
     /// Whether replies of voters have arrived without a gap since then, so that the replica has to remember it.
     is_confirmation_binding: bool,
     has_proposed: bool,
@@ -191,12 +191,12 @@ impl ClockAudit {
                 "a replica trusts a clock that it has compared with no other"
             );
         } else if status.outliers.contains(turn.me) {
-            let expected =
-                self.confirmed.map(|offset| offset.wrapping_add_unsigned(turn.now.monotonic.as_nanos()));
+            let carried = |offset: &i64| offset.wrapping_add_unsigned(turn.now.monotonic.as_nanos());
+            let expected = Vec::from_iter(self.confirmed.iter().map(carried));
             judge_outvoted(
                 turn.now.wall.0,
                 turn.replica.last_timestamp().0,
-                expected,
+                &expected,
                 self.is_confirmation_binding,
                 &clocks,
             )?;
@@ -225,6 +225,23 @@ impl ClockAudit {
             frame.is_some(),
             "a frame about clocks is sent that its receiver has to refuse"
         );
+        if let Some(ClockFrame { wall: Some(_), confirmed, .. }) = frame {
+            let is_disputed = || {
+                turn.replica
+                    .clocks(Now { wall, ..turn.now })
+                    .is_some_and(|status| !status.outliers.is_empty())
+            };
+            let is_right = match confirmed {
+                Some(time) => self.confirmed.contains(&offset(turn, time)),
+                None => !self.is_confirmation_binding || !is_disputed(),
+            };
+            require!(
+                "I50",
+                "agreement-passed-on",
+                is_right,
+                "a reply states {confirmed:?} as the agreed time"
+            );
+        }
         let Some(ClockFrame { token, wall: None, .. }) = frame else { return Ok(()) };
         self.requests.insert(token, turn.now.monotonic);
         for peer in to.iter() {
@@ -262,13 +279,16 @@ impl ClockAudit {
             .iter()
             .any(|(peer, sample)| turn.members.voters.contains(*peer) && turn.is_within(sample.asked, 4));
         let (own, own_offset) = (Now { wall, ..turn.now }, offset(turn, wall));
-        if let Some(ClockFrame { token, wall: Some(wall), .. }) = frame
+        if let Some(ClockFrame { token, wall: Some(wall), confirmed, .. }) = frame
             && let Some(&asked) = self.requests.get(&token)
             && self.samples.get(&from).is_none_or(|sample| sample.asked < asked)
         {
             self.samples.insert(from, ClockSample { asked, received: turn.now.monotonic, wall, own_offset });
             if turn.replica.clocks(own).is_some_and(|status| status.compared.len() > status.outliers.len()) {
-                (self.confirmed, self.is_confirmation_binding) = (Some(offset(turn, turn.now.wall)), true);
+                (self.confirmed, self.is_confirmation_binding) = (vec![offset(turn, turn.now.wall)], true);
+            } else if let Some(time) = confirmed.filter(|_| !self.is_confirmation_binding) {
+                self.is_confirmation_binding = self.confirmed.is_empty();
+                self.confirmed.push(offset(turn, time));
             }
         }
         Ok(())
@@ -318,11 +338,11 @@ fn judge_alarms(
 }
 
 /// Judges the `time` of a replica whose own clock is outvoted, and whose log ends with the timestamp `last`.
-/// By the last agreement of the clocks, it would be `expected`.
+/// By the last agreement of the clocks, it would be one of `expected`.
 fn judge_outvoted(
     time: i64,
     last: i64,
-    expected: Option<i64>,
+    expected: &[i64],
     is_binding: bool,
     clocks: &[ClockBounds],
 ) -> Verdict {
@@ -336,7 +356,7 @@ fn judge_outvoted(
     );
     require!("I50", "time-not-behind", 2 * passed <= clocks.len(), "a replica's time is behind most clocks");
     // Between two halves of the clocks, the earlier one counts unless the log or that agreement contradicts it.
-    let is_nearer = |one: i64, other: i64| expected.is_some_and(|at| at.abs_diff(one) < at.abs_diff(other));
+    let is_nearer = |one: i64, other: i64| expected.iter().any(|at| at.abs_diff(one) < at.abs_diff(other));
     let times = || clocks.iter().map(|(_, least, _)| *least);
     let slack = SLACK as i64;
     if let Some(earlier) = times().filter(|other| *other < time && 2 * reached == clocks.len()).max() {

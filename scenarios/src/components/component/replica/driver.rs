@@ -12,7 +12,7 @@ use seedfast_core::paxos::{Config, NEWEST_VERSION, Replica, ReplicaStatus, Slot,
 use seedfast_core::{
     Buffer, ClusterId, Completion, ConnectionId, ControlCommand, DeviceId, Duration, Geometry, GroupId,
     Incarnation, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Output, PeerSet, Process, Start,
-    TimerId, codec,
+    Step, TimerId, codec,
 };
 use std::collections::BTreeMap;
 
@@ -200,11 +200,17 @@ impl LoneReplica {
         true
     }
 
-    /// Ends the burst, and executes the first `count` steps of the oldest write, as before a crash.
-    pub(super) fn execute_some_steps(&mut self, count: usize) {
+    /// Ends the burst, and executes the first `count` steps of the oldest write, as before a crash. With `is_reordered`,
+    /// only the last of those that no barrier follows reaches the device.
+    pub(super) fn execute_some_steps(&mut self, count: usize, is_reordered: bool) {
         self.turn(Input::EndOfBurst);
         if let Some(Output::Submit { chain, .. }) = self.out.outputs().first() {
-            for step in chain.iter().take(count) {
+            let mut steps = Vec::from_iter(chain.iter().take(count));
+            let fenced = steps.iter().rposition(|step| matches!(step, Step::Barrier)).unwrap_or(0);
+            if is_reordered {
+                steps.drain(fenced..steps.len().saturating_sub(1));
+            }
+            for step in steps {
                 self.device.execute_step(step).expect("memory does not fail");
             }
         }

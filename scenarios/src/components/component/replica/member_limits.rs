@@ -101,6 +101,16 @@ pub(super) fn areas(random: &mut Random) -> CaseVerdict {
     same("the area that is reported next", lone.report_to_leader(2)?.area, (ME, OWN))?;
     same("whether a new leader receives the smallest area", lone.has_named(PEER, small), true)?;
 
+    if random.one_in(3) {
+        lone.restart();
+        lone.name_area(frame, PEER, (PEER, 4 * OWN));
+        lone.keeps_to("after a restart without the small member", SMALL_AREA)?;
+        lone.name_area(frame, THIRD, large);
+        lone.keeps_to("after its return with a larger area", OWN)?;
+        lone.settle();
+        lone.restart();
+        return lone.keeps_to("after the next restart", if copy == 512 { OWN } else { ON_LARGE_SECTORS });
+    }
     let mut comparison = frame;
     comparison.purpose = DigestPurpose::Compare;
     comparison.slot = Slot(1_000);

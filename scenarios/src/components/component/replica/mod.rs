@@ -17,6 +17,7 @@ mod late;
 mod leader;
 mod leases;
 mod machine;
+mod malformed;
 mod member_limits;
 mod model;
 mod offers;
@@ -137,6 +138,11 @@ const CASES: &[(&str, u64, CaseTest)] = &[
     ("offers-in-quarantine", 4, divergence::reports::offers),
     ("damaged-memory", 10, divergence::damage::in_memory),
     ("stored-damage", 6, divergence::damage::stored),
+    ("missed-ends", 4, divergence::disputes::missed_end),
+    ("damaged-sessions", 10, divergence::damage::in_sessions),
+    ("small-removals", 2, quota::small_removals),
+    ("damaged-drafts", 3, offers::damaged_draft),
+    ("malformed-inputs", 3, malformed::test),
 ];
 
 /// The kinds of case whose probes a campaign counts, because whole clusters seldom reach them.

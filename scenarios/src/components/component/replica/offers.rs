@@ -64,6 +64,10 @@ pub(super) fn slow_source(random: &mut Random) -> CaseVerdict {
     lone.now.monotonic += if is_late { Duration::from_secs(30) } else { BEAT };
     let last = SnapshotPiece { name: name(5, 10 * PIECE), offset: bytes - 1, bytes: vec![1].into() };
     lone.deliver(PEER, Message::Piece(last));
+    if random.one_in(4) {
+        let offset = offer(&mut lone, THIRD, name(5, 10 * PIECE));
+        return same("where another source continues the same snapshot", offset, is_late.then_some(bytes));
+    }
     let slot = random.pick(&[4, 5, 6]);
     same("whether the source is replaced", offer(&mut lone, THIRD, name(slot, PIECE)).is_some(), is_late)
 }
@@ -100,4 +104,21 @@ pub(super) fn stopped_source(random: &mut Random) -> CaseVerdict {
         lone.wait(BEAT.over(2));
         offer(&mut lone, THIRD, name(6, PIECE)).is_some()
     })
+}
+
+/// A transfer starts again if the device returns one of its pieces damaged.
+pub(super) fn damaged_draft(_: &mut Random) -> CaseVerdict {
+    let (mut lone, name) = (fetching(9 * PIECE), name(5, 10 * PIECE));
+    let piece = [1; PIECE as usize];
+    let at = lone.device.windows(piece.len()).position(|bytes| bytes == piece);
+    lone.device[at.expect("the first piece is on the device")] ^= 1;
+    lone.deliver(
+        PEER,
+        Message::Piece(SnapshotPiece { name, offset: 9 * PIECE, bytes: piece.to_vec().into() }),
+    );
+    same(
+        "the snapshot, and the next request",
+        (lone.status().snapshot, offer(&mut lone, PEER, name)),
+        (Slot(0), Some(0)),
+    )
 }

@@ -5,6 +5,7 @@ use super::machine::SizeReports::{self, Bounded, Copies, Exact, GrowthOfCopies, 
 use super::sizes::{SHORT, SizedLeader, clear, opening, query_in_log, resize, sized_config};
 use super::values::{DrawnRequest, batch, entry};
 use super::{CaseVerdict, EdgeDraws, same, takes, within};
+use seedfast_core::Duration;
 use seedfast_core::client::{NEAR_QUOTA, OVER_QUOTA, Verb};
 use seedfast_core::journal::Options;
 use seedfast_core::paxos::wire::Entry;
@@ -276,4 +277,41 @@ pub(super) fn sessions(random: &mut Random) -> CaseVerdict {
     leader.check_fit()?;
     leader.expect("a removal", &clear(SHORT), true)?;
     leader.expect("a session after the removal", &opening(), true)
+}
+
+/// Removals outpace their trials, and are admitted all the same. Growth that hides among them is admitted only once.
+pub(super) fn small_removals(random: &mut Random) -> CaseVerdict {
+    let leader = &mut SizedLeader::new(sized_config(), LONG_LOG, Copies);
+    leader.expect("a first command", &resize(0, (leader.capacity + 20_000) as i64), true)?;
+    leader.lone.control("snapshot");
+    leader.await_status("the alarm begins", |quota| quota.is_oversized)?;
+    // The count is of the commands that are admitted at one instant.
+    let burst = |leader: &mut SizedLeader, growth| {
+        let is_admitted = |count: &u64| {
+            if count.is_multiple_of(32) {
+                leader.commit();
+            }
+            leader.send(&resize(0, growth)).is_none()
+        };
+        let count = (0..2_000).take_while(is_admitted).count() as u64;
+        leader.commit();
+        count
+    };
+    within("the removals of a first burst", burst(leader, -1), 1..=1_999)?;
+    let growth = random.pick(&[-1, 50]);
+    for round in 0..2 {
+        let removal = resize(0, -1);
+        takes("the milliseconds until the next trial", 1..=200, || {
+            leader.lone.wait(Duration::from_millis(1));
+            leader.send(&removal).is_none()
+        })?;
+        let bounds = match (growth, round) {
+            (-1, _) => 64..=1_024,
+            (_, 0) => 0..=1_024,
+            _ => 0..=0,
+        };
+        within("the commands that follow a tried removal", burst(leader, growth), bounds)?;
+    }
+    leader.expect("a removal", &clear(SHORT), true)?;
+    leader.check_recovery(true)
 }

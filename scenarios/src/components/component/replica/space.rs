@@ -77,6 +77,20 @@ impl RewrittenFollower {
         Ok(())
     }
 
+    /// Proposes values for the next open slots in one message, whose votes have to fit together.
+    fn propose_several(&mut self, bytes: u64) {
+        let open = (self.first_open()..).take(7).take_while(|slot| !self.decided.contains_key(slot));
+        let entries = Vec::from_iter(open.map(|slot| proposal(slot, self.round, bytes)));
+        let (ballot, from) = (entries[0].ballot, entries[0].slot.0);
+        self.lone
+            .deliver(PEER, Message::Accept(Accept { ballot, commit: Slot(0), entries: entries.clone() }));
+        for reply in sent!(self.lone, Accepted) {
+            self.promised = ballot;
+            let voted = &entries[(reply.first.0 - from) as usize..][..reply.count as usize];
+            self.votes.extend(voted.iter().map(|vote| (vote.slot.0, (self.epoch, vote.clone()))));
+        }
+    }
+
     fn learn(&mut self, value: Entry) {
         let earlier = self.lone.outputs.probes.len();
         self.lone.decide(&value);
@@ -130,7 +144,7 @@ impl RewrittenFollower {
             self.round += 1;
             (0..random.below(2)).for_each(|_| _ = self.lone.step());
         }
-        self.lone.execute_some_steps(random.below(4) as usize);
+        self.lone.execute_some_steps(random.below(4) as usize, random.one_in(2));
         self.restart(probes)?;
         self.votes.remove(&self.first_open());
         self.propose(random, self.first_open(), LARGEST)
@@ -164,6 +178,7 @@ pub(super) fn rewrites(random: &mut Random, probes: &mut Vec<Buffer>) -> CaseVer
             (8, _) => follower.stop(),
             (9..=13, _) => follower.prepare()?,
             (14, _) => follower.interrupt(random, probes)?,
+            (15..=17, _) => follower.propose_several(bytes),
             _ => follower.propose(random, first, bytes.max(600))?,
         }
         same("the decided prefix", follower.lone.status().decided.0, follower.first_open())?;

@@ -157,3 +157,20 @@ pub(super) fn estimates(random: &mut Random) -> Verdict {
     driver.store.configure(b"invalid settings are ignored");
     require_equal("the estimate of a reply above the limit", driver.store.reply_size(&all), sum - 1)
 }
+
+/// The quota rests on the reported growth: it covers what a longer value adds, and a shorter one is free (I48).
+pub(super) fn growth_of_overwrites(random: &mut Random) -> Verdict {
+    let mut driver = StoreDriver::new(Store::new());
+    for _ in 0..12 {
+        let value = vec![b'v'; random.below(200) as usize];
+        let pair = [b"key", &value[..]];
+        let commands = [Command::set(b"key", &value), Command::MultiSet { pairs: pair[..].into() }];
+        let command = encoded(commands[random.below(2) as usize]);
+        let (before, reported) = (driver.store.bytes(), driver.store.growth(&command).unwrap_or(0));
+        driver.apply(&command);
+        let added = driver.store.bytes().saturating_sub(before) as u64;
+        require(reported >= added, "a value adds more than its reported growth")?;
+        require(added > 0 || reported == 0, "a value that adds nothing has a growth")?;
+    }
+    Ok(())
+}

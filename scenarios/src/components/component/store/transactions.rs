@@ -1,6 +1,6 @@
 //! Comparisons and transactions of version 4, in a store whose limit is kept near its size (I49).
 
-use super::driver::{MILLISECOND, StoreDriver, encoded, pick, require_equal};
+use super::driver::{MILLISECOND, StoreDriver, encoded, pick, require_equal, transaction};
 use super::relations;
 use crate::client::commands::CommandScope;
 use crate::oracles::Verdict;
@@ -9,7 +9,7 @@ use crate::oracles::transactions::judge_space;
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::random::Random;
 use seedfast_core::{Duration, WallTime};
-use seedfast_kv::{Command, Limits, Store};
+use seedfast_kv::{Command, Error, Limits, Reply, Store};
 
 const KEYS: u64 = 6;
 
@@ -46,6 +46,39 @@ pub(super) fn near_the_limit(random: &mut Random, commands: u64) -> Verdict {
     }
     driver.set_limits(Limits::DEFAULT);
     rewind(driver, random)
+}
+
+/// A key or a value that is too long refuses the whole transaction. Any other error concerns only its own command.
+pub(super) fn failing_parts(_: &mut Random) -> Verdict {
+    let mut driver = StoreDriver::new(Store::with_limits(Limits { key: 8, value: 30, ..Limits::DEFAULT }));
+    driver.store.set_version(4);
+    let (key, long) = (&b"key"[..], &[b'1'; 31][..]);
+    let elements = [long];
+    for (value, failing, error) in [
+        (&long[..1], Command::set(long, b""), Error::TooLarge),
+        (&long[..1], Command::set(key, long), Error::TooLarge),
+        (&long[..1], Command::IncrementBy { key: long, by: 1 }, Error::TooLarge),
+        (&long[..1], Command::Append { key: long, suffix: b"" }, Error::TooLarge),
+        (&long[..1], Command::PushRight { key: b"list", elements: elements[..].into() }, Error::TooLarge),
+        (&long[..30], Command::Append { key, suffix: b"1" }, Error::TooLarge),
+        (&long[..1], Command::IncrementBy { key, by: i64::MAX }, Error::Overflow),
+        (&long[..20], Command::IncrementBy { key, by: 1 }, Error::NotAnInteger),
+        (&long[..21], Command::IncrementBy { key, by: 1 }, Error::NotAnInteger),
+        (&long[..0], Command::IncrementBy { key, by: 1 }, Error::NotAnInteger),
+    ] {
+        driver.delete(key);
+        let reply = driver.apply(&transaction(None, &[Command::set(key, value), failing]));
+        let right = match error {
+            Error::TooLarge => (Ok(Reply::Error(error)), 0),
+            _ => (Ok(Reply::Several(vec![Reply::Ok, Reply::Error(error)])), 1),
+        };
+        require_equal(
+            format_args!("the reply and the keys after {failing:?}"),
+            (Reply::decode(&reply), driver.store.len()),
+            right,
+        )?;
+    }
+    Ok(())
 }
 
 /// A store whose time is set back keeps every time to live, also through a snapshot.

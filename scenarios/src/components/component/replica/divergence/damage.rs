@@ -1,9 +1,15 @@
 //! A bit flips in the memory of a replica.
 
+use super::super::driver::MEDIUM;
+use super::super::machine::SizeReports;
+use super::super::sizes::{SizedLeader, opening, sized_config};
+use super::super::values::DrawnRequest;
 use super::super::{CaseVerdict, EdgeDraws};
-use super::DAMAGE;
 use super::group::DivergingGroup;
 use super::store::{FLIP, VICTIM};
+use super::{DAMAGE, require};
+use seedfast_core::client::Verb;
+use seedfast_core::paxos::__private::flip_session_bit;
 use seedfast_core::paxos::QuarantineCause;
 use seedfast_core::paxos::wire::{DigestFrame, kind};
 use seedfast_core::random::Random;
@@ -96,4 +102,22 @@ pub(in super::super) fn stored(random: &mut Random) -> CaseVerdict {
     group.start(0)?;
     group.expect(group.members[0].is_quarantined(), "a snapshot of damaged memory is not used")?;
     is_repaired(group)
+}
+
+/// A damaged session could execute a command twice, or make the snapshot unreadable.
+pub(in super::super) fn in_sessions(random: &mut Random) -> CaseVerdict {
+    let leader = &mut SizedLeader::new(sized_config(), MEDIUM, SizeReports::Exact);
+    leader.expect("a new session", &opening(), true)?;
+    let command =
+        DrawnRequest { session: leader.session, sequence: 1, ..DrawnRequest::plain(Verb::Command, 8) };
+    leader.expect("a command", &command, true)?;
+    let stored = leader.lone.status().snapshot;
+    flip_session_bit(&mut leader.lone.replica, random.below(4) as u8);
+    leader.lone.control("snapshot");
+    leader.lone.settle();
+    let is_found = leader.lone.replica.quarantine() == Some(QuarantineCause::DamagedMemory);
+    require(DAMAGE, is_found && leader.lone.status().snapshot == stored, "a damaged session is not stored")?;
+    leader.restart();
+    leader.commit();
+    leader.check_fit()
 }

@@ -220,8 +220,13 @@ pub(in super::super) fn adopted(random: &mut Random) -> CaseVerdict {
         group.expect(status == Some(Status::Malformed), "only another voter with a state is adopted")?;
     }
     group.restart_some(&[node])?;
-    group.control(node, &format!("adopt {node}"))?;
-    group.run(MOMENT)?;
+    if group.control(node, &format!("adopt {node}"))?.is_none() {
+        let status = group.control(node, &format!("adopt {source}"))?;
+        group.expect(status == Some(Status::Overloaded), "one choice is stored at a time")?;
+        group.until("a choice is acknowledged", |group| {
+            group.members[node].record.response == Some(Status::Done)
+        })?;
+    }
     group.members[node].record.has_announced = false;
     if group.random.one_in(2) {
         group.start(node)?;
@@ -234,4 +239,37 @@ pub(in super::super) fn adopted(random: &mut Random) -> CaseVerdict {
     group.adopt(node, source)?;
     group.until("a quarantine is reported", |group| group.members[node].record.has_announced)?;
     group.heal()
+}
+
+/// A replica stores a dispute and misses its end. When it returns, its own side is down and it needs a snapshot.
+pub(in super::super) fn missed_end(random: &mut Random) -> CaseVerdict {
+    let group = &mut DivergingGroup::new(random, 3)?;
+    let nodes = group.shuffled();
+    let (wrong, absent, witness) = (nodes[0], nodes[1], nodes[2]);
+    group.lead(wrong)?;
+    group.compare()?;
+    group.diverge(&[wrong])?;
+    group.lose(move |_, to, kind| kind == DigestFrame::KIND && to == wrong);
+    await_alarms(group, &[absent, witness])?;
+    group.members[absent].is_up = false;
+    let is_repaired = !group.random.one_in(3);
+    if is_repaired {
+        group.adopt(wrong, witness)?;
+        group.heal()?;
+    }
+    group.is_busy = false;
+    group.leave_behind(absent)?;
+    group.compare()?;
+    group.members[witness].is_up = false;
+    group.run(MOMENT)?;
+    group.reconnect();
+    group.start(absent)?;
+    if is_repaired {
+        return group.heal();
+    }
+    group.run(10 * MOMENT)?;
+    group.expect(
+        !group.members[absent].is_wrong(),
+        "an agreement from before a snapshot does not vouch for it",
+    )
 }
