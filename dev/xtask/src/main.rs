@@ -9,6 +9,7 @@ mod ci;
 mod compose;
 mod copies;
 mod correct;
+mod coverage;
 mod crates;
 mod determinism;
 mod edges;
@@ -124,6 +125,8 @@ enum DevelopmentTask {
     Mutants(mutants::MutantsArgs),
     /// Checks that no judge objects to harmless retunings of the core (docs/internals/mutants.md)
     Harmless(mutants::harmless::HarmlessArgs),
+    /// Lists the code of core and kv that the default seeds never execute (docs/internals/coverage.md)
+    Coverage(coverage::CoverageArgs),
     /// Kills, stops and disconnects real processes of the server under load (docs/internals/torture.md)
     Torture(torture::TortureArgs),
     /// Runs the server in QEMU over soft-RoCE, on persistent memory and on a disk (docs/internals/guest.md)
@@ -207,6 +210,7 @@ fn run(line: CommandLine) -> TaskResult {
         DevelopmentTask::Bugs(args) => mutants::bugs::run(&args),
         DevelopmentTask::Mutants(args) => mutants::run(&args),
         DevelopmentTask::Harmless(args) => mutants::harmless::run(&args),
+        DevelopmentTask::Coverage(args) => coverage::run(&args),
         DevelopmentTask::Torture(args) => torture::run(&args),
         DevelopmentTask::Guest(args) => guest::hardware(&args),
         DevelopmentTask::Power(args) => guest::power(&args),
