@@ -80,7 +80,8 @@ pub(super) fn through_resp(random: &mut Random) -> Verdict {
 /// Negated and unclosed classes and escapes select the keys that they do in Redis.
 pub(super) fn odd_patterns(random: &mut Random) -> Verdict {
     let driver = StoreDriver::with_keys(&["", "a", "*", "]"].map(Vec::from), b"");
-    let (pattern, key) = pick(random, &[("", ""), ("[^a*]", "]"), ("[a", "a"), ("\\*", "*"), ("[\\]]", "]")]);
+    let (pattern, key) =
+        pick(random, &[("", ""), ("[^a*]", "]"), ("[a", "a"), ("[b-a]", "a"), ("\\*", "*"), ("[\\]]", "]")]);
     let reply = driver.query(&encoded(Command::Keys { pattern: pattern.as_bytes() }));
     require_equal(
         format_args!("the keys that match {pattern}"),
