@@ -94,8 +94,10 @@ fn regions_by_file(export: &str) -> TaskResult<BTreeMap<String, Vec<SourceRegion
         let segments: Vec<(usize, usize, i128, bool, bool, bool)> =
             serde_json::from_value(file["segments"].clone())
                 .or_else(|error| cannot(format!("llvm-cov prints unknown segments: {error}")))?;
-        let regions = segments.into_iter().filter_map(|(line, column, count, has_count, is_entry, _)| {
-            (has_count && is_entry).then(|| SourceRegion { start: (line, column - 1), is_taken: count != 0 })
+        let entries = segments.into_iter().filter(|&(.., has_count, is_entry, _)| has_count && is_entry);
+        let regions = entries.map(|(line, column, count, ..)| SourceRegion {
+            start: (line, column - 1),
+            is_taken: count != 0,
         });
         Ok((shell::name(Path::new(file["filename"].as_str().unwrap_or_default())), regions.collect()))
     };
