@@ -281,6 +281,17 @@ fn campaign(flavour: Flavour, count: u64) -> TaskResult {
     }
 }
 
+/// Installs the test runners that `.ci/runners/` pins, and returns their directory.
+fn install_runners() -> TaskResult<PathBuf> {
+    let directory = shell::target().join("tools/runners");
+    crate::python::environment("runners/.venv", ".ci/runners/requirements.txt")?;
+    for name in ["package.json", "package-lock.json"] {
+        shell::write(&directory.join(name), &shell::read(&shell::root().join(".ci/runners").join(name))?)?;
+    }
+    javascript::install(&directory)?;
+    Ok(directory)
+}
+
 /// Runs the README's test command and adds up its results.
 fn tests() -> TaskResult {
     let mut cargo = shell::cargo();
@@ -288,6 +299,7 @@ fn tests() -> TaskResult {
     let pipe = io::pipe().and_then(|(reader, writer)| Ok((reader, writer.try_clone()?, writer)));
     let (output, out, errors) =
         pipe.map_err(|error| TaskError::Cannot(format!("no pipe can be made: {error}")))?;
+    cargo.env("SEEDFAST_RUNNERS", install_runners()?);
     cargo.args(["test", "--locked", "--workspace"]).stdout(out).stderr(errors);
     eprintln!("$ {}", shell::line(&cargo));
     let mut child =

@@ -2,6 +2,7 @@
 //! and their settings are in `.ci/javascript/`.
 
 use crate::{TaskResult, failed, shell};
+use std::path::Path;
 
 const TOOLS: &str = ".ci/javascript";
 
@@ -28,14 +29,7 @@ pub(crate) fn run() -> TaskResult {
     let exists = |name: &&str| shell::root().join(name).is_file();
     let (unchecked, checked): (Vec<&str>, Vec<&str>) =
         listed.split('\0').filter(exists).partition(|name| UNCHECKED.contains(name));
-    shell::run(shell::command("npm").args([
-        "ci",
-        "--prefix",
-        TOOLS,
-        "--ignore-scripts",
-        "--no-audit",
-        "--no-fund",
-    ]))?;
+    install(Path::new(TOOLS))?;
     let tool = |name: &str| shell::command(shell::root().join(TOOLS).join("node_modules/.bin").join(name));
     let settings = format!("{TOOLS}/eslint.config.mjs");
     shell::run(tool("eslint").args(["--max-warnings", "0", "--config", &settings]).args(&checked))?;
@@ -58,6 +52,12 @@ pub(crate) fn run() -> TaskResult {
     }
     println!("checked: {}", checked.join(", "));
     Ok(())
+}
+
+/// Installs the packages of a directory's lock file.
+pub(crate) fn install(directory: &Path) -> TaskResult {
+    let arguments = ["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--prefix"];
+    shell::run(shell::command("npm").args(arguments).arg(directory))
 }
 
 /// Removes the errors in unchecked files from the output of `tsc`. An error continues on indented lines.
