@@ -110,7 +110,7 @@ pub use {
 /// What the other crates of Seedfast need. It may change in any release.
 #[doc(hidden)]
 pub mod __private {
-    pub use crate::base::secrets::{is_secret_name, looks_generated};
+    pub use crate::base::secrets::{is_secret_name, looks_generated, mask};
     pub use crate::explain::faults::FaultWording;
     pub use crate::run::injected::{FAULT_AT_REQUEST, NO_TIMEOUT, connection_mentions, fault_mentions};
 }

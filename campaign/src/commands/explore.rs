@@ -51,6 +51,7 @@ pub(crate) fn explore(
             jobs,
             threads: WorkerThreads::default(),
             watchdog: options.campaign.watchdog,
+            is_shared: options.campaign.shard.is_some(),
         };
         let (space, census) = survey_requests(&survey, options, console)?;
         (Arc::new(space), census)

@@ -4,6 +4,7 @@ use crate::base::interrupt;
 use crate::base::user_error::UserError;
 use crate::engine::campaign::{Campaign, CampaignError, CampaignProgress, CampaignState};
 use crate::explore::requests::again::RepeatedExploration;
+use crate::explore::requests::drawn::pool_with_controls;
 use crate::run::executor::EXHAUSTED;
 use crate::run::failure_kind::FailureKind;
 use crate::run::known::{KnownTally, short_id};
@@ -117,7 +118,7 @@ impl Campaign {
             if all.is_empty() {
                 continue;
             }
-            let pool = RunPool::start(
+            let pool = pool_with_controls(
                 scenario,
                 self.jobs.clamp(1, (1 + REDRAWN + SHIFTED) as usize),
                 self.watchdog,

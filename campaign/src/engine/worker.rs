@@ -7,6 +7,7 @@ use crate::base::user_error::UserError;
 use crate::engine::board::{Board, Recheck, SeedItem, WorkerTask};
 use crate::engine::campaign::{EXAMPLES, MOST_KINDS};
 use crate::explore::NumberedSchedules;
+use crate::explore::requests::drawn;
 use crate::explore::requests::tally::RequestTally;
 use crate::run::events::{self, Descriptions};
 use crate::run::execute;
@@ -242,6 +243,9 @@ fn first(
     let judged =
         space.map(|space| space.judge(world, item.seed, &mut trial, &mut outcome, &restart_watchdog));
     let requests = judged.transpose()?.unwrap_or_default();
+    if space.is_none() {
+        drawn::apply_controls(world, item.scenario, &trial, None, &mut outcome, &restart_watchdog)?;
+    }
     let kinds = FailureKind::all(&outcome);
     let known = KnownTally::of_seed(item.scenario, &kinds, &mut outcome.evidence);
     let mut ran = FirstRun {

@@ -12,6 +12,7 @@ use seedfast_sim::draw::Branch;
 use seedfast_sim::{NoTrace, Outcome, Scenario, World};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -42,6 +43,8 @@ pub(crate) struct RunPool<Task = PooledRun, Output = Outcome> {
     results: Receiver<(usize, Result<Output, UserError>)>,
     /// A run that takes longer counts as looping forever.
     pub(crate) watchdog: Duration,
+    /// Set by a task that begins a further run, which restarts the watchdog.
+    pub(crate) heartbeat: Arc<AtomicBool>,
 }
 
 impl<Task: Send + 'static, Output: Send + 'static> RunPool<Task, Output> {
@@ -68,6 +71,7 @@ impl<Task: Send + 'static, Output: Send + 'static> RunPool<Task, Output> {
             done,
             results,
             watchdog,
+            heartbeat: Arc::default(),
         };
         (0..jobs).try_for_each(|number| pool.add_worker_on(threads, number))?;
         Ok(pool)
@@ -105,9 +109,12 @@ impl<Task: Send + 'static, Output: Send + 'static> RunPool<Task, Output> {
 
     /// Returns the result of the run that ends next, unless the watchdog gives up.
     pub(crate) fn await_result(&self) -> Option<(usize, Result<Output, UserError>)> {
-        let began = Instant::now();
+        let mut began = Instant::now();
         loop {
             let result = self.next_result(TICK);
+            if self.heartbeat.swap(false, Ordering::Relaxed) {
+                began = Instant::now();
+            }
             if result.is_some() || is_overdue(began.elapsed(), self.watchdog) {
                 return result;
             }
@@ -224,7 +231,11 @@ impl RunPace {
     }
 }
 
-fn run_one(world: &mut World, scenario: &dyn Scenario, (case, branch): &PooledRun) -> PooledResult {
+pub(crate) fn run_one(
+    world: &mut World,
+    scenario: &dyn Scenario,
+    (case, branch): &PooledRun,
+) -> PooledResult {
     match branch {
         Some(branch) => execute::branch(world, scenario, case.seed, &case.plan, *branch),
         None => execute::execute(world, scenario, case.seed, &case.plan, &mut NoTrace),

@@ -119,7 +119,9 @@ impl Cluster {
             if self.suites.is_empty() { LONGEST_BOOT } else { LONGEST_SUITE_BOOT },
             Duration::saturating_add,
         );
+        let has_stated_families = self.has_stated_families;
         self = self.faults([]).warm_up(least.max(longest));
+        self.has_stated_families = has_stated_families;
         let needed = self.measure_boots(trace)?;
         (self.times.ends_when_ready, self.families, self.preempts) = (false, families, preempts);
         self.times.boots_once = boots_once;

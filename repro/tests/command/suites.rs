@@ -97,18 +97,9 @@ class Counter(unittest.TestCase):
 
 #[test]
 fn faults_meet_the_drawn_test_and_only_its_wrong_result_is_a_failure() {
-    if !runners::is_installed("/usr/bin/python3") {
-        return;
-    }
-    let scratch = Scratch::new("suite-campaign");
+    let Some(scratch) = project("suite-campaign", "") else { return };
     let run = |line: &str| in_directory(&scratch, line);
-    scratch.put("counter.py", COUNTER);
     scratch.put("test_counter.py", COUNTER_TESTS);
-    scratch.put(
-        "c.toml",
-        "server.counter = { command = '/usr/bin/python3 counter.py', files = 'counter.py', ready.port = 80 }\n\
-         suite.tests = { command = '/usr/bin/python3 -m unittest', files = 'test_counter.py' }",
-    );
     let ran = run("run c.toml --seeds 0..80 -j1 --keep-going --no-shrink --json").exits(1);
     ran.prints("expected errors").prints("test_retries failed at test_counter.py:18: AssertionError");
     assert!(!ran.out.contains("test_gives_up"), "{}", ran.out);
@@ -117,4 +108,74 @@ fn faults_meet_the_drawn_test_and_only_its_wrong_result_is_a_failure() {
     run(&format!("replay {bundle}")).exits(1).prints("recorded the same trace");
     scratch.put("test_counter.py", COUNTER_TESTS.replace("test_retries", "test_again"));
     run(&format!("replay c.toml {bundle}")).exits(2).notes("has no test `test_counter.Counter.test_retries`");
+}
+
+/// Returns a project with the counter, and these methods in its class of tests.
+fn project(name: &str, tests: &str) -> Option<Scratch> {
+    let scratch = runners::is_installed("/usr/bin/python3").then(|| Scratch::new(name))?;
+    scratch.put("counter.py", COUNTER);
+    let (client, _) = COUNTER_TESTS.split_once("    def setUp").unwrap();
+    scratch.put("test_counter.py", format!("{client}{tests}"));
+    scratch.put(
+        "c.toml",
+        "server.counter = { command = '/usr/bin/python3 counter.py', files = 'counter.py', ready.port = 80 }\n\
+         suite.tests = { command = '/usr/bin/python3 -m unittest', files = 'test_counter.py' }",
+    );
+    Some(scratch)
+}
+
+#[test]
+fn run_sets_aside_a_test_that_measures_time_or_has_its_own_error() {
+    let tests = "
+    def test_time(self) -> None:
+        start = time.time()
+        add(), add()
+        self.assertLess(time.time() - start, 0.1)
+    def test_value(self) -> None:
+        try: result = add(), add()
+        except OSError: result = None
+        self.assertTrue(result)";
+    let Some(scratch) = project("suite-controls", tests) else { return };
+    let ran = in_directory(&scratch, "run c.toml --seeds 0..40 -j1 --no-shrink --json").exits(0);
+    ran.prints("the test fails after a late reply").prints("test test_counter.Counter.test_value");
+}
+
+#[test]
+fn many_undecided_schedules_are_a_warning() {
+    let tests = "
+    def test_skips(self) -> None:
+        socket.setdefaulttimeout(1)
+        try: add()
+        except (OSError, IndexError): self.skipTest('no server')";
+    let Some(scratch) = project("suite-undecided", tests) else { return };
+    in_directory(&scratch, "explore c.toml -j1 --strict").exits(1).prints("runs have no verdict");
+}
+
+#[test]
+fn a_secret_in_the_name_of_a_test_reaches_no_file() {
+    const SECRET: &str = "q8Zr2LmX9vTb4Kd7";
+    let tests = "
+    def check(self) -> None:
+        socket.setdefaulttimeout(1)
+        try: count = add()
+        except OSError: count = add()
+        self.assertEqual(count, 1)
+Counter.test_plain = lambda self: None
+setattr(Counter, 'test[0]', Counter.test_plain)
+setattr(Counter, 'test[%s]' % open('.env').read()[10:], Counter.check)";
+    let Some(scratch) = project("suite-secret", tests) else { return };
+    let path = |name: &str| std::path::Path::new(scratch.path()).join(name);
+    let cluster = std::fs::read_to_string(path("c.toml")).unwrap();
+    scratch.put("c.toml", cluster.replace("'test_counter.py'", "['test_counter.py', '.env']"));
+    scratch.put(".env", format!("API_TOKEN={SECRET}"));
+    in_directory(&scratch, "explore c.toml -j1 --out out").exits(1).prints("test[***] #2 fails");
+    let files = Vec::from_iter(path("out").read_dir().unwrap().map(|entry| entry.unwrap().path()));
+    for file in &files {
+        assert!(!String::from_utf8_lossy(&std::fs::read(file).unwrap()).contains(SECRET), "{file:?}");
+    }
+    let bundle = files.iter().find(|file| file.extension() == Some("repro".as_ref())).unwrap();
+    in_directory(&scratch, &format!("replay {}", bundle.display()))
+        .exits(1)
+        .prints("recorded the same trace");
+    in_directory(&scratch, &format!("keep {}", bundle.display())).exits(0);
 }

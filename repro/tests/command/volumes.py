@@ -127,12 +127,14 @@ def contention(instance: int) -> None:
         wait("looping")
         fcntl.flock(lock, fcntl.LOCK_EX)
         mark("got through")
+        os.close(lock)
         return
     for _ in range(30):
         fcntl.flock(lock, fcntl.LOCK_EX)
         mark("looping")
         time.sleep(0.01)
         fcntl.flock(lock, fcntl.LOCK_UN)
+    os.close(lock)
     assert os.path.exists("got through")
 
 

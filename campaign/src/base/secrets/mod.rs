@@ -231,7 +231,7 @@ pub(crate) fn mask_json(data: &mut Value) -> bool {
 }
 
 /// Replaces each secret in a text of a report with asterisks, and also what a cut has left of one.
-pub(crate) fn mask(text: &str) -> String {
+pub fn mask(text: &str) -> String {
     masked(text, false)
 }
 

@@ -14,10 +14,11 @@ use crate::base::progress::Meter;
 use crate::base::seeds;
 use crate::base::text::{Console, Paint, abbreviated};
 use crate::base::user_error::UserError;
+use crate::explore::requests::drawn::pool_with_controls;
 use crate::options::commands::{DEFAULT_DIRECTORY, FixedArgs};
 use crate::report::evidence::{ScenarioWarning, clause, paragraphs};
 use crate::run::failure_kind::FailureKind;
-use crate::run::pool::{RunPace, RunPool, processors};
+use crate::run::pool::{RunPace, processors};
 use crate::run::trial::Trial;
 use crate::run::{execute, variation};
 use crate::store::bundle::{self, Bundle};
@@ -66,7 +67,7 @@ pub(crate) fn fixed(
         meter: Meter::spinner(console.live),
         console,
         began: Instant::now(),
-        pool: RunPool::start(scenario, check.jobs, options.watchdog)?,
+        pool: pool_with_controls(scenario, check.jobs, options.watchdog)?,
         batch: 1,
         search_until: Duration::MAX,
         kind: baseline::exact_kind(&check.bundle, kind, options.watchdog),

@@ -59,8 +59,15 @@ impl RepeatedExploration {
         if let RequestFault::HeldReply(hold) = former.fault {
             bounds.delay = hold;
         }
-        let survey =
-            RequestSurvey { scenario, plan: scope.plan, bounds, jobs, threads: Default::default(), watchdog };
+        let survey = RequestSurvey {
+            scenario,
+            plan: scope.plan,
+            bounds,
+            jobs,
+            threads: Default::default(),
+            watchdog,
+            is_shared: false,
+        };
         let listed = survey.list_tests()?;
         let (tests, missing): (Vec<_>, Vec<_>) = tests.into_iter().partition(|test| listed.contains(test));
         if tests.is_empty() && !(missing.is_empty() && listed.is_empty()) {

@@ -9,6 +9,7 @@
 
 pub(crate) mod again;
 mod call_site;
+pub(crate) mod drawn;
 mod judge;
 mod order;
 mod story;

@@ -9,7 +9,7 @@ use crate::base::watchdog::stretched;
 use crate::explore::census::{Census, CensusLevel};
 use crate::explore::options::ExplorationBounds;
 use crate::run::execute::execute;
-use crate::run::executor::set_deadline;
+use crate::run::executor::{is_overdue, set_deadline};
 use crate::run::known::short_id;
 use crate::run::pool::RunPool;
 use crate::run::threads::WorkerThreads;
@@ -80,6 +80,8 @@ pub(crate) struct RequestSurvey {
     pub(crate) jobs: usize,
     pub(crate) threads: WorkerThreads,
     pub(crate) watchdog: Duration,
+    /// Whether other shards have to arrive at the same numbers.
+    pub(crate) is_shared: bool,
 }
 
 impl RequestSurvey {
@@ -109,7 +111,8 @@ impl RequestSurvey {
         let mut tasks = Vec::from_iter(tests.iter().cloned().map(Some));
         tasks.extend(tests.is_empty().then_some(None));
         let survey = self.clone();
-        let work = move |world: &mut World, test: &Option<SuiteTest>| survey.baseline(world, test.as_ref());
+        let work =
+            move |world: &mut World, test: &Option<SuiteTest>| survey.timed_baseline(world, test.as_ref());
         // A worker ends a slow test itself, before the pool gives up.
         let pool =
             RunPool::on(&self.threads, work, self.jobs.min(tasks.len()), self.watchdog.saturating_mul(3))?;
@@ -121,19 +124,37 @@ impl RequestSurvey {
         Ok(self.number(baselines, tests.len() as u64))
     }
 
-    fn baseline(&self, world: &mut World, test: Option<&SuiteTest>) -> Result<BaselineRun, UserError> {
+    /// Leaves out a test that takes too much real time.
+    fn timed_baseline(&self, world: &mut World, test: Option<&SuiteTest>) -> Result<BaselineRun, UserError> {
+        // The first test of a worker also boots.
+        set_deadline(
+            test.and_then(|_| Instant::now().checked_add(stretched(self.watchdog.saturating_mul(2)))),
+        );
+        let result = self.baseline(world, test);
+        let is_cut = is_overdue() && !result.as_ref().is_ok_and(|run| run.has_passed);
+        set_deadline(None);
+        match test {
+            Some(test) if is_cut && self.is_shared => Err(UserError::new(format!(
+                "the watchdog ended `{}` without faults, so other shards may number their schedules differently; raise \
+                 --watchdog, or deselect that test",
+                test_name(test)
+            ))),
+            _ => result,
+        }
+    }
+
+    pub(super) fn baseline(
+        &self,
+        world: &mut World,
+        test: Option<&SuiteTest>,
+    ) -> Result<BaselineRun, UserError> {
         let mut plan = self.plan.clone();
         plan.schedule.faults.retain(|timed| timed.fault == Fault::Heal);
         plan.workload.insert(RECORDS_TRAFFIC.to_owned(), 1);
         if let Some(test) = test {
             plan.workload.extend([(test.key(), 1), (TEST_TURNS.to_owned(), BASELINE_TURNS)]);
         }
-        // The first test of a worker also boots.
-        set_deadline(
-            test.and_then(|_| Instant::now().checked_add(stretched(self.watchdog.saturating_mul(2)))),
-        );
         let result = execute(world, self.scenario, self.bounds.seed, &plan, &mut NoTrace);
-        set_deadline(None);
         let outcome = match (result, test) {
             (Err(problem), Some(test)) => {
                 let failures = vec![(test_name(test).to_owned(), problem.without_advice())];
@@ -179,7 +200,7 @@ impl RequestSurvey {
         Ok(run)
     }
 
-    fn number(&self, mut baselines: Vec<BaselineRun>, tests: u64) -> (RequestSpace, Census) {
+    pub(super) fn number(&self, mut baselines: Vec<BaselineRun>, tests: u64) -> (RequestSpace, Census) {
         // Of the tests with a shape, the smallest costs least and has the shortest story.
         baselines.shared_sort_by_key(|run| {
             (!run.breaks_cluster, !run.has_passed, run.requests.is_empty(), run.events)

@@ -83,6 +83,10 @@ impl Cluster {
         if self.times.faults.is_zero() && !self.families.is_empty() {
             return Some(Doubt::new("they end when they begin", "raise `faults_for`"));
         }
+        // Tests may start their servers themselves, and the user has asked for no particular fault.
+        if !self.suites.is_empty() && !self.has_stated_families {
+            return None;
+        }
         let is_server = |(program, _): &(&ProgramSpec, u8)| program.role == ProgramRole::Server;
         idle_faults(&self.families, self.nodes().count(), self.nodes().filter(is_server).count())
     }

@@ -2,6 +2,8 @@
 //!
 //! A seed draws one such test of each suite. These runs are made when a plan first needs them.
 
+use super::aliases::public_name;
+use super::runners::is_go_suite;
 use super::verdicts::{ending_clause, last_lines};
 use super::{LEFT_OUT, LISTS_TESTS, USUAL_MENTIONS, left_out_by};
 use crate::cluster::Cluster;
@@ -85,16 +87,19 @@ impl Cluster {
     }
 
     fn baseline(&self, key: &str) -> BaselineResult {
+        self.baseline_with(&[key])
+    }
+
+    /// Returns the result of the run in which these numbers are 1.
+    fn baseline_with(&self, numbers: &[&str]) -> BaselineResult {
+        let key = &*numbers.join(" ");
         let known = || self.baselines.results.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(result) = known().get(key) {
             return result.clone();
         }
         let mut plan = self.calm_suite_plan(BOOT_SEED);
-        plan.workload.extend([
-            (key.to_owned(), 1),
-            (RECORDS_TRAFFIC.to_owned(), 1),
-            (TEST_TURNS.to_owned(), BASELINE_TURNS),
-        ]);
+        plan.workload.extend(numbers.iter().map(|name| ((*name).to_owned(), 1)));
+        plan.workload.extend([(RECORDS_TRAFFIC.to_owned(), 1), (TEST_TURNS.to_owned(), BASELINE_TURNS)]);
         let result = self.execute(RunRequest::whole(BOOT_SEED, &plan), &mut NoTrace).and_then(|output| {
             let Outcome { activity, failures, .. } = output.outcome;
             if !activity.conversations.is_empty() {
@@ -124,13 +129,28 @@ impl Cluster {
         result
     }
 
+    /// Returns the methods of a suite of testify, which only running it shows. Any other test has none.
+    fn methods_of(&self, test: &SuiteTest) -> Arc<[TestExecution]> {
+        if !is_go_suite(&test.name) {
+            return Arc::default();
+        }
+        self.baseline_with(&[LISTS_TESTS, &test.key()]).unwrap_or_default()
+    }
+
     /// Returns the tests of all suites that can be selected.
     pub(crate) fn suite_tests(&self) -> Result<Vec<SuiteTest>, String> {
         let mut tests = Vec::new();
         for (name, spec) in &self.suites {
             if spec.junit.is_none() {
                 let listed = self.baseline(LISTS_TESTS)?;
-                tests.extend(listed.iter().map(|one| one.test.clone()).filter(|test| test.suite == *name));
+                let own = listed.iter().map(|one| &one.test).filter(|test| test.suite == *name);
+                let names = Vec::from_iter(own.clone().map(|test| test.name.as_str()));
+                for test in own {
+                    match &*self.methods_of(test) {
+                        [] => tests.push(SuiteTest { name: public_name(&test.name, &names), ..test.clone() }),
+                        methods => tests.extend(methods.iter().map(|method| method.test.clone())),
+                    }
+                }
                 continue;
             }
             let whole = SuiteTest { suite: (*name).to_owned(), name: String::new() };

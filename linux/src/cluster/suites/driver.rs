@@ -1,9 +1,11 @@
 //! Drives the runner of one suite: starts it in the boot, selects a test when that ends, and waits for the verdict.
 
 use super::messages::{HookMessage, ListedTest, RunnerVerdict};
-use super::runners::{HOOKS_DIRECTORY, RunnerHooks, binary_message, crash};
+use super::runners::{
+    HOOKS_DIRECTORY, RunnerHooks, binary_message, crash, is_go_suite, is_method, started_subtest,
+};
 use super::verdicts::EndedTest;
-use super::{SuiteSpec, junit};
+use super::{SuiteSpec, aliases, junit};
 use crate::kernel::{DrivenProgram, ProgramDriver, ProgramStart};
 use seedfast_campaign::duration::human;
 use seedfast_harness::sampler::MILLI;
@@ -51,6 +53,9 @@ enum SuitePhase {
 /// What the selected test has done so far.
 #[derive(Default)]
 struct RunningTest {
+    /// Its name for the runner, where the plan may have an alias.
+    name: String,
+    subtests: Vec<String>,
     begin: Option<Nanos>,
     end: Option<Nanos>,
     turns: u64,
@@ -99,6 +104,13 @@ impl ProgramDriver for SuiteDriver {
             if let Some(message) = state.program.and_then(|_| binary_message(&line)) {
                 self.receive(state, message);
             }
+            if let Some(subtest) = state.program.and_then(|_| started_subtest(&line)) {
+                if state.test.name.ends_with(&format!("/{subtest}")) {
+                    // What precedes a method is the setup of its suite.
+                    self.receive(state, HookMessage::Begin);
+                }
+                state.test.subtests.push(subtest.to_owned());
+            }
             if state.test.output.len() == KEPT_LINES {
                 state.test.output.pop_front();
             }
@@ -133,10 +145,10 @@ impl ProgramDriver for SuiteDriver {
         let state = &mut *self.state.borrow_mut();
         if state.phase == SuitePhase::Listing {
             state.hooks.install(start);
-        } else if let (Some(program), Some(test)) = (state.program, &state.selection.test)
+        } else if let Some(program) = state.program
             && start.path.strip_prefix(HOOKS_DIRECTORY.as_bytes()) == Some(b"/selected")
         {
-            *start = state.hooks.programs[program].selecting(test);
+            *start = state.hooks.programs[program].selecting(&state.test.name);
         }
     }
 
@@ -207,8 +219,8 @@ impl SuiteDriver {
         let mut failure = FailureRecord::new(
             self.name,
             format!(
-                "found no test{end}; check its `command` and `files`, or set `junit` if its runner is none of pytest, \
-                 unittest, Jest, Vitest, `node --test`, a test binary, and a literal `go test` or `cargo test`"
+                "found no test{end}; check its `command` and `files`, set `runner` for a test binary, or set `junit` if \
+                 its runner is none of pytest, unittest, Jest, Vitest, `node --test`, and a literal `go test` or `cargo test`"
             ),
         );
         failure.identity.rule = "no tests".to_owned();
@@ -220,11 +232,10 @@ impl SuiteDriver {
     fn select(&self, state: &mut SuiteState, program: &mut DrivenProgram<'_>) -> Option<Nanos> {
         state.test.output.clear();
         state.test.turns = 0;
-        let listed = state.tests.iter().find(|test| Some(&test.name) == state.selection.test.as_ref());
+        let listed = state.selection.test.as_ref().and_then(|name| find_listed(&state.tests, name));
         let Some(name) =
             state.selection.test.as_ref().filter(|_| listed.is_some() || self.spec.junit.is_some())
         else {
-            let skipped = || RunnerVerdict { ending: TestEnding::Skipped, ..RunnerVerdict::default() };
             let tests = state.tests.iter().filter(|_| state.selection.lists);
             state.ended = Some(tests.map(|test| self.ended_test(state, &test.name, skipped(), "")).collect());
             state.phase = SuitePhase::Ended;
@@ -232,7 +243,8 @@ impl SuiteDriver {
             return None;
         };
         program.notice(format_args!("runs {}", if name.is_empty() { "all tests" } else { name }));
-        state.program = listed.and_then(|test| test.program);
+        state.program = listed.and_then(|(test, _)| test.program);
+        state.test.name = listed.map_or(name.as_str(), |(_, name)| name).to_owned();
         state.phase = SuitePhase::Running(state.now);
         state.test.begin = Some(state.now);
         self.await_verdict(state, program, state.now)
@@ -249,7 +261,7 @@ impl SuiteDriver {
             let line = match state.program {
                 Some(number) => state.hooks.programs[number].directory.clone(),
                 None if self.spec.junit.is_some() => junit::selection(&self.spec.select, name),
-                None => serde_json::Value::from(name).to_string(),
+                None => serde_json::Value::from(state.test.name.as_str()).to_string(),
             };
             program.send(format_args!("{line}"));
         }
@@ -280,6 +292,15 @@ impl SuiteDriver {
                 let error = format!("{why}; {}", verdict.error);
                 vec![self.ended_test(state, name, RunnerVerdict { error, ..verdict }, &output)]
             }),
+            None if state.selection.lists => {
+                // A suite that was cut short has not started all of its methods.
+                let is_whole = matches!(verdict.ending, TestEnding::Passed | TestEnding::Failed);
+                let subtests = &state.test.subtests;
+                let is_split = is_whole && subtests.iter().all(|subtest| is_method(subtest));
+                let methods = subtests.iter().filter(|_| is_split).map(|method| format!("{name}/{method}"));
+                program.notice(format_args!("has listed the methods of {name}"));
+                methods.map(|method| self.ended_test(state, &method, skipped(), "")).collect()
+            }
             None => vec![self.ended_test(state, name, verdict, &output)],
         };
         for test in &tests {
@@ -331,6 +352,20 @@ impl SuiteDriver {
         };
         EndedTest { execution, statement: verdict.statement }
     }
+}
+
+fn skipped() -> RunnerVerdict {
+    RunnerVerdict { ending: TestEnding::Skipped, ..RunnerVerdict::default() }
+}
+
+/// Returns the listed test that a name of a plan belongs to, and the name by which its runner selects that.
+fn find_listed<'a>(tests: &'a [ListedTest], name: &'a str) -> Option<(&'a ListedTest, &'a str)> {
+    let suite = name.rsplit_once('/').map(|(suite, _)| suite).filter(|suite| is_go_suite(suite));
+    if let Some(test) = tests.iter().find(|test| test.name == name || Some(test.name.as_str()) == suite) {
+        return Some((test, name));
+    }
+    let test = &tests[aliases::resolve(name, tests.iter().map(|test| test.name.as_str()))?];
+    Some((test, &test.name))
 }
 
 /// Shortens a line between two words, because a part of a secret would not be masked.

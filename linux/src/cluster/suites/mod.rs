@@ -4,6 +4,7 @@
 //! boot: the command starts, and its runner lists the tests | checkpoint | the plan selects a test ─► verdict
 //! ```
 
+mod aliases;
 mod baselines;
 pub(super) mod compiled;
 mod driver;
@@ -29,7 +30,7 @@ use seedfast_sim::{Fault, Nanos, Plan};
 use std::rc::Rc;
 use std::time::Duration;
 
-/// The number of a plan whose run only lists the tests.
+/// The number of a plan whose run only lists the tests, or the methods of the one that it selects.
 const LISTS_TESTS: &str = "lists-tests";
 /// The number of a plan that counts the words of connection errors which its tests print without faults.
 pub(super) const USUAL_MENTIONS: &str = "test-error-mentions";

@@ -158,7 +158,14 @@ impl TestProgram {
         let (_, test) = name.split_once("::").unwrap_or_default();
         match self.runner {
             Go => {
-                let pattern = format!("-test.run=^{test}${}", self.go_patterns().1);
+                let subtests = self.go_patterns().1;
+                let pattern = match test.split_once('/') {
+                    Some((suite, method)) => {
+                        let deeper = subtests.match_indices('/').nth(1).map_or("", |(at, _)| &subtests[at..]);
+                        format!("-test.run=^{suite}$/^{method}${deeper}")
+                    }
+                    None => format!("-test.run=^{test}${subtests}"),
+                };
                 start
                     .arguments
                     .extend([&pattern, "-test.v=true", "-test.count=1", "-test.timeout=0"].map(Vec::from));
@@ -208,6 +215,24 @@ fn testify_error(lines: &[&str]) -> Option<String> {
         .take_while(|line| !line.starts_with("Test:") && *line != "Diff:");
     let words = Vec::from_iter(error.flat_map(str::split_whitespace).skip(1));
     (!words.is_empty()).then(|| words.join(" "))
+}
+
+/// Whether a test has the conventional name of one that runs a suite of testify.
+pub(super) fn is_go_suite(name: &str) -> bool {
+    name.split_once("::").is_some_and(|(package, test)| {
+        !package.ends_with(".py") && test.starts_with("Test") && test.contains("Suite")
+    })
+}
+
+/// Returns the subtest of Go that begins with this line, unless it is part of another subtest.
+pub(super) fn started_subtest(line: &str) -> Option<&str> {
+    let (_, subtest) = line.strip_prefix("=== RUN ")?.split_once('/')?;
+    (!subtest.contains('/')).then_some(subtest)
+}
+
+/// Whether a subtest has the name of a method of such a suite.
+pub(super) fn is_method(subtest: &str) -> bool {
+    subtest.starts_with("Test") && subtest.chars().all(|c| c.is_alphanumeric() || c == '_')
 }
 
 /// Returns what a line of a test binary means for the time of its test. `TestMain` runs before and after that.

@@ -5,10 +5,12 @@ use crate::kernel::ClusterProgress;
 use crate::kernel::diagnosis::PrintedError;
 use seedfast_campaign::__private::{connection_mentions, fault_mentions};
 use seedfast_sim::__private::{FailureClass, FailureRecord, TestEnding, TestExecution};
-use seedfast_sim::evidence::Evidence;
+use seedfast_sim::evidence::{Doubt, Evidence};
 
 /// The number of a test's last lines that a failure quotes.
 const QUOTED_LINES: usize = 12;
+/// With fewer decided runs than this for each undecided one, there is a warning.
+const DECIDED_RATIO: u64 = 4;
 
 pub(super) struct EndedTest {
     pub(super) execution: TestExecution,
@@ -114,6 +116,22 @@ impl SuiteDriver {
                 _ => "failed tests",
             };
             subject.count(label, 1);
+            let is_undecided = match execution.ending {
+                TestEnding::Busy => true,
+                TestEnding::TimedOut => progress.activity.borrow().injected.is_some(),
+                // A suite that runs as a whole also reports the tests that it always skips.
+                TestEnding::Skipped => {
+                    self.state.borrow().selection.test.as_ref() == Some(&execution.test.name)
+                }
+                _ => false,
+            };
+            subject.weigh("undecided", DECIDED_RATIO * u64::from(is_undecided), u64::from(!is_undecided), || {
+                Doubt::new(
+                    "over a fifth of its runs have no verdict, because tests poll, time out or skip themselves after a fault",
+                    "let them pause between attempts, or raise their timeouts",
+                )
+                .with_example(&format!("{} {}", execution.test.name, ending_clause(execution)))
+            });
         }
     }
 }

@@ -14,7 +14,7 @@ pub(super) fn is_installed(program: &str) -> bool {
     is_found
 }
 
-/// Returns `.venv` or `node_modules` of the directory that has the runners which CI does not install.
+/// Returns `.venv` or `node_modules` of the directory in which CI has installed the runners.
 fn packages(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("SEEDFAST_RUNNERS").map(|top| Path::new(&top).join(name));
     if path.is_none() {
@@ -36,6 +36,7 @@ fn check(runner: &str, command: &str, packages: Option<&Path>, files: &[(&str, &
     scratch.put("c.toml", format!("[suite.tests]\ncommand = '{command}'\nfiles = ['.']"));
     let mut explore = seedfast(&["explore", "c.toml", "--bound", "0", "-j1", "--rerun", "0", "--verbose"]);
     let ran = ended(explore.current_dir(scratch.path()).env_remove("CARGO_TARGET_DIR").output());
+    assert!(!ran.out.contains("idle-faults"), "{ran:?}");
     for part in expected {
         assert!(ran.out.contains(part), "{part:?} is missing in {ran:?}");
     }
@@ -151,10 +152,15 @@ fn go_compiles_on_the_machine_and_keeps_its_filter() {
         func TestPay(t *testing.T) {}
         func TestPayTwice(t *testing.T) { t.Run("again", func(t *testing.T) { t.Error("\n\tError Trace:\ta\n\tError:\tcharged\n\ttwice\n\tTest:\tb") }) }
         func TestPayPanics(t *testing.T) { panic("no order") }
+        func TestPaySuite(t *testing.T) { t.Run("TestA", func(t *testing.T) {}); t.Run("TestAB", func(t *testing.T) { t.Error("unpaid") }) }
         func TestOther(t *testing.T) {}"#;
     if is_installed("go") {
-        let expected =
-            ["1 of 3 pass", "shop::TestPayTwice: charged twice", "shop::TestPayPanics: panic: no order"];
+        let expected = [
+            "2 of 5 pass",
+            "shop::TestPaySuite/TestAB: unpaid",
+            "shop::TestPayTwice: charged twice",
+            "shop::TestPayPanics: panic: no order",
+        ];
         check(
             "go",
             "go test -run Pay ./... 2>&1 | cat",
