@@ -153,7 +153,7 @@ fn the_command_lines_of_elle_cli_work() {
     check("-a G7").exits(2).notes("not checked");
     let valid = scratch.put("valid", log(&[["add", "1", "1"], ["read", "nil", "1.0"]]));
     seedfast(&["check", &path, &valid, "-d", &scratch.file("out")]).exits(1).prints("BROKEN").prints("HELD");
-    assert!(read_text(&scratch.file("out/G2-item.txt")).contains("T1 -rw-> T2"));
+    assert!(read_text(scratch.file("out/G2-item.txt")).contains("T1 -rw-> T2"));
 }
 
 #[test]
