@@ -78,7 +78,7 @@ pub fn run_with(
     }
     console.print(&(report + &labelled("note", &draft.notes)))?;
     if steps.tries_draft && draft.lacks.is_empty() {
-        let _ = writeln!(console.err, "trying the draft; a first compilation or boot may take minutes");
+        let _ = writeln!(console.err, "trying the draft, for at most {} minutes", trial::MOST_MINUTES);
         match trial::run(path, draft.has_suite) {
             Ok(summary) => console.print(&labelled("tried", &[summary]))?,
             Err(why) => draft.lacks.push(why),

@@ -5,7 +5,8 @@ use super::environments::{self, EnvironmentFinder};
 use super::programs::{self, ProgramFinder, ProjectProgram};
 use super::settings::{ProjectSettings, repository};
 use super::sources::{
-    ProjectFile, collect, hosts_with_port, listens, mentions, names_in, read, route, uses_http,
+    CONTAINERS_PLUGIN, ProjectFile, collect, hosts_with_port, listens, mentions, names_in, read, route,
+    uses_http,
 };
 use super::suites::{self, ProjectSuite, SuiteFinder};
 use super::{CLUSTER_FILE, ClusterDraft, TEST_FILE, migrations, quoted};
@@ -271,7 +272,7 @@ impl<'a> ProjectSurvey<'a> {
             && tests_have("testcontainers.redis|testcontainers.postgres|testcontainers.mysql")
         {
             command += " -p cluster_containers";
-            draft.files.push(("cluster_containers.py", include_str!("cluster_containers.py")));
+            draft.files.push((CONTAINERS_PLUGIN, include_str!("cluster_containers.py")));
             for database in &self.databases {
                 let engine = database.engine.scheme().to_uppercase();
                 keys += &format!("env.CLUSTER_{engine}_URL = {}\n", quoted(&database.url("")));

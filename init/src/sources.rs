@@ -5,6 +5,8 @@ use seedfast_campaign::scenario_files::decode;
 use std::collections::VecDeque;
 use std::path::Path;
 
+/// The plugin that a draft may bring. It names every database, so a later draft must not read it.
+pub(super) const CONTAINERS_PLUGIN: &str = "cluster_containers.py";
 const MOST_FILES: usize = 1_000;
 const MOST_ENTRIES: usize = 20_000;
 const LARGEST_FILE: u64 = 256 << 10;
@@ -78,6 +80,7 @@ pub(super) fn collect(project: &Path, endings: &[&str]) -> Vec<ProjectFile> {
         let whole = project.join(&path);
         let name = path.rsplit('/').next().unwrap_or(&path);
         if name.starts_with('.')
+            || name == CONTAINERS_PLUGIN
             || FOREIGN_DIRECTORIES.contains(&name)
             || SIDE_DIRECTORIES.contains(&path.as_str())
             || whole.join("pyvenv.cfg").exists()

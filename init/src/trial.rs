@@ -4,15 +4,36 @@ use seedfast_campaign::cli::{Console, run_with};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
 
 /// The real time after which no further test starts.
 const TIME_LIMIT: &str = "20s";
+/// The real time after which the whole trial is abandoned, also in a compilation or a boot.
+pub(super) const MOST_MINUTES: u64 = 3;
+/// The stack of the trial's thread, which is as large as that of a main thread.
+const STACK_BYTES: usize = 8 << 20;
 /// The number of distinct errors of tests that are shown.
 const MOST_ERRORS: usize = 5;
 
 /// Returns the report of the run, as an error if it has failed.
 pub(super) fn run(file: &Path, has_suite: bool) -> Result<String, String> {
     let scratch = tempfile::tempdir().map_err(|why| format!("cannot create a temporary directory: {why}"))?;
+    let paths = [file, scratch.path()].map(Path::to_owned);
+    let (sender, result) = mpsc::channel();
+    let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
+    thread
+        .spawn(move || sender.send(explore(&paths[0], &paths[1], has_suite)))
+        .map_err(|why| format!("cannot start the trial: {why}"))?;
+    result.recv_timeout(Duration::from_mins(MOST_MINUTES)).map_err(|why| match why {
+        RecvTimeoutError::Timeout => format!(
+            "the trial has not ended in {MOST_MINUTES} minutes: build the project first, or name fewer tests in `command`"
+        ),
+        RecvTimeoutError::Disconnected => "the trial has panicked".to_owned(),
+    })?
+}
+
+fn explore(file: &Path, scratch: &Path, has_suite: bool) -> Result<String, String> {
     let mut out = Vec::new();
     let mut err = Vec::new();
     let mut console = Console { out: &mut out, err: &mut err, colour: false, live: false };
@@ -31,11 +52,8 @@ pub(super) fn run(file: &Path, has_suite: bool) -> Result<String, String> {
         TIME_LIMIT,
         "--out",
     ];
-    let code = run_with(
-        &[],
-        flags.map(Path::new).into_iter().chain([scratch.path(), Path::new("--"), file]),
-        &mut console,
-    );
+    let code =
+        run_with(&[], flags.map(Path::new).into_iter().chain([scratch, Path::new("--"), file]), &mut console);
     let Ok(result) = serde_json::from_slice::<Value>(&out) else {
         return Err(String::from_utf8_lossy(&err).trim().trim_start_matches("error: ").to_owned());
     };

@@ -202,6 +202,8 @@ fn each_language_gets_its_runner() {
     );
     let test = "from testcontainers.redis import RedisContainer\ndef test_it(): pass";
     finds(&[("test_a.py", test)], &["wrote  cluster_containers.py", "env.CLUSTER_REDIS_URL"]);
+    let plugin = ("cluster_containers.py", "import psycopg\nURL = 'postgresql://localhost/test'");
+    finds(&[("test_a.py", test), plugin], &["kept   cluster_containers.py", "!postgres"]);
 }
 
 #[test]
