@@ -46,6 +46,16 @@ impl Meter {
         Meter::new(live, None, "  {spinner:.green}  {msg}")
     }
 
+    /// Creates a spinner that turns by itself, for a step that cannot report its progress. Only a terminal shows it.
+    pub(crate) fn waiting(live: bool, step: &str) -> Self {
+        let meter = Meter::new(live, None, &format!("  {{spinner:.green}}  {step}, {{elapsed}}"));
+        #[cfg(feature = "cli")]
+        if let Some(bar) = &meter.bar {
+            bar.enable_steady_tick(crate::base::watchdog::TICK);
+        }
+        meter
+    }
+
     #[cfg_attr(not(feature = "cli"), expect(unused_variables, reason = "a test prints only lines"))]
     fn new(live: bool, steps: Option<u64>, template: &str) -> Self {
         #[cfg(feature = "cli")]

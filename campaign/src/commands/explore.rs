@@ -11,7 +11,7 @@ use crate::explore::NumberedSchedules;
 use crate::explore::census::{self, Census};
 use crate::explore::options::ExploreArgs;
 use crate::explore::requests::RequestSpace;
-use crate::explore::requests::survey::{RequestCensus, RequestSurvey, test_name};
+use crate::explore::requests::survey::{RequestCensus, RequestSurvey, TOO_LONG, test_name};
 use crate::explore::space::ScheduleSpace;
 use crate::report::json::FormerName;
 use crate::run::threads::WorkerThreads;
@@ -24,6 +24,9 @@ use std::time::Instant;
 
 /// The runs of tests without faults take at most one part in this number of the time of `--for`.
 const SURVEY_SHARE: u32 = 2;
+/// The turns that one test may take for each second of `--for`, and in any case. A request takes about two.
+const TURNS_PER_SECOND: u64 = 25;
+const LEAST_TURNS: u64 = 3_000;
 /// Maximum number of lines about a suite of which no test passes.
 const FAILURES_SHOWN: usize = 10;
 
@@ -34,7 +37,10 @@ pub(crate) fn explore(
     former: FormerName,
     console: &mut Console<'_>,
 ) -> Result<(u8, u64), UserError> {
-    let scenario = scenarios::find(scenarios, &options.scenario)?;
+    let meter = Meter::waiting(console.live, "loading and booting");
+    let scenario = scenarios::find(scenarios, &options.scenario);
+    meter.clear();
+    let scenario = scenario?;
     let (scope, bounds) = options.resolve(scenario)?;
     // Counting can take minutes, so errors in these paths are reported before it.
     options.campaign.out.as_deref().map_or(Ok(()), files::prepare_directory)?;
@@ -52,8 +58,9 @@ pub(crate) fn explore(
             threads: WorkerThreads::default(),
             watchdog: options.campaign.watchdog,
             is_shared: options.campaign.shard.is_some(),
+            max_turns: None,
         };
-        let (space, census) = survey_requests(&survey, options, console)?;
+        let (space, census) = survey_requests(survey, options, console)?;
         (Arc::new(space), census)
     } else {
         let space = Arc::new(ScheduleSpace::new(scenario, scope, bounds));
@@ -109,28 +116,47 @@ fn selected_tests(survey: &RequestSurvey, options: &ExploreArgs) -> Result<Vec<S
 
 /// Runs the tests without faults, and numbers the faults at their requests.
 fn survey_requests(
-    survey: &RequestSurvey,
+    mut survey: RequestSurvey,
     options: &ExploreArgs,
     console: &mut Console<'_>,
 ) -> Result<(RequestSpace, Census), UserError> {
-    let tests = selected_tests(survey, options)?;
-    let began = Instant::now();
+    let meter = Meter::waiting(console.live, "listing the tests");
+    let tests = selected_tests(&survey, options);
+    meter.clear();
+    let tests = tests?;
     let flags = &options.campaign;
     // All shards, and a resumption, have to number the schedules of the same tests.
     let saved = flags.out.as_deref().filter(|_| flags.resume).map(SavedCampaign::read).transpose()?.flatten();
-    let saved_tests = saved.and_then(|saved| Some(saved.explored?.requests?.tests_run));
+    let saved = saved.and_then(|saved| saved.explored?.requests);
+    let saved_tests = saved.as_ref().map(|saved| saved.tests_run);
     let limit = flags.limit.filter(|_| flags.shard.is_none() && !flags.resume);
+    let sample = limit.filter(|_| options.test.is_empty() && tests.len() > 1);
+    let sample_turns = sample.map(|limit| limit.as_secs().saturating_mul(TURNS_PER_SECOND).max(LEAST_TURNS));
+    survey.max_turns = saved.map_or(sample_turns, |saved| saved.max_turns);
     let all = count(tests.len() as u64, "test");
-    let mut meter = Meter::spinner(console.live);
-    let surveyed = survey.run(tests, &mut |done, has_requests| {
-        let text = format!("without faults: {} of {all}", grouped(done));
-        console.note(&meter.show_text(began.elapsed(), text).unwrap_or_default());
-        let share = if has_requests && options.bound > 0 { SURVEY_SHARE } else { 1 };
-        let is_late = limit.is_some_and(|limit| began.elapsed() >= limit / share);
-        if is_late || saved_tests == Some(done) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    });
-    meter.clear();
-    let (space, census) = surveyed?;
+    let (space, census) = loop {
+        let began = Instant::now();
+        let mut meter = Meter::spinner(console.live);
+        let surveyed = survey.run(tests.clone(), &mut |done, has_requests| {
+            let text = format!("without faults: {} of {all}", grouped(done));
+            console.note(&meter.show_text(began.elapsed(), text).unwrap_or_default());
+            let share = if has_requests && options.bound > 0 { SURVEY_SHARE } else { 1 };
+            let is_late = limit.is_some_and(|limit| began.elapsed() >= limit / share);
+            if is_late || saved_tests == Some(done) {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
+        });
+        meter.clear();
+        let (space, census) = surveyed?;
+        let has_only_long_tests =
+            |found: &RequestCensus| found.requests == 0 && found.left_out.values().any(|why| why == TOO_LONG);
+        // A few long tests are a better sample than none.
+        if survey.max_turns.take().is_none() || !census.requests.as_ref().is_some_and(has_only_long_tests) {
+            break (space, census);
+        }
+    };
     let name = survey.scenario.name();
     let is_cut =
         |found: &&RequestCensus| found.tests_run < found.tests && found.requests == 0 && options.bound > 0;

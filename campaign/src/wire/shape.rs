@@ -16,6 +16,8 @@ const CUMULATIVE: &str = "APPEND BLMOVE BLPOP BRPOP BRPOPLPUSH BZPOPMAX BZPOPMIN
 /// Maximum number of characters of a verb, and of a key, a table or a path.
 const LONGEST_VERB: usize = 24;
 const LONGEST_SUBJECT: usize = 60;
+/// Minimum number of characters of a generated name.
+const SHORTEST_ID: usize = 8;
 /// The number of characters of a script's hash or text that distinguish it.
 const SCRIPT_PREFIX: usize = 40;
 
@@ -48,6 +50,11 @@ fn is_among(word: &str, list: &str) -> bool {
 
 fn without_values(subject: &str) -> String {
     template(&format!("{:.LONGEST_SUBJECT$}", mask_data(subject)))
+}
+
+/// Whether a name is an id, as when each test has a schema or a table of its own.
+fn is_generated(name: &str) -> bool {
+    name.len() >= SHORTEST_ID && template(name).is_empty()
 }
 
 impl RequestShape {
@@ -148,10 +155,13 @@ impl RequestShape {
                 (verb, source, if source.contains('(') { DataAccess::Write } else { DataAccess::Read })
             }
         };
-        let table = without_values(&table.split('(').next().unwrap_or_default().replace(['"', '`'], ""));
+        let table = table.split('(').next().unwrap_or_default().replace(['"', '`'], "");
+        let table =
+            without_values(&Vec::from_iter(table.split('.').filter(|name| !is_generated(name))).join("."));
         // The text between quotes is data.
         let code = String::from_iter(words.join(" ").split('\'').step_by(2));
-        let detail = code.replace(|c: char| !c.is_alphabetic(), "");
+        let names = code.split(|c: char| !c.is_alphanumeric()).filter(|name| !is_generated(name));
+        let detail = names.flat_map(str::chars).filter(|c| c.is_alphabetic()).collect();
         Some(RequestShape { name: format!("{verb} {table}").trim_end().to_owned(), detail, access })
     }
 }
@@ -177,6 +187,7 @@ mod tests {
                 "INSERT INTO jobs",
                 Write,
             ),
+            ("DELETE FROM app48cbd6d230d6d1c8.job", "DELETE FROM job", Write),
             ("(93 bytes of TLS)", "", Write),
             ("", "", Write),
         ] {
@@ -191,6 +202,7 @@ mod tests {
         assert!(are_alike("SET job:17 a", "SET job:4 b"));
         assert!(!are_alike("SET job:17 a", "SET lock:17 a"));
         assert!(are_alike("UPDATE t SET a = 'x' WHERE id = 1", "UPDATE t SET a = 'y' WHERE id = 22"));
+        assert!(are_alike("DELETE FROM app48cbd6d230d6d1c8.job", "DELETE FROM app9f01aa7be2c4e5f3.job"));
         assert!(!are_alike("UPDATE t SET a = 1", "UPDATE t SET b = 1"));
     }
 }

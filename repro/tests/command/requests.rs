@@ -122,3 +122,21 @@ fn a_swallowed_error_is_found_however_the_test_waits_and_logging_it_is_no_fix() 
     let bundle = strings(&found["signatures"], "bundle")[0];
     in_directory(&scratch, &format!("fixed {bundle} -j 1")).exits(1).prints("NOT FIXED");
 }
+
+#[test]
+fn a_sample_leaves_out_a_benchmark_and_a_backoff_is_no_finding() {
+    let scratch = shop("requests-timing", SUITE);
+    scratch.put("test_shop.py", include_str!("requests/test_timing.py"));
+    let explore = |flags: &str| {
+        let line = format!("explore c.toml -j 1 --rerun 0 --json --for 4m {flags}");
+        in_directory(&scratch, &line).json()["exploration"]["requests"].take()
+    };
+    let sample = explore("--out o");
+    assert_eq!(sample["verdicts"]["fails_when_slow"], 2, "{sample}");
+    assert!(sample["left_out"]["test_shop.Timing.test_benchmark"].as_str().unwrap().contains("--test"));
+    assert_eq!(explore("--out o --resume"), sample);
+    assert_eq!(explore("--bound 0 --test Timing")["tests_passed"], 2);
+    // Without a short test that sends a request, the long ones run.
+    scratch.put("shop.py", "retry = succeeds = len");
+    assert_eq!(explore("--bound 0")["tests_passed"], 2);
+}

@@ -67,6 +67,7 @@ impl RepeatedExploration {
             threads: Default::default(),
             watchdog,
             is_shared: false,
+            max_turns: None,
         };
         let listed = survey.list_tests()?;
         let (tests, missing): (Vec<_>, Vec<_>) = tests.into_iter().partition(|test| listed.contains(test));

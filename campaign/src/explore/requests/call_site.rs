@@ -11,8 +11,11 @@ const TEST_SUPPORT: [&str; 8] =
 const TEST_FUNCTIONS: [&str; 6] = ["test", "setup", "teardown", "asyncsetup", "asyncteardown", "<anonymous>"];
 
 /// The names of the functions through which a project sends all of its requests, in lower case and with letters only.
-const WRAPPERS: &str = "call cmd command do exec execute executecommand executesql inner invoke lambda post query request \
-    retry retrying roundtrip rpc send sendcommand sendrequest withretries withretry wrapped wrapper";
+const WRAPPERS: &str = "call callscript cmd command do eval evalscript evalsha exec execcommand execute executecommand \
+    executescript executesql inner invoke lambda post query request retry retrying roundtrip rpc runscript send \
+    sendcommand sendrequest withretries withretry wrapped wrapper";
+/// The files that a runner compiles in memory. A stack has the lines of the compiled text, which would mislead.
+const TRANSPILED: [&str; 4] = [".ts", ".tsx", ".mts", ".cts"];
 
 /// The line that sends a request.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -20,6 +23,8 @@ pub(super) struct RequestSender {
     pub(super) line: String,
     /// It is empty for a test, because the same request from another test has the same cause.
     pub(super) function: String,
+    /// Whether the function sends the requests of others, which are not on the stack, as after an `await`.
+    pub(super) is_wrapper: bool,
     /// Whether the line is in a file of tests.
     pub(super) is_in_tests: bool,
     /// Whether a test calls the driver itself, so that no code of the project takes part.
@@ -34,6 +39,13 @@ pub(super) fn is_test_path(path: &str) -> bool {
     path.split(|c: char| !c.is_alphanumeric()).any(|word| TEST_PATHS.contains(&word))
 }
 
+fn source_line(frame: &SourceFrame) -> String {
+    match frame.place.rsplit_once(':') {
+        Some((file, _)) if TRANSPILED.iter().any(|ending| file.ends_with(ending)) => file.to_owned(),
+        _ => frame.place.clone(),
+    }
+}
+
 fn is_wrapper(frame: &SourceFrame) -> bool {
     let name = frame.function.rsplit(['.', ':']).next().unwrap_or_default().replace(['_', '<', '>', '#'], "");
     WRAPPERS.split(' ').any(|wrapper| wrapper.eq_ignore_ascii_case(&name))
@@ -44,7 +56,8 @@ impl RequestSender {
     pub(super) fn of(frames: &[SourceFrame]) -> Self {
         let Some(index) = frames.iter().position(|frame| frame.is_own) else { return Self::default() };
         let at = |frame: &SourceFrame| RequestSender {
-            line: frame.place.clone(),
+            line: source_line(frame),
+            is_wrapper: is_wrapper(frame),
             function: frame.function.clone(),
             ..Self::default()
         };
@@ -68,10 +81,10 @@ impl RequestSender {
             name.split(['.', ':']).any(|part| TEST_FUNCTIONS.iter().any(|start| part.starts_with(start)))
                 || TEST_SUPPORT.iter().any(|part| own.place.contains(part));
         RequestSender {
-            line: own.place.clone(),
             function: if is_test { String::new() } else { own.function.clone() },
             is_in_tests: true,
             is_direct: is_test && !libraries.is_empty(),
+            ..at(own)
         }
     }
 }
@@ -101,5 +114,15 @@ mod tests {
         assert_eq!(sender(&["jobs/queue.py:3", "jobs/api.py:4"]), ("jobs/queue.py:3".into(), false));
         assert_eq!(sender(&["conftest.py:3", "worker.py:4"]), ("conftest.py:3".into(), true));
         assert_eq!(sender(&[]), ("test_jobs.py:9".into(), true));
+    }
+
+    #[test]
+    fn a_lone_wrapper_in_typescript_is_marked_and_has_no_line() {
+        let mut frame = SourceFrame::default();
+        frame.place = "loader.ts:38".to_owned();
+        frame.function = "evalScript".to_owned();
+        frame.is_own = true;
+        let found = RequestSender::of(&[frame]);
+        assert_eq!((found.line.as_str(), found.is_wrapper), ("loader.ts", true));
     }
 }

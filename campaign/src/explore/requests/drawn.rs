@@ -154,6 +154,7 @@ fn explore_site(
         threads: Default::default(),
         watchdog: Duration::MAX,
         is_shared: false,
+        max_turns: None,
     };
     before_run();
     let (space, _) = survey.number(vec![survey.baseline(world, Some(&site.0))?], 1);

@@ -24,10 +24,13 @@ use seedfast_sim::__private::{
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{Nanos, NoTrace, Outcome, World};
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::PoisonError;
 
 /// Maximum number of reads near a request that are its controls. The test's last read is one too.
 const CONTROLS: usize = 4;
+/// The pauses after a reset that may be a backoff. After a longer one, the caller has more likely given up.
+const BACKOFFS: Range<Nanos> = 5_000_000..3_000_000_000;
 /// What precedes the number of a shape in a label.
 const VARIANT: &str = " no. ";
 /// The statuses of HTTP by which a service passes on an error.
@@ -56,6 +59,10 @@ pub(super) struct RunSymptoms {
     is_in_project: bool,
     /// A digest of the test and its error without values.
     digest: String,
+    /// The time from the fault to the caller's next connection to that server, or else to the end of the test.
+    pause: Nanos,
+    /// Whether the caller has closed the connection before a held reply came, and before the test ended.
+    has_given_up: bool,
 }
 
 /// How often a run shows the errors that a reset causes, and those that any fault causes.
@@ -154,7 +161,7 @@ impl<'a> ScheduleJudge<'a> {
                     RequestVerdict::Tolerated
                 };
             }
-            if sender.function.is_empty()
+            if (sender.function.is_empty() || sender.is_wrapper)
                 && ["EVAL", "MULTI"].iter().any(|name| deviation.label.shape.starts_with(name))
             {
                 // All scripts, or all transactions, would otherwise be one finding.
@@ -211,7 +218,11 @@ impl<'a> ScheduleJudge<'a> {
         let is_in_project = failed.is_some_and(|test| !test.line.is_empty() && !is_test_path(&test.line));
         let digest =
             failed.map(|test| short_id(&(test.test.key() + &template(&test.error)))).unwrap_or_default();
-        let symptoms = RunSymptoms { verdict, ending, is_mistake, is_in_project, digest };
+        let deviation = self.space.deviation(schedule);
+        let pause = pause_after(&deviation, outcome).unwrap_or_default();
+        let has_given_up = has_given_up(&deviation, outcome) == Some(true);
+        let symptoms =
+            RunSymptoms { verdict, ending, is_mistake, is_in_project, digest, pause, has_given_up };
         self.space.symptoms.lock().unwrap_or_else(PoisonError::into_inner).insert(schedule, symptoms.clone());
         symptoms
     }
@@ -244,7 +255,7 @@ impl<'a> ScheduleJudge<'a> {
         }
         // A silent hang is no way to report an error.
         if is_reset && (recovers || symptoms.ending == TestEnding::Hung) {
-            return Ok(RequestVerdict::Finding);
+            return self.control_delay(symptoms);
         }
         if !(is_write || (is_reset && symptoms.is_mistake)) {
             return Ok(RequestVerdict::FailsAtReads);
@@ -270,7 +281,19 @@ impl<'a> ScheduleJudge<'a> {
                         == self.control(request, RequestFault::LostReply)?.digest
             }
         };
-        Ok(if lacks_control { RequestVerdict::Uncontrolled } else { RequestVerdict::Finding })
+        if lacks_control { Ok(RequestVerdict::Uncontrolled) } else { self.control_delay(symptoms) }
+    }
+
+    /// The last control: a test that sleeps and then asserts may fail only because the caller backs off after a reset.
+    fn control_delay(&mut self, symptoms: &RunSymptoms) -> Result<RequestVerdict, UserError> {
+        if is_reset(self.schedule.fault) && self.request().has_reply && BACKOFFS.contains(&symptoms.pause) {
+            let slow = self.control(self.schedule.request, RequestFault::HeldReply(symptoms.pause))?;
+            // A caller that times out has lost the reply in the control too.
+            if slow.digest == symptoms.digest && !slow.has_given_up {
+                return Ok(RequestVerdict::FailsWhenSlow);
+            }
+        }
+        Ok(RequestVerdict::Finding)
     }
 
     /// Whether the test fails as in the finding that is explored again. An edit that only logs the error is no fix.
@@ -373,6 +396,23 @@ impl<'a> ScheduleJudge<'a> {
         }
         tally
     }
+}
+
+fn pause_after(deviation: &RequestDeviation, outcome: &Outcome) -> Option<Nanos> {
+    let injected = outcome.activity.injected?;
+    let route = (deviation.place.caller, deviation.place.server);
+    let connections =
+        outcome.activity.conversations.iter().filter(|one| (one.end.caller, one.end.server) == route);
+    let starts = connections.filter_map(|one| Some(one.writes[0].first()?.at)).filter(|at| *at > injected);
+    starts.fold(end_of_tests(outcome), Nanos::min).checked_sub(injected)
+}
+
+fn has_given_up(deviation: &RequestDeviation, outcome: &Outcome) -> Option<bool> {
+    let RequestFault::HeldReply(hold) = deviation.fault else { return None };
+    let arrival = outcome.activity.injected?.saturating_add(hold);
+    let stream = (deviation.place.caller, deviation.place.stream);
+    let own = outcome.activity.conversations.iter().find(|one| (one.end.caller, one.end.stream) == stream)?;
+    Some(own.closed? < arrival.min(end_of_tests(outcome)))
 }
 
 fn fault_name(fault: RequestFault) -> &'static str {

@@ -28,6 +28,8 @@ const BASELINE_TURNS: u64 = 1_000_000;
 /// After a fault, it may take this multiple of its turns, and these spare ones. That ends a loop without a pause soon.
 const TURN_FACTOR: u64 = 4;
 const SPARE_TURNS: u64 = 3_000;
+/// The reason for which a sample leaves out a test.
+pub(crate) const TOO_LONG: &str = "it is too long for this --for; select it with --test";
 /// Maximum number of characters of the reason for which a test is left out.
 const REASON_WIDTH: usize = 200;
 
@@ -63,6 +65,9 @@ pub(crate) struct RequestCensus {
     pub(crate) left_out: BTreeMap<String, String>,
     pub(crate) requests: u64,
     pub(crate) shapes: u64,
+    /// That of the [survey](RequestSurvey::max_turns), which a resumption needs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) max_turns: Option<u64>,
 }
 
 /// Returns what reports call a test.
@@ -82,6 +87,8 @@ pub(crate) struct RequestSurvey {
     pub(crate) watchdog: Duration,
     /// Whether other shards have to arrive at the same numbers.
     pub(crate) is_shared: bool,
+    /// A lower limit for the turns of a test, so that a benchmark does not take all the time of a sample.
+    pub(crate) max_turns: Option<u64>,
 }
 
 impl RequestSurvey {
@@ -152,7 +159,8 @@ impl RequestSurvey {
         plan.schedule.faults.retain(|timed| timed.fault == Fault::Heal);
         plan.workload.insert(RECORDS_TRAFFIC.to_owned(), 1);
         if let Some(test) = test {
-            plan.workload.extend([(test.key(), 1), (TEST_TURNS.to_owned(), BASELINE_TURNS)]);
+            let turns = self.max_turns.unwrap_or(BASELINE_TURNS).min(BASELINE_TURNS);
+            plan.workload.extend([(test.key(), 1), (TEST_TURNS.to_owned(), turns)]);
         }
         let result = execute(world, self.scenario, self.bounds.seed, &plan, &mut NoTrace);
         let outcome = match (result, test) {
@@ -189,6 +197,11 @@ impl RequestSurvey {
             Some(test) => {
                 let other = outcome.broken.map(|broken| broken.violation.what);
                 run.apply_verdicts(test, &outcome.activity.tests, other);
+                if self.max_turns.is_some()
+                    && outcome.activity.tests.iter().any(|test| test.ending == TestEnding::Busy)
+                {
+                    run.failures = vec![(test_name(test).to_owned(), TOO_LONG.to_owned())];
+                }
             }
             None => {
                 run.requests.retain(|request| (self.bounds.from..self.bounds.until).contains(&request.at))
@@ -218,6 +231,7 @@ impl RequestSurvey {
             left_out: failures.map(|(test, why)| (mask(test), clipped(&mask(why), REASON_WIDTH))).collect(),
             requests: requests.clone().count() as u64,
             shapes: BTreeSet::from_iter(requests.map(|request| request.shape_id)).len() as u64,
+            max_turns: self.max_turns,
         };
         let (schedules, skipped) = order::schedules(&baselines, &self.bounds);
         let mut levels = vec![CensusLevel { schedules: 1, ..CensusLevel::default() }];

@@ -13,6 +13,7 @@ pub(crate) enum RequestVerdict {
     Reported,
     Logged,
     FailsAtReads,
+    FailsWhenSlow,
     Uncontrolled,
     SentByTest,
     Undecided,
@@ -31,9 +32,12 @@ impl RequestVerdict {
         match self {
             Self::Tolerated | Self::Repeated => tolerated,
             Self::Reported => reported,
-            Self::Waited | Self::Logged | Self::FailsAtReads | Self::Uncontrolled | Self::SentByTest => {
-                set_aside
-            }
+            Self::Waited
+            | Self::Logged
+            | Self::FailsAtReads
+            | Self::FailsWhenSlow
+            | Self::Uncontrolled
+            | Self::SentByTest => set_aside,
             Self::Undecided | Self::Missed => undecided,
             Self::Finding => finding,
         }
@@ -47,6 +51,7 @@ impl RequestVerdict {
             Self::Reported => "the test failed with the injected error",
             Self::Logged => "the injected error is in the test's output, or became a status 5xx",
             Self::FailsAtReads => "the test fails even after a fault at a read",
+            Self::FailsWhenSlow => "the test fails alike if the reply is only as late as the retry",
             Self::Uncontrolled => "no read shows whether the test could pass after such a fault",
             Self::SentByTest => "the test itself sent the request",
             Self::Undecided => {

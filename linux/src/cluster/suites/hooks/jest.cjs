@@ -49,6 +49,8 @@ module.exports = (settings, config, environment, runtime, path, ...rest) => {
     if (event.name === 'test_fn_start') suite.send('begin');
     if (event.name === 'test_fn_success' || event.name === 'test_fn_failure') suite.send('end');
     if ('error' in event) errors.push(event.error);
+    // After an uncaught error the test may hang, and never report it.
+    if (event.name === 'error') suite.logChain(event.error);
     if (event.name === 'test_done') suite.finish(errors.length ? errors : event.test.errors.flat());
     if (event.name === 'test_skip' || event.name === 'test_todo') suite.finish([], true);
     return handle?.(event, state);

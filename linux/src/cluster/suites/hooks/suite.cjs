@@ -70,8 +70,8 @@ function describe(error) {
   return stripVTControlCharacters(`${error.name ?? 'Error'}${hasCode ? ` [${error.code}]` : ''}: ${error.message}`);
 }
 
-/** @param {any} error @param {Set<unknown>} seen */
-function logChain(error, seen) {
+/** @param {any} error @param {Set<unknown>} [seen] */
+function logChain(error, seen = new Set()) {
   if (error === undefined || error === null || seen.has(error)) return;
   seen.add(error);
   for (const cause of [error.cause, error.errors].flat()) logChain(cause, seen);
@@ -102,4 +102,4 @@ function listUnloaded(file, error, program) {
   send('test', { name: nameOf(file), program, is_unloaded: true });
 }
 
-module.exports = { capture, find, finish, isWithin, listUnloaded, log, nameOf, numbering, select, send };
+module.exports = { capture, find, finish, isWithin, listUnloaded, log, logChain, nameOf, numbering, select, send };

@@ -18,12 +18,18 @@ let selected;
 /** @type {unknown[]} */
 const uncaught = [];
 
+/** Logs the error at once, because the test may now hang and never report it. @param {unknown} error */
+function onUncaught(error) {
+  uncaught.push(error);
+  suite.logChain(error);
+}
+
 export default class extends Runner {
   /** @param {string[]} paths */
   onBeforeCollect(paths) {
     if (this.config.env.SEEDFAST_LISTS === 'false' && selected === undefined) {
       suite.capture(console);
-      for (const event of ['uncaughtException', 'unhandledRejection']) process.on(event, (error) => uncaught.push(error));
+      for (const event of ['uncaughtException', 'unhandledRejection']) process.on(event, onUncaught);
       selected = suite.select();
     }
     const name = selected;
