@@ -69,7 +69,9 @@ impl RequestShape {
                     DataAccess::Cumulative => format!("MULTI .. {} .. EXEC", batch.name),
                     _ => "MULTI .. EXEC".to_owned(),
                 };
-                RequestShape { name, ..batch }
+                // An empty transaction commits a `WATCH`, and its caller retries it as it would a write.
+                let access = if batch.detail.is_empty() { DataAccess::Write } else { batch.access };
+                RequestShape { name, access, ..batch }
             }
             first if is_among(first, "BEGIN") => Self::of_batch(text.split("; ").map(Self::of_one)),
             _ => Self::of_one(text),
@@ -177,6 +179,7 @@ mod tests {
             ("rpush queue:7 a", "RPUSH", Cumulative),
             ("MULTI; HGET a b; TTL a; EXEC", "MULTI .. EXEC", Read),
             ("MULTI; HGET a b; DEL a; EXEC", "MULTI .. EXEC", Write),
+            ("MULTI; EXEC", "MULTI .. EXEC", Write),
             ("DELETE /orders/17?force=1", "DELETE /orders/#", Write),
             ("POST /pay [Idempotency-Key: 4]", "POST /pay", Write),
             ("/* app */ select count(*) from \"jobs\" for update", "SELECT FROM jobs", Read),
