@@ -170,18 +170,17 @@ fn a_line_of_a_log_is_masked_exactly() {
 }
 
 #[test]
-fn the_remedy_for_a_shared_volume_can_be_pasted() {
+fn the_remedy_for_a_refused_mount_can_be_pasted() {
     let compose = "
 services:
-  netbox: &a { image: a, volumes: ['media:/opt/netbox/media'] }
+  netbox: &a { image: a, volumes: ['/var/run/docker.sock:/opt/netbox/media'] }
   worker: *a
-volumes: { media: }
 ";
     let variables = "DB_USER=netbox\nDB_PASSWORD=netbox\nMEDIA_ROOT=/opt/netbox/media\nSECRET_KEY=media\n";
     let scratch =
         project(&[("c.toml", "compose = 'compose.yaml'"), ("compose.yaml", compose), (".env", variables)]);
     let ran = run(&scratch, CAMPAIGN).exits(2);
-    ran.notes("server.netbox.mounts.\"/opt/netbox/media\" = \"volume\"");
+    ran.notes("[[omit]]").notes("\"netbox\"").notes("\"/opt/netbox/media\"");
     assert!(!ran.err.contains("***"), "{}", ran.err);
 }
 
