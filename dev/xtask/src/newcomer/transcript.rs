@@ -6,7 +6,7 @@ const OMISSION: &str = "...";
 /// A part of each line that names the build, which a page leaves out.
 const OF_THE_BUILD: &str = ", contracts o";
 /// Parts of the lines whose wording or presence depends on the seeds that failed, or on the speed of the machine.
-const OF_THE_SEED: [&str; 8] = [
+const OF_THE_SEED: [&str; 9] = [
     "It takes ",
     " injected",
     "it also broke in",
@@ -15,6 +15,7 @@ const OF_THE_SEED: [&str; 8] = [
     "  shrunk ",
     "The share ",
     "DECIDED  ",
+    "FIXED  ",
 ];
 
 /// Returns the exit code that belongs to the verdict in the last line.
