@@ -102,7 +102,10 @@ pub fn omissions(problems: &[ComposeProblem]) -> String {
             values.dedup();
             if values.is_empty() { String::new() } else { format!("{key} = [{}]\n", values.join(", ")) }
         };
-        let service = quoted(&of_service[0].service);
+        // Between double quotes, a name that is also a password would be masked like a program's output.
+        let name = &of_service[0].service;
+        let needs_escapes = name.contains(|letter: char| letter == '\'' || letter.is_control());
+        let service = if needs_escapes { quoted(name) } else { format!("'{name}'") };
         format!(
             "[[omit]]\nservice = {service}\n{}{}",
             line("keys", |one| &one.keys),

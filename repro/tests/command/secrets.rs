@@ -180,7 +180,7 @@ services:
     let scratch =
         project(&[("c.toml", "compose = 'compose.yaml'"), ("compose.yaml", compose), (".env", variables)]);
     let ran = run(&scratch, CAMPAIGN).exits(2);
-    ran.notes("[[omit]]").notes("\"netbox\"").notes("\"/opt/netbox/media\"");
+    ran.notes("[[omit]]").notes("service = 'netbox'").notes("\"/opt/netbox/media\"");
     assert!(!ran.err.contains("***"), "{}", ran.err);
 }
 
