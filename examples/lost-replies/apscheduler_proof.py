@@ -1,9 +1,9 @@
 """Shows a defect of APScheduler 3.11.4 without Seedfast. It asserts the wrong behaviour."""
 
-from apscheduler.schedulers.background import BackgroundScheduler
+from apscheduler.schedulers.background import BackgroundScheduler  # type: ignore[import-not-found]
 from proxy import proxied_redis
-from redis.backoff import NoBackoff
-from redis.retry import Retry
+from redis.backoff import NoBackoff  # type: ignore[import-not-found]
+from redis.retry import Retry  # type: ignore[import-not-found]
 
 with proxied_redis() as proxy:
     scheduler = BackgroundScheduler(timezone="UTC")

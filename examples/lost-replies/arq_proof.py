@@ -2,7 +2,7 @@
 
 import asyncio
 
-from arq.connections import RedisSettings, create_pool
+from arq.connections import RedisSettings, create_pool  # type: ignore[import-not-found]
 from proxy import Proxy, proxied_redis
 
 

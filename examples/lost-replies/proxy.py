@@ -42,7 +42,11 @@ class Proxy:
                 data = source.recv(1 << 20)
                 if not data:
                     return
-                if source is client and self.pattern and re.search(self.pattern, data, re.S | re.I):
+                if (
+                    source is client
+                    and self.pattern
+                    and re.search(self.pattern, data, re.DOTALL | re.IGNORECASE)
+                ):
                     self.pattern = None
                     if self.delivers:
                         server.sendall(data)

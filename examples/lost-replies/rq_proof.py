@@ -4,9 +4,9 @@ import logging
 import unittest
 
 from proxy import proxied_redis
-from redis import Redis
-from rq import Queue, SimpleWorker
-from rq.exceptions import DuplicateJobError, InvalidJobOperation
+from redis import Redis  # type: ignore[import-not-found]
+from rq import Queue, SimpleWorker  # type: ignore[import-not-found]
+from rq.exceptions import DuplicateJobError, InvalidJobOperation  # type: ignore[import-not-found]
 
 
 class Defects(unittest.TestCase):

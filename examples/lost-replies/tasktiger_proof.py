@@ -6,8 +6,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from proxy import proxied_redis
-from redis import Redis
-from tasktiger import TaskTiger, Worker
+from redis import Redis  # type: ignore[import-not-found]
+from tasktiger import TaskTiger, Worker  # type: ignore[import-not-found]
 
 
 def touch(path: str) -> None:
