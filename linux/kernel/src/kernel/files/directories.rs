@@ -170,7 +170,7 @@ impl FileCall<'_> {
         self.set_entries(&[(target, Some(inode))]);
         self.files.protect_runtime_cache(inode);
         if is_shared(inode)
-            && target.name.ends_with(b".pid")
+            && super::leftovers::is_pid_file(&target.name)
             && self.files.inode(inode).file_type() == S_IFREG
         {
             self.files.shared.pid_files.push(inode);

@@ -27,7 +27,7 @@ impl NodeFiles {
         (self.remains.last_installed + 1..=self.last_inode).contains(&inode)
     }
 
-    /// Removes the `*.pid` files that a crash has left empty or torn, and returns their paths.
+    /// Removes the pid files that a crash has left empty or torn, and returns their paths.
     ///
     /// No server can tell such a file from that of an instance that is just starting, and PostgreSQL refuses to start.
     /// A complete one stays, because a server has to notice that its process is gone.
@@ -42,7 +42,7 @@ impl NodeFiles {
         let shared = self.shared.pid_files.iter().filter(|id| self.inode(**id).opens == 0);
         let files = files.map(|(id, _)| id).chain(shared);
         let named = files.filter_map(|id| Some((*id, self.names.entry_of(*id)?)));
-        let torn = named.filter(|(id, entry)| entry.1.ends_with(b".pid") && is_torn(*id));
+        let torn = named.filter(|(id, entry)| is_pid_file(&entry.1) && is_torn(*id));
         let torn = Vec::from_iter(torn.map(|(id, entry)| (id, entry.into_owned())));
         let mut paths = Vec::new();
         for (id, entry) in torn {
@@ -95,5 +95,22 @@ impl FileCall<'_> {
                 self.files.reclaim_if_unused(inode);
             }
         }
+    }
+}
+
+/// Whether a file holds its server's process id. PostgreSQL keeps a second one beside its socket. Other `*.lock` files
+/// are often empty on purpose.
+pub(super) fn is_pid_file(name: &[u8]) -> bool {
+    name.ends_with(b".pid") || (name.starts_with(b".s.PGSQL.") && name.ends_with(b".lock"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_pid_file;
+
+    #[test]
+    fn a_lock_counts_only_if_it_holds_a_process_id() {
+        let names = ["postmaster.pid", ".s.PGSQL.5432.lock", ".s.PGSQL.5432", "mongod.lock"];
+        assert_eq!(names.map(|name| is_pid_file(name.as_bytes())), [true, true, false, false]);
     }
 }

@@ -100,7 +100,8 @@ impl FileCall<'_> {
         for loss in store.lose_power(&cut, names) {
             let Some(path) = names.path_of(loss.inode) else { continue };
             lines.push((loss_action(ActionVerb::LoseData, &path, loss.describe(&path)), loss.exceeds_ext4));
-            torn_pid_files.extend(path.ends_with(".pid").then_some(loss.inode));
+            let name = path.rsplit('/').next().unwrap_or(&path);
+            torn_pid_files.extend(super::leftovers::is_pid_file(name.as_bytes()).then_some(loss.inode));
             let is_torn = !loss.pages.is_empty() || loss.has_stale_data;
             damage.push_back(if is_torn { PowerDamage::Torn(path) } else { PowerDamage::Unsynced(path) });
         }
