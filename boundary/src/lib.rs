@@ -12,6 +12,8 @@
 
 extern crate alloc;
 
+#[doc(hidden)]
+pub mod __private;
 pub mod buffer;
 pub mod checksum;
 pub mod codec;

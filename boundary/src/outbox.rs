@@ -5,6 +5,7 @@ use crate::id::{ConnectionId, DeviceId, GroupId, Kind, ObservationKind, Operatio
 use crate::output::Output;
 use crate::storage::{Chain, Durability, Range};
 use crate::time::Instant;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 /// The outputs of one turn, in order, and spare buffers for the next ones.
@@ -13,6 +14,8 @@ pub struct Outbox {
     pool: Pool,
     chains: Vec<Chain>,
     observing: bool,
+    /// `None` unless the host collects descriptions.
+    pub(crate) descriptions: Option<Vec<(OperationId, String)>>,
 }
 
 /// Maximum numbers of spare buffers and spare chains in an outbox.
@@ -23,13 +26,22 @@ impl Outbox {
     /// Creates an empty outbox. `observing` states whether observations are recorded. In production they are not, and
     /// they cost nothing.
     pub fn new(observing: bool) -> Self {
-        Outbox { outputs: Vec::new(), pool: Pool::new(SPARE_BUFFERS), chains: Vec::new(), observing }
+        let pool = Pool::new(SPARE_BUFFERS);
+        Outbox { outputs: Vec::new(), pool, chains: Vec::new(), observing, descriptions: None }
     }
 
     /// Whether observations are recorded. A process checks this before it encodes one.
     #[inline]
     pub fn observing(&self) -> bool {
         self.observing
+    }
+
+    /// Describes what a storage operation of this turn writes, for readers of a report. `text` is called only in a
+    /// replay, and is no part of the trace.
+    pub fn describe_write(&mut self, op: OperationId, text: impl FnOnce() -> String) {
+        if let Some(descriptions) = &mut self.descriptions {
+            descriptions.push((op, text()));
+        }
     }
 
     /// An empty buffer to write a frame or a record into.

@@ -54,6 +54,16 @@ pub trait Process {
         None
     }
 
+    /// Describes a client's request for readers of a trace.
+    fn describe_request(&self, _request: &[u8]) -> Option<String> {
+        None
+    }
+
+    /// Describes a response to a client for readers of a trace.
+    fn describe_response(&self, _response: &[u8]) -> Option<String> {
+        None
+    }
+
     /// Describes the current state for readers of `replay --at`.
     fn describe_state(&self) -> Option<String> {
         None
@@ -96,6 +106,14 @@ impl<P: Process + ?Sized> Process for Box<P> {
 
     fn describe(&self, kind: crate::Kind, frame: &[u8]) -> Option<String> {
         (**self).describe(kind, frame)
+    }
+
+    fn describe_request(&self, request: &[u8]) -> Option<String> {
+        (**self).describe_request(request)
+    }
+
+    fn describe_response(&self, response: &[u8]) -> Option<String> {
+        (**self).describe_response(response)
     }
 
     fn signature(&self) -> u64 {

@@ -1,6 +1,7 @@
 //! A typed layer over [`Process`](seedfast_boundary::Process): messages are values, encoded once for all receivers.
 //!
 //! - [`TypedProcess`] is what a protocol implements, [`Context`] is how it acts, and [`Typed`] makes it a process
+//! - [`TypedService`] adds the requests and responses of clients
 //! - [`ReplyTo`] and [`PendingRequests`] match responses to requests, with any process
 //! - [`TypedWal`] is a write-ahead log whose records are values
 //! - [`encode`] and [`decode`] are the format: postcard, followed by a checksum; [`node_id`] adds node ids to it
@@ -12,9 +13,17 @@ mod encoding;
 pub mod node_id;
 mod process;
 mod requests;
+mod service;
 mod wal;
 
 pub use encoding::{decode, encode};
 pub use process::{Context, Typed, TypedProcess};
 pub use requests::{PendingRequests, ReplyTo};
+pub use service::{Disposition, TypedService};
 pub use wal::{TypedWal, TypedWalEvent};
+
+/// What the other crates of Seedfast need. It may change in any release.
+#[doc(hidden)]
+pub mod __private {
+    pub use crate::service::{MALFORMED_REQUEST, ServiceProcess};
+}

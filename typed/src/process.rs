@@ -115,6 +115,17 @@ impl<P: TypedProcess> Typed<P> {
         // `Start` replaces the id and the generator before the protocol runs.
         Typed { protocol, node: NodeId(0), nodes, random: Random::from_seed(0) }
     }
+
+    /// Returns the state of the node.
+    pub fn protocol(&self) -> &P {
+        &self.protocol
+    }
+
+    /// Returns the node with the context of one turn.
+    pub(crate) fn enter<'a>(&'a mut self, now: Now, out: &'a mut Outbox) -> (&'a mut P, Context<'a, P>) {
+        let Typed { protocol, node, nodes, random } = self;
+        (protocol, Context { node: *node, nodes: *nodes, now, random, out, protocol: PhantomData })
+    }
 }
 
 impl<P: TypedProcess> Process for Typed<P> {
@@ -122,8 +133,8 @@ impl<P: TypedProcess> Process for Typed<P> {
         if let Input::Start(start) = &input {
             (self.node, self.random) = (start.node, Random::new(&start.entropy));
         }
-        let Typed { protocol, node, nodes, random } = self;
-        let cx = &mut Context { node: *node, nodes: *nodes, now, random, out, protocol: PhantomData };
+        let (protocol, mut cx) = self.enter(now, out);
+        let cx = &mut cx;
         match input {
             Input::Start(start) => protocol.start(&start, cx),
             Input::Receive { from, group, ref frame, .. } => match decode(frame) {

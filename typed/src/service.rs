@@ -1,0 +1,87 @@
+//! A protocol that serves clients, and the process around it.
+
+use crate::{Context, ReplyTo, Typed, TypedProcess, decode};
+use seedfast_boundary::{Buffer, Input, Kind, NodeId, Now, Outbox, Process};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::fmt::Debug;
+
+/// The response to bytes that are no request. It has no checksum, so it cannot be mistaken for a value.
+pub const MALFORMED_REQUEST: &[u8] = b"malformed request";
+
+/// A node that serves the requests of clients.
+///
+/// Simulated and real clients retry by the same rules, which [`disposition`](Self::disposition) and
+/// [`is_idempotent`](Self::is_idempotent) give them.
+pub trait TypedService: TypedProcess + 'static {
+    /// What clients send. Reports show its `Debug` form.
+    type Request: Serialize + DeserializeOwned + Debug;
+    /// What clients receive. Reports show its `Debug` form.
+    type Response: Serialize + DeserializeOwned + Debug;
+
+    /// Processes a request. Pass `reply` to [`Context::respond`], in this turn or in a later one.
+    fn request(&mut self, request: Self::Request, reply: ReplyTo, cx: &mut Context<'_, Self>);
+
+    /// Returns what a response means for its request. By default, every response is a result.
+    fn disposition(_response: &Self::Response) -> Disposition {
+        Disposition::Completed
+    }
+
+    /// Whether a client may send a request again although it may have been executed. That is true of a read, and of a
+    /// write that the protocol deduplicates. A plain put is not idempotent: it could overwrite a later one.
+    fn is_idempotent(_request: &Self::Request) -> bool {
+        false
+    }
+}
+
+/// What a response means for its request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Disposition {
+    /// The response is the result.
+    Completed,
+    /// The request was not executed, and never will be. The client sends it to this node, or else to the next one.
+    Redirect(Option<NodeId>),
+    /// The request may have been executed, or may be executed later.
+    InDoubt,
+}
+
+impl<S: TypedService> Context<'_, S> {
+    /// Sends the response to a request.
+    pub fn respond(&mut self, reply: ReplyTo, response: &S::Response) {
+        reply.respond(response, self.out);
+    }
+}
+
+/// The [`Process`] of a [`TypedService`].
+pub struct ServiceProcess<S>(pub Typed<S>);
+
+impl<S: TypedService> Process for ServiceProcess<S> {
+    fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        let Input::Request { connection, .. } = input else { return self.0.turn(now, input, out) };
+        match ReplyTo::request(&input) {
+            Some((request, reply)) => {
+                let (service, mut cx) = self.0.enter(now, out);
+                service.request(request, reply, &mut cx);
+            }
+            // A runtime holds room for a request until it has a response.
+            None => out.respond(connection, Buffer::copy_from(MALFORMED_REQUEST)),
+        }
+    }
+
+    fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
+        self.0.describe(kind, frame)
+    }
+
+    fn describe_request(&self, request: &[u8]) -> Option<String> {
+        decode::<S::Request>(request).ok().map(|request| format!("{request:?}"))
+    }
+
+    fn describe_response(&self, response: &[u8]) -> Option<String> {
+        decode::<(u64, S::Response)>(response).ok().map(|(_, response)| format!("{response:?}"))
+    }
+
+    fn describe_state(&self) -> Option<String> {
+        self.0.describe_state()
+    }
+}
