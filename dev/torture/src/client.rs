@@ -88,7 +88,7 @@ pub(crate) enum OperationOutcome {
 }
 
 /// A protocol and the client's connection.
-enum Protocol {
+enum ClientDialect {
     Native(Box<Native>),
     Resp(Resp),
 }
@@ -98,7 +98,7 @@ pub(crate) struct TortureClient {
     number: u64,
     clients: u64,
     random: Random,
-    protocol: Protocol,
+    protocol: ClientDialect,
     values: u64,
     doubts: u64,
     /// The value that the client last saw in each register of this generation, for use in a compare-and-set.
@@ -111,8 +111,8 @@ impl TortureClient {
         let mut random = Random::from_seed(seed.wrapping_mul(1 << 20).wrapping_add(number as u64));
         let own = Random::from_seed(random.next());
         let protocol = match number % 2 {
-            0 => Protocol::Native(Box::new(Native::new(replicas, own))),
-            _ => Protocol::Resp(Resp::new(replicas, own)),
+            0 => ClientDialect::Native(Box::new(Native::new(replicas, own))),
+            _ => ClientDialect::Resp(Resp::new(replicas, own)),
         };
         let (number, clients) = (number as u64, clients as u64);
         TortureClient { number, clients, random, protocol, values: 0, doubts: 0, seen: BTreeMap::new() }
@@ -220,8 +220,8 @@ impl TortureClient {
         let index = ledger.invoke(self.process(), operation.key, operation.function);
         let until = Instant::now() + timeout;
         let outcome = match &mut self.protocol {
-            Protocol::Native(native) => native.ask(operation, until),
-            Protocol::Resp(resp) => resp.ask(operation, until),
+            ClientDialect::Native(native) => native.ask(operation, until),
+            ClientDialect::Resp(resp) => resp.ask(operation, until),
         };
         let end = match outcome {
             OperationOutcome::Reply(reply) => match full(&reply) {

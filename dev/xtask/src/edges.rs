@@ -30,6 +30,7 @@ const OTHERS: &[(&str, &str)] = &[
     ("kv", "core"),
     ("runtime-real", "core"),
     ("server", "kv runtime-real help core"),
+    ("protocol", "campaign harness sim typed boundary"),
     ("example-bank", "server core"),
     ("example-craq", "kv runtime-real typed core"),
     ("runtime-sim", "sim core"),

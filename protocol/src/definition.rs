@@ -1,0 +1,122 @@
+//! What the simulator, the server and the replay of a recording all need of a protocol: its nodes and its settings.
+
+use seedfast_boundary::id::MAX_NODES;
+use seedfast_boundary::{ClusterId, Geometry, NodeId, PeerSet, Process};
+use seedfast_typed::__private::ServiceProcess;
+use seedfast_typed::{Typed, TypedProcess, TypedService};
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+/// What the function that creates a node gets. A recording stores it, so a node must depend on nothing else.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct NodeConfig {
+    /// The id of this node.
+    pub node: NodeId,
+    /// All nodes, including this one. Their ids are consecutive, from 0.
+    pub nodes: PeerSet,
+    pub(crate) settings: BTreeMap<String, u64>,
+}
+
+impl NodeConfig {
+    /// Returns the value of a [setting](crate::Protocol::setting).
+    ///
+    /// # Panics
+    /// If the protocol has no such setting.
+    #[track_caller]
+    pub fn setting(&self, name: &str) -> u64 {
+        match self.settings.get(name) {
+            Some(value) => *value,
+            None => panic!("the protocol has no setting `{name}`: declare it with `Protocol::setting`"),
+        }
+    }
+}
+
+/// A process whose typed state invariants can read.
+pub(crate) trait InspectableProcess: Process {
+    fn state(&self) -> &dyn Any;
+}
+
+impl<P: TypedProcess + 'static> InspectableProcess for Typed<P> {
+    fn state(&self) -> &dyn Any {
+        self.protocol()
+    }
+}
+
+impl<S: TypedService> InspectableProcess for ServiceProcess<S> {
+    fn state(&self) -> &dyn Any {
+        self.0.protocol()
+    }
+}
+
+pub(crate) type NodeFactory = Arc<dyn Fn(&NodeConfig) -> Box<dyn InspectableProcess> + Send + Sync>;
+
+/// Byte strings to write to a blank device, each with its offset.
+pub(crate) type DeviceWrites = Vec<(u64, Vec<u8>)>;
+
+pub(crate) type DeviceFormatter =
+    Arc<dyn Fn(ClusterId, NodeId, &Geometry) -> Result<DeviceWrites, String> + Send + Sync>;
+
+/// Nodes of one type, with consecutive ids.
+#[derive(Clone)]
+pub(crate) struct NodeGroup {
+    pub(crate) count: u8,
+    pub(crate) factory: NodeFactory,
+    pub(crate) serves_clients: bool,
+    /// `None` formats the device for a `TypedLog`.
+    pub(crate) formatter: Option<DeviceFormatter>,
+}
+
+/// A number that configures the nodes.
+#[derive(Clone)]
+pub(crate) struct ProtocolSetting {
+    /// The value on real machines, unless the command line gives another.
+    pub(crate) default: u64,
+    pub(crate) simulated: RangeInclusive<u64>,
+}
+
+/// A protocol without its types.
+#[derive(Clone)]
+pub(crate) struct ProtocolDefinition {
+    pub(crate) name: &'static str,
+    pub(crate) groups: Vec<NodeGroup>,
+    pub(crate) settings: BTreeMap<&'static str, ProtocolSetting>,
+}
+
+impl ProtocolDefinition {
+    /// Returns the number of nodes that the protocol declares.
+    pub(crate) fn size(&self) -> usize {
+        self.groups.iter().map(|group| usize::from(group.count)).sum()
+    }
+
+    /// Checks that a cluster can have `nodes` nodes. With several types of node, the ids determine the types, so only
+    /// the declared size is possible.
+    pub(crate) fn check_size(&self, nodes: usize) -> Result<(), String> {
+        let (name, declared) = (self.name, self.size());
+        if !(1..=MAX_NODES).contains(&nodes) {
+            return Err(format!("a cluster of `{name}` cannot have {nodes} nodes: give it 1 to {MAX_NODES}"));
+        }
+        if self.groups.len() > 1 && nodes != declared {
+            return Err(format!("`{name}` has several types of node: give it {declared} nodes, not {nodes}"));
+        }
+        Ok(())
+    }
+
+    /// Returns the group of a node, in a cluster whose size has been checked.
+    pub(crate) fn group_of(&self, node: NodeId) -> &NodeGroup {
+        let mut by_node = self.groups.iter().flat_map(|group| std::iter::repeat_n(group, group.count.into()));
+        by_node.nth(node.0.into()).unwrap_or(&self.groups[0])
+    }
+
+    /// Returns those of `nodes` to which clients send requests.
+    pub(crate) fn servers(&self, nodes: PeerSet) -> PeerSet {
+        nodes.iter().filter(|node| self.group_of(*node).serves_clients).collect()
+    }
+
+    /// Creates the process of a node, for one incarnation.
+    pub(crate) fn process(&self, config: &NodeConfig) -> Box<dyn InspectableProcess> {
+        (self.group_of(config.node).factory)(config)
+    }
+}

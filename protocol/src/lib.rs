@@ -1,0 +1,12 @@
+//! Write a sans-IO protocol, run it under seeded faults, and serve the same code on real machines.
+#![forbid(unsafe_code)]
+
+mod definition;
+pub mod prelude;
+mod protocol;
+mod retry;
+
+pub use definition::NodeConfig;
+pub use protocol::Protocol;
+pub use seedfast_boundary as boundary;
+pub use seedfast_typed::node_id;

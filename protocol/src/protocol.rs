@@ -1,0 +1,99 @@
+//! The builder with which a program describes its protocol.
+
+use crate::definition::{NodeConfig, NodeFactory, NodeGroup, ProtocolDefinition, ProtocolSetting};
+use seedfast_boundary::id::MAX_NODES;
+use seedfast_boundary::{ClusterId, Geometry, NodeId};
+use seedfast_typed::__private::ServiceProcess;
+use seedfast_typed::{Typed, TypedProcess, TypedService};
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::marker::PhantomData;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+/// A protocol whose clients use the requests and responses of `S`.
+#[must_use = "call `main`, or return the protocol from a test"]
+pub struct Protocol<S> {
+    pub(crate) definition: ProtocolDefinition,
+    service: PhantomData<fn() -> S>,
+}
+
+impl<S: TypedService> Protocol<S> {
+    /// Describes a cluster of `nodes` nodes that serve clients. `node` is called for each incarnation of each of them.
+    ///
+    /// Data directories and recordings store the name, and a program with another name refuses them.
+    ///
+    /// # Panics
+    /// Unless there are 1 to 64 nodes.
+    #[track_caller]
+    pub fn new(
+        name: &'static str,
+        nodes: u8,
+        node: impl Fn(&NodeConfig) -> S + Send + Sync + 'static,
+    ) -> Self {
+        let definition = ProtocolDefinition { name, groups: Vec::new(), settings: BTreeMap::new() };
+        Protocol { definition, service: PhantomData }.servers(nodes, node)
+    }
+
+    /// Adds nodes of another type that also serve clients. They get the next ids.
+    ///
+    /// # Panics
+    /// If `count` is 0, or the cluster would have more than 64 nodes.
+    #[track_caller]
+    pub fn servers<T>(self, count: u8, node: impl Fn(&NodeConfig) -> T + Send + Sync + 'static) -> Self
+    where
+        T: TypedService<Message = S::Message, Request = S::Request, Response = S::Response>,
+    {
+        let factory: NodeFactory =
+            Arc::new(move |config| Box::new(ServiceProcess(Typed::new(node(config), config.nodes))));
+        self.with_group(NodeGroup { count, factory, serves_clients: true, formatter: None })
+    }
+
+    /// Adds nodes of another type that serve no clients, such as managers or witnesses. They get the next ids.
+    ///
+    /// # Panics
+    /// If `count` is 0, or the cluster would have more than 64 nodes.
+    #[track_caller]
+    pub fn nodes<T>(self, count: u8, node: impl Fn(&NodeConfig) -> T + Send + Sync + 'static) -> Self
+    where
+        T: TypedProcess<Message = S::Message> + 'static,
+    {
+        let factory: NodeFactory = Arc::new(move |config| Box::new(Typed::new(node(config), config.nodes)));
+        self.with_group(NodeGroup { count, factory, serves_clients: false, formatter: None })
+    }
+
+    #[track_caller]
+    fn with_group(mut self, group: NodeGroup) -> Self {
+        let name = self.definition.name;
+        assert!(group.count > 0, "`{name}` has 0 nodes of one type: give it at least 1");
+        self.definition.groups.push(group);
+        let size = self.definition.size();
+        assert!(size <= MAX_NODES, "`{name}` has {size} nodes: give it at most {MAX_NODES}");
+        self
+    }
+
+    /// Formats the devices of the nodes that were added last with `format`, and not for a `TypedLog`. It returns the
+    /// byte strings to write to a blank device, each with its offset.
+    pub fn formatted_with<E: Display>(
+        mut self,
+        format: impl Fn(ClusterId, NodeId, &Geometry) -> Result<Vec<(u64, Vec<u8>)>, E> + Send + Sync + 'static,
+    ) -> Self {
+        let group = self.definition.groups.last_mut().expect("`new` adds a group");
+        group.formatter = Some(Arc::new(move |cluster, node, geometry| {
+            format(cluster, node, geometry).map_err(|error| error.to_string())
+        }));
+        self
+    }
+
+    /// Declares a number that nodes read with [`NodeConfig::setting`]. A real node gets `default`, unless it is started
+    /// with `--set NAME=VALUE`. Each seed draws a value from `simulated`, and shrinking moves it towards the start.
+    ///
+    /// # Panics
+    /// If the range is empty.
+    #[track_caller]
+    pub fn setting(mut self, name: &'static str, default: u64, simulated: RangeInclusive<u64>) -> Self {
+        assert!(!simulated.is_empty(), "the range of the setting `{name}` is empty: swap its bounds");
+        self.definition.settings.insert(name, ProtocolSetting { default, simulated });
+        self
+    }
+}
