@@ -11,6 +11,7 @@ use crate::checksum::xxh3_64;
 use crate::codec::{Malformed, Reader, Write};
 use crate::id::{NodeId, SessionId};
 use alloc::vec::Vec;
+use seedfast_runtime::__private::QUERY_VERBS;
 
 /// The version of both frames.
 pub const VERSION: u8 = 1;
@@ -90,13 +91,13 @@ impl<'a> Request<'a> {
     }
 }
 
-/// Position of the verb in a request's frame, after the checksum and the version.
-const VERB_AT: usize = 9;
+// The queues of the runtime recognise queries by these numbers.
+const _: () = assert!(QUERY_VERBS[0] == Verb::Query as u8 && QUERY_VERBS[1] == Verb::QueryAnywhere as u8);
 
 /// Whether a request's frame contains a query that needs no room in the log. The frame is not checked.
 #[inline]
 pub fn is_query(frame: &[u8]) -> bool {
-    frame.get(VERB_AT).is_some_and(|verb| *verb == Verb::Query as u8 || *verb == Verb::QueryAnywhere as u8)
+    seedfast_runtime::__private::is_query(frame)
 }
 
 /// The result of a request.

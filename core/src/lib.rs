@@ -79,6 +79,8 @@
 //! - [`runtime`]: the interface to the outside world, and the loop that drives a process from it
 //! - [`transport`]: carries the messages between replicas over byte streams
 //!
+//! The journal, the runtime and the transport are those of `seedfast-runtime`.
+//!
 //! # Features
 //!
 //! | feature | effect |
@@ -91,21 +93,14 @@
 
 extern crate alloc;
 
-#[doc(hidden)]
-pub mod block;
-#[doc(hidden)]
-pub mod blocking;
 pub mod client;
 mod compat;
 #[doc(hidden)]
 pub mod groups;
-pub mod journal;
 pub mod machine;
 pub mod paxos;
 #[doc(hidden)]
 pub mod recording;
-pub mod runtime;
-pub mod transport;
 
 pub use crate::compat::names::root::*;
 #[doc(inline)]
@@ -118,6 +113,10 @@ pub use seedfast_boundary::{
 // The other paths of the boundary are documented in its own crate.
 #[doc(hidden)]
 pub use seedfast_boundary::*;
+#[doc(hidden)]
+pub use seedfast_runtime::{block, blocking};
+#[doc(inline)]
+pub use seedfast_runtime::{journal, runtime, transport};
 
 /// What the feature `send` promises. The compiler checks the function although nothing calls it.
 #[cfg(feature = "send")]

@@ -1,6 +1,6 @@
 //! Resolution of addresses. Names are looked up on a separate thread, because the lookup blocks.
 
-use seedfast_core::runtime::Error;
+use seedfast_runtime::runtime::Error;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::future::poll_fn;

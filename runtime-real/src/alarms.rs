@@ -1,7 +1,7 @@
 //! All alarms of a runtime: a binary heap that tracks the position of each alarm, so that setting one again moves it.
 
-use seedfast_core::runtime::remember;
-use seedfast_core::time::Instant;
+use seedfast_boundary::time::Instant;
+use seedfast_runtime::runtime::remember;
 use std::task::{Context, Waker};
 
 /// The alarms, by number.

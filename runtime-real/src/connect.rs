@@ -6,9 +6,9 @@ use crate::runtime::RealRuntime;
 use crate::stream::SocketStream;
 use crate::sys_ring::{RingCompletion, RingRequest, Token};
 use crate::sys_socket;
-use seedfast_core::runtime::race::{Either, race};
-use seedfast_core::runtime::{Error, Runtime, remember};
-use seedfast_core::time::Duration;
+use seedfast_boundary::time::Duration;
+use seedfast_runtime::runtime::race::{Either, race};
+use seedfast_runtime::runtime::{Error, Runtime, remember};
 use std::cell::RefCell;
 use std::future::{pending, poll_fn};
 use std::io;
@@ -132,7 +132,7 @@ impl Drop for OneShot {
 mod tests {
     use super::*;
     use crate::{Options, run};
-    use seedfast_core::runtime::Stream;
+    use seedfast_runtime::runtime::Stream;
     use std::net::TcpListener;
 
     #[test]

@@ -7,7 +7,7 @@
 //! each check may cost a time slice. Other threads that busy-wait and only now and then process a turn do not count
 //! as contention, because all of them yield.
 
-use seedfast_core::time::{Duration, Instant};
+use seedfast_boundary::time::{Duration, Instant};
 
 /// Maximum duration of a yield without contention. Another thread's turn is shorter; a time slice is some
 /// milliseconds.

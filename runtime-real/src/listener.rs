@@ -4,7 +4,7 @@ use crate::machine::{Machine, Owner};
 use crate::stream::SocketStream;
 use crate::sys_ring::{RingCompletion, RingRequest, Token};
 use crate::sys_socket;
-use seedfast_core::runtime::{Error, Listener, remember};
+use seedfast_runtime::runtime::{Error, Listener, remember};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::io;
@@ -148,7 +148,7 @@ impl Drop for SocketListener {
 mod tests {
     use super::*;
     use crate::{Options, run};
-    use seedfast_core::runtime::Runtime;
+    use seedfast_runtime::runtime::Runtime;
     use std::net::SocketAddr;
     use std::time::Duration;
 

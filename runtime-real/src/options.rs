@@ -1,7 +1,7 @@
 //! Options of a runtime.
 
-use seedfast_core::time::Duration;
-use seedfast_core::transport::Limits;
+use seedfast_boundary::time::Duration;
+use seedfast_runtime::transport::Limits;
 
 /// Time without a response from the other end's kernel after which an accepted stream counts as broken. While a send
 /// waits for the other end to read, it is twenty times as long.

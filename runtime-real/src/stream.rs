@@ -10,8 +10,8 @@ use crate::files::OpenFile;
 use crate::machine::{Machine, Owner};
 use crate::sys_ring::{RingCompletion, RingRequest, Token};
 use crate::sys_socket;
-use seedfast_core::runtime::{Ends, Error, Stream, remember};
-use seedfast_core::time::Duration;
+use seedfast_boundary::time::Duration;
+use seedfast_runtime::runtime::{Ends, Error, Stream, remember};
 use std::cell::{Cell, RefCell};
 use std::net::{Shutdown, TcpStream};
 use std::os::fd::AsRawFd;
@@ -412,14 +412,14 @@ impl Drop for SocketStream {
         let (machine, socket) = (self.machine.clone(), self.socket.clone());
         machine.lingering.update(|count| count + 1);
         self.machine.spawn(Box::pin(async move {
-            seedfast_core::runtime::Alarm::set(&mut alarm, Some(until));
+            seedfast_runtime::runtime::Alarm::set(&mut alarm, Some(until));
             std::future::poll_fn(|cx| {
                 let mut sending = socket.sending.borrow_mut();
                 if socket.broken.get() || (sending.request.is_none() && sending.next.is_empty()) {
                     return Poll::Ready(());
                 }
                 remember(&mut sending.waker, cx);
-                seedfast_core::runtime::Alarm::poll_due(&mut alarm, cx)
+                seedfast_runtime::runtime::Alarm::poll_due(&mut alarm, cx)
             })
             .await;
             machine.lingering.update(|count| count - 1);

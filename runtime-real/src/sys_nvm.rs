@@ -1,4 +1,4 @@
-//! Mapped persistent memory: implements the three operations of [`nvm`](seedfast_core::nvm) on this machine.
+//! Mapped persistent memory: implements the three operations of [`nvm`](seedfast_boundary::nvm) on this machine.
 //!
 //! On a file system with DAX a mapping made with `MAP_SYNC` is the persistent memory itself: a store is an instruction,
 //! `CLWB` (or what the processor has of that kind) writes a line back, `SFENCE` waits until it has left the caches
@@ -7,9 +7,9 @@
 #![expect(unsafe_code, reason = "the only files of this crate where it belongs")]
 
 use crate::device::WriteStrategy;
-use seedfast_core::nvm::{LINE, PersistentMemory, WORD};
-use seedfast_core::runtime::Error;
-use seedfast_core::storage::Range;
+use seedfast_boundary::nvm::{LINE, PersistentMemory, WORD};
+use seedfast_boundary::storage::Range;
+use seedfast_runtime::runtime::Error;
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
@@ -310,9 +310,9 @@ impl Drop for Mapping {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_core::buffer::Buffer;
-    use seedfast_core::nvm::{DirtyLines, run};
-    use seedfast_core::storage::{Durability, Step};
+    use seedfast_boundary::buffer::Buffer;
+    use seedfast_boundary::nvm::{DirtyLines, run};
+    use seedfast_boundary::storage::{Durability, Step};
     use std::io::Read;
 
     fn mapped() -> (File, Mapping) {

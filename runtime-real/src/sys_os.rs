@@ -109,7 +109,7 @@ pub fn keep_freed_memory() {
 mod tests {
     use super::*;
     use crate::{Options, device, run};
-    use seedfast_core::runtime::Runtime;
+    use seedfast_runtime::runtime::Runtime;
 
     /// Returns whether the first page of a file is in the page cache.
     fn is_cached(file: &File) -> bool {

@@ -4,7 +4,7 @@
 use crate::sys_nvm::Mapping;
 use crate::sys_rdma::{LOCAL_WRITE, QueuePair, SEND_SIGNALED, created};
 use crate::sys_verbs::{MemoryRegion, WorkBuffer};
-use seedfast_core::storage::Range;
+use seedfast_boundary::storage::Range;
 use std::cell::RefCell;
 use std::io;
 use std::rc::Rc;

@@ -25,7 +25,7 @@ use crate::sys_uring::{RingParts, Uring};
 use io_uring::types::{Fd, FsyncFlags, SubmitArgs, Timespec};
 use io_uring::{CompletionQueue, Submitter, cqueue, opcode, squeue};
 pub(crate) use request::Lease;
-use seedfast_core::runtime::Error;
+use seedfast_runtime::runtime::Error;
 use std::collections::VecDeque;
 use std::mem::ManuallyDrop;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};

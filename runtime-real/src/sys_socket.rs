@@ -2,7 +2,7 @@
 //! number of streams that wait to be accepted.
 #![expect(unsafe_code, reason = "the only files of this crate where it belongs")]
 
-use seedfast_core::time::Duration;
+use seedfast_boundary::time::Duration;
 use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};

@@ -5,7 +5,7 @@
 
 use crate::options::Options;
 use io_uring::{CompletionQueue, IoUring, Parameters, Probe, SubmissionQueue, Submitter, opcode};
-use seedfast_core::runtime::Error;
+use seedfast_runtime::runtime::Error;
 use std::io;
 use std::mem::ManuallyDrop;
 use std::ptr::NonNull;

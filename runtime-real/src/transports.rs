@@ -3,7 +3,7 @@
 use crate::listener::SocketListener;
 use crate::rdma::{RdmaListener, RdmaStream};
 use crate::stream::SocketStream;
-use seedfast_core::runtime::{Ends, Error, Listener, Stream};
+use seedfast_runtime::runtime::{Ends, Error, Listener, Stream};
 use std::task::{Context, Poll};
 
 pub(crate) enum TcpOrRdma<T, R> {

@@ -1,7 +1,7 @@
 //! The alarms of one incarnation, multiplexed on one timer of the world that is set for the earliest.
 
-use seedfast_core::Instant;
-use seedfast_core::runtime::remember;
+use seedfast_boundary::Instant;
+use seedfast_runtime::runtime::remember;
 use seedfast_sim::__private::BTreeSet;
 use std::task::{Context, Poll, Waker};
 

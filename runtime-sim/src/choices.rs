@@ -3,7 +3,7 @@
 //! Every draw is keyed by the incarnation's entropy, the instant of the turn and the draw's position among those of
 //! that instant, so that earlier events do not change later draws.
 
-use seedfast_core::random::{Random, mix};
+use seedfast_boundary::random::{Random, mix};
 use seedfast_sim::draw::KeyedDraws;
 use std::cell::Cell;
 

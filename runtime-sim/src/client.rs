@@ -3,7 +3,7 @@
 use crate::executor::Executor;
 use crate::runtime::{Inner, RuntimeOwner, SimRuntime};
 use crate::stream::Path;
-use seedfast_core::{Buffer, Instant, Now, SessionId, WallTime};
+use seedfast_boundary::{Buffer, Instant, Now, SessionId, WallTime};
 use seedfast_sim::{ClientId, ClientInput, ClientOutbox, WALL_EPOCH};
 use std::cell::Cell;
 use std::future::Future;

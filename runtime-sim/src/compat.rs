@@ -4,7 +4,7 @@
 #![allow(deprecated)]
 
 use crate::{AsyncClient, SimRuntime};
-use seedfast_core::transport::Mesh;
+use seedfast_runtime::transport::Mesh;
 
 #[doc(hidden)]
 #[deprecated = "use `<SimRuntime as Runtime>::Endpoint`"]

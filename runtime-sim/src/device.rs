@@ -6,12 +6,12 @@
 
 use crate::alarms::wake;
 use crate::runtime::{SimRuntime, wait};
-use seedfast_core::runtime::{Device, Error};
-use seedfast_core::storage::Chain;
-use seedfast_core::{
+use seedfast_boundary::storage::Chain;
+use seedfast_boundary::{
     Completion, DeviceId, Durability, Failure, Geometry, Incarnation, Input, OperationId, Outbox, Range,
     Start,
 };
+use seedfast_runtime::runtime::{Device, Error};
 use seedfast_sim::__private::BTreeMap;
 use std::collections::VecDeque;
 use std::task::{Context, Poll, Waker};

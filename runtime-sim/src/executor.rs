@@ -34,10 +34,10 @@ struct SharedTask {
     future: Cell<Option<Boxed>>,
 }
 
-/// Handle of a spawned task: see [`seedfast_core::runtime::Task`].
+/// Handle of a spawned task: see [`seedfast_runtime::runtime::Task`].
 pub struct SimTask(Rc<SharedTask>);
 
-impl seedfast_core::runtime::Task for SimTask {
+impl seedfast_runtime::runtime::Task for SimTask {
     fn is_finished(&self) -> bool {
         self.0.state.get() != TaskState::Alive
     }
@@ -216,7 +216,7 @@ impl Executor {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_core::runtime::Task;
+    use seedfast_runtime::runtime::Task;
 
     fn order_of(entropy: u8) -> Vec<u32> {
         let (spawned, mut executor, choices) = (Spawned::default(), Executor::new(), Choices::new());

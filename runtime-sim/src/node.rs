@@ -3,7 +3,7 @@
 use crate::executor::Executor;
 use crate::runtime::{Inner, RuntimeOwner, SimRuntime};
 use crate::stream::{Path, StreamChunk};
-use seedfast_core::{
+use seedfast_boundary::{
     Buffer, GroupId, Input, Kind, NodeId, Now, Outbox, Output, PeerSet, Process, Start, TimerId,
 };
 use std::cell::RefCell;

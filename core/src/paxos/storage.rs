@@ -18,6 +18,7 @@ use crate::time::{Duration, Instant, Now};
 use crate::{invariant, requires};
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
+use seedfast_runtime::__private::JournalInternals;
 
 /// Length in bytes of the value's id, which precedes the value in the payload of a vote.
 pub(crate) const ID: usize = 8;
@@ -219,7 +220,7 @@ impl Storage {
     /// Appends a record to the group of this burst. It states the decided prefix with which it was admitted, so that a
     /// restart finds no more open slots than have space reserved, wherever a crash cuts the group.
     pub(crate) fn append(&mut self, record: &AcceptorRecord, epoch: u32, decided: Slot, out: &mut Outbox) {
-        self.journal.appended_decided = decided.0;
+        self.journal.set_appended_decided(decided.0);
         let (kind, slot, ballot, value) = match record {
             AcceptorRecord::Promise(ballot) => {
                 self.journal.append(RecordKind::Promise, 0, ballot.0, epoch, &[], out);

@@ -26,14 +26,15 @@ const SIMULATOR: &[(&str, &str)] = &[
 
 /// The other crates: the replicated core, its simulation, and the tools of this repository.
 const OTHERS: &[(&str, &str)] = &[
-    ("core", "boundary"),
+    ("runtime", "boundary"),
+    ("core", "runtime boundary"),
     ("kv", "core"),
-    ("runtime-real", "core"),
+    ("runtime-real", "runtime boundary"),
     ("server", "kv runtime-real help core"),
-    ("protocol", "campaign harness sim typed boundary"),
+    ("protocol", "campaign harness sim runtime typed boundary"),
     ("example-bank", "server core"),
     ("example-craq", "kv runtime-real typed core"),
-    ("runtime-sim", "sim core"),
+    ("runtime-sim", "sim runtime boundary"),
     ("scenarios", "runtime-sim harness sim kv core"),
     ("seedfast", "stamp scenarios init linux containers campaign sim core"),
     ("conformance", "core"),
@@ -49,7 +50,7 @@ const OTHERS: &[(&str, &str)] = &[
 const LEAN: [&[&str]; 2] = [&["-p", "seedfast-host", "--no-default-features"], &["-p", "seedfast-campaign"]];
 
 /// All dependencies of the core: crates that are `no_std`.
-const CORE_DEPENDENCIES: [&str; 2] = ["seedfast-boundary", "twox-hash"];
+const CORE_DEPENDENCIES: [&str; 3] = ["seedfast-boundary", "seedfast-runtime", "twox-hash"];
 
 fn allowed() -> impl Iterator<Item = (&'static str, Vec<&'static str>)> {
     SIMULATOR.iter().chain(OTHERS).map(|(name, allowed)| (*name, allowed.split_whitespace().collect()))
@@ -136,7 +137,7 @@ fn core() -> TaskResult {
     if let Some(line) = features.lines().find(|line| line.contains("feature \"std\"")) {
         return failed(format!("a dependency of seedfast-core uses the standard library: {line}"));
     }
-    for file in ["boundary/src/lib.rs", "core/src/lib.rs"] {
+    for file in ["boundary/src/lib.rs", "runtime/src/lib.rs", "core/src/lib.rs"] {
         let source = shell::read(&shell::root().join(file))?;
         for attribute in ["#![no_std]", "#![forbid(unsafe_code)]"] {
             if !source.lines().any(|line| line == attribute) {

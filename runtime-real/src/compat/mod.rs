@@ -7,8 +7,8 @@ pub(crate) mod names;
 
 use crate::transports::TcpOrRdma;
 use crate::{Options, RealStream};
-use seedfast_core::Duration;
-use seedfast_core::transport::Limits;
+use seedfast_boundary::Duration;
+use seedfast_runtime::transport::Limits;
 
 impl Options {
     #[doc(hidden)]

@@ -1,6 +1,6 @@
 //! A device on a file or a block device, through the ring.
 //!
-//! [`block::Lowering`](seedfast_core::block) decides which operations are done in which order; this file submits them
+//! [`block::Lowering`](seedfast_runtime::block) decides which operations are done in which order; this file submits them
 //! to the kernel. Bytes to write are copied once, into a block that begins on a page, because direct writes require
 //! that alignment and the pool of blocks is registered with the kernel. Bytes that are read are not copied: the kernel
 //! stores them in the buffer of the completion, from the beginning of a page on.
@@ -14,14 +14,14 @@ use crate::options::Durably;
 use crate::sys_memory::{Block, PAGE};
 use crate::sys_os;
 use crate::sys_ring::{RingCompletion, RingRequest, Synced};
-use seedfast_core::block::{Action, Lowering, Wrote};
-use seedfast_core::buffer::Buffer;
-use seedfast_core::id::OperationId;
-use seedfast_core::input::Input;
-use seedfast_core::outbox::Outbox;
-use seedfast_core::runtime::{Error, remember};
-use seedfast_core::storage::{Chain, Completion, Durability, Failure, Geometry, Media, Range, Step};
-use seedfast_core::time::Instant;
+use seedfast_boundary::buffer::Buffer;
+use seedfast_boundary::id::OperationId;
+use seedfast_boundary::input::Input;
+use seedfast_boundary::outbox::Outbox;
+use seedfast_boundary::storage::{Chain, Completion, Durability, Failure, Geometry, Media, Range, Step};
+use seedfast_boundary::time::Instant;
+use seedfast_runtime::block::{Action, Lowering, Wrote};
+use seedfast_runtime::runtime::{Error, remember};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::fs::File;

@@ -4,7 +4,7 @@
 //! [`create`] in full length, so that later writes can neither find the file system full nor change the file's
 //! metadata. A device is open exclusively for as long as any operation on it is in flight: the lock (`flock(2)`)
 //! belongs to the open file, and a request of a process that was killed keeps the file open until it has ended. That
-//! is why [`Drain`](seedfast_core::storage::Step::Drain) requires no work.
+//! is why [`Drain`](seedfast_boundary::storage::Step::Drain) requires no work.
 
 mod file;
 mod forced;
@@ -21,12 +21,12 @@ use crate::sys_os;
 use file::FileDevice;
 use nvm::NvmDevice;
 use region::RegionDevice;
-use seedfast_core::id::{NodeId, OperationId};
-use seedfast_core::input::Input;
-use seedfast_core::outbox::Outbox;
-use seedfast_core::output::Output;
-use seedfast_core::runtime::{Device, Error};
-use seedfast_core::storage::{Chain, Durability, Failure, Geometry, Range, Step};
+use seedfast_boundary::id::{NodeId, OperationId};
+use seedfast_boundary::input::Input;
+use seedfast_boundary::outbox::Outbox;
+use seedfast_boundary::output::Output;
+use seedfast_boundary::storage::{Chain, Durability, Failure, Geometry, Range, Step};
+use seedfast_runtime::runtime::{Device, Error};
 use std::fmt;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, Seek, SeekFrom, Write};

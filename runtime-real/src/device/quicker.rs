@@ -10,7 +10,7 @@
 //!
 //! Source: `fs/iomap/direct-io.c` and `io_uring/io-wq.c` of Linux.
 
-use seedfast_core::time::Duration;
+use seedfast_boundary::time::Duration;
 
 /// The method that makes a single write durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,11 +7,11 @@ use super::file::SharedFile;
 use super::{Backend, RealDevice, create};
 use crate::sys_ring::{RingCompletion, RingRequest, Synced};
 use crate::{Options, run};
-use seedfast_core::buffer::Buffer;
-use seedfast_core::id::{Incarnation, OperationId};
-use seedfast_core::input::Input;
-use seedfast_core::runtime::{Device, Runtime};
-use seedfast_core::storage::{Completion, Durability, Failure, Range, Step};
+use seedfast_boundary::buffer::Buffer;
+use seedfast_boundary::id::{Incarnation, OperationId};
+use seedfast_boundary::input::Input;
+use seedfast_boundary::storage::{Completion, Durability, Failure, Range, Step};
+use seedfast_runtime::runtime::{Device, Runtime};
 use std::future::poll_fn;
 
 /// The kind of request that fails.

@@ -103,7 +103,7 @@ impl FlowControl {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_core::random::Random;
+    use seedfast_boundary::random::Random;
     use std::collections::VecDeque;
 
     /// One end, with the queues that the device has.

@@ -1,8 +1,8 @@
 //! Keeps a listener at its address while the device goes away and returns.
 
 use crate::sys_rdma::{RdmaEvent, RdmaId};
-use seedfast_core::Duration;
-use seedfast_core::runtime::Runtime;
+use seedfast_boundary::Duration;
+use seedfast_runtime::runtime::Runtime;
 use std::io;
 
 /// Passes every request of `listener` to `accept`, and never returns.
@@ -36,7 +36,7 @@ pub(super) async fn serve<L>(
 mod tests {
     use super::*;
     use crate::{Options, run};
-    use seedfast_core::runtime::race::race;
+    use seedfast_runtime::runtime::race::race;
     use std::cell::Cell;
     use std::future::pending;
     use std::rc::Rc;

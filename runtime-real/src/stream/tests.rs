@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{Options, run};
-use seedfast_core::runtime::{Listener, Runtime, accept, read};
+use seedfast_runtime::runtime::{Listener, Runtime, accept, read};
 use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::time::Duration;
@@ -49,7 +49,7 @@ fn a_dropped_stream_is_counted_until_everything_is_sent() {
         assert_eq!(runtime.lingering(), 1);
         let reader = std::thread::spawn(move || other.read_to_end(&mut Vec::new()));
         while !reader.is_finished() {
-            runtime.sleep(runtime.machine.monotonic() + seedfast_core::Duration::from_millis(1)).await;
+            runtime.sleep(runtime.machine.monotonic() + seedfast_boundary::Duration::from_millis(1)).await;
         }
         assert_eq!(reader.join().expect("it does not panic").expect("loopback"), length);
         assert_eq!(runtime.lingering(), 0);

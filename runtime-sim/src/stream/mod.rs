@@ -11,8 +11,8 @@ pub use seedfast_sim::stream::{Pipe, StreamChunk, flag};
 pub(crate) use table::{Path, StreamKey, Streams};
 
 use crate::runtime::SimRuntime;
-use seedfast_core::NodeId;
-use seedfast_core::runtime::{Error, Listener, Stream, remember};
+use seedfast_boundary::NodeId;
+use seedfast_runtime::runtime::{Error, Listener, Stream, remember};
 use std::task::{Context, Poll};
 
 /// One end of a byte stream.

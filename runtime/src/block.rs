@@ -1,7 +1,7 @@
 //! Lowers storage chains to operations on a block device: concurrent writes, syncs, and the continuation of short
 //! writes.
 //!
-//! This is the counterpart of [`nvm`](crate::nvm) for disks. It is safe code without allocations and system calls: a
+//! This is the counterpart of [`nvm`](seedfast_boundary::nvm) for disks. It is safe code without allocations and system calls: a
 //! host gets the next action from a [`Lowering`], executes it by any means that it has, and reports the result.
 //!
 //! | step | becomes |

@@ -1,7 +1,7 @@
 //! The interface to the outside world, which the simulated world and a real machine both implement.
 //!
 //! A [`Runtime`] belongs to one node and one thread. Protocols do not use it directly: [`drive`](drive::drive) feeds a
-//! [`Process`](crate::Process) from it, one burst at a time. Other code (a server's connections, an operator's
+//! [`Process`](seedfast_boundary::Process) from it, one burst at a time. Other code (a server's connections, an operator's
 //! endpoint, a client) is async and generic over it. `seedfast-runtime-sim` and `seedfast-runtime-real` implement it,
 //! and the same conformance suite runs against both.
 //!
@@ -157,7 +157,7 @@ pub trait Endpoint: 'static {
     fn reclaim(&mut self, out: &mut Outbox);
 }
 
-/// A storage device with the semantics of [`crate::storage`].
+/// A storage device with the semantics of [`seedfast_boundary::storage`].
 pub trait Device: 'static {
     /// The geometry of the device.
     fn geometry(&self) -> Geometry;

@@ -4,7 +4,7 @@
 use super::limits::is_large;
 use super::line::{DispatchResult, QueuedRequest, Scheduling};
 use super::{ClientTable, Clients};
-use crate::client::is_query;
+use crate::__private::is_query;
 use crate::id::{ConnectionId, GroupId};
 use crate::input::Input;
 use crate::invariant;
@@ -175,7 +175,7 @@ impl ClientTable {
             if into.len() == most || room.requests == 0 {
                 return if into.len() > before { DispatchResult::Most } else { DispatchResult::NoRoom };
             }
-            let (weight, is_query) = (request.weight(), is_query(&request.bytes));
+            let (weight, is_query) = (request.weight(), self.has_queries && is_query(&request.bytes));
             // Requests that are to be refused get small responses. Queries are still served.
             let response = if *refusing > 0 && !is_query { 0 } else { response_size(*group, &request.bytes) };
             if !line.takes(response, &self.limits) {

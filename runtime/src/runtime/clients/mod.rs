@@ -45,6 +45,8 @@ pub struct Clients(Rc<RefCell<ClientTable>>);
 
 struct ClientTable {
     limits: Limits,
+    /// Whether requests have the encoding of `seedfast-core`, in which queries can be recognised.
+    has_queries: bool,
     /// Inputs that need no room: closed connections and operators' commands.
     notifications: VecDeque<Input>,
     /// The indices of the connections that are queued for their turn.
@@ -88,6 +90,7 @@ impl Clients {
         assert!(limits.in_flight > 0, "a connection must be allowed a request");
         Clients(Rc::new(RefCell::new(ClientTable {
             limits,
+            has_queries: true,
             notifications: VecDeque::new(),
             turns: VecDeque::new(),
             driver: None,
@@ -99,6 +102,14 @@ impl Clients {
             total: 0,
             steps: 0,
         })))
+    }
+
+    /// Makes every request wait for room, whatever its bytes are. Use this for a process with its own encoding: by
+    /// default, what looks like a query to a replica of `seedfast-core` needs no bytes of the room.
+    #[must_use]
+    pub fn with_opaque_requests(self) -> Self {
+        self.0.borrow_mut().has_queries = false;
+        self
     }
 
     /// Adds a connection.

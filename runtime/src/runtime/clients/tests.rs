@@ -1,7 +1,7 @@
 //! Tests of the guarantees to connections and the process, and of each limit at its boundary.
 
 use super::*;
-use crate::client::{Request, Verb};
+use crate::__private::QUERY_VERBS;
 use crate::process::Room;
 use crate::time::Duration;
 use alloc::vec;
@@ -201,8 +201,7 @@ fn queries_need_no_room_and_pass_requests_that_wait_for_it() {
     let clients = Clients::with_limits(FEW);
     let (writer, reader, other) = (clients.connect(), clients.connect(), clients.connect());
     let query = |connection: &Connection, sequence| {
-        let mut bytes = Vec::new();
-        Request { verb: Verb::Query, acknowledged_below: 0, payload: b"key" }.encode(&mut bytes);
+        let bytes = vec![QUERY_VERBS[0]; 21];
         connection.request(GroupId(0), SessionId(1), sequence, Buffer::from(bytes));
     };
     ask(&writer, 1, 100);
@@ -222,6 +221,19 @@ fn queries_need_no_room_and_pass_requests_that_wait_for_it() {
     assert_eq!(within(50), (vec![3], true), "the smaller request of another client waits as well");
     assert_eq!(within(50), (vec![], true));
     assert_eq!(within(1_000), (vec![1, 2, 4], false));
+}
+
+#[test]
+fn an_opaque_request_that_looks_like_a_query_waits_for_room() {
+    let clients = Clients::with_limits(FEW).with_opaque_requests();
+    let connection = clients.connect();
+    connection.request(GroupId(0), SessionId(1), 1, Buffer::from(vec![QUERY_VERBS[0]; 21]));
+    let passes = |bytes| {
+        let room = Room { bytes, ..Room::ANY };
+        context(|cx| clients.poll_within(cx, &mut Vec::new(), 99, |_| room, |_, _| 0)).is_ready()
+    };
+    assert!(!passes(20 + Room::EACH));
+    assert!(passes(21 + Room::EACH));
 }
 
 #[test]

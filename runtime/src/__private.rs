@@ -1,0 +1,76 @@
+//! What only the other crates of Seedfast need. It may change in any release.
+
+use crate::id::OperationId;
+use crate::journal::{Journal, Recovery};
+use crate::outbox::Outbox;
+
+/// Position of the verb in a request to a replica of `seedfast-core`, after the checksum and the version.
+pub const VERB_AT: usize = 9;
+/// The verbs of its queries.
+pub const QUERY_VERBS: [u8; 2] = [3, 6];
+
+/// Whether a request to a replica of `seedfast-core` is a query.
+#[inline]
+pub fn is_query(frame: &[u8]) -> bool {
+    frame.get(VERB_AT).is_some_and(|verb| *verb == QUERY_VERBS[0] || *verb == QUERY_VERBS[1])
+}
+
+/// Lets `choose` select the incarnation of the writer, given the lowest one that it may have.
+pub fn choose_incarnation(recovery: &mut Recovery, choose: fn(u32) -> u32) {
+    recovery.choose_incarnation = choose;
+}
+
+/// The private methods of [`Journal`] with these names, for an owner that manages the space of the log itself.
+pub trait JournalInternals {
+    fn lap(&self) -> u64;
+    fn fits(&self, records: u64) -> bool;
+    fn unsubmitted(&self) -> u64;
+    fn is_log_idle(&self) -> bool;
+    fn may_rewrite(&self) -> bool;
+    fn rewrite(&mut self, promised: u64, out: &mut Outbox);
+    fn next_operation(&mut self) -> OperationId;
+    /// Sets the decided prefix that the next record may state.
+    fn set_appended_decided(&mut self, decided: u64);
+}
+
+impl JournalInternals for Journal {
+    #[inline]
+    fn lap(&self) -> u64 {
+        Journal::lap(self)
+    }
+
+    #[inline]
+    fn fits(&self, records: u64) -> bool {
+        Journal::fits(self, records)
+    }
+
+    #[inline]
+    fn unsubmitted(&self) -> u64 {
+        Journal::unsubmitted(self)
+    }
+
+    #[inline]
+    fn is_log_idle(&self) -> bool {
+        Journal::is_log_idle(self)
+    }
+
+    #[inline]
+    fn may_rewrite(&self) -> bool {
+        Journal::may_rewrite(self)
+    }
+
+    #[inline]
+    fn rewrite(&mut self, promised: u64, out: &mut Outbox) {
+        Journal::rewrite(self, promised, out);
+    }
+
+    #[inline]
+    fn next_operation(&mut self) -> OperationId {
+        Journal::next_operation(self)
+    }
+
+    #[inline]
+    fn set_appended_decided(&mut self, decided: u64) {
+        self.appended_decided = decided;
+    }
+}
