@@ -2,6 +2,9 @@
 
 use crate::id::OperationId;
 use crate::journal::{Journal, Recovery};
+pub use crate::native::connections::Connections;
+pub use crate::native::frame;
+pub use crate::native::serve::{RequestRoute, serve_client};
 use crate::outbox::Outbox;
 
 /// Position of the verb in a request to a replica of `seedfast-core`, after the checksum and the version.

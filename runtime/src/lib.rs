@@ -21,6 +21,7 @@ pub mod block;
 pub mod blocking;
 mod compat;
 pub mod journal;
+mod native;
 pub mod runtime;
 pub mod transport;
 

@@ -6,6 +6,7 @@ use crate::size;
 use seedfast_core::id::MAX_NODES;
 use seedfast_core::paxos::NEWEST_VERSION;
 use seedfast_core::{NodeId, PeerSet};
+pub(crate) use seedfast_node::__private::shell::quoted;
 
 /// What a replica has of its cluster when it gives advice.
 pub(crate) struct RepairAdvice<'a> {
@@ -90,12 +91,4 @@ pub(crate) fn format_replacement(
         size::print(identity.size),
         quoted(data)
     ))
-}
-
-/// Returns `word` as a shell needs it.
-pub(crate) fn quoted(word: &str) -> String {
-    match word.chars().all(|c| c.is_alphanumeric() || "-_./:=,+@%".contains(c)) {
-        true => word.into(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
-    }
 }

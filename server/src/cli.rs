@@ -1,6 +1,6 @@
 //! The command line.
 
-use crate::cluster::{self, Cluster, ClusterMember, HostPort};
+use crate::cluster::{self, Cluster, ClusterMember, HostPort, node};
 use crate::exit_error::ExitError;
 use crate::log::LogOptions;
 use crate::offline;
@@ -12,6 +12,8 @@ use seedfast_core::NodeId;
 use seedfast_core::groups::MAX_GROUPS;
 use seedfast_core::paxos::NEWEST_VERSION;
 use std::path::PathBuf;
+
+pub(crate) use crate::cluster::name;
 
 /// The examples of the help, without the program's name.
 pub(crate) const EXAMPLES: &[&str] = &[
@@ -282,19 +284,4 @@ pub(crate) struct Local {
     pub(crate) groups: u8,
     #[command(flatten)]
     pub(crate) log: LogOptions,
-}
-
-fn node(text: &str) -> Result<NodeId, String> {
-    match text.parse() {
-        Ok(number @ 0..=63) => Ok(NodeId(number)),
-        _ => Err("replica ids range from 0 to 63".into()),
-    }
-}
-
-pub(crate) fn name(text: &str) -> Result<String, String> {
-    let sane = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-    match text.len() {
-        1..=64 if text.chars().all(sane) => Ok(text.into()),
-        _ => Err("a name has 1 to 64 letters, digits, dots, dashes and underscores".into()),
-    }
 }

@@ -8,6 +8,7 @@ use seedfast_core::client::Verb;
 use seedfast_core::{Instant, NodeId};
 use seedfast_kv::native::client::{ClientAction, ClientState};
 pub use seedfast_kv::native::client::{Failed, FailureReason, Patience};
+use seedfast_node::__private::access::{send_password, spellings};
 use std::io::{self, Read};
 use std::thread;
 use std::time::{self, Duration};
@@ -145,14 +146,12 @@ impl Client {
         let address = self.addresses.iter().find(|(known, _)| *known == node);
         let (_, address) = address.expect("the state machine selects from the given nodes");
         let open = || self.access.connect(address, self.timeout(until)?.unwrap_or_default());
-        if self.access.spellings().is_empty() {
+        if spellings(&self.access).is_empty() {
             return open();
         }
-        for password in self.access.spellings() {
-            let (mut stream, mut verdict) = (open()?, [0]);
-            stream.send(&[&(password.len() as u32).to_le_bytes(), password.as_bytes()].concat())?;
-            stream.read_exact(&mut verdict)?;
-            if verdict == [1] {
+        for password in spellings(&self.access) {
+            let mut stream = open()?;
+            if send_password(&mut stream, password)? {
                 return Ok(stream);
             }
         }

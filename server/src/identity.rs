@@ -20,46 +20,38 @@
 //! The checksum is the XXH3-64 of everything before its line.
 
 use crate::cluster::Cluster;
+use crate::cluster_id::{cluster_id, legacy_id};
 use crate::exit_error::ExitError;
 use crate::machine::STORE_PROGRAM;
-use seedfast_core::checksum::xxh3_64;
 use seedfast_core::groups::MAX_GROUPS;
 use seedfast_core::journal::{DeviceOrigin, ExpectedOwner};
 use seedfast_core::paxos::{FIRST_VERSION, NEWEST_VERSION};
 use seedfast_core::{ClusterId, GroupId, NodeId, Range};
 use seedfast_kv::slot_map::SlotMap;
+use seedfast_node::__private::identity::{self as file, IdentityFormat, MissingIdentityAdvice};
 use std::fmt::Write;
-use std::fs::{self, File};
-use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::{fs, io};
 
-/// The name of the file.
-pub(crate) const FILE: &str = "identity";
+pub(crate) use crate::directory::{StorageKind, journal};
+pub(crate) use seedfast_node::__private::identity::{FILE, UNFINISHED, UnusableIdentity};
+
 /// The name of the file while it is written.
 const DRAFT: &str = "identity.new";
-/// The name of the file until its directory is complete. It is created first, so it proves that no replica has served
-/// from the directory.
-pub(crate) const UNFINISHED: &str = "unfinished";
-/// The name of the journal in the same directory.
-pub(crate) const JOURNAL: &str = "journal";
 /// The group of the lowest hash slots.
 const FIRST_GROUP: GroupId = GroupId(1);
 /// The first line of the file.
 pub(crate) const TITLE: &str = "seedfast-kv data directory";
 
-/// The advice for a directory that holds nothing. A replica whose directory was lost must not be formatted again.
-const CREATE: &str = "create it with `seedfast-kv format` if the cluster is new, and with `seedfast-kv member replace` if \
-     the replica has lost its data";
+const FORMAT: IdentityFormat = IdentityFormat { title: TITLE, owner: STORE_PROGRAM, newest: NEWEST_VERSION };
 
-/// The kind of storage that holds the journal.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum StorageKind {
-    /// A file that is written and synced.
-    Disk,
-    /// A memory-mapped file. On persistent memory (DAX) stores are made durable without the kernel, elsewhere with
-    /// `msync`.
-    Nvm,
-}
+/// A replica whose directory was lost must not be formatted again.
+const ADVICE: MissingIdentityAdvice<'_> = MissingIdentityAdvice {
+    create: "create it with `seedfast-kv format` if the cluster is new, and with `seedfast-kv member replace` if the \
+             replica has lost its data",
+    creators: "`format`, `restore` or `member add`",
+    lost: "replace this replica with `member replace` in a new directory",
+};
 
 /// The owner of a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,26 +76,6 @@ pub(crate) struct DirectoryIdentity {
     pub(crate) legacy: bool,
 }
 
-/// The reason why a text cannot be used as an identity. It is displayed after the name of the file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum UnusableIdentity {
-    /// The text begins with something else.
-    #[error("is not an identity file of seedfast-kv: check the directory")]
-    Other,
-    #[error("is damaged: put back the whole file, or replace this replica")]
-    Damaged,
-    #[error("has format {0} and this program reads up to {NEWEST_VERSION}: start a newer program")]
-    Newer(u32),
-    /// The text matches its checksum, and has fields or values that this program does not know.
-    #[error("is intact and has a format that this program does not know: start a newer program")]
-    Unknown,
-}
-
-/// Returns the path of the journal in a data directory.
-pub(crate) fn journal(directory: &Path) -> PathBuf {
-    directory.join(JOURNAL)
-}
-
 /// Returns the word for an origin in this file, in reports and in the log.
 pub(crate) fn origin_name(origin: DeviceOrigin) -> &'static str {
     match origin {
@@ -123,7 +95,7 @@ impl DirectoryIdentity {
         machine: Option<&str>,
     ) -> Self {
         DirectoryIdentity {
-            cluster: members.id(name, size, groups, machine),
+            cluster: cluster_id(members, name, size, groups, machine),
             name: name.map(str::to_owned),
             node,
             members: members.clone(),
@@ -161,8 +133,10 @@ impl DirectoryIdentity {
 
     fn id_of(&self, members: &Cluster) -> ClusterId {
         match self.legacy {
-            true => members.legacy_id(self.name.as_deref(), self.size),
-            false => members.id(self.name.as_deref(), self.size, self.groups, self.machine.as_deref()),
+            true => legacy_id(members, self.name.as_deref(), self.size),
+            false => {
+                cluster_id(members, self.name.as_deref(), self.size, self.groups, self.machine.as_deref())
+            }
         }
     }
 
@@ -194,24 +168,12 @@ impl DirectoryIdentity {
         })
     }
 
-    /// Returns the journal's name for the runtime, which includes the kind of storage.
-    pub(crate) fn device(&self, directory: &Path) -> String {
-        let path = journal(directory);
-        match self.media {
-            StorageKind::Disk => path.display().to_string(),
-            StorageKind::Nvm => format!("nvm:{}", path.display()),
-        }
-    }
-
     pub(crate) fn encode(&self) -> String {
         let mut text = format!("{TITLE}\nformat: {}\ncluster: {:032x}\n", self.version, self.cluster.0);
         if let Some(name) = &self.name {
             let _ = writeln!(text, "name: {name}");
         }
-        let media = match self.media {
-            StorageKind::Disk => "disk",
-            StorageKind::Nvm => "nvm",
-        };
+        let media = self.media.name();
         let origin = origin_name(self.origin);
         let DirectoryIdentity { node, members, size, .. } = self;
         let _ = write!(
@@ -231,23 +193,12 @@ impl DirectoryIdentity {
         if self.legacy {
             text.push_str("legacy: yes\n");
         }
-        let _ = writeln!(text, "checksum: {:016x}", xxh3_64(text.as_bytes()));
-        text
+        file::with_checksum(text)
     }
 
     /// Writes the file durably.
     pub(crate) fn write(&self, directory: &Path) -> io::Result<()> {
-        self.write_as(directory, DRAFT)
-    }
-
-    /// Writes the file under the name `draft` and renames it, so that a crash leaves all of it or nothing.
-    pub(crate) fn write_as(&self, directory: &Path, draft: &str) -> io::Result<()> {
-        let (path, draft) = (directory.join(FILE), directory.join(draft));
-        let mut file = File::create(&draft)?;
-        file.write_all(self.encode().as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&draft, &path)?;
-        File::open(directory)?.sync_all()
+        file::write(directory, DRAFT, &self.encode())
     }
 
     /// Reads the identity of a data directory.
@@ -255,13 +206,7 @@ impl DirectoryIdentity {
     /// # Errors
     /// The file is missing, damaged or of a newer format.
     pub(crate) fn read(directory: &Path) -> Result<DirectoryIdentity, ExitError> {
-        let path = directory.join(FILE);
-        let at = path.display();
-        let text = fs::read(&path).map_err(|why| match why.kind() {
-            io::ErrorKind::NotFound => absent(directory),
-            _ => ExitError::usage(format!("{at} cannot be read: {why}")),
-        })?;
-        parse(&text).map_err(|why| ExitError::usage(format!("{at} {why}")))
+        file::read(directory, &ADVICE, parse)
     }
 }
 
@@ -270,63 +215,25 @@ impl DirectoryIdentity {
 /// # Errors
 /// Why they cannot be used.
 pub(crate) fn parse(bytes: &[u8]) -> Result<DirectoryIdentity, UnusableIdentity> {
-    let text = String::from_utf8_lossy(bytes);
-    let rest = text.strip_prefix(TITLE).and_then(|rest| rest.strip_prefix("\nformat: "));
-    let format = rest.ok_or(UnusableIdentity::Other)?.lines().next().and_then(|format| format.parse().ok());
-    // The version is compared first, because a later format may have another checksum.
-    if let Some(format) = format.filter(|format| *format > u32::from(NEWEST_VERSION)) {
-        return Err(UnusableIdentity::Newer(format));
-    }
-    let (body, checksum) = text.rsplit_once("checksum: ").ok_or(UnusableIdentity::Damaged)?;
-    if checksum.strip_suffix('\n') != Some(&format!("{:016x}", xxh3_64(body.as_bytes()))) {
-        return Err(UnusableIdentity::Damaged);
-    }
+    let body = &FORMAT.verify(bytes)?;
     decode(body).filter(|identity| identity.version >= FIRST_VERSION).ok_or(UnusableIdentity::Unknown)
 }
 
 /// Whether the identity file in `directory` has a format that this program does not know.
 pub(crate) fn has_unknown_format(directory: &Path) -> bool {
     let parsed = fs::read(directory.join(FILE)).map(|bytes| parse(&bytes));
-    matches!(parsed, Ok(Err(UnusableIdentity::Newer(_) | UnusableIdentity::Unknown)))
-}
-
-/// Returns the error for a directory without an identity.
-fn absent(directory: &Path) -> ExitError {
-    let at = directory.display();
-    ExitError::usage(match fs::read_dir(directory) {
-        Err(why) if why.kind() == io::ErrorKind::NotFound => {
-            format!("{at} does not exist: {CREATE}")
-        }
-        Err(why) => format!("{at} cannot be read: {why}"),
-        Ok(mut entries) => match entries.next() {
-            None => format!("{at} is empty: {CREATE}"),
-            Some(_) if directory.join(UNFINISHED).exists() => {
-                format!(
-                    "{at} is incomplete, because `format`, `restore` or `member add` was interrupted: run that command again"
-                )
-            }
-            Some(_) if journal(directory).exists() => format!(
-                "{at} has a journal and no file `{FILE}`: put the file back; if it is lost, replace this replica with \
-                 `member replace` in a new directory"
-            ),
-            Some(_) => format!("{at} is not a data directory: it has no file `{FILE}`"),
-        },
-    })
+    matches!(parsed, Ok(Err(UnusableIdentity::Newer(..) | UnusableIdentity::Unknown)))
 }
 
 /// Parses the fields of an identity whose checksum was verified.
 pub(crate) fn decode(body: &str) -> Option<DirectoryIdentity> {
-    let field = |name: &str| body.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
+    let field = |name: &str| file::field(body, name);
     let identity = DirectoryIdentity {
         cluster: ClusterId(u128::from_str_radix(field("cluster")?, 16).ok()?),
         name: field("name").map(str::to_owned),
         node: NodeId(field("node")?.parse().ok()?),
         members: field("members")?.parse().ok()?,
-        media: match field("media")? {
-            "disk" => StorageKind::Disk,
-            "nvm" => StorageKind::Nvm,
-            _ => return None,
-        },
+        media: StorageKind::from_name(field("media")?)?,
         groups: field("groups")
             .unwrap_or("1")
             .parse()
@@ -344,7 +251,7 @@ pub(crate) fn decode(body: &str) -> Option<DirectoryIdentity> {
         },
     };
     let has_legacy_id =
-        identity.cluster == identity.members.legacy_id(identity.name.as_deref(), identity.size);
+        identity.cluster == legacy_id(&identity.members, identity.name.as_deref(), identity.size);
     Some(DirectoryIdentity { legacy: identity.legacy || has_legacy_id, ..identity })
 }
 
@@ -366,7 +273,7 @@ mod tests {
             (Some("orders"), StorageKind::Nvm, DeviceOrigin::Replacement),
         ] {
             let members: Cluster = "1=a:1,2=b:1/6379".parse().expect("it is well written");
-            let (cluster, name) = (members.id(name, 77, 1, None), name.map(str::to_owned));
+            let (cluster, name) = (cluster_id(&members, name, 77, 1, None), name.map(str::to_owned));
             let identity = DirectoryIdentity {
                 cluster,
                 name,

@@ -61,23 +61,20 @@
 //! [`Access`](access::Access) adds TLS and a password. `docs/operating/native-protocol.md` has the protocol, for
 //! clients in other languages.
 
-/// Prints a line. Errors are ignored: a closed or full standard output is no reason to terminate, and does not undo
-/// what the command has done.
+/// Formats and prints a line, and ignores errors.
 macro_rules! print_line {
-    ($($what:tt)*) => {{
-        use std::io::Write as _;
-        let _ = writeln!(std::io::stdout(), $($what)*);
-    }};
+    ($($what:tt)*) => {
+        seedfast_node::__private::shell::print_line(format_args!($($what)*))
+    };
 }
 
 // - `program`: runs a command; `machine`: the state machine that is served
-// - `cli`: the command line; `exit_error`: errors with exit codes; `cluster`, `size`: values of flags
+// - `cli`: the command line; `cluster_id`: how a cluster's ID follows from it
 // - `identity`: which replica a data directory belongs to; `format`: how a data directory is made
 // - `offline`: inspection, backup and restore of data directories of stopped replicas
-// - `serve`: a replica (`shared`) with its listeners (`listeners`), status and metrics (`monitor`), log messages
-//   (`log`), serials of its peers (`peers`), operator's commands (`admin`), flight recorder (`record`) and
+// - `serve`: a replica (`shared`) with its listeners (`listeners`), status and metrics (`monitor`),
+//   serials of its peers (`peers`), operator's commands (`admin`), flight recorder (`record`) and
 //   shutdown (`ending`)
-// - `security`: TLS and passwords
 // - `remote`, `member`: commands for a running cluster; `roster`: its members and its status document;
 //   `unfinished`: changes that only some groups have made; `advice`: the commands that repair a lost directory;
 //   `blank`: directories that hold nothing yet
@@ -89,16 +86,14 @@ mod advice;
 mod blank;
 mod cli;
 pub mod client;
-mod cluster;
+mod cluster_id;
 mod ending;
-mod exit_error;
 mod format;
 mod identity;
 #[doc(hidden)]
 pub mod launcher;
 mod listeners;
 mod local;
-mod log;
 mod machine;
 mod member;
 mod monitor;
@@ -110,10 +105,10 @@ mod record;
 mod region;
 mod remote;
 mod roster;
-mod security;
 mod serve;
 mod shared_replica;
-mod size;
 mod unfinished;
+
+use seedfast_node::__private::{cluster, directory, exit_error, log, security, shutdown, size};
 
 pub use program::{main, run, run_chunked};

@@ -2,39 +2,18 @@
 //! is formatted, and `DIR/peers` records the serials of the other replicas. A founding journal with another serial is
 //! refused, because its replica would vote without its earlier promises and votes (`core/src/transport/journals.rs`).
 
+use crate::directory;
 use crate::exit_error::ExitError;
 use crate::identity::{self, DirectoryIdentity};
 use seedfast_core::journal::layout::COPY_MAX;
 use seedfast_core::journal::{Refusal, survey};
-use seedfast_core::runtime::{Device, Error};
+use seedfast_core::runtime::Device;
 use seedfast_core::storage::{Completion, Range};
-use seedfast_core::transport::{Identification, JournalId, REGISTRY, Refused};
+use seedfast_core::transport::{Identification, JournalId, Refused};
 use seedfast_core::{Incarnation, Input, NodeId, OperationId};
-use seedfast_runtime_real::{RealDevice, device};
-use std::fs;
+use seedfast_runtime_real::RealDevice;
 use std::future::poll_fn;
 use std::path::Path;
-
-/// The name of the file that records the serials of the other replicas.
-pub(crate) const FILE: &str = "peers";
-
-/// Creates the file if it is missing: directories formatted by earlier versions have none.
-///
-/// # Errors
-/// The file cannot be created.
-pub(crate) fn record(data: &Path) -> Result<(), ExitError> {
-    let path = data.join(FILE);
-    // A crash while the file was created can leave it too short. No serial was recorded in it then.
-    if fs::metadata(&path).is_ok_and(|found| found.is_file() && found.len() < REGISTRY) {
-        fs::remove_file(&path).map_err(|why| {
-            ExitError::usage(format!("{} is incomplete and cannot be removed: {why}", path.display()))
-        })?;
-    }
-    match device::create(path, REGISTRY) {
-        Ok(()) | Err(Error::InUse(_)) => Ok(()),
-        Err(why) => Err(ExitError::usage(why.to_string())),
-    }
-}
 
 /// Returns the identity of this replica's journal, which it sends to its peers, and the path where it records theirs.
 /// `lost` is the advice for a journal that is lost.
@@ -49,8 +28,7 @@ pub(crate) async fn identification(
     let journal = read(own, lost).await;
     let journal =
         journal.map_err(|why| ExitError::usage(format!("{}: {why}", identity::journal(data).display())))?;
-    record(data)?;
-    Ok(Identification { journal, registry: data.join(FILE).display().to_string() })
+    directory::identification(data, journal)
 }
 
 pub(crate) async fn read_range(device: &mut RealDevice, range: Range) -> Option<Vec<u8>> {
@@ -125,21 +103,5 @@ mod tests {
         let identity = |size| DirectoryIdentity::founder(NodeId(1), &members, None, size, 1, None);
         let message = refused(Refused::Cluster(identity(1 << 30).cluster), &identity(1 << 25));
         assert!(message.contains("--size"), "{message}");
-    }
-
-    #[test]
-    fn an_incomplete_file_is_created_again_and_a_complete_one_is_kept() {
-        let temporary = tempfile::tempdir().expect("a temporary directory");
-        let data = temporary.path().to_owned();
-        let file = data.join(FILE);
-        for incomplete in [0, REGISTRY as usize - 1] {
-            fs::write(&file, vec![1; incomplete]).expect("a file in it");
-            assert!(record(&data).is_ok());
-            assert_eq!(fs::read(&file).expect("it was created"), vec![0; REGISTRY as usize]);
-        }
-        let complete = vec![1; REGISTRY as usize];
-        fs::write(&file, &complete).expect("a file in it");
-        assert!(record(&data).is_ok());
-        assert_eq!(fs::read(&file).expect("it was kept"), complete);
     }
 }

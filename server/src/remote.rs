@@ -8,6 +8,7 @@ use crate::roster::{GroupDocument, MemberDocument, StatusDocument};
 use crate::unfinished::{self, ChangeRequest};
 use seedfast_core::groups::MAX_GROUPS;
 use seedfast_kv::resp::answer::RespValue;
+use seedfast_node::__private::access::spellings;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -205,7 +206,7 @@ fn request(at: &AnyReplica, address: &str, words: &[&[u8]]) -> Result<RespValue,
         let mut connection = RespConnection::new(stream);
         let mut exchange = |words: &[&[u8]]| connection.send(words).and_then(|()| connection.receive());
         // If the password is wrong, the reply to the request shows that too.
-        for password in access.spellings() {
+        for password in spellings(&access) {
             if !matches!(exchange(&[b"AUTH", password.as_bytes()])?, RespValue::Error(_)) {
                 break;
             }

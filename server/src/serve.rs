@@ -8,39 +8,36 @@ use crate::advice::RepairAdvice;
 use crate::blank;
 use crate::cli;
 use crate::cluster::{Cluster, ClusterMember};
+use crate::directory;
 use crate::ending::{self, AfterRun};
 use crate::exit_error::ExitError;
 use crate::format::{config, limits};
 use crate::identity::{DirectoryIdentity, journal};
-use crate::listeners::{self, Listeners};
+use crate::listeners::{self, Listeners, PROBATION};
 use crate::machine::ServedMachine;
 use crate::monitor::Monitor;
 use crate::peers;
 use crate::record::{self, RecordedReplica};
 use crate::region;
 use crate::roster::{self, Roster};
-use crate::security::{Audience, Credentials, RdmaUse, SecureRuntime};
+use crate::security::{Audience, Credentials, ObservationSink, RdmaUse, SecureRuntime};
 use crate::shared_replica::SharedReplica;
+use seedfast_core::PeerSet;
 use seedfast_core::groups::Groups;
 use seedfast_core::journal::DeviceOrigin;
 use seedfast_core::paxos::{Config, Replica};
 use seedfast_core::runtime::clients::{self, Clients};
 use seedfast_core::runtime::drive::{DriveEnd, Ports, Stop, drive, start};
-use seedfast_core::runtime::{Error, Listener, Membership, Runtime};
-use seedfast_core::transport::{Limits, Mesh};
-use seedfast_core::{Duration, PeerSet};
+use seedfast_core::runtime::{Listener, Membership, Runtime};
 use seedfast_kv::server::{self, RespService, Settings};
 use seedfast_kv::slot_map::GroupSlots;
-use seedfast_runtime_real::{Options, RealDevice, RealRuntime};
+use seedfast_runtime_real::{Options, RealRuntime};
 use std::cell::Cell;
 use std::fs;
+use std::io::Write;
 use std::path::Path;
 use std::rc::Rc;
 use tracing::{error_span, info};
-
-/// For how long a founder that has never run waits for the members of an existing cluster to object. They connect to the
-/// addresses of their founders at half this interval.
-const PROBATION: Duration = Limits::DEFAULT.max_delay.times(2);
 
 /// Runs a replica until it is asked to terminate.
 ///
@@ -50,11 +47,7 @@ pub(crate) fn run(options: cli::Serve, machine: ServedMachine) -> Result<(), Exi
     options.log.begin();
     let identity = DirectoryIdentity::read(&options.data)?;
     machine.check(&identity, &options.data)?;
-    // If `format` was killed before its last sync, a loss of power could make the directory look unfinished again, and
-    // the next `format` would erase votes.
-    fs::File::open(&options.data)
-        .and_then(|directory| directory.sync_all())
-        .map_err(|why| ExitError::usage(format!("{} cannot be synced: {why}", options.data.display())))?;
+    directory::sync(&options.data)?;
     // `seedfast replay` can create only the store.
     machine.only_for_store("--record", options.record.is_enabled())?;
     if machine.name.is_some() && options.native.is_none() {
@@ -130,44 +123,12 @@ fn check(
             identity.node.0, id.0
         )));
     }
-    let path = journal(data);
-    let at = path.display();
-    let length = fs::metadata(&path).map(|found| found.len());
-    match length {
-        Err(why) => Err(ExitError::usage(format!("{at} cannot be opened ({why}): {lost}"))),
-        // The ranges of several groups follow from the length.
-        Ok(length)
-            if length < identity.journal_bytes()
-                || (identity.groups > 1 && length > identity.journal_bytes()) =>
-        {
-            Err(ExitError::usage(format!(
-                "{at} has {length} bytes and was formatted with {}: {lost}",
-                identity.journal_bytes()
-            )))
-        }
-        Ok(_) => Ok(()),
-    }
+    // The ranges of several groups follow from the length.
+    directory::check_length(data, identity.journal_bytes(), identity.groups > 1, lost)
 }
 
 fn same_members(cluster: &Cluster, identity: &DirectoryIdentity) -> bool {
     cluster.voters() == identity.members.voters()
-}
-
-/// Opens the journal for exclusive use by this process.
-async fn device(
-    runtime: &RealRuntime,
-    identity: &DirectoryIdentity,
-    data: &Path,
-) -> Result<RealDevice, ExitError> {
-    let name = identity.device(data);
-    let device = listeners::retry_while_in_use(runtime, || runtime.device(&name)).await;
-    device.map_err(|why| match why {
-        Error::InUse(_) => ExitError::usage(format!(
-            "{} is in use by another process: each replica needs its own data directory; stop that process first",
-            data.display()
-        )),
-        why => ExitError::usage(why.to_string()),
-    })
 }
 
 /// Runs a complete replica on `runtime` until it terminates.
@@ -183,14 +144,14 @@ async fn node(
     let me = given.iter().find(|member| member.node == *id).expect("the list was checked");
     let observations = options.observations.as_ref().map(|path| {
         let file = fs::File::options().append(true).open(path);
-        file.map(Rc::new)
+        file.map(file_sink)
             .map_err(|why| ExitError::usage(format!("{} cannot be opened: {why}", path.display())))
     });
     let (credentials, observations) = (options.security.watch()?, observations.transpose()?);
     let secure =
         SecureRuntime { real: runtime.clone(), rdma: options.rdma.available()?, credentials, observations };
     // Acquire everything that another process may hold (device, addresses) before the replica starts.
-    let mut device = device(&runtime, &identity, data).await?;
+    let mut device = directory::open_journal(&runtime, identity.media, data).await?;
     let lost = lost_journal(&options, &cluster, &identity);
     let identification = peers::identification(data, &mut device, &lost).await?;
     let is_new_founder =
@@ -217,15 +178,7 @@ async fn node(
     };
     let members = given.iter().map(place).collect();
     let membership = Membership { cluster: identity.cluster, me: *id, members };
-    let endpoint = listeners::retry_while_in_use(&runtime, || {
-        Mesh::open_identified(&secure, membership.clone(), Limits::DEFAULT, identification.clone())
-    });
-    let endpoint = endpoint.await;
-    let mut endpoint = endpoint.map_err(|why| match why {
-        // This error concerns the recorded serials of the peers, not the address.
-        Error::Invalid(what) => ExitError::usage(what),
-        why => listeners::listen_error("the other replicas", &own, &why),
-    })?;
+    let mut endpoint = listeners::open_mesh(&secure, membership, identification, &own).await?;
     // No connection is accepted before this task next waits.
     options.security.check(Audience::Peers, endpoint.address())?;
     for listener in [&listener].into_iter().chain(&native) {
@@ -352,4 +305,10 @@ fn settings(roster: &Roster, identity: &DirectoryIdentity) -> Settings {
         version: env!("CARGO_PKG_VERSION"),
         limits: server::Limits::DEFAULT,
     }
+}
+
+/// Returns a sink that appends observations to a file, for a simulator that runs this program.
+fn file_sink(file: fs::File) -> ObservationSink {
+    // The replica must behave the same whether or not its observations arrive.
+    Rc::new(move |kind, bytes| drop((&file).write_all(&[&[kind.0], bytes].concat())))
 }

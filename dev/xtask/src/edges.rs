@@ -28,9 +28,10 @@ const SIMULATOR: &[(&str, &str)] = &[
 const OTHERS: &[(&str, &str)] = &[
     ("runtime", "boundary"),
     ("core", "runtime boundary"),
-    ("kv", "core"),
+    ("kv", "core runtime"),
     ("runtime-real", "runtime boundary"),
-    ("server", "kv runtime-real help core"),
+    ("node", "runtime-real runtime boundary"),
+    ("server", "node kv runtime-real help core"),
     ("protocol", "campaign harness sim runtime typed boundary"),
     ("example-bank", "server core"),
     ("example-craq", "kv runtime-real typed core"),

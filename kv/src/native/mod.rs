@@ -10,11 +10,11 @@
 
 mod call;
 pub mod client;
-mod connections;
 pub mod frame;
 mod serve;
 
 pub use crate::compat::names::native::*;
 pub use call::Client;
-pub use connections::Connections;
+#[doc(inline)]
+pub use seedfast_runtime::__private::Connections;
 pub use serve::serve;

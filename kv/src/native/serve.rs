@@ -1,23 +1,11 @@
 //! A node's side of one native client's stream.
 
-use super::connections::Connections;
-use super::frame::{find_request, put_answer};
+use super::Connections;
 use crate::slot_map::GroupSlots;
-use alloc::vec::Vec;
-use core::future::poll_fn;
-use core::task::Poll;
-use seedfast_core::buffer::{Buffer, Pool};
 use seedfast_core::client::REQUEST_HEADER;
-use seedfast_core::runtime::clients::{BufferedBytes, Connection, Evicted};
-use seedfast_core::runtime::race::{Either, race};
+use seedfast_core::runtime::clients::Connection;
 use seedfast_core::runtime::{Runtime, Stream};
-
-/// The maximum number of bytes per read.
-const READ: usize = 16 << 10;
-/// The capacity, in bytes, that an empty buffer may keep.
-const MAX_IDLE_CAPACITY: usize = 16 << 10;
-/// The maximum number of spare buffers of a connection. Buffers of responses are reused for requests.
-const SPARE: usize = 256;
+use seedfast_runtime::__private::{RequestRoute, serve_client};
 
 /// Forwards the requests of one stream to `group` and returns the responses, until either end closes the stream. When
 /// the node [stops](Connections::stop), it accepts no further request and returns once all pending responses are sent.
@@ -25,100 +13,14 @@ const SPARE: usize = 256;
 /// evicted.
 pub async fn serve<R: Runtime>(
     runtime: R,
-    mut stream: impl Stream,
+    stream: impl Stream,
     connection: Connection,
     group: impl Into<GroupSlots>,
     connections: Connections,
 ) {
-    let (entry, group) = (connections.enter(), group.into());
-    let (mut came, mut answers, mut out) = (Vec::new(), Vec::new(), Vec::new());
-    let mut pool = Pool::new(SPARE);
-    let most = connection.limits().responses;
-    let (mut ended, mut owed, mut number) = (false, 0, 0);
-    loop {
-        let stopping = connections.is_stopping();
-        let mut taken = 0;
-        let mut starved = false;
-        // Respect the limit of requests in progress, and take none from a client that does not read its responses.
-        while !stopping && connection.has_room() && stream.backlog() < most {
-            match find_request(&came[taken..], &mut pool) {
-                Ok(Some((request, length))) => {
-                    (taken, owed, number) = (taken + length, owed + 1, number + 1);
-                    // No other client would find a key in the wrong group. The replica refuses an empty request.
-                    let is_own = group.serves(request.bytes.get(REQUEST_HEADER..).unwrap_or_default());
-                    let bytes = if is_own { request.bytes } else { Buffer::default() };
-                    connection.request(group.id, request.session, request.sequence, bytes);
-                }
-                Ok(None) => {
-                    starved = true;
-                    break;
-                }
-                Err(_) => return,
-            }
-        }
-        came.drain(..taken);
-        if came.is_empty() {
-            came.shrink_to(MAX_IDLE_CAPACITY);
-        }
-        if stopping && owed == 0 {
-            let _ = poll_fn(|cx| stream.poll_flush(cx)).await;
-            return stream.close();
-        }
-        let unsent = stream.backlog();
-        let held = BufferedBytes {
-            received: came.len() + stream.unread(),
-            unsent,
-            behind: 0,
-            partial: (starved && !came.is_empty()).then_some(number),
-        };
-        connection.hold(held);
-        if let Some(why) = connection.evicted() {
-            if why == Evicted::Memory {
-                // The client does not read its responses, and their memory is needed now.
-                stream.abort();
-            }
-            return;
-        }
-        let reads = !stopping && connection.has_room() && unsent < most;
-        let answered = poll_fn(|cx| {
-            // Evicted connections are woken here.
-            let answered = connection.poll_answers(cx, &mut answers);
-            if connection.evicted().is_some() { Poll::Ready(()) } else { answered }
-        });
-        let moved = poll_fn(|cx| {
-            entry.remember(cx);
-            if connections.is_stopping() != stopping {
-                return Poll::Ready(Ok(false));
-            }
-            // The wait ends once the bytes that were unsent at its start are sent: further responses have room then.
-            if unsent > 0
-                && let Poll::Ready(flushed) = stream.poll_flush(cx)
-            {
-                return Poll::Ready(flushed.map(|()| false));
-            }
-            if reads {
-                return stream.poll_read(cx, &mut came, READ).map(|read| read.map(|count| count == 0));
-            }
-            // Bytes also arrive while none are read.
-            connection.hold(BufferedBytes { received: came.len() + stream.unread(), ..held });
-            Poll::Pending
-        });
-        match race(&runtime, answered, moved).await {
-            Either::First(()) => {
-                owed -= answers.len();
-                for answer in answers.drain(..) {
-                    put_answer(&mut out, &answer);
-                    pool.recycle(answer);
-                }
-                stream.write(&mut out);
-                out.shrink_to(MAX_IDLE_CAPACITY);
-            }
-            Either::Second(Ok(end)) => ended |= end,
-            Either::Second(Err(_)) => return,
-        }
-        if ended {
-            // The client has closed its stream, so it expects no further responses.
-            return stream.close();
-        }
-    }
+    let group = group.into();
+    // No other client would find a key in the wrong group. The replica refuses an empty request.
+    let accepts = |request: &[u8]| group.serves(request.get(REQUEST_HEADER..).unwrap_or_default());
+    let route = RequestRoute { group: group.id, accepts: &accepts, always_responds: true };
+    serve_client(runtime, stream, connection, route, connections).await;
 }

@@ -1,9 +1,9 @@
 //! The replicas of a cluster on loopback: their addresses, data directories, processes and logs.
 
-use super::process::{run_to_success, signal};
 use super::{ChildProcess, PATIENCE, POLL_INTERVAL, PortPool, loopback, poll};
 use crate::access::{Access, RespConnection};
 use seedfast_kv::resp::answer::RespValue;
+use seedfast_node::__private::launcher::{run_to_success, signal};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;

@@ -131,7 +131,7 @@ impl Archive {
         }
         // The text is as it was written, so it is not damaged.
         let identity = identity::parse(&text).map_err(|why| match why {
-            UnusableIdentity::Newer(_) => Unusable::Directory(path.to_owned(), why),
+            UnusableIdentity::Newer(..) => Unusable::Directory(path.to_owned(), why),
             _ => Unusable::Directory(path.to_owned(), UnusableIdentity::Unknown),
         })?;
         let mut at = HEADER as u64 + text_length;

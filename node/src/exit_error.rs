@@ -5,31 +5,36 @@ use std::process::ExitCode;
 /// The reason why the program terminates, and its exit code.
 #[derive(Debug, thiserror::Error)]
 #[error("{sentence}")]
-pub(crate) struct ExitError {
+pub struct ExitError {
     code: u8,
     sentence: String,
 }
 
 impl ExitError {
-    /// Creates an error with code 1: the journal or backup to be inspected, saved or restored is damaged, or the
-    /// leader did not move.
-    pub(crate) fn wrong(sentence: impl Into<String>) -> Self {
+    /// Creates an error with code 1: the journal or backup to be inspected, saved or restored is damaged, the
+    /// leader did not move, or a request was not executed.
+    pub fn wrong(sentence: impl Into<String>) -> Self {
         ExitError { code: 1, sentence: sentence.into() }
     }
 
     /// Creates an error with code 2: the arguments are invalid, or this machine or this data directory does not allow
     /// the command. Nothing was changed.
-    pub(crate) fn usage(sentence: impl Into<String>) -> Self {
+    pub fn usage(sentence: impl Into<String>) -> Self {
         ExitError { code: 2, sentence: sentence.into() }
     }
 
     /// Creates an error with code 3: a running replica cannot continue.
-    pub(crate) fn halted(sentence: impl Into<String>) -> Self {
+    pub fn halted(sentence: impl Into<String>) -> Self {
         ExitError { code: 3, sentence: sentence.into() }
     }
 
+    /// Creates an error with code 4: a request may have been executed, or may be executed later.
+    pub fn in_doubt(sentence: impl Into<String>) -> Self {
+        ExitError { code: 4, sentence: sentence.into() }
+    }
+
     /// Returns the exit code.
-    pub(crate) fn code(&self) -> ExitCode {
+    pub fn code(&self) -> ExitCode {
         ExitCode::from(self.code)
     }
 }

@@ -1,41 +1,36 @@
 //! The real runtime, with TLS around its streams wherever there is a certificate for them.
 
 use super::{Audience, Credentials, RdmaUse, SecureStream};
-use crate::access::client_of;
-use rustls::ServerConnection;
-use seedfast_core::runtime::{Error, Listener, Membership, Runtime};
-use seedfast_core::transport::{Limits, Mesh};
-use seedfast_core::{Now, ObservationKind};
+use seedfast_boundary::{Now, ObservationKind};
+use seedfast_runtime::runtime::{Error, Listener, Membership, Runtime};
+use seedfast_runtime::transport::{Limits, Mesh};
 use seedfast_runtime_real::{RDMA_PREFIX, RealDevice, RealListener, RealRuntime, RealTask};
-use std::fs::File;
-use std::io::Write;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
+/// Receives the observations of a process.
+pub type ObservationSink = Rc<dyn Fn(ObservationKind, &[u8])>;
+
 /// The runtime of the transport: it listens for peers and connects to them.
 #[derive(Clone)]
-pub(crate) struct SecureRuntime {
-    pub(crate) real: RealRuntime,
-    pub(crate) credentials: Credentials,
-    pub(crate) rdma: RdmaUse,
-    /// The file that receives the observations of the replica, if a simulator runs this program and asks for them.
-    pub(crate) observations: Option<Rc<File>>,
+pub struct SecureRuntime {
+    pub real: RealRuntime,
+    pub credentials: Credentials,
+    pub rdma: RdmaUse,
+    /// Without a sink, the process produces no observations.
+    pub observations: Option<ObservationSink>,
 }
 
-pub(crate) struct SecureListener {
+pub struct SecureListener {
     /// One for each transport, all at the same address.
     listeners: Vec<RealListener>,
     audience: Audience,
-    pub(crate) credentials: Credentials,
+    pub credentials: Credentials,
 }
 
 impl SecureRuntime {
     /// Listens at `address` with the certificate for `audience`.
-    pub(crate) async fn listen_for(
-        &self,
-        audience: Audience,
-        address: &str,
-    ) -> Result<SecureListener, Error> {
+    pub async fn listen_for(&self, audience: Audience, address: &str) -> Result<SecureListener, Error> {
         let rdma = if matches!(audience, Audience::Peers) { self.rdma } else { RdmaUse::Never };
         Ok(SecureListener {
             listeners: rdma.listen(&self.real, address).await?,
@@ -60,14 +55,11 @@ impl Listener for SecureListener {
             let secrets: Vec<String> = secrets.all().cloned().collect();
             return Poll::Ready(Ok(SecureStream::with_secret(socket, &secrets, true, || {})));
         }
-        let config = match self.audience {
-            Audience::Peers => self.credentials.current().from_peers.clone(),
-            Audience::Clients => self.credentials.current().from_clients.clone(),
-            Audience::Monitoring => None,
-        };
-        let tls =
-            config.map(ServerConnection::new).transpose().map_err(|why| Error::Invalid(why.to_string()))?;
-        Poll::Ready(Ok(SecureStream::new(socket, tls.map(Into::into))))
+        #[cfg(feature = "tls")]
+        if let Some(tls) = self.credentials.current().tls.accept(self.audience)? {
+            return Poll::Ready(Ok(SecureStream::with_tls(socket, tls.into())));
+        }
+        Poll::Ready(Ok(SecureStream::plain(socket)))
     }
 }
 
@@ -88,9 +80,11 @@ impl Runtime for SecureRuntime {
         if let Some((secret, on_proven)) = self.credentials.secret_for(address) {
             return Ok(SecureStream::with_secret(socket, &[secret], false, on_proven));
         }
-        let config = self.credentials.current().to_peers.clone();
-        let tls = config.map(|config| client_of(config, address)).transpose().map_err(Error::Invalid)?;
-        Ok(SecureStream::new(socket, tls.map(Into::into)))
+        #[cfg(feature = "tls")]
+        if let Some(tls) = self.credentials.current().tls.connect(address)? {
+            return Ok(SecureStream::with_tls(socket, tls.into()));
+        }
+        Ok(SecureStream::plain(socket))
     }
 
     fn observing(&self) -> bool {
@@ -98,9 +92,8 @@ impl Runtime for SecureRuntime {
     }
 
     fn observe(&self, kind: ObservationKind, bytes: &[u8]) {
-        if let Some(mut file) = self.observations.as_deref() {
-            // The replica must behave the same whether or not its observations arrive.
-            let _ = file.write_all(&[&[kind.0], bytes].concat());
+        if let Some(sink) = &self.observations {
+            sink(kind, bytes);
         }
     }
 

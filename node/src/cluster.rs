@@ -8,21 +8,20 @@
 //! another host and port. Without a slash the port for clients is [`CLIENTS_ABOVE`] above the one for replicas. Every
 //! replica needs the addresses of all others, because a follower redirects clients to the leader.
 
-use seedfast_core::id::MAX_NODES;
-use seedfast_core::{ClusterId, NodeId, PeerSet};
+use seedfast_boundary::id::MAX_NODES;
+use seedfast_boundary::{NodeId, PeerSet};
 use std::fmt;
 use std::str::FromStr;
-use twox_hash::XxHash3_128;
 
 /// Default distance from the port for replicas up to the port for clients.
-pub(crate) const CLIENTS_ABOVE: u16 = 1000;
+pub const CLIENTS_ABOVE: u16 = 1000;
 
 /// A host and a port.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct HostPort {
+pub struct HostPort {
     /// A name, an IPv4 address, or an IPv6 address without its brackets.
-    pub(crate) host: String,
-    pub(crate) port: u16,
+    pub host: String,
+    pub port: u16,
 }
 
 impl FromStr for HostPort {
@@ -58,17 +57,17 @@ impl fmt::Display for HostPort {
 
 /// One replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ClusterMember {
-    pub(crate) node: NodeId,
+pub struct ClusterMember {
+    pub node: NodeId,
     /// The address for other replicas.
-    pub(crate) peers: HostPort,
+    pub peers: HostPort,
     /// The address for clients.
-    pub(crate) clients: HostPort,
+    pub clients: HostPort,
 }
 
 impl ClusterMember {
     /// Whether the two replicas cannot run at the same time.
-    pub(crate) fn shares_address(&self, other: &ClusterMember) -> bool {
+    pub fn shares_address(&self, other: &ClusterMember) -> bool {
         [&self.peers, &self.clients]
             .into_iter()
             .any(|address| [&other.peers, &other.clients].contains(&address))
@@ -77,8 +76,8 @@ impl ClusterMember {
 
 /// All replicas of a cluster, in ascending order of their numbers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Cluster {
-    pub(crate) replicas: Vec<ClusterMember>,
+pub struct Cluster {
+    pub replicas: Vec<ClusterMember>,
 }
 
 impl Cluster {
@@ -86,7 +85,7 @@ impl Cluster {
     ///
     /// # Errors
     /// No replica has this number.
-    pub(crate) fn replica(&self, node: NodeId) -> Result<&ClusterMember, String> {
+    pub fn replica(&self, node: NodeId) -> Result<&ClusterMember, String> {
         self.replicas.iter().find(|replica| replica.node == node).ok_or_else(|| {
             format!(
                 "--id {} is not among the replicas of --cluster {self}: add it there, or correct it",
@@ -96,46 +95,14 @@ impl Cluster {
     }
 
     /// Returns all voting replicas.
-    pub(crate) fn voters(&self) -> PeerSet {
+    pub fn voters(&self) -> PeerSet {
         self.replicas.iter().map(|replica| replica.node).collect()
     }
 
     /// Returns the members with their peer addresses, which identify a cluster without a name.
-    pub(crate) fn peers(&self) -> String {
+    pub fn peers(&self) -> String {
         let peers = self.replicas.iter().map(|replica| format!("{}={}", replica.node.0, replica.peers));
         peers.collect::<Vec<_>>().join(",")
-    }
-
-    /// Returns the cluster's ID, which every node computes for itself. It depends on the numbers of the replicas, on
-    /// the size of their devices (which limits the store and must be the same for all), on the number of groups,
-    /// on the name of a user's state machine, and on the cluster's name or, without a name, on the peer addresses.
-    pub(crate) fn id(&self, name: Option<&str>, size: u64, groups: u8, machine: Option<&str>) -> ClusterId {
-        self.hashed(2, name, size, groups, machine)
-    }
-
-    /// Returns the ID that release 0.1.0 gave the cluster.
-    pub(crate) fn legacy_id(&self, name: Option<&str>, size: u64) -> ClusterId {
-        self.hashed(1, name, size, 1, None)
-    }
-
-    fn hashed(
-        &self,
-        rule: u8,
-        name: Option<&str>,
-        size: u64,
-        groups: u8,
-        machine: Option<&str>,
-    ) -> ClusterId {
-        let numbers: Vec<String> = self.replicas.iter().map(|replica| replica.node.0.to_string()).collect();
-        let what = match name {
-            Some(name) => format!("name {name}\nnodes {}\nsize {size}\n", numbers.join(",")),
-            None => format!("peers {}\nsize {size}\n", self.peers()),
-        };
-        let groups = if groups > 1 { format!("groups {groups}\n") } else { String::new() };
-        let machine = machine.map(|machine| format!("machine {machine}\n")).unwrap_or_default();
-        ClusterId(XxHash3_128::oneshot(
-            format!("seedfast-kv cluster {rule}\n{what}{groups}{machine}").as_bytes(),
-        ))
     }
 }
 
@@ -166,7 +133,7 @@ impl FromStr for Cluster {
 }
 
 /// Parses one entry of the list.
-pub(crate) fn replica(entry: &str) -> Result<ClusterMember, String> {
+pub fn replica(entry: &str) -> Result<ClusterMember, String> {
     let form = || {
         format!(
             "{entry:?} is not a valid replica: write id=host:port, or id=host:port/clientport, as in 1=127.0.0.1:7101"
@@ -202,6 +169,23 @@ pub(crate) fn replica(entry: &str) -> Result<ClusterMember, String> {
         return Err(format!("replica {number}: other replicas cannot connect to port 0; specify a port"));
     }
     Ok(ClusterMember { node: NodeId(number), peers, clients })
+}
+
+/// Parses the id of a replica.
+pub fn node(text: &str) -> Result<NodeId, String> {
+    match text.parse() {
+        Ok(number @ 0..=63) => Ok(NodeId(number)),
+        _ => Err("replica ids range from 0 to 63".into()),
+    }
+}
+
+/// Checks the name of a cluster or of a state machine.
+pub fn name(text: &str) -> Result<String, String> {
+    let sane = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    match text.len() {
+        1..=64 if text.chars().all(sane) => Ok(text.into()),
+        _ => Err("a name has 1 to 64 letters, digits, dots, dashes and underscores".into()),
+    }
 }
 
 impl fmt::Display for Cluster {
@@ -269,20 +253,5 @@ mod tests {
             let error = text.parse::<Cluster>().expect_err(text);
             assert!(error.contains(part), "{text}: {error}");
         }
-    }
-
-    #[test]
-    fn the_id_of_a_cluster_depends_on_its_name_or_peers_and_on_the_device_size() {
-        let (here, moved) = (parse("1=a:1,2=b:1/6379"), parse("2=c:1,1=a:1"));
-        assert_ne!(here.id(None, 1, 1, None), moved.id(None, 1, 1, None));
-        assert_ne!(here.id(None, 1, 1, None), here.id(None, 1, 1, Some("bank")));
-        assert_ne!(here.id(None, 1, 1, None), here.id(None, 2, 1, None));
-        assert_ne!(here.id(None, 1, 1, None), here.id(Some("x"), 1, 1, None));
-        assert_eq!(here.id(Some("x"), 1, 1, None), moved.id(Some("x"), 1, 1, None));
-        assert_eq!(
-            here.id(None, 1, 1, None),
-            parse("2=b:1,1=a:1").id(None, 1, 1, None),
-            "where clients are served may change"
-        );
     }
 }

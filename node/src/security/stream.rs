@@ -2,22 +2,21 @@
 //! written before its end waits for it.
 
 use super::secret::SecretHandshake;
-use rustls::Connection;
-use seedfast_core::runtime::{Ends, Error, Stream};
+#[cfg(feature = "tls")]
+use super::tls::TlsState;
+use seedfast_runtime::runtime::{Ends, Error, Stream};
 use seedfast_runtime_real::RealStream;
 use std::cell::Cell;
-use std::io::{BufRead, Write};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 use tracing::warn;
 
-/// Maximum number of bytes that are taken from the socket at once, and that an empty buffer keeps.
-const CHUNK: usize = 16 << 10;
 /// Minimum interval between two warnings about failed connections, which anyone can cause.
 const WARNINGS: Duration = Duration::from_secs(5);
 
-pub(crate) struct SecureStream {
+pub struct SecureStream {
     socket: RealStream,
+    #[cfg(feature = "tls")]
     tls: Option<Box<TlsState>>,
     /// The exchange of proofs, until the other end has proven itself.
     unproven: Option<Box<UnprovenState>>,
@@ -32,23 +31,19 @@ struct UnprovenState {
     on_proven: Box<dyn FnOnce()>,
 }
 
-struct TlsState {
-    connection: Connection,
-    /// Received records that are not decrypted yet.
-    received: Vec<u8>,
-    /// An empty buffer for the next records to send.
-    spare: Vec<u8>,
-}
-
 impl SecureStream {
-    pub(crate) fn new(mut socket: RealStream, tls: Option<Connection>) -> Self {
-        let tls = tls.map(|mut connection| {
-            // Records go to the socket at once, whose backlog the callers limit.
-            connection.set_buffer_limit(None);
-            let mut tls = Box::new(TlsState { connection, received: Vec::new(), spare: Vec::new() });
-            tls.send(&mut socket);
-            tls
-        });
+    pub(crate) fn plain(socket: RealStream) -> Self {
+        SecureStream {
+            socket,
+            #[cfg(feature = "tls")]
+            tls: None,
+            unproven: None,
+        }
+    }
+
+    #[cfg(feature = "tls")]
+    pub(crate) fn with_tls(mut socket: RealStream, connection: rustls::Connection) -> Self {
+        let tls = Some(Box::new(TlsState::new(connection, &mut socket)));
         SecureStream { socket, tls, unproven: None }
     }
 
@@ -68,7 +63,7 @@ impl SecureStream {
             held: Vec::new(),
             on_proven: Box::new(on_proven),
         }));
-        SecureStream { socket, tls: None, unproven }
+        SecureStream { unproven, ..SecureStream::plain(socket) }
     }
 
     fn poll_proven(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
@@ -95,34 +90,7 @@ impl SecureStream {
     }
 }
 
-impl TlsState {
-    fn send(&mut self, socket: &mut RealStream) {
-        while self.connection.wants_write() {
-            self.connection.write_tls(&mut self.spare).expect("a vector takes all bytes");
-        }
-        socket.write(&mut self.spare);
-        self.spare.shrink_to(CHUNK);
-    }
-
-    /// Decrypts some more records. Returns false at the end of the stream.
-    fn poll_records(&mut self, cx: &mut Context<'_>, socket: &mut RealStream) -> Poll<Result<bool, Error>> {
-        // Many clients close without a notice. That truncates no request, because each has a length or a terminator.
-        if self.received.is_empty() && ready!(socket.poll_read(cx, &mut self.received, CHUNK))? == 0 {
-            return Poll::Ready(Ok(false));
-        }
-        let taken = self.connection.read_tls(&mut &self.received[..]).map_err(|_| Error::Broken)?;
-        self.received.drain(..taken);
-        self.received.shrink_to(CHUNK);
-        let result = self.connection.process_new_packets();
-        self.send(socket);
-        let explain = |why| {
-            format!("a TLS connection failed ({why}): check that both ends use TLS, and their certificates")
-        };
-        Poll::Ready(result.map(|_| taken > 0).map_err(|why| failed(socket, &explain(why))))
-    }
-}
-
-fn failed(socket: &RealStream, why: &str) -> Error {
+pub(super) fn failed(socket: &RealStream, why: &str) -> Error {
     thread_local!(static WARNED: Cell<Option<Instant>> = const { Cell::new(None) });
     if WARNED.get().is_none_or(|at| at.elapsed() >= WARNINGS) {
         WARNED.set(Some(Instant::now()));
@@ -140,43 +108,30 @@ impl Stream for SecureStream {
         most: usize,
     ) -> Poll<Result<usize, Error>> {
         ready!(self.poll_proven(cx))?;
-        let Some(tls) = &mut self.tls else { return self.socket.poll_read(cx, into, most) };
-        let mut count = 0;
-        while count < most {
-            let mut reader = tls.connection.reader();
-            match reader.fill_buf() {
-                Ok([]) => break,
-                Ok(plain) => {
-                    let length = plain.len().min(most - count);
-                    into.extend_from_slice(&plain[..length]);
-                    reader.consume(length);
-                    count += length;
-                }
-                Err(_) => match tls.poll_records(cx, &mut self.socket)? {
-                    Poll::Ready(true) => {}
-                    Poll::Pending if count == 0 => return Poll::Pending,
-                    Poll::Pending | Poll::Ready(false) => break,
-                },
-            }
+        #[cfg(feature = "tls")]
+        if let Some(tls) = &mut self.tls {
+            return tls.poll_read(cx, &mut self.socket, into, most);
         }
-        Poll::Ready(Ok(count))
+        self.socket.poll_read(cx, into, most)
     }
 
     fn unread(&self) -> usize {
-        self.socket.unread() + self.tls.as_ref().map_or(0, |tls| tls.received.len())
+        #[cfg(feature = "tls")]
+        if let Some(tls) = &self.tls {
+            return self.socket.unread() + tls.received.len();
+        }
+        self.socket.unread()
     }
 
     fn write(&mut self, bytes: &mut Vec<u8>) {
         if let Some(unproven) = &mut self.unproven {
             return unproven.held.append(bytes);
         }
-        let Some(tls) = &mut self.tls else { return self.socket.write(bytes) };
-        // This fails only if the keys are used up. No later bytes may follow the gap.
-        if tls.connection.writer().write_all(bytes).is_err() {
-            self.socket.abort();
+        #[cfg(feature = "tls")]
+        if let Some(tls) = &mut self.tls {
+            return tls.write(&mut self.socket, bytes);
         }
-        bytes.clear();
-        tls.send(&mut self.socket);
+        self.socket.write(bytes);
     }
 
     fn backlog(&self) -> usize {
@@ -188,9 +143,9 @@ impl Stream for SecureStream {
     }
 
     fn close(&mut self) {
+        #[cfg(feature = "tls")]
         if let Some(tls) = &mut self.tls {
-            tls.connection.send_close_notify();
-            tls.send(&mut self.socket);
+            tls.close(&mut self.socket);
         }
         self.socket.close();
     }

@@ -94,6 +94,6 @@ pub fn read_authorities(path: &Path) -> Result<RootCertStore, String> {
 }
 
 /// Reads the first private key in a PEM file.
-pub(crate) fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
+pub fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
     read(path, 1, "unencrypted private key", "pkey").map(|mut keys| keys.remove(0))
 }

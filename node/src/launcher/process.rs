@@ -72,7 +72,7 @@ pub fn signal(child: &Child, name: &str) -> io::Result<()> {
 }
 
 /// Runs a command silently. If it fails, the error contains its standard error.
-pub(super) fn run_to_success(command: &mut Command) -> io::Result<()> {
+pub fn run_to_success(command: &mut Command) -> io::Result<()> {
     let output = command.stdin(Stdio::null()).output().map_err(|why| not_started(command, &why))?;
     if output.status.success() {
         return Ok(());

@@ -24,18 +24,18 @@ static LINES: OnceLock<LogQueue> = OnceLock::new();
 
 /// The options for log messages.
 #[derive(Args, Clone, Copy)]
-pub(crate) struct LogOptions {
+pub struct LogOptions {
     /// Log level of the messages on standard error [default: info, and warn for `local`]
     #[arg(long = "log", value_enum, value_name = "LEVEL")]
-    pub(crate) level: Option<LogLevel>,
+    pub level: Option<LogLevel>,
     /// Format of log messages
     #[arg(long = "log-format", value_enum, value_name = "FORMAT", default_value = "text")]
-    pub(crate) format: LogFormat,
+    pub format: LogFormat,
 }
 
 /// The log level. Each level includes the messages of those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum LogLevel {
+pub enum LogLevel {
     Off,
     Error,
     Warn,
@@ -45,19 +45,19 @@ pub(crate) enum LogLevel {
 
 /// The format of log messages, which take one line each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum LogFormat {
+pub enum LogFormat {
     Text,
     Json,
 }
 
 /// Returns the name of a level or a format on the command line.
-pub(crate) fn word(value: impl ValueEnum) -> String {
+pub fn word(value: impl ValueEnum) -> String {
     value.to_possible_value().expect("no value is skipped").get_name().to_owned()
 }
 
 impl LogOptions {
     /// Installs the logger.
-    pub(crate) fn begin(self) {
+    pub fn begin(self) {
         let level = match self.level.unwrap_or(LogLevel::Info) {
             LogLevel::Off => LevelFilter::OFF,
             LogLevel::Error => LevelFilter::ERROR,
@@ -135,7 +135,7 @@ fn write(mut into: impl Write, items: &Receiver<LogTask>, dropped: &AtomicU64) {
 }
 
 /// Waits until the log messages so far are written, for a limited time. Called before the process ends.
-pub(crate) fn flush() {
+pub fn flush() {
     let Some(lines) = LINES.get() else { return };
     let (done, written) = sync_channel(1);
     if lines.queue.try_send(LogTask::Flush(done)).is_ok() {

@@ -1,9 +1,9 @@
 //! Selects TCP or RDMA for the connections between replicas (`docs/operating/rdma.md`).
 
 use crate::exit_error::ExitError;
-use seedfast_core::Duration;
-use seedfast_core::runtime::race::{Either, race};
-use seedfast_core::runtime::{Error, Runtime};
+use seedfast_boundary::Duration;
+use seedfast_runtime::runtime::race::{Either, race};
+use seedfast_runtime::runtime::{Error, Runtime};
 use seedfast_runtime_real::{RDMA_PREFIX, RealListener, RealRuntime, RealStream, check_rdma};
 use tracing::{info, warn};
 
@@ -12,7 +12,7 @@ const RDMA_ATTEMPT: Duration = Duration::from_secs(1);
 
 /// When replicas use RDMA.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum RdmaUse {
+pub enum RdmaUse {
     /// Use TCP
     #[default]
     Never,
@@ -27,7 +27,7 @@ impl RdmaUse {
     ///
     /// # Errors
     /// RDMA is required and missing.
-    pub(crate) fn available(self) -> Result<Self, ExitError> {
+    pub fn available(self) -> Result<Self, ExitError> {
         match (self, (self != RdmaUse::Never).then(check_rdma)) {
             (RdmaUse::Require, Some(Err(why))) => {
                 Err(ExitError::usage(format!("{why}: set RDMA up, or allow TCP with --rdma prefer")))

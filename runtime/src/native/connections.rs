@@ -1,10 +1,10 @@
 //! The native clients of a node, which are all disconnected when the node stops.
 
+use crate::runtime::remember;
 use alloc::collections::BTreeMap;
 use alloc::rc::Rc;
 use core::cell::{Cell, RefCell};
 use core::task::{Context, Waker};
-use seedfast_core::runtime::remember;
 
 /// The native clients of a node. Clones refer to the same ones.
 #[derive(Clone, Default)]

@@ -1,6 +1,6 @@
 //! Who may connect: certificates or a secret for peers, TLS and passwords for clients (`docs/operating/security.md`).
 //!
-//! [`stream`] puts TLS around a stream, and [`runtime`] around all streams of a runtime, so that neither the transport
+//! `stream` puts TLS around a stream, and `runtime` around all streams of a runtime, so that neither the transport
 //! nor the connections of clients depend on it.
 
 mod flags;
@@ -8,27 +8,22 @@ mod peer_transport;
 mod runtime;
 mod secret;
 mod stream;
+#[cfg(feature = "tls")]
+mod tls;
 
-use crate::access::{
-    LONGEST_PASSWORD, PasswordFile, provider, read_authorities, read_bytes, read_certificates, read_key,
-    trusting,
-};
+use crate::access::{LONGEST_PASSWORD, PasswordFile, check_tls_feature, read_bytes};
 use crate::exit_error::ExitError;
 use clap::Args;
-pub(crate) use peer_transport::RdmaUse;
-pub(crate) use runtime::{SecureListener, SecureRuntime};
-use rustls::client::Resumption;
-use rustls::pki_types::UnixTime;
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
-use rustls::{ClientConfig, ConfigBuilder, ServerConfig, WantsVerifier};
+pub use peer_transport::RdmaUse;
+pub use runtime::{ObservationSink, SecureListener, SecureRuntime};
 use secret::SHORTEST_SECRET;
-use seedfast_core::runtime::{Stream, read, write_all};
+use seedfast_runtime::runtime::{Stream, read, write_all};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-pub(crate) use stream::SecureStream;
+pub use stream::SecureStream;
 use subtle::ConstantTimeEq;
 use tracing::{info, warn};
 
@@ -38,7 +33,7 @@ const RELOAD: Duration = Duration::from_secs(1);
 /// The files with certificates, keys and passwords.
 #[derive(Args, Clone)]
 #[command(next_help_heading = "Security (changed files are reloaded)")]
-pub(crate) struct SecurityOptions {
+pub struct SecurityOptions {
     /// The authority of the peers' certificates; everything that it has signed counts as a replica
     #[arg(long, value_name = "PEM", requires_all = ["peer_cert", "peer_key"])]
     peer_ca: Option<PathBuf>,
@@ -67,7 +62,7 @@ pub(crate) struct SecurityOptions {
 
 /// Who connects to a port.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Audience {
+pub enum Audience {
     Peers,
     Clients,
     /// Monitoring gets no keys or values, and is not authenticated.
@@ -75,11 +70,9 @@ pub(crate) enum Audience {
 }
 
 /// The contents of the files.
-#[derive(Default)]
 struct Secrets {
-    from_peers: Option<Arc<ServerConfig>>,
-    to_peers: Option<Arc<ClientConfig>>,
-    from_clients: Option<Arc<ServerConfig>>,
+    #[cfg(feature = "tls")]
+    tls: tls::TlsConfigs,
     passwords: Option<PasswordFile>,
     peer_secrets: Option<PasswordFile>,
     /// For each address of a peer, the index of the first secret's spelling that the next connection proves.
@@ -95,14 +88,14 @@ impl Secrets {
 
 /// The last valid contents of the files. Connections that are open keep those with which they began.
 #[derive(Clone)]
-pub(crate) struct Credentials(Arc<Mutex<Secrets>>);
+pub struct Credentials(Arc<Mutex<Secrets>>);
 
 impl SecurityOptions {
     /// Reads the files, and from then on again whenever they change.
     ///
     /// # Errors
     /// A file cannot be used.
-    pub(crate) fn watch(&self) -> Result<Credentials, ExitError> {
+    pub fn watch(&self) -> Result<Credentials, ExitError> {
         let (options, mut loaded) = (self.clone(), self.contents());
         let credentials = Credentials(Arc::new(Mutex::new(self.load().map_err(ExitError::usage)?)));
         credentials.current().log_warnings();
@@ -140,7 +133,7 @@ impl SecurityOptions {
         Ok(credentials)
     }
 
-    pub(crate) fn has_peer_tls(&self) -> bool {
+    pub fn has_peer_tls(&self) -> bool {
         self.peer_ca.is_some()
     }
 
@@ -160,53 +153,24 @@ impl SecurityOptions {
     }
 
     fn load(&self) -> Result<Secrets, String> {
+        check_tls_feature(self.peer_ca.is_some() || self.tls_cert.is_some())?;
         let passwords = self.password_file.as_deref().map(PasswordFile::read).transpose()?;
         let read_secrets = |path| PasswordFile::read_secrets(path, SHORTEST_SECRET);
         let peer_secrets = self.peer_secret_file.as_deref().map(read_secrets).transpose()?;
-        let mut secrets = Secrets { passwords, peer_secrets, ..Secrets::default() };
-        let unusable = |certificate: &Path, why| {
-            format!("{} cannot be used with its key ({why}): check both files", certificate.display())
-        };
-        if let (Some(certificate), Some(key)) = (&self.tls_cert, &self.tls_key) {
-            let server = server_builder()
-                .with_no_client_auth()
-                .with_single_cert(read_certificates(certificate)?, read_key(key)?);
-            secrets.from_clients = Some(Arc::new(server.map_err(|why| unusable(certificate, why))?));
-        }
-        if let (Some(authorities), Some(certificate), Some(key)) =
-            (&self.peer_ca, &self.peer_cert, &self.peer_key)
-        {
-            let (roots, chain, key) =
-                (read_authorities(authorities)?, read_certificates(certificate)?, read_key(key)?);
-            let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone().into(), provider())
-                .build()
-                .map_err(|why| why.to_string())?;
-            // Open connections would hide such a mistake until all replicas have it.
-            verifier.verify_client_cert(&chain[0], &chain[1..], UnixTime::now()).map_err(|why| {
-                format!(
-                    "peers would refuse {} ({why}): check its dates and its authority",
-                    certificate.display()
-                )
-            })?;
-            let server = server_builder()
-                .with_client_cert_verifier(verifier)
-                .with_single_cert(chain.clone(), key.clone_key());
-            let client = trusting(roots).with_client_auth_cert(chain, key);
-            let (mut server, mut client) =
-                server.and_then(|server| Ok((server, client?))).map_err(|why| unusable(certificate, why))?;
-            // A resumed session would outlive the certificate that it began with.
-            (server.session_storage, client.resumption) =
-                (Arc::new(NoServerSessionStorage {}), Resumption::disabled());
-            (secrets.from_peers, secrets.to_peers) = (Some(Arc::new(server)), Some(Arc::new(client)));
-        }
-        Ok(secrets)
+        Ok(Secrets {
+            #[cfg(feature = "tls")]
+            tls: self.load_tls()?,
+            passwords,
+            peer_secrets,
+            spelling_for: BTreeMap::new(),
+        })
     }
 
     /// Checks that a port with the bound `address` may be served.
     ///
     /// # Errors
     /// Other machines can reach it without authentication, and the operator has not asked for that.
-    pub(crate) fn check(&self, audience: Audience, address: &str) -> Result<(), ExitError> {
+    pub fn check(&self, audience: Audience, address: &str) -> Result<(), ExitError> {
         if address.parse::<SocketAddr>().is_ok_and(|address| address.ip().to_canonical().is_loopback()) {
             return Ok(());
         }
@@ -237,11 +201,6 @@ impl SecurityOptions {
     }
 }
 
-fn server_builder() -> ConfigBuilder<ServerConfig, WantsVerifier> {
-    let builder = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
-    builder.expect("the default provider has the default versions")
-}
-
 impl Credentials {
     fn current(&self) -> MutexGuard<'_, Secrets> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
@@ -261,12 +220,12 @@ impl Credentials {
     }
 
     /// Whether clients need a password.
-    pub(crate) fn has_password(&self) -> bool {
+    pub fn has_password(&self) -> bool {
         self.current().passwords.is_some()
     }
 
     /// Whether this is one of the passwords. The time that it takes does not show how much of one is right.
-    pub(crate) fn accepts(&self, password: &[u8]) -> bool {
+    pub fn accepts(&self, password: &[u8]) -> bool {
         self.current()
             .passwords
             .iter()
@@ -276,7 +235,7 @@ impl Credentials {
 
     /// Returns whether a native client may continue. If there are passwords, its stream begins with one, after a length
     /// in four bytes, and the reply is one byte: 1 if it is right.
-    pub(crate) async fn admit_native(&self, stream: &mut impl Stream) -> bool {
+    pub async fn admit_native(&self, stream: &mut impl Stream) -> bool {
         if !self.has_password() {
             return true;
         }

@@ -1,12 +1,12 @@
 //! The security flags of a replica, for the commands that it advises.
 
 use super::SecurityOptions;
-use crate::advice::quoted;
+use crate::shell::quoted;
 use std::path::{Path, absolute};
 
 impl SecurityOptions {
     /// Returns the words with which another replica is served in the same way.
-    pub(crate) fn for_serve(&self) -> Vec<String> {
+    pub fn for_serve(&self) -> Vec<String> {
         let files = [
             ("--peer-ca", &self.peer_ca),
             ("--peer-cert", &self.peer_cert),
@@ -21,7 +21,7 @@ impl SecurityOptions {
     }
 
     /// Returns the flags with which a tool is admitted, each after a space.
-    pub(crate) fn for_tools(&self) -> String {
+    pub fn for_tools(&self) -> String {
         let file = |path: &Path| quoted(&text(path));
         // A replica needs no authority of its own certificate for clients, but that of its peers is usually the same.
         let authority = self.tls_cert.as_ref().map(|_| self.peer_ca.as_deref().map_or("PEM".into(), file));

@@ -4,7 +4,7 @@
 ///
 /// # Errors
 /// `text` is not a size.
-pub(crate) fn parse(text: &str) -> Result<u64, String> {
+pub fn parse(text: &str) -> Result<u64, String> {
     let wrong =
         || format!("{text:?} is not a valid size: write a number of bytes, or one with KiB, MiB, GiB or TiB");
     let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
@@ -22,7 +22,7 @@ pub(crate) fn parse(text: &str) -> Result<u64, String> {
 }
 
 /// Returns `bytes` in the largest unit that divides them.
-pub(crate) fn print(bytes: u64) -> String {
+pub fn print(bytes: u64) -> String {
     let units = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")];
     match units.into_iter().find(|(shift, _)| bytes > 0 && bytes.trailing_zeros() >= *shift) {
         Some((shift, unit)) => format!("{}{unit}", bytes >> shift),

@@ -1,0 +1,31 @@
+//! What `seedfast-kv` and the servers of users' protocols share. This crate has no stable interface.
+//!
+//! - `cluster`, `size`: values of flags; `exit_error`: errors with exit codes; `shell`: commands to paste; `log`
+//! - `directory`: how a data directory is created and opened; `identity`: the file that names its owner
+//! - `listeners`, `security`: who may connect, over TCP or RDMA; `access`: the client's side of that
+//! - `shutdown`: the orderly end of a node
+//! - `local`: a whole cluster on this machine; `launcher`: processes and ports for tests and tools
+//!
+//! TLS needs the feature `tls`. The peers' secret and passwords do not.
+#![forbid(unsafe_code)]
+
+use __private::*;
+
+/// All modules. They may change in any release.
+#[doc(hidden)]
+#[path = "."]
+pub mod __private {
+    pub mod access;
+    pub mod cluster;
+    pub mod directory;
+    pub mod exit_error;
+    pub mod identity;
+    pub mod launcher;
+    pub mod listeners;
+    pub mod local;
+    pub mod log;
+    pub mod security;
+    pub mod shell;
+    pub mod shutdown;
+    pub mod size;
+}

@@ -1,0 +1,142 @@
+//! Listeners for peers and clients.
+
+use crate::cluster::HostPort;
+use crate::exit_error::ExitError;
+use crate::security::{Audience, Credentials, SecureListener, SecureRuntime, SecureStream};
+use seedfast_boundary::Duration;
+use seedfast_runtime::runtime::race::{Either, race};
+use seedfast_runtime::runtime::{Error, Membership, Runtime, Stream, accept};
+use seedfast_runtime::transport::{Identification, Limits, Mesh};
+use seedfast_runtime_real::{RealRuntime, RealTask, open_more_files};
+use std::pin::Pin;
+use tracing::{debug, warn};
+
+/// For how long a founder that has never run waits for the members of an existing cluster to object. They connect to the
+/// addresses of their founders at half this interval.
+pub const PROBATION: Duration = Limits::DEFAULT.max_delay.times(2);
+/// Maximum time until a native client has sent its password.
+const PASSWORD: Duration = Duration::from_secs(10);
+/// Maximum time to wait for a resource in use, then the interval between attempts.
+const RELEASE: Duration = Duration::from_secs(2);
+const GLANCE: Duration = Duration::from_millis(10);
+/// Delay before the next accept after a failed one.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Number of file descriptors that clients leave free, so that this replica can always reconnect to its peers and
+/// respond to monitoring.
+pub const RESERVED: u64 = 64;
+/// Minimum interval between two warnings that clients were disconnected for lack of file descriptors.
+const WARNINGS: Duration = Duration::from_secs(10);
+
+/// The task of one connection.
+pub type Visit = Pin<Box<dyn Future<Output = ()>>>;
+
+/// Listens at `address`. `whom` names the expected clients in error messages.
+///
+/// # Errors
+/// The address cannot be used.
+pub async fn listen(
+    runtime: &SecureRuntime,
+    audience: Audience,
+    whom: &str,
+    address: &HostPort,
+) -> Result<SecureListener, ExitError> {
+    let address = address.to_string();
+    let listener = retry_while_in_use(&runtime.real, || runtime.listen_for(audience, &address)).await;
+    listener.map_err(|why| listen_error(whom, &address, &why))
+}
+
+/// Listens for peers at `own`, this node's address in `membership`, and begins to connect to them.
+pub async fn open_mesh(
+    runtime: &SecureRuntime,
+    membership: Membership,
+    identification: Identification,
+    own: &str,
+) -> Result<Mesh<SecureRuntime>, ExitError> {
+    let open = || Mesh::open_identified(runtime, membership.clone(), Limits::DEFAULT, identification.clone());
+    retry_while_in_use(&runtime.real, open).await.map_err(|why| match why {
+        // This error concerns the recorded serials of the peers, not the address.
+        Error::Invalid(what) => ExitError::usage(what),
+        why => listen_error("the other replicas", own, &why),
+    })
+}
+
+/// Returns whether a native client needs no password, or sends a right one in time.
+pub async fn admit(runtime: &RealRuntime, credentials: &Credentials, stream: &mut SecureStream) -> bool {
+    let late = runtime.sleep(runtime.now().monotonic + PASSWORD);
+    matches!(race(runtime, credentials.admit_native(stream), late).await, Either::First(true))
+}
+
+/// Retries `attempt` while its resource is in use. A killed process holds its addresses and files until the kernel has
+/// released its io_uring requests, and a restart right after that must not fail.
+pub async fn retry_while_in_use<T, F: Future<Output = Result<T, Error>>>(
+    runtime: &RealRuntime,
+    mut attempt: impl FnMut() -> F,
+) -> Result<T, Error> {
+    let until = runtime.now().monotonic + RELEASE;
+    loop {
+        match attempt().await {
+            Err(Error::InUse(_)) if runtime.now().monotonic < until => {
+                runtime.sleep(runtime.now().monotonic + GLANCE).await;
+            }
+            had => return had,
+        }
+    }
+}
+
+/// Returns the error for an address at which the process cannot listen.
+fn listen_error(whom: &str, address: &str, why: &Error) -> ExitError {
+    ExitError::usage(match why {
+        Error::InUse(_) => format!(
+            "cannot listen for {whom} at {address}: the address is in use by another process; end that one, or name \
+             another address"
+        ),
+        why => format!("cannot listen for {whom} at {address}: {why}"),
+    })
+}
+
+/// Accepts streams and serves each in its own task, until the returned task is cancelled. Streams that would use one of
+/// the last `reserved` file descriptors are closed.
+pub fn accept_all(
+    runtime: &RealRuntime,
+    whom: &'static str,
+    mut listener: SecureListener,
+    reserved: u64,
+    mut serve_stream: impl FnMut(SecureStream) -> Visit + 'static,
+) -> RealTask {
+    let host = runtime.clone();
+    let usable = open_more_files().map_or(u64::MAX, |files| files - reserved.min(files / 2));
+    runtime.spawn(async move {
+        let mut number = 0_u64;
+        let mut next_warning = host.now().monotonic;
+        loop {
+            match accept(&mut listener).await {
+                // The kernel assigns the lowest free descriptor, so all lower ones are in use.
+                Ok(stream) if stream.ends().is_some_and(|ends| ends.descriptor as u64 >= usable) => {
+                    let now = host.now().monotonic;
+                    if now >= next_warning {
+                        next_warning = now + WARNINGS;
+                        warn!(
+                            "{whom} was disconnected, because the last {reserved} file descriptors are reserved for \
+                             other replicas: raise the limit of open files (ulimit -Hn)"
+                        );
+                    }
+                }
+                Ok(stream) => {
+                    number += 1;
+                    debug!(number, "{whom} connected");
+                    let visit = serve_stream(stream);
+                    // Hundreds of clients with much to parse would otherwise delay heartbeats beyond an election timeout.
+                    host.spawn_background(async move {
+                        visit.await;
+                        debug!(number, "{whom} disconnected");
+                    });
+                }
+                // Most likely no descriptor is free. Clients that disconnect release theirs.
+                Err(why) => {
+                    warn!("{whom} could not be accepted: {why}");
+                    host.sleep(host.now().monotonic + ACCEPT_RETRY_DELAY).await;
+                }
+            }
+        }
+    })
+}

@@ -1,0 +1,174 @@
+//! The certificates of a node, and TLS on one of its streams.
+
+use super::stream::failed;
+use super::{Audience, SecurityOptions};
+use crate::access::{client_of, provider, read_authorities, read_certificates, read_key, trusting};
+use rustls::client::Resumption;
+use rustls::pki_types::UnixTime;
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::{ClientConfig, ConfigBuilder, Connection, ServerConfig, ServerConnection, WantsVerifier};
+use seedfast_runtime::runtime::{Error, Stream};
+use seedfast_runtime_real::RealStream;
+use std::io::{BufRead, Write};
+use std::path::Path;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+/// Maximum number of bytes that are taken from the socket at once, and that an empty buffer keeps.
+const CHUNK: usize = 16 << 10;
+
+#[derive(Default)]
+pub(super) struct TlsConfigs {
+    from_peers: Option<Arc<ServerConfig>>,
+    to_peers: Option<Arc<ClientConfig>>,
+    from_clients: Option<Arc<ServerConfig>>,
+}
+
+impl TlsConfigs {
+    /// Begins TLS on an accepted stream, if there is a certificate for `audience`.
+    pub(super) fn accept(&self, audience: Audience) -> Result<Option<ServerConnection>, Error> {
+        let config = match audience {
+            Audience::Peers => self.from_peers.clone(),
+            Audience::Clients => self.from_clients.clone(),
+            Audience::Monitoring => None,
+        };
+        config.map(ServerConnection::new).transpose().map_err(|why| Error::Invalid(why.to_string()))
+    }
+
+    /// Begins TLS on a stream to the peer at `address`, if peers have certificates.
+    pub(super) fn connect(&self, address: &str) -> Result<Option<rustls::ClientConnection>, Error> {
+        self.to_peers.clone().map(|config| client_of(config, address)).transpose().map_err(Error::Invalid)
+    }
+}
+
+impl SecurityOptions {
+    pub(super) fn load_tls(&self) -> Result<TlsConfigs, String> {
+        let mut configs = TlsConfigs::default();
+        let unusable = |certificate: &Path, why| {
+            format!("{} cannot be used with its key ({why}): check both files", certificate.display())
+        };
+        if let (Some(certificate), Some(key)) = (&self.tls_cert, &self.tls_key) {
+            let server = server_builder()
+                .with_no_client_auth()
+                .with_single_cert(read_certificates(certificate)?, read_key(key)?);
+            configs.from_clients = Some(Arc::new(server.map_err(|why| unusable(certificate, why))?));
+        }
+        if let (Some(authorities), Some(certificate), Some(key)) =
+            (&self.peer_ca, &self.peer_cert, &self.peer_key)
+        {
+            let (roots, chain, key) =
+                (read_authorities(authorities)?, read_certificates(certificate)?, read_key(key)?);
+            let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone().into(), provider())
+                .build()
+                .map_err(|why| why.to_string())?;
+            // Open connections would hide such a mistake until all replicas have it.
+            verifier.verify_client_cert(&chain[0], &chain[1..], UnixTime::now()).map_err(|why| {
+                format!(
+                    "peers would refuse {} ({why}): check its dates and its authority",
+                    certificate.display()
+                )
+            })?;
+            let server = server_builder()
+                .with_client_cert_verifier(verifier)
+                .with_single_cert(chain.clone(), key.clone_key());
+            let client = trusting(roots).with_client_auth_cert(chain, key);
+            let (mut server, mut client) =
+                server.and_then(|server| Ok((server, client?))).map_err(|why| unusable(certificate, why))?;
+            // A resumed session would outlive the certificate that it began with.
+            (server.session_storage, client.resumption) =
+                (Arc::new(NoServerSessionStorage {}), Resumption::disabled());
+            (configs.from_peers, configs.to_peers) = (Some(Arc::new(server)), Some(Arc::new(client)));
+        }
+        Ok(configs)
+    }
+}
+
+fn server_builder() -> ConfigBuilder<ServerConfig, WantsVerifier> {
+    let builder = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+    builder.expect("the default provider has the default versions")
+}
+
+pub(super) struct TlsState {
+    connection: Connection,
+    /// Received records that are not decrypted yet.
+    pub(super) received: Vec<u8>,
+    /// An empty buffer for the next records to send.
+    spare: Vec<u8>,
+}
+
+impl TlsState {
+    pub(super) fn new(mut connection: Connection, socket: &mut RealStream) -> Self {
+        // Records go to the socket at once, whose backlog the callers limit.
+        connection.set_buffer_limit(None);
+        let mut tls = TlsState { connection, received: Vec::new(), spare: Vec::new() };
+        tls.send(socket);
+        tls
+    }
+
+    pub(super) fn poll_read(
+        &mut self,
+        cx: &mut Context<'_>,
+        socket: &mut RealStream,
+        into: &mut Vec<u8>,
+        most: usize,
+    ) -> Poll<Result<usize, Error>> {
+        let mut count = 0;
+        while count < most {
+            let mut reader = self.connection.reader();
+            match reader.fill_buf() {
+                Ok([]) => break,
+                Ok(plain) => {
+                    let length = plain.len().min(most - count);
+                    into.extend_from_slice(&plain[..length]);
+                    reader.consume(length);
+                    count += length;
+                }
+                Err(_) => match self.poll_records(cx, socket)? {
+                    Poll::Ready(true) => {}
+                    Poll::Pending if count == 0 => return Poll::Pending,
+                    Poll::Pending | Poll::Ready(false) => break,
+                },
+            }
+        }
+        Poll::Ready(Ok(count))
+    }
+
+    pub(super) fn write(&mut self, socket: &mut RealStream, bytes: &mut Vec<u8>) {
+        // This fails only if the keys are used up. No later bytes may follow the gap.
+        if self.connection.writer().write_all(bytes).is_err() {
+            socket.abort();
+        }
+        bytes.clear();
+        self.send(socket);
+    }
+
+    pub(super) fn close(&mut self, socket: &mut RealStream) {
+        self.connection.send_close_notify();
+        self.send(socket);
+    }
+
+    fn send(&mut self, socket: &mut RealStream) {
+        while self.connection.wants_write() {
+            self.connection.write_tls(&mut self.spare).expect("a vector takes all bytes");
+        }
+        socket.write(&mut self.spare);
+        self.spare.shrink_to(CHUNK);
+    }
+
+    /// Decrypts some more records. Returns false at the end of the stream.
+    fn poll_records(&mut self, cx: &mut Context<'_>, socket: &mut RealStream) -> Poll<Result<bool, Error>> {
+        // Many clients close without a notice. That truncates no request, because each has a length or a terminator.
+        if self.received.is_empty() && ready!(socket.poll_read(cx, &mut self.received, CHUNK))? == 0 {
+            return Poll::Ready(Ok(false));
+        }
+        let taken = self.connection.read_tls(&mut &self.received[..]).map_err(|_| Error::Broken)?;
+        self.received.drain(..taken);
+        self.received.shrink_to(CHUNK);
+        let result = self.connection.process_new_packets();
+        self.send(socket);
+        let explain = |why| {
+            format!("a TLS connection failed ({why}): check that both ends use TLS, and their certificates")
+        };
+        Poll::Ready(result.map(|_| taken > 0).map_err(|why| failed(socket, &explain(why))))
+    }
+}

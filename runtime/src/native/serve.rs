@@ -1,0 +1,136 @@
+//! A node's side of one native client's stream.
+
+use super::connections::Connections;
+use super::frame::{find_request, put_answer};
+use crate::buffer::{Buffer, Pool};
+use crate::id::GroupId;
+use crate::runtime::clients::{BufferedBytes, Connection, Evicted};
+use crate::runtime::race::{Either, race};
+use crate::runtime::{Runtime, Stream};
+use alloc::vec::Vec;
+use core::future::poll_fn;
+use core::task::Poll;
+
+/// The maximum number of bytes per read.
+const READ: usize = 16 << 10;
+/// The capacity, in bytes, that an empty buffer may keep.
+const MAX_IDLE_CAPACITY: usize = 16 << 10;
+/// The maximum number of spare buffers of a connection. Buffers of responses are reused for requests.
+const SPARE: usize = 256;
+
+/// Where the requests of a stream go.
+pub struct RequestRoute<'a> {
+    /// The group that receives them.
+    pub group: GroupId,
+    /// Whether a request is passed on as it is. Otherwise an empty one takes its place.
+    pub accepts: &'a dyn Fn(&[u8]) -> bool,
+    /// Whether the process is known to respond to every request.
+    pub always_responds: bool,
+}
+
+/// Forwards the requests of one stream along `route` and returns the responses, until either end closes the stream. When
+/// the node [stops](Connections::stop), it accepts no further request and returns once all pending responses are sent.
+/// If the memory held for its client exceeds [`Limits`](crate::runtime::clients::Limits), the connection is
+/// evicted.
+pub async fn serve_client<R: Runtime>(
+    runtime: R,
+    mut stream: impl Stream,
+    connection: Connection,
+    route: RequestRoute<'_>,
+    connections: Connections,
+) {
+    let entry = connections.enter();
+    let (mut came, mut answers, mut out) = (Vec::new(), Vec::new(), Vec::new());
+    let mut pool = Pool::new(SPARE);
+    let most = connection.limits().responses;
+    let (mut ended, mut owed, mut number) = (false, 0, 0);
+    loop {
+        let stopping = connections.is_stopping();
+        let mut taken = 0;
+        let mut starved = false;
+        // Respect the limit of requests in progress, and take none from a client that does not read its responses.
+        while !stopping && connection.has_room() && stream.backlog() < most {
+            match find_request(&came[taken..], &mut pool) {
+                Ok(Some((request, length))) => {
+                    (taken, owed, number) = (taken + length, owed + 1, number + 1);
+                    let bytes =
+                        if (route.accepts)(&request.bytes) { request.bytes } else { Buffer::default() };
+                    connection.request(route.group, request.session, request.sequence, bytes);
+                }
+                Ok(None) => {
+                    starved = true;
+                    break;
+                }
+                Err(_) => return,
+            }
+        }
+        came.drain(..taken);
+        if came.is_empty() {
+            came.shrink_to(MAX_IDLE_CAPACITY);
+        }
+        if stopping && owed == 0 {
+            let _ = poll_fn(|cx| stream.poll_flush(cx)).await;
+            return stream.close();
+        }
+        let unsent = stream.backlog();
+        // A stream without room is not read, so its end would go unnoticed if the responses never come. It expires
+        // like an incomplete request.
+        let is_stalled = !route.always_responds && !connection.has_room();
+        let held = BufferedBytes {
+            received: came.len() + stream.unread(),
+            unsent,
+            behind: 0,
+            partial: (is_stalled || starved && !came.is_empty()).then_some(number),
+        };
+        connection.hold(held);
+        if let Some(why) = connection.evicted() {
+            if why == Evicted::Memory {
+                // The client does not read its responses, and their memory is needed now.
+                stream.abort();
+            }
+            return;
+        }
+        let reads = !stopping && connection.has_room() && unsent < most;
+        let answered = poll_fn(|cx| {
+            // Evicted connections are woken here.
+            let answered = connection.poll_answers(cx, &mut answers);
+            if connection.evicted().is_some() { Poll::Ready(()) } else { answered }
+        });
+        let moved = poll_fn(|cx| {
+            entry.remember(cx);
+            if connections.is_stopping() != stopping {
+                return Poll::Ready(Ok(false));
+            }
+            // The wait ends once the bytes that were unsent at its start are sent: further responses have room then.
+            if unsent > 0
+                && let Poll::Ready(flushed) = stream.poll_flush(cx)
+            {
+                return Poll::Ready(flushed.map(|()| false));
+            }
+            if reads {
+                return stream.poll_read(cx, &mut came, READ).map(|read| read.map(|count| count == 0));
+            }
+            // Bytes also arrive while none are read.
+            connection.hold(BufferedBytes { received: came.len() + stream.unread(), ..held });
+            Poll::Pending
+        });
+        match race(&runtime, answered, moved).await {
+            Either::First(()) => {
+                // A process may respond twice.
+                owed -= answers.len().min(owed);
+                for answer in answers.drain(..) {
+                    put_answer(&mut out, &answer);
+                    pool.recycle(answer);
+                }
+                stream.write(&mut out);
+                out.shrink_to(MAX_IDLE_CAPACITY);
+            }
+            Either::Second(Ok(end)) => ended |= end,
+            Either::Second(Err(_)) => return,
+        }
+        if ended {
+            // The client has closed its stream, so it expects no further responses.
+            return stream.close();
+        }
+    }
+}
