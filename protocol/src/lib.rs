@@ -2,11 +2,13 @@
 #![forbid(unsafe_code)]
 
 mod definition;
+mod log;
 pub mod prelude;
 mod protocol;
 mod retry;
 
 pub use definition::NodeConfig;
+pub use log::{LogError, LogEvent, TypedLog};
 pub use protocol::Protocol;
 pub use seedfast_boundary as boundary;
 pub use seedfast_typed::node_id;

@@ -1,0 +1,140 @@
+//! What was appended and is not durable yet, and the space that is reserved for it.
+//!
+//! Each batch becomes one write of the journal, so its place in the ring is known when a record is admitted.
+
+use super::LogError;
+use super::format::{LENGTH_PREFIX, PIECE};
+use seedfast_boundary::Buffer;
+use seedfast_boundary::codec::Write;
+use seedfast_runtime::journal::frame::HEADER;
+use seedfast_runtime::journal::{Journal, Layout, record_of};
+use std::collections::VecDeque;
+
+pub(super) struct LogBacklog<R> {
+    layout: Layout,
+    /// The writes that have not begun. Only the first one can be a checkpoint.
+    writes: VecDeque<QueuedWrite>,
+    records: VecDeque<PendingRecord<R>>,
+    /// The sum of the lengths of `records`.
+    pending_bytes: u64,
+    /// Number of bytes of the ring that are free after all of `writes`.
+    free: u64,
+    /// The number of the latest checkpoint, until it is durable.
+    pending_checkpoint: Option<u64>,
+    records_since_checkpoint: u64,
+    checkpoint_interval: Option<u32>,
+}
+
+pub(super) struct QueuedWrite {
+    pub(super) content: WriteContent,
+    /// The number up to which this write makes records and checkpoints durable.
+    pub(super) last: u64,
+    free_before: u64,
+}
+
+pub(super) enum WriteContent {
+    Batch(Vec<u8>),
+    Checkpoint(Buffer),
+}
+
+struct PendingRecord<R> {
+    number: u64,
+    length: u64,
+    record: R,
+}
+
+impl<R> LogBacklog<R> {
+    pub(super) fn new(journal: &Journal, recovered_records: u64, checkpoint_interval: Option<u32>) -> Self {
+        LogBacklog {
+            layout: *journal.layout(),
+            writes: VecDeque::new(),
+            records: VecDeque::new(),
+            pending_bytes: 0,
+            free: journal.free(),
+            pending_checkpoint: None,
+            records_since_checkpoint: recovered_records,
+            checkpoint_interval,
+        }
+    }
+
+    pub(super) fn push_record(&mut self, number: u64, record: R, bytes: &[u8]) -> Result<(), LogError> {
+        check_length(bytes, self.layout.segment - (HEADER + LENGTH_PREFIX) as u64)?;
+        let length = LENGTH_PREFIX + bytes.len();
+        // Checkpoints free the ring before they are written, so it does not bound the memory if the device stalls.
+        if self.pending_bytes + length as u64 > 2 * self.layout.lap() {
+            return Err(LogError::Full);
+        }
+        if let Some(write) = self.writes.back_mut()
+            && let WriteContent::Batch(batch) = &mut write.content
+            && let Some(free) = free_after(&self.layout, write.free_before, batch.len() + length)
+        {
+            batch.block(bytes);
+            write.last = number;
+            self.free = free;
+        } else {
+            let free = free_after(&self.layout, self.free, length).ok_or(LogError::Full)?;
+            let mut batch = Vec::with_capacity(length);
+            batch.block(bytes);
+            let content = WriteContent::Batch(batch);
+            self.writes.push_back(QueuedWrite { content, last: number, free_before: self.free });
+            self.free = free;
+        }
+        self.records.push_back(PendingRecord { number, length: length as u64, record });
+        self.pending_bytes += length as u64;
+        self.records_since_checkpoint += 1;
+        Ok(())
+    }
+
+    /// Queues a checkpoint in place of all writes that have not begun, whose effects it contains.
+    pub(super) fn push_checkpoint(&mut self, number: u64, bytes: Buffer) -> Result<(), LogError> {
+        check_length(&bytes, self.layout.area_capacity(PIECE))?;
+        let free_before = self.writes.front().map_or(self.free, |write| write.free_before);
+        self.writes.clear();
+        self.writes.push_back(QueuedWrite {
+            content: WriteContent::Checkpoint(bytes),
+            last: number,
+            free_before,
+        });
+        // The journal keeps the segment that it wrote last, and continues in the rest of it.
+        self.free = self.layout.lap() - self.layout.segment + free_before % self.layout.segment;
+        self.pending_checkpoint = Some(number);
+        self.records_since_checkpoint = 0;
+        Ok(())
+    }
+
+    pub(super) fn needs_checkpoint(&self) -> bool {
+        let is_due =
+            self.checkpoint_interval.is_some_and(|records| self.records_since_checkpoint >= records.into());
+        self.pending_checkpoint.is_none() && (is_due || self.free <= self.layout.lap() / 2)
+    }
+
+    pub(super) fn next_write(&mut self) -> Option<QueuedWrite> {
+        self.writes.pop_front()
+    }
+
+    pub(super) fn records_up_to(&self, last: u64) -> impl Iterator<Item = &R> {
+        self.records.iter().take_while(move |pending| pending.number <= last).map(|pending| &pending.record)
+    }
+
+    /// Removes everything up to the number `last`, and returns the records.
+    pub(super) fn take_durable(&mut self, last: u64) -> Vec<R> {
+        self.pending_checkpoint.take_if(|number| *number <= last);
+        let count = self.records.partition_point(|pending| pending.number <= last);
+        self.pending_bytes -= self.records.range(..count).map(|pending| pending.length).sum::<u64>();
+        self.records.drain(..count).map(|pending| pending.record).collect()
+    }
+}
+
+fn check_length(encoded: &[u8], limit: u64) -> Result<(), LogError> {
+    let bytes = encoded.len() as u64;
+    if bytes > limit { Err(LogError::TooLarge { bytes, limit }) } else { Ok(()) }
+}
+
+/// Returns what remains of `free` bytes after a batch of `length` bytes, if it fits. The free space ends with a segment,
+/// and a batch skips the rest of the current segment if that is too short.
+fn free_after(layout: &Layout, free: u64, length: usize) -> Option<u64> {
+    let size = layout.padded(record_of(length));
+    let rest = free % layout.segment;
+    let skipped = if size > rest { rest } else { 0 };
+    free.checked_sub(skipped + size).filter(|_| size <= layout.segment)
+}

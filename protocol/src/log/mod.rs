@@ -1,0 +1,200 @@
+//! A log of values with checkpoints, stored in the journal of `seedfast-runtime`.
+//!
+//! - `format`: what the journal's fields mean here, and the layout of a device
+//! - `recovery` reads the log back; `backlog` admits records and checkpoints, and `writer` stores them in order
+//! - `operations` stands between the journal and the device
+//! - `damage`: the damage that a simulation must not inject
+
+mod backlog;
+#[cfg(feature = "sim")]
+mod damage;
+mod error;
+mod format;
+mod operations;
+mod recovery;
+mod writer;
+
+#[cfg(feature = "sim")]
+pub(crate) use damage::DamageFilter;
+pub use error::LogError;
+pub(crate) use format::format;
+
+use operations::DeviceOperations;
+use recovery::LogRecovery;
+use seedfast_boundary::{BufferMut, DeviceId, Input, Outbox, Start};
+use seedfast_typed::encode;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::fmt::{self, Debug};
+use std::marker::PhantomData;
+use writer::LogWriter;
+
+/// What a [`TypedLog`] has recovered, or what has become durable.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LogEvent<R, S = ()> {
+    /// The last checkpoint, which the records follow. Only recovery returns one.
+    pub checkpoint: Option<S>,
+    /// The records, oldest first. There are none if only a checkpoint has become durable.
+    pub records: Vec<R>,
+    /// Whether this is the data of earlier incarnations. That is true of the first event, also if the log is empty.
+    pub is_recovery: bool,
+}
+
+/// A durable log of records `R`, whose space is freed by checkpoints `S`. It occupies one disk or NVM device.
+///
+/// Records and checkpoints form one sequence. A crash keeps a prefix of it that contains everything that was reported
+/// durable. Recovery returns the last checkpoint of that prefix and the records after it. If the device is damaged,
+/// belongs to another node or fails, the log halts the process. `docs/protocols/storage.md` has an example and the
+/// limits.
+pub struct TypedLog<R, S = ()> {
+    phase: LogPhase<R>,
+    operations: DeviceOperations,
+    appended: u64,
+    durable: u64,
+    checkpoint: PhantomData<fn(S) -> S>,
+}
+
+enum LogPhase<R> {
+    Closed,
+    Recovering(Box<LogRecovery>),
+    Ready(Box<LogWriter<R>>),
+    Halted,
+}
+
+impl<R, S> Default for TypedLog<R, S> {
+    fn default() -> Self {
+        let operations = DeviceOperations::default();
+        TypedLog { phase: LogPhase::Closed, operations, appended: 0, durable: 0, checkpoint: PhantomData }
+    }
+}
+
+impl<R, S> Debug for TypedLog<R, S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TypedLog").field("appended", &self.appended).field("durable", &self.durable).finish()
+    }
+}
+
+impl<R: Serialize + DeserializeOwned + Debug, S: Serialize + DeserializeOwned> TypedLog<R, S> {
+    /// Starts to recover the log on `device`; [`input`](Self::input) returns the result. The log uses operation numbers
+    /// from 2^31 on, which differ from those of a log on another device.
+    pub fn open(&mut self, start: &Start, device: DeviceId, out: &mut Outbox) {
+        if !matches!(self.phase, LogPhase::Closed) {
+            return self.halt("the log was opened twice: call `TypedLog::open` once, in `start`", out);
+        }
+        let Some(geometry) = start.devices.get(usize::from(device.0)) else {
+            return self.halt(&format!("the log needs device {}: give the node one", device.0), out);
+        };
+        let recovery = self.operations.submit(
+            out,
+            |out| LogRecovery::begin(start, device, *geometry, out),
+            recovery::describe,
+        );
+        self.phase = LogPhase::Recovering(Box::new(recovery));
+    }
+
+    /// Appends a record, which [`input`](Self::input) returns when it is durable. Its space is reserved at once.
+    ///
+    /// # Errors
+    /// If the log is full or has not been recovered, or the record is too large. The log is unchanged then.
+    pub fn append(&mut self, record: R) -> Result<(), LogError> {
+        let number = self.appended + 1;
+        let bytes = encode(&record, BufferMut::new());
+        self.writer()?.backlog.push_record(number, record, &bytes)?;
+        self.appended = number;
+        Ok(())
+    }
+
+    /// Replaces everything that was appended so far with `state`, and makes its space available to further records.
+    /// This also works while the log is full, or another checkpoint is being written.
+    ///
+    /// `state` must include the effect of the [`pending`](Self::pending) records. [`input`](Self::input) still returns
+    /// them, at the latest when the checkpoint is durable, but a recovery that finds the checkpoint does not.
+    ///
+    /// # Errors
+    /// If the log has not been recovered, or the state is too large. The log is unchanged then.
+    pub fn checkpoint(&mut self, state: &S) -> Result<(), LogError> {
+        let number = self.appended + 1;
+        self.writer()?.backlog.push_checkpoint(number, encode(state, BufferMut::new()))?;
+        self.appended = number;
+        Ok(())
+    }
+
+    /// Whether half of the space for records is used, and no checkpoint is pending. In a simulation this is also true
+    /// after a number of records that depends on the seed, so that short runs have checkpoints.
+    pub fn needs_checkpoint(&self) -> bool {
+        matches!(&self.phase, LogPhase::Ready(writer) if writer.backlog.needs_checkpoint())
+    }
+
+    /// Returns the number of records and checkpoints that this incarnation has appended.
+    pub fn appended(&self) -> u64 {
+        self.appended
+    }
+
+    /// Returns how many of the [`appended`](Self::appended) records and checkpoints are durable.
+    pub fn durable(&self) -> u64 {
+        self.durable
+    }
+
+    /// Returns the appended records that [`input`](Self::input) has not returned yet, oldest first.
+    pub fn pending(&self) -> impl Iterator<Item = &R> {
+        let records = match &self.phase {
+            LogPhase::Ready(writer) => Some(writer.backlog.records_up_to(self.appended)),
+            _ => None,
+        };
+        records.into_iter().flatten()
+    }
+
+    /// Processes completions and ends of bursts, all of which it must receive, and ignores other inputs. Writes begin at
+    /// the end of a burst, so what is appended after this call in that turn waits for the next burst.
+    pub fn input(&mut self, input: &Input, out: &mut Outbox) -> Option<LogEvent<R, S>> {
+        self.try_input(input, out).unwrap_or_else(|why| {
+            self.halt(&why, out);
+            None
+        })
+    }
+
+    fn try_input(&mut self, input: &Input, out: &mut Outbox) -> Result<Option<LogEvent<R, S>>, String> {
+        if matches!(input, Input::EndOfBurst) {
+            self.operations.retry(out);
+            if let LogPhase::Ready(writer) = &mut self.phase {
+                writer.flush(&mut self.operations, out);
+            }
+        }
+        let Input::Completed { op, result } = input else { return Ok(None) };
+        let Some(op) = self.operations.complete(*op, result) else { return Ok(None) };
+        if let LogPhase::Ready(writer) = &mut self.phase {
+            let Some(durable) = writer.complete(op, result, out)? else { return Ok(None) };
+            self.durable = durable;
+            let records = writer.backlog.take_durable(durable);
+            return Ok(Some(LogEvent { checkpoint: None, records, is_recovery: false }));
+        }
+        let LogPhase::Recovering(mut recovery) = std::mem::replace(&mut self.phase, LogPhase::Halted) else {
+            unreachable!("a log that is closed or halted has no operations");
+        };
+        let has_ended =
+            self.operations.submit(out, |out| recovery.step(op, result, out), recovery::describe)?;
+        if !has_ended {
+            self.phase = LogPhase::Recovering(recovery);
+            return Ok(None);
+        }
+        let (writer, event) = recovery.finish()?;
+        self.phase = LogPhase::Ready(Box::new(writer));
+        Ok(Some(event))
+    }
+
+    fn writer(&mut self) -> Result<&mut LogWriter<R>, LogError> {
+        match &mut self.phase {
+            LogPhase::Closed => Err(LogError::NotOpen),
+            LogPhase::Recovering(_) => Err(LogError::Recovering),
+            LogPhase::Ready(writer) => Ok(writer),
+            LogPhase::Halted => Err(LogError::Halted),
+        }
+    }
+
+    fn halt(&mut self, why: &str, out: &mut Outbox) {
+        self.phase = LogPhase::Halted;
+        self.operations = DeviceOperations::default();
+        out.halt(why);
+    }
+}
