@@ -4,6 +4,7 @@ mod event;
 mod queue;
 mod status;
 mod timeline;
+pub(crate) mod writes;
 
 pub(crate) use event::{MessageInTransit, QueuedEvent, StreamPayload};
 
@@ -26,6 +27,8 @@ pub(crate) struct WorldContext {
     pub(crate) status: RunStatus,
     /// The outputs of the current turn, and the pool of all buffers.
     pub(crate) out: Outbox,
+    /// `None` unless the descriptions of writes are collected.
+    pub(crate) writes: Option<Vec<writes::DescribedWrite>>,
 }
 
 impl WorldContext {
@@ -37,6 +40,7 @@ impl WorldContext {
             effects: EffectCounters::new(),
             status: RunStatus::default(),
             out: Outbox::new(true),
+            writes: None,
         }
     }
 

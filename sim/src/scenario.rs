@@ -80,3 +80,62 @@ pub trait Scenario: Sync {
     /// One sentence that describes what is wrong with the plan, because a saved plan can hold anything.
     fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String>;
 }
+
+/// Lets one list hold scenarios of different types.
+impl Scenario for Box<dyn Scenario> {
+    fn name(&self) -> &'static str {
+        (**self).name()
+    }
+
+    fn about(&self) -> &'static str {
+        (**self).about()
+    }
+
+    fn planted(&self) -> Option<&'static str> {
+        (**self).planted()
+    }
+
+    fn is_primary(&self) -> bool {
+        (**self).is_primary()
+    }
+
+    fn relative_cost(&self) -> u8 {
+        (**self).relative_cost()
+    }
+
+    fn probes(&self) -> Vec<Probe> {
+        (**self).probes()
+    }
+
+    fn known_failures(&self) -> KnownFailures {
+        (**self).known_failures()
+    }
+
+    fn plan(&self, seed: u64) -> Plan {
+        (**self).plan(seed)
+    }
+
+    fn exploration_scope(&self, seed: u64) -> ExplorationScope {
+        (**self).exploration_scope(seed)
+    }
+
+    fn calm(&self) -> BTreeMap<String, u64> {
+        (**self).calm()
+    }
+
+    fn node_names(&self) -> Vec<String> {
+        (**self).node_names()
+    }
+
+    fn executor(&self) -> Option<&dyn crate::PlanExecutor> {
+        (**self).executor()
+    }
+
+    fn pinned(&self) -> Vec<&'static str> {
+        (**self).pinned()
+    }
+
+    fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
+        (**self).scene(plan, seed)
+    }
+}

@@ -32,6 +32,7 @@ mod turn;
 pub use run::{PlanExecutor, RunOutput, RunRequest};
 
 use crate::clients::ClientModel;
+use crate::context::writes::DescribedWrite;
 use crate::context::{QueuedEvent, WorldContext};
 use crate::deviation::Deviation;
 use crate::evidence::Evidence;
@@ -82,6 +83,16 @@ impl Default for World {
     fn default() -> Self {
         World::new()
     }
+}
+
+/// Calls `run`, which runs one plan, and also returns the writes that its processes have described.
+pub fn with_described_writes<T>(
+    world: &mut World,
+    run: impl FnOnce(&mut World) -> T,
+) -> (T, Vec<DescribedWrite>) {
+    world.cx.writes = Some(Vec::new());
+    let result = run(world);
+    (result, world.cx.writes.take().unwrap_or_default())
 }
 
 impl World {

@@ -289,11 +289,7 @@ impl Node {
             cx.effects.count(Effect::Recovery);
         }
         cx.status.attribute_panics(Some(self.id));
-        if halt_on_panic {
-            crate::panics::turn_or_halt(process, now, input, &mut cx.out);
-        } else {
-            process.turn(now, input, &mut cx.out);
-        }
+        cx.run_turn(process, now, input, halt_on_panic);
         cx.status.attribute_panics(None);
         if self.slow != 0 {
             self.begin_slow_turn(cx);

@@ -224,7 +224,7 @@ impl fmt::Display for EventKind<'_> {
 }
 
 impl Event<'_> {
-    /// Formats the event as a line, in which the `description` of a frame or a response replaces its kind and bytes.
+    /// Formats the event as a line, in which the `description` of a message or a write replaces its kind and bytes.
     #[doc(hidden)]
     pub fn described(&self, description: Option<&str>) -> impl fmt::Display {
         fmt::from_fn(move |f| {
@@ -242,8 +242,17 @@ impl Event<'_> {
                     write!(f, "  send        {text}")?;
                     messages.iter().try_for_each(|sent| write!(f, "; {sent}"))
                 }
-                EventKind::Respond { connection, .. } => {
-                    write!(f, "  respond     connection {connection}, {text}")
+                EventKind::Respond { connection, sent, .. } => {
+                    write!(f, "  respond     connection {connection}, {text}")?;
+                    if sent.message == UNNUMBERED { Ok(()) } else { write!(f, "; {sent}") }
+                }
+                EventKind::ClientRequest { connection, session, sequence, sent, .. } => write!(
+                    f,
+                    "  request     connection {connection} session {session} sequence {sequence}, {text}; {sent}"
+                ),
+                EventKind::Submit { op, device, durable, .. } => {
+                    write!(f, "  submit      {} device {device}; write {text}", ShownOperation(*op))?;
+                    if *durable { f.write_str("; durable") } else { Ok(()) }
                 }
                 what => write!(f, "{what}: {text}"),
             }

@@ -1,0 +1,42 @@
+//! Collects what processes pass to [`Outbox::describe_write`]. It is no part of the trace.
+
+use super::WorldContext;
+use seedfast_boundary::__private::described_writes;
+use seedfast_boundary::{Input, Now, OperationId, Outbox, Process};
+
+/// The index of a turn's event in the trace, an operation that the turn has submitted, and its description.
+pub type DescribedWrite = (u64, OperationId, String);
+
+impl WorldContext {
+    /// Runs the turn whose event is the last one of the trace.
+    #[inline(always)]
+    pub(crate) fn run_turn(
+        &mut self,
+        process: &mut dyn Process,
+        now: Now,
+        input: Input,
+        halt_on_panic: bool,
+    ) {
+        if self.writes.is_some() {
+            self.run_described_turn(process, now, input, halt_on_panic);
+        } else {
+            turn(process, now, input, halt_on_panic, &mut self.out);
+        }
+    }
+
+    #[cold]
+    fn run_described_turn(&mut self, process: &mut dyn Process, now: Now, input: Input, halt_on_panic: bool) {
+        let event = self.trace.records();
+        let described = described_writes(&mut self.out, |out| turn(process, now, input, halt_on_panic, out));
+        self.writes.get_or_insert_default().extend(described.into_iter().map(|(op, text)| (event, op, text)));
+    }
+}
+
+#[inline(always)]
+fn turn(process: &mut dyn Process, now: Now, input: Input, halt_on_panic: bool, out: &mut Outbox) {
+    if halt_on_panic {
+        crate::panics::turn_or_halt(process, now, input, out);
+    } else {
+        process.turn(now, input, out);
+    }
+}
