@@ -21,8 +21,9 @@ fn groups(tokens: impl IntoIterator<Item = TokenTree>) -> impl Iterator<Item = T
     })
 }
 
-/// Returns the line that initialises a field such as `#[arg(long, short)] pub jobs: Option<u16>`.
-fn initializer(field: Vec<TokenTree>) -> String {
+/// Returns the line that initialises a field such as `#[arg(long, short)] pub jobs: Option<u16>`, and adds the
+/// statement that lists its short flags to `shorts`.
+fn initializer(field: Vec<TokenTree>, shorts: &mut String) -> String {
     let colon = field.iter().position(|token| token.to_string() == ":").expect("fields have names");
     let name = field[colon - 1].to_string();
     let kind = text(&field[colon + 1..]).replace(' ', "");
@@ -33,13 +34,17 @@ fn initializer(field: Vec<TokenTree>) -> String {
         Some(found.get(2..).map_or(implied.to_owned(), text).replace(['"', '\''], ""))
     };
     if setting("flatten", "").is_some() {
+        shorts.push_str(&format!("flags.extend(<{kind}>::short_flags());"));
         return format!("{name}: FromWords::from_words(words)?,");
     }
     let (Some(long), None) = (setting("long", &name.replace('_', "-")), setting("hide", "")) else {
         return format!("{name}: Default::default(),");
     };
     let flag = format!("\"--{long}\"");
-    let short = setting("short", &name[..1]).map(|letter| format!(".alias(\"-{letter}\", {flag})"));
+    if let Some(letter) = setting("short", &name[..1]) {
+        let fields = format!("short: \"-{letter}\", long: {flag}, has_value: {}", kind != "bool");
+        shorts.push_str(&format!("flags.push(crate::options::words::ShortFlag {{ {fields} }});"));
+    }
     let parse = setting("value_parser", "").unwrap_or_else(|| "str::parse".to_owned());
     let call = match (kind.as_str(), setting("default_value_t", "Default::default()")) {
         ("bool", _) => format!("flag({flag})"),
@@ -51,21 +56,30 @@ fn initializer(field: Vec<TokenTree>) -> String {
             None => format!("parsed({flag}, {parse})?"),
         },
     };
-    format!("{name}: words{}.{call},", short.unwrap_or_default())
+    format!("{name}: words.{call},")
 }
 
 pub(crate) fn derive(item: TokenStream) -> String {
     let [.., name, TokenTree::Group(fields)] = &Vec::from_iter(item)[..] else {
         panic!("flags are the named fields of a struct")
     };
-    let fields = String::from_iter(list(fields.stream()).into_iter().map(initializer));
+    let mut shorts = String::new();
+    let fields =
+        String::from_iter(list(fields.stream()).into_iter().map(|field| initializer(field, &mut shorts)));
     format!(
         "#[automatically_derived]
         impl FromWords for {name} {{
-            #[allow(unused_variables)]
+            #[allow(unused_mut, clippy::vec_init_then_push)]
+            fn short_flags() -> Vec<crate::options::words::ShortFlag> {{
+                let mut flags = Vec::new();
+                {shorts}
+                flags
+            }}
+
             fn from_words(
                 words: &mut crate::options::words::CommandWords,
             ) -> Result<Self, crate::base::user_error::UserError> {{
+                words.expand(&Self::short_flags());
                 Ok(Self {{ {fields} }})
             }}
         }}"
