@@ -124,6 +124,7 @@ impl RunAccount<'_> {
             self.timed_rows(struck, names, what, FAULT_LINES - placed.len())
         };
         rows.extend(placed);
+        rows.extend(self.shrunk.and_then(Shrunk::size_change).map(|change| format!("cluster     {change}")));
         let mut conditions = names.conditions(schedule);
         conditions.extend(self.workload());
         for (line, label) in wrapped(&conditions, CONDITION_LINES).iter().zip(["throughout", ""]) {

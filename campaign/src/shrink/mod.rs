@@ -11,6 +11,7 @@ pub(crate) mod drawn;
 mod faults;
 pub(crate) mod lab;
 pub(crate) mod lines;
+mod liveness;
 mod numbers;
 pub(crate) mod pace;
 pub(crate) mod rate;
@@ -33,6 +34,7 @@ use crate::store::bundle::Bundle;
 use crate::store::other_failures::{OtherFailures, SavedFailure};
 use case::{Trial, TrialResult, time};
 use lab::TrialRunner;
+use liveness::{LivenessGuard, size};
 use search::{Search, SearchProgress};
 use seedfast_sim::{Fault, Outcome, Scenario, Schedule, World};
 use serde_json::{Value, json};
@@ -127,7 +129,12 @@ pub(crate) fn shrink_case(
     // A pinned number is its own goal, so every change of it costs more.
     let (pinned, mut goal) = (scenario.pinned(), calm.clone());
     goal.extend(case.plan.workload.clone().into_iter().filter(|(name, _)| pinned.contains(&name.as_str())));
+    let guard = match outcome.failures.first() {
+        Some(failure) => LivenessGuard::of(scenario, &case, failure, &mut lab)?,
+        None => LivenessGuard::Off,
+    };
     let mut search = Search::new(&mut lab, scenario, goal, case, seen, tick);
+    search.guard = guard;
     if scenario.executor().is_some() {
         search.large_cuts()?;
     }
@@ -225,6 +232,10 @@ impl Shrunk {
     ) -> Result<Vec<SavedFailure>, UserError> {
         // A failure that needs the run to end early or without its heal was made by the search, and is no bug.
         let mut others = self.others.clone();
+        // The same is true of one that needs a cluster for which the scenario was not written.
+        for (_, cases) in &mut others.met {
+            cases.retain(|case| size(&case.plan.schedule) == size(&self.before));
+        }
         for case in others.met.iter_mut().flat_map(|(_, cases)| cases) {
             *case = variation::completed(scenario, case);
         }
@@ -259,6 +270,18 @@ impl Shrunk {
         text.push_str("#\n");
         text.push_str(&body);
         Ok(text)
+    }
+
+    /// Describes how the size of the cluster has changed, if it has.
+    pub(crate) fn size_change(&self) -> Option<String> {
+        let (before, after) = (&self.before, &self.case.plan.schedule);
+        let changes: Vec<String> =
+            [(before.nodes, after.nodes, "node"), (before.clients, after.clients, "client")]
+                .into_iter()
+                .filter(|(before, after, _)| before != after)
+                .map(|(before, after, noun)| format!("from {} to {after}", count(before.into(), noun)))
+                .collect();
+        (!changes.is_empty()).then(|| format!("shrunk {}", changes.join(", and ")))
     }
 
     /// Describes the case in one line.
@@ -309,6 +332,9 @@ impl Shrunk {
             count(before.clients.into(), "client"),
             time(before.end),
         );
+        if let Some(change) = self.size_change() {
+            let _ = writeln!(text, "  cluster      {change}");
+        }
         let _ = writeln!(
             text,
             "  tried        {} in {}{}",

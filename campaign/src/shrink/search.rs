@@ -11,6 +11,7 @@
 
 use super::case::{Cost, Trial, TrialResult, changed, cost};
 use super::lab::TrialRunner;
+use super::liveness::LivenessGuard;
 use super::{cast, faults, numbers};
 use crate::base::user_error::UserError;
 use seedfast_sim::sorting::SharedSort;
@@ -39,6 +40,7 @@ pub(crate) struct Search<'a> {
     pub(crate) seen: TrialResult,
     cost: Cost,
     pub(super) effort: SearchEffort,
+    pub(super) guard: LivenessGuard,
     tick: &'a mut dyn FnMut(SearchProgress),
 }
 
@@ -93,7 +95,17 @@ impl<'a> Search<'a> {
         tick: &'a mut dyn FnMut(SearchProgress),
     ) -> Self {
         let cost = cost(&case, &calm);
-        Search { lab, scenario, calm, case, seen, cost, effort: SearchEffort::Plain, tick }
+        Search {
+            lab,
+            scenario,
+            calm,
+            case,
+            seen,
+            cost,
+            effort: SearchEffort::Plain,
+            guard: LivenessGuard::Off,
+            tick,
+        }
     }
 
     /// Searches until no pass makes the case simpler, or the time is up.
@@ -164,7 +176,7 @@ impl<'a> Search<'a> {
         from: usize,
         large: bool,
     ) -> Result<Option<usize>, UserError> {
-        let Search { lab, scenario, calm, case, seen, cost, effort, tick } = self;
+        let Search { lab, scenario, calm, case, seen, cost, effort, guard, tick } = self;
         let (tight, grace) = (case.plan.schedule.end, grace(case, seen));
         // A user who removes a line by hand does not change the end of the run either.
         let ends = match effort {
@@ -175,8 +187,7 @@ impl<'a> Search<'a> {
         let own = ends.into_iter().flatten().map(|end| (case.seed, end));
         let others = NEIGHBOURS.filter(|seed| large && *seed != case.seed).take(effort.neighbours());
         let others = others.map(|seed| (seed, grace));
-        let mut places = Vec::new();
-        let mut cases = own
+        let cases = own
             .chain(others)
             .flat_map(|how| (from..plans.len()).map(move |place| (how, place)))
             .filter_map(|((seed, end), place)| {
@@ -185,25 +196,36 @@ impl<'a> Search<'a> {
                     plan.schedule.end = end;
                 }
                 let other = Trial { seed, plan };
-                let is_simpler = other.may_follow(case) && self::cost(&other, calm) < *cost;
+                let is_simpler = other.may_follow(case)
+                    && guard.permits(&case.plan, &other.plan)
+                    && self::cost(&other, calm) < *cost;
                 let is_cheap =
                     || scenario.executor().is_none_or(|jobs| jobs.shares_boot(&case.plan, &other.plan));
-                (is_simpler && (*effort == SearchEffort::Deep || is_cheap())).then(|| {
-                    places.push(place);
-                    other
-                })
+                (is_simpler && (*effort == SearchEffort::Deep || is_cheap())).then_some((place, other))
             });
         let best = Arc::new((case.clone(), seen.clone()));
         let deadline = lab.deadline;
         let left =
             || deadline.map_or(Duration::ZERO, |deadline| deadline.saturating_duration_since(Instant::now()));
-        let hit = lab.first(&mut cases, &mut |looked_at| {
-            tick(SearchProgress { looked_at, best: best.clone(), left: left() })
-        })?;
-        drop(cases);
-        let Some(hit) = hit else { return Ok(None) };
-        self.take(hit.case, hit.seen);
-        Ok(Some(places[hit.index]))
+        let mut skipped = 0;
+        loop {
+            let mut places = Vec::new();
+            let mut rest = cases.clone().skip(skipped).map(|(place, other)| {
+                places.push(place);
+                other
+            });
+            let hit = lab.first(&mut rest, &mut |looked_at| {
+                tick(SearchProgress { looked_at, best: best.clone(), left: left() })
+            })?;
+            drop(rest);
+            let Some(hit) = hit else { return Ok(None) };
+            if guard.confirms(case, &hit.case, lab)? {
+                drop(cases);
+                self.take(hit.case, hit.seen);
+                return Ok(Some(places[hit.index]));
+            }
+            skipped += hit.index + 1;
+        }
     }
 
     pub(super) fn take(&mut self, case: Trial, seen: TrialResult) {
