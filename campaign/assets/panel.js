@@ -90,7 +90,7 @@ function messageBlock(run, i, record, select, chosen) {
 function imageTable(image) {
   const list = element('ul', { class: 'records' });
   for (const write of image.writes) {
-    list.append(element('li', {}, `${write.op} step ${write.step} at ${write.at}: kept ${write.kept} of ${write.units} `, element('code', {}, write.map)));
+    list.append(element('li', {}, `${write.contents}, step ${write.step}: kept ${write.kept} of ${write.units} `, element('code', {}, write.map)));
   }
   return element('div', {}, element('h3', {}, `What device ${image.device} kept`), image.writes.length ? list : element('p', { class: 'soft' }, 'everything was durable'));
 }

@@ -144,7 +144,7 @@ pub(crate) fn replay(
             if let Some(offset) = interrupt::received().and(verdict).map(|event| event.offset) {
                 partial.trace.truncate(offset as usize);
             }
-            print_events(&partial.trace, Some(&case), options, console)?;
+            print_events(&partial.trace, Some((&case, &partial)), options, console)?;
         }
         if let Some(code) = interruption("the run was cut short at its last event", console)? {
             return Ok(code);
@@ -182,7 +182,7 @@ pub(crate) fn replay(
         }
     }
     if options.verbose {
-        print_events(&replayed.trace, Some(&case), options, console)?;
+        print_events(&replayed.trace, Some((&case, &replayed)), options, console)?;
     }
     let (details, mut explanation) =
         interrupt::deferred(|| explain::replayed::details(&case, options, &replayed))?;
@@ -251,14 +251,15 @@ fn interruption(result: &str, console: &mut Console<'_>) -> Result<Option<u8>, U
 
 fn print_events(
     trace: &[u8],
-    case: Option<&ReplayTarget>,
+    run: Option<(&ReplayTarget, &Replayed)>,
     options: &ReplayArgs,
     console: &mut Console<'_>,
 ) -> Result<(), UserError> {
-    let words =
-        case.map_or_else(Descriptions::none, |case| Descriptions::of(case.scenario, case.seed, &case.plan));
-    let labels = case
-        .map(|case| explain::faults::labels(case.scenario, &case.plan.schedule, trace))
+    let words = run.map_or_else(Descriptions::none, |(case, replayed)| {
+        Descriptions::of(case.scenario, case.seed, &case.plan).with_writes(replayed.writes.clone())
+    });
+    let labels = run
+        .map(|(case, _)| explain::faults::labels(case.scenario, &case.plan.schedule, trace))
         .unwrap_or_default();
     let mut text = LEGEND.to_owned();
     for line in events::lines(trace, &words, labels, Filter { lanes: &options.node, words: &options.kind }) {

@@ -160,7 +160,11 @@ pub(crate) fn lines(
         lines.extend(section(&(name(actor) + &status), own));
     }
     let message_line = |(id, message): (&u64, &CutMessage<'_>)| {
-        let contents = message.kind.and_then(|kind| words.of_frame(kind, message.bytes));
+        let contents = match (message.kind, message.from) {
+            (Some(kind), sender) => words.of_frame(sender, kind, message.bytes),
+            (None, Actor::Client(_)) => words.of_request(message.to, message.bytes),
+            (None, server) => words.of_response(server, message.bytes),
+        };
         let contents = contents.unwrap_or_else(|| count(message.bytes.len() as u64, "byte"));
         let (from, to, sent) = (name(message.from), name(message.to), seconds(message.sent_at));
         format!("#{id} {from} -> {to}, sent at {sent}: {contents}")

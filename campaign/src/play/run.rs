@@ -8,6 +8,7 @@ use crate::run::events::{self, Descriptions};
 use crate::run::execute;
 use crate::show;
 use crate::show::picture::{Picture, RunResults};
+use seedfast_sim::__private::DescribedWrite;
 use seedfast_sim::trace::{EventKind, Memory};
 use seedfast_sim::{Nanos, Plan, RunOutput, RunRequest, World};
 use serde_json::{Value, json};
@@ -22,6 +23,7 @@ pub(super) struct PlayedRun {
     pub(super) output: RunOutput,
     pub(super) trace: Vec<u8>,
     pub(super) outages: Vec<Outage>,
+    writes: Vec<DescribedWrite>,
     /// The time of the decision, in a level that is about delaying it.
     pub(super) decided_at: Option<Nanos>,
 }
@@ -33,13 +35,13 @@ impl PlayedRun {
         watched(watchdog, move || {
             let mut memory = Memory::default();
             let request = RunRequest { events: true, ..RunRequest::whole(seed, &plan) };
-            let output = execute::run(&mut World::new(), scenario, request, &mut memory)?;
+            let (output, writes) = execute::run_described(&mut World::new(), scenario, request, &mut memory)?;
             let decided_at = match goal {
                 LevelGoal::Delay { decided_at, .. } => decided_at(&output.events),
                 LevelGoal::Violation => None,
             };
             let outages = outages::of(&memory.0, &plan.schedule);
-            Ok(PlayedRun { plan, output, trace: memory.0, outages, decided_at })
+            Ok(PlayedRun { plan, output, trace: memory.0, outages, writes, decided_at })
         })
     }
 
@@ -62,7 +64,7 @@ impl PlayedRun {
             trace,
             lines: &self.output.events,
             plan: &self.plan,
-            words: &Descriptions::of(level.scenario, level.seed, &self.plan),
+            words: &Descriptions::of(level.scenario, level.seed, &self.plan).with_writes(self.writes.clone()),
             broken: self.output.outcome.broken.as_ref().filter(|_| ahead.is_none()),
             is_judged_at_end: self.output.is_judged_at_end,
         };

@@ -1,37 +1,17 @@
 //! Traces in readable form: one line for each event, with frames in the protocol's own terms.
 
 use crate::base::user_error::UserError;
-use crate::run::execute;
-use seedfast_boundary::{Kind, NodeId, ObservationKind, Process};
+pub(crate) use crate::run::descriptions::Descriptions;
+pub(crate) use crate::run::submissions::Submissions;
+use seedfast_boundary::ObservationKind;
 use seedfast_sim::__private::{NOTICE, is_broken_contract};
 use seedfast_sim::trace::{Actor, Event, EventKind, TraceReader, TurnCause};
-use seedfast_sim::{Plan, Scenario};
 use serde::{Deserialize, Serialize};
 use std::collections::{HashMap, VecDeque};
 use std::str::FromStr;
 
 /// A violation that the model of Linux detected: the invariant and what happened, separated by a line break.
 pub const VIOLATION: ObservationKind = seedfast_sim::__private::VIOLATION;
-
-/// Describes the frames of a protocol.
-pub(crate) struct Descriptions(Option<Box<dyn Process>>);
-
-impl Descriptions {
-    /// Uses the descriptions of the processes that `scenario` runs.
-    pub(crate) fn of(scenario: &dyn Scenario, seed: u64, plan: &Plan) -> Self {
-        Descriptions(execute::scene(scenario, seed, plan).ok().map(|mut scene| scene.process(NodeId(0))))
-    }
-
-    /// Describes no frame: frames are printed as bytes.
-    pub(crate) fn none() -> Self {
-        Descriptions(None)
-    }
-
-    /// Returns the description of a frame.
-    pub(crate) fn of_frame(&self, kind: u8, frame: &[u8]) -> Option<String> {
-        self.0.as_ref()?.describe(Kind(kind), frame)
-    }
-}
 
 /// Explains the columns of a line and the marks in it; printed above the lines.
 pub(crate) const LEGEND: &str =
@@ -89,18 +69,36 @@ impl Filter<'_> {
 /// id.
 pub(crate) struct EventFormatter<'a> {
     words: &'a Descriptions,
-    frames: HashMap<u64, (u8, &'a [u8])>,
+    /// The sender and the bytes of each message.
+    payloads: HashMap<u64, (Actor, &'a [u8])>,
+    pub(crate) submissions: Submissions<'a>,
+    /// The descriptions of writes, by the indices of their events.
+    writes: HashMap<u64, &'a str>,
 }
 
 impl<'a> EventFormatter<'a> {
     pub(crate) fn new(words: &'a Descriptions) -> Self {
-        EventFormatter { words, frames: HashMap::new() }
+        EventFormatter {
+            words,
+            payloads: HashMap::new(),
+            submissions: Submissions::default(),
+            writes: HashMap::new(),
+        }
     }
 
-    /// Stores the frames of an event that sends.
+    /// Stores what an event sends or writes.
     pub(crate) fn add_event(&mut self, event: &Event<'a>) {
-        if let (Some(_), EventKind::Send { kind, frame, messages, .. }) = (&self.words.0, &event.what) {
-            self.frames.extend(messages.iter().map(|sent| (sent.message, (*kind, *frame))));
+        match &event.what {
+            EventKind::Send { frame, messages, .. } => {
+                self.payloads.extend(messages.iter().map(|sent| (sent.message, (event.who, *frame))));
+            }
+            EventKind::ClientRequest { sent, bytes, .. } | EventKind::Respond { sent, bytes, .. } => {
+                self.payloads.insert(sent.message, (event.who, *bytes));
+            }
+            _ => self.submissions.add_event(event, self.words),
+        }
+        if let Some(text) = self.submissions.of_event(event).and_then(|submission| submission.description) {
+            self.writes.insert(event.index, text);
         }
     }
 
@@ -114,16 +112,30 @@ impl<'a> EventFormatter<'a> {
             let what = EventKind::Observe { kind: ObservationKind::LOG.0, bytes: line.as_bytes() };
             return Event { what, ..*event }.to_string();
         }
-        let frame = match &event.what {
-            EventKind::Send { kind, frame, .. } => Some((*kind, *frame)),
-            EventKind::Turn { reason: TurnCause::Receive { message, changed: None, .. }, .. } => {
-                self.frames.get(message).copied()
+        event.described(self.description(event).as_deref()).to_string()
+    }
+
+    fn description(&self, event: &Event<'a>) -> Option<String> {
+        match &event.what {
+            EventKind::Send { kind, frame, .. } => self.words.of_frame(event.who, *kind, frame),
+            EventKind::Turn { reason: TurnCause::Receive { message, kind, changed: None, .. }, .. } => {
+                let (sender, frame) = self.payloads.get(message)?;
+                self.words.of_frame(*sender, *kind, frame)
             }
-            _ => None,
-        };
-        event
-            .described(frame.and_then(|(kind, frame)| self.words.of_frame(kind, frame)).as_deref())
-            .to_string()
+            EventKind::ClientRequest { sent, bytes, .. } => {
+                self.words.of_request(Actor::Node(sent.to), bytes)
+            }
+            EventKind::Turn { reason: TurnCause::Request { message, .. }, .. } => {
+                let (_, bytes) = self.payloads.get(message)?;
+                self.words.of_request(event.who, bytes)
+            }
+            EventKind::Respond { bytes, .. } => self.words.of_response(event.who, bytes),
+            EventKind::ClientResponse { message, .. } => {
+                let (server, bytes) = self.payloads.get(message)?;
+                self.words.of_response(*server, bytes)
+            }
+            _ => self.writes.get(&event.index).map(|text| (*text).to_owned()),
+        }
     }
 }
 
@@ -297,7 +309,7 @@ pub(crate) fn numbered(trace: &[u8], number: u64, words: &Descriptions) -> Locat
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_sim::World;
+    use seedfast_sim::{Scenario, World};
 
     /// The trace of a seed of the toy.
     fn trace() -> (Vec<u8>, Descriptions) {

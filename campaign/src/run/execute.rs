@@ -3,6 +3,7 @@
 use crate::base::hint::ReplayHint;
 use crate::base::panics::quietly;
 use crate::base::user_error::UserError;
+use seedfast_sim::__private::{DescribedWrite, with_described_writes};
 use seedfast_sim::draw::Branch;
 use seedfast_sim::trace::{NoTrace, TraceSink};
 use seedfast_sim::{Outcome, Plan, RunOutput, RunRequest, Scenario, Scene, World};
@@ -38,6 +39,17 @@ pub fn run(
         }
         None => Ok(world.run_plan(request, &mut *scene(scenario, request.seed, request.plan)?, sink)),
     }
+}
+
+/// Runs a plan for a reader, and also returns the writes that its processes have described.
+pub(crate) fn run_described(
+    world: &mut World,
+    scenario: &dyn Scenario,
+    request: RunRequest<'_>,
+    sink: &mut dyn TraceSink,
+) -> Result<(RunOutput, Vec<DescribedWrite>), UserError> {
+    let (output, writes) = with_described_writes(world, |world| run(world, scenario, request, sink));
+    Ok((output?, writes))
 }
 
 /// Runs a plan whose draws change at a branch.

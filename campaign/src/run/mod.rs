@@ -1,5 +1,6 @@
 //! Runs plans, one at a time or in a pool, and reads and compares their traces.
 
+mod descriptions;
 pub(crate) mod events;
 pub mod execute;
 pub mod executor;
@@ -10,6 +11,7 @@ pub(crate) mod monitor;
 pub(crate) mod pool;
 pub(crate) mod replayed;
 pub mod rerun;
+mod submissions;
 pub(crate) mod template;
 pub(crate) mod threads;
 pub(crate) mod trial;

@@ -5,6 +5,7 @@ use crate::base::user_error::UserError;
 use crate::run::rerun::Capped;
 use crate::run::{execute, executor};
 use seedfast_boundary::{Instant, NodeId};
+use seedfast_sim::__private::DescribedWrite;
 use seedfast_sim::trace::TraceSink;
 use seedfast_sim::{Outcome, Plan, RunOutput, RunRequest, Scenario, World};
 use std::ops::ControlFlow;
@@ -30,6 +31,7 @@ pub(crate) struct Replayed {
     pub(crate) is_cut: bool,
     /// What each process reports about its state at the end.
     pub(crate) states: Vec<Option<String>>,
+    pub(crate) writes: Vec<DescribedWrite>,
 }
 
 /// Keeps a trace that is not too long.
@@ -63,10 +65,18 @@ pub(crate) fn run(
     let mut world = World::new();
     let kept = Capped::new(exports.max_trace_bytes);
     let mut sink = ReplayTrace { kept, ends_run: scenario.executor().is_none() };
-    let RunOutput { outcome, history, events, is_cut, .. } =
-        execute::run(&mut world, scenario, request, &mut sink)?;
+    let (RunOutput { outcome, history, events, is_cut, .. }, writes) =
+        execute::run_described(&mut world, scenario, request, &mut sink)?;
     // A process that has panicked may panic again.
     let state = |node| panics::quietly(|| world.process(NodeId(node))?.describe_state()).ok()?;
     let states = (0..plan.schedule.nodes).map(state).collect();
-    Ok(Replayed { outcome, trace: sink.kept.bytes.unwrap_or_default(), history, events, is_cut, states })
+    Ok(Replayed {
+        outcome,
+        trace: sink.kept.bytes.unwrap_or_default(),
+        history,
+        events,
+        is_cut,
+        states,
+        writes,
+    })
 }

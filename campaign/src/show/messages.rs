@@ -2,7 +2,7 @@
 
 use super::record::WORLD;
 use crate::run::events::Descriptions;
-use seedfast_sim::trace::{Event, EventKind, SendOutcome, TurnCause};
+use seedfast_sim::trace::{Actor, Event, EventKind, SendOutcome, TurnCause};
 use std::collections::HashMap;
 
 /// A message and what became of it.
@@ -32,6 +32,8 @@ pub(crate) struct ShownMessage {
     pub(crate) size: u32,
     /// The protocol's description of the message if there is one, otherwise the first bytes.
     pub(crate) words: String,
+    /// Whether `words` is the value of a request or of a response.
+    pub(crate) is_client_value: bool,
     /// The first and the last slot that the description contains.
     pub(crate) slots: Option<(u64, u64)>,
 }
@@ -72,7 +74,7 @@ impl<'a> Messages<'a> {
     pub(crate) fn add_event(&mut self, record: u32, lane: u8, event: &Event<'a>) {
         match &event.what {
             EventKind::Send { kind, frame, messages, .. } => {
-                let words = self.words.of_frame(*kind, frame);
+                let words = self.words.of_frame(event.who, *kind, frame);
                 let slots = words.as_deref().and_then(slots);
                 let words = words.unwrap_or_else(|| raw(frame));
                 for sent in messages {
@@ -83,12 +85,12 @@ impl<'a> Messages<'a> {
             EventKind::Respond { connection, sent, bytes } => {
                 let client = self.connections.get(connection).map_or(WORLD, |(client, _)| *client);
                 let message = self.message(record, (lane, client), Class::Response, sent, bytes);
-                self.insert(ShownMessage { words: raw(bytes), ..message });
+                self.insert_value(message, self.words.of_response(event.who, bytes), bytes);
             }
             EventKind::ClientRequest { connection, sent, bytes, .. } => {
                 self.connections.insert(*connection, (lane, None));
                 let message = self.message(record, (lane, sent.to), Class::Request, sent, bytes);
-                self.insert(ShownMessage { words: raw(bytes), ..message });
+                self.insert_value(message, self.words.of_request(Actor::Node(sent.to), bytes), bytes);
             }
             EventKind::ClientClose { connection, sent } => {
                 self.connections.insert(*connection, (lane, Some(sent.message)));
@@ -147,8 +149,14 @@ impl<'a> Messages<'a> {
             stopped: None,
             size: bytes.len() as u32,
             words: String::new(),
+            is_client_value: false,
             slots: None,
         }
+    }
+
+    fn insert_value(&mut self, message: ShownMessage, value: Option<String>, bytes: &[u8]) {
+        let is_client_value = value.is_some();
+        self.insert(ShownMessage { words: value.unwrap_or_else(|| raw(bytes)), is_client_value, ..message });
     }
 
     fn insert(&mut self, message: ShownMessage) {

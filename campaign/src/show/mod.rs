@@ -5,6 +5,7 @@
 //! compactly, and [`page`] inserts it into the template of `campaign/assets/`.
 
 mod actions;
+mod anomaly;
 mod causes;
 pub(crate) mod columns;
 mod excerpt;
@@ -166,10 +167,10 @@ fn draw(
 ) -> Result<Drawing, UserError> {
     let mut memory = Memory::default();
     let request = RunRequest { events: true, history: true, ..RunRequest::whole(seed, plan) };
-    let RunOutput { mut outcome, events: lines, history, is_judged_at_end, .. } =
-        execute::run(&mut World::new(), scenario, request, &mut memory)?;
+    let (RunOutput { mut outcome, events: lines, history, is_judged_at_end, .. }, writes) =
+        execute::run_described(&mut World::new(), scenario, request, &mut memory)?;
     let kind = known::select(scenario, kind.as_ref(), &mut outcome);
-    let words = Descriptions::of(scenario, seed, plan);
+    let words = Descriptions::of(scenario, seed, plan).with_writes(writes);
     let ran = RunResults {
         scenario,
         trace: &memory.0,
@@ -179,7 +180,8 @@ fn draw(
         broken: outcome.broken.as_ref(),
         is_judged_at_end,
     };
-    let picture = Picture::of(&ran, most);
+    let focus = anomaly::end(&outcome).filter(|_| is_judged_at_end && scenario.executor().is_none());
+    let picture = Picture::around(&ran, most, focus);
     let mut operations = operations::of_history(&history);
     let mut explanation = explain::explain(scenario, ExplanationRequest::of(request), &mut NoTrace)?
         .filter(|explanation| explanation.trace_hash == outcome.trace_hash);

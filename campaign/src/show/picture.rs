@@ -6,10 +6,10 @@ use super::record::{self, RecordDetail, ShownRecord, WORLD};
 use super::steps::{self, ExplainedStep, RawObservation};
 use super::{columns, spans};
 use crate::explain::faults::{self, FaultWording, InjectedFault};
-use crate::run::events::{Descriptions, EventFormatter};
+use crate::run::events::{Descriptions, EventFormatter, Submissions};
 use seedfast_sim::__private::BTreeMap;
 use seedfast_sim::trace::{Actor, Event, EventKind, TraceReader, TurnCause};
-use seedfast_sim::{Broken, Plan, Scenario, WALL_EPOCH};
+use seedfast_sim::{Broken, Nanos, Plan, Scenario, WALL_EPOCH};
 use serde::Serialize;
 
 /// The results of one run from which a picture is made.
@@ -42,6 +42,8 @@ pub(crate) struct Picture {
     /// The faults of the whole run.
     pub(crate) faults: Vec<InjectedFault>,
     pub(crate) images: Vec<CrashImage>,
+    /// The sentences for the records that submit, complete or lose a write or a sync.
+    pub(crate) storage: BTreeMap<u32, String>,
     /// The record in which the run broke.
     pub(crate) broke: Option<u32>,
 }
@@ -68,6 +70,7 @@ pub(crate) struct CrashImage {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct CrashImageWrite {
     op: String,
+    contents: String,
     step: u16,
     at: u64,
     /// Number of units of the write; below, the number of those that survived.
@@ -90,7 +93,7 @@ impl Picture {
         let lost = image.writes.iter().filter(|write| write.kept < write.units);
         let mut lost =
             Vec::from_iter(lost.map(|write| {
-                format!("{}write {}", if write.kept == 0 { "" } else { "a part of " }, write.op)
+                format!("{}{}", if write.kept == 0 { "" } else { "a part of " }, write.contents)
             }));
         lost.dedup();
         (!lost.is_empty()).then(|| format!("loses what was not yet durable: {}", lost.join(", ")))
@@ -98,10 +101,20 @@ impl Picture {
 
     /// Creates the picture of a run from its last `most` records.
     pub(crate) fn of(ran: &RunResults<'_>, most: usize) -> Self {
+        Self::around(ran, most, None)
+    }
+
+    /// Creates a picture of `most` records: the last ones, unless the time `focus` would be in their first half or before.
+    pub(super) fn around(ran: &RunResults<'_>, most: usize, focus: Option<Nanos>) -> Self {
         let Ok(reader) = TraceReader::new(ran.trace) else { return Picture::default() };
         let (nodes, clients) = (reader.nodes(), reader.clients());
         let total = reader.clone().map_while(Result::ok).count();
-        let left_out = total.saturating_sub(most);
+        let mut left_out = total.saturating_sub(most);
+        if let Some(focus) = focus {
+            let earlier =
+                reader.clone().map_while(Result::ok).take_while(|event| event.at.as_nanos() <= focus);
+            left_out = left_out.min(earlier.count().saturating_sub(most / 2));
+        }
         let mut picture = Picture { nodes, clients, left_out: left_out as u64, ..Picture::default() };
         // Messages and operations that were sent or submitted in omitted records are unknown here. Records that refer
         // to them are shown without the other half.
@@ -114,7 +127,7 @@ impl Picture {
             seen: Vec::new(),
             heads: [0; 256],
         };
-        for (place, event) in reader.map_while(Result::ok).enumerate() {
+        for (place, event) in reader.map_while(Result::ok).take(left_out + most).enumerate() {
             gather.formatter.add_event(&event);
             if let Some(record) = place.checked_sub(left_out) {
                 gather.add_event(record as u32, &event, &mut picture);
@@ -184,7 +197,10 @@ impl<'a> PictureBuilder<'a> {
                 wall_ahead: local.wall.0.wrapping_sub(WALL_EPOCH).saturating_sub_unsigned(at),
             }),
             EventKind::Image { device, writes } => {
-                let writes = writes.iter().map(image_write).collect();
+                let writes = writes
+                    .iter()
+                    .map(|write| image_write(write, event.who, &self.formatter.submissions))
+                    .collect();
                 picture.images.push(CrashImage { record: number, device: *device, writes });
             }
             EventKind::Observe { kind, .. } if *kind < 253 => {
@@ -196,6 +212,9 @@ impl<'a> PictureBuilder<'a> {
             // A stopped message belongs to the lane where it would have arrived.
             EventKind::Stopped { .. } => lane = message.map_or(WORLD, |message| message.to),
             _ => {}
+        }
+        if let Some(sentence) = storage_sentence(event, &self.formatter.submissions) {
+            picture.storage.insert(number, sentence);
         }
         let text = record::without_columns(event, &self.formatter.format_event(event));
         let slot = usize::from(lane);
@@ -230,10 +249,31 @@ fn named(what: &EventKind<'_>) -> Option<u64> {
     }
 }
 
-fn image_write(write: &seedfast_sim::trace::ImageWrite<'_>) -> CrashImageWrite {
+fn storage_sentence(event: &Event<'_>, submissions: &Submissions<'_>) -> Option<String> {
+    let submission = submissions.of_event(event)?;
+    let contents = submission.contents();
+    Some(match &event.what {
+        EventKind::Turn { reason: TurnCause::Completed { result, .. }, .. } => {
+            format!("{} {result}: {contents}", if submission.syncs { "sync" } else { "write" })
+        }
+        EventKind::Vanished { .. } => format!("loses {contents}"),
+        what if RecordDetail::of(what) == Some(RecordDetail::Write) => format!("writes {contents}"),
+        _ => format!("syncs {contents}"),
+    })
+}
+
+fn image_write(
+    write: &seedfast_sim::trace::ImageWrite<'_>,
+    node: Actor,
+    submissions: &Submissions<'_>,
+) -> CrashImageWrite {
     let survived = |unit: u32| write.survived[unit as usize / 8] >> (unit % 8) & 1 == 1;
     CrashImageWrite {
         op: format!("{}.{}", write.op.incarnation.0, write.op.number),
+        contents: match submissions.get(node, write.op) {
+            Some(submission) if submission.wrote(write.at) => submission.contents(),
+            _ => format!("the write at {}", write.at),
+        },
         step: write.step,
         at: write.at,
         units: write.units,

@@ -4,11 +4,11 @@
 //! a fault. The *principals*, the nodes that the violation names or at which it was found, count for more than the
 //! others. A row like one that is already selected counts for less, so that heartbeats do not fill the story.
 
-use super::Drawing;
 use super::causes::EdgeKind;
 use super::excerpt::causal_past;
 use super::messages::{Class, ShownMessage, slots};
 use super::record::RecordDetail;
+use super::{Drawing, anomaly};
 use crate::base::text::clipped;
 use crate::explain::faults::FaultCourse;
 use crate::explain::seconds;
@@ -27,6 +27,8 @@ const MENTION: f64 = 6.0;
 /// Maximum number of steps that are followed back from the failure to what triggered each, and the relevance of the last.
 const TRIGGERS: usize = 6;
 const TRIGGER: f64 = 2.0;
+/// The relevance of the request and the response of an operation that the failure names. No other row displaces them.
+const NAMED: f64 = 1e6;
 /// The relevance of the latest row of a kind that occurs once. An election is rare, and may be long past.
 const RARITY: f64 = 1.5;
 /// The factors by which a selected row lowers the relevance of those that differ only in numbers, and of equal ones.
@@ -72,6 +74,8 @@ impl Drawing {
         };
         // A history says more than the bytes of requests and responses.
         let (text, weight) = match first.kind {
+            Class::Request if first.is_client_value => (format!("requests {}", first.words), 1.2),
+            Class::Response if first.is_client_value => (format!("responds {}", first.words), 1.2),
             Class::Request if !self.operations.is_empty() => ("sends a request".to_owned(), 0.5),
             Class::Response if !self.operations.is_empty() => ("responds".to_owned(), 0.5),
             _ => (format!("sends {}", first.words), 1.0),
@@ -94,7 +98,7 @@ impl Drawing {
         for (number, record) in picture.records.iter().enumerate() {
             let plain = |text: String, weight| ProtocolRow { text, weight, ..ProtocolRow::default() };
             let rest = record.text.trim_start().split_once(' ').map_or("", |(_, rest)| rest.trim_start());
-            let (operation, detail) = rest.split_once(' ').unwrap_or_default();
+            let (_, detail) = rest.split_once(' ').unwrap_or_default();
             let row = match record.code.as_str() {
                 _ if sent.contains_key(&number) => self.message_row(sent[&number]),
                 "observe" => {
@@ -105,17 +109,17 @@ impl Drawing {
                 "probe" => plain(format!("reaches `{rest}`"), 0.7),
                 "halt" => plain(format!("halts: {rest}"), 3.0),
                 "start" if record.incarnation > 1 => plain("restarts".to_owned(), 2.0),
-                "submit" if record.detail == Some(RecordDetail::Write) => {
-                    plain(format!("begins write {operation}"), 0.7)
+                "submit" | "vanished" | "completed" => {
+                    let weight = match (record.code.as_str(), record.detail) {
+                        ("submit", _) => 0.7,
+                        ("vanished", _) => 1.5,
+                        (_, Some(RecordDetail::Data)) => continue,
+                        (_, Some(RecordDetail::Done)) => 0.6,
+                        _ => 2.0,
+                    };
+                    let sentence = picture.storage.get(&(number as u32)).cloned();
+                    plain(sentence.unwrap_or_else(|| format!("an operation ends: {detail}")), weight)
                 }
-                "submit" => plain(format!("begins sync {operation}"), 0.7),
-                "completed" if record.detail == Some(RecordDetail::Done) => {
-                    plain(format!("completes {operation}"), 0.6)
-                }
-                "completed" if record.detail != Some(RecordDetail::Data) => {
-                    plain(format!("{operation} ends: {detail}"), 2.0)
-                }
-                "vanished" => plain(format!("loses write {operation}"), 1.5),
                 "image" => {
                     let Some(losses) = picture.losses(number as u32) else { continue };
                     plain(losses, 3.0)
@@ -148,7 +152,9 @@ impl Drawing {
                 ..row
             });
         }
-        rows.extend(self.operations.iter().map(|operation| ProtocolRow {
+        // The history would repeat the values of the messages, in other terms.
+        let has_values = picture.messages.iter().any(|message| message.is_client_value);
+        rows.extend(self.operations.iter().filter(|_| !has_values).map(|operation| ProtocolRow {
             at: operation.began,
             who: operation.client.clone(),
             // A reply that breaks an invariant may not have reached the history.
@@ -167,6 +173,9 @@ impl Drawing {
             weight: 100.0,
             ..ProtocolRow::default()
         }));
+        if let Some(end) = anomaly::end(&self.outcome).filter(|_| self.is_judged_at_end) {
+            rows.retain(|row| row.at <= end);
+        }
         rows.shared_sort_by_key(|row| (row.at, row.record));
         rows
     }
@@ -175,38 +184,60 @@ impl Drawing {
         self.picture.broke.map(|record| record as usize).filter(|record| *record < self.picture.records.len())
     }
 
-    /// Returns the first records of the failing step, of the step whose message or write caused that, and so on.
-    fn triggers(&self, what: &str) -> Vec<u32> {
+    /// Returns the first records of a record's step, of the step whose message or write caused that, and so on.
+    fn triggers(&self, record: usize) -> Vec<u32> {
         let records = &self.picture.records;
         let trigger = |head: &u32| {
             let mut edges = self.picture.edges.iter().filter(|edge| edge.to == *head);
             let edge = edges.find(|edge| matches!(edge.why, EdgeKind::Message | EdgeKind::Storage))?;
             Some(records[edge.from as usize].head)
         };
+        std::iter::successors(Some(records[record].head), trigger).take(TRIGGERS).collect()
+    }
+
+    /// Returns the record that revealed the violation `what`.
+    fn revealing_record(&self, what: &str) -> Option<usize> {
+        let records = &self.picture.records;
         // A scene reports the finding of a client only with the next observation, which may be of any node.
         let lane = reporting_client(what).and_then(|client| client.checked_add(self.picture.nodes));
         let response =
             records.iter().rposition(|record| Some(record.lane) == lane && record.code == "client-response");
-        let last = response.or(self.failing_record()).map(|record| records[record].head);
-        std::iter::successors(last, trigger).take(TRIGGERS).collect()
+        response.or(self.failing_record())
     }
 
     /// Returns at most `most` lines about the violation `what`, in the order of the run.
     pub(crate) fn story(&self, what: &str, most: usize) -> Vec<String> {
         let records = &self.picture.records;
-        let triggers = self.triggers(what);
-        let mut lanes = triggers.iter().map(|head| records[*head as usize].lane);
-        let last_node = lanes.find(|lane| *lane < self.picture.nodes).map(|lane| self.lane_name(lane));
+        let operations = anomaly::operations(&self.outcome);
+        let named =
+            operations.iter().flat_map(|operation| anomaly::sending_records(&self.picture, operation));
+        let named: Vec<usize> = named.flatten().map(|record| record as usize).collect();
+        let revealing = self.revealing_record(what).filter(|_| named.is_empty());
+        let by_nodes = named.iter().copied().filter(|record| records[*record].lane < self.picture.nodes);
+        let chains: Vec<_> = by_nodes.chain(revealing).map(|record| self.triggers(record)).collect();
+        let last_node = |chain: &Vec<u32>| {
+            let mut lanes = chain.iter().map(|head| records[*head as usize].lane);
+            lanes.find(|lane| *lane < self.picture.nodes).map(|lane| self.lane_name(lane))
+        };
+        let last_nodes: Vec<String> = chains.iter().filter_map(last_node).collect();
         let mut rows = self.rows();
         for row in &mut rows {
-            row.is_principal = names_node(what, &row.who) || last_node.as_ref() == Some(&row.who);
+            row.is_principal = names_node(what, &row.who) || last_nodes.contains(&row.who);
             row.shape = words(&row.text).filter(|word| !has_digit(word)).take(4).collect();
         }
         let past = causal_past(&self.picture);
         let mut scores = relevance(&rows, what);
         for (score, row) in scores.iter_mut().zip(&rows) {
             let head = row.record.map(|record| records[record].head);
-            if let Some(steps) = triggers.iter().position(|trigger| Some(*trigger) == head) {
+            let is_named = match row.record {
+                Some(record) => named.contains(&record),
+                None => operations.iter().any(|operation| operation.invoked == row.at),
+            };
+            if is_named {
+                *score += NAMED;
+            }
+            let distance = |chain: &Vec<u32>| chain.iter().position(|trigger| Some(*trigger) == head);
+            if let Some(steps) = chains.iter().filter_map(distance).min() {
                 *score += TRIGGER / (1.0 + steps as f64 / 2.0);
             }
             *score *= row.weight

@@ -1,0 +1,78 @@
+//! The messages and the writes of a run in the terms of its protocol.
+
+use crate::base::panics::quietly;
+use crate::base::text::clipped;
+use crate::run::execute;
+use seedfast_boundary::{Kind, NodeId, OperationId, Process};
+use seedfast_sim::__private::DescribedWrite;
+use seedfast_sim::trace::Actor;
+use seedfast_sim::{Plan, Scenario};
+use std::collections::HashMap;
+
+/// Maximum number of characters of a request, a response or a write.
+const MAX_VALUE_WIDTH: usize = 400;
+
+/// Describes the frames, requests, responses and writes of a protocol.
+#[derive(Default)]
+pub(crate) struct Descriptions {
+    processes: Vec<Box<dyn Process>>,
+    /// By the index of the turn that submitted them.
+    writes: HashMap<(u64, OperationId), String>,
+}
+
+impl Descriptions {
+    /// Uses the descriptions of the processes that `scenario` runs.
+    pub(crate) fn of(scenario: &dyn Scenario, seed: u64, plan: &Plan) -> Self {
+        let Ok(mut scene) = execute::scene(scenario, seed, plan) else { return Self::none() };
+        // The nodes of programs all run the same kernel.
+        let nodes = if scenario.executor().is_some() { 1 } else { plan.schedule.nodes };
+        // The failure that is shown may be a panic of a constructor.
+        Self::of_processes(
+            (0..nodes).map_while(|node| quietly(|| scene.process(NodeId(node))).ok()).collect(),
+        )
+    }
+
+    /// Uses the descriptions of one process for each node.
+    pub(crate) fn of_processes(processes: Vec<Box<dyn Process>>) -> Self {
+        Descriptions { processes, writes: HashMap::new() }
+    }
+
+    /// Describes nothing, so that all is printed as bytes.
+    pub(crate) fn none() -> Self {
+        Self::default()
+    }
+
+    /// Adds the writes that the processes described during the run.
+    pub(crate) fn with_writes(mut self, writes: Vec<DescribedWrite>) -> Self {
+        self.writes
+            .extend(writes.into_iter().map(|(turn, op, text)| ((turn, op), clipped(&text, MAX_VALUE_WIDTH))));
+        self
+    }
+
+    /// Asks `node` before the others, because a node of another type may decode the same bytes as another value.
+    fn first(&self, node: Actor, describe: impl Fn(&dyn Process) -> Option<String>) -> Option<String> {
+        let own = match node {
+            Actor::Node(node) => self.processes.get(usize::from(node)),
+            _ => None,
+        };
+        own.into_iter().chain(&self.processes).find_map(|process| describe(&**process))
+    }
+
+    pub(crate) fn of_frame(&self, sender: Actor, kind: u8, frame: &[u8]) -> Option<String> {
+        self.first(sender, |process| process.describe(Kind(kind), frame))
+    }
+
+    pub(crate) fn of_request(&self, server: Actor, bytes: &[u8]) -> Option<String> {
+        let text = self.first(server, |process| process.describe_request(bytes))?;
+        Some(clipped(&text, MAX_VALUE_WIDTH))
+    }
+
+    pub(crate) fn of_response(&self, server: Actor, bytes: &[u8]) -> Option<String> {
+        let text = self.first(server, |process| process.describe_response(bytes))?;
+        Some(clipped(&text, MAX_VALUE_WIDTH))
+    }
+
+    pub(crate) fn of_write(&self, turn: u64, op: OperationId) -> Option<&str> {
+        self.writes.get(&(turn, op)).map(String::as_str)
+    }
+}
