@@ -9,8 +9,9 @@ fn main() {
     let root = package.parent().unwrap_or(package);
     let mut files = Vec::new();
     // A published package has no core beside it, and cargo would rerun this in every build for a missing path.
-    for directory in
-        [root.join("core/src"), package.join("src")].iter().filter(|directory| directory.exists())
+    for directory in [root.join("runtime/src"), root.join("core/src"), package.join("src")]
+        .iter()
+        .filter(|directory| directory.exists())
     {
         collect(directory, &mut files);
         println!("cargo::rerun-if-changed={}", directory.display());

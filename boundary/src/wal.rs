@@ -8,7 +8,7 @@
 //! the last write can be torn, and a completion makes all earlier records durable.
 //!
 //! The log survives crashes and torn writes, not damage: a write that rotted or was lost is taken for the end of the
-//! log. It is never truncated. The journal of `seedfast-core` does both, for records with slots and ballots.
+//! log. It is never truncated. `TypedLog` of `seedfast-protocol` detects damage and frees space.
 //!
 //! A write begins at a multiple of the device's alignment. It consists of the length of its body in four bytes, a
 //! checksum in eight, the body, and zeros. The body is the records, each behind its length in four bytes. The checksum

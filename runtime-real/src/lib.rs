@@ -6,7 +6,7 @@
 //!
 //! - [`RealStream`], [`RealListener`]: TCP, received into shared buffers if the kernel supports them; or RDMA, for an
 //!   address that begins with [`RDMA_PREFIX`]
-//! - the endpoint is [`Mesh`](seedfast_runtime::transport::Mesh): framing and reconnecting are implemented in the core,
+//! - the endpoint is [`Mesh`](seedfast_runtime::transport::Mesh): framing and reconnecting are implemented in `seedfast-runtime`,
 //!   as in the simulation
 //! - [`RealDevice`]: a file or a block device, written directly where that is possible; or memory-mapped NVM; or memory that
 //!   peers write into by RDMA

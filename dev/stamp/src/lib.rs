@@ -11,7 +11,7 @@ use std::process::Command;
 const SIMULATOR: &[&str] =
     &["boundary", "typed", "sim", "harness", "campaign", "containers", "linux/kernel", "linux", "host"];
 /// Those that the built-in scenarios add.
-const SCENARIOS: &[&str] = &["core", "kv", "runtime-sim", "scenarios", "repro"];
+const SCENARIOS: &[&str] = &["runtime", "core", "kv", "runtime-sim", "scenarios", "repro"];
 
 /// Identifies the simulator alone. The commit is the one at which these sources were first built.
 pub fn simulator() {

@@ -238,7 +238,9 @@ fn core_and_sim_use_no_clock_thread_random_map_or_float() {
         ["HashMap", "HashSet", "RandomState", "SystemTime", "thread_rng", "from_os_rng", "f32", "f64"];
     let found = lines(
         files(|name| {
-            ["boundary/src/", "core/src/", "sim/src/"].iter().any(|place| name.starts_with(place))
+            ["boundary/src/", "runtime/src/", "core/src/", "protocol/src/log/", "sim/src/"]
+                .iter()
+                .any(|place| name.starts_with(place))
                 && name.ends_with(".rs")
         }),
         |_, code| {
@@ -382,7 +384,7 @@ fn invariants_are_numbered_once_in_one_table() {
     let known = invariants(&table);
     let mut unknown = Vec::new();
     let spoken = files(|name| {
-        let ours = ["boundary/", "core/", "harness/", "scenarios/", "spec/"]
+        let ours = ["boundary/", "runtime/", "core/", "harness/", "scenarios/", "spec/"]
             .iter()
             .any(|place| name.starts_with(place));
         ours && [".rs", ".tla", ".cfg", ".toml", ".list"].iter().any(|end| name.ends_with(end))

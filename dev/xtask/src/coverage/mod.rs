@@ -113,6 +113,7 @@ fn report(
         "ls-files",
         "-co",
         "--exclude-standard",
+        "runtime/src/*.rs",
         "core/src/*.rs",
         "kv/src/*.rs",
     ]))?;
