@@ -1,12 +1,18 @@
 //! What only the crates of Seedfast need of this one. It may change in any release.
 
+use crate::checkers::ClientHistory;
 use crate::judges::{Judges, LogJudge, LogLine};
 use crate::printed::PrintedHistory;
+use crate::process_cluster::ProcessCluster;
+use crate::sampler::Draws;
 use seedfast_boundary::Instant;
 use seedfast_sim::__private::FailureRecord;
+use seedfast_sim::{Nanos, Schedule};
 use std::ops::Range;
 
+pub use crate::checkers::history::OperationWording;
 pub use crate::checkers::jepsen::syntax::history_value;
+pub use crate::printed::verdict::check_history;
 pub use crate::rules::failovers::{add_rolling_outage, replica_cut};
 pub use crate::rules::programs::{SEED_CYCLE, default_strike, default_targets, is_quiet};
 pub use crate::workloads::ending::{EndingProgress, WorkloadEnding};
@@ -35,6 +41,29 @@ pub fn add_final_failures(judge: &LogJudge, end: Instant, failures: &mut Vec<Fai
 /// Judges a history as [`PrintedHistory::judge`] does, and returns the anomalies that each judge finds.
 pub fn history_failures(history: &mut PrintedHistory) -> Vec<FailureRecord> {
     history.failures()
+}
+
+/// Makes the sentences about an operation use the words of its protocol.
+pub fn set_wording(history: &mut ClientHistory, operation: u32, wording: OperationWording) {
+    history.wording.insert(operation, wording);
+}
+
+/// Returns the same scenario with another name, size and time of faults.
+pub fn resized(
+    mut cluster: ProcessCluster,
+    name: &'static str,
+    nodes: u8,
+    faults_for: Nanos,
+) -> ProcessCluster {
+    cluster.name = name;
+    cluster.nodes = nodes;
+    cluster.faults_for = faults_for;
+    cluster
+}
+
+/// Adds client endpoints to a schedule that has none.
+pub fn add_clients(schedule: &mut Schedule, draws: &Draws, clients: u8) {
+    crate::sampler::generic::add_clients(schedule, draws, clients);
 }
 
 /// The beginning of the subject of the evidence about a fault rule.

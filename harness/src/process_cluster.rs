@@ -14,7 +14,7 @@ use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::strike::PlannedStrike;
-use seedfast_sim::{Formatted, Plan, Scenario, Scene, Schedule, Seen, Violation};
+use seedfast_sim::{Formatted, Nanos, Plan, Scenario, Scene, Schedule, Seen, Violation};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -50,9 +50,10 @@ type ScheduleEdit = Arc<dyn Fn(&mut Schedule) + Send + Sync>;
 /// judges.
 #[derive(Clone)]
 pub struct ProcessCluster {
-    name: &'static str,
+    pub(crate) name: &'static str,
     about: &'static str,
-    nodes: u8,
+    pub(crate) nodes: u8,
+    pub(crate) faults_for: Nanos,
     factory: ProcessFactory,
     families: Vec<FaultFamily>,
     settings: BTreeMap<&'static str, RangeInclusive<u64>>,
@@ -74,6 +75,7 @@ impl ProcessCluster {
             name,
             about: "a cluster of equal processes",
             nodes,
+            faults_for: 3 * SECOND,
             factory: Arc::new(move |setup| Box::new(process(setup))),
             families: FaultFamily::DEFAULT.to_vec(),
             settings: BTreeMap::new(),
@@ -123,7 +125,7 @@ impl ProcessCluster {
         let settle = self.judges.longest_wait().as_nanos() as u64 + SECOND;
         let recovery = self.judges.longest_recovery();
         // A quiet stretch does not count towards the time of the faults.
-        let window = MILLI..3 * SECOND + recovery.unwrap_or_default().as_nanos() as u64;
+        let window = MILLI..self.faults_for + recovery.unwrap_or_default().as_nanos() as u64;
         let mix = FaultMix { nodes: self.nodes, targets, families: &self.families, window, settle };
         FaultSurface { recovery, ..FaultSurface::of_processes(&mix, &self.families, &self.book) }
     }

@@ -2,7 +2,7 @@
 
 use super::Datum;
 use crate::history::{Cause, Function, History, OperationEnd, ReadValue};
-use seedfast_sim::__private::BTreeSet;
+use seedfast_sim::__private::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -115,6 +115,15 @@ impl fmt::Display for MalformedHistory {
 
 impl std::error::Error for MalformedHistory {}
 
+/// An operation in the words of its protocol.
+#[derive(Clone, Debug)]
+pub struct OperationWording {
+    /// The request with its response, such as `Get(1) -> Value(None)`.
+    pub call: String,
+    /// The client with its server, such as `c0 at n2`.
+    pub client: String,
+}
+
 /// The operations of all clients, in Jepsen's shape. Entries are recorded in real-time order.
 #[derive(Clone, Debug, Default)]
 pub struct ClientHistory {
@@ -126,6 +135,8 @@ pub struct ClientHistory {
     pub(super) functions: BTreeSet<Arc<str>>,
     /// The operations that a file marks as `final?`.
     pub(super) marked_final: BTreeSet<u32>,
+    /// The operations that are described in the words of their protocol.
+    pub(crate) wording: BTreeMap<u32, OperationWording>,
 }
 
 impl ClientHistory {
@@ -209,6 +220,7 @@ impl ClientHistory {
             format!("{}.{:06} s", stamp.time / 1_000_000_000, stamp.time / 1000 % 1_000_000)
         };
         let client = match invoked.source {
+            _ if let Some(wording) = self.wording.get(&number) => Some(wording.client.clone()),
             EntrySource::Node(node) => self.node_names.get(usize::from(node)).cloned(),
             _ => None,
         };
@@ -227,6 +239,9 @@ impl ClientHistory {
 
     /// Returns an operation for use in a sentence, without its key: `read -> 5 (process 3, lines 7 and 9)`.
     pub fn describe(&self, number: u32) -> String {
+        if let Some(wording) = self.wording.get(&number) {
+            return format!("{} ({})", wording.call, self.locate(number));
+        }
         let operation = &self.operations[number as usize];
         let ClientOperation { f, argument, result, .. } = operation;
         let is_read = matches!(&**f, "read" | "get" | "dequeue");

@@ -11,7 +11,7 @@
 
 mod analysis;
 mod datum;
-mod history;
+pub(crate) mod history;
 pub(crate) mod jepsen;
 mod kafka;
 mod maelstrom;

@@ -7,7 +7,7 @@ mod assemble;
 mod envelope;
 #[cfg(test)]
 mod tests;
-mod verdict;
+pub(crate) mod verdict;
 mod words;
 
 use crate::checkers::{CheckSettings, ConsistencyModel, EntrySource};

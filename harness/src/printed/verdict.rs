@@ -5,7 +5,7 @@ use super::envelope::Marking;
 use super::{HistoryLine, ModelJudge, PrintedHistory};
 use crate::checkers::{
     Analysis, Anomaly, CheckSettings, ClientHistory, ClientOperation, ConsistencyModel, Datum, EntrySource,
-    HistoryKind, check_with,
+    HistoryKind, MalformedHistory, check_with,
 };
 use crate::judges::quoted;
 use seedfast_sim::__private::{BTreeMap, FailureClass, FailureRecord, NamedOperation, QuotedLine};
@@ -117,31 +117,13 @@ impl PrintedHistory {
         evidence: &mut SubjectEvidence,
     ) -> Result<(), Vec<FailureRecord>> {
         let history = &assembled.history;
-        let analysis = check_with(history, judge.model, &judge.settings)
-            .map_err(|malformed| vec![FailureRecord::new(HISTORY, malformed.what)])?;
-        for (label, number) in &analysis.counts {
-            evidence.count(label, *number);
-        }
-        let Some(violation) = analysis.violation() else {
-            if expect_results(history, evidence) {
-                expect_substance(history, &analysis, evidence);
-            }
-            return Ok(());
+        let name_line = |last: &ClientOperation, failure: &mut FailureRecord| {
+            self.name_line(assembled, last, &judge.settings, failure);
         };
-        let mut failures = Vec::<FailureRecord>::new();
-        for anomaly in &analysis.anomalies {
-            let mut failure = record(history, anomaly, judge, analysis.describe(anomaly));
-            if failures.iter().any(|earlier| earlier.identity == failure.identity) {
-                continue;
-            }
-            let last = anomaly.operations.last().map(|last| &history.operations()[*last as usize]);
-            if let Some(last) = last.filter(|_| judge.model.kind() == HistoryKind::Register) {
-                self.name_line(assembled, last, &judge.settings, &mut failure);
-            }
-            failures.push(failure);
-        }
+        let mut failures = check_history(history, judge, evidence, &name_line)
+            .map_err(|malformed| vec![FailureRecord::new(HISTORY, malformed.what)])?;
         if failures.is_empty() {
-            failures.push(FailureRecord::new(&violation.invariant, violation.what));
+            return Ok(());
         }
         if let Some((line, why)) = assembled.unread.first() {
             append(
@@ -184,6 +166,44 @@ impl PrintedHistory {
     fn host(&self, line: &HistoryLine) -> &str {
         &self.nodes[usize::from(line.node)].0
     }
+}
+
+/// Returns one failure for each kind of anomaly in a history. `locate` gets that of a register with its last operation.
+///
+/// # Errors
+/// If an operation does not fit the model.
+pub fn check_history(
+    history: &ClientHistory,
+    judge: &ModelJudge,
+    evidence: &mut SubjectEvidence,
+    locate: &dyn Fn(&ClientOperation, &mut FailureRecord),
+) -> Result<Vec<FailureRecord>, MalformedHistory> {
+    let analysis = check_with(history, judge.model, &judge.settings)?;
+    for (label, number) in &analysis.counts {
+        evidence.count(label, *number);
+    }
+    let Some(violation) = analysis.violation() else {
+        if expect_results(history, evidence) {
+            expect_substance(history, &analysis, evidence);
+        }
+        return Ok(Vec::new());
+    };
+    let mut failures = Vec::<FailureRecord>::new();
+    for anomaly in &analysis.anomalies {
+        let mut failure = record(history, anomaly, judge, analysis.describe(anomaly));
+        if failures.iter().any(|earlier| earlier.identity == failure.identity) {
+            continue;
+        }
+        let last = anomaly.operations.last().map(|last| &history.operations()[*last as usize]);
+        if let Some(last) = last.filter(|_| judge.model.kind() == HistoryKind::Register) {
+            locate(last, &mut failure);
+        }
+        failures.push(failure);
+    }
+    if failures.is_empty() {
+        failures.push(FailureRecord::new(&violation.invariant, violation.what));
+    }
+    Ok(failures)
 }
 
 /// Returns the index of the entry with which the operations on a key cease to be linearizable. An anomaly does not show

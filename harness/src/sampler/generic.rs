@@ -2,7 +2,9 @@
 
 use super::{Draw, Draws};
 use crate::rules::{FaultSurface, RuleBook};
+use seedfast_sim::__private::DecodedFault;
 use seedfast_sim::scope::DeviationKind;
+use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::{Fault, Nanos, Schedule};
 use std::ops::Range;
 
@@ -72,25 +74,39 @@ impl FaultMix<'_> {
     /// Draws a schedule with client endpoints. A partition leaves each client on one of its sides, and clients still reach
     /// an isolated node: only they can show that it serves stale data.
     pub fn schedule_with_clients(&self, draws: &Draws, clients: u8) -> Schedule {
-        let mut schedule = Schedule { clients, ..self.schedule(draws) };
-        let mut draw = draws.of("sides of clients");
-        for timed in &mut schedule.faults {
-            match &mut timed.fault {
-                Fault::Isolate { clients_too, .. } => *clients_too = false,
-                Fault::Partition { groups, .. } => {
-                    for client in self.nodes..self.nodes.saturating_add(clients) {
-                        groups[draw.one_of(&[0, 1])].push(client);
-                    }
-                }
-                _ => {}
-            }
-        }
+        let mut schedule = self.schedule(draws);
+        add_clients(&mut schedule, draws, clients);
         schedule
     }
 
     /// Draws a time before the heal. Half of them are early, because a short workload may be over soon.
     pub fn time(&self, draw: &mut Draw) -> Nanos {
         early_time(&self.window, draw)
+    }
+}
+
+/// Adds client endpoints as [`FaultMix::schedule_with_clients`] describes, also to the faults of rules.
+pub(crate) fn add_clients(schedule: &mut Schedule, draws: &Draws, clients: u8) {
+    schedule.clients = clients;
+    let endpoints = schedule.nodes..schedule.nodes.saturating_add(clients);
+    let mut draw = draws.of("sides of clients");
+    let mut place_clients = |fault: &mut Fault| match fault {
+        Fault::Isolate { clients_too, .. } => *clients_too = false,
+        Fault::Partition { groups, .. } => {
+            for client in endpoints.clone() {
+                groups[draw.one_of(&[0, 1])].push(client);
+            }
+        }
+        _ => {}
+    };
+    for timed in &mut schedule.faults {
+        place_clients(&mut timed.fault);
+        if let DecodedFault::Strike(mut strike) = DecodedFault::of_process(&timed.fault)
+            && let StrikeEffect::Faults(faults) = &mut strike.effect
+        {
+            faults.iter_mut().for_each(&mut place_clients);
+            timed.fault = strike.fault();
+        }
     }
 }
 
