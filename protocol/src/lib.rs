@@ -6,9 +6,14 @@ mod log;
 pub mod prelude;
 mod protocol;
 mod retry;
+#[cfg(feature = "sim")]
+pub mod simulation;
 
 pub use definition::NodeConfig;
 pub use log::{LogError, LogEvent, TypedLog};
 pub use protocol::Protocol;
 pub use seedfast_boundary as boundary;
 pub use seedfast_typed::node_id;
+
+#[cfg(feature = "sim")]
+pub use seedfast_campaign::{Check, check, replay_bundle, test};

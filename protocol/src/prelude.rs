@@ -4,3 +4,16 @@ pub use crate::{LogError, LogEvent, NodeConfig, Protocol, TypedLog};
 pub use seedfast_boundary::{DeviceId, Duration, Input, Instant, NodeId, PeerSet, Start, TimerId};
 pub use seedfast_typed::{Context, Disposition, ReplyTo, TypedProcess, TypedService, TypedWal};
 pub use std::process::ExitCode;
+
+#[cfg(feature = "sim")]
+pub use {
+    crate::simulation::{
+        ClientWorkload, ClusterState, ObservedEvent, ReferenceModel, RequestDraw, RequestId, Returned,
+        StateJudge, TxnStep,
+    },
+    seedfast_harness::checkers::ConsistencyModel,
+    seedfast_harness::judges::{Judged, LineRule, LineSelector},
+    seedfast_harness::rules::{FaultRole, FaultRule, FaultShape},
+    seedfast_harness::sampler::generic::FaultFamily,
+    seedfast_sim::Scenario,
+};

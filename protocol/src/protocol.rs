@@ -15,6 +15,8 @@ use std::sync::Arc;
 #[must_use = "call `main`, or return the protocol from a test"]
 pub struct Protocol<S> {
     pub(crate) definition: ProtocolDefinition,
+    #[cfg(feature = "sim")]
+    pub(crate) simulation: crate::simulation::SimulationSpec,
     service: PhantomData<fn() -> S>,
 }
 
@@ -32,7 +34,13 @@ impl<S: TypedService> Protocol<S> {
         node: impl Fn(&NodeConfig) -> S + Send + Sync + 'static,
     ) -> Self {
         let definition = ProtocolDefinition { name, groups: Vec::new(), settings: BTreeMap::new() };
-        Protocol { definition, service: PhantomData }.servers(nodes, node)
+        let empty = Protocol {
+            definition,
+            #[cfg(feature = "sim")]
+            simulation: crate::simulation::SimulationSpec::new(name),
+            service: PhantomData,
+        };
+        empty.servers(nodes, node)
     }
 
     /// Adds nodes of another type that also serve clients. They get the next ids.
@@ -95,5 +103,17 @@ impl<S: TypedService> Protocol<S> {
         assert!(!simulated.is_empty(), "the range of the setting `{name}` is empty: swap its bounds");
         self.definition.settings.insert(name, ProtocolSetting { default, simulated });
         self
+    }
+}
+
+// A derived implementation would require `S: Clone`.
+impl<S> Clone for Protocol<S> {
+    fn clone(&self) -> Self {
+        Protocol {
+            definition: self.definition.clone(),
+            #[cfg(feature = "sim")]
+            simulation: self.simulation.clone(),
+            service: PhantomData,
+        }
     }
 }

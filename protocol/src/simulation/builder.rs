@@ -1,0 +1,204 @@
+//! The methods of [`Protocol`] that describe its simulation.
+
+use super::clients::ProtocolClients;
+use super::judges::{CheckedWhen, NodesJudge};
+use super::{ClientWorkload, ClientsSpec, IntoVerdict, StateJudge, nanos};
+use crate::Protocol;
+use seedfast_boundary::Media;
+use seedfast_harness::judges::{Eventually, Judged, Judges, RunLog};
+use seedfast_harness::rules::{FaultRole, FaultRule};
+use seedfast_harness::sampler::generic::FaultFamily;
+use seedfast_harness::sampler::{Draw, MILLI};
+use seedfast_sim::{Probe, Scenario, Schedule};
+use seedfast_typed::{TypedProcess, TypedService};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Clients and judges. They need the feature `sim`. [`Judged`] adds the judges of logged lines.
+impl<S: TypedService> Protocol<S> {
+    /// Runs a workload on `count` clients, and checks their history. Once the faults have ended, the clients must
+    /// [make progress](Self::recovers_within).
+    ///
+    /// # Panics
+    /// If `count` is 0, or the protocol already has clients.
+    #[track_caller]
+    pub fn clients(mut self, count: u8, workload: ClientWorkload<S::Request, S::Response>) -> Self {
+        assert!(count > 0, "the workload has 0 clients: give it at least 1");
+        assert!(
+            self.simulation.clients.is_none(),
+            "the protocol already has clients: run another workload as a scenario of its own, with `also`"
+        );
+        self.simulation.clients = Some(ClientsSpec {
+            count,
+            operations: workload.settings.operations,
+            factory: Arc::new(move |setup| Ok(Box::new(ProtocolClients::<S>::new(&workload, setup)?))),
+        });
+        self
+    }
+
+    /// Requires that `holds` is true of the running nodes of one type, after every turn. It may return a `bool`, or a
+    /// `Result` whose error describes the violation. A node that has just restarted has its initial state.
+    pub fn invariant<T: TypedProcess + 'static, V: IntoVerdict>(
+        self,
+        name: &'static str,
+        holds: impl Fn(&[&T]) -> V + Send + Sync + 'static,
+    ) -> Self {
+        self.judge(name, NodesJudge::factory(CheckedWhen::AfterEveryTurn, holds))
+    }
+
+    /// Requires that `holds` becomes true of the running nodes of one type, once the faults and the clients have ended.
+    pub fn converges<T: TypedProcess + 'static, V: IntoVerdict>(
+        self,
+        name: &'static str,
+        holds: impl Fn(&[&T]) -> V + Send + Sync + 'static,
+    ) -> Self {
+        self.judge(name, NodesJudge::factory(CheckedWhen::Settled, holds))
+    }
+
+    /// Adds a judge that has a state of its own, or reads nodes of several types. `judge` creates it for each run.
+    pub fn judge<J: StateJudge>(
+        mut self,
+        name: &'static str,
+        judge: impl Fn() -> J + Send + Sync + 'static,
+    ) -> Self {
+        self.simulation.judges.push((name, Arc::new(move || Box::new(judge()))));
+        self
+    }
+
+    /// Requires that `holds` is true of the logged lines [`within`](PendingDeadline::within) a time after the faults.
+    pub fn eventually(
+        self,
+        name: &'static str,
+        holds: impl Fn(&RunLog) -> bool + Send + Sync + 'static,
+    ) -> PendingDeadline<S> {
+        PendingDeadline(Judged::eventually(self, name, holds))
+    }
+
+    /// Sets the maximum time without progress once the faults have ended; 10 s by default.
+    pub fn recovers_within(mut self, time: impl Into<Duration>) -> Self {
+        self.simulation.recovery = nanos(time);
+        self
+    }
+
+    /// Declares a place that nodes report with `cx.out.sometimes`. A campaign lists those that it has not reached.
+    pub fn probe(mut self, name: &'static str, meaning: &'static str) -> Self {
+        self.simulation.probes.push(Probe { name, meaning });
+        self
+    }
+
+    /// Counts the failures whose kind contains `pattern`, without failing or stopping the campaign.
+    ///
+    /// # Panics
+    /// If the reason or the pattern is empty.
+    #[track_caller]
+    pub fn known(mut self, reason: &str, pattern: &str) -> Self {
+        self.simulation.cluster = self.simulation.cluster.known(reason, pattern);
+        self
+    }
+
+    /// Makes a campaign fail if it ends with a warning.
+    pub fn strict(mut self) -> Self {
+        self.simulation.cluster = self.simulation.cluster.strict();
+        self
+    }
+
+    /// Leaves out the warnings of a kind, or with `"SUBJECT: KIND"` only that of one subject.
+    pub fn allow_warning(mut self, warning: &'static str) -> Self {
+        self.simulation.cluster = self.simulation.cluster.allow_warning(warning);
+        self
+    }
+}
+
+/// The simulated world. These methods need the feature `sim`.
+impl<S: TypedService> Protocol<S> {
+    /// Draws faults from these families instead of [`FaultFamily::DEFAULT`].
+    pub fn faults(mut self, families: &[FaultFamily]) -> Self {
+        self.simulation.cluster = self.simulation.cluster.faults(families);
+        self
+    }
+
+    /// Sets the time for which faults are injected; 3 s by default. It should span several of the protocol's timeouts.
+    ///
+    /// # Panics
+    /// If it is below 100 ms.
+    #[track_caller]
+    pub fn faults_for(mut self, time: impl Into<Duration>) -> Self {
+        self.simulation.faults_for = nanos(time);
+        assert!(self.simulation.faults_for >= 100 * MILLI, "`faults_for` needs at least 100 ms");
+        self
+    }
+
+    /// Adds a rule for faults. The nodes are named `n0` and up.
+    pub fn rule(mut self, name: impl Into<String>, rule: FaultRule) -> Self {
+        self.simulation.cluster = self.simulation.cluster.rule(name, rule);
+        self
+    }
+
+    /// Defines a role that rules can target.
+    pub fn role(mut self, name: impl Into<String>, role: FaultRole) -> Self {
+        self.simulation.cluster = self.simulation.cluster.role(name, role);
+        self
+    }
+
+    /// Injects faults of these families into a node only by a rule that names it.
+    pub fn spare(mut self, node: &str, families: impl IntoIterator<Item = FaultFamily>) -> Self {
+        self.simulation.cluster = self.simulation.cluster.spare(node, families);
+        self
+    }
+
+    /// Changes every schedule after it was drawn, with random numbers from its seed. Faults may be added in any order.
+    pub fn edit_schedule(mut self, edit: impl Fn(&mut Schedule, &mut Draw) + Send + Sync + 'static) -> Self {
+        self.simulation.edits.push(Arc::new(edit));
+        self
+    }
+
+    /// Sets the size in bytes of each simulated device; 1 MiB by default.
+    pub fn device_size(mut self, bytes: u64) -> Self {
+        self.simulation.device_size = bytes;
+        self
+    }
+
+    /// Simulates only disks, or only NVM. By default, a quarter of the seeds have NVM.
+    pub fn media(mut self, media: Media) -> Self {
+        self.simulation.media = Some(media);
+        self
+    }
+
+    /// Sets the name and the description of the scenario. Its name is that of the protocol by default.
+    pub fn named(mut self, name: &'static str, about: &'static str) -> Self {
+        self.simulation.name = name;
+        self.simulation.cluster = self.simulation.cluster.described(about);
+        self
+    }
+
+    /// Adds a scenario of any type to the command line, such as the same protocol with another size or workload, and
+    /// [another name](Self::named).
+    pub fn also(mut self, scenario: impl Scenario + 'static) -> Self {
+        self.simulation.others.extend(seedfast_campaign::cli::leak([scenario]));
+        self
+    }
+
+    /// Returns the scenarios of the command line.
+    pub(crate) fn scenarios(&self) -> Vec<&'static dyn Scenario> {
+        let mut scenarios = seedfast_campaign::cli::leak([self.clone()]);
+        scenarios.extend(&self.simulation.others);
+        scenarios
+    }
+}
+
+impl<S> Judged for Protocol<S> {
+    fn judges(&mut self) -> &mut Judges {
+        self.simulation.cluster.judges()
+    }
+}
+
+/// A condition of liveness that still lacks its deadline.
+#[must_use = "call `within` to give the condition a deadline"]
+pub struct PendingDeadline<S>(Eventually<Protocol<S>>);
+
+impl<S> PendingDeadline<S> {
+    /// Sets the deadline, counted from the end of the faults. It takes the `Duration` of the prelude, or that of `std`.
+    pub fn within(self, deadline: impl Into<Duration>) -> Protocol<S> {
+        self.0.within(deadline.into())
+    }
+}

@@ -1,0 +1,364 @@
+//! The simulated clients. Each has one request at a time, and sends it until it has a result or gives up.
+
+use super::nanos;
+use super::nodes::RequestArrivals;
+use super::workload::{ClientWorkload, NextRequest, OperationLog, RequestEnd, RequestSource};
+use crate::retry::{AttemptFailure, RequestAttempts};
+use seedfast_boundary::{Instant, NodeId, PeerSet, SessionId};
+use seedfast_harness::__private::{OperationWording, set_wording};
+use seedfast_harness::sampler::{Draw, Draws, MILLI};
+use seedfast_sim::__private::FailureRecord;
+use seedfast_sim::evidence::Evidence;
+use seedfast_sim::{ClientInput, ClientOutbox, Nanos};
+use seedfast_typed::__private::MALFORMED_REQUEST;
+use seedfast_typed::{Disposition, TypedService, decode, encode};
+use std::ops::Range;
+use std::sync::Arc;
+
+/// The share of the requests that begin at any server, and not at the one that responded last. Only these reach a
+/// deposed leader after another client has written to its successor.
+const ROAMING_PERCENT: u64 = 50;
+/// During the faults, an attempt waits for one of these fractions of the workload's timeout. Short waits keep clients
+/// busy during an outage, and long ones let late responses be judged.
+const TIMEOUT_DIVISORS: [u64; 4] = [40, 10, 10, 2];
+
+/// What the clients of one run are created from.
+pub(super) struct ClientsSetup {
+    pub(super) draws: Draws,
+    pub(super) nodes: u8,
+    pub(super) servers: PeerSet,
+    pub(super) clients: usize,
+    /// The time over which the operations are spread.
+    pub(super) window: Nanos,
+    /// The numbers of the operations that shrinking has left.
+    pub(super) operations: Range<usize>,
+    pub(super) arrivals: RequestArrivals,
+}
+
+pub(super) type ClientsFactory =
+    Arc<dyn Fn(ClientsSetup) -> Result<Box<dyn SimulatedClients>, String> + Send + Sync>;
+
+/// The error ends the run.
+pub(super) type ClientVerdict = Result<(), Box<FailureRecord>>;
+
+/// The clients of one run, without the types of their protocol.
+pub(super) trait SimulatedClients {
+    fn turn(
+        &mut self,
+        client: usize,
+        now: Nanos,
+        input: ClientInput,
+        out: &mut dyn ClientOutbox,
+    ) -> ClientVerdict;
+    fn healed(&mut self);
+    /// Returns when the workload last came closer to its end.
+    fn last_progress(&self) -> Nanos;
+    /// Describes what a client still waits for, unless the workload has ended.
+    fn unfinished(&self) -> Option<String>;
+    fn judge(&mut self) -> Vec<FailureRecord>;
+    fn evidence(&self) -> &Evidence;
+    fn history(&self) -> String;
+}
+
+/// A request with what has become of it.
+struct IssuedRequest<S: TypedService> {
+    client: usize,
+    /// Its number in the history, if it is part of it.
+    operation: Option<u32>,
+    request: S::Request,
+    /// The sequence numbers of the attempts that may have been executed.
+    sequences: Vec<u64>,
+    /// The server of the latest attempt, and its response.
+    server: NodeId,
+    response: Option<S::Response>,
+}
+
+impl<S: TypedService> IssuedRequest<S> {
+    fn wording(&self) -> OperationWording {
+        let call = match &self.response {
+            Some(response) => format!("{:?} -> {response:?}", self.request),
+            None => format!("{:?} -> no response", self.request),
+        };
+        OperationWording { call, client: format!("c{} at {}", self.client, self.server) }
+    }
+
+    fn describe(&self) -> String {
+        let OperationWording { call, client } = self.wording();
+        format!("{call} ({client})")
+    }
+}
+
+/// The request on which a client works.
+struct CurrentRequest {
+    /// Its place in [`ProtocolClients::issued`].
+    index: usize,
+    attempts: RequestAttempts,
+    /// The time after which no further attempt begins.
+    deadline: Nanos,
+    /// The sequence number of the attempt in flight; `None` during a pause.
+    awaited: Option<u64>,
+}
+
+struct SimulatedClient {
+    draw: Draw,
+    /// The server at which the next request begins.
+    server: NodeId,
+    current: Option<CurrentRequest>,
+    is_done: bool,
+}
+
+pub(super) struct ProtocolClients<S: TypedService> {
+    source: Box<dyn RequestSource<S::Request, S::Response>>,
+    log: OperationLog,
+    clients: Vec<SimulatedClient>,
+    issued: Vec<IssuedRequest<S>>,
+    /// The place in `issued` of the request that ended last.
+    last_ended: Option<usize>,
+    servers: PeerSet,
+    arrivals: RequestArrivals,
+    timeout: Nanos,
+    last_sequence: u64,
+    evidence: Evidence,
+}
+
+fn wake(at: Nanos, out: &mut dyn ClientOutbox) {
+    out.timer(0, Some(Instant::from_nanos(at)));
+}
+
+fn any_of(servers: PeerSet, draw: &mut Draw) -> NodeId {
+    servers.iter().nth(draw.node(servers.len() as u8).into()).expect("the first nodes serve clients")
+}
+
+impl<S: TypedService> ProtocolClients<S> {
+    pub(super) fn new(
+        workload: &ClientWorkload<S::Request, S::Response>,
+        setup: ClientsSetup,
+    ) -> Result<Self, String> {
+        let clients = (0..setup.clients).map(|client| {
+            let mut draw = setup.draws.of(&format!("client {client}"));
+            SimulatedClient { server: any_of(setup.servers, &mut draw), draw, current: None, is_done: false }
+        });
+        Ok(ProtocolClients {
+            source: workload.begin(&setup)?,
+            log: OperationLog::new(setup.nodes, setup.clients),
+            clients: clients.collect(),
+            issued: Vec::new(),
+            last_ended: None,
+            servers: setup.servers,
+            arrivals: setup.arrivals,
+            timeout: nanos(workload.settings.timeout),
+            last_sequence: 0,
+            evidence: Evidence::default(),
+        })
+    }
+
+    fn begin_request(&mut self, id: usize, now: Nanos, out: &mut dyn ClientOutbox) {
+        let client = &mut self.clients[id];
+        match self.source.next(id, now, &mut self.log) {
+            NextRequest::Wait(until) => wake(until, out),
+            NextRequest::Done => client.is_done = true,
+            NextRequest::Send(request) => {
+                // After the faults a client keeps to a server that works, because another may be broken permanently.
+                if client.draw.percent(ROAMING_PERCENT) && !self.log.is_healed {
+                    client.server = any_of(self.servers, &mut client.draw);
+                }
+                let attempts = RequestAttempts::new(self.servers, client.server, S::is_idempotent(&request));
+                let current = CurrentRequest {
+                    index: self.issued.len(),
+                    attempts,
+                    deadline: now + self.timeout,
+                    awaited: None,
+                };
+                self.issued.push(IssuedRequest {
+                    client: id,
+                    operation: self.log.pending(id),
+                    request,
+                    sequences: Vec::new(),
+                    server: client.server,
+                    response: None,
+                });
+                self.begin_attempt(id, current, now, out);
+            }
+        }
+    }
+
+    fn begin_attempt(
+        &mut self,
+        id: usize,
+        mut current: CurrentRequest,
+        now: Nanos,
+        out: &mut dyn ClientOutbox,
+    ) {
+        self.last_sequence += 1;
+        current.awaited = Some(self.last_sequence);
+        let issued = &mut self.issued[current.index];
+        issued.sequences.push(self.last_sequence);
+        issued.server = current.attempts.target();
+        issued.response = None;
+        let bytes = encode(&issued.request, out.buffer());
+        out.request(issued.server, SessionId::NONE, self.last_sequence, bytes);
+
+        let client = &mut self.clients[id];
+        let divisor = if self.log.is_healed { 1 } else { client.draw.one_of(&TIMEOUT_DIVISORS) };
+        wake(now + self.timeout / divisor, out);
+        client.current = Some(current);
+    }
+
+    fn fail_attempt(
+        &mut self,
+        id: usize,
+        mut current: CurrentRequest,
+        failure: AttemptFailure,
+        now: Nanos,
+        out: &mut dyn ClientOutbox,
+    ) -> ClientVerdict {
+        current.awaited = None;
+        if failure != AttemptFailure::InDoubt {
+            self.issued[current.index].sequences.pop();
+        }
+        let retry = current.attempts.fail(failure).map(|pause| now + pause.as_nanos());
+        if let Some(at) = retry.filter(|at| *at < current.deadline) {
+            self.clients[id].current = Some(current);
+            wake(at, out);
+            return Ok(());
+        }
+        self.end_request(id, &current, false, now, out)
+    }
+
+    fn end_request(
+        &mut self,
+        id: usize,
+        current: &CurrentRequest,
+        is_completed: bool,
+        now: Nanos,
+        out: &mut dyn ClientOutbox,
+    ) -> ClientVerdict {
+        let issued = &self.issued[current.index];
+        let end = match &issued.response {
+            Some(response) if is_completed => RequestEnd::Completed(response),
+            _ if current.attempts.is_in_doubt() => RequestEnd::InDoubt,
+            _ => RequestEnd::NotExecuted,
+        };
+        self.last_ended = Some(current.index);
+        let pause = self
+            .source
+            .end(id, now, end, &mut self.log)
+            .map_err(|why| FailureRecord::new("response", format!("{} {why}", issued.describe())))?;
+        let client = &mut self.clients[id];
+        client.server = current.attempts.target();
+        wake(now + pause + client.draw.between(1, MILLI), out);
+        Ok(())
+    }
+
+    fn receive(
+        &mut self,
+        id: usize,
+        node: NodeId,
+        bytes: &[u8],
+        now: Nanos,
+        out: &mut dyn ClientOutbox,
+    ) -> ClientVerdict {
+        // Connections never damage their bytes, so this is a mistake in the types.
+        let Ok((sequence, response)) = decode::<(u64, S::Response)>(bytes) else {
+            let what = match bytes {
+                MALFORMED_REQUEST => {
+                    "could not decode a request: use no serde attribute that skips fields or tags"
+                }
+                _ => {
+                    "responded with a value that does not decode as `Response`: use `cx.respond`, which checks the type"
+                }
+            };
+            return Err(FailureRecord::new("response", format!("{node} {what}")).into());
+        };
+        let Some(current) = self.clients[id].current.take_if(|current| current.awaited == Some(sequence))
+        else {
+            return Ok(());
+        };
+        let disposition = S::disposition(&response);
+        self.issued[current.index].response = Some(response);
+        match disposition {
+            Disposition::Completed => self.end_request(id, &current, true, now, out),
+            Disposition::Redirect(to) => {
+                self.fail_attempt(id, current, AttemptFailure::NotExecuted(to), now, out)
+            }
+            _ => self.fail_attempt(id, current, AttemptFailure::InDoubt, now, out),
+        }
+    }
+}
+
+impl<S: TypedService> SimulatedClients for ProtocolClients<S> {
+    fn turn(
+        &mut self,
+        id: usize,
+        now: Nanos,
+        input: ClientInput,
+        out: &mut dyn ClientOutbox,
+    ) -> ClientVerdict {
+        match input {
+            ClientInput::Response { node, bytes, .. } => self.receive(id, node, &bytes, now, out)?,
+            ClientInput::Closed { node, .. } => {
+                let is_affected = |current: &mut CurrentRequest| {
+                    current.awaited.is_some() && current.attempts.target() == node
+                };
+                let Some(current) = self.clients[id].current.take_if(is_affected) else { return Ok(()) };
+                // The world reports a refused connection like a broken one, although a real client can distinguish them.
+                let failure = match current.awaited.and_then(|sequence| self.arrivals.rank(sequence)) {
+                    Some(_) => AttemptFailure::InDoubt,
+                    None => AttemptFailure::NotExecuted(None),
+                };
+                self.fail_attempt(id, current, failure, now, out)?;
+            }
+            ClientInput::Start { .. } | ClientInput::Timer { .. } => match self.clients[id].current.take() {
+                None => self.begin_request(id, now, out),
+                Some(paused) if paused.awaited.is_none() => self.begin_attempt(id, paused, now, out),
+                Some(timed_out) => {
+                    out.close(timed_out.attempts.target());
+                    self.fail_attempt(id, timed_out, AttemptFailure::InDoubt, now, out)?;
+                }
+            },
+        }
+        Ok(())
+    }
+
+    fn healed(&mut self) {
+        self.log.is_healed = true;
+    }
+
+    fn last_progress(&self) -> Nanos {
+        self.log.last_progress
+    }
+
+    fn unfinished(&self) -> Option<String> {
+        if self.clients.iter().all(|client| client.is_done) {
+            return None;
+        }
+        let last = self.last_ended.map(|index| &self.issued[index]).or(self.issued.last());
+        let example = last.map(|issued| format!("; the last request was {}", issued.describe()));
+        Some(self.source.awaited() + &example.unwrap_or_default())
+    }
+
+    fn judge(&mut self) -> Vec<FailureRecord> {
+        for issued in &self.issued {
+            let rank = issued.sequences.iter().filter_map(|sequence| self.arrivals.rank(*sequence)).max();
+            self.log.arrivals.extend(issued.operation.zip(rank));
+        }
+        if self.source.judge(&self.log, &mut self.evidence).is_empty() {
+            return Vec::new();
+        }
+        // Only a run that fails pays for the words.
+        for issued in &self.issued {
+            if let Some(operation) = issued.operation {
+                set_wording(&mut self.log.history, operation, issued.wording());
+            }
+        }
+        self.source.judge(&self.log, &mut Evidence::default())
+    }
+
+    fn evidence(&self) -> &Evidence {
+        &self.evidence
+    }
+
+    fn history(&self) -> String {
+        self.log.history.json_lines()
+    }
+}

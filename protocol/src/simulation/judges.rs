@@ -1,0 +1,151 @@
+//! Judges of the typed state of the nodes.
+
+use super::ClusterState;
+use seedfast_boundary::{Instant, NodeId};
+use seedfast_sim::__private::FailureRecord;
+use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_typed::{TypedProcess, decode};
+use serde::de::DeserializeOwned;
+use std::cell::Cell;
+use std::fmt::Display;
+use std::sync::Arc;
+
+/// A judge with a state of its own, which outlasts the crashes of nodes. Each method returns what is wrong as its error.
+pub trait StateJudge: 'static {
+    /// Checks the cluster after a turn of any node.
+    fn after_turn(&mut self, _cluster: &ClusterState<'_>) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Checks a value that a node has passed to `cx.observe`.
+    fn observe(&mut self, _event: &ObservedEvent<'_>) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Checks the cluster once the faults and the clients have ended. The run continues until this succeeds, and fails
+    /// if that takes [too long](crate::Protocol::recovers_within).
+    fn converged(&mut self, _cluster: &ClusterState<'_>) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+/// A value that a node has passed to `cx.observe`.
+pub struct ObservedEvent<'a> {
+    /// The true time, which no node can read.
+    pub at: Instant,
+    /// The node that reported it.
+    pub node: NodeId,
+    pub(super) bytes: &'a [u8],
+    pub(super) was_read: &'a Cell<bool>,
+}
+
+impl ObservedEvent<'_> {
+    /// Returns the value.
+    ///
+    /// # Panics
+    /// If it does not have this type. The encoding names no type, so all nodes have to report the same one.
+    #[track_caller]
+    pub fn value<T: DeserializeOwned>(&self) -> T {
+        self.was_read.set(true);
+        match decode(self.bytes) {
+            Ok(value) => value,
+            Err(_) => panic!("{} observed a value of another type: use one enum for all events", self.node),
+        }
+    }
+}
+
+/// What an invariant returns: a `bool`, or a `Result` whose error describes the violation.
+pub trait IntoVerdict {
+    /// Returns what is wrong as the error.
+    fn into_verdict(self) -> Result<(), String>;
+}
+
+impl IntoVerdict for bool {
+    fn into_verdict(self) -> Result<(), String> {
+        if self { Ok(()) } else { Err("it is false".to_owned()) }
+    }
+}
+
+impl<E: Display> IntoVerdict for Result<(), E> {
+    fn into_verdict(self) -> Result<(), String> {
+        self.map_err(|error| error.to_string())
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum CheckedWhen {
+    AfterEveryTurn,
+    Settled,
+}
+
+type ClusterCondition = Arc<dyn Fn(&ClusterState<'_>) -> Result<(), String> + Send + Sync>;
+
+/// A condition on the nodes of one type.
+pub(super) struct NodesJudge {
+    when: CheckedWhen,
+    holds: ClusterCondition,
+}
+
+impl NodesJudge {
+    pub(super) fn factory<
+        T: TypedProcess + 'static,
+        V: IntoVerdict,
+        F: Fn(&[&T]) -> V + Send + Sync + 'static,
+    >(
+        when: CheckedWhen,
+        holds: F,
+    ) -> Box<dyn Fn() -> Self + Send + Sync> {
+        let holds: ClusterCondition = Arc::new(move |cluster| {
+            let nodes: Vec<&T> = cluster.nodes().map(|(_, state)| state).collect();
+            // While all nodes of the type are down, an invariant has no state to violate it.
+            if nodes.is_empty() && when == CheckedWhen::AfterEveryTurn {
+                return Ok(());
+            }
+            holds(&nodes).into_verdict()
+        });
+        Box::new(move || NodesJudge { when, holds: holds.clone() })
+    }
+}
+
+impl StateJudge for NodesJudge {
+    fn after_turn(&mut self, cluster: &ClusterState<'_>) -> Result<(), String> {
+        if self.when == CheckedWhen::AfterEveryTurn { (self.holds)(cluster) } else { Ok(()) }
+    }
+
+    fn converged(&mut self, cluster: &ClusterState<'_>) -> Result<(), String> {
+        if self.when == CheckedWhen::Settled { (self.holds)(cluster) } else { Ok(()) }
+    }
+}
+
+pub(super) type JudgeFactory = Arc<dyn Fn() -> Box<dyn StateJudge> + Send + Sync>;
+
+/// A judge in one run.
+pub(super) struct RunningJudge {
+    name: &'static str,
+    judge: Box<dyn StateJudge>,
+    /// Number of calls in which it has read a node or an event.
+    checks: u64,
+}
+
+impl RunningJudge {
+    pub(super) fn new(name: &'static str, factory: &JudgeFactory) -> Self {
+        RunningJudge { name, judge: factory(), checks: 0 }
+    }
+
+    /// Calls one method of the judge. `was_read` is the flag of that method's argument.
+    pub(super) fn check(
+        &mut self,
+        was_read: &Cell<bool>,
+        method: impl FnOnce(&mut dyn StateJudge) -> Result<(), String>,
+    ) -> Option<FailureRecord> {
+        let verdict = method(&mut *self.judge);
+        self.checks += u64::from(was_read.take());
+        verdict.err().map(|what| FailureRecord::new(self.name, what))
+    }
+
+    pub(super) fn evidence(&self, evidence: &mut Evidence) {
+        evidence.of(self.name).count("checks", self.checks).expect("no-match", self.checks > 0, || {
+            Doubt::new("it has read no node and no event", "check the type that it asks for")
+        });
+    }
+}

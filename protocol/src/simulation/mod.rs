@@ -1,0 +1,82 @@
+//! A [`Protocol`](crate::Protocol) in the simulated world: its clients, its judges and its faults.
+//!
+//! It is a front end over [`ProcessCluster`], which draws the faults and judges the logged lines.
+
+mod builder;
+mod clients;
+mod judges;
+mod nodes;
+mod scenario;
+mod scene;
+mod workload;
+
+pub use builder::PendingDeadline;
+pub use judges::{IntoVerdict, ObservedEvent, StateJudge};
+pub use nodes::ClusterState;
+pub use workload::{ClientWorkload, ReferenceModel, RequestDraw, RequestId, Returned, TxnStep};
+pub use {seedfast_harness as harness, seedfast_sim as world};
+
+use clients::ClientsFactory;
+use judges::JudgeFactory;
+use seedfast_boundary::{Media, Process};
+use seedfast_harness::process_cluster::ProcessCluster;
+use seedfast_harness::sampler::{Draw, SECOND};
+use seedfast_sim::{Nanos, Probe, Scenario, Schedule};
+use std::sync::Arc;
+
+type SeededEdit = Arc<dyn Fn(&mut Schedule, &mut Draw) + Send + Sync>;
+
+/// The clients of a protocol.
+#[derive(Clone)]
+struct ClientsSpec {
+    count: u8,
+    operations: u64,
+    factory: ClientsFactory,
+}
+
+/// What only the simulator needs of a protocol.
+#[derive(Clone)]
+pub(crate) struct SimulationSpec {
+    name: &'static str,
+    /// The faults, the judges of lines, the warnings and the known failures.
+    cluster: ProcessCluster,
+    clients: Option<ClientsSpec>,
+    judges: Vec<(&'static str, JudgeFactory)>,
+    faults_for: Nanos,
+    /// Maximum time without progress once the faults have ended.
+    recovery: Nanos,
+    device_size: u64,
+    /// `None` draws it for each seed.
+    media: Option<Media>,
+    edits: Vec<SeededEdit>,
+    probes: Vec<Probe>,
+    others: Vec<&'static dyn Scenario>,
+}
+
+impl SimulationSpec {
+    pub(crate) fn new(name: &'static str) -> Self {
+        let cluster = ProcessCluster::new(name, 0, |_| -> Box<dyn Process> {
+            unreachable!("the scene of the protocol creates its processes")
+        });
+        SimulationSpec {
+            name,
+            cluster: cluster.described("the protocol under seeded faults"),
+            clients: None,
+            judges: Vec::new(),
+            faults_for: 3 * SECOND,
+            recovery: 10 * SECOND,
+            // Every restart reads the whole log, so a larger device makes seeds slower.
+            device_size: 1 << 20,
+            media: None,
+            edits: Vec::new(),
+            probes: Vec::new(),
+            others: Vec::new(),
+        }
+    }
+}
+
+/// Converts a duration of either kind, and limits it to a year, so that sums of times cannot overflow.
+fn nanos(duration: impl Into<std::time::Duration>) -> Nanos {
+    const YEAR: Nanos = 365 * 24 * 3600 * SECOND;
+    duration.into().as_nanos().min(YEAR.into()) as Nanos
+}

@@ -1,0 +1,131 @@
+//! Shares the processes of a run between the world, which runs them, and the judges, which read their state.
+
+use crate::definition::InspectableProcess;
+use crate::log::DamageFilter;
+use seedfast_boundary::{Geometry, Input, Kind, NodeId, Now, Outbox, Process};
+use seedfast_sim::Damage;
+use seedfast_typed::TypedProcess;
+use std::cell::{Cell, Ref, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+type SharedProcess = Rc<RefCell<Box<dyn InspectableProcess>>>;
+
+/// The order in which requests have reached a process, by their sequence numbers, which are unique within a run.
+#[derive(Clone, Default)]
+pub(super) struct RequestArrivals(Rc<RefCell<BTreeMap<u64, usize>>>);
+
+impl RequestArrivals {
+    fn record(&self, sequence: u64) {
+        let mut ranks = self.0.borrow_mut();
+        let rank = ranks.len();
+        ranks.insert(sequence, rank);
+    }
+
+    /// Returns how many requests arrived before this one, or `None` if it has not arrived.
+    pub(super) fn rank(&self, sequence: u64) -> Option<usize> {
+        self.0.borrow().get(&sequence).copied()
+    }
+}
+
+/// The processes that are running.
+pub(super) struct RunningNodes {
+    /// One for each node, over all of its incarnations.
+    damage_filters: Vec<Rc<RefCell<DamageFilter>>>,
+    processes: BTreeMap<NodeId, SharedProcess>,
+    pub(super) arrivals: RequestArrivals,
+}
+
+impl RunningNodes {
+    pub(super) fn new(nodes: usize, geometry: &Geometry) -> Self {
+        RunningNodes {
+            damage_filters: (0..nodes).map(|_| Rc::new(DamageFilter::new(geometry).into())).collect(),
+            processes: BTreeMap::new(),
+            arrivals: RequestArrivals::default(),
+        }
+    }
+
+    /// Whether a `TypedLog` could detect this damage.
+    pub(super) fn may_damage(&self, damage: &Damage<'_>) -> bool {
+        self.damage_filters[usize::from(damage.node.0)].borrow().may_damage(damage)
+    }
+
+    /// Begins an incarnation, and returns the world's handle to it.
+    pub(super) fn start(&mut self, node: NodeId, process: Box<dyn InspectableProcess>) -> Box<dyn Process> {
+        let process = Rc::new(RefCell::new(process));
+        self.processes.insert(node, process.clone());
+        let damage_filter = self.damage_filters[usize::from(node.0)].clone();
+        Box::new(WatchedProcess { process, damage_filter, arrivals: self.arrivals.clone() })
+    }
+
+    pub(super) fn stop(&mut self, node: NodeId) {
+        self.processes.remove(&node);
+    }
+
+    /// Borrows all nodes, which is possible between turns.
+    pub(super) fn state(&self) -> ClusterState<'_> {
+        let nodes = self.processes.iter().map(|(node, process)| (*node, process.borrow())).collect();
+        ClusterState { nodes, was_read: Cell::new(false) }
+    }
+}
+
+/// The typed state of all running nodes.
+pub struct ClusterState<'a> {
+    nodes: Vec<(NodeId, Ref<'a, Box<dyn InspectableProcess>>)>,
+    /// Whether a judge has found a node of the type that it asked for.
+    pub(super) was_read: Cell<bool>,
+}
+
+impl ClusterState<'_> {
+    /// Returns the running nodes of one type, in the order of their ids.
+    pub fn nodes<T: TypedProcess + 'static>(&self) -> impl Iterator<Item = (NodeId, &T)> {
+        self.nodes.iter().filter_map(|(node, process)| {
+            let state = process.state().downcast_ref()?;
+            self.was_read.set(true);
+            Some((*node, state))
+        })
+    }
+
+    /// Returns the state of each node that describes it, one on a line.
+    pub(super) fn describe(&self) -> String {
+        let lines = self
+            .nodes
+            .iter()
+            .filter_map(|(node, process)| Some(format!("\n{node}: {}", process.describe_state()?)));
+        lines.collect()
+    }
+}
+
+struct WatchedProcess {
+    process: SharedProcess,
+    damage_filter: Rc<RefCell<DamageFilter>>,
+    arrivals: RequestArrivals,
+}
+
+impl Process for WatchedProcess {
+    fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        if let Input::Request { sequence, .. } = input {
+            self.arrivals.record(sequence);
+        }
+        let mut damage_filter = self.damage_filter.borrow_mut();
+        damage_filter.before_turn(&input);
+        self.process.borrow_mut().turn(now, input, out);
+        damage_filter.after_turn(out.outputs());
+    }
+
+    fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
+        self.process.borrow().describe(kind, frame)
+    }
+
+    fn describe_request(&self, request: &[u8]) -> Option<String> {
+        self.process.borrow().describe_request(request)
+    }
+
+    fn describe_response(&self, response: &[u8]) -> Option<String> {
+        self.process.borrow().describe_response(response)
+    }
+
+    fn describe_state(&self) -> Option<String> {
+        self.process.borrow().describe_state()
+    }
+}

@@ -1,0 +1,201 @@
+//! One run of a protocol: connects its nodes, clients and judges to the world, and decides when the run is over.
+
+use super::ObservedEvent;
+use super::clients::SimulatedClients;
+use super::judges::RunningJudge;
+use super::nodes::RunningNodes;
+use crate::NodeConfig;
+use crate::definition::ProtocolDefinition;
+use seedfast_boundary::{Duration, Incarnation, Instant, NodeId, ObservationKind, Process};
+use seedfast_sim::__private::FailureRecord;
+use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::strike::PlannedStrike;
+use seedfast_sim::{
+    ClientId, ClientInput, ClientOutbox, Damage, Formatted, Nanos, Progress, Scene, Seen, Violation,
+};
+use std::cell::Cell;
+
+/// The kind with which `Context::observe` reports a value.
+const TYPED_EVENT: ObservationKind = ObservationKind(0);
+/// The step by which a run is extended while its clients or its judges are not done.
+const EXTENSION: Duration = Duration::from_millis(100);
+
+pub(super) struct ProtocolScene {
+    /// The scene of the `ProcessCluster`, which judges lines and resolves the targets of rules.
+    pub(super) inner: Box<dyn Scene>,
+    pub(super) has_line_judges: bool,
+    pub(super) definition: ProtocolDefinition,
+    pub(super) config: NodeConfig,
+    /// The devices of each node.
+    pub(super) devices: Vec<Formatted>,
+    pub(super) running: RunningNodes,
+    pub(super) clients: Option<Box<dyn SimulatedClients>>,
+    pub(super) judges: Vec<RunningJudge>,
+    pub(super) recovery: Nanos,
+    pub(super) healed: Option<Instant>,
+    pub(super) failures: Vec<FailureRecord>,
+}
+
+impl ProtocolScene {
+    /// Returns what the run still waits for after the faults, as the failure that it is if the wait is in vain.
+    fn outstanding(&mut self) -> Option<FailureRecord> {
+        self.healed?;
+        let recovery = std::time::Duration::from_nanos(self.recovery);
+        if let Some(what) = self.clients.as_ref().and_then(|clients| clients.unfinished()) {
+            let nodes = match self.config.nodes.len() {
+                1 => "the node".to_owned(),
+                count => format!("the cluster of {count} nodes"),
+            };
+            let what = format!("{nodes} stalled for {recovery:?} without any fault: {what}");
+            return Some(FailureRecord::new("progress", what));
+        }
+        let state = self.running.state();
+        let mut failure = self
+            .judges
+            .iter_mut()
+            .find_map(|judge| judge.check(&state.was_read, |judge| judge.converged(&state)))?;
+        failure.what = format!("after {recovery:?} without faults or requests, {}", failure.what);
+        Some(failure)
+    }
+
+    /// Records a failure with the state of the nodes. That is no part of the trace, so a user can add to it.
+    fn fail(&mut self, failure: Option<FailureRecord>) -> Result<(), Violation> {
+        if let Some(failure) = failure.filter(|_| self.failures.is_empty()) {
+            self.failures.push(FailureRecord { remark: self.running.state().describe(), ..failure });
+        }
+        FailureRecord::verdict(&self.failures)
+    }
+}
+
+impl Scene for ProtocolScene {
+    fn process(&mut self, node: NodeId) -> Box<dyn Process> {
+        self.config.node = node;
+        self.running.start(node, self.definition.process(&self.config))
+    }
+
+    fn devices(&mut self, node: NodeId) -> Formatted {
+        self.devices[usize::from(node.0)].clone()
+    }
+
+    fn may_damage(&self, damage: &Damage<'_>) -> bool {
+        self.definition.group_of(damage.node).formatter.is_some() || self.running.may_damage(damage)
+    }
+
+    fn reuses_operation_numbers(&self) -> bool {
+        true
+    }
+
+    fn client(&mut self, client: ClientId, now: Instant, input: ClientInput, out: &mut dyn ClientOutbox) {
+        if let Some(clients) = &mut self.clients
+            && let Err(failure) = clients.turn(client.0.into(), now.as_nanos(), input, out)
+        {
+            self.failures.push(*failure);
+        }
+    }
+
+    fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
+        if seen.kind != TYPED_EVENT {
+            if self.inner.observe(seen).is_err() {
+                self.failures.extend(self.inner.take_failures());
+            }
+            return FailureRecord::verdict(&self.failures);
+        }
+        let was_read = &Cell::new(false);
+        let event = ObservedEvent { at: seen.at, node: seen.node, bytes: seen.bytes, was_read };
+        let failure =
+            self.judges.iter_mut().find_map(|judge| judge.check(was_read, |judge| judge.observe(&event)));
+        self.fail(failure.map(|failure| FailureRecord { node: Some(seen.node.0), ..failure }))
+    }
+
+    fn checks_every_turn(&self) -> bool {
+        !self.judges.is_empty()
+    }
+
+    fn after_turn(&mut self, node: NodeId, _: &dyn Process) -> Result<(), Violation> {
+        let state = self.running.state();
+        let failure = self
+            .judges
+            .iter_mut()
+            .find_map(|judge| judge.check(&state.was_read, |judge| judge.after_turn(&state)));
+        drop(state);
+        let Some(mut failure) = failure else { return Ok(()) };
+        failure.node = Some(node.0);
+        failure.what = format!("after a turn of {node}, {}", failure.what);
+        self.fail(Some(failure))
+    }
+
+    fn lifecycle(&mut self, at: Instant, node: NodeId, incarnation: Incarnation, up: bool) {
+        if !up {
+            self.running.stop(node);
+        }
+        self.inner.lifecycle(at, node, incarnation, up);
+    }
+
+    fn aim(&mut self, at: Instant, number: u32, strike: &PlannedStrike) -> Option<NodeId> {
+        self.inner.aim(at, number, strike)
+    }
+
+    fn due_strike(&mut self) -> Option<(u32, NodeId)> {
+        self.inner.due_strike()
+    }
+
+    fn struck(&mut self, at: Instant, strike: &PlannedStrike) {
+        self.inner.struck(at, strike);
+    }
+
+    fn healed(&mut self, at: Instant) {
+        self.healed = Some(at);
+        self.inner.healed(at);
+        if let Some(clients) = &mut self.clients {
+            clients.healed();
+        }
+    }
+
+    // The end of the plan sets no deadline, so shrinking cannot cause a stall by shortening the run.
+    fn later_end(&mut self, at: Instant) -> Option<Instant> {
+        let last_progress = self.clients.as_ref().map_or(0, |clients| clients.last_progress());
+        let deadline = Instant::from_nanos(self.healed?.as_nanos().max(last_progress) + self.recovery);
+        self.outstanding().map(|_| deadline.min(at + EXTENSION))
+    }
+
+    fn progress(&self) -> Progress {
+        // A client's turn cannot return a violation, so `finish` does.
+        if self.failures.is_empty() { Progress::Continue } else { Progress::Done }
+    }
+
+    fn finish(&mut self, at: Instant) -> Result<(), Violation> {
+        FailureRecord::verdict(&self.failures)?;
+        // Safety comes first, because a lost write often stalls the final reads too.
+        if let Some(clients) = &mut self.clients {
+            self.failures = clients.judge();
+        }
+        if self.inner.finish(at).is_err() {
+            self.failures.extend(self.inner.take_failures());
+        }
+        let outstanding = self.outstanding();
+        self.fail(outstanding)
+    }
+
+    fn take_failures(&mut self) -> Vec<FailureRecord> {
+        std::mem::take(&mut self.failures)
+    }
+
+    fn evidence(&self, at: Instant, evidence: &mut Evidence) {
+        self.judges.iter().for_each(|judge| judge.evidence(evidence));
+        match &self.clients {
+            Some(clients) => evidence.merge(clients.evidence()),
+            None if self.judges.is_empty() && !self.has_line_judges => {
+                let doubt =
+                    Doubt::new("only a panic could have failed a run", "add `clients` or an `invariant`");
+                evidence.of("judges").warn("no-judges", doubt);
+            }
+            None => {}
+        }
+        // It comes last, because it removes the warnings that are allowed.
+        self.inner.evidence(at, evidence);
+    }
+
+    fn history(&self) -> String {
+        self.clients.as_ref().map(|clients| clients.history()).unwrap_or_default()
+    }
+}

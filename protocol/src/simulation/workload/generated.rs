@@ -1,0 +1,258 @@
+//! A workload of the user's own requests, judged by the user's sequential model.
+
+use super::search::{ObservedCall, SearchResult, linearize};
+use super::source::POLL;
+use super::{ClientWorkload, NextRequest, OperationLog, RequestEnd, RequestSource, SourceFactory};
+use crate::simulation::clients::ClientsSetup;
+use seedfast_boundary::random::Random;
+use seedfast_harness::checkers::{CompletionType, Datum};
+use seedfast_harness::sampler::Draw;
+use seedfast_harness::workloads::{ReadyWorkload, WorkloadKind};
+use seedfast_sim::__private::{FailureRecord, NamedOperation};
+use seedfast_sim::Nanos;
+use seedfast_sim::evidence::{Doubt, Evidence};
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt::Debug;
+use std::sync::Arc;
+
+/// Number of requests in a row that each client must complete after the faults. One alone might be a read.
+const FINAL_REQUESTS: u32 = 8;
+/// Maximum number of requests that are due at the same time. At even distances, they would hardly ever overlap.
+const MAX_BURST: u64 = 12;
+
+/// The service as a single copy that executes one request at a time. A history must be linearizable with respect to it.
+pub trait ReferenceModel: Clone + Ord + Send + Sync + 'static {
+    /// The requests that the generator returns.
+    type Request: Clone + Debug;
+    /// The responses of the protocol.
+    type Response: Clone + Debug + PartialEq;
+
+    /// Executes a request, and returns the correct response.
+    fn apply(&mut self, request: &Self::Request) -> Self::Response;
+
+    /// Executes a request that got `response`, and returns whether that is correct. Override it if several responses
+    /// are, as when a transaction may abort.
+    fn accepts(&mut self, request: &Self::Request, response: &Self::Response) -> bool {
+        self.apply(request) == *response
+    }
+
+    /// Returns the object to which a request applies, if objects are independent. Each is then checked by itself, which
+    /// is faster and gives shorter reports.
+    fn key(_request: &Self::Request) -> u64 {
+        0
+    }
+}
+
+/// What a generator builds a request from.
+#[non_exhaustive]
+pub struct RequestDraw<'a, R> {
+    /// The number of the client, from 0.
+    pub client: u64,
+    /// A number that no other request of the run gets. If it is the value of a write, a read identifies that write.
+    pub unique: u64,
+    /// Random numbers from the seed.
+    pub random: Random,
+    /// The response to this client's previous request, if that has completed.
+    pub previous: Option<&'a R>,
+}
+
+type RequestGenerator<Q, R> = Arc<dyn Fn(&mut RequestDraw<'_, R>) -> Q + Send + Sync>;
+type ModelCheck<Q, R> =
+    Arc<dyn Fn(&[GeneratedCall<Q, R>], &OperationLog) -> Vec<FailureRecord> + Send + Sync>;
+
+/// Workloads of your own.
+impl<Q: Clone + Debug + 'static, R: Clone + Debug + 'static> ClientWorkload<Q, R> {
+    /// Sends the requests that `generate` returns, and checks that the responses are linearizable with respect to a model
+    /// that begins as `initial`.
+    pub fn modelled<M: ReferenceModel<Request = Q, Response = R>>(
+        initial: M,
+        generate: impl Fn(&mut RequestDraw<'_, R>) -> Q + Send + Sync + 'static,
+    ) -> Self {
+        Self::generated(Arc::new(generate), Some(Arc::new(move |calls, log| check(&initial, calls, log))))
+    }
+
+    /// Sends the requests that `generate` returns, and requires only that they complete after the faults. It is the load
+    /// for a protocol that invariants judge.
+    pub fn unchecked(generate: impl Fn(&mut RequestDraw<'_, R>) -> Q + Send + Sync + 'static) -> Self {
+        Self::generated(Arc::new(generate), None)
+    }
+
+    fn generated(generate: RequestGenerator<Q, R>, check: Option<ModelCheck<Q, R>>) -> Self {
+        let factory: SourceFactory<Q, R> = Box::new(move |settings, setup| {
+            Box::new(GeneratedSource {
+                generate: generate.clone(),
+                check: check.clone(),
+                planned: plan_requests(settings.operations, setup),
+                final_draw: setup.draws.of("final requests"),
+                last_unique: settings.operations,
+                calls: Vec::new(),
+                completed_in_a_row: vec![0; setup.clients],
+            })
+        });
+        // Registers have the same defaults, and are checked for linearizability too.
+        ClientWorkload { settings: ReadyWorkload::new(WorkloadKind::Register), factory }
+    }
+}
+
+/// The draws of one request. They do not depend on which others shrinking has removed.
+struct PlannedRequest {
+    due: Nanos,
+    unique: u64,
+    seed: u64,
+}
+
+fn plan_requests(operations: u64, setup: &ClientsSetup) -> VecDeque<PlannedRequest> {
+    let mut draw = setup.draws.of("operations");
+    let mut burst = 0..0;
+    let all = (0..setup.operations.end as u64).map(|number| {
+        if number == burst.end {
+            burst = number..number + draw.between(1, MAX_BURST);
+        }
+        PlannedRequest {
+            due: setup.window / operations * burst.start,
+            unique: number + 1,
+            seed: draw.between(0, u64::MAX),
+        }
+    });
+    all.skip(setup.operations.start).collect()
+}
+
+struct GeneratedCall<Q, R> {
+    client: usize,
+    request: Q,
+    response: Option<R>,
+}
+
+struct GeneratedSource<Q, R> {
+    generate: RequestGenerator<Q, R>,
+    check: Option<ModelCheck<Q, R>>,
+    planned: VecDeque<PlannedRequest>,
+    final_draw: Draw,
+    last_unique: u64,
+    /// The operations of the history, by their numbers.
+    calls: Vec<GeneratedCall<Q, R>>,
+    /// For each client, since the end of the faults.
+    completed_in_a_row: Vec<u32>,
+}
+
+fn text(value: &impl Debug) -> Datum {
+    Datum::Text(format!("{value:?}").into())
+}
+
+impl<Q: Clone + Debug, R: Clone + Debug> RequestSource<Q, R> for GeneratedSource<Q, R> {
+    fn next(&mut self, client: usize, now: Nanos, log: &mut OperationLog) -> NextRequest<Q> {
+        if self.completed_in_a_row[client] == FINAL_REQUESTS {
+            log.last_progress = now;
+            return NextRequest::Done;
+        }
+        let (unique, seed) = if log.is_healed {
+            self.last_unique += 1;
+            (self.last_unique, self.final_draw.between(0, u64::MAX))
+        } else if let Some(planned) = self.planned.pop_front_if(|planned| planned.due <= now) {
+            (planned.unique, planned.seed)
+        } else {
+            return NextRequest::Wait(
+                self.planned.front().map_or(Nanos::MAX, |planned| planned.due).min(now + POLL),
+            );
+        };
+        let previous =
+            self.calls.iter().rfind(|call| call.client == client).and_then(|call| call.response.as_ref());
+        let mut draw =
+            RequestDraw { client: client as u64, unique, random: Random::from_seed(seed), previous };
+        let request = (self.generate)(&mut draw);
+        log.invoke(client, now, "call", Datum::Null, text(&request));
+        self.calls.push(GeneratedCall { client, request: request.clone(), response: None });
+        NextRequest::Send(request)
+    }
+
+    fn end(
+        &mut self,
+        client: usize,
+        now: Nanos,
+        end: RequestEnd<'_, R>,
+        log: &mut OperationLog,
+    ) -> Result<Nanos, String> {
+        let outcome = match end {
+            RequestEnd::Completed(response) => {
+                let operation = log.complete(client, now, CompletionType::Ok, text(response));
+                self.calls[operation as usize].response = Some(response.clone());
+                self.completed_in_a_row[client] += u32::from(log.is_healed);
+                return Ok(0);
+            }
+            RequestEnd::NotExecuted => CompletionType::Fail,
+            RequestEnd::InDoubt => CompletionType::Info,
+        };
+        log.complete(client, now, outcome, Datum::Null);
+        self.completed_in_a_row[client] = 0;
+        // Each operation in doubt makes the history harder to check.
+        Ok(POLL)
+    }
+
+    fn awaited(&self) -> String {
+        let client =
+            self.completed_in_a_row.iter().position(|count| *count < FINAL_REQUESTS).unwrap_or_default();
+        format!("c{client} could not complete {FINAL_REQUESTS} requests in a row")
+    }
+
+    fn judge(&self, log: &OperationLog, evidence: &mut Evidence) -> Vec<FailureRecord> {
+        let subject = evidence.of(if self.check.is_some() { "linearizable" } else { "unchecked requests" });
+        for operation in log.history.operations() {
+            subject.count(operation.outcome.name(), 1);
+        }
+        subject.expect("no-operations", self.calls.iter().any(|call| call.response.is_some()), || {
+            Doubt::new("no request completed", "check the generator and `disposition`")
+        });
+        self.check.as_ref().map(|check| check(&self.calls, log)).unwrap_or_default()
+    }
+}
+
+/// Checks the history of each key. Violations come before the histories that remain undecided.
+fn check<M: ReferenceModel>(
+    initial: &M,
+    calls: &[GeneratedCall<M::Request, M::Response>],
+    log: &OperationLog,
+) -> Vec<FailureRecord> {
+    let mut by_key = BTreeMap::<u64, Vec<ObservedCall<'_, M>>>::new();
+    // A request that was refused, or that reached no server, must have had no effect.
+    for (&operation, &arrival) in &log.arrivals {
+        let GeneratedCall { client, request, response } = &calls[operation as usize];
+        let entry = &log.history.operations()[operation as usize];
+        by_key.entry(M::key(request)).or_default().push(ObservedCall {
+            operation,
+            client: *client,
+            interval: entry.invoked.index..entry.returned(),
+            arrival,
+            request,
+            response: response.as_ref(),
+        });
+    }
+    let mut undecided = None;
+    for of_key in by_key.values() {
+        let SearchResult::Stuck { mut state, last_change, call, is_exhaustive } = linearize(initial, of_key)
+        else {
+            continue;
+        };
+        let expected = state.apply(&calls[call as usize].request);
+        let after = last_change
+            .map_or("at first".to_owned(), |change| format!("after {}", log.history.describe(change)));
+        let what = format!("{}: the model responds {expected:?} {after}", log.history.describe(call));
+        let operations = last_change.into_iter().chain([call]).map(|operation| {
+            let entry = &log.history.operations()[operation as usize];
+            NamedOperation {
+                node: log.endpoint(calls[operation as usize].client),
+                invoked: entry.invoked.time,
+                completed: entry.completed.map(|end| end.time),
+            }
+        });
+        let operations = operations.collect();
+        if is_exhaustive {
+            let what = format!("no order of the operations explains {what}");
+            return vec![FailureRecord { operations, ..FailureRecord::new("linearizable", what) }];
+        }
+        let what = format!(
+            "the search exceeded its budget without an order that explains {what}; to decide it, implement `key` or lower `operations`"
+        );
+        undecided.get_or_insert(FailureRecord { operations, ..FailureRecord::new("undecided", what) });
+    }
+    undecided.into_iter().collect()
+}

@@ -1,0 +1,119 @@
+//! The interface between the clients of a run and their workload.
+
+use seedfast_harness::checkers::{ClientHistory, CompletionType, Datum, EntrySource};
+use seedfast_harness::sampler::MILLI;
+use seedfast_sim::__private::FailureRecord;
+use seedfast_sim::Nanos;
+use seedfast_sim::evidence::Evidence;
+use std::collections::BTreeMap;
+
+/// The interval at which a client checks whether the faults or the other clients have ended.
+pub(super) const POLL: Nanos = 50 * MILLI;
+
+/// What an idle client does next.
+pub(crate) enum NextRequest<Q> {
+    Send(Q),
+    /// It asks again at this time.
+    Wait(Nanos),
+    Done,
+}
+
+/// How a request has ended, after all of its attempts.
+pub(crate) enum RequestEnd<'a, R> {
+    Completed(&'a R),
+    NotExecuted,
+    InDoubt,
+}
+
+/// The workload of one run.
+pub(crate) trait RequestSource<Q, R> {
+    /// Returns the next request of an idle client, and records its invocation.
+    fn next(&mut self, client: usize, now: Nanos, log: &mut OperationLog) -> NextRequest<Q>;
+
+    /// Records the end of a client's request, and returns the pause before its next one. The error says why the response
+    /// does not fit the request.
+    fn end(
+        &mut self,
+        client: usize,
+        now: Nanos,
+        end: RequestEnd<'_, R>,
+        log: &mut OperationLog,
+    ) -> Result<Nanos, String>;
+
+    /// Describes what keeps the workload from ending.
+    fn awaited(&self) -> String;
+
+    /// Checks the history.
+    fn judge(&self, log: &OperationLog, evidence: &mut Evidence) -> Vec<FailureRecord>;
+}
+
+/// What has happened to the clients of a run.
+pub(crate) struct OperationLog {
+    pub(crate) history: ClientHistory,
+    /// Whether the faults have ended.
+    pub(crate) is_healed: bool,
+    /// The time from which a stall counts. A workload raises it whenever it comes closer to its end.
+    pub(crate) last_progress: Nanos,
+    /// At the end of the run, the order in which the operations have reached a server, if they have.
+    pub(crate) arrivals: BTreeMap<u32, usize>,
+    /// The clients are the endpoints after the nodes.
+    nodes: u8,
+    /// The process of each client in the history.
+    processes: Vec<u64>,
+    pending: Vec<Option<u32>>,
+}
+
+impl OperationLog {
+    pub(crate) fn new(nodes: u8, clients: usize) -> Self {
+        let mut history = ClientHistory::default();
+        history.node_names.extend((0..nodes).map(|node| format!("n{node}")));
+        history.node_names.extend((0..clients).map(|client| format!("c{client}")));
+        OperationLog {
+            history,
+            is_healed: false,
+            last_progress: 0,
+            arrivals: BTreeMap::new(),
+            nodes,
+            processes: (0..clients as u64).collect(),
+            pending: vec![None; clients],
+        }
+    }
+
+    pub(super) fn endpoint(&self, client: usize) -> u8 {
+        self.nodes + client as u8
+    }
+
+    /// Returns the operation that a client has invoked and not completed.
+    pub(crate) fn pending(&self, client: usize) -> Option<u32> {
+        self.pending[client]
+    }
+
+    pub(super) fn invoke(&mut self, client: usize, now: Nanos, f: &str, key: Datum, argument: Datum) {
+        let source = EntrySource::Node(self.endpoint(client).into());
+        self.pending[client] =
+            Some(self.history.invoke(now, source, self.processes[client], f, key, argument));
+    }
+
+    /// Completes the pending operation of a client, and returns its number.
+    pub(super) fn complete(
+        &mut self,
+        client: usize,
+        now: Nanos,
+        outcome: CompletionType,
+        result: Datum,
+    ) -> u32 {
+        let operation = self.pending[client].take().expect("the client has invoked an operation");
+        self.history.complete(
+            now,
+            EntrySource::Node(self.endpoint(client).into()),
+            operation,
+            outcome,
+            result,
+        );
+        // An operation in doubt may overlap the later ones of its client, which therefore belong to a new process.
+        if outcome == CompletionType::Info {
+            self.processes[client] += self.processes.len() as u64;
+        }
+        operation
+    }
+}
