@@ -22,6 +22,8 @@ pub mod blocking;
 mod compat;
 pub mod journal;
 mod native;
+#[doc(hidden)]
+pub mod recording;
 pub mod runtime;
 pub mod transport;
 

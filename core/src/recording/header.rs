@@ -6,6 +6,7 @@ use crate::paxos::{Config, FIRST_VERSION};
 use crate::time::{Duration, WallTime};
 use alloc::string::String;
 use alloc::vec::Vec;
+use seedfast_runtime::recording::__private::text;
 
 /// The first block of a recording.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,10 +71,6 @@ impl RecordingHeader {
         reader.end()?;
         Ok(header)
     }
-}
-
-fn text(reader: &mut Reader<'_>) -> Result<String, Malformed> {
-    String::from_utf8(reader.block()?.to_vec()).map_err(|_| Malformed)
 }
 
 fn put_config(bytes: &mut Vec<u8>, config: &Config) {

@@ -1,33 +1,121 @@
-//! A recording of one run of a process: all its inputs, and a hash of all its outputs.
+//! The recording of one run of a replica: a recording of `seedfast-runtime` that begins with a [`RecordingHeader`].
 //!
-//! The state of a process follows from its construction, [`Start`](crate::Start) and the inputs (`docs/internals/boundary.md`,
-//! "Determinism"). So a [`Recorder`], which observes a [`drive`](crate::runtime::drive::drive), stores the construction in
-//! a [`RecordingHeader`] and then each input with the clocks of its turn. [`RecordingReader`] reads them back, and a
-//! [`Replay`] passes them to a new process and compares the hash of its outputs turn by turn.
-//!
-//! `docs/operating/recording.md` specifies the format. A recording is a sequence of checksummed blocks, each of whole bursts
-//! unless a burst is very long. If the process is killed while it writes, at most the last block is torn, and
-//! everything before it can be replayed.
+//! A [`Recorder`] writes it, a [`RecordingReader`] reads it back, and a [`Replay`] passes its turns to a new process.
+//! `docs/operating/recording.md` specifies the format.
 
-mod block;
 mod header;
-mod input;
-mod output;
-mod reading;
-mod record;
-mod recorder;
-mod replay;
 
 pub use crate::compat::names::recording::*;
-pub use block::seal;
 pub use header::RecordingHeader;
-pub use reading::{RecordingReader, RecordingSource, Unreadable};
-pub use record::{RecordingEnd, RecordingEntry};
-pub use recorder::{Recorder, Sink};
-pub use replay::{Replay, ReplayDifference, ReplayedTurn};
+pub use seedfast_runtime::recording::{
+    MAGIC, RecordingEnd, RecordingEntry, RecordingSource, Replay, ReplayDifference, ReplayedTurn, Sink,
+    Unreadable, seal,
+};
 
-/// The first bytes of every recording; the last of them is the version of the format.
-pub const MAGIC: [u8; 8] = *b"SEEDREC\x01";
+use crate::runtime::drive::Tap;
+use crate::{Input, Now, Output};
+use alloc::vec::Vec;
+use seedfast_runtime::recording::__private::{TurnReader, TurnRecorder};
+
+/// The flight recorder of one run of a replica.
+///
+/// If it is dropped without [`finish`](Self::finish), as when the process panics, it passes on what it has: the
+/// recording then has no end record, and its last turn is the one that panicked.
+pub struct Recorder<S: Sink>(TurnRecorder<S>);
+
+impl<S: Sink> Recorder<S> {
+    /// Starts a recording. The sink must write [`MAGIC`] before its first block.
+    pub fn new(header: &RecordingHeader, sink: S) -> Self {
+        let mut bytes = Vec::new();
+        header.encode(&mut bytes);
+        Recorder(TurnRecorder::new(&bytes, sink))
+    }
+
+    /// Why the recording has ended; `None` while it continues.
+    pub fn ended(&self) -> Option<RecordingEnd> {
+        self.0.ended()
+    }
+
+    /// Ends the recording, because the process has ended for this reason.
+    pub fn finish(mut self, why: RecordingEnd) {
+        self.0.finish(why);
+    }
+}
+
+impl<S: Sink> Tap for Recorder<S> {
+    fn input(&mut self, now: Now, input: &Input) {
+        self.0.input(now, input);
+    }
+
+    fn outputs(&mut self, outputs: &[Output]) {
+        self.0.outputs(outputs);
+    }
+
+    fn burst(&mut self) {
+        self.0.burst();
+    }
+}
+
+// The field would do this too, but the implementation is part of the released interface.
+impl<S: Sink> Drop for Recorder<S> {
+    fn drop(&mut self) {
+        self.0.hand_over();
+    }
+}
+
+/// Reads the recording of a replica from its beginning.
+pub struct RecordingReader<S> {
+    header: RecordingHeader,
+    turns: TurnReader<S>,
+}
+
+impl<S: RecordingSource> RecordingReader<S> {
+    /// Reads the header.
+    ///
+    /// # Errors
+    /// The bytes are not a recording, or its header cannot be read.
+    pub fn open(source: S) -> Result<Self, Unreadable<S::Error>> {
+        let turns = TurnReader::open(source)?;
+        let header = RecordingHeader::decode(turns.header()).map_err(|_| Unreadable::Version(MAGIC[7]))?;
+        Ok(RecordingReader { header, turns })
+    }
+
+    /// The parameters from which the process was created.
+    pub fn header(&self) -> &RecordingHeader {
+        &self.header
+    }
+
+    /// Returns the next record; `None` if the bytes end after a complete block.
+    ///
+    /// # Errors
+    /// The next block is torn, damaged or cannot be read. Everything before it was intact.
+    pub fn record(&mut self) -> Result<Option<RecordingEntry>, Unreadable<S::Error>> {
+        self.turns.record()
+    }
+}
+
+/// What the other crates of Seedfast need. It may change in any release.
+#[doc(hidden)]
+pub mod __private {
+    use super::{MAGIC, RecordingHeader, Unreadable};
+    use alloc::format;
+    use alloc::string::{String, ToString};
+    use core::convert::Infallible;
+    use seedfast_runtime::recording::__private::ProtocolHeader;
+
+    /// Decodes the content of a recording's first block.
+    ///
+    /// # Errors
+    /// Why it is not the header of a replica, and what can replay it.
+    pub fn decode_header(content: &[u8]) -> Result<RecordingHeader, String> {
+        if let Some(ProtocolHeader { protocol, .. }) = ProtocolHeader::decode(content)? {
+            return Err(format!(
+                "it is a recording of the protocol `{protocol}`: replay it with that program"
+            ));
+        }
+        RecordingHeader::decode(content).map_err(|_| Unreadable::<Infallible>::Version(MAGIC[7]).to_string())
+    }
+}
 
 #[cfg(test)]
 mod tests;

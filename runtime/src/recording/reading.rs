@@ -2,7 +2,7 @@
 
 use super::block::{BlockHeader, HEAD};
 use super::record::RecordingEntries;
-use super::{MAGIC, RecordingEntry, RecordingHeader};
+use super::{MAGIC, RecordingEntry};
 use crate::buffer::Buffer;
 use alloc::vec::Vec;
 use core::convert::Infallible;
@@ -77,16 +77,16 @@ impl<E: fmt::Display> fmt::Display for Unreadable<E> {
 }
 
 /// Reads a recording from its beginning.
-pub struct RecordingReader<S> {
+pub struct TurnReader<S> {
     source: S,
     /// The offset of the next block.
     at: u64,
     number: u32,
-    header: RecordingHeader,
+    header: Vec<u8>,
     records: RecordingEntries,
 }
 
-impl<S: RecordingSource> RecordingReader<S> {
+impl<S: RecordingSource> TurnReader<S> {
     /// Reads the header.
     ///
     /// # Errors
@@ -103,14 +103,13 @@ impl<S: RecordingSource> RecordingReader<S> {
         }
         let at = magic.len() as u64;
         let content = content(&mut source, at, 0)?.ok_or(Unreadable::Torn { at })?;
-        let header = RecordingHeader::decode(&content).map_err(|_| Unreadable::Version(MAGIC[7]))?;
         let next = at + (HEAD + content.len()) as u64;
         let records = RecordingEntries::new(Buffer::new());
-        Ok(RecordingReader { source, at: next, number: 0, header, records })
+        Ok(TurnReader { source, at: next, number: 0, header: content, records })
     }
 
-    /// The parameters from which the process was created.
-    pub fn header(&self) -> &RecordingHeader {
+    /// The encoded parameters from which the process was created.
+    pub fn header(&self) -> &[u8] {
         &self.header
     }
 

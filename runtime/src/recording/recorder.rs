@@ -1,7 +1,7 @@
 //! Records a process while it is driven, and passes the recording to a sink in blocks.
 
 use super::block::HEAD;
-use super::{MAGIC, RecordingEnd, RecordingHeader, input, output, record};
+use super::{MAGIC, RecordingEnd, input, output, record};
 use crate::input::Input;
 use crate::output::Output;
 use crate::runtime::drive::Tap;
@@ -39,7 +39,7 @@ pub trait Sink {
 ///
 /// If it is dropped without [`finish`](Self::finish), as when the process panics, it passes on what it has: the
 /// recording then has no end record, and its last turn is the one that panicked.
-pub struct Recorder<S: Sink> {
+pub struct TurnRecorder<S: Sink> {
     sink: S,
     block: Vec<u8>,
     /// The offset of the content in `block`.
@@ -55,10 +55,10 @@ pub struct Recorder<S: Sink> {
     ended: Option<RecordingEnd>,
 }
 
-impl<S: Sink> Recorder<S> {
+impl<S: Sink> TurnRecorder<S> {
     /// Starts a recording. The sink must write [`MAGIC`] before its first block.
-    pub fn new(header: &RecordingHeader, sink: S) -> Self {
-        let mut recorder = Recorder {
+    pub fn new(header: &[u8], sink: S) -> Self {
+        let mut recorder = TurnRecorder {
             sink,
             block: Vec::with_capacity(BLOCK + (BLOCK >> 2)),
             content: 0,
@@ -71,7 +71,7 @@ impl<S: Sink> Recorder<S> {
             ended: None,
         };
         recorder.clear();
-        header.encode(&mut recorder.block);
+        recorder.block.extend_from_slice(header);
         recorder.hand_over();
         recorder
     }
@@ -82,12 +82,13 @@ impl<S: Sink> Recorder<S> {
     }
 
     /// Ends the recording, because the process has ended for this reason.
-    pub fn finish(mut self, why: RecordingEnd) {
+    pub fn finish(&mut self, why: RecordingEnd) {
         self.hand_over();
         self.end(why);
     }
 
-    fn hand_over(&mut self) {
+    /// Passes the turns so far to the sink.
+    pub fn hand_over(&mut self) {
         if self.ended.is_some() || self.block.len() <= self.content {
             return;
         }
@@ -121,7 +122,7 @@ impl<S: Sink> Recorder<S> {
     }
 }
 
-impl<S: Sink> Tap for Recorder<S> {
+impl<S: Sink> Tap for TurnRecorder<S> {
     fn input(&mut self, now: Now, input: &Input) {
         if self.ended.is_some() {
             return;
@@ -158,7 +159,7 @@ impl<S: Sink> Tap for Recorder<S> {
     }
 }
 
-impl<S: Sink> Drop for Recorder<S> {
+impl<S: Sink> Drop for TurnRecorder<S> {
     fn drop(&mut self) {
         self.hand_over();
     }

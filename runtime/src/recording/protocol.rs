@@ -1,0 +1,90 @@
+//! The header of the recording of a user's protocol (`docs/protocols/recording.md`).
+
+use crate::codec::{Malformed, Reader, Write};
+use crate::id::{ClusterId, NodeId, PeerSet};
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+/// The first bytes of the header. A replica's header begins with the length of a string, which cannot be this.
+const MARK: [u8; 4] = [0xff; 4];
+const VERSION: u8 = 1;
+
+/// The parameters from which the node of a protocol was created.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProtocolHeader {
+    /// The name of the protocol.
+    pub protocol: String,
+    /// The release of Seedfast that recorded it.
+    pub release: String,
+    /// The cluster.
+    pub cluster: ClusterId,
+    /// The node.
+    pub node: NodeId,
+    /// Counts the recorded runs of the node, from 1.
+    pub incarnation: u32,
+    /// All nodes.
+    pub nodes: PeerSet,
+    /// The values of the protocol's settings.
+    pub settings: BTreeMap<String, u64>,
+}
+
+impl ProtocolHeader {
+    /// Returns the content of the first block.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut bytes = MARK.to_vec();
+        bytes.u8(VERSION);
+        bytes.block(self.protocol.as_bytes());
+        bytes.block(self.release.as_bytes());
+        bytes.u128(self.cluster.0);
+        bytes.u8(self.node.0);
+        bytes.u32(self.incarnation);
+        bytes.u64(self.nodes.0);
+        for (name, value) in &self.settings {
+            bytes.block(name.as_bytes());
+            bytes.u64(*value);
+        }
+        bytes
+    }
+
+    /// Decodes the content of the first block; `None` if it is not the header of a protocol.
+    ///
+    /// # Errors
+    /// This build does not know its format.
+    pub fn decode(content: &[u8]) -> Result<Option<Self>, String> {
+        let Some([version, fields @ ..]) = content.strip_prefix(&MARK) else { return Ok(None) };
+        let problem = match Self::decode_fields(&mut Reader::new(fields)) {
+            _ if *version != VERSION => {
+                format!("has version {version}, and this build reads version {VERSION}")
+            }
+            Ok(header) => return Ok(Some(header)),
+            Err(Malformed) => "has a format that this build does not know".into(),
+        };
+        Err(format!("its header {problem}: replay it with the build that recorded it"))
+    }
+
+    fn decode_fields(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        let mut header = ProtocolHeader {
+            protocol: text(reader)?,
+            release: text(reader)?,
+            cluster: ClusterId(reader.u128()?),
+            node: NodeId(reader.u8()?),
+            incarnation: reader.u32()?,
+            nodes: PeerSet(reader.u64()?),
+            settings: BTreeMap::new(),
+        };
+        while reader.remaining() > 0 {
+            header.settings.insert(text(reader)?, reader.u64()?);
+        }
+        if header.nodes.iter().any(|node| node == header.node) { Ok(header) } else { Err(Malformed) }
+    }
+}
+
+/// Reads a string of a header.
+///
+/// # Errors
+/// It is cut off, or is not UTF-8.
+pub fn text(reader: &mut Reader<'_>) -> Result<String, Malformed> {
+    String::from_utf8(reader.block()?.to_vec()).map_err(|_| Malformed)
+}
