@@ -3,7 +3,7 @@
 //! - `cluster`, `size`: values of flags; `exit_error`: errors with exit codes; `shell`: commands to paste; `log`
 //! - `directory`: how a data directory is created and opened; `identity`: the file that names its owner
 //! - `listeners`, `security`: who may connect, over TCP or RDMA; `access`: the client's side of that
-//! - `shutdown`: the orderly end of a node
+//! - `shutdown`: the orderly end of a node; `record`: the files of its flight recorder
 //! - `local`: a whole cluster on this machine; `launcher`: processes and ports for tests and tools
 //!
 //! TLS needs the feature `tls`. The peers' secret and passwords do not.
@@ -24,6 +24,7 @@ pub mod __private {
     pub mod listeners;
     pub mod local;
     pub mod log;
+    pub mod record;
     pub mod security;
     pub mod shell;
     pub mod shutdown;

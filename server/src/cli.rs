@@ -257,7 +257,7 @@ pub(crate) struct Serve {
     #[arg(long, value_name = "FILE", hide = true)]
     pub(crate) observations: Option<PathBuf>,
     #[command(flatten)]
-    pub(crate) record: record::Options,
+    pub(crate) record: record::RecordOptions,
     #[command(flatten)]
     pub(crate) log: LogOptions,
     #[command(flatten)]

@@ -1,7 +1,7 @@
 //! The directory of recordings: which files belong to this replica, and how much space they may take.
 
 use crate::exit_error::ExitError;
-use seedfast_core::NodeId;
+use seedfast_boundary::NodeId;
 use seedfast_runtime_real::device::open_uncached;
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -73,6 +73,11 @@ impl RecordingDirectory {
         let (path, ..) = self.create()?;
         let _ = fs::remove_file(path);
         Ok(())
+    }
+
+    /// Returns the number in the name of the next recording.
+    pub(super) fn next_number(&self) -> u64 {
+        self.next
     }
 
     /// Returns the maximum total size of all recordings in bytes.

@@ -3,7 +3,7 @@
 use super::pages::{self, PAGE, Pages};
 use super::recordings::RecordingDirectory;
 use crate::exit_error::ExitError;
-use seedfast_core::recording::{MAGIC, RecordingEnd, Sink, seal};
+use seedfast_runtime::recording::{MAGIC, RecordingEnd, Sink, seal};
 use std::cell::Cell;
 use std::fs::File;
 use std::io;
@@ -19,6 +19,8 @@ use tracing::{info, warn};
 /// The maximum number of bytes that wait for the thread before the recording ends. It bounds the memory that a slow
 /// disk can cost.
 const MOST_WAITING: u64 = 64 << 20;
+/// The minimum number of bytes that a waiting block counts. Each has a buffer of its own, however short it is.
+const MIN_COUNTED: u64 = 32 << 10;
 /// The maximum time for which the end of the program waits until all blocks are written. A network disk may hang.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// Space for the block that contains the reason for the end of a recording, and for the rest of its page.
@@ -35,7 +37,9 @@ struct WriterStatus {
 }
 
 /// The driver's side of a recording. It sends blocks to the thread, and waits for it only during recovery.
-pub(super) struct Tape {
+pub struct Tape {
+    /// The number in the name of the file, which counts the recordings of the node.
+    pub number: u64,
     path: PathBuf,
     limit: u64,
     /// The length of the recording in bytes, including blocks that are not written yet.
@@ -53,7 +57,7 @@ pub(super) struct Tape {
     patience: Duration,
     /// Whether the replica still reads its journal. A disk may read much faster than it writes, and no client waits
     /// for the replica yet, so recovery is slowed down to the pace of the thread.
-    pub(super) is_recovering: Rc<Cell<bool>>,
+    pub is_recovering: Rc<Cell<bool>>,
 }
 
 impl Tape {
@@ -72,7 +76,7 @@ impl Tape {
         direct: Option<File>,
         recordings: RecordingDirectory,
     ) -> Result<Tape, ExitError> {
-        let limit = recordings.limit();
+        let (limit, number) = (recordings.limit(), recordings.next_number());
         let shared = Arc::new(WriterStatus::default());
         let (blocks, written) = channel();
         let (give_back, spare) = channel();
@@ -88,6 +92,7 @@ impl Tape {
         info!(file = %path.display(), "recording all inputs of this replica");
         let (length, front, blocks) = (MAGIC.len() as u64, 0, Some(blocks));
         Ok(Tape {
+            number,
             path,
             limit,
             length,
@@ -105,7 +110,7 @@ impl Tape {
         let block = QueuedBlock { bytes, front: self.front };
         let bytes = block.length();
         self.length += bytes;
-        self.shared.waiting.fetch_add(bytes, Ordering::Relaxed);
+        self.shared.waiting.fetch_add(bytes.max(MIN_COUNTED), Ordering::Relaxed);
         if let Some(blocks) = &self.blocks {
             // If the thread has stopped, it has already logged the reason.
             let _ = blocks.send(block);
@@ -210,7 +215,7 @@ impl WriterThread {
                 // The file may contain a part of this block, which readers treat as a torn tail.
                 return;
             }
-            self.shared.waiting.fetch_sub(length, Ordering::Relaxed);
+            self.shared.waiting.fetch_sub(length.max(MIN_COUNTED), Ordering::Relaxed);
             let mut spare = block.bytes;
             spare.clear();
             let _ = self.give_back.send(spare);
@@ -228,7 +233,7 @@ impl WriterThread {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_core::NodeId;
+    use seedfast_boundary::NodeId;
     use std::io::{PipeReader, Read};
     use std::os::fd::OwnedFd;
     use std::path::Path;
@@ -277,6 +282,14 @@ mod tests {
         });
         drop(tape);
         assert_eq!(reading.join().expect("no panic").expect("a pipe"), MAGIC.len() + taken * BLOCK);
+    }
+
+    #[test]
+    fn few_short_blocks_wait_for_a_disk_that_hangs() {
+        let (_reader, file) = pipe();
+        let mut tape = tape(file);
+        tape.patience = Duration::ZERO;
+        assert!((0..10_000).any(|_| tape.take(&mut vec![0; 1000]) == Err(RecordingEnd::TooSlow)));
     }
 
     #[test]

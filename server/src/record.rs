@@ -1,22 +1,8 @@
-//! The flight recorder of a replica (`docs/operating/recording.md`): writes the replica's inputs to files without ever blocking
-//! the replica.
-//!
-//! [`recordings`] is the directory and its size limit, [`tape`] the thread that writes one recording, [`pages`] how its
-//! file grows, and [`renew`] the restart that begins the next recording.
-
-mod pages;
-mod recordings;
-mod renew;
-mod tape;
+//! Records the replica of one group (`docs/operating/recording.md`), and decides when it can restart for a new recording.
 
 use crate::exit_error::ExitError;
 use crate::security::SecureRuntime;
 use crate::shared_replica::SharedReplica;
-use crate::size;
-use clap::Args;
-use recordings::RecordingDirectory;
-pub(crate) use renew::again;
-use renew::{Renewal, is_again, is_worth};
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::Config;
 use seedfast_core::paxos::wire::newest_of;
@@ -26,76 +12,18 @@ use seedfast_core::runtime::drive::{DriveEnd, Tap};
 use seedfast_core::transport::MeshView;
 use seedfast_core::{GroupId, Input, NodeId, Now, Outbox, Process, Start};
 use seedfast_kv::{Limits, recorded};
+pub(crate) use seedfast_node::__private::record::{RecordOptions, again};
+use seedfast_node::__private::record::{Tape, is_worth};
 use seedfast_runtime_real::RealRuntime;
 use std::cell::Cell;
 use std::future::{Future, poll_fn};
-use std::path::PathBuf;
 use std::rc::Rc;
 use std::task::Poll;
-use tape::Tape;
-use tracing::warn;
-
-/// The lowest limit of recordings, in bytes.
-const SMALLEST: u64 = 1 << 20;
-
-/// The options for recordings.
-#[derive(Args, Clone)]
-pub(crate) struct Options {
-    /// Record all inputs of this replica in this directory, for `seedfast replay`; recordings contain the data of
-    /// clients
-    #[arg(long = "record", value_name = "DIR")]
-    directory: Option<PathBuf>,
-    /// Maximum total size of this replica's recordings; the oldest are removed first
-    #[arg(
-        long = "record-limit",
-        value_name = "SIZE",
-        default_value = "1GiB",
-        value_parser = limit,
-        requires = "directory"
-    )]
-    limit: u64,
-    /// When a recording is full, restart to begin the next one, as soon as this replica is a follower and connected to
-    /// all others, but not within this number of seconds after its start
-    #[arg(
-        long = "record-restart",
-        value_name = "SECONDS",
-        num_args = 0..=1,
-        require_equals = true,
-        default_missing_value = "60",
-        value_parser = clap::value_parser!(u32).range(1..=86_400),
-        requires = "directory"
-    )]
-    restart: Option<u32>,
-}
-
-impl Options {
-    /// Whether the run is to be recorded.
-    pub(crate) fn is_enabled(&self) -> bool {
-        self.directory.is_some()
-    }
-
-    /// Returns the options for one of `groups` groups, which has a subdirectory and an equal share of the limit.
-    pub(crate) fn of_group(&self, group: GroupId, groups: u8) -> Self {
-        let own = |all: PathBuf| if groups > 1 { all.join(format!("group-{}", group.0)) } else { all };
-        Options {
-            directory: self.directory.clone().map(own),
-            limit: (self.limit / u64::from(groups)).max(SMALLEST),
-            ..*self
-        }
-    }
-}
-
-fn limit(text: &str) -> Result<u64, String> {
-    match size::parse(text)? {
-        bytes @ SMALLEST.. => Ok(bytes),
-        _ => Err("a recording needs at least 1MiB".into()),
-    }
-}
 
 /// The replica of one group, whose run is recorded if the options ask for that. The recording contains only this
 /// group, so it is replayed in the same way however many share the process.
 pub(crate) struct RecordedReplica {
-    options: Options,
+    options: RecordOptions,
     recorder: Option<Recorder<Tape>>,
     shared: SharedReplica,
     /// Whether the recording became full while the replica served, so that a restart is worthwhile.
@@ -112,23 +40,14 @@ impl RecordedReplica {
     /// # Errors
     /// The directory cannot be used.
     pub(crate) fn begin(
-        options: Options,
+        options: RecordOptions,
         config: &Config,
         limits: Limits,
         start: &Start,
         shared: SharedReplica,
         now: Now,
     ) -> Result<Self, ExitError> {
-        let tape =
-            |directory| RecordingDirectory::open(directory, start.node, options.limit).and_then(Tape::begin);
-        let tape = match options.directory.as_deref().map(tape) {
-            // The replica restarted itself, so there is no operator who could name another directory.
-            Some(Err(why)) if is_again() => {
-                warn!("the replica runs without a recording: {why}");
-                None
-            }
-            tape => tape.transpose()?,
-        };
+        let tape = options.begin(start.node)?;
         let header = || {
             let mut header = recorded::header(config, limits, start, now.wall);
             if shared.store(ChunkedMachine::is_legacy) {
@@ -151,7 +70,13 @@ impl RecordedReplica {
         mesh: MeshView<SecureRuntime>,
     ) -> impl Future<Output = ()> + use<> {
         let (options, shared, full) = (self.options.clone(), self.shared.clone(), self.full.clone());
-        Renewal { options, shared, full, node, mesh }.due(runtime.clone())
+        options.renewal(node, runtime.clone(), move || {
+            full.get()
+                && shared.status().is_some_and(|status| status.leads.is_none())
+                && shared.members().is_some_and(|members| {
+                    members.voters.and(mesh.connected_peers().with(node)) == members.voters
+                })
+        })
     }
 
     /// Finishes the recording at the end of the run.
