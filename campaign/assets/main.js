@@ -102,6 +102,11 @@ class Page {
     verdict.replaceChildren(element('b', {}, broken ? `BROKEN ${broken.invariant}` : 'HELD'),
       ` ${broken ? broken.what : `${head.events.toLocaleString('en')} events, ${clock(this.run.end, 1e6)} simulated`}`);
     if (this.run.leftOut) verdict.append(` (the first ${this.run.leftOut} events are left out)`);
+    if (head.recordings) {
+      document.title = id('title').title = id('title').textContent = `${head.scenario}, ${head.recordings}`;
+      verdict.className = '';
+      verdict.replaceChildren(element('b', {}, 'RECORDED'), ` ${head.about}`);
+    }
     id('broke').hidden = !broken;
     if (broken) drawCycle(this.run, id('cycle'), broken.cycle, (k) => this.select(k));
     id('slot').parentElement.hidden = !hasSlots(this.run);

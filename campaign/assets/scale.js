@@ -6,6 +6,8 @@ class Scale {
     this.run = run;
     this.times = mapped(Float64Array, run.moments, (record) => run.at[record]);
     this.places = new Float64Array(run.moments.length);
+    // A window of recordings may begin hours after time 0.
+    this.origin = run.head.recordings ? this.times[0] : 0;
     this.mode = 'folded';
     this.left = 0;
     this.width = 1000;
@@ -17,7 +19,7 @@ class Scale {
     const { times, places, mode } = this;
     let place = 0, before = -1;
     for (let k = 0; k < times.length; k++) {
-      if (mode === 'time') { places[k] = times[k] / 1e3; continue; }
+      if (mode === 'time') { places[k] = (times[k] - this.origin) / 1e3; continue; }
       if (shown[k]) {
         const gap = before < 0 ? 0 : times[k] - times[before];
         place += before < 0 ? 0 : mode === 'even' ? 1 : 0.22 + 0.3 * Math.log2(1 + gap / 5e3);
@@ -37,7 +39,7 @@ class Scale {
   }
 
   placeOfTime(time) {
-    if (this.mode === 'time') return time / 1e3;
+    if (this.mode === 'time') return (time - this.origin) / 1e3;
     const k = this.momentAt(time), next = Math.min(k + 1, this.times.length - 1);
     const gap = this.times[next] - this.times[k];
     const part = gap > 0 ? Math.max(0, Math.min(1, (time - this.times[k]) / gap)) : 0;
@@ -53,7 +55,7 @@ class Scale {
 
   timeAtX(x) {
     const place = this.left + x / this.zoom;
-    if (this.mode === 'time') return place * 1e3;
+    if (this.mode === 'time') return this.origin + place * 1e3;
     const k = Math.min(this.momentAtPlace(place), this.times.length - 1), before = Math.max(0, k - 1);
     const gap = this.places[k] - this.places[before];
     const part = gap > 0 ? Math.max(0, Math.min(1, (place - this.places[before]) / gap)) : 1;

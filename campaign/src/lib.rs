@@ -117,4 +117,5 @@ pub mod __private {
     pub use crate::run::monitor::{
         ProgramUsage, ProgressPhase, ProgressPosition, RunMonitor, RunUsage, is_repetition,
     };
+    pub use crate::show::recorded::{DescribedEvent, recorded_page};
 }

@@ -13,6 +13,7 @@ pub(crate) mod messages;
 pub(crate) mod page;
 pub(crate) mod picture;
 mod record;
+pub(crate) mod recorded;
 mod spans;
 mod steps;
 mod story;

@@ -120,24 +120,16 @@ impl Picture {
         // to them are shown without the other half.
         let broke = ran.broken.and_then(|broken| broken.event.checked_sub(left_out as u64 + 1));
         picture.broke = broke.filter(|_| !ran.is_judged_at_end).map(|record| record as u32);
-        let mut gather = PictureBuilder {
-            formatter: EventFormatter::new(ran.words),
-            messages: Messages::new(ran.words, nodes),
-            causes: Causes::default(),
-            seen: Vec::new(),
-            heads: [0; 256],
-        };
+        let mut gather = PictureBuilder::new(ran.words, nodes);
         for (place, event) in reader.map_while(Result::ok).take(left_out + most).enumerate() {
             gather.formatter.add_event(&event);
             if let Some(record) = place.checked_sub(left_out) {
                 gather.add_event(record as u32, &event, &mut picture);
             }
         }
-        picture.end = picture.records.last().map_or(0, |record| record.at);
-        picture.messages = gather.messages.into_all();
-        picture.edges = gather.causes.into_edges();
-        picture.add_faults(ran);
         picture.steps = steps::explain(ran.lines, &gather.seen);
+        gather.finish(&mut picture);
+        picture.add_faults(ran);
         for (record, step) in &picture.steps {
             picture.records[*record as usize].text = format!("  observe     {}", step.text);
         }
@@ -174,7 +166,7 @@ impl Picture {
     }
 }
 
-struct PictureBuilder<'a> {
+pub(super) struct PictureBuilder<'a> {
     formatter: EventFormatter<'a>,
     messages: Messages<'a>,
     causes: Causes,
@@ -184,7 +176,23 @@ struct PictureBuilder<'a> {
 }
 
 impl<'a> PictureBuilder<'a> {
-    fn add_event(&mut self, number: u32, event: &Event<'a>, picture: &mut Picture) {
+    pub(super) fn new(words: &'a Descriptions, nodes: u8) -> Self {
+        PictureBuilder {
+            formatter: EventFormatter::new(words),
+            messages: Messages::new(words, nodes),
+            causes: Causes::default(),
+            seen: Vec::new(),
+            heads: [0; 256],
+        }
+    }
+
+    pub(super) fn finish(self, picture: &mut Picture) {
+        picture.end = picture.records.last().map_or(0, |record| record.at);
+        picture.messages = self.messages.into_all();
+        picture.edges = self.causes.into_edges();
+    }
+
+    pub(super) fn add_event(&mut self, number: u32, event: &Event<'a>, picture: &mut Picture) {
         let at = event.at.as_nanos();
         let mut lane = record::lane(event.who, picture.nodes);
         self.messages.add_event(number, lane, event);

@@ -37,7 +37,8 @@ const OTHERS: &[(&str, &str)] = &[
     ("example-craq", "kv runtime-real typed core"),
     ("runtime-sim", "sim runtime boundary"),
     ("scenarios", "runtime-sim harness sim kv core"),
-    ("seedfast", "stamp scenarios init linux containers campaign sim core"),
+    ("replay", "campaign sim runtime boundary"),
+    ("seedfast", "stamp replay scenarios init linux containers campaign sim core"),
     ("conformance", "core"),
     ("testkit", "core"),
     // It tests real processes of the server with the server's client, and the simulator's operations and checker.

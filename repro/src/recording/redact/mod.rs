@@ -17,8 +17,7 @@ mod stream;
 pub(super) use played::{MACHINE, ReplayedMachine};
 pub(super) use secret::Secret;
 
-use super::files;
-use super::watch::Reporter;
+use super::replica::open;
 use device::InitialImage;
 use played::{CallResults, ResultRecorder};
 use seedfast_campaign::panics::quietly;
@@ -30,6 +29,7 @@ use seedfast_core::recording::{
 };
 use seedfast_core::runtime::drive::Tap;
 use seedfast_core::{Completion, Input, Now, OperationId, Outbox, Output, Process, Range, Step};
+use seedfast_replay::__private::Reporter;
 use seedfast_scenarios::recorded;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -117,7 +117,7 @@ fn walk<P: Process>(
 ) -> Result<Option<RecordingEnd>, UserError> {
     let problem = |why: String| UserError::new(format!("{} cannot be redacted: {why}", path.display()));
     let failed = |why: Unreadable<io::Error>| problem(why.to_string());
-    let mut reading = files::open(path).map_err(failed)?;
+    let mut reading = open(path).map_err(failed)?;
     if reading.header().machine.starts_with(MACHINE) {
         return Err(problem("it is redacted already".into()));
     }
@@ -326,7 +326,7 @@ fn record(
     let output_file =
         Rc::new(RefCell::new(OutputFile { file: BufWriter::new(file), number: 0, failed: None }));
     output_file.borrow_mut().put(&MAGIC);
-    let mut header = files::open(from).map_err(|why| problem(&why.to_string()))?.header().clone();
+    let mut header = open(from).map_err(|why| problem(&why.to_string()))?.header().clone();
     header.machine = header.machine.replacen(recorded::machine_of(&header), MACHINE, 1);
     header.limits = settings;
     let replica = replica(&header).map_err(|why| problem(&why))?;

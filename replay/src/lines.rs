@@ -1,34 +1,35 @@
 //! A recorded turn in readable form. Its input and outputs are converted to the events of a trace, whose printer formats
 //! them. What a recording contains beyond those events follows after a comma.
 
-use seedfast_core::client::{Request, Response};
-use seedfast_core::recording::ReplayedTurn;
-use seedfast_core::{
-    Completion, Durability, Duration, Input, Instant, NodeId, Output, Process, Range, Start, Step,
+use seedfast_boundary::{
+    Completion, Durability, Duration, Input, Instant, NodeId, OperationId, Output, Process, Range, Start,
+    Step,
 };
+use seedfast_runtime::recording::ReplayedTurn;
 use seedfast_sim::trace::{
     Actor, Event, EventKind, RemoteAction, SendOutcome, TracedStep, TurnCause, UNNUMBERED, shown_bytes,
 };
 
 /// Formats the turns of one incarnation.
-pub(super) struct TurnFormatter {
-    pub(super) node: NodeId,
-    pub(super) incarnation: u32,
+pub(crate) struct TurnFormatter {
+    pub(crate) node: NodeId,
+    pub(crate) incarnation: u32,
     /// The monotonic time of the first turn. Printed times are relative to it.
-    pub(super) began: Instant,
+    pub(crate) began: Instant,
 }
 
 impl TurnFormatter {
     /// Time since the first turn.
-    pub(super) fn since(&self, turn: &ReplayedTurn) -> Duration {
+    pub(crate) fn since(&self, turn: &ReplayedTurn) -> Duration {
         turn.now.monotonic.since(self.began)
     }
 
     /// Returns the lines of a turn that contain one of `words`; all of its lines if `words` is empty.
-    pub(super) fn format_turn(
+    pub(crate) fn format_turn(
         &self,
         turn: &ReplayedTurn,
-        process: &impl Process,
+        process: &dyn Process,
+        writes: &[(OperationId, String)],
         words: &[String],
     ) -> String {
         let (at, who) = (Instant::ZERO + self.since(turn), Actor::Node(self.node.0));
@@ -36,14 +37,14 @@ impl TurnFormatter {
         let input = event(EventKind::Turn { local: turn.now, reason: cause(&turn.input) });
         let mut lines = vec![format!("{input}{}", input_details(&turn.input, process))];
         for output in &turn.outputs {
-            let (event, description) = (event(self.effect(output)), description(output, process));
+            let (event, description) = (event(self.effect(output)), description(output, process, writes));
             lines.push(format!("{}{}", event.described(description.as_deref()), output_details(output)));
         }
         lines.retain(|line| words.is_empty() || words.iter().any(|word| line.contains(word.as_str())));
         lines.into_iter().map(|line| line + "\n").collect()
     }
 
-    fn effect<'a>(&self, output: &'a Output) -> EventKind<'a> {
+    pub(crate) fn effect<'a>(&self, output: &'a Output) -> EventKind<'a> {
         let sent = |to| SendOutcome { message: UNNUMBERED, to, at: None, copy: None, fate: "on its way" };
         let remote = |op, action, peer: NodeId, region, range| EventKind::Remote {
             op,
@@ -96,7 +97,7 @@ fn step(step: &Step) -> TracedStep<'_> {
     }
 }
 
-fn cause(input: &Input) -> TurnCause<'_> {
+pub(crate) fn cause(input: &Input) -> TurnCause<'_> {
     let message = UNNUMBERED;
     match *input {
         Input::Start(Start { ref entropy, queue_depth, frame_limit, ref devices, .. }) => {
@@ -129,7 +130,7 @@ fn cause(input: &Input) -> TurnCause<'_> {
     }
 }
 
-fn input_details(input: &Input, process: &impl Process) -> String {
+fn input_details(input: &Input, process: &dyn Process) -> String {
     match input {
         Input::Start(start) => start
             .devices
@@ -141,27 +142,32 @@ fn input_details(input: &Input, process: &impl Process) -> String {
         }
         Input::Completed { result: Completion::Data(data), .. } => format!(", {}", shown_bytes(data)),
         Input::Completed { result: Completion::Failed(why), .. } => format!(": {why:?}"),
-        Input::Request { bytes, .. } => match Request::decode(bytes) {
-            Ok(request) => format!(", {:?}, {}", request.verb, shown_bytes(request.payload)),
-            Err(_) => format!(", {}", shown_bytes(bytes)),
-        },
+        Input::Request { bytes, .. } => {
+            format!(", {}", process.describe_request(bytes).unwrap_or_else(|| shown_bytes(bytes).to_string()))
+        }
         Input::Control(command) => format!(", connection {}", command.connection.0),
         _ => String::new(),
     }
 }
 
-/// Describes the frame or the response that an output sends.
-fn description(output: &Output, process: &impl Process) -> Option<String> {
+/// Describes the frame, the response or the write of an output.
+fn description(output: &Output, process: &dyn Process, writes: &[(OperationId, String)]) -> Option<String> {
     match output {
         Output::Send { kind, frame, .. } => {
             Some(format!("kind {}, {}", kind.0, process.describe(*kind, frame)?))
         }
-        Output::Respond { bytes, .. } => Some(match Response::decode(bytes) {
-            Ok(response) => format!("{:?}, {}", response.status, shown_bytes(response.payload)),
-            Err(_) => shown_bytes(bytes).to_string(),
-        }),
+        Output::Respond { bytes, .. } => {
+            Some(process.describe_response(bytes).unwrap_or_else(|| shown_bytes(bytes).to_string()))
+        }
+        Output::Submit { op, .. } => described_write(*op, writes),
         _ => None,
     }
+}
+
+pub(crate) fn described_write(op: OperationId, writes: &[(OperationId, String)]) -> Option<String> {
+    let texts: Vec<&str> =
+        writes.iter().filter(|write| write.0 == op).map(|write| write.1.as_str()).collect();
+    (!texts.is_empty()).then(|| texts.join(", "))
 }
 
 fn output_details(output: &Output) -> String {

@@ -1,7 +1,8 @@
 //! Recordings as files.
 
 use seedfast_campaign::user_error::UserError;
-use seedfast_core::recording::{MAGIC, RecordingReader, RecordingSource, Unreadable};
+use seedfast_runtime::recording::__private::TurnReader;
+use seedfast_runtime::recording::{MAGIC, RecordingSource, Unreadable};
 use seedfast_sim::sorting::SharedSort;
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -11,7 +12,7 @@ use std::path::{Path, PathBuf};
 const EXTENSION: &str = "rec";
 
 /// A file that is read sequentially.
-pub(super) struct FileSource(File);
+pub struct FileSource(pub File);
 
 impl RecordingSource for FileSource {
     type Error = io::Error;
@@ -22,11 +23,11 @@ impl RecordingSource for FileSource {
 }
 
 /// Returns the recordings at `path`: the file itself, or all in the directory in the order of their names. `None` if it
-/// is something else.
+/// is something else. `server` is the program that writes them.
 ///
 /// # Errors
 /// The path cannot be accessed, or is a directory without a recording.
-pub(crate) fn find(path: &Path) -> Result<Option<Vec<PathBuf>>, UserError> {
+pub fn find(path: &Path, server: &str) -> Result<Option<Vec<PathBuf>>, UserError> {
     let problem = |why: io::Error| UserError::new(format!("{} cannot be read: {why}", path.display()));
     let Ok(found) = fs::metadata(path) else { return Ok(None) };
     if !found.is_dir() {
@@ -49,7 +50,7 @@ pub(crate) fn find(path: &Path) -> Result<Option<Vec<PathBuf>>, UserError> {
     paths.shared_sort();
     if paths.is_empty() {
         return Err(UserError::new(format!(
-            "{} is a directory without a recording (`.{EXTENSION}`): name one that `seedfast-kv serve --record` \
+            "{} is a directory without a recording (`.{EXTENSION}`): name one that `{server} serve --record` \
              wrote, or a bundle's file",
             path.display()
         )));
@@ -61,6 +62,6 @@ pub(crate) fn find(path: &Path) -> Result<Option<Vec<PathBuf>>, UserError> {
 ///
 /// # Errors
 /// The file cannot be opened, or does not begin like a recording.
-pub(super) fn open(path: &Path) -> Result<RecordingReader<FileSource>, Unreadable<io::Error>> {
-    RecordingReader::open(FileSource(File::open(path).map_err(Unreadable::Source)?))
+pub(crate) fn open(path: &Path) -> Result<TurnReader<FileSource>, Unreadable<io::Error>> {
+    TurnReader::open(FileSource(File::open(path).map_err(Unreadable::Source)?))
 }

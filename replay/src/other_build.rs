@@ -1,18 +1,17 @@
 //! The rest of a recording that another build made, and that this one does not reproduce. Its inputs are read and
 //! checked all the same. Of its outputs there are only hashes.
 
-use super::{RecordingReplay, files};
+use crate::files;
+use crate::session::RecordingReplay;
 use seedfast_campaign::text::count;
 use seedfast_campaign::user_error::UserError;
-use seedfast_core::machine::ChunkedMachine;
-use seedfast_core::recording::{RecordingEntry, ReplayedTurn, Unreadable};
-use seedfast_scenarios::recorded;
+use seedfast_runtime::recording::{RecordingEntry, ReplayedTurn, Unreadable};
 use std::path::Path;
 
-impl<M: ChunkedMachine> RecordingReplay<'_, M> {
+impl RecordingReplay<'_> {
     /// Reads the recording to its end, and with `--verbose` prints the inputs that were not replayed. Returns the lines
     /// that describe it and name the commit that reproduces it.
-    pub(super) fn read_rest(&self, path: &Path) -> Result<String, UserError> {
+    pub(crate) fn read_rest(&self, path: &Path, commit: &str) -> Result<String, UserError> {
         let (replayed, mut turns) = (self.replay.so_far().0, 0);
         // A replay that panicked has read ahead.
         let mut reading =
@@ -32,15 +31,15 @@ impl<M: ChunkedMachine> RecordingReplay<'_, M> {
                 let turn = ReplayedTurn { number: turns, now, input, outputs: Vec::new() };
                 self.reporter.add(&formatter.format_turn(
                     &turn,
-                    self.replay.process(),
+                    &self.replay.process().process,
+                    &[],
                     &self.selection.words,
                 ))?;
             }
         };
         Ok(format!(
-            "  the file     has {}{state}\n  replay it    with {}: this build processes them differently\n\n",
+            "  the file     has {}{state}\n  replay it    with {commit}: this build processes them differently\n\n",
             count(turns, "turn"),
-            recorded::commit_of(&reading.header().build)
         ))
     }
 }

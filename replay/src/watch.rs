@@ -38,14 +38,14 @@ impl WatchdogState {
 }
 
 /// Sends progress from the working thread to the watching one.
-pub(super) struct Reporter {
+pub struct Reporter {
     shared: Arc<WatchdogState>,
     sender: SyncSender<ProgressText>,
 }
 
 impl Reporter {
     /// Reports that the turn of this number begins.
-    pub(super) fn turn(&self, number: u64) {
+    pub fn turn(&self, number: u64) {
         self.shared.turn.store(number, Ordering::Relaxed);
     }
 
@@ -53,7 +53,7 @@ impl Reporter {
     ///
     /// # Errors
     /// The watching thread has ended.
-    pub(super) fn add(&self, lines: &str) -> Result<(), UserError> {
+    pub fn add(&self, lines: &str) -> Result<(), UserError> {
         self.shared.lines.lock().unwrap_or_else(PoisonError::into_inner).push_str(lines);
         self.shared.take(PIECE).map_or(Ok(()), |lines| self.send(ProgressText::Lines(lines)))
     }
@@ -62,7 +62,7 @@ impl Reporter {
     ///
     /// # Errors
     /// As [`add`](Self::add).
-    pub(super) fn note(&self, text: String) -> Result<(), UserError> {
+    pub fn note(&self, text: String) -> Result<(), UserError> {
         self.send(ProgressText::Note(text))
     }
 
@@ -76,7 +76,7 @@ impl Reporter {
 ///
 /// # Errors
 /// The thread cannot be started, or the results cannot be printed.
-pub(super) fn watched<T: Send + 'static>(
+pub fn watched<T: Send + 'static>(
     patience: Duration,
     console: &mut Console<'_>,
     work: impl FnOnce(&Reporter) -> T + Send + 'static,

@@ -1,0 +1,361 @@
+//! Replays recordings one after the other, and reports how each replay ended.
+
+use crate::files;
+use crate::lines::TurnFormatter;
+use crate::subject::{ObservedProcess, RecordingFormat, RecordingOrigin, ReplaySubject};
+use crate::watch::{Reporter, watched};
+use seedfast_boundary::{Duration, Instant, Outbox};
+use seedfast_campaign::duration::human;
+use seedfast_campaign::options::Until;
+use seedfast_campaign::panics::quietly;
+use seedfast_campaign::text::{Console, Paint, count, shell_path};
+use seedfast_campaign::user_error::UserError;
+use seedfast_runtime::recording::__private::TurnReader;
+use seedfast_runtime::recording::{
+    RecordingEnd, RecordingEntry, Replay, ReplayDifference, ReplayedTurn, Unreadable,
+};
+use std::fmt::Write as _;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// Replays recordings and returns the exit code of the worst of them.
+///
+/// # Errors
+/// The report cannot be printed.
+pub fn replay_all(
+    format: &Arc<dyn RecordingFormat>,
+    paths: &[PathBuf],
+    selection: &Selection,
+    watchdog: std::time::Duration,
+    console: &mut Console<'_>,
+) -> Result<u8, UserError> {
+    let paint = console.paint();
+    let mut worst = 0;
+    for path in paths {
+        let (shared, name, selection) = (format.clone(), path.clone(), selection.clone());
+        let ended =
+            watched(watchdog, console, move |reporter| one(&*shared, &name, selection, reporter, paint))?;
+        let (code, text) = match ended {
+            Ok(report) => report?,
+            Err(turn) => (1, stuck(&**format, path, turn, watchdog, paint)),
+        };
+        console.print(&text)?;
+        // A recording that differs is worse than one whose turn loops, and that is worse than one that cannot be read.
+        let weight = |code: &u8| [0, 2, 1, 3].iter().position(|one| one == code);
+        worst = [worst, code].into_iter().max_by_key(weight).unwrap_or(code);
+    }
+    Ok(worst)
+}
+
+/// The parts of a recording that are printed.
+#[derive(Clone, Default)]
+pub struct Selection {
+    /// Where the replay stops.
+    pub until: Option<Until>,
+    /// Whether every turn is printed.
+    pub is_verbose: bool,
+    /// Only lines that contain one of these words are printed; all if it is empty.
+    pub words: Vec<String>,
+}
+
+/// How a replay ended.
+pub(crate) enum Ending {
+    /// At the recording's end mark, which gives the reason.
+    Marked(RecordingEnd),
+    /// At the end of a file without an end mark.
+    Open,
+    /// `--until` was reached.
+    Stopped,
+    Differs(Box<ReplayDifference>),
+    Panicked {
+        why: String,
+        /// Whether the recording ends in that turn, so that the recorded replica panicked there as well.
+        also_there: bool,
+    },
+    Unreadable(Unreadable<io::Error>),
+}
+
+/// A recording that is being replayed.
+pub(crate) struct RecordingReplay<'a> {
+    reading: TurnReader<files::FileSource>,
+    pub(crate) origin: RecordingOrigin,
+    pub(crate) replay: Replay<ObservedProcess>,
+    pub(crate) formatter: Option<TurnFormatter>,
+    pub(crate) selection: Selection,
+    pub(crate) reporter: &'a Reporter,
+}
+
+/// Replays one recording. Returns the exit code and the report.
+fn one(
+    format: &dyn RecordingFormat,
+    path: &Path,
+    selection: Selection,
+    reporter: &Reporter,
+    paint: Paint,
+) -> Result<(u8, String), UserError> {
+    let name = path.display().to_string();
+    let mut session = match RecordingReplay::open(format, path, format.is_protocol(), reporter) {
+        Ok(Some(session)) => RecordingReplay { selection, ..session },
+        Ok(None) => {
+            let why = "it has no turns: the replica was killed before it wrote any, or its disk was full";
+            return Ok((0, format!("{}  {name}\n\n  {why}\n\n", paint.good("SAME"))));
+        }
+        Err(why) => {
+            reporter.note(format!("error: {why}\n"))?;
+            return Ok((2, String::new()));
+        }
+    };
+    if let Some(warning) = &session.origin.warning {
+        reporter.note(format!("warning: {name}: {warning}\n"))?;
+    }
+    let ending = session.run(|session| session.print_turn())?;
+    let mut text = session.summary(&name, &ending, paint);
+    let differs = matches!(ending, Ending::Differs(_) | Ending::Panicked { also_there: false, .. });
+    if differs && let Some(commit) = &session.origin.other_commit {
+        text = format!("{}\n{}", text.trim_end(), session.read_rest(path, commit)?);
+    } else if differs && format.is_protocol() {
+        text = format!(
+            "{}\n  compare      `replay {} --until {}` of the code that recorded it prints the recorded outputs\n\n",
+            text.trim_end(),
+            shell_path(path),
+            session.replay.so_far().0
+        );
+    }
+    let code = match ending {
+        Ending::Marked(_) | Ending::Open | Ending::Stopped => 0,
+        Ending::Unreadable(Unreadable::Torn { .. }) => 0,
+        // The recording ends in this turn: the replica panicked when it was recorded too.
+        Ending::Panicked { also_there: true, .. } => 0,
+        Ending::Differs(_) | Ending::Panicked { .. } => 3,
+        Ending::Unreadable(_) => 2,
+    };
+    Ok((code, text))
+}
+
+/// Reports a recording whose turn `number` does not end. The replica is busy in that turn, so the file is read again.
+pub fn stuck(
+    format: &dyn RecordingFormat,
+    path: &Path,
+    number: u64,
+    patience: std::time::Duration,
+    paint: Paint,
+) -> String {
+    let (verdict, patience) = (paint.bad("STUCK"), human(patience.as_nanos()));
+    let mut text = format!("{verdict}  {}\n\n", path.display());
+    if number == 0 {
+        // The file may be unreadable.
+        let _ = writeln!(text, "  no turn has begun for {patience}\n");
+        return text;
+    }
+    let _ = writeln!(
+        text,
+        "  turn {number} has been running for {patience}, so the watchdog assumes that it loops forever\n  \
+         (--watchdog TIME sets a longer limit)\n"
+    );
+    let Ok(mut reading) = files::open(path) else { return text };
+    let Ok(ReplaySubject { process, origin }) = format.subject(reading.header()) else { return text };
+    let (mut turns, mut formatter) = (0, None);
+    while turns < number {
+        let Ok(Some(record)) = reading.record() else { break };
+        let RecordingEntry::Turn { now, input } = record else { continue };
+        turns += 1;
+        let (node, incarnation) = (origin.node, origin.incarnation);
+        let formatter = formatter.get_or_insert(TurnFormatter { node, incarnation, began: now.monotonic });
+        if turns == number {
+            let turn = ReplayedTurn { number, now, input, outputs: Vec::new() };
+            let line = formatter.format_turn(&turn, &process, &[], &[]);
+            let _ = writeln!(text, "{line}");
+        }
+    }
+    text.push_str(&origin.about());
+    let there = match reading.record() {
+        Ok(None) | Err(Unreadable::Torn { .. }) => "and it did not end when it was recorded",
+        _ => "but it ended when it was recorded",
+    };
+    let _ = writeln!(text, "  the end      was not reached: turn {number} does not end here, {there}\n");
+    text
+}
+
+impl<'a> RecordingReplay<'a> {
+    /// Opens a recording and creates its process. Returns `None` if a protocol's recording ends before its header.
+    pub(crate) fn open(
+        format: &dyn RecordingFormat,
+        path: &Path,
+        is_observing: bool,
+        reporter: &'a Reporter,
+    ) -> Result<Option<Self>, UserError> {
+        let unusable = |why: String| UserError::new(format!("{}: {why}", path.display()));
+        let reading = match files::open(path) {
+            Err(Unreadable::Torn { .. }) if format.is_protocol() => return Ok(None),
+            opened => opened.map_err(|why| unusable(why.to_string()))?,
+        };
+        let ReplaySubject { process, origin } = format.subject(reading.header()).map_err(unusable)?;
+        let replay =
+            Replay::new(ObservedProcess { process, out: Outbox::new(is_observing), writes: Vec::new() });
+        let selection = Selection::default();
+        Ok(Some(RecordingReplay { reading, origin, replay, formatter: None, selection, reporter }))
+    }
+
+    /// Passes the recorded turns to the process, and calls `visit` before the first one and after each that has ended.
+    pub(crate) fn run(
+        &mut self,
+        visit: impl FnMut(&mut Self) -> Result<(), UserError>,
+    ) -> Result<Ending, UserError> {
+        quietly(|| self.run_turns(visit)).unwrap_or_else(|why| {
+            let also_there = matches!(self.reading.record(), Ok(None) | Err(Unreadable::Torn { .. }));
+            Ok(Ending::Panicked { why, also_there })
+        })
+    }
+
+    fn run_turns(
+        &mut self,
+        mut visit: impl FnMut(&mut Self) -> Result<(), UserError>,
+    ) -> Result<Ending, UserError> {
+        loop {
+            let record = match self.reading.record() {
+                Ok(Some(record)) => record,
+                Ok(None) => {
+                    visit(self)?;
+                    return Ok(Ending::Open);
+                }
+                Err(why) => {
+                    visit(self)?;
+                    return Ok(Ending::Unreadable(why));
+                }
+            };
+            // A turn is visited when the next one begins, because only then its outputs have been compared.
+            if !matches!(record, RecordingEntry::Outputs { .. }) {
+                visit(self)?;
+            }
+            if let RecordingEntry::Turn { now, .. } = &record {
+                // A turn that was not compared had outputs here and none in the recording; the next step reports that.
+                if self.has_reached(self.replay.so_far().0, now.monotonic) && self.replay.compared() {
+                    return Ok(Ending::Stopped);
+                }
+                if self.formatter.is_none() {
+                    let (node, incarnation) = (self.origin.node, self.origin.incarnation);
+                    self.formatter = Some(TurnFormatter { node, incarnation, began: now.monotonic });
+                }
+                self.reporter.turn(self.replay.so_far().0 + 1);
+            }
+            let end = match &record {
+                RecordingEntry::End { why, .. } => Some(*why),
+                _ => None,
+            };
+            if let Err(difference) = self.replay.take(record) {
+                return Ok(Ending::Differs(difference));
+            }
+            if let Some(why) = end {
+                return Ok(Ending::Marked(why));
+            }
+        }
+    }
+
+    /// Whether a turn at `now`, which follows `turns` others, is past the limit of `--until`.
+    pub(crate) fn has_reached(&self, turns: u64, now: Instant) -> bool {
+        match (self.selection.until, &self.formatter) {
+            (Some(Until::Turn(turn)), _) => turns >= turn,
+            (Some(Until::Time(until)), Some(formatter)) => {
+                u128::from(now.since(formatter.began).as_nanos()) > until.as_nanos()
+            }
+            _ => false,
+        }
+    }
+
+    /// Prints the last turn if `--verbose` asks for every turn.
+    fn print_turn(&self) -> Result<(), UserError> {
+        if self.selection.is_verbose { self.reporter.add(&self.last(&self.selection.words)) } else { Ok(()) }
+    }
+
+    /// Returns the last turn, with its observations if there are any.
+    pub(crate) fn observed_turn(&self) -> Option<ReplayedTurn> {
+        let (mut turn, out) = (self.replay.turn()?.clone(), &self.replay.process().out);
+        if out.observing() {
+            turn.outputs = out.outputs().to_vec();
+        }
+        Some(turn)
+    }
+
+    /// Returns the time from the first turn to the last one.
+    pub(crate) fn elapsed(&self) -> Duration {
+        match (&self.formatter, self.replay.turn()) {
+            (Some(formatter), Some(turn)) => formatter.since(turn),
+            _ => Duration::ZERO,
+        }
+    }
+
+    fn last(&self, words: &[String]) -> String {
+        let ObservedProcess { process, writes, .. } = self.replay.process();
+        match (&self.formatter, self.observed_turn()) {
+            (Some(formatter), Some(turn)) => formatter.format_turn(&turn, process, writes, words),
+            _ => String::new(),
+        }
+    }
+
+    /// Formats the result of the replay.
+    fn summary(&self, name: &str, ending: &Ending, paint: Paint) -> String {
+        let (turns, hash) = self.replay.so_far();
+        let mut text = String::new();
+        let verdict = match ending {
+            Ending::Differs(_) => paint.bad("DIFFERS"),
+            Ending::Unreadable(Unreadable::Torn { .. }) => paint.good("SAME"),
+            Ending::Unreadable(Unreadable::Version(_)) => paint.bad("UNKNOWN"),
+            Ending::Unreadable(_) => paint.bad("DAMAGED"),
+            Ending::Panicked { .. } => paint.bad("PANICKED"),
+            _ => paint.good("SAME"),
+        };
+        let _ = writeln!(text, "{verdict}  {name}\n");
+        let mut shows_turn = matches!(ending, Ending::Panicked { .. } | Ending::Stopped);
+        if let Ending::Differs(difference) = ending {
+            shows_turn = difference.end.is_none();
+            let colon = if shows_turn { ":" } else { "\n" };
+            let _ = writeln!(text, "  {difference}{colon}");
+        }
+        if let Ending::Panicked { why, also_there } = ending {
+            let there = if *also_there {
+                ", and the recording ends in this turn too"
+            } else {
+                ", but did not panic when it was recorded"
+            };
+            let _ = writeln!(text, "  turn {turns} panics here{there}: {why}");
+        }
+        if shows_turn {
+            let _ = writeln!(text, "{}", self.last(&[]));
+        }
+        text.push_str(&self.origin.about());
+        let time = self.elapsed();
+        let _ = writeln!(text, "  replayed     {} in {time} of its clock", count(turns, "turn"));
+        let _ = writeln!(text, "  outputs      hash {hash:016x}{}", self.verdict_on_hash(ending));
+        // A turn that panicked may have left a state whose description panics too.
+        if let Ok(Some(state)) = quietly(|| self.replay.process().process.describe_state()) {
+            let _ = writeln!(text, "  then         {state}");
+        }
+        let _ = writeln!(text, "  the end      {}\n", self.end(ending));
+        text
+    }
+
+    fn verdict_on_hash(&self, ending: &Ending) -> &'static str {
+        match ending {
+            Ending::Differs(_) => ", which differs from the recorded one",
+            Ending::Panicked { .. } => ", as recorded up to the turn before",
+            _ if self.replay.compared() => ", as recorded",
+            _ => ", as recorded up to the turn before: the last one had not ended when it was recorded",
+        }
+    }
+
+    pub(crate) fn end(&self, ending: &Ending) -> String {
+        let turns = self.replay.so_far().0;
+        match ending {
+            Ending::Marked(why) => why.to_string(),
+            Ending::Open => "is not marked: the replica was killed, panicked, or still runs".into(),
+            Ending::Stopped => format!("was not reached: --until stopped the replay after turn {turns}"),
+            Ending::Differs(difference) if difference.end.is_some() => {
+                "is marked, but the mark does not match the turns before it".into()
+            }
+            Ending::Differs(_) => format!("was not reached: turn {turns} is the first that differs"),
+            Ending::Panicked { .. } => format!("was not reached: turn {turns} panics"),
+            Ending::Unreadable(why) => why.to_string(),
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! The process that replays a recording.
+
+use seedfast_boundary::__private::described_writes;
+use seedfast_boundary::{ClusterId, Input, NodeId, Now, OperationId, Outbox, Process};
+
+/// The recordings that a program can replay.
+pub trait RecordingFormat: Send + Sync {
+    /// Creates the process that a header describes.
+    ///
+    /// # Errors
+    /// Why this program cannot replay the recording, and what to do.
+    fn subject(&self, header: &[u8]) -> Result<ReplaySubject, String>;
+
+    /// Whether these are recordings of a user's protocol. Their turns are printed with log lines and described writes,
+    /// and a file that ends before its header is no error.
+    fn is_protocol(&self) -> bool;
+}
+
+/// A process that has not started, and the run that it is to repeat.
+pub struct ReplaySubject {
+    /// The process.
+    pub process: Box<dyn Process>,
+    /// The run.
+    pub origin: RecordingOrigin,
+}
+
+/// Identifies a recorded run.
+#[derive(Clone)]
+pub struct RecordingOrigin {
+    /// The cluster.
+    pub cluster: ClusterId,
+    /// The node.
+    pub node: NodeId,
+    /// The incarnation of the node.
+    pub incarnation: u32,
+    /// Further rows of the report, each with its label.
+    pub rows: Vec<(&'static str, String)>,
+    /// Why the replay may differ.
+    pub warning: Option<String>,
+    /// The commit that reproduces the recording, if it is known and is not this one.
+    pub other_commit: Option<String>,
+}
+
+impl RecordingOrigin {
+    /// Returns the rows that describe the run.
+    pub(crate) fn about(&self) -> String {
+        let (node, cluster, incarnation) = (self.node, self.cluster.0, self.incarnation);
+        let mut text =
+            format!("  replica      {node} of cluster {cluster:032x}, incarnation {incarnation}\n");
+        text.extend(self.rows.iter().map(|(label, value)| format!("  {label:<12} {value}\n")));
+        text
+    }
+}
+
+/// Keeps what a process reports about its last turn. A replay compares none of it, so a log line can be added to debug.
+pub(crate) struct ObservedProcess {
+    pub(crate) process: Box<dyn Process>,
+    /// The outputs with their observations, also of a turn that panicked. It stays empty unless it is observing.
+    pub(crate) out: Outbox,
+    pub(crate) writes: Vec<(OperationId, String)>,
+}
+
+impl Process for ObservedProcess {
+    fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        if !self.out.observing() {
+            return self.process.turn(now, input, out);
+        }
+        self.out.outputs_mut().clear();
+        self.writes = described_writes(&mut self.out, |out| self.process.turn(now, input, out));
+        out.outputs_mut().extend_from_slice(self.out.outputs());
+    }
+}
