@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 pub(super) struct LogBacklog<R> {
     layout: Layout,
     /// The writes that have not begun. Only the first one can be a checkpoint.
-    writes: VecDeque<QueuedWrite>,
+    writes: VecDeque<BacklogWrite>,
     records: VecDeque<PendingRecord<R>>,
     /// The sum of the lengths of `records`.
     pending_bytes: u64,
@@ -25,7 +25,7 @@ pub(super) struct LogBacklog<R> {
     checkpoint_interval: Option<u32>,
 }
 
-pub(super) struct QueuedWrite {
+pub(super) struct BacklogWrite {
     pub(super) content: WriteContent,
     /// The number up to which this write makes records and checkpoints durable.
     pub(super) last: u64,
@@ -76,7 +76,7 @@ impl<R> LogBacklog<R> {
             let mut batch = Vec::with_capacity(length);
             batch.block(bytes);
             let content = WriteContent::Batch(batch);
-            self.writes.push_back(QueuedWrite { content, last: number, free_before: self.free });
+            self.writes.push_back(BacklogWrite { content, last: number, free_before: self.free });
             self.free = free;
         }
         self.records.push_back(PendingRecord { number, length: length as u64, record });
@@ -90,7 +90,7 @@ impl<R> LogBacklog<R> {
         check_length(&bytes, self.layout.area_capacity(PIECE))?;
         let free_before = self.writes.front().map_or(self.free, |write| write.free_before);
         self.writes.clear();
-        self.writes.push_back(QueuedWrite {
+        self.writes.push_back(BacklogWrite {
             content: WriteContent::Checkpoint(bytes),
             last: number,
             free_before,
@@ -108,7 +108,7 @@ impl<R> LogBacklog<R> {
         self.pending_checkpoint.is_none() && (is_due || self.free <= self.layout.lap() / 2)
     }
 
-    pub(super) fn next_write(&mut self) -> Option<QueuedWrite> {
+    pub(super) fn next_write(&mut self) -> Option<BacklogWrite> {
         self.writes.pop_front()
     }
 

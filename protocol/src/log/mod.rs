@@ -12,6 +12,8 @@ mod error;
 mod format;
 mod operations;
 mod recovery;
+#[cfg(all(test, feature = "sim"))]
+mod tests;
 mod writer;
 
 #[cfg(feature = "sim")]
@@ -19,7 +21,7 @@ pub(crate) use damage::DamageFilter;
 pub use error::LogError;
 pub(crate) use format::format;
 
-use operations::DeviceOperations;
+use operations::JournalOperations;
 use recovery::LogRecovery;
 use seedfast_boundary::{BufferMut, DeviceId, Input, Outbox, Start};
 use seedfast_typed::encode;
@@ -49,7 +51,7 @@ pub struct LogEvent<R, S = ()> {
 /// limits.
 pub struct TypedLog<R, S = ()> {
     phase: LogPhase<R>,
-    operations: DeviceOperations,
+    operations: JournalOperations,
     appended: u64,
     durable: u64,
     checkpoint: PhantomData<fn(S) -> S>,
@@ -64,7 +66,7 @@ enum LogPhase<R> {
 
 impl<R, S> Default for TypedLog<R, S> {
     fn default() -> Self {
-        let operations = DeviceOperations::default();
+        let operations = JournalOperations::default();
         TypedLog { phase: LogPhase::Closed, operations, appended: 0, durable: 0, checkpoint: PhantomData }
     }
 }
@@ -194,7 +196,7 @@ impl<R: Serialize + DeserializeOwned + Debug, S: Serialize + DeserializeOwned> T
 
     fn halt(&mut self, why: &str, out: &mut Outbox) {
         self.phase = LogPhase::Halted;
-        self.operations = DeviceOperations::default();
+        self.operations = JournalOperations::default();
         out.halt(why);
     }
 }

@@ -5,13 +5,13 @@
 use seedfast_boundary::{Completion, DeviceId, Failure, OperationId, Outbox, Output, Step};
 
 #[derive(Default)]
-pub(super) struct DeviceOperations {
-    in_flight: Vec<DeviceOperation>,
+pub(super) struct JournalOperations {
+    in_flight: Vec<JournalOperation>,
     /// Whether a write of this process found its device full in the current burst.
     lacked_space: bool,
 }
 
-struct DeviceOperation {
+struct JournalOperation {
     id: OperationId,
     journal_id: OperationId,
     /// The submission, if it writes. A sync that has failed must not be repeated.
@@ -19,7 +19,7 @@ struct DeviceOperation {
     needs_retry: bool,
 }
 
-impl DeviceOperations {
+impl JournalOperations {
     /// Runs `work`, and takes over the operations that it pushes.
     pub(super) fn submit<T>(
         &mut self,
@@ -40,7 +40,7 @@ impl DeviceOperations {
             if write.is_some() {
                 out.describe_write(id, &describe);
             }
-            self.in_flight.push(DeviceOperation { id, journal_id, write, needs_retry: false });
+            self.in_flight.push(JournalOperation { id, journal_id, write, needs_retry: false });
         }
         result
     }

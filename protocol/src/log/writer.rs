@@ -3,7 +3,7 @@
 use super::backlog::{LogBacklog, WriteContent};
 use super::error::DEVICE_FAILED;
 use super::format::PIECE;
-use super::operations::DeviceOperations;
+use super::operations::JournalOperations;
 use seedfast_boundary::{Buffer, Completion, OperationId, Outbox};
 use seedfast_runtime::journal::{Checkpoint, Journal, JournalEvent, NotNow, RecordKind, Snapshot};
 use std::fmt::Debug;
@@ -35,7 +35,7 @@ impl<R: Debug> LogWriter<R> {
 
     /// Submits what the current stage needs. The journal declines an operation that is already in flight or finds the
     /// device's queue full. In both cases a completion follows, and with it another call.
-    pub(super) fn flush(&mut self, operations: &mut DeviceOperations, out: &mut Outbox) {
+    pub(super) fn flush(&mut self, operations: &mut JournalOperations, out: &mut Outbox) {
         if matches!(self.stage, WriteStage::Idle) {
             self.begin_write(out);
         }
