@@ -1,0 +1,129 @@
+//! The list of subjects, and the rule that sets a third of them aside.
+
+use crate::clients::WithClients;
+use crate::naive;
+use crate::raft::{self, RaftBug, SmallRaft};
+use seedfast_boundary::checksum::xxh3_64_with_seed;
+use seedfast_boundary::{PeerSet, Process};
+use seedfast_harness::judges::Judged;
+use seedfast_harness::process_cluster::ProcessCluster;
+use seedfast_sim::trace::NoTrace;
+use seedfast_sim::{RunRequest, Scenario, World};
+use seedfast_typed::{Typed, TypedProcess};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+/// The name of the variant without a bug, in each family.
+const CORRECT: &str = "correct";
+/// These bugs prompted the work on the search, so they cannot test whether it generalises.
+const NEVER_SET_ASIDE: [&str; 3] = ["old-term-commit", "stale-flush", "reused-read-id"];
+/// The families that run the bugs of `raft` on another simulator.
+pub const BASELINES: [&str; 2] = ["naive", "turmoil"];
+
+/// Creates one of three nodes, given the maximum number of entries in a message.
+pub type NodeFactory = Arc<dyn Fn(usize) -> Box<dyn Process> + Send + Sync>;
+type SeedRunner = Box<dyn Fn(&mut World, u64) -> SeedResult>;
+
+pub struct SeedResult {
+    /// The violated invariant, followed by a colon and the details.
+    pub violation: Option<String>,
+    pub events: u64,
+}
+
+/// One variant of a protocol on one simulator.
+pub struct BenchSubject {
+    pub family: &'static str,
+    pub variant: &'static str,
+    pub is_set_aside: bool,
+    pub run: SeedRunner,
+}
+
+impl BenchSubject {
+    pub fn name(&self) -> String {
+        format!("{}/{}", self.family, self.variant)
+    }
+
+    pub fn is_control(&self) -> bool {
+        self.variant == CORRECT
+    }
+}
+
+pub fn all() -> Vec<BenchSubject> {
+    let mut all = planted("raft", &raft::BUGS, |bug| on_seedfast(WithClients(raft_nodes(bug))));
+    all.extend(planted("raft-logs", &raft::BUGS, |bug| {
+        on_seedfast(without_clients(move |batch| SmallRaft::new(bug, batch, true)))
+    }));
+    all.extend(planted("naive", &raft::BUGS, |bug| on_baseline(naive::run, raft_nodes(bug))));
+    // Without clients there are no reads, and without time there is no check of liveness.
+    let undetectable = ["raft-logs/local-read", "raft-logs/reused-read-id", "naive/commit-stall"];
+    all.retain(|subject| !undetectable.contains(&subject.name().as_str()));
+    all
+}
+
+pub fn raft_nodes(bug: RaftBug) -> NodeFactory {
+    factory(move |batch| SmallRaft::new(bug, batch, false))
+}
+
+pub fn factory<P: TypedProcess + 'static>(new: impl Fn(usize) -> P + Send + Sync + 'static) -> NodeFactory {
+    Arc::new(move |batch| Box::new(Typed::new(new(batch), PeerSet::first(3))))
+}
+
+/// Returns the scenario of a protocol whose leader proposes by itself.
+fn without_clients<P: TypedProcess + 'static>(
+    new: impl Fn(usize) -> P + Send + Sync + 'static,
+) -> ProcessCluster {
+    ProcessCluster::new("logs", 3, move |setup| Typed::new(new(setup.setting("batch") as usize), setup.nodes))
+        .setting("batch", 1..=8)
+        .unique("one-leader", |line| line.after("leads term "))
+        .agree("one-entry", |line| line.after(" at index "))
+        .eventually("commits", |log| log.since_heal().iter().any(|line| line.contains("applies")))
+        .within(std::time::Duration::from_secs(5))
+}
+
+/// Returns the family of a protocol whose default variant is correct.
+fn planted<B: Copy + Default>(
+    name: &'static str,
+    bugs: &[(&'static str, B)],
+    runner: impl Fn(B) -> SeedRunner,
+) -> Vec<BenchSubject> {
+    let variants = bugs.iter().copied().chain([(CORRECT, B::default())]);
+    family(name, variants.map(|(variant, bug)| (variant, runner(bug))).collect())
+}
+
+/// Sets aside the third of the bugs whose names have the lowest hashes.
+fn family(family: &'static str, variants: Vec<(&'static str, SeedRunner)>) -> Vec<BenchSubject> {
+    let mut aside: Vec<_> = variants.iter().map(|(name, _)| *name).filter(|name| *name != CORRECT).collect();
+    let third = (aside.len() + 1) / 3;
+    aside.retain(|name| !NEVER_SET_ASIDE.contains(name));
+    aside.sort_by_key(|name| xxh3_64_with_seed(name.as_bytes(), 0));
+    aside.truncate(third);
+    let subject =
+        |(variant, run)| BenchSubject { family, variant, is_set_aside: aside.contains(&variant), run };
+    variants.into_iter().map(subject).collect()
+}
+
+fn on_seedfast(scenario: impl Scenario + 'static) -> SeedRunner {
+    Box::new(move |world, seed| run_seed(&scenario, world, seed))
+}
+
+fn run_seed(scenario: &dyn Scenario, world: &mut World, seed: u64) -> SeedResult {
+    let plan = scenario.plan(seed);
+    let mut scene = scenario.scene(&plan, seed).expect("a scenario accepts its own plans");
+    let outcome = world.run_plan(RunRequest::whole(seed, &plan), &mut *scene, &mut NoTrace).outcome;
+    let violation =
+        outcome.broken.map(|broken| format!("{}: {}", broken.violation.invariant, broken.violation.what));
+    SeedResult { violation, events: outcome.events }
+}
+
+/// Wraps a simulator that panics at a violation.
+fn on_baseline(run: fn(u64, NodeFactory), factory: NodeFactory) -> SeedRunner {
+    Box::new(move |_, seed| {
+        let panic = catch_unwind(AssertUnwindSafe(|| run(seed, factory.clone()))).err();
+        SeedResult { violation: panic.map(|panic| format!("panic: {}", panic_message(&*panic))), events: 0 }
+    })
+}
+
+pub fn panic_message(panic: &dyn std::any::Any) -> &str {
+    let formatted = panic.downcast_ref::<String>().map(String::as_str);
+    formatted.or(panic.downcast_ref::<&str>().copied()).unwrap_or_default()
+}
