@@ -40,7 +40,7 @@ use crate::play::{PlayArgs, play};
 use crate::show;
 use crate::store::scenarios;
 use crate::why;
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use seedfast_sim::Scenario;
 use std::ffi::OsString;
 use std::io::{self, IsTerminal};
@@ -174,6 +174,11 @@ pub fn main(scenarios: &[&'static dyn Scenario]) -> ExitCode {
 
 #[doc(hidden)]
 pub fn main_extended<E: Extension>(scenarios: &[&'static dyn Scenario]) -> ExitCode {
+    on_terminal(&|console| run_extended::<E>(scenarios, std::env::args_os().collect(), console))
+}
+
+/// Runs `run` as the whole program, with the standard streams and the signals of the process.
+fn on_terminal(run: &dyn Fn(&mut Console<'_>) -> u8) -> ExitCode {
     crate::base::interrupt::listen();
     let (mut out, mut err) = (io::stdout(), io::stderr());
     let plain = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
@@ -184,7 +189,7 @@ pub fn main_extended<E: Extension>(scenarios: &[&'static dyn Scenario]) -> ExitC
         err: &mut err,
     };
     ticker::start(console.live);
-    let code = run_extended::<E>(scenarios, std::env::args_os().collect(), &mut console);
+    let code = run(&mut console);
     ticker::finish(None);
     ExitCode::from(code)
 }
@@ -212,6 +217,34 @@ pub fn run_with(
 #[doc(hidden)]
 pub fn run_extended<E: Extension>(
     scenarios: &[&'static dyn Scenario],
+    arguments: Vec<OsString>,
+    console: &mut Console<'_>,
+) -> u8 {
+    run_adapted::<E>(scenarios, &|program| program, &[EXAMPLES, E::EXAMPLES].concat(), arguments, console)
+}
+
+/// What only the other crates of Seedfast need. It may change in any release.
+#[doc(hidden)]
+pub mod __private {
+    use super::{Command, ExitCode, NoExtension, Scenario, on_terminal, run_adapted};
+
+    /// Runs the whole program as [`main`](super::main) does, with the help that `adapt` and `examples` give it. The caller
+    /// runs the subcommands that it adds itself.
+    pub fn main_adapted(
+        scenarios: &[&'static dyn Scenario],
+        adapt: &dyn Fn(Command) -> Command,
+        examples: &[&str],
+    ) -> ExitCode {
+        on_terminal(&|console| {
+            run_adapted::<NoExtension>(scenarios, adapt, examples, std::env::args_os().collect(), console)
+        })
+    }
+}
+
+fn run_adapted<E: Extension>(
+    scenarios: &[&'static dyn Scenario],
+    adapt: &dyn Fn(Command) -> Command,
+    examples: &[&str],
     mut arguments: Vec<OsString>,
     console: &mut Console<'_>,
 ) -> u8 {
@@ -223,7 +256,7 @@ pub fn run_extended<E: Extension>(
         "explore" => command.after_help(E::EXPLORE_HELP),
         _ => command,
     });
-    let matches = seedfast_help::parse(program, &[EXAMPLES, E::EXAMPLES].concat(), arguments);
+    let matches = seedfast_help::parse(adapt(program), examples, arguments);
     let parsed = match matches.and_then(|matches| Ok(CommandLine::<E>::from_arg_matches(&matches)?)) {
         Ok(parsed) => parsed,
         Err(usage) if usage.is_error => {

@@ -10,6 +10,8 @@ use clap::error::ErrorKind;
 use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
 use clap_complete::Shell;
 use std::ffi::OsString;
+use std::io::{self, Write};
+use std::process::ExitCode;
 
 const OWN_EXAMPLES: [&str; 2] = ["help --man | man -l -", "completions bash >> ~/.bash_completion"];
 /// The heading of the last paragraph of each help.
@@ -23,6 +25,20 @@ pub struct UsageText {
     pub text: String,
     /// Whether it belongs on standard error, with exit code 2.
     pub is_error: bool,
+}
+
+impl UsageText {
+    /// Prints the text, and returns the exit code.
+    pub fn print(&self) -> ExitCode {
+        if self.is_error {
+            let _ = io::stderr().write_all(self.text.as_bytes());
+            return ExitCode::from(2);
+        }
+        match io::stdout().write_all(self.text.as_bytes()) {
+            Err(error) if error.kind() != io::ErrorKind::BrokenPipe => ExitCode::from(2),
+            _ => ExitCode::SUCCESS,
+        }
+    }
 }
 
 impl From<clap::Error> for UsageText {

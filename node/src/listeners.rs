@@ -3,10 +3,10 @@
 use crate::cluster::HostPort;
 use crate::exit_error::ExitError;
 use crate::security::{Audience, Credentials, SecureListener, SecureRuntime, SecureStream};
-use seedfast_boundary::Duration;
+use seedfast_boundary::{Duration, Instant};
 use seedfast_runtime::runtime::race::{Either, race};
 use seedfast_runtime::runtime::{Error, Membership, Runtime, Stream, accept};
-use seedfast_runtime::transport::{Identification, Limits, Mesh};
+use seedfast_runtime::transport::{Identification, Limits, Mesh, MeshCounters, Refused};
 use seedfast_runtime_real::{RealRuntime, RealTask, open_more_files};
 use std::pin::Pin;
 use tracing::{debug, warn};
@@ -139,4 +139,33 @@ pub fn accept_all(
             }
         }
     })
+}
+
+/// Minimum interval between two warnings with the same reason. A refused peer connects several times a second.
+const REPEAT: Duration = Duration::from_secs(10);
+
+/// The refusals that were logged.
+#[derive(Default)]
+pub struct LoggedRefusals {
+    count: u64,
+    recent: Vec<(Refused, Instant)>,
+}
+
+impl LoggedRefusals {
+    /// Returns the last refusal of a peer if it is new, worth a warning, and was not returned recently.
+    pub fn next(
+        &mut self,
+        counts: &MeshCounters,
+        now: Instant,
+        is_notable: impl Fn(Refused) -> bool,
+    ) -> Option<Refused> {
+        let is_new = std::mem::replace(&mut self.count, counts.refused) < counts.refused;
+        let why = counts.last_refused.filter(|why| is_new && is_notable(*why))?;
+        self.recent.retain(|(_, at)| now < *at + REPEAT);
+        if self.recent.iter().any(|(known, _)| *known == why) {
+            return None;
+        }
+        self.recent.push((why, now));
+        Some(why)
+    }
 }

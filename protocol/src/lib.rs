@@ -1,6 +1,9 @@
 //! Write a sans-IO protocol, run it under seeded faults, and serve the same code on real machines.
 #![forbid(unsafe_code)]
 
+mod cli;
+#[cfg(feature = "serve")]
+mod client;
 mod definition;
 mod log;
 pub mod prelude;
@@ -8,7 +11,11 @@ mod protocol;
 mod retry;
 #[cfg(feature = "sim")]
 pub mod simulation;
+#[cfg(feature = "serve")]
+mod serve;
 
+#[cfg(feature = "serve")]
+pub use client::{CallError, Client};
 pub use definition::NodeConfig;
 pub use log::{LogError, LogEvent, TypedLog};
 pub use protocol::Protocol;

@@ -44,14 +44,7 @@ pub fn run_chunked<M: ChunkedMachine + 'static>(
 fn run_program(machine: &ServedMachine) -> ExitCode {
     let done = match parse(machine) {
         Ok(line) => execute(line.command, machine),
-        Err(usage) if usage.is_error => {
-            let _ = io::stderr().write_all(usage.text.as_bytes());
-            return ExitCode::from(2);
-        }
-        Err(usage) => match io::stdout().write_all(usage.text.as_bytes()) {
-            Err(error) if error.kind() != io::ErrorKind::BrokenPipe => return ExitCode::from(2),
-            _ => return ExitCode::SUCCESS,
-        },
+        Err(usage) => return usage.print(),
     };
     log::flush();
     done.unwrap_or_else(|error| {

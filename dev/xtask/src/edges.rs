@@ -32,7 +32,7 @@ const OTHERS: &[(&str, &str)] = &[
     ("runtime-real", "runtime boundary"),
     ("node", "runtime-real runtime boundary"),
     ("server", "node kv runtime-real help core"),
-    ("protocol", "campaign harness sim runtime typed boundary"),
+    ("protocol", "campaign harness sim node help runtime-real runtime typed boundary"),
     ("example-bank", "server core"),
     ("example-craq", "kv runtime-real typed core"),
     ("runtime-sim", "sim runtime boundary"),
@@ -50,6 +50,16 @@ const OTHERS: &[(&str, &str)] = &[
 
 /// The two dependency lines that give a user the simulator alone.
 const LEAN: [&[&str]; 2] = [&["-p", "seedfast-host", "--no-default-features"], &["-p", "seedfast-campaign"]];
+
+/// The crates that no build of a user's protocol compiles.
+const NEVER_IN_A_PROTOCOL: &str = "core kv server linux kernel";
+/// Features of `protocol`, each with the further crates that such a build does not compile.
+const PROTOCOL_BUILDS: [(&str, &str); 4] = [
+    ("serve", "sim harness campaign rustls"),
+    ("tls", "sim harness campaign"),
+    ("sim", "node runtime-real"),
+    ("sim,serve", "rustls"),
+];
 
 /// All dependencies of the core: crates that are `no_std`.
 const CORE_DEPENDENCIES: [&str; 3] = ["seedfast-boundary", "seedfast-runtime", "twox-hash"];
@@ -86,7 +96,22 @@ pub(crate) fn run() -> TaskResult {
         }
         println!("`{}` builds nothing of the replicated core", selection.join(" "));
     }
+    protocol()?;
     core()
+}
+
+fn protocol() -> TaskResult {
+    for (features, absent) in PROTOCOL_BUILDS {
+        let selection = ["-p", "seedfast-protocol", "--no-default-features", "--features", features];
+        let built = tree(&selection, "normal,build")?;
+        let absent: Vec<&str> = NEVER_IN_A_PROTOCOL.split(' ').chain(absent.split(' ')).collect();
+        let mut names = built.lines().filter_map(|line| line.split(' ').next());
+        if let Some(wrong) = names.find(|name| absent.contains(&short(name).as_str())) {
+            return failed(format!("`{}` must not build `{wrong}`", selection.join(" ")));
+        }
+        println!("a protocol with the features {features} builds none of {}", absent.join(", "));
+    }
+    Ok(())
 }
 
 fn text(value: &Value) -> String {

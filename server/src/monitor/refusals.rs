@@ -7,29 +7,17 @@ use crate::peers;
 use crate::shared_replica::SharedReplica;
 use seedfast_core::runtime::Runtime;
 use seedfast_core::transport::Refused;
-use seedfast_core::{Duration, Instant, NodeId, PeerSet};
+use seedfast_core::{NodeId, PeerSet};
 use std::path::Path;
 use tracing::warn;
 
-/// Minimum interval between two warnings with the same reason. A refused peer connects several times a second.
-const REPEAT: Duration = Duration::from_secs(10);
-
-/// The refusals that were logged.
-#[derive(Default)]
-pub(super) struct LoggedRefusals {
-    count: u64,
-    recent: Vec<(Refused, Instant)>,
-}
+pub(super) use seedfast_node::__private::listeners::LoggedRefusals;
 
 impl Monitor {
     /// Logs the last refusal if there was a new one.
     pub(super) fn log_refusal(&self, logged: &mut LoggedRefusals) {
         let (counts, now) = (self.mesh.counts(), self.runtime.now().monotonic);
-        let is_new = std::mem::replace(&mut logged.count, counts.refused) < counts.refused;
-        let Some(why) = counts.last_refused.filter(|why| is_new && !self.is_expected(*why)) else { return };
-        logged.recent.retain(|(_, at)| now < *at + REPEAT);
-        if logged.recent.iter().all(|(known, _)| *known != why) {
-            logged.recent.push((why, now));
+        if let Some(why) = logged.next(&counts, now, |why| !self.is_expected(why)) {
             warn!(times = counts.refused, "a connection of a peer was refused: {}", self.explain(why));
         }
     }

@@ -1,0 +1,154 @@
+//! One `main` for both worlds: the commands of the simulator, and those for real processes.
+
+use crate::Protocol;
+use seedfast_typed::TypedService;
+use std::ffi::OsString;
+use std::io::{self, Write};
+use std::path::Path;
+use std::process::ExitCode;
+
+const SERVE_COMMANDS: &[&str] = &["local", "format", "serve", "call"];
+const SIM_COMMANDS: &[&str] = &[
+    "run",
+    "explore",
+    "merge",
+    "replay",
+    "shrink",
+    "show",
+    "play",
+    "why",
+    "fixed",
+    "keep",
+    "check",
+    "scenarios",
+];
+
+/// The examples of the help, without the program's name. `NAME` stands for that of the protocol.
+#[cfg(any(feature = "sim", feature = "serve"))]
+const EXAMPLES: &[&str] = &[
+    "run --seeds 200",
+    "local",
+    "call 'Put(1, 5)'",
+    "call 'Put { key: \"a\", value: 5 }' --cluster 0=a:7300,1=b:7300,2=c:7300",
+    "local --data NAME-data --log debug",
+    "format --id 0",
+    "format --id 0 --cluster 0=a:7300,1=b:7300,2=c:7300 --data data",
+    "serve --id 0",
+    "serve --data data --peer-secret-file secret --password-file passwords",
+    "replay NAME 7 --verbose",
+    "replay seedfast-failures/NAME-7.repro --at 1.5s",
+    "run --for 10m --keep-going --html report.html",
+    "explore NAME -k 2 --deviations crash,power",
+    "merge shard-1 shard-2 --junit results.xml",
+    "shrink seedfast-failures/NAME-7.repro",
+    "show NAME 7",
+    "play NAME",
+    "why NAME 7",
+    "fixed seedfast-failures/NAME-7-shrunk.repro",
+    "keep seedfast-failures/NAME-7-shrunk.repro",
+    "check history.edn --model serializable",
+    "scenarios --json",
+];
+
+impl<S: TypedService> Protocol<S> {
+    /// Runs the command that the arguments of this process name, and returns the exit code.
+    ///
+    /// The feature `sim` provides `run`, `replay` and the other commands of the simulator. The feature `serve` provides
+    /// `local`, `format`, `serve` and `call` (`docs/protocols/deploying.md`).
+    pub fn main(self) -> ExitCode {
+        let arguments: Vec<OsString> = std::env::args_os().collect();
+        let command = arguments.get(1).and_then(|word| word.to_str()).unwrap_or_default();
+        let file = arguments.first().and_then(|path| Path::new(path).file_name()?.to_str());
+        // The parser keeps the name until the process ends.
+        let program = file.map_or(self.definition.name, |file| file.to_owned().leak());
+        if let Some(feature) = missing_feature(command) {
+            return report_missing(program, feature);
+        }
+        // The simulator blocks signals, which child processes would inherit, so these commands do not pass through it.
+        #[cfg(feature = "serve")]
+        if SERVE_COMMANDS.contains(&command) || !cfg!(feature = "sim") {
+            let name = self.definition.name;
+            let parser = introduced(crate::serve::with_commands(clap::Command::new(program)), program, name);
+            return crate::serve::main(
+                self.definition,
+                crate::serve::call::<S>,
+                parser,
+                &examples(name),
+                arguments,
+            );
+        }
+        #[cfg(feature = "sim")]
+        return simulate(&self.scenarios(), program, self.definition.name);
+        #[cfg(not(feature = "sim"))]
+        report_missing(program, "sim")
+    }
+}
+
+/// Returns the feature that a command needs, if this build lacks it.
+fn missing_feature(command: &str) -> Option<&'static str> {
+    if SIM_COMMANDS.contains(&command) && !cfg!(feature = "sim") {
+        return Some("sim");
+    }
+    (SERVE_COMMANDS.contains(&command) && !cfg!(feature = "serve")).then_some("serve")
+}
+
+fn report_missing(program: &str, feature: &str) -> ExitCode {
+    let _ = writeln!(
+        io::stderr(),
+        "{program}: this build does not have that command: enable the feature `{feature}` of seedfast-protocol"
+    );
+    ExitCode::from(2)
+}
+
+#[cfg(any(feature = "sim", feature = "serve"))]
+fn examples(protocol: &str) -> Vec<String> {
+    let is_available = |line: &&&str| line.split(' ').next().and_then(missing_feature).is_none();
+    EXAMPLES.iter().filter(is_available).map(|line| line.replace("NAME", protocol)).collect()
+}
+
+#[cfg(any(feature = "sim", feature = "serve"))]
+fn introduced(parser: clap::Command, program: &'static str, protocol: &str) -> clap::Command {
+    let worlds = match (cfg!(feature = "sim"), cfg!(feature = "serve")) {
+        (true, true) => "under seeded schedules of faults, and on real machines",
+        (true, false) => "under seeded schedules of faults",
+        (false, _) => "on real machines",
+    };
+    parser
+        .name(program)
+        .version(concat!("(Seedfast ", env!("CARGO_PKG_VERSION"), ")"))
+        .about(format!("Runs the protocol `{protocol}` {worlds}"))
+}
+
+#[cfg(feature = "sim")]
+fn simulate(
+    scenarios: &[&'static dyn seedfast_sim::Scenario],
+    program: &'static str,
+    protocol: &str,
+) -> ExitCode {
+    let adapt = |parser: clap::Command| {
+        let parser = parser.mut_subcommands(|command| command.mut_args(without_cluster_files));
+        #[cfg(feature = "serve")]
+        let parser = crate::serve::with_commands(parser);
+        introduced(parser, program, protocol)
+    };
+    let examples = examples(protocol);
+    let examples: Vec<&str> = examples.iter().map(String::as_str).collect();
+    seedfast_campaign::cli::__private::main_adapted(scenarios, &adapt, &examples)
+}
+
+/// Rewords or hides an argument whose help refers to cluster files, which only `seedfast` itself loads.
+#[cfg(feature = "sim")]
+fn without_cluster_files(argument: clap::Arg) -> clap::Arg {
+    const REWORDED: [(&str, &str); 7] = [
+        ("Cluster files, or names", "Names"),
+        ("all built-in ones", "all"),
+        ("cluster file or ", ""),
+        ("cluster file, scenario", "scenario"),
+        ("; after a cluster file, also a bundle", ""),
+        ("the levels of the game, or ", ""),
+        ("a replica's", "a node's"),
+    ];
+    let Some(help) = argument.get_help().map(ToString::to_string) else { return argument };
+    let help = REWORDED.iter().fold(help, |help, (old, new)| help.replace(old, new));
+    if help.contains("cluster file") { argument.hide(true) } else { argument.help(help) }
+}

@@ -1,0 +1,53 @@
+//! `call`: sends one request, and prints its response.
+
+use super::options::CallArgs;
+use super::{members, notation};
+use crate::client::{CallError, Client};
+use crate::definition::ProtocolDefinition;
+use seedfast_node::__private::cluster::Cluster;
+use seedfast_node::__private::exit_error::ExitError;
+use seedfast_node::__private::shell::print_line;
+use seedfast_typed::TypedService;
+use std::io::{self, Write};
+
+pub(crate) fn call<S: TypedService>(
+    definition: &ProtocolDefinition,
+    options: &CallArgs,
+) -> Result<(), ExitError> {
+    let request = notation::parse(&options.request).map_err(ExitError::usage)?;
+    let mut client = Client::<S>::of(definition.name, servers(definition, options)?)
+        .with_timeout(options.timeout)
+        .with_credentials(options.tls_ca.as_deref(), options.password_file.as_deref())
+        .map_err(|why| ExitError::usage(why.to_string()))?;
+    let response = client.call(&request).map_err(|error| match error {
+        CallError::NotExecuted(_) => ExitError::wrong(error.to_string()),
+        CallError::InDoubt(_) => ExitError::in_doubt(error.to_string()),
+    })?;
+    if options.verbose {
+        let _ = writeln!(io::stderr(), "node {} responded", client.node().0);
+    }
+    let debug = format!("{response:?}");
+    if options.json {
+        // The request was executed, so a value that JSON cannot express is printed too, as a string.
+        print_line(
+            serde_json::to_string(&response).unwrap_or_else(|_| serde_json::Value::from(debug).to_string()),
+        );
+    } else {
+        print_line(debug);
+    }
+    Ok(())
+}
+
+/// Returns the nodes to which the request may be sent.
+fn servers(definition: &ProtocolDefinition, options: &CallArgs) -> Result<Cluster, ExitError> {
+    let mut cluster = members::or_default(definition, options.cluster.as_ref());
+    if let Some(node) = options.id {
+        cluster.replicas = vec![cluster.replica(node).map_err(ExitError::usage)?.clone()];
+    }
+    let servers = definition.servers(cluster.voters());
+    if servers.is_empty() {
+        return Err(ExitError::usage(format!("{cluster} serves no clients: name another node")));
+    }
+    cluster.replicas.retain(|member| servers.contains(member.node));
+    Ok(cluster)
+}

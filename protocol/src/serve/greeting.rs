@@ -1,0 +1,40 @@
+//! The bytes with which a node begins a client's connection.
+//!
+//! ```text
+//! "SFCLIENT" | version u8 | XXH3-64 of the protocol's name u64 | node u8 | 1 if a password has to follow u8
+//! ```
+//! A client sends nothing before it has checked them. Requests do not name their type, so another protocol could
+//! decode one as its own. And after a wrong address or password, the request is known not to have been executed.
+
+use seedfast_boundary::NodeId;
+use seedfast_boundary::checksum::xxh3_64;
+
+const MAGIC: &[u8; 8] = b"SFCLIENT";
+const VERSION: u8 = 1;
+/// The length of a greeting in bytes.
+pub(crate) const LENGTH: usize = 19;
+
+pub(super) fn encode(protocol: &str, node: NodeId, needs_password: bool) -> Vec<u8> {
+    [&MAGIC[..], &[VERSION], &hash(protocol), &[node.0, needs_password.into()]].concat()
+}
+
+/// Checks that a greeting comes from this node of this protocol, and returns whether it needs a password.
+pub(crate) fn check(bytes: &[u8; LENGTH], protocol: &str, node: NodeId) -> Result<bool, String> {
+    let Some([version, name @ .., id, needs_password]) = bytes.strip_prefix(MAGIC) else {
+        return Err("this is not a node's port for clients: check the address".into());
+    };
+    if *version != VERSION {
+        return Err(format!("its connections have version {version}, not {VERSION}: use a newer client"));
+    }
+    if name != hash(protocol) {
+        return Err(format!("it runs another protocol than `{protocol}`: check the address"));
+    }
+    if *id != node.0 {
+        return Err(format!("it is node {id}: check the ids of the cluster"));
+    }
+    Ok(*needs_password != 0)
+}
+
+fn hash(protocol: &str) -> [u8; 8] {
+    xxh3_64(protocol.as_bytes()).to_le_bytes()
+}

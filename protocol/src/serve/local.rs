@@ -1,0 +1,82 @@
+//! `local`: all nodes as child processes on loopback.
+
+use super::data::{NodeIdentity, node_directory};
+use super::members::{self, LOCAL_NAME};
+use super::options::{DeviceArgs, LocalNodesArgs};
+use crate::definition::ProtocolDefinition;
+use seedfast_boundary::id::MAX_NODES;
+use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_node::__private::cluster::Cluster;
+use seedfast_node::__private::exit_error::ExitError;
+use seedfast_node::__private::local::{Children, LocalCluster, format_all};
+use seedfast_node::__private::shell::{print_line, quoted};
+use seedfast_node::__private::{identity, size};
+use std::path::Path;
+
+/// Runs a cluster until this process is asked to terminate.
+pub(super) fn run(definition: ProtocolDefinition, options: LocalNodesArgs) -> Result<(), ExitError> {
+    options.node.settings(&definition)?;
+    let local =
+        LocalCluster { program: definition.name, noun: "node", data: options.data.clone(), restarts: true };
+    local.run(move |directory, children| start(&definition, &options, directory, children))
+}
+
+fn start(
+    definition: &ProtocolDefinition,
+    options: &LocalNodesArgs,
+    directory: &Path,
+    children: &mut Children,
+) -> Result<(), ExitError> {
+    let data = |node| node_directory(directory, node);
+    let existing = PeerSet::first(MAX_NODES).iter().map(data).find(|data| data.join(identity::FILE).exists());
+    let existing = existing.map(|data| NodeIdentity::read(definition, &data)).transpose()?;
+    let stored_nodes = existing.as_ref().map(|identity| identity.members.replicas.len());
+    let nodes = options.nodes.or(stored_nodes).unwrap_or(definition.size());
+    definition.check_size(nodes).map_err(ExitError::usage)?;
+    let cluster: Cluster = members::loopback(nodes, options.port).parse().map_err(ExitError::usage)?;
+    if existing.is_some() {
+        for node in cluster.voters().iter() {
+            check_existing(definition, &cluster, node, &data(node), &options.device)?;
+        }
+    } else {
+        format_all(&cluster, data, |node, data| {
+            NodeIdentity::new(definition, Some(LOCAL_NAME), &cluster, node, &options.device)
+                .create(definition, data)
+        })?;
+    }
+    for member in &cluster.replicas {
+        children.spawn(&cluster, member, &data(member.node), options.node.log, options.node.for_child())?;
+    }
+    let program = quoted(&std::env::args_os().next().unwrap_or_default().to_string_lossy());
+    let is_default = cluster == members::or_default(definition, None);
+    let flag = if is_default { String::new() } else { format!(" --cluster {cluster}") };
+    print_line(format_args!("send a request with: {program} call{flag} 'REQUEST'"));
+    Ok(())
+}
+
+/// Checks one node of a cluster of which some data exists. A missing node is not formatted again: it may have run.
+fn check_existing(
+    definition: &ProtocolDefinition,
+    cluster: &Cluster,
+    node: NodeId,
+    data: &Path,
+    device: &DeviceArgs,
+) -> Result<(), ExitError> {
+    let at = data.display();
+    if !data.exists() {
+        return Err(ExitError::usage(format!(
+            "{at} is missing, but other nodes of this cluster exist: put it back, or begin a new cluster with another --data"
+        )));
+    }
+    let identity = NodeIdentity::read(definition, data)?;
+    if device.size.is_some_and(|size| size != identity.size)
+        || (device.nvm && identity.media != device.media())
+    {
+        return Err(ExitError::usage(format!(
+            "{at} already has a device ({}, {}): leave out --size and --nvm, or choose another --data",
+            identity.media.name(),
+            size::print(identity.size)
+        )));
+    }
+    identity.check(data, node, cluster)
+}

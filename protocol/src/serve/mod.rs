@@ -1,0 +1,72 @@
+//! The commands for real processes.
+//!
+//! - `options`: their flags; `members`: the nodes of a cluster
+//! - `data`: `format`, and the identity of a data directory
+//! - `node`: `serve`, with the `greeting` that its clients receive and the `monitor` of its peers
+//! - `local` and `call`: the commands of these names; `notation`: requests as they are typed
+
+mod call;
+mod data;
+pub(crate) mod greeting;
+mod local;
+pub(crate) mod members;
+mod monitor;
+mod node;
+mod notation;
+mod options;
+
+pub(crate) use call::call;
+
+use crate::definition::ProtocolDefinition;
+use clap::{Command, FromArgMatches, Subcommand};
+use options::{CallArgs, NodeCommand};
+use seedfast_node::__private::exit_error::ExitError;
+use seedfast_node::__private::{cluster, log};
+use std::ffi::OsString;
+use std::io::{self, Write};
+use std::process::ExitCode;
+
+/// The command `call`, which is the only one that depends on the protocol's types.
+type TypedCall = fn(&ProtocolDefinition, &CallArgs) -> Result<(), ExitError>;
+
+/// Adds these commands to a parser.
+pub(crate) fn with_commands(parser: Command) -> Command {
+    NodeCommand::augment_subcommands(parser).subcommand_required(true).arg_required_else_help(true)
+}
+
+/// Parses the arguments, runs the command, and reports its error.
+pub(crate) fn main(
+    definition: ProtocolDefinition,
+    call: TypedCall,
+    parser: Command,
+    examples: &[String],
+    arguments: Vec<OsString>,
+) -> ExitCode {
+    let program = parser.get_name().to_owned();
+    let examples: Vec<&str> = examples.iter().map(String::as_str).collect();
+    let matches = seedfast_help::parse(parser, &examples, arguments);
+    let done = match matches.and_then(|matches| Ok(NodeCommand::from_arg_matches(&matches)?)) {
+        Ok(command) => execute(command, definition, call),
+        Err(usage) => return usage.print(),
+    };
+    log::flush();
+    let Err(error) = done else { return ExitCode::SUCCESS };
+    let _ = writeln!(io::stderr(), "{program}: {error}");
+    error.code()
+}
+
+fn execute(command: NodeCommand, definition: ProtocolDefinition, call: TypedCall) -> Result<(), ExitError> {
+    // The name becomes part of paths and of identity files.
+    cluster::name(definition.name).map_err(|why| {
+        ExitError::usage(format!(
+            "{:?} cannot be served, because {why}: change it in `Protocol::new`",
+            definition.name
+        ))
+    })?;
+    match command {
+        NodeCommand::Local(options) => local::run(definition, options),
+        NodeCommand::Format(options) => data::format(&definition, &options),
+        NodeCommand::Serve(options) => node::run(definition, *options),
+        NodeCommand::Call(options) => call(&definition, &options),
+    }
+}

@@ -1,0 +1,211 @@
+//! `serve`: runs one node with its data directory, its peers and its clients, all on one thread.
+
+use super::data::{NodeIdentity, default_directory};
+use super::options::ServeNodeArgs;
+use super::{greeting, members, monitor};
+use crate::definition::{NodeConfig, ProtocolDefinition};
+use seedfast_boundary::{Duration, GroupId, ObservationKind};
+use seedfast_node::__private::cluster::{Cluster, ClusterMember};
+use seedfast_node::__private::exit_error::ExitError;
+use seedfast_node::__private::listeners::{self, RESERVED, Visit};
+use seedfast_node::__private::log::LogLevel;
+use seedfast_node::__private::security::{
+    Audience, ObservationSink, SecureListener, SecureRuntime, SecureStream,
+};
+use seedfast_node::__private::{directory, shutdown};
+use seedfast_runtime::__private::{Connections, RequestRoute, serve_client};
+use seedfast_runtime::journal::DeviceOrigin;
+use seedfast_runtime::runtime::clients::{Clients, Limits};
+use seedfast_runtime::runtime::drive::{DriveEnd, Ports, Stop, drive, start};
+use seedfast_runtime::runtime::{Listener, Membership, Runtime, Stream, Task};
+use seedfast_runtime::transport::{JournalId, Mesh};
+use seedfast_runtime_real::{Options, RealRuntime, RealTask};
+use std::cell::Cell;
+use std::panic::{self, AssertUnwindSafe};
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::{env, thread};
+use tracing::{debug, error_span, info};
+
+/// A node whose flags and data directory have been checked.
+struct ServedNode {
+    definition: ProtocolDefinition,
+    config: NodeConfig,
+    options: ServeNodeArgs,
+    data: PathBuf,
+    identity: NodeIdentity,
+    cluster: Cluster,
+}
+
+/// Runs a node until it is asked to terminate.
+pub(super) fn run(definition: ProtocolDefinition, options: ServeNodeArgs) -> Result<(), ExitError> {
+    options.node.log.begin();
+    let settings = options.node.settings(&definition)?;
+    let data = options.data.clone().or_else(|| Some(default_directory(&definition, options.id?)));
+    let data = data.ok_or_else(|| ExitError::usage("no node is named: add --id or --data"))?;
+    let identity = NodeIdentity::read(&definition, &data)?;
+    let node = options.id.unwrap_or(identity.node);
+    let cluster = options.cluster.clone().unwrap_or_else(|| identity.members.clone());
+    members::check(&definition, &cluster)?;
+    identity.check(&data, node, &cluster)?;
+    directory::sync(&data)?;
+
+    let _span = error_span!("node", id = node.0).entered();
+    seedfast_runtime_real::keep_freed_memory();
+    let runtime = Options::new().busy_poll(options.busy_poll);
+    let config = NodeConfig { node, nodes: cluster.voters(), settings };
+    let served = ServedNode { definition, config, options, data, identity, cluster };
+    catch_panic(|| seedfast_runtime_real::run(runtime, |runtime| served.serve(runtime)))
+        .map_err(|panic| ExitError::halted(format!("node {} panicked{panic}", node.0)))?
+        .map_err(|why| ExitError::usage(why.to_string()))?
+}
+
+impl ServedNode {
+    async fn serve(self, runtime: RealRuntime) -> Result<(), ExitError> {
+        let ServedNode { definition, config, options, data, identity, .. } = &self;
+        let node = config.node;
+        let secure = SecureRuntime {
+            real: runtime.clone(),
+            credentials: options.security.watch()?,
+            rdma: options.rdma.available()?,
+            observations: (options.node.log.level == Some(LogLevel::Debug)).then(log_sink),
+        };
+        let devices = vec![directory::open_journal(&runtime, identity.media, data).await?];
+        let me = self.cluster.replica(node).map_err(ExitError::usage)?;
+        let listener = self.listen_for_clients(&secure, me).await?;
+        let endpoint = self.connect_to_peers(&secure, me).await?;
+        let mesh = endpoint.watch();
+        let check_accepted = || match mesh.reformatted() {
+            Some(why) => Err(ExitError::usage(format!("{}: {}", data.display(), monitor::explain(why)))),
+            None => Ok(()),
+        };
+        monitor::await_objections(&runtime, &mesh, config.nodes.without(node)).await;
+        check_accepted()?;
+        info!(
+            protocol = definition.name,
+            peers = endpoint.address(),
+            clients = listener.as_ref().map(Listener::address),
+            settings = ?config.settings,
+            "listening"
+        );
+
+        let patience = Duration::from_nanos(options.client_timeout.as_nanos() as u64);
+        let clients = Clients::with_limits(Limits { patience, ..Limits::SHIPPED }).with_opaque_requests();
+        let connections = Connections::default();
+        let accepting =
+            listener.map(|listener| self.accept_clients(&runtime, listener, &clients, &connections));
+        let stop = Stop::default();
+        runtime.spawn(monitor::run(runtime.clone(), endpoint.watch(), clients.clone(), stop.clone()));
+        runtime.spawn(shut_down(runtime.clone(), options.with_parent, accepting, connections, stop.clone()));
+
+        let start = start(&secure, identity.cluster, node, &endpoint, &devices);
+        let mut process = definition.process(config);
+        let mut ports = Ports { endpoint, devices, clients, stop };
+        let ended = drive(&secure, &mut *process, start, &mut ports, &mut ()).await;
+        check_accepted()?;
+        match ended {
+            DriveEnd::Stopped => Ok(()),
+            DriveEnd::Halted(why) => {
+                Err(ExitError::halted(format!("node {} ({}) halted: {why}", node.0, data.display())))
+            }
+        }
+    }
+
+    async fn listen_for_clients(
+        &self,
+        secure: &SecureRuntime,
+        me: &ClusterMember,
+    ) -> Result<Option<SecureListener>, ExitError> {
+        if !self.definition.group_of(me.node).serves_clients {
+            return Ok(None);
+        }
+        let address = self.options.listen.as_ref().unwrap_or(&me.clients);
+        let listener = listeners::listen(secure, Audience::Clients, "clients", address).await?;
+        self.options.security.check(Audience::Clients, &listener.address())?;
+        Ok(Some(listener))
+    }
+
+    async fn connect_to_peers(
+        &self,
+        secure: &SecureRuntime,
+        me: &ClusterMember,
+    ) -> Result<Mesh<SecureRuntime>, ExitError> {
+        let own = self.options.listen_peers.as_ref().unwrap_or(&me.peers).to_string();
+        let address =
+            |member: &ClusterMember| if member == me { own.clone() } else { member.peers.to_string() };
+        let members = self.cluster.replicas.iter().map(|member| (member.node, address(member))).collect();
+        let membership = Membership { cluster: self.identity.cluster, me: me.node, members };
+        let journal = JournalId { serial: self.identity.serial, origin: DeviceOrigin::Founding };
+        let identification = directory::identification(&self.data, journal)?;
+        let mesh = listeners::open_mesh(secure, membership, identification, &own).await?;
+        // No connection is accepted before this task next waits.
+        self.options.security.check(Audience::Peers, mesh.address())?;
+        Ok(mesh)
+    }
+
+    fn accept_clients(
+        &self,
+        runtime: &RealRuntime,
+        listener: SecureListener,
+        clients: &Clients,
+        connections: &Connections,
+    ) -> RealTask {
+        let greeting =
+            greeting::encode(self.definition.name, self.config.node, listener.credentials.has_password());
+        let shared = (runtime.clone(), listener.credentials.clone(), clients.clone(), connections.clone());
+        let serve_stream = move |mut stream: SecureStream| -> Visit {
+            let (runtime, credentials, clients, connections) = shared.clone();
+            stream.write(&mut greeting.clone());
+            Box::pin(async move {
+                if listeners::admit(&runtime, &credentials, &mut stream).await {
+                    let route =
+                        RequestRoute { group: GroupId(0), accepts: &|_| true, always_responds: false };
+                    serve_client(runtime, stream, clients.connect(), route, connections).await;
+                }
+            })
+        };
+        listeners::accept_all(runtime, "a client", listener, RESERVED, serve_stream)
+    }
+}
+
+/// Waits for a request to terminate, lets pending requests finish for a bounded time, and stops the node.
+async fn shut_down(
+    runtime: RealRuntime,
+    with_parent: bool,
+    accepting: Option<RealTask>,
+    connections: Connections,
+    stop: Stop,
+) {
+    shutdown::requested(runtime.clone(), with_parent).await;
+    info!(clients = connections.connected(), "shutting down: finishing pending requests");
+    if let Some(task) = accepting {
+        task.cancel();
+    }
+    connections.stop();
+    shutdown::drain(&runtime, || connections.connected()).await;
+    stop.ask();
+}
+
+/// Returns the sink that logs the lines of `Context::log`.
+fn log_sink() -> ObservationSink {
+    Rc::new(|kind, bytes| {
+        if kind == ObservationKind::LOG {
+            debug!("{}", String::from_utf8_lossy(bytes));
+        }
+    })
+}
+
+/// Runs `work`, and returns the place and the message of its panic instead of printing them.
+fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, String> {
+    thread_local!(static LAST_PANIC: Cell<String> = const { Cell::new(String::new()) });
+    let (print, owner) = (panic::take_hook(), thread::current().id());
+    let wants_backtrace = env::var_os("RUST_BACKTRACE").is_some_and(|value| value != "0");
+    panic::set_hook(Box::new(move |info| {
+        let place = info.location().map(|place| format!(" at {place}")).unwrap_or_default();
+        LAST_PANIC.set(format!("{place}: {}", info.payload_as_str().unwrap_or("no message")));
+        if wants_backtrace || cfg!(panic = "abort") || thread::current().id() != owner {
+            print(info);
+        }
+    }));
+    panic::catch_unwind(AssertUnwindSafe(work)).map_err(|_| LAST_PANIC.take())
+}

@@ -1,0 +1,217 @@
+//! The flags of the commands for real processes.
+
+use super::members::DEFAULT_PORT;
+use crate::definition::ProtocolDefinition;
+use clap::{Args, Subcommand};
+use seedfast_boundary::NodeId;
+use seedfast_node::__private::cluster::{self, Cluster, HostPort};
+use seedfast_node::__private::directory::StorageKind;
+use seedfast_node::__private::exit_error::ExitError;
+use seedfast_node::__private::log::LogOptions;
+use seedfast_node::__private::security::{RdmaUse, SecurityOptions};
+use seedfast_node::__private::size;
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// The size of a device unless `--size` gives another, in bytes.
+const DEFAULT_SIZE: u64 = 64 << 20;
+
+const SERVE_EXIT_CODES: &str = "Exit codes:
+  0 terminated on request
+  2 wrong usage, or this machine, the data directory or a peer does not allow it
+  3 the protocol halted or panicked";
+
+const CALL_EXIT_CODES: &str = "Exit codes:
+  0 the response was printed
+  1 the request was not executed, and never will be
+  2 wrong usage; nothing was sent
+  4 the request is in doubt: it may have been executed, or may be executed later";
+
+#[derive(Subcommand)]
+pub(super) enum NodeCommand {
+    /// Run all nodes as real processes on this machine
+    #[command(after_help = "A node restarts after `kill -9`, and stays down after `kill`.")]
+    Local(LocalNodesArgs),
+    /// Create the data directory of a node of a new cluster
+    Format(FormatNodeArgs),
+    /// Run a node on its data directory
+    #[command(after_help = SERVE_EXIT_CODES)]
+    Serve(Box<ServeNodeArgs>),
+    /// Send a request to a running cluster, and print the response
+    #[command(after_help = CALL_EXIT_CODES)]
+    Call(CallArgs),
+}
+
+#[derive(Args)]
+pub(super) struct LocalNodesArgs {
+    /// Number of nodes [default: that of the existing data, or of the protocol]
+    #[arg(long, value_name = "N")]
+    pub(super) nodes: Option<usize>,
+    /// Keep the data in this directory, and continue with existing data [default: a temporary directory]
+    #[arg(long, value_name = "DIR")]
+    pub(super) data: Option<PathBuf>,
+    /// Peer port of node 0; the others use the next ports, and clients the ports 1000 above
+    #[arg(long, default_value_t = DEFAULT_PORT, value_parser = clap::value_parser!(u16).range(1..=64_000))]
+    pub(super) port: u16,
+    #[command(flatten)]
+    pub(super) device: DeviceArgs,
+    #[command(flatten)]
+    pub(super) node: NodeOptions,
+}
+
+#[derive(Args)]
+pub(super) struct FormatNodeArgs {
+    /// The id of this node, from 0
+    #[arg(long, value_name = "N", value_parser = cluster::node)]
+    pub(super) id: NodeId,
+    /// All nodes: 0=HOST:PORT,1=HOST:PORT,...; the address for peers, and after a slash the port for clients if it is
+    /// not 1000 above [default: the cluster of `local`]
+    #[arg(long, value_name = "LIST")]
+    pub(super) cluster: Option<Cluster>,
+    /// The data directory to create; it must not exist, or be empty [default: PROTOCOL-data/node-N]
+    #[arg(long, value_name = "DIR")]
+    pub(super) data: Option<PathBuf>,
+    /// Identify the cluster by this name instead of by its peers' addresses, so that these may change later
+    #[arg(long, value_name = "NAME", value_parser = cluster::name)]
+    pub(super) name: Option<String>,
+    #[command(flatten)]
+    pub(super) device: DeviceArgs,
+}
+
+#[derive(Args)]
+pub(super) struct DeviceArgs {
+    /// Size of a node's device [default: 64MiB]
+    #[arg(long, value_name = "SIZE", value_parser = size::parse)]
+    pub(super) size: Option<u64>,
+    /// The device is on persistent memory and is memory-mapped (without DAX, msync makes it durable)
+    #[arg(long)]
+    pub(super) nvm: bool,
+}
+
+impl DeviceArgs {
+    pub(super) fn bytes(&self) -> u64 {
+        self.size.unwrap_or(DEFAULT_SIZE)
+    }
+
+    pub(super) fn media(&self) -> StorageKind {
+        if self.nvm { StorageKind::Nvm } else { StorageKind::Disk }
+    }
+}
+
+#[derive(Args)]
+pub(super) struct ServeNodeArgs {
+    /// The id of this node [default: the one of the data directory]
+    #[arg(long, value_name = "N", value_parser = cluster::node)]
+    pub(super) id: Option<NodeId>,
+    /// All nodes, as for `format` [default: those of the data directory]
+    #[arg(long, value_name = "LIST")]
+    pub(super) cluster: Option<Cluster>,
+    /// The data directory [default: PROTOCOL-data/node-N]
+    #[arg(long, value_name = "DIR")]
+    pub(super) data: Option<PathBuf>,
+    /// Client listen address [default: the one in --cluster]
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(super) listen: Option<HostPort>,
+    /// Peer listen address [default: the one in --cluster]
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(super) listen_peers: Option<HostPort>,
+    /// Whether to connect to the other nodes over RDMA
+    #[arg(long, value_name = "WHEN", value_enum, default_value_t)]
+    pub(super) rdma: RdmaUse,
+    /// Disconnect a client whose request stays incomplete, or whose full pipeline gets no response, for this long
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = timeout)]
+    pub(super) client_timeout: Duration,
+    /// Spin instead of sleeping while no other thread needs the CPU: the lowest latency, but it occupies one CPU
+    #[arg(long)]
+    pub(super) busy_poll: bool,
+    /// Terminate at the end of standard input, for a node that must not outlive its parent process
+    #[arg(long)]
+    pub(super) with_parent: bool,
+    #[command(flatten)]
+    pub(super) node: NodeOptions,
+    #[command(flatten)]
+    pub(super) security: SecurityOptions,
+}
+
+// The flags of `serve` that `local` passes on.
+#[derive(Args)]
+pub(super) struct NodeOptions {
+    /// Give a setting of the protocol another value than its default; may be repeated
+    #[arg(long = "set", value_name = "NAME=VALUE", value_parser = setting)]
+    settings: Vec<(String, u64)>,
+    #[command(flatten)]
+    pub(super) log: LogOptions,
+}
+
+impl NodeOptions {
+    /// Returns the values of all settings.
+    pub(super) fn settings(
+        &self,
+        definition: &ProtocolDefinition,
+    ) -> Result<BTreeMap<String, u64>, ExitError> {
+        let mut values: BTreeMap<String, u64> =
+            definition.settings.iter().map(|(name, setting)| ((*name).to_owned(), setting.default)).collect();
+        for (name, value) in &self.settings {
+            if values.insert(name.clone(), *value).is_none() {
+                let known: Vec<&str> = definition.settings.keys().copied().collect();
+                let advice = match known.is_empty() {
+                    true => "declare it with `Protocol::setting`".to_owned(),
+                    false => format!("its settings are {}", known.join(", ")),
+                };
+                return Err(ExitError::usage(format!(
+                    "--set: `{}` has no setting `{name}`: {advice}",
+                    definition.name
+                )));
+            }
+        }
+        Ok(values)
+    }
+
+    /// Returns these flags for a child of `local`, except for those of the log.
+    pub(super) fn for_child(&self) -> Vec<OsString> {
+        self.settings.iter().map(|(name, value)| format!("--set={name}={value}").into()).collect()
+    }
+}
+
+#[derive(Args)]
+pub(crate) struct CallArgs {
+    /// The request, as reports print it, or in RON or JSON
+    #[arg(allow_negative_numbers = true)]
+    pub(super) request: String,
+    /// The nodes to try, as for `format` [default: the cluster of `local`]
+    #[arg(long, value_name = "LIST")]
+    pub(super) cluster: Option<Cluster>,
+    /// Send the request only to this node
+    #[arg(long, value_name = "N", value_parser = cluster::node)]
+    pub(super) id: Option<NodeId>,
+    /// Maximum duration of the call, including retries
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = timeout)]
+    pub(super) timeout: Duration,
+    /// Print the response as JSON
+    #[arg(long)]
+    pub(super) json: bool,
+    /// Also print which node responded, on standard error
+    #[arg(short, long)]
+    pub(super) verbose: bool,
+    /// Use TLS, and trust the authorities in this file
+    #[arg(long, value_name = "PEM")]
+    pub(super) tls_ca: Option<PathBuf>,
+    /// Send the first password in this file
+    #[arg(long, value_name = "FILE")]
+    pub(super) password_file: Option<PathBuf>,
+}
+
+fn setting(text: &str) -> Result<(String, u64), &'static str> {
+    let parsed = text
+        .rsplit_once('=')
+        .and_then(|(name, value)| Some((name.trim().into(), value.trim().parse().ok()?)));
+    parsed.ok_or("write a name and a whole number, as in batch=64")
+}
+
+fn timeout(text: &str) -> Result<Duration, &'static str> {
+    let allowed = Duration::from_millis(1)..=Duration::from_hours(24);
+    let parsed = humantime::parse_duration(text).ok().filter(|duration| allowed.contains(duration));
+    parsed.ok_or("write a duration from 1ms to 24h, as in 500ms or 10s")
+}
