@@ -9,10 +9,10 @@ mod log;
 pub mod prelude;
 mod protocol;
 mod retry;
-#[cfg(feature = "sim")]
-pub mod simulation;
 #[cfg(feature = "serve")]
 mod serve;
+#[cfg(feature = "sim")]
+pub mod simulation;
 
 #[cfg(feature = "serve")]
 pub use client::{CallError, Client};

@@ -196,6 +196,7 @@ fn log_sink() -> ObservationSink {
 }
 
 /// Runs `work`, and returns the place and the message of its panic instead of printing them.
+#[expect(clippy::disallowed_methods, reason = "it runs outside of the simulation")]
 fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, String> {
     thread_local!(static LAST_PANIC: Cell<String> = const { Cell::new(String::new()) });
     let (print, owner) = (panic::take_hook(), thread::current().id());
