@@ -13,8 +13,15 @@ use std::sync::Mutex;
 use std::time::Instant;
 
 /// The crates that only this repository uses.
-const UNPUBLISHED: [&str; 6] =
-    ["xtask", "seedfast-guest", "seedfast-testkit", "seedfast-conformance", "example-bank", "example-craq"];
+const UNPUBLISHED: [&str; 7] = [
+    "xtask",
+    "seedfast-guest",
+    "seedfast-testkit",
+    "seedfast-conformance",
+    "example-bank",
+    "example-craq",
+    "example-raft",
+];
 
 /// A step: its name and what it runs.
 type CiStep = (&'static str, CiCheck);

@@ -34,6 +34,7 @@ const OTHERS: &[(&str, &str)] = &[
     ("server", "node kv runtime-real help core"),
     ("protocol", "campaign harness sim node help runtime-real runtime typed boundary"),
     ("example-bank", "server core"),
+    ("example-raft", "protocol"),
     ("example-craq", "kv runtime-real typed core"),
     ("runtime-sim", "sim runtime boundary"),
     ("scenarios", "runtime-sim harness sim kv core"),

@@ -1,0 +1,65 @@
+//! Terms and elections (section 5.2).
+
+use crate::messages::{EntryId, RaftMessage};
+use crate::storage::RaftRecord;
+use crate::{Cx, ELECTION, Raft, RaftRole};
+use seedfast::prelude::*;
+
+/// The least time in milliseconds that a node waits for a leader. It adds up to as much again, to avoid split votes.
+const MIN_ELECTION_TIMEOUT: u64 = 200;
+
+fn reset_election_timer(cx: &mut Cx) {
+    let timeout = MIN_ELECTION_TIMEOUT + cx.random.below(MIN_ELECTION_TIMEOUT);
+    cx.set_timer(ELECTION, Duration::from_millis(timeout));
+}
+
+impl Raft {
+    pub(crate) fn follow(&mut self, leader: Option<NodeId>, cx: &mut Cx) {
+        self.role = RaftRole::Follower { leader };
+        reset_election_timer(cx);
+    }
+
+    /// Adopts the higher term of another node.
+    pub(crate) fn enter_term(&mut self, term: u64, cx: &mut Cx) {
+        self.storage.write(RaftRecord::Term { term, vote: None }, cx);
+        // A timer that runs is not reset: a candidate that cannot win must not delay those that can.
+        if let RaftRole::Leader(leader) =
+            std::mem::replace(&mut self.role, RaftRole::Follower { leader: None })
+        {
+            leader.requests.abandon(cx);
+            reset_election_timer(cx);
+        }
+    }
+
+    pub(crate) fn start_election(&mut self, cx: &mut Cx) {
+        let term = self.storage.state().term + 1;
+        let last = self.storage.state().last();
+        self.role = RaftRole::Candidate { votes: PeerSet::EMPTY };
+        self.vote(term, cx.node, cx);
+        for peer in cx.nodes.without(cx.node).iter() {
+            self.storage.send_after_sync(peer, RaftMessage::RequestVote { term, last });
+        }
+    }
+
+    pub(crate) fn on_request_vote(&mut self, candidate: NodeId, last: EntryId, cx: &mut Cx) {
+        let state = self.storage.state();
+        // A committed entry is on a majority, so a candidate that lacks it cannot win (section 5.4.1).
+        if state.vote.is_none() && last >= state.last() {
+            self.vote(state.term, candidate, cx);
+        }
+    }
+
+    fn vote(&mut self, term: u64, candidate: NodeId, cx: &mut Cx) {
+        self.storage.write(RaftRecord::Term { term, vote: Some(candidate.0) }, cx);
+        self.storage.send_after_sync(candidate, RaftMessage::Vote { term });
+        reset_election_timer(cx);
+    }
+
+    pub(crate) fn on_vote(&mut self, voter: NodeId, cx: &mut Cx) {
+        let RaftRole::Candidate { votes } = &mut self.role else { return };
+        *votes = votes.with(voter);
+        if votes.len() >= cx.nodes.majority() {
+            self.lead(cx);
+        }
+    }
+}

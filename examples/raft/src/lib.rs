@@ -1,0 +1,139 @@
+//! A store of registers on Raft (Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm", 2014).
+//! Comments cite the sections of that paper's extended version.
+//!
+//! It has elections, replication, snapshots and linearizable reads. The members are fixed, and writes have no sessions,
+//! so one without a response stays in doubt. This file only passes each input to the part that it concerns.
+
+mod election;
+mod follower;
+mod leader;
+mod messages;
+mod requests;
+#[cfg(feature = "sim")]
+pub mod simulation;
+mod storage;
+mod store;
+
+pub use store::{StoreRequest, StoreResponse};
+
+use leader::RaftLeader;
+use messages::RaftMessage;
+use seedfast::prelude::*;
+use storage::RaftStorage;
+
+const ELECTION: TimerId = TimerId(0);
+const HEARTBEAT: TimerId = TimerId(1);
+
+type Cx<'a> = Context<'a, Raft>;
+
+/// Describes a cluster of three nodes.
+pub fn protocol() -> Protocol<Raft> {
+    // Small batches let a short simulated run end in the middle of a follower's recovery.
+    Protocol::new("raft", 3, Raft::new).setting("max-batch", 1024, 1..=16)
+}
+
+/// One node.
+pub struct Raft {
+    /// Maximum number of entries in a message.
+    max_batch: usize,
+    storage: RaftStorage,
+    role: RaftRole,
+}
+
+enum RaftRole {
+    /// The node ignores messages until it has read its log, because it may have voted before.
+    Recovering,
+    Follower {
+        leader: Option<NodeId>,
+    },
+    Candidate {
+        votes: PeerSet,
+    },
+    Leader(RaftLeader),
+}
+
+impl Raft {
+    fn new(config: &NodeConfig) -> Self {
+        let max_batch = config.setting("max-batch").max(1) as usize;
+        Raft { max_batch, storage: RaftStorage::default(), role: RaftRole::Recovering }
+    }
+
+    /// Sends the messages whose writes are durable. A node's own vote and acknowledgement count only then, too.
+    fn release_messages(&mut self, cx: &mut Cx) {
+        while let Some((to, message)) = self.storage.next_synced_message() {
+            if to == cx.node {
+                self.receive(to, message, cx);
+            } else {
+                cx.send(to, &message);
+            }
+        }
+    }
+}
+
+impl TypedProcess for Raft {
+    type Message = RaftMessage;
+
+    fn start(&mut self, start: &Start, cx: &mut Cx) {
+        self.storage.open(start, cx);
+    }
+
+    fn receive(&mut self, from: NodeId, message: RaftMessage, cx: &mut Cx) {
+        if matches!(self.role, RaftRole::Recovering) {
+            return;
+        }
+        let term = self.storage.state().term;
+        if message.term() < term {
+            return cx.send(from, &RaftMessage::Outdated { term });
+        }
+        if message.term() > term {
+            self.enter_term(message.term(), cx);
+        }
+        match message {
+            RaftMessage::RequestVote { last, .. } => self.on_request_vote(from, last, cx),
+            RaftMessage::Vote { .. } => self.on_vote(from, cx),
+            RaftMessage::Append { id, previous, entries, commit, .. } => {
+                self.on_append(from, id, previous, entries, commit, cx)
+            }
+            RaftMessage::Snapshot { id, last, store, .. } => self.on_snapshot(from, id, last, store, cx),
+            RaftMessage::Appended { id, index, .. } => self.on_appended(from, id, index, cx),
+            RaftMessage::Rejected { previous, hint, .. } => self.on_rejected(from, previous, hint),
+            RaftMessage::Outdated { .. } => {}
+        }
+    }
+
+    fn timer(&mut self, id: TimerId, cx: &mut Cx) {
+        match (id, &mut self.role) {
+            (HEARTBEAT, RaftRole::Leader(leader)) => leader.on_heartbeat(cx),
+            (ELECTION, RaftRole::Follower { .. } | RaftRole::Candidate { .. }) => self.start_election(cx),
+            _ => {}
+        }
+    }
+
+    fn input(&mut self, input: Input, cx: &mut Cx) {
+        // All requests of a burst share one message to each follower, and one write.
+        if matches!(input, Input::EndOfBurst) {
+            self.replicate(cx);
+        }
+        let has_recovered = self.storage.input(&input, cx);
+        if has_recovered {
+            self.follow(None, cx);
+        }
+        self.release_messages(cx);
+    }
+
+    fn describe_state(&self) -> Option<String> {
+        let role = match self.role {
+            RaftRole::Recovering => return Some("recovering".to_owned()),
+            RaftRole::Follower { .. } => "follower",
+            RaftRole::Candidate { .. } => "candidate",
+            RaftRole::Leader(_) => "leader",
+        };
+        let state = self.storage.state();
+        Some(format!(
+            "{role} in term {}, {} of {} entries committed",
+            state.term,
+            state.commit,
+            state.last().index
+        ))
+    }
+}

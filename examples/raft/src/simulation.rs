@@ -1,0 +1,52 @@
+//! The clients, invariants and faults under which the protocol is tested. A production build leaves this file out.
+
+use crate::store::StoreRequest::{Cas, Get, Put};
+use crate::store::StoreResponse;
+use crate::{Raft, RaftRole};
+use seedfast::prelude::*;
+
+/// Adds three clients, whose history must be linearizable, and the invariants of Raft.
+pub fn simulated(protocol: Protocol<Raft>) -> Protocol<Raft> {
+    protocol
+        .clients(3, ClientWorkload::cas_registers(Put, Get, Cas, returned))
+        .unique("one leader in a term", |line| line.after("leads term "))
+        .invariant("committed entries agree", committed_entries_agree)
+        .converges("stores are equal", stores_are_equal)
+        .faults(&[&FaultFamily::DEFAULT[..], &[FaultFamily::DiskDamage]].concat())
+        .probe("log-truncated", "a follower discarded entries of a former leader")
+        .probe("snapshot-installed", "a follower replaced its log with a snapshot")
+}
+
+fn returned(response: &StoreResponse) -> Returned {
+    match *response {
+        StoreResponse::Value(value) => Returned::Value(value),
+        StoreResponse::Written => Returned::Done,
+        StoreResponse::Mismatch => Returned::Mismatch,
+        _ => Returned::Failed,
+    }
+}
+
+/// Two logs with an equal entry are equal before it (section 5.3), so one entry of each pair is enough.
+fn committed_entries_agree(nodes: &[&Raft]) -> Result<(), String> {
+    let states = || nodes.iter().map(|node| node.storage.state());
+    for own in states().map(|state| state.last_committed()) {
+        let mut others =
+            states().filter(|other| other.commit >= own.index).filter_map(|other| other.id(own.index));
+        if let Some(other) = others.find(|other| *other != own) {
+            return Err(format!("both {own:?} and {other:?} are committed"));
+        }
+    }
+    Ok(())
+}
+
+fn stores_are_equal(nodes: &[&Raft]) -> bool {
+    // A node with a damaged device never recovers.
+    let recovered = nodes.iter().filter(|node| !matches!(node.role, RaftRole::Recovering));
+    let stores: Vec<_> = recovered.map(|node| &node.storage.state().store).collect();
+    stores.windows(2).all(|pair| pair[0] == pair[1])
+}
+
+#[seedfast::test(seeds = 200)]
+fn raft_holds() -> impl Scenario {
+    simulated(crate::protocol()).strict()
+}
