@@ -2,7 +2,7 @@
 
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, Geometry, NodeId, PeerSet, Process};
-use seedfast_typed::__private::ServiceProcess;
+use seedfast_typed::__private::ServingProcess;
 use seedfast_typed::{Typed, TypedProcess, TypedService};
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -45,13 +45,13 @@ impl<P: TypedProcess + 'static> InspectableProcess for Typed<P> {
     }
 }
 
-impl<S: TypedService> InspectableProcess for ServiceProcess<S> {
+impl<S: TypedService> InspectableProcess for ServingProcess<S> {
     fn state(&self) -> &dyn Any {
         self.0.protocol()
     }
 }
 
-pub(crate) type NodeFactory = Arc<dyn Fn(&NodeConfig) -> Box<dyn InspectableProcess> + Send + Sync>;
+pub(crate) type NodeConstructor = Arc<dyn Fn(&NodeConfig) -> Box<dyn InspectableProcess> + Send + Sync>;
 
 /// Byte strings to write to a blank device, each with its offset.
 pub(crate) type DeviceWrites = Vec<(u64, Vec<u8>)>;
@@ -63,7 +63,7 @@ pub(crate) type DeviceFormatter =
 #[derive(Clone)]
 pub(crate) struct NodeGroup {
     pub(crate) count: u8,
-    pub(crate) factory: NodeFactory,
+    pub(crate) factory: NodeConstructor,
     pub(crate) serves_clients: bool,
     /// `None` formats the device for a `TypedLog`.
     pub(crate) formatter: Option<DeviceFormatter>,

@@ -1,9 +1,9 @@
 //! The builder with which a program describes its protocol.
 
-use crate::definition::{NodeConfig, NodeFactory, NodeGroup, ProtocolDefinition, ProtocolSetting};
+use crate::definition::{NodeConfig, NodeConstructor, NodeGroup, ProtocolDefinition, ProtocolSetting};
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, Geometry, NodeId};
-use seedfast_typed::__private::ServiceProcess;
+use seedfast_typed::__private::ServingProcess;
 use seedfast_typed::{Typed, TypedProcess, TypedService};
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -52,8 +52,8 @@ impl<S: TypedService> Protocol<S> {
     where
         T: TypedService<Message = S::Message, Request = S::Request, Response = S::Response>,
     {
-        let factory: NodeFactory =
-            Arc::new(move |config| Box::new(ServiceProcess(Typed::new(node(config), config.nodes))));
+        let factory: NodeConstructor =
+            Arc::new(move |config| Box::new(ServingProcess(Typed::new(node(config), config.nodes))));
         self.with_group(NodeGroup { count, factory, serves_clients: true, formatter: None })
     }
 
@@ -66,7 +66,8 @@ impl<S: TypedService> Protocol<S> {
     where
         T: TypedProcess<Message = S::Message> + 'static,
     {
-        let factory: NodeFactory = Arc::new(move |config| Box::new(Typed::new(node(config), config.nodes)));
+        let factory: NodeConstructor =
+            Arc::new(move |config| Box::new(Typed::new(node(config), config.nodes)));
         self.with_group(NodeGroup { count, factory, serves_clients: false, formatter: None })
     }
 

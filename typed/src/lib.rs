@@ -25,5 +25,5 @@ pub use wal::{TypedWal, TypedWalEvent};
 /// What the other crates of Seedfast need. It may change in any release.
 #[doc(hidden)]
 pub mod __private {
-    pub use crate::service::{MALFORMED_REQUEST, ServiceProcess};
+    pub use crate::service::{MALFORMED_REQUEST, ServingProcess};
 }

@@ -54,9 +54,9 @@ impl<S: TypedService> Context<'_, S> {
 }
 
 /// The [`Process`] of a [`TypedService`].
-pub struct ServiceProcess<S>(pub Typed<S>);
+pub struct ServingProcess<S>(pub Typed<S>);
 
-impl<S: TypedService> Process for ServiceProcess<S> {
+impl<S: TypedService> Process for ServingProcess<S> {
     fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
         let Input::Request { connection, .. } = input else { return self.0.turn(now, input, out) };
         match ReplyTo::request(&input) {

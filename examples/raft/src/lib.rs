@@ -19,7 +19,7 @@ pub use store::{StoreRequest, StoreResponse};
 use leader::RaftLeader;
 use messages::RaftMessage;
 use seedfast::prelude::*;
-use storage::RaftStorage;
+use storage::StableStorage;
 
 const ELECTION: TimerId = TimerId(0);
 const HEARTBEAT: TimerId = TimerId(1);
@@ -36,7 +36,7 @@ pub fn protocol() -> Protocol<Raft> {
 pub struct Raft {
     /// Maximum number of entries in a message.
     max_batch: usize,
-    storage: RaftStorage,
+    storage: StableStorage,
     role: RaftRole,
 }
 
@@ -55,7 +55,7 @@ enum RaftRole {
 impl Raft {
     fn new(config: &NodeConfig) -> Self {
         let max_batch = config.setting("max-batch").max(1) as usize;
-        Raft { max_batch, storage: RaftStorage::default(), role: RaftRole::Recovering }
+        Raft { max_batch, storage: StableStorage::default(), role: RaftRole::Recovering }
     }
 
     /// Sends the messages whose writes are durable. A node's own vote and acknowledgement count only then, too.

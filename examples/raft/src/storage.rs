@@ -79,14 +79,14 @@ impl RaftState {
 }
 
 #[derive(Default)]
-pub(crate) struct RaftStorage {
+pub(crate) struct StableStorage {
     state: RaftState,
     log: TypedLog<RaftRecord, RaftState>,
     /// Messages, each after the number of writes that it waits for and its receiver.
     held: VecDeque<(u64, NodeId, RaftMessage)>,
 }
 
-impl RaftStorage {
+impl StableStorage {
     pub(crate) fn state(&self) -> &RaftState {
         &self.state
     }
