@@ -1,0 +1,56 @@
+//! The commands of the simulator on a protocol with clients.
+
+use crate::primary::{Bug, Primary, with_registers};
+use seedfast_campaign::cli::{Console, leak, run_with};
+use seedfast_protocol::prelude::*;
+
+#[track_caller]
+fn command(protocol: Protocol<Primary>, line: &str, last: &str, code: u8) -> String {
+    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut console = Console { out: &mut out, err: &mut err, colour: false, live: false };
+    let arguments = ["primary"].into_iter().chain(line.split(' ')).chain([last]);
+    let ended = run_with(&leak([protocol]), arguments, &mut console);
+    let text = String::from_utf8([out, err].concat()).unwrap();
+    assert_eq!(ended, code, "{text}");
+    text
+}
+
+#[test]
+fn a_stall_is_shrunk_on_all_its_nodes_and_then_fixed() {
+    let folder = tempfile::tempdir().unwrap();
+    let report =
+        command(with_registers(Bug::Stall), "run --seeds 50 --out", folder.path().to_str().unwrap(), 1);
+    assert!(
+        report.contains("the cluster of 2 nodes stalled") && !report.contains("the node stalled"),
+        "{report}"
+    );
+
+    let mut files =
+        std::fs::read_dir(&folder).unwrap().map(|file| file.unwrap().path().display().to_string());
+    let bundle = files.find(|path| path.ends_with(".repro")).unwrap();
+    let replay = command(with_registers(Bug::Stall), "replay --verbose", &bundle, 1);
+    assert!(replay.contains("writes Put(") || replay.contains("writes Get("), "{replay}");
+    assert!(command(with_registers(Bug::None), "fixed", &bundle, 0).contains("FIXED"));
+}
+
+#[test]
+fn one_explored_crash_reveals_a_loss() {
+    let folder = tempfile::tempdir().unwrap();
+    for (bug, code) in [(Bug::None, 0), (Bug::Amnesia, 1)] {
+        command(
+            with_registers(bug),
+            "explore primary -k 1 --deviations crash --out",
+            folder.path().to_str().unwrap(),
+            code,
+        );
+    }
+}
+
+#[test]
+fn a_known_failure_does_not_fail_the_campaign() {
+    let folder = tempfile::tempdir().unwrap();
+    let known = with_registers(Bug::Stall).known("restarts stall", "progress");
+    assert!(
+        command(known, "run --seeds 20 --out", folder.path().to_str().unwrap(), 0).contains("restarts stall")
+    );
+}

@@ -1,0 +1,26 @@
+//! Protocols in the simulated world.
+#![cfg(feature = "sim")]
+
+mod commands;
+mod judges;
+mod primary;
+mod workloads;
+
+use seedfast_protocol::prelude::*;
+use seedfast_sim::trace::NoTrace;
+use seedfast_sim::{Outcome, Violation, World};
+
+fn run(scenario: &dyn Scenario, seed: u64) -> Outcome {
+    let plan = scenario.plan(seed);
+    World::new().run(seed, &plan.schedule, &mut *scenario.scene(&plan, seed).unwrap(), &mut NoTrace)
+}
+
+fn violations(scenario: &dyn Scenario, seeds: u64) -> impl Iterator<Item = Violation> {
+    (0..seeds).filter_map(|seed| Some(run(scenario, seed).broken?.violation))
+}
+
+#[track_caller]
+fn violation_of(scenario: &dyn Scenario, invariant: &str) -> String {
+    let found = violations(scenario, 200).find(|violation| violation.invariant == invariant);
+    found.unwrap_or_else(|| panic!("no seed violates `{invariant}`")).what
+}
