@@ -1,0 +1,72 @@
+//! The nodes of a user's protocol as real processes on loopback.
+
+use seedfast_node::__private::launcher::{ChildProcess, PortPool, run_to_success};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// A cluster whose data, logs and recordings are in one directory. Its processes are killed on drop.
+pub(crate) struct RealNodes {
+    program: PathBuf,
+    directory: PathBuf,
+    /// The value of `--cluster`.
+    pub(crate) cluster: String,
+    running: BTreeMap<u8, ChildProcess>,
+}
+
+impl RealNodes {
+    /// Formats `count` nodes with devices of 16 MiB, and starts them.
+    pub(crate) fn new(program: &str, directory: &Path, count: u8) -> Self {
+        let entry = |node| {
+            let ports = PortPool::TESTS.free_ports(2).expect("ports are free");
+            format!("{node}=127.0.0.1:{}/{}", ports[0], ports[1])
+        };
+        let cluster = (0..count).map(entry).collect::<Vec<_>>().join(",");
+        let mut nodes = RealNodes {
+            program: program.into(),
+            directory: directory.into(),
+            cluster,
+            running: BTreeMap::new(),
+        };
+        for node in 0..count {
+            let format = format!("format --id {node} --size 16MiB --cluster {}", nodes.cluster);
+            run_to_success(&mut nodes.command(&format)).expect("the node is formatted");
+        }
+        (0..count).for_each(|node| nodes.start(node));
+        nodes
+    }
+
+    /// Returns the program with the words of `line`.
+    pub(crate) fn command(&self, line: &str) -> Command {
+        let mut command = Command::new(&self.program);
+        command.current_dir(&self.directory).args(line.split(' '));
+        command
+    }
+
+    fn log(&self, node: u8) -> PathBuf {
+        self.directory.join(format!("{node}.log"))
+    }
+
+    /// Starts a node, which records into `recordings`.
+    pub(crate) fn start(&mut self, node: u8) {
+        let mut serve = self.command(&format!("serve --id {node} --record recordings"));
+        self.running.insert(node, ChildProcess::spawn(&mut serve, &self.log(node)).expect("the node starts"));
+    }
+
+    /// Sends SIGKILL to these nodes at once. None of them may have ended by itself.
+    pub(crate) fn kill(&mut self, nodes: &[u8]) {
+        for node in nodes {
+            self.running.get_mut(node).expect("the node runs").kill().expect("the node is a child");
+        }
+        for node in nodes {
+            let status = self.running.remove(node).and_then(|mut process| process.wait().ok());
+            let log = std::fs::read_to_string(self.log(*node)).unwrap_or_default();
+            assert_eq!(status.and_then(|status| status.code()), None, "node {node} has ended:\n{log}");
+        }
+    }
+
+    /// Returns the resident memory of the largest node, in KiB.
+    pub(crate) fn resident_kib(&self) -> u64 {
+        self.running.values().filter_map(ChildProcess::resident_kib).max().unwrap_or_default()
+    }
+}
