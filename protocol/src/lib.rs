@@ -20,7 +20,7 @@ pub use definition::NodeConfig;
 pub use log::{LogError, LogEvent, TypedLog};
 pub use protocol::Protocol;
 pub use seedfast_boundary as boundary;
-pub use seedfast_typed::node_id;
+pub use seedfast_typed::{decode, encode, node_id};
 
 #[cfg(feature = "sim")]
 pub use seedfast_campaign::{Check, check, replay_bundle, test};

@@ -41,9 +41,9 @@ impl SimulatorProgram {
     };
     /// The simulation of the example.
     pub(crate) const CRAQ: Self = SimulatorProgram {
-        selection: ["-p", "example-craq", "--example", "simulate"],
-        artifact: "examples/simulate",
-        main: "examples/craq/simulation/main.rs",
+        selection: ["-p", "example-craq", "--bin", "craq"],
+        artifact: "craq",
+        main: "examples/craq/src/main.rs",
         with_mutants: "craq-mutants",
     };
 

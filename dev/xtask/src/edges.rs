@@ -35,7 +35,7 @@ const OTHERS: &[(&str, &str)] = &[
     ("protocol", "campaign harness sim node help runtime-real runtime typed boundary"),
     ("example-bank", "server core"),
     ("example-raft", "protocol"),
-    ("example-craq", "kv runtime-real typed core"),
+    ("example-craq", "protocol core"),
     ("runtime-sim", "sim runtime boundary"),
     ("scenarios", "runtime-sim harness sim kv core"),
     ("replay", "campaign sim runtime boundary"),

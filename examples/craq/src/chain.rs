@@ -14,10 +14,6 @@ use std::fmt;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ChainVersion(pub u64);
 
-/// A random number that identifies a member's log. A replaced disk has another one.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DiskId(pub u64);
-
 /// The state that the managers assign to a member. The table is sorted in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum PublicState {
@@ -38,8 +34,8 @@ pub enum PublicState {
 pub enum LocalState {
     /// It has stopped serving, and asks to be removed.
     Offline,
-    /// It can take part in the chain, with this disk.
-    Online(DiskId),
+    /// It can take part in the chain.
+    Online,
     /// It has completed its synchronisation.
     UpToDate,
 }
@@ -48,12 +44,10 @@ pub enum LocalState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChainEntry {
     /// The member.
-    #[serde(with = "seedfast_typed::node_id")]
+    #[serde(with = "seedfast::node_id")]
     pub node: NodeId,
     /// Its state.
     pub state: PublicState,
-    /// The disk with which it last joined, if it ever did.
-    pub disk: Option<DiskId>,
 }
 
 /// All members, the head first. The default is the empty table of a node that has not received one yet.
@@ -67,7 +61,7 @@ pub struct ChainTable {
 impl ChainTable {
     /// Creates the first table. A new cluster starts like one in which all members failed, the first one last.
     pub(crate) fn new(members: impl Iterator<Item = NodeId>) -> Self {
-        let offline = |node| ChainEntry { node, state: PublicState::Offline, disk: None };
+        let offline = |node| ChainEntry { node, state: PublicState::Offline };
         let mut entries: Vec<_> = members.map(offline).collect();
         entries[0].state = PublicState::LastServing;
         ChainTable { version: ChainVersion(1), entries }
@@ -122,14 +116,11 @@ impl ChainTable {
         entry.state = match (entry.state, local) {
             (Serving, LocalState::Offline) if is_last => LastServing,
             (Serving | Syncing | Waiting, LocalState::Offline) => Offline,
-            (LastServing, LocalState::Online(_)) => Serving,
-            (Offline, LocalState::Online(_)) => Waiting,
+            (LastServing, LocalState::Online) => Serving,
+            (Offline, LocalState::Online) => Waiting,
             (Syncing, LocalState::UpToDate) => Serving,
             _ => return,
         };
-        if let LocalState::Online(disk) = local {
-            entry.disk = Some(disk);
-        }
         // The sort is stable, so serving members never change their order: each has all that its successors have.
         self.entries.sort_by_key(|entry| entry.state);
         // One member synchronises at a time, and only if there is a tail to copy from.

@@ -32,13 +32,14 @@ pub enum CraqResponse {
     Refused,
     /// The head left the chain, and the write may still be committed. A retry would be a second write.
     InDoubt,
-    /// The request is malformed or exceeds [`MAX_OBJECT`].
+    /// The request exceeds [`MAX_OBJECT`].
     Invalid,
 }
 
 /// A message between nodes. `chain` is the version of the sender's table, and a reply repeats the `id` of its request.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum CraqMessage {
+#[expect(missing_docs, reason = "each variant describes its fields")]
+pub enum CraqMessage {
     /// From a member to the managers.
     Heartbeat { chain: ChainVersion, id: u64, local: LocalState },
     /// The managers have applied a heartbeat, with this result.
@@ -85,8 +86,10 @@ pub enum CraqEvent {
     Stored(String, ObjectVersion),
     /// A member treats this version of a key as committed.
     Committed(String, ObjectVersion),
+    /// A member accepts a read.
+    Reading,
     /// A member begins the version query with this id.
     Querying(u64),
     /// A member accepts the reply of this tail to that query.
-    Resolved(u64, #[serde(with = "seedfast_typed::node_id")] NodeId),
+    Resolved(u64, #[serde(with = "seedfast::node_id")] NodeId),
 }

@@ -27,7 +27,7 @@ pub type Inventory = BTreeMap<String, ObjectVersion>;
 
 /// One version of an object. It has the whole value, so it supersedes all older ones, and a member may skip those.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Revision {
+pub struct Revision {
     pub(crate) key: String,
     pub(crate) version: ObjectVersion,
     pub(crate) value: String,
@@ -64,6 +64,14 @@ impl ObjectStore {
 
     pub(crate) fn dirty_keys(&self) -> Vec<String> {
         self.dirty_keys.iter().cloned().collect()
+    }
+
+    /// Returns all revisions, the older ones of a key first, each with whether it is clean.
+    pub(crate) fn revisions(&self) -> impl Iterator<Item = (&Revision, bool)> {
+        self.objects.values().flat_map(|object| {
+            let clean = object.clean.iter().map(|clean| (clean, true));
+            clean.chain(object.dirty.iter().map(|dirty| (dirty, false)))
+        })
     }
 
     /// Returns the newest revision of each key from `first` on.

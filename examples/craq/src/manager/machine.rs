@@ -4,11 +4,11 @@
 //! lease on its own monotonic clock, and its `Expire` takes effect only if no renewal was decided in between.
 
 use crate::chain::{ChainTable, ChainVersion, LocalState};
+use seedfast::{decode, encode, node_id};
 use seedfast_core::checksum::xxh3_64;
 use seedfast_core::codec::Malformed;
 use seedfast_core::machine::StateMachine;
 use seedfast_core::{BufferMut, NodeId, WallTime};
-use seedfast_typed::{decode, encode, node_id};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

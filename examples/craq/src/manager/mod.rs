@@ -4,15 +4,14 @@ mod machine;
 
 use crate::chain::{ChainTable, PublicState};
 use crate::messages::{CraqEvent, CraqMessage};
-use crate::{CraqConfig, FAILURE_TIMEOUT, TICK};
+use crate::{FAILURE_TIMEOUT, TICK, managers, members};
 use machine::{ManagerCommand, ManagerState};
+use seedfast::prelude::*;
+use seedfast::{decode, encode};
 use seedfast_core::client::{Request, Response, Status, Verb};
 use seedfast_core::machine::Buffered;
 use seedfast_core::paxos::{Config, Replica};
-use seedfast_core::{
-    ConnectionId, GroupId, Input, Instant, Kind, NodeId, Outbox, Output, Process, SessionId, Start, TimerId,
-};
-use seedfast_typed::{Context, TypedProcess, decode, encode};
+use seedfast_core::{ConnectionId, GroupId, Kind, Outbox, Output, Process, SessionId};
 use std::collections::BTreeMap;
 
 /// The group of the replicas' frames. Typed messages have group 0.
@@ -75,7 +74,7 @@ impl TypedProcess for ChainManager {
 }
 
 impl ChainManager {
-    pub(crate) fn new(config: CraqConfig) -> Self {
+    pub(crate) fn new(config: &NodeConfig) -> Self {
         // Commands and the state are tiny and there are no sessions, so that a journal of 256 KiB suffices.
         let paxos = Config {
             heartbeat: TICK,
@@ -84,9 +83,9 @@ impl ChainManager {
             tail_slots: 16,
             sessions: 1,
             session_bytes: 1024,
-            ..Config::new(GROUP, config.manager_ids())
+            ..Config::new(GROUP, managers(config.nodes))
         };
-        let state = ManagerState::new(ChainTable::new(config.member_ids()));
+        let state = ManagerState::new(ChainTable::new(members(config.nodes).iter()));
         ChainManager {
             replica: Replica::new(paxos, Buffered::new(state)).expect("the settings are valid"),
             replica_out: Outbox::new(false),

@@ -2,11 +2,10 @@
 
 use super::log::MemberRecord;
 use super::{ChainMember, MemberPhase};
-use crate::FAILURE_TIMEOUT;
 use crate::chain::{ChainEntry, ChainTable, LocalState, PublicState};
 use crate::messages::{CraqEvent, CraqMessage, CraqResponse};
-use seedfast_core::Duration;
-use seedfast_typed::Context;
+use crate::{FAILURE_TIMEOUT, managers};
+use seedfast::prelude::*;
 
 /// Time without a reply of the managers, or of the disk, after which a member leaves. It outlasts an election.
 const STUCK_TIMEOUT: Duration = FAILURE_TIMEOUT.times(2);
@@ -15,14 +14,14 @@ impl ChainMember {
     pub(super) fn send_heartbeat(&mut self, cx: &mut Context<'_, Self>) {
         let local = match self.phase {
             MemberPhase::UpToDate => LocalState::UpToDate,
-            _ if self.is_online() => LocalState::Online(self.label.disk),
+            _ if self.is_online() => LocalState::Online,
             _ => LocalState::Offline,
         };
         // A counter would repeat the ids of an earlier incarnation, whose replies may still arrive.
         let id = cx.random.next();
         self.lease.record_heartbeat(id, local, cx.now.monotonic);
         let heartbeat = CraqMessage::Heartbeat { chain: self.table.version, id, local };
-        cx.multicast(self.config.manager_ids(), &heartbeat);
+        cx.multicast(managers(cx.nodes), &heartbeat);
     }
 
     pub(super) fn on_lease(&mut self, id: u64, table: ChainTable, cx: &mut Context<'_, Self>) {
@@ -48,14 +47,11 @@ impl ChainMember {
                 // synchronisation only has to add.
                 self.leave(cx);
                 self.phase = MemberPhase::Discarding;
-                self.log.append(MemberRecord::DiscardDirty);
-            }
-            PublicState::LastServing if entry.disk.is_some_and(|disk| disk != self.label.disk) => {
-                cx.out.halt("only this member's former disk has all writes: attach it again");
+                self.append(MemberRecord::DiscardDirty, cx);
             }
             PublicState::LastServing => {
                 // This member keeps its dirty versions: a former tail may have committed them.
-                cx.out.sometimes(entry.disk.is_some(), "last-member-returned");
+                cx.out.sometimes(self.table.version.0 > 1, "last-member-returned");
                 self.join(cx);
             }
             _ if self.phase == MemberPhase::Leaving => {}
@@ -74,7 +70,7 @@ impl ChainMember {
     /// Leaves if this member cannot receive or cannot write. Its heartbeats would keep it in the chain, which it blocks.
     pub(super) fn leave_if_stuck(&mut self, cx: &mut Context<'_, Self>) {
         let now = cx.now.monotonic;
-        if self.log.is_idle() {
+        if self.log.durable() == self.log.appended() {
             self.log_progress = now;
         }
         if self.is_online() && now.since(self.log_progress.min(self.lease.last_reply)) > STUCK_TIMEOUT {
@@ -87,10 +83,10 @@ impl ChainMember {
     fn leave(&mut self, cx: &mut Context<'_, Self>) {
         self.phase = MemberPhase::Leaving;
         for write in self.writes.drain(..) {
-            write.client.respond(&CraqResponse::InDoubt, cx.out);
+            cx.respond(write.client, &CraqResponse::InDoubt);
         }
         for read in std::mem::take(&mut self.reads).into_values() {
-            read.client.respond(&CraqResponse::Refused, cx.out);
+            cx.respond(read.client, &CraqResponse::Refused);
         }
     }
 }

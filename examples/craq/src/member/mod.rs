@@ -7,15 +7,14 @@ mod reads;
 mod sync;
 mod writes;
 
+use crate::TICK;
 use crate::chain::{ChainTable, PublicState};
 use crate::messages::{CraqMessage, CraqRequest, CraqResponse, MAX_OBJECT};
 use crate::store::ObjectStore;
-use crate::{CraqConfig, TICK};
 use lease::MemberLease;
-use log::{DiskLabel, MemberRecord};
+use log::MemberRecord;
 use reads::DirtyRead;
-use seedfast_core::{DeviceId, Input, Instant, NodeId, Start, TimerId};
-use seedfast_typed::{Context, ReplyTo, TypedProcess, TypedWal, decode};
+use seedfast::prelude::*;
 use std::collections::BTreeMap;
 use writes::UncommittedWrite;
 
@@ -41,18 +40,20 @@ enum MemberPhase {
     UpToDate,
 }
 
-pub(crate) struct ChainMember {
-    config: CraqConfig,
+/// A node that stores the objects and serves clients.
+pub struct ChainMember {
+    /// Number of keys that one message of a synchronisation covers.
+    page_size: usize,
     phase: MemberPhase,
     /// The newest table received.
-    table: ChainTable,
+    pub(crate) table: ChainTable,
     lease: MemberLease,
-    label: DiskLabel,
-    log: TypedWal<MemberRecord>,
+    /// A checkpoint is the records that rebuild the store.
+    log: TypedLog<MemberRecord, Vec<MemberRecord>>,
     /// When the log was last idle or completed a write.
     log_progress: Instant,
     /// The durable revisions. Those that are still being written are in the log only.
-    store: ObjectStore,
+    pub(crate) store: ObjectStore,
     /// The number of the latest request. It orders writes and identifies reads.
     sequence: u64,
     writes: Vec<UncommittedWrite>,
@@ -63,7 +64,6 @@ impl TypedProcess for ChainMember {
     type Message = CraqMessage;
 
     fn start(&mut self, start: &Start, cx: &mut Context<'_, Self>) {
-        self.label = DiskLabel::new(start, cx.random);
         self.log.open(start, DeviceId(0), cx.out);
         cx.set_timer(TimerId(0), TICK);
     }
@@ -78,7 +78,7 @@ impl TypedProcess for ChainMember {
             CraqMessage::VersionQuery { id, key, .. } => self.on_version_query(from, id, &key, cx),
             CraqMessage::VersionReply { id, version, .. } => self.on_version_reply(from, id, version, cx),
             CraqMessage::SyncRequest { first, held, .. } => self.on_sync_request(from, first, &held, cx),
-            CraqMessage::SyncPage { first, missing, next, .. } => self.on_sync_page(first, missing, next),
+            CraqMessage::SyncPage { first, missing, next, .. } => self.on_sync_page(first, missing, next, cx),
             CraqMessage::Heartbeat { .. } => {}
         }
     }
@@ -93,9 +93,7 @@ impl TypedProcess for ChainMember {
     }
 
     fn input(&mut self, input: Input, cx: &mut Context<'_, Self>) {
-        if let Some(client) = ReplyTo::of(&input) {
-            self.on_request(&input.bytes(), client, cx);
-        } else if let Some(event) = self.log.input(&input, cx.out) {
+        if let Some(event) = self.log.input(&input, cx.out) {
             self.on_log_event(event, cx);
         }
     }
@@ -105,15 +103,43 @@ impl TypedProcess for ChainMember {
     }
 }
 
+impl TypedService for ChainMember {
+    type Request = CraqRequest;
+    type Response = CraqResponse;
+
+    fn request(&mut self, request: CraqRequest, client: ReplyTo, cx: &mut Context<'_, Self>) {
+        self.sequence += 1;
+        match request {
+            CraqRequest::Read(key) if key.len() <= MAX_OBJECT => self.on_read(key, client, cx),
+            CraqRequest::Write(key, value) if key.len() + value.len() <= MAX_OBJECT => {
+                self.on_write(key, value, client, cx);
+            }
+            CraqRequest::Status => cx.respond(client, &CraqResponse::Status(self.table.clone())),
+            _ => cx.respond(client, &CraqResponse::Invalid),
+        }
+    }
+
+    fn disposition(response: &CraqResponse) -> Disposition {
+        match response {
+            CraqResponse::Refused => Disposition::Redirect(None),
+            CraqResponse::InDoubt => Disposition::InDoubt,
+            _ => Disposition::Completed,
+        }
+    }
+
+    fn is_idempotent(request: &CraqRequest) -> bool {
+        !matches!(request, CraqRequest::Write(..))
+    }
+}
+
 impl ChainMember {
-    pub(crate) fn new(config: CraqConfig) -> Self {
+    pub(crate) fn new(config: &NodeConfig) -> Self {
         ChainMember {
-            config,
+            page_size: config.setting("page-size").max(1) as usize,
             phase: MemberPhase::Recovering,
             table: ChainTable::default(),
             lease: MemberLease::default(),
-            label: DiskLabel::default(),
-            log: TypedWal::default(),
+            log: TypedLog::default(),
             log_progress: Instant::ZERO,
             store: ObjectStore::default(),
             sequence: 0,
@@ -131,18 +157,6 @@ impl ChainMember {
         self.is_online()
             && self.table.is(cx.node, PublicState::Serving)
             && self.lease.is_valid(cx.now.monotonic)
-    }
-
-    fn on_request(&mut self, request: &[u8], client: ReplyTo, cx: &mut Context<'_, Self>) {
-        self.sequence += 1;
-        match decode(request) {
-            Ok(CraqRequest::Read(key)) if key.len() <= MAX_OBJECT => self.on_read(key, client, cx),
-            Ok(CraqRequest::Write(key, value)) if key.len() + value.len() <= MAX_OBJECT => {
-                self.on_write(key, value, client, cx);
-            }
-            Ok(CraqRequest::Status) => client.respond(&CraqResponse::Status(self.table.clone()), cx.out),
-            _ => client.respond(&CraqResponse::Invalid, cx.out),
-        }
     }
 
     /// Repeats every message that has no reply yet. This repairs a change of the chain just like a lost message.

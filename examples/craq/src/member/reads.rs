@@ -3,8 +3,7 @@
 use super::{ChainMember, MAX_PENDING};
 use crate::messages::{CraqEvent, CraqMessage, CraqResponse};
 use crate::store::ObjectVersion;
-use seedfast_core::NodeId;
-use seedfast_typed::{Context, ReplyTo};
+use seedfast::prelude::*;
 
 /// A read that waits for the tail's reply or for the commit of `newest`, whichever comes first.
 pub(super) struct DirtyRead {
@@ -17,8 +16,9 @@ pub(super) struct DirtyRead {
 impl ChainMember {
     pub(super) fn on_read(&mut self, key: String, client: ReplyTo, cx: &mut Context<'_, Self>) {
         if !self.is_serving(cx) || self.reads.len() == MAX_PENDING {
-            return client.respond(&CraqResponse::Refused, cx.out);
+            return cx.respond(client, &CraqResponse::Refused);
         }
+        cx.observe(|| CraqEvent::Reading);
         match self.store.newest_dirty(&key) {
             None => self.respond_clean(&key, client, cx),
             Some(dirty) => {
@@ -71,6 +71,6 @@ impl ChainMember {
 
     fn respond_clean(&self, key: &str, client: ReplyTo, cx: &mut Context<'_, Self>) {
         let value = self.store.clean(key).map(|clean| clean.value.clone());
-        client.respond(&CraqResponse::Value(value), cx.out);
+        cx.respond(client, &CraqResponse::Value(value));
     }
 }

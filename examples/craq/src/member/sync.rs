@@ -8,15 +8,14 @@ use super::{ChainMember, MemberPhase};
 use crate::chain::ChainVersion;
 use crate::messages::CraqMessage;
 use crate::store::{Inventory, Revision};
-use seedfast_core::NodeId;
-use seedfast_typed::Context;
+use seedfast::prelude::*;
 
 impl ChainMember {
     pub(super) fn request_page(&self, cx: &mut Context<'_, Self>) {
         if let MemberPhase::Fetching(first) = &self.phase
             && let Some(tail) = self.table.tail()
         {
-            let held = self.store.inventory(first, self.config.page_size.get());
+            let held = self.store.inventory(first, self.page_size);
             cx.send(
                 tail,
                 &CraqMessage::SyncRequest { chain: self.table.version, first: first.clone(), held },
@@ -33,20 +32,26 @@ impl ChainMember {
     ) {
         // The scan includes dirty revisions, because a former tail may have committed them.
         let mut scan = self.store.scan(&first);
-        let page = scan.by_ref().take(self.config.page_size.get());
+        let page = scan.by_ref().take(self.page_size);
         let missing = page.filter(|newest| held.get(&newest.key) != Some(&newest.version)).cloned().collect();
         let next = scan.next().map(|newest| newest.key.clone());
         cx.send(from, &CraqMessage::SyncPage { chain: self.table.version, first, missing, next });
     }
 
-    pub(super) fn on_sync_page(&mut self, first: String, missing: Vec<Revision>, next: Option<String>) {
+    pub(super) fn on_sync_page(
+        &mut self,
+        first: String,
+        missing: Vec<Revision>,
+        next: Option<String>,
+        cx: &mut Context<'_, Self>,
+    ) {
         if self.phase != MemberPhase::Fetching(first) {
             return;
         }
         for revision in missing {
-            self.log.append(MemberRecord::Write(revision));
+            self.append(MemberRecord::Write(revision), cx);
         }
-        self.log.append(MemberRecord::EndOfPage { chain: self.table.version, next });
+        self.append(MemberRecord::EndOfPage { chain: self.table.version, next }, cx);
         self.phase = MemberPhase::Storing;
     }
 

@@ -4,7 +4,7 @@ use super::log::MemberRecord;
 use super::{ChainMember, MAX_PENDING};
 use crate::messages::{CraqEvent, CraqMessage, CraqResponse};
 use crate::store::{ObjectVersion, Revision};
-use seedfast_typed::{Context, ReplyTo};
+use seedfast::prelude::*;
 
 /// A write whose client waits at the head.
 pub(super) struct UncommittedWrite {
@@ -22,16 +22,16 @@ impl ChainMember {
         cx: &mut Context<'_, Self>,
     ) {
         if !self.is_serving(cx) || self.table.head() != Some(cx.node) || self.writes.len() == MAX_PENDING {
-            return client.respond(&CraqResponse::Refused, cx.out);
+            return cx.respond(client, &CraqResponse::Refused);
         }
         let version = ObjectVersion { chain: self.table.version, sequence: self.sequence };
         self.writes.push(UncommittedWrite { key: key.clone(), version, client });
-        self.log.append(MemberRecord::Write(Revision { key, version, value }));
+        self.append(MemberRecord::Write(Revision { key, version, value }), cx);
     }
 
     pub(super) fn on_update(&mut self, revision: Revision, cx: &mut Context<'_, Self>) {
         if self.store.is_new(&revision) {
-            self.log.append(MemberRecord::Write(revision));
+            self.append(MemberRecord::Write(revision), cx);
         } else {
             // The acknowledgement may have been lost.
             self.acknowledge(&revision.key, cx);
@@ -68,11 +68,10 @@ impl ChainMember {
             return;
         }
         cx.observe(|| CraqEvent::Committed(key.to_owned(), version));
-        self.log.append_lazily(&MemberRecord::Commit { key: key.to_owned(), version });
         self.acknowledge(key, cx);
         // An older write that never reached the tail takes effect immediately before this one.
         for write in self.writes.extract_if(.., |write| write.key == key && write.version <= version) {
-            write.client.respond(&CraqResponse::Written, cx.out);
+            cx.respond(write.client, &CraqResponse::Written);
         }
         self.release_reads(key, version, cx);
     }
