@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 /// The address of the interface that carries RDMA.
-const HOST: &str = "10.9.0.1";
+pub(crate) const HOST: &str = "10.9.0.1";
 const LIBRARIES: &str = "/usr/lib/x86_64-linux-gnu";
 /// The number of writes, one after another, for which completions are counted.
 const COUNTED: usize = 200;
@@ -38,18 +38,9 @@ const CHECKS: [(&str, HardwareCheck); 6] = [
 /// The first check that fails, or why the guest cannot run.
 pub fn run(packages: &Path, directory: &Path, server: &Path, suite: &Path) -> TortureResult {
     let began = Instant::now();
-    // The kernel treats these parts of its memory as persistent: one for a file system, and a region for each replica.
-    let kernel_arguments = "memmap=128M!512M,32M!672M,32M!736M,32M!800M";
-    let setup = GuestSetup {
-        packages: packages.into(),
-        directory: directory.into(),
-        processors: 2,
-        model: "max",
-        megabytes: 1024,
-        kernel_arguments,
-    };
-    image(packages, server, suite)?.write(&setup.image())?;
-    let mut guest = Guest::start(&setup, &Arc::new(PowerSupply::default()), None)?;
+    let mut image = GuestImage::new(packages, server)?;
+    image.program("/bin/conformance", suite)?;
+    let mut guest = boot(packages, directory, image)?;
     let mut disks = Vec::new();
     for replica in REPLICAS {
         disks.push(ServedDisk::new(directory, true)?);
@@ -63,11 +54,25 @@ pub fn run(packages: &Path, directory: &Path, server: &Path, suite: &Path) -> To
     Ok(())
 }
 
-fn image(packages: &Path, server: &Path, suite: &Path) -> GuestResult<GuestImage> {
-    let mut image = GuestImage::new(packages, server)?;
+/// Boots a guest with persistent memory and the drivers of soft-RoCE.
+pub(crate) fn boot(packages: &Path, directory: &Path, image: GuestImage) -> GuestResult<Guest> {
+    // The kernel treats these parts of its memory as persistent: one for a file system, and a region for each replica.
+    let kernel_arguments = "memmap=128M!512M,32M!672M,32M!736M,32M!800M";
+    let setup = GuestSetup {
+        packages: packages.into(),
+        directory: directory.into(),
+        processors: 2,
+        model: "max",
+        megabytes: 1024,
+        kernel_arguments,
+    };
+    with_drivers(image)?.write(&setup.image())?;
+    Guest::start(&setup, &Arc::new(PowerSupply::default()), None)
+}
+
+fn with_drivers(mut image: GuestImage) -> GuestResult<GuestImage> {
     image.modules(&["rdma_rxe", "rdma_ucm", "dummy", "nd_pmem", "nd_e820", "dax_pmem", "device_dax"])?;
     image.programs(&["ip", "rdma", "mke2fs"])?;
-    image.program("/bin/conformance", suite)?;
     // These are loaded at run time, so that `ldd` does not list them.
     let driver = entry(&Path::new(LIBRARIES).join("libibverbs"), "librxe-")?;
     for path in

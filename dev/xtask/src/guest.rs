@@ -38,11 +38,15 @@ fn conformance_suite() -> TaskResult<PathBuf> {
     path.ok_or_else(|| TaskError::Cannot("cargo built no test `conformance` of runtime-real".into()))
 }
 
-/// Runs the server over RDMA, on a block device and on persistent memory.
+/// Runs the server over RDMA, on a block device and on persistent memory, and then the example Raft.
 pub(crate) fn hardware(args: &ServerBinaryArgs) -> TaskResult {
     in_a_directory(|directory| {
         let (server, suite) = (server_binary(args, directory)?, conformance_suite()?);
         seedfast_guest::hardware(&packages(), directory, &server, &suite)
+    })?;
+    in_a_directory(|directory| {
+        shell::build_tests()?;
+        seedfast_guest::__private::raft(&packages(), directory, &shell::target().join("debug/raft"))
     })
 }
 

@@ -13,13 +13,15 @@ mod workload;
 pub use builder::PendingDeadline;
 pub use judges::{IntoVerdict, ObservedEvent, StateJudge};
 pub use nodes::ClusterState;
+pub use seedfast_campaign::cli::main_with;
+pub use seedfast_harness::process_cluster::ProcessCluster;
+pub use seedfast_runtime_sim::{AsyncNode, SimRuntime};
 pub use workload::{ClientWorkload, ReferenceModel, RequestDraw, RequestId, Returned, TxnStep};
 pub use {seedfast_harness as harness, seedfast_sim as world};
 
 use clients::ClientsFactory;
 use judges::JudgeFactory;
 use seedfast_boundary::{Media, Process};
-use seedfast_harness::process_cluster::ProcessCluster;
 use seedfast_harness::sampler::{Draw, SECOND};
 use seedfast_sim::{Nanos, Probe, Scenario, Schedule};
 use std::sync::Arc;
