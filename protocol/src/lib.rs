@@ -1,4 +1,86 @@
 //! Write a sans-IO protocol, run it under seeded faults, and serve the same code on real machines.
+//!
+//! Depend on this crate under the name `seedfast`:
+//!
+//! ```toml
+//! [features]
+//! default = ["sim"]
+//! sim = ["seedfast/sim"]
+//!
+//! [dependencies]
+//! seedfast = { package = "seedfast-protocol", path = "../seedfast/protocol", default-features = false, features = ["serve"] }
+//! serde = { version = "1", features = ["derive"] }
+//! ```
+//!
+//! This is a whole program. `run` finds that a crash loses an element, and `local` starts three real processes.
+//!
+//! ```no_run
+//! # use seedfast_protocol as seedfast;
+//! use seedfast::prelude::*;
+//! use serde::{Deserialize, Serialize};
+//! use std::collections::BTreeSet;
+//!
+//! #[derive(Debug, Serialize, Deserialize)]
+//! enum Request {
+//!     Add(u64),
+//!     Read,
+//! }
+//!
+//! /// A set whose nodes send each other what they have.
+//! #[derive(Default)]
+//! struct Gossip(BTreeSet<u64>);
+//!
+//! impl TypedProcess for Gossip {
+//!     type Message = BTreeSet<u64>;
+//!
+//!     fn start(&mut self, _: &Start, cx: &mut Context<'_, Self>) {
+//!         self.timer(TimerId(0), cx);
+//!     }
+//!
+//!     fn timer(&mut self, id: TimerId, cx: &mut Context<'_, Self>) {
+//!         cx.broadcast(&self.0);
+//!         cx.set_timer(id, Duration::from_millis(100));
+//!     }
+//!
+//!     fn receive(&mut self, _: NodeId, elements: BTreeSet<u64>, _: &mut Context<'_, Self>) {
+//!         self.0.extend(elements);
+//!     }
+//! }
+//!
+//! impl TypedService for Gossip {
+//!     type Request = Request;
+//!     type Response = Vec<u64>;
+//!
+//!     fn request(&mut self, request: Request, reply: ReplyTo, cx: &mut Context<'_, Self>) {
+//!         if let Request::Add(element) = request {
+//!             self.0.insert(element);
+//!         }
+//!         cx.respond(reply, &self.0.iter().copied().collect());
+//!     }
+//! }
+//!
+//! fn main() -> ExitCode {
+//!     let gossip = Protocol::new("gossip", 3, |_| Gossip::default());
+//!     #[cfg(feature = "sim")]
+//!     let gossip = {
+//!         let elements = |set: &Vec<u64>| Returned::Elements(set.clone());
+//!         gossip.clients(3, ClientWorkload::set(Request::Add, || Request::Read, elements))
+//!     };
+//!     gossip.main()
+//! }
+//! ```
+//!
+//! - [`prelude`]: all that a protocol needs; [`Protocol`]: its nodes, its simulation and its `main`
+//! - [`TypedLog`]: its storage; `Client`: its client for applications
+//! - [`runtime`]: async code on both sides
+//!
+//! `docs/protocols/tutorial.md` takes Raft from its first seed to real processes.
+//!
+//! | feature | adds |
+//! |---|---|
+//! | `sim` (default) | clients, judges and faults; the commands `run`, `replay`, `explore` and so on |
+//! | `serve` (default) | the commands `local`, `format`, `serve` and `call`; `Client` |
+//! | `tls` | TLS between nodes, and for clients |
 #![forbid(unsafe_code)]
 
 mod cli;
@@ -20,6 +102,9 @@ pub use definition::NodeConfig;
 pub use log::{LogError, LogEvent, TypedLog};
 pub use protocol::Protocol;
 pub use seedfast_boundary as boundary;
+pub use seedfast_runtime::runtime;
+#[cfg(feature = "serve")]
+pub use seedfast_runtime_real as real;
 pub use seedfast_typed::{decode, encode, node_id};
 
 #[cfg(feature = "sim")]
