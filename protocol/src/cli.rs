@@ -42,6 +42,9 @@ const EXAMPLES: &[&str] = &[
     "merge shard-1 shard-2 --junit results.xml",
     "shrink seedfast-failures/NAME-7.repro",
     "show NAME 7",
+    "serve --id 0 --record recordings",
+    "replay recordings",
+    "show recordings --from 90s --until 95s",
     "play NAME",
     "why NAME 7",
     "fixed seedfast-failures/NAME-7-shrunk.repro",
@@ -63,6 +66,10 @@ impl<S: TypedService> Protocol<S> {
         let program = file.map_or(self.definition.name, |file| file.to_owned().leak());
         if let Some(feature) = missing_feature(command) {
             return report_missing(program, feature);
+        }
+        #[cfg(feature = "sim")]
+        if let Some(code) = crate::recording::command(&self.definition, &arguments) {
+            return code;
         }
         // The simulator blocks signals, which child processes would inherit, so these commands do not pass through it.
         #[cfg(feature = "serve")]

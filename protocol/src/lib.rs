@@ -90,6 +90,7 @@ mod definition;
 mod log;
 pub mod prelude;
 mod protocol;
+mod recording;
 mod retry;
 #[cfg(feature = "serve")]
 mod serve;

@@ -32,7 +32,7 @@ const OTHERS: &[(&str, &str)] = &[
     ("runtime-real", "runtime boundary"),
     ("node", "runtime-real runtime boundary"),
     ("server", "node kv runtime-real help core"),
-    ("protocol", "campaign harness runtime-sim sim node help runtime-real runtime typed boundary"),
+    ("protocol", "replay campaign harness runtime-sim sim node help runtime-real runtime typed boundary"),
     ("example-bank", "server core"),
     ("example-raft", "protocol"),
     ("example-craq", "protocol core"),

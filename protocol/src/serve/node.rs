@@ -4,6 +4,7 @@ use super::data::{NodeIdentity, default_directory};
 use super::options::ServeNodeArgs;
 use super::{greeting, members, monitor};
 use crate::definition::{NodeConfig, ProtocolDefinition};
+use crate::recording::RecordingTap;
 use seedfast_boundary::{Duration, GroupId, ObservationKind};
 use seedfast_node::__private::cluster::{Cluster, ClusterMember};
 use seedfast_node::__private::exit_error::ExitError;
@@ -12,11 +13,12 @@ use seedfast_node::__private::log::LogLevel;
 use seedfast_node::__private::security::{
     Audience, ObservationSink, SecureListener, SecureRuntime, SecureStream,
 };
-use seedfast_node::__private::{directory, shutdown};
+use seedfast_node::__private::{directory, record, shutdown};
 use seedfast_runtime::__private::{Connections, RequestRoute, serve_client};
 use seedfast_runtime::journal::DeviceOrigin;
 use seedfast_runtime::runtime::clients::{Clients, Limits};
 use seedfast_runtime::runtime::drive::{DriveEnd, Ports, Stop, drive, start};
+use seedfast_runtime::runtime::race::{Either, race};
 use seedfast_runtime::runtime::{Listener, Membership, Runtime, Stream, Task};
 use seedfast_runtime::transport::{JournalId, Mesh};
 use seedfast_runtime_real::{Options, RealRuntime, RealTask};
@@ -55,13 +57,15 @@ pub(super) fn run(definition: ProtocolDefinition, options: ServeNodeArgs) -> Res
     let runtime = Options::new().busy_poll(options.busy_poll);
     let config = NodeConfig { node, nodes: cluster.voters(), settings };
     let served = ServedNode { definition, config, options, data, identity, cluster };
-    catch_panic(|| seedfast_runtime_real::run(runtime, |runtime| served.serve(runtime)))
+    let restarts = catch_panic(|| seedfast_runtime_real::run(runtime, |runtime| served.serve(runtime)))
         .map_err(|panic| ExitError::halted(format!("node {} panicked{panic}", node.0)))?
-        .map_err(|why| ExitError::usage(why.to_string()))?
+        .map_err(|why| ExitError::usage(why.to_string()))??;
+    if restarts { record::again() } else { Ok(()) }
 }
 
 impl ServedNode {
-    async fn serve(self, runtime: RealRuntime) -> Result<(), ExitError> {
+    /// Returns whether the node is to restart for a new recording.
+    async fn serve(self, runtime: RealRuntime) -> Result<bool, ExitError> {
         let ServedNode { definition, config, options, data, identity, .. } = &self;
         let node = config.node;
         let secure = SecureRuntime {
@@ -96,15 +100,23 @@ impl ServedNode {
             listener.map(|listener| self.accept_clients(&runtime, listener, &clients, &connections));
         let stop = Stop::default();
         runtime.spawn(monitor::run(runtime.clone(), endpoint.watch(), clients.clone(), stop.clone()));
-        runtime.spawn(shut_down(runtime.clone(), options.with_parent, accepting, connections, stop.clone()));
+        let mut tap =
+            RecordingTap::begin(&options.node.record, definition.name, identity.cluster, config, &runtime)?;
+        let (needs_renewal, view, nodes) = (tap.needs_renewal(), endpoint.watch(), config.nodes);
+        let may_restart = move || needs_renewal() && view.connected_peers().with(node) == nodes;
+        let renewal = options.node.record.clone().renewal(node, runtime.clone(), may_restart);
+        let restarts = Rc::new(Cell::new(false));
+        let reason = await_end(runtime.clone(), options.with_parent, renewal, restarts.clone());
+        runtime.spawn(shut_down(runtime.clone(), reason, accepting, connections, stop.clone()));
 
         let start = start(&secure, identity.cluster, node, &endpoint, &devices);
         let mut process = definition.process(config);
         let mut ports = Ports { endpoint, devices, clients, stop };
-        let ended = drive(&secure, &mut *process, start, &mut ports, &mut ()).await;
+        let ended = drive(&secure, &mut *process, start, &mut ports, &mut tap).await;
+        tap.finish(&ended);
         check_accepted()?;
         match ended {
-            DriveEnd::Stopped => Ok(()),
+            DriveEnd::Stopped => Ok(restarts.get()),
             DriveEnd::Halted(why) => {
                 Err(ExitError::halted(format!("node {} ({}) halted: {why}", node.0, data.display())))
             }
@@ -168,15 +180,29 @@ impl ServedNode {
     }
 }
 
-/// Waits for a request to terminate, lets pending requests finish for a bounded time, and stops the node.
-async fn shut_down(
+/// Waits for a request to terminate, or for `renewal`, which sets `restarts`.
+async fn await_end(
     runtime: RealRuntime,
     with_parent: bool,
+    renewal: impl Future<Output = ()>,
+    restarts: Rc<Cell<bool>>,
+) {
+    let requested = shutdown::requested(runtime.clone(), with_parent);
+    if let Either::Second(()) = race(&runtime, requested, renewal).await {
+        info!("restarting to begin a new recording");
+        restarts.set(true);
+    }
+}
+
+/// Waits for a reason to end, lets pending requests finish for a bounded time, and stops the node.
+async fn shut_down(
+    runtime: RealRuntime,
+    reason: impl Future<Output = ()>,
     accepting: Option<RealTask>,
     connections: Connections,
     stop: Stop,
 ) {
-    shutdown::requested(runtime.clone(), with_parent).await;
+    reason.await;
     info!(clients = connections.connected(), "shutting down: finishing pending requests");
     if let Some(task) = accepting {
         task.cancel();

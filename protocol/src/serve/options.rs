@@ -8,6 +8,7 @@ use seedfast_node::__private::cluster::{self, Cluster, HostPort};
 use seedfast_node::__private::directory::StorageKind;
 use seedfast_node::__private::exit_error::ExitError;
 use seedfast_node::__private::log::LogOptions;
+use seedfast_node::__private::record::RecordOptions;
 use seedfast_node::__private::security::{RdmaUse, SecurityOptions};
 use seedfast_node::__private::size;
 use std::collections::BTreeMap;
@@ -137,12 +138,15 @@ pub(super) struct ServeNodeArgs {
 
 // The flags of `serve` that `local` passes on.
 #[derive(Args)]
+#[command(mut_args(reword_recording))]
 pub(super) struct NodeOptions {
     /// Give a setting of the protocol another value than its default; may be repeated
     #[arg(long = "set", value_name = "NAME=VALUE", value_parser = setting)]
     settings: Vec<(String, u64)>,
     #[command(flatten)]
     pub(super) log: LogOptions,
+    #[command(flatten)]
+    pub(super) record: RecordOptions,
 }
 
 impl NodeOptions {
@@ -171,7 +175,8 @@ impl NodeOptions {
 
     /// Returns these flags for a child of `local`, except for those of the log.
     pub(super) fn for_child(&self) -> Vec<OsString> {
-        self.settings.iter().map(|(name, value)| format!("--set={name}={value}").into()).collect()
+        let settings = self.settings.iter().map(|(name, value)| format!("--set={name}={value}").into());
+        settings.chain(self.record.flags()).collect()
     }
 }
 
@@ -201,6 +206,19 @@ pub(crate) struct CallArgs {
     /// Send the first password in this file
     #[arg(long, value_name = "FILE")]
     pub(super) password_file: Option<PathBuf>,
+}
+
+/// Rewords the help of the flags for recordings, which is that of `seedfast-kv`.
+fn reword_recording(flag: clap::Arg) -> clap::Arg {
+    match flag.get_long() {
+        Some("record") => flag.help("Record all inputs, with the data of clients, in this directory, for `replay` and `show`"),
+        Some("record-limit") => flag.help("Maximum total size of a node's recordings; the oldest are removed first"),
+        Some("record-restart") => flag.help(
+            "When a recording is full, restart to begin the next one, as soon as the node is connected to all others, \
+             but not within this number of seconds after its start",
+        ),
+        _ => flag,
+    }
 }
 
 fn setting(text: &str) -> Result<(String, u64), &'static str> {

@@ -6,3 +6,5 @@ mod commands;
 mod connections;
 #[cfg(feature = "serve")]
 mod processes;
+#[cfg(all(feature = "serve", feature = "sim"))]
+mod recording;

@@ -1,0 +1,40 @@
+//! Creates a node as the header of its recording describes it.
+
+use crate::definition::{NodeConfig, ProtocolDefinition};
+use seedfast_campaign::panics::quietly;
+use seedfast_replay::__private::{RecordingFormat, RecordingOrigin, ReplaySubject};
+use seedfast_runtime::recording::__private::ProtocolHeader;
+
+impl RecordingFormat for ProtocolDefinition {
+    fn subject(&self, header: &[u8]) -> Result<ReplaySubject, String> {
+        let name = self.name;
+        let Some(header) = ProtocolHeader::decode(header)? else {
+            return Err(format!("it is a recording of seedfast-kv, not of `{name}`: use `seedfast replay`"));
+        };
+        let ProtocolHeader { protocol, release, cluster, node, incarnation, nodes, mut settings } = header;
+        if protocol != name {
+            return Err(format!(
+                "it is a recording of the protocol `{protocol}`, not of `{name}`: replay it with that program"
+            ));
+        }
+        let size = nodes.iter().count();
+        self.check_size(size).map_err(|_| {
+            format!("its cluster has {size} nodes, and `{name}` now has {}: replay it with the code that recorded it", self.size())
+        })?;
+        let mut rows = vec![("recorded by", format!("{name} with seedfast {release}"))];
+        for (name, setting) in &self.settings {
+            let remark =
+                if settings.contains_key(*name) { "" } else { " (the default: it was not recorded)" };
+            let value = settings.entry((*name).to_owned()).or_insert(setting.default);
+            rows.push(("setting", format!("{name}={value}{remark}")));
+        }
+        let process = quietly(|| self.process(&NodeConfig { node, nodes, settings }))
+            .map_err(|why| format!("its node cannot be created: {why}"))?;
+        let origin = RecordingOrigin { cluster, node, incarnation, rows, warning: None, other_commit: None };
+        Ok(ReplaySubject { process, origin })
+    }
+
+    fn is_protocol(&self) -> bool {
+        true
+    }
+}

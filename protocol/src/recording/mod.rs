@@ -1,0 +1,14 @@
+//! Recordings of real nodes (`docs/protocols/recording.md`): `tap` writes them, `format` creates a node from one, and
+//! `command` has `replay` and `show`.
+
+#[cfg(feature = "sim")]
+mod command;
+#[cfg(feature = "sim")]
+mod format;
+#[cfg(feature = "serve")]
+mod tap;
+
+#[cfg(feature = "sim")]
+pub(crate) use command::command;
+#[cfg(feature = "serve")]
+pub(crate) use tap::RecordingTap;
