@@ -12,7 +12,9 @@ use seedfast_typed::PendingRequests;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-const SETTLE: u64 = 10 * SECOND;
+pub const FAULTS_END: u64 = 3 * SECOND;
+/// The time after the faults within which a write must succeed.
+pub const SETTLE: u64 = 10 * SECOND;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub enum StoreRequest {
@@ -46,7 +48,7 @@ impl Scenario for WithClients {
             nodes: 3,
             targets: &[0, 1, 2],
             families: &FaultFamily::DEFAULT,
-            window: MILLI..3 * SECOND,
+            window: MILLI..FAULTS_END,
             settle: SETTLE,
         };
         let workload = [("batch".to_owned(), draws.of("workload").between(1, 8))];
@@ -56,18 +58,8 @@ impl Scenario for WithClients {
     }
 
     fn scene(&self, plan: &Plan, _: u64) -> Result<Box<dyn Scene>, String> {
-        Ok(Box::new(StoreScene {
-            factory: self.0.clone(),
-            batch: plan.workload["batch"].max(1) as usize,
-            nodes: plan.schedule.nodes,
-            end: plan.schedule.end,
-            clients: BTreeMap::new(),
-            history: History::default(),
-            lines: BTreeMap::new(),
-            leader: None,
-            healed: None,
-            has_recovered: false,
-        }))
+        let batch = plan.workload["batch"].max(1) as usize;
+        Ok(Box::new(StoreScene::new(self.0.clone(), batch, plan.schedule.nodes, plan.schedule.end)))
     }
 }
 
@@ -77,7 +69,7 @@ struct Client {
     leader: Option<NodeId>,
 }
 
-struct StoreScene {
+pub struct StoreScene {
     factory: NodeFactory,
     batch: usize,
     nodes: u8,
@@ -90,6 +82,44 @@ struct StoreScene {
     /// The first operation after the heal, if the run goes on long enough to demand a write.
     healed: Option<OperationIndex>,
     has_recovered: bool,
+}
+
+impl StoreScene {
+    pub fn new(factory: NodeFactory, batch: usize, nodes: u8, end: u64) -> Self {
+        StoreScene {
+            factory,
+            batch,
+            nodes,
+            end,
+            clients: BTreeMap::new(),
+            history: History::default(),
+            lines: BTreeMap::new(),
+            leader: None,
+            healed: None,
+            has_recovered: false,
+        }
+    }
+
+    /// Checks that a term has one leader, and an index one entry.
+    pub fn judge_line(&mut self, node: NodeId, bytes: &[u8]) -> Result<(), Violation> {
+        let line = std::str::from_utf8(bytes).expect("nodes only log");
+        let (invariant, key) = match line.split_once("leads term ") {
+            Some((_, term)) => {
+                self.leader = Some(node);
+                ("one-leader", term)
+            }
+            None => ("one-entry", line.rsplit(' ').next().expect("an index")),
+        };
+        let first =
+            self.lines.entry((invariant, key.parse().expect("a number"))).or_insert_with(|| line.to_owned());
+        if first == line {
+            return Ok(());
+        }
+        Err(Violation {
+            invariant: invariant.into(),
+            what: format!("{} logged {line:?} after {first:?}", node),
+        })
+    }
 }
 
 impl Scene for StoreScene {
@@ -158,23 +188,7 @@ impl Scene for StoreScene {
     }
 
     fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
-        let line = std::str::from_utf8(seen.bytes).expect("nodes only log");
-        let (invariant, key) = match line.split_once("leads term ") {
-            Some((_, term)) => {
-                self.leader = Some(seen.node);
-                ("one-leader", term)
-            }
-            None => ("one-entry", line.rsplit(' ').next().expect("an index")),
-        };
-        let first =
-            self.lines.entry((invariant, key.parse().expect("a number"))).or_insert_with(|| line.to_owned());
-        if first == line {
-            return Ok(());
-        }
-        Err(Violation {
-            invariant: invariant.into(),
-            what: format!("{} logged {line:?} after {first:?}", seen.node),
-        })
+        self.judge_line(seen.node, seen.bytes)
     }
 
     fn focus(&self) -> Option<NodeId> {

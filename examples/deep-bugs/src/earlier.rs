@@ -7,7 +7,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 const PACKAGE: &str = env!("CARGO_MANIFEST_DIR");
-const FEATURES: [(&str, bool); 0] = [];
+const FEATURES: [(&str, bool); 4] = [
+    ("craq", cfg!(feature = "craq")),
+    ("omnipaxos", cfg!(feature = "omnipaxos")),
+    ("raft-rs", cfg!(feature = "raft-rs")),
+    ("turmoil", cfg!(feature = "turmoil")),
+];
 
 /// Returns the path of the binary.
 pub fn build(commit: &str) -> Result<PathBuf, Error> {

@@ -2,11 +2,16 @@
 
 mod clients;
 mod earlier;
+mod gated_log;
 mod measure;
 mod naive;
+#[cfg(feature = "turmoil")]
+mod on_turmoil;
+mod paxos;
 mod raft;
 mod report;
 mod subjects;
+mod zab;
 
 use report::SubjectRow;
 use std::num::NonZeroU64;

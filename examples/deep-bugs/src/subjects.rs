@@ -2,7 +2,9 @@
 
 use crate::clients::WithClients;
 use crate::naive;
+use crate::paxos::{self, PaxosBug, SmallPaxos};
 use crate::raft::{self, RaftBug, SmallRaft};
+use crate::zab::{self, SmallZab};
 use seedfast_boundary::checksum::xxh3_64_with_seed;
 use seedfast_boundary::{PeerSet, Process};
 use seedfast_harness::judges::Judged;
@@ -54,10 +56,86 @@ pub fn all() -> Vec<BenchSubject> {
         on_seedfast(without_clients(move |batch| SmallRaft::new(bug, batch, true)))
     }));
     all.extend(planted("naive", &raft::BUGS, |bug| on_baseline(naive::run, raft_nodes(bug))));
+    #[cfg(feature = "turmoil")]
+    all.extend(planted("turmoil", &raft::BUGS, |bug| on_baseline(crate::on_turmoil::run, raft_nodes(bug))));
+    all.extend(planted("paxos", &paxos::BUGS, |bug| on_seedfast(WithClients(paxos_nodes(bug)))));
+    all.extend(planted("zab", &zab::BUGS, |bug| {
+        on_seedfast(without_clients(move |batch| SmallZab::new(bug, batch)))
+    }));
+    #[cfg(feature = "raft-rs")]
+    all.extend(raft_rs());
+    #[cfg(feature = "omnipaxos")]
+    all.extend(omnipaxos());
+    #[cfg(feature = "craq")]
+    all.extend(craq());
     // Without clients there are no reads, and without time there is no check of liveness.
     let undetectable = ["raft-logs/local-read", "raft-logs/reused-read-id", "naive/commit-stall"];
     all.retain(|subject| !undetectable.contains(&subject.name().as_str()));
     all
+}
+
+#[cfg(feature = "raft-rs")]
+fn raft_rs() -> Vec<BenchSubject> {
+    let defects: [(_, &[_]); 10] = [
+        ("batch-append", &["agreement", "log-matching"]),
+        ("request-snapshot", &["agreement", "log-matching"]),
+        ("lost-commit", &["one-leader", "agreement", "log-matching"]),
+        ("term-twice", &["one-leader", "agreement", "log-matching"]),
+        ("stale-read", &["read"]),
+        ("removed-leader-panics", &["panic"]),
+        ("removed-leader-stays", &["removed-leader"]),
+        ("slow-snapshot", &["panic"]),
+        ("slow-entries", &["panic"]),
+        ("empty-change", &["applicable"]),
+    ];
+    let runner = |name| -> SeedRunner {
+        let scenario =
+            imported::example_raft_rs::scenarios().into_iter().find(|scenario| scenario.name() == name);
+        Box::new(move |world, seed| run_seed(scenario.expect("the example has it"), world, seed))
+    };
+    let bugs = defects.map(|(name, invariants)| (name, counting_only(invariants, runner(name))));
+    family("raft-rs", bugs.into_iter().chain([(CORRECT, runner("careful"))]).collect())
+}
+
+/// There is no correct variant, because no setting avoids `old-promise`.
+#[cfg(feature = "omnipaxos")]
+fn omnipaxos() -> Vec<BenchSubject> {
+    let defects = [
+        ("delta-snapshot", "snapshots", &["state"]),
+        ("stop-sign", "reconfigure", &["agreement"]),
+        ("old-promise", "log", &["panic"]),
+    ];
+    let bugs = defects.map(|(variant, name, invariants)| {
+        let scenario =
+            imported::example_omnipaxos::scenarios().into_iter().find(|scenario| scenario.name() == name);
+        (variant, counting_only(invariants, on_seedfast(scenario.expect("the example has it"))))
+    });
+    family("omnipaxos", bugs.into())
+}
+
+#[cfg(feature = "craq")]
+fn craq() -> Vec<BenchSubject> {
+    let bugs: Vec<_> = imported::CRAQ_MUTANTS.iter().copied().zip(1..).collect();
+    planted("craq", &bugs, |number| {
+        Box::new(move |world, seed| {
+            imported::CRAQ_MUTANT.set(number);
+            run_seed(imported::CRAQ, world, seed)
+        })
+    })
+}
+
+/// Ignores violations of other invariants, because a library has all its defects at once.
+#[cfg(any(feature = "raft-rs", feature = "omnipaxos"))]
+fn counting_only(invariants: &'static [&str], runner: SeedRunner) -> SeedRunner {
+    Box::new(move |world, seed| {
+        let mut result = runner(world, seed);
+        result.violation.take_if(|violation| !invariants.iter().any(|name| violation.starts_with(name)));
+        result
+    })
+}
+
+pub fn paxos_nodes(bug: PaxosBug) -> NodeFactory {
+    factory(move |batch| SmallPaxos::new(bug, batch))
 }
 
 pub fn raft_nodes(bug: RaftBug) -> NodeFactory {
