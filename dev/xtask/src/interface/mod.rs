@@ -33,11 +33,12 @@ impl Release {
 }
 
 /// The releases, from the oldest. Each has the listings `VERSION.folders`, `VERSION.items` and `VERSION.names`.
-pub(crate) const RELEASES: [Release; 4] = [
+pub(crate) const RELEASES: [Release; 5] = [
     Release { version: "0.1.0", commit: "edcd701" },
     Release { version: "0.1.1", commit: "29cd609" },
     Release { version: "0.1.2", commit: "057c2a2" },
     Release { version: "0.1.3", commit: "26a0dbd" },
+    Release { version: "0.1.4", commit: "5f68f71" },
 ];
 
 /// A check: its name and its function.

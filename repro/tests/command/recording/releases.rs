@@ -82,6 +82,8 @@ fn a_recording_is_reproduced_or_read_and_its_commit_named() {
                 "0.1.1" => "29cd609",
                 "0.1.2-057c2a2" => "057c2a2",
                 "0.1.3" => "26a0dbd",
+                // It was recorded before the release, 5f68f71, by the same server.
+                "0.1.4" => "7886e2e",
                 _ => "",
             };
             ran.exits(3).prints(", all intact").prints(&format!("with commit {commit}"));
