@@ -39,7 +39,9 @@ impl LivenessGuard {
             return Ok(Self::Off);
         }
         let request = RunRequest::whole(case.seed, &case.plan);
-        if !execute::run(&mut World::new(), scenario, request, &mut NoTrace)?.is_judged_at_end {
+        if failure.class != FailureClass::Deadline
+            && !execute::run(&mut World::new(), scenario, request, &mut NoTrace)?.is_judged_at_end
+        {
             return Ok(Self::DuringRun);
         }
         Ok(if holds(without_faults(case), lab)? { Self::Stall } else { Self::StallWithoutFaults })

@@ -336,6 +336,10 @@ impl LogJudge {
     }
 
     fn missed_deadlines(&self, now: Instant) -> Vec<FailureRecord> {
+        let missed = |name: &str, what: String| FailureRecord {
+            class: FailureClass::Deadline,
+            ..FailureRecord::new(name, what)
+        };
         let mut failures = Vec::new();
         for (name, rule, state) in &self.rules {
             if let Some(since) = state.quiet_since
@@ -344,14 +348,13 @@ impl LogJudge {
             {
                 let since = Duration::from_millis(since.as_nanos() / 1_000_000);
                 let what = format!("still false {within:?} into the quiet stretch that began at {since:?}");
-                failures.push(FailureRecord::new(name, what));
+                failures.push(missed(name, what));
             }
         }
         let Some(healed) = self.healed else { return failures };
         let waited = Duration::from_nanos(now.since(healed).as_nanos());
         for (name, within) in self.deadlines().filter(|(_, within)| waited > *within) {
-            failures
-                .push(FailureRecord::new(name, format!("still false {within:?} after all faults had ended")));
+            failures.push(missed(name, format!("still false {within:?} after all faults had ended")));
         }
         failures
     }

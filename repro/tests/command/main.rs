@@ -47,6 +47,7 @@ mod merge;
 mod node_files;
 #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod operators;
+mod own_protocol;
 mod play;
 #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod progress;

@@ -53,6 +53,8 @@ pub enum FailureClass {
     Transactions,
     /// The program of the node still runs, and should have finished or become ready.
     Hang,
+    /// Something has not happened in time.
+    Deadline,
 }
 
 /// A line that shows a failure.

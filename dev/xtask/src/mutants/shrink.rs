@@ -141,6 +141,10 @@ fn superfluous(
             continue;
         }
         seen += 1;
+        // A stall keeps its heal, without which a correct protocol may stall too.
+        if line.contains("kind = \"heal\"") {
+            continue;
+        }
         let without = lines.iter().enumerate().filter(|(other, _)| *other != number);
         let without: String = without.flat_map(|(_, line)| [*line, "\n"]).collect();
         shell::write(file, without)?;
