@@ -7,7 +7,7 @@ use seedfast_sim::__private::BTreeMap;
 use seedfast_sim::trace::{Actor, Event, EventKind, TracedStep, TurnCause};
 
 /// A submitted chain of writes and syncs.
-pub(crate) struct Submission<'a> {
+pub(crate) struct TracedSubmission<'a> {
     /// The process's description of it.
     pub(crate) description: Option<&'a str>,
     /// Whether it ends with a sync.
@@ -18,7 +18,7 @@ pub(crate) struct Submission<'a> {
     bytes: usize,
 }
 
-impl Submission<'_> {
+impl TracedSubmission<'_> {
     pub(crate) fn wrote(&self, offset: u64) -> bool {
         self.offsets.contains(&offset)
     }
@@ -39,7 +39,7 @@ pub(crate) struct Submissions<'a> {
     /// The index of each node's latest turn.
     turns: BTreeMap<Actor, u64>,
     /// A log may use one number for all of its operations, so only the latest has a meaning.
-    latest: BTreeMap<(Actor, OperationId), Submission<'a>>,
+    latest: BTreeMap<(Actor, OperationId), TracedSubmission<'a>>,
 }
 
 impl<'a> Submissions<'a> {
@@ -54,7 +54,7 @@ impl<'a> Submissions<'a> {
                     TracedStep::Write { at, bytes } => Some((*at, bytes.len())),
                     _ => None,
                 });
-                let submission = Submission {
+                let submission = TracedSubmission {
                     description: self.turns.get(&event.who).and_then(|turn| words.of_write(*turn, *op)),
                     syncs: *durable || !matches!(steps.last(), Some(TracedStep::Write { .. })),
                     device: *device,
@@ -67,12 +67,12 @@ impl<'a> Submissions<'a> {
         }
     }
 
-    pub(crate) fn get(&self, node: Actor, op: OperationId) -> Option<&Submission<'a>> {
+    pub(crate) fn get(&self, node: Actor, op: OperationId) -> Option<&TracedSubmission<'a>> {
         self.latest.get(&(node, op))
     }
 
     /// Returns the submission that the latest event begins, completes or loses.
-    pub(crate) fn of_event(&self, event: &Event<'_>) -> Option<&Submission<'a>> {
+    pub(crate) fn of_event(&self, event: &Event<'_>) -> Option<&TracedSubmission<'a>> {
         match event.what {
             EventKind::Submit { op, .. }
             | EventKind::Vanished { op, .. }

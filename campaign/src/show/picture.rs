@@ -42,8 +42,6 @@ pub(crate) struct Picture {
     /// The faults of the whole run.
     pub(crate) faults: Vec<InjectedFault>,
     pub(crate) images: Vec<CrashImage>,
-    /// The sentences for the records that submit, complete or lose a write or a sync.
-    pub(crate) storage: BTreeMap<u32, String>,
     /// The record in which the run broke.
     pub(crate) broke: Option<u32>,
 }
@@ -221,9 +219,6 @@ impl<'a> PictureBuilder<'a> {
             EventKind::Stopped { .. } => lane = message.map_or(WORLD, |message| message.to),
             _ => {}
         }
-        if let Some(sentence) = storage_sentence(event, &self.formatter.submissions) {
-            picture.storage.insert(number, sentence);
-        }
         let text = record::without_columns(event, &self.formatter.format_event(event));
         let slot = usize::from(lane);
         if !record::is_output(&event.what, &text) {
@@ -240,6 +235,7 @@ impl<'a> PictureBuilder<'a> {
             code,
             text,
             detail,
+            storage: storage_sentence(event, &self.formatter.submissions),
         });
     }
 }
@@ -262,6 +258,7 @@ fn storage_sentence(event: &Event<'_>, submissions: &Submissions<'_>) -> Option<
     let contents = submission.contents();
     Some(match &event.what {
         EventKind::Turn { reason: TurnCause::Completed { result, .. }, .. } => {
+            let result = if *result == "done" { "done".to_owned() } else { format!("failed ({result})") };
             format!("{} {result}: {contents}", if submission.syncs { "sync" } else { "write" })
         }
         EventKind::Vanished { .. } => format!("loses {contents}"),

@@ -117,7 +117,7 @@ impl Drawing {
                         (_, Some(RecordDetail::Done)) => 0.6,
                         _ => 2.0,
                     };
-                    let sentence = picture.storage.get(&(number as u32)).cloned();
+                    let sentence = record.storage.clone();
                     plain(sentence.unwrap_or_else(|| format!("an operation ends: {detail}")), weight)
                 }
                 "image" => {
