@@ -18,6 +18,9 @@ pub(super) fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
         why @ ron::Error::NoSuchEnumVariant { .. } => {
             return Err(format!("`{text}` is not a request: {why}"));
         }
+        ron::Error::SuggestRawIdentifier(_) | ron::Error::ExpectedIdentifier => {
+            format!("the name of a variant or of a field is missing at column {}", ron_error.span.end.col)
+        }
         why => format!("{why} at column {}", ron_error.span.end.col),
     };
     // No variant has this name, so the parser reports those that exist.
