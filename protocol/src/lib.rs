@@ -82,6 +82,8 @@
 //! | `serve` (default) | the commands `local`, `format`, `serve` and `call`; `Client` |
 //! | `tls` | TLS between nodes, and for clients |
 #![forbid(unsafe_code)]
+// Parts of the definition serve only one of the two worlds. The default build still finds dead code.
+#![cfg_attr(not(all(feature = "sim", feature = "serve")), allow(dead_code))]
 
 mod cli;
 #[cfg(feature = "serve")]
