@@ -76,6 +76,7 @@ const STEPS: &[CiStep] = &[
         Scaled { light: || on_test_build("traces --seeds 0..20"), full: || task("traces") },
     ),
     ("correct services", Always(crate::correct::in_ci)),
+    ("tutorial for protocols", Always(crate::newcomer::raft::run)),
 ];
 
 /// Tasks that only compute. They run beside the steps, in the time in which those wait or use one processor.

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Maximum number of keys. A snapshot then fits into one message, and into a checkpoint on a device of 16 MiB.
-const MAX_KEYS: usize = 100_000;
+const MAX_KEYS: usize = 50_000;
 
 /// A client's request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,6 +5,7 @@ pub(crate) mod commands;
 pub(crate) mod install;
 mod local;
 pub(crate) mod markdown;
+pub(crate) mod raft;
 pub(crate) mod readme;
 pub(crate) mod service;
 mod transcript;

@@ -162,7 +162,7 @@ fn execute(line: &str, exit_code: i32, directory: &Path) -> TaskResult<String> {
 }
 
 /// Applies a diff that has one hunk and no header.
-fn changed(text: &str, diff: &str) -> TaskResult<String> {
+pub(super) fn changed(text: &str, diff: &str) -> TaskResult<String> {
     let without = |mark: char| {
         let lines = diff.split_inclusive('\n').filter(|line| !line.starts_with(mark));
         String::from_iter(lines.map(|line| line.strip_prefix(['+', '-', ' ']).unwrap_or(line)))
@@ -170,7 +170,7 @@ fn changed(text: &str, diff: &str) -> TaskResult<String> {
     let old = without('+');
     match text.matches(&old).count() {
         1 => Ok(text.replace(&old, &without('-'))),
-        count => failed(format!("{PAGE} changes lines that its file has {count} times:\n{old}")),
+        count => failed(format!("the page changes lines that its file has {count} times:\n{old}")),
     }
 }
 

@@ -1,0 +1,135 @@
+//! `cargo xtask raft-tutorial`: follows the tutorial for protocols in a new crate beside a link to this checkout.
+//!
+//! Every block is run, applied, or compared with the sources. Seeds and process ids differ from those on the page, so
+//! they are taken from the output, as a reader does.
+
+use super::tutorial::changed;
+use super::{empty_directory, labelled, transcript};
+use crate::{TaskError, TaskResult, failed, shell};
+use seedfast_server::launcher::{ChildProcess, PATIENCE, POLL_INTERVAL, poll, signal};
+use std::path::PathBuf;
+use std::process::Command;
+
+const PAGE: &str = "docs/protocols/tutorial.md";
+
+/// The terminal of a reader.
+struct ReaderShell {
+    directory: PathBuf,
+    /// All that the commands have printed.
+    printed: String,
+    /// The command that ended in `&`.
+    job: Option<ChildProcess>,
+}
+
+pub(crate) fn run() -> TaskResult {
+    let place = empty_directory("raft")?;
+    shell::run(shell::command("ln").arg("-s").arg(shell::root()).arg(place.path().join("seedfast")))?;
+    let mut reader = ReaderShell { directory: place.path().join("raft"), printed: String::new(), job: None };
+    let page = shell::read(&shell::root().join(PAGE))?;
+    let mut parts = page.split("```");
+    while let (Some(prose), Some(fenced)) = (parts.next(), parts.next()) {
+        let (language, block) = fenced.split_once('\n').unwrap_or_default();
+        let source = || between(prose, "`src/", "`").map(|name| place.path().join("raft/src").join(name));
+        match language {
+            "sh" => shell::run(shell::command("sh").args(["-c", block]).current_dir(&place))?,
+            "toml" => {
+                shell::write(&reader.directory.join("Cargo.toml"), block)?;
+                // With the same versions, the check does not depend on what was published since.
+                shell::copy(&shell::root().join("Cargo.lock"), &reader.directory.join("Cargo.lock"))?;
+            }
+            "rust" if unindented(&shell::read(&source()?)?).contains(&unindented(block)) => {}
+            "diff" => shell::write(&source()?, changed(&shell::read(&source()?)?, block)?)?,
+            "console" => {
+                let phrases: Vec<&str> =
+                    between(prose, "<!-- prints: ", " -->").unwrap_or_default().split("; ").collect();
+                for step in block.trim_start_matches("$ ").split("\n$ ") {
+                    let (line, shown) = step.split_once('\n').unwrap_or((step, ""));
+                    reader.follow(line, shown, &phrases)?;
+                }
+            }
+            _ => {
+                return failed(format!(
+                    "{PAGE} has a block that is no step, and not in the sources:\n{block}"
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
+impl ReaderShell {
+    fn follow(&mut self, line: &str, shown: &str, phrases: &[&str]) -> TaskResult {
+        eprintln!("$ {line}");
+        if let Some(line) = line.strip_suffix(" &") {
+            return self.start_job(line);
+        }
+        let line = match line.rsplit_once(' ') {
+            Some(("kill", "%1")) => return self.end_job(),
+            Some(("kill -9", _)) => format!("kill -9 {}", self.process_of_leader()?),
+            Some((command, last)) if last.ends_with(".repro") => {
+                format!("{command} {}", labelled(&self.printed, "its bundle")?)
+            }
+            _ => line.to_owned(),
+        };
+        let output = shell::output(&mut self.command(&format!("{line} 2>&1")))?;
+        let printed = String::from_utf8_lossy(&output.stdout);
+        shell::write(&shell::target().join("xtask/raft-tutorial.log"), self.printed.clone() + &printed)?;
+        if output.status.code() != Some(transcript::exit_code(shown)) {
+            return failed(format!("`{line}` ended with {}:\n{printed}", output.status));
+        }
+        if let Some(missing) = transcript::first_missing(shown, phrases, &printed) {
+            return failed(format!("{PAGE} shows `{missing}`, but the output is:\n{printed}"));
+        }
+        self.printed += &printed;
+        Ok(())
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = shell::command("sh");
+        command.args(["-c", line]).current_dir(&self.directory);
+        command.env("CARGO_TARGET_DIR", shell::target().join("raft-tutorial"));
+        // The few seeds of the tutorial do not repay an optimised build.
+        command.env("CARGO_PROFILE_DEV_OPT_LEVEL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
+        command.env("CARGO_INCREMENTAL", "0");
+        command
+    }
+
+    /// Starts `local`, and waits until it has printed its nodes.
+    fn start_job(&mut self, line: &str) -> TaskResult {
+        let log = self.directory.join("job.log");
+        let job = ChildProcess::spawn(&mut self.command(&format!("exec {line} >&2")), &log);
+        self.job = Some(job.map_err(|error| TaskError::Cannot(error.to_string()))?);
+        let started = || shell::read(&log).ok().filter(|printed| printed.contains("Ctrl-C"));
+        let Some(printed) = poll(PATIENCE, POLL_INTERVAL, started) else {
+            return failed(format!("`{line}` has started no cluster:\n{}", shell::read(&log)?));
+        };
+        self.printed += &printed;
+        Ok(())
+    }
+
+    fn end_job(&mut self) -> TaskResult {
+        let status =
+            self.job.take().and_then(|mut job| signal(&job, "TERM").ok().and(job.wait_for(PATIENCE)));
+        match status {
+            Some(status) if status.success() => Ok(()),
+            _ => failed(format!("the cluster did not end cleanly: {status:?}")),
+        }
+    }
+
+    fn process_of_leader(&self) -> TaskResult<&str> {
+        let leader = self.printed.lines().find_map(|line| line.strip_suffix(" responded"));
+        between(labelled(&self.printed, &format!("{}:", leader.unwrap_or("the leader")))?, "(process ", ",")
+    }
+}
+
+/// Returns the last part of `text` between these marks.
+fn between<'a>(text: &'a str, start: &str, end: &str) -> TaskResult<&'a str> {
+    match text.rsplit_once(start).and_then(|(_, rest)| rest.split_once(end)) {
+        Some((part, _)) => Ok(part),
+        None => failed(format!("{start} is missing in:\n{text}")),
+    }
+}
+
+fn unindented(code: &str) -> String {
+    code.lines().map(str::trim).collect()
+}
