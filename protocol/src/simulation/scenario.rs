@@ -10,6 +10,7 @@ use seedfast_harness::__private::{add_clients, resized};
 use seedfast_harness::judges::Judged;
 use seedfast_harness::process_cluster::ProcessCluster;
 use seedfast_harness::sampler::{Draws, environment};
+use seedfast_runtime::transport;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::{CLUSTER, Formatted, KnownFailures, Plan, Probe, Scenario, Scene, Turns};
 use std::collections::BTreeMap;
@@ -99,6 +100,8 @@ impl<S> Scenario for Protocol<S> {
         if spec.media.is_none() {
             workload.insert(NVM.to_owned(), draw.percent(NVM_PERCENT).into());
         }
+        // A message that a real node would drop must not pass here.
+        schedule.frame_limit = transport::Limits::DEFAULT.frame;
         schedule.turns = environment::turns(&mut draws.of("turns"));
         if let Some(clients) = &spec.clients {
             add_clients(&mut schedule, &draws, clients.count);
