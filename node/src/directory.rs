@@ -6,10 +6,12 @@ use crate::{listeners, size};
 use seedfast_boundary::{Buffer, Completion, Durability, Geometry, Incarnation, Input, OperationId, Step};
 use seedfast_runtime::runtime::{Device, Error, Runtime};
 use seedfast_runtime::transport::{Identification, JournalId, REGISTRY};
+use seedfast_runtime_real::device::WriteStrategy;
 use seedfast_runtime_real::{Options, RealDevice, RealRuntime, device, entropy};
 use std::future::poll_fn;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
+use tracing::{info, warn};
 
 /// The name of the journal.
 pub const JOURNAL: &str = "journal";
@@ -236,6 +238,21 @@ pub fn check_length(data: &Path, formatted: u64, is_exact: bool, lost: &str) -> 
             format!("{at} has {length} bytes and was formatted with {formatted}: {lost}"),
         )),
         Ok(_) => Ok(()),
+    }
+}
+
+/// Logs how a journal of this size is written, and warns if that is slower than it could be.
+pub fn log_write_strategy(bytes: u64, means: WriteStrategy) {
+    info!(bytes, "the journal is written by {means}");
+    match means {
+        WriteStrategy::Buffered => {
+            warn!("this file system has no direct writes: each goes through the page cache")
+        }
+        WriteStrategy::Pages => {
+            warn!("the journal does not lie on persistent memory (DAX): every sync is an msync")
+        }
+        WriteStrategy::Direct | WriteStrategy::Through | WriteStrategy::Quicker | WriteStrategy::Lines(_) => {
+        }
     }
 }
 

@@ -24,6 +24,7 @@ use seedfast_core::transport::{MeshCounters, MeshView};
 use seedfast_core::{Duration, PeerSet};
 use seedfast_kv::Store;
 use seedfast_kv::server::RespService;
+use seedfast_node::__private::directory::log_write_strategy;
 use seedfast_runtime_real::device::WriteStrategy;
 use seedfast_runtime_real::{RealRuntime, open_more_files};
 use std::fmt::{Display, Write};
@@ -333,19 +334,7 @@ impl Monitor {
             peers,
             "the replica starts"
         );
-        info!(bytes = identity.journal_bytes(), "the journal is written by {means}");
-        match means {
-            WriteStrategy::Buffered => {
-                warn!("this file system has no direct writes: each goes through the page cache")
-            }
-            WriteStrategy::Pages => {
-                warn!("the journal does not lie on persistent memory (DAX): every sync is an msync")
-            }
-            WriteStrategy::Direct
-            | WriteStrategy::Through
-            | WriteStrategy::Quicker
-            | WriteStrategy::Lines(_) => {}
-        }
+        log_write_strategy(identity.journal_bytes(), *means);
         let abilities = runtime.abilities();
         info!("the ring has {abilities}");
         let lacks = [

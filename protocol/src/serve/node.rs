@@ -75,6 +75,7 @@ impl ServedNode {
             observations: (options.node.log.level == Some(LogLevel::Debug)).then(log_sink),
         };
         let devices = vec![directory::open_journal(&runtime, identity.media, data).await?];
+        directory::log_write_strategy(identity.size, devices[0].means());
         let me = self.cluster.replica(node).map_err(ExitError::usage)?;
         let listener = self.listen_for_clients(&secure, me).await?;
         let endpoint = self.connect_to_peers(&secure, me).await?;
