@@ -14,6 +14,9 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
+/// From this port on, an outgoing connection could take the port of a node while it is down.
+const FIRST_EPHEMERAL_PORT: u16 = 32_768;
+
 /// A working directory, and ports for three nodes.
 pub(crate) struct Site {
     directory: TempDir,
@@ -37,7 +40,7 @@ impl Site {
         let (port, _reservations) = wait_for("free ports", || {
             let peers = PortPool::TESTS.listener().ok()?;
             let port = peers.local_addr().ok()?.port() + 1;
-            let clients = bind(port + 999)?;
+            let clients = bind(port + 999).filter(|_| port + 1002 < FIRST_EPHEMERAL_PORT)?;
             (port + 1000..port + 1003).all(|port| bind(port).is_some()).then_some((port, [peers, clients]))
         });
         let cluster = [0, 1, 2].map(|node| format!("{node}=127.0.0.1:{}", port + node)).join(",");
