@@ -10,6 +10,7 @@
 #![forbid(unsafe_code)]
 
 mod encoding;
+mod nesting;
 pub mod node_id;
 mod process;
 mod requests;

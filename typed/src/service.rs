@@ -1,5 +1,6 @@
 //! A protocol that serves clients, and the process around it.
 
+use crate::nesting::Shallow;
 use crate::{Context, ReplyTo, Typed, TypedProcess, decode};
 use seedfast_boundary::{Buffer, Input, Kind, NodeId, Now, Outbox, Process};
 use serde::Serialize;
@@ -60,7 +61,7 @@ impl<S: TypedService> Process for ServingProcess<S> {
     fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
         let Input::Request { connection, .. } = input else { return self.0.turn(now, input, out) };
         match ReplyTo::request(&input) {
-            Some((request, reply)) => {
+            Some((Shallow(request), reply)) => {
                 let (service, mut cx) = self.0.enter(now, out);
                 service.request(request, reply, &mut cx);
             }
@@ -74,7 +75,7 @@ impl<S: TypedService> Process for ServingProcess<S> {
     }
 
     fn describe_request(&self, request: &[u8]) -> Option<String> {
-        decode::<S::Request>(request).ok().map(|request| format!("{request:?}"))
+        decode::<Shallow<S::Request>>(request).ok().map(|Shallow(request)| format!("{request:?}"))
     }
 
     fn describe_response(&self, response: &[u8]) -> Option<String> {
