@@ -31,6 +31,7 @@ impl<S: TypedService> Protocol<S> {
         self.simulation.clients = Some(ClientsSpec {
             count,
             operations: workload.settings.operations,
+            timeout: nanos(workload.settings.timeout),
             factory: Arc::new(move |setup| Ok(Box::new(ProtocolClients::<S>::new(&workload, setup)?))),
         });
         self
@@ -74,9 +75,10 @@ impl<S: TypedService> Protocol<S> {
         PendingDeadline(Judged::eventually(self, name, holds))
     }
 
-    /// Sets the maximum time without progress once the faults have ended; 10 s by default.
+    /// Sets the maximum time without progress once the faults have ended. It should span several
+    /// [timeouts](ClientWorkload::timeout) of the clients. The default is five of them, and at least 10 s.
     pub fn recovers_within(mut self, time: impl Into<Duration>) -> Self {
-        self.simulation.recovery = nanos(time);
+        self.simulation.recovery = Some(nanos(time));
         self
     }
 
@@ -148,6 +150,8 @@ impl<S: TypedService> Protocol<S> {
 
     /// Changes every schedule after it was drawn, with random numbers from its seed. Faults may be added in any order.
     pub fn edit_schedule(mut self, edit: impl Fn(&mut Schedule, &mut Draw) + Send + Sync + 'static) -> Self {
+        // An edit may add any fault, so the cluster must not warn that its families have no effect.
+        self.simulation.cluster = self.simulation.cluster.edit_schedule(|_| ());
         self.simulation.edits.push(Arc::new(edit));
         self
     }

@@ -26,6 +26,11 @@ use seedfast_harness::sampler::{Draw, SECOND};
 use seedfast_sim::{Nanos, Probe, Scenario, Schedule};
 use std::sync::Arc;
 
+/// The default time without progress that is a stall, unless the clients have a long timeout.
+const DEFAULT_RECOVERY: Nanos = 10 * SECOND;
+/// A correct protocol may leave a few requests without a response while it recovers, and each costs a whole timeout.
+const TIMEOUTS_PER_RECOVERY: u64 = 5;
+
 type SeededEdit = Arc<dyn Fn(&mut Schedule, &mut Draw) + Send + Sync>;
 
 /// The clients of a protocol.
@@ -33,6 +38,7 @@ type SeededEdit = Arc<dyn Fn(&mut Schedule, &mut Draw) + Send + Sync>;
 struct ClientsSpec {
     count: u8,
     operations: u64,
+    timeout: Nanos,
     factory: ClientsFactory,
 }
 
@@ -45,8 +51,8 @@ pub(crate) struct SimulationSpec {
     clients: Option<ClientsSpec>,
     judges: Vec<(&'static str, JudgeFactory)>,
     faults_for: Nanos,
-    /// Maximum time without progress once the faults have ended.
-    recovery: Nanos,
+    /// `None` derives it from the timeout of the clients.
+    recovery: Option<Nanos>,
     device_size: u64,
     /// `None` draws it for each seed.
     media: Option<Media>,
@@ -66,7 +72,7 @@ impl SimulationSpec {
             clients: None,
             judges: Vec::new(),
             faults_for: 3 * SECOND,
-            recovery: 10 * SECOND,
+            recovery: None,
             // Every restart reads the whole log, so a larger device makes seeds slower.
             device_size: 1 << 20,
             media: None,
@@ -74,6 +80,12 @@ impl SimulationSpec {
             probes: Vec::new(),
             others: Vec::new(),
         }
+    }
+
+    /// Returns the maximum time without progress once the faults have ended.
+    fn recovery(&self) -> Nanos {
+        let timeout = self.clients.as_ref().map_or(0, |clients| clients.timeout);
+        self.recovery.unwrap_or(DEFAULT_RECOVERY.max(TIMEOUTS_PER_RECOVERY * timeout))
     }
 }
 

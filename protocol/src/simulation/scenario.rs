@@ -156,7 +156,7 @@ impl<S> Scenario for Protocol<S> {
             running,
             clients: clients.transpose()?,
             judges: spec.judges.iter().map(|(name, factory)| RunningJudge::new(name, factory)).collect(),
-            recovery: spec.recovery,
+            recovery: spec.recovery(),
             healed: None,
             failures: Vec::new(),
         }))

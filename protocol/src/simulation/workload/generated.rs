@@ -87,6 +87,7 @@ impl<Q: Clone + Debug + 'static, R: Clone + Debug + 'static> ClientWorkload<Q, R
                 last_unique: settings.operations,
                 calls: Vec::new(),
                 completed_in_a_row: vec![0; setup.clients],
+                longest_row: vec![0; setup.clients],
             })
         });
         // Registers have the same defaults, and are checked for linearizability too.
@@ -133,6 +134,8 @@ struct GeneratedSource<Q, R> {
     calls: Vec<GeneratedCall<Q, R>>,
     /// For each client, since the end of the faults.
     completed_in_a_row: Vec<u32>,
+    /// The highest value that `completed_in_a_row` has had for each client.
+    longest_row: Vec<u32>,
 }
 
 fn text(value: &impl Debug) -> Datum {
@@ -142,7 +145,6 @@ fn text(value: &impl Debug) -> Datum {
 impl<Q: Clone + Debug, R: Clone + Debug> RequestSource<Q, R> for GeneratedSource<Q, R> {
     fn next(&mut self, client: usize, now: Nanos, log: &mut OperationLog) -> NextRequest<Q> {
         if self.completed_in_a_row[client] == FINAL_REQUESTS {
-            log.last_progress = now;
             return NextRequest::Done;
         }
         let (unique, seed) = if log.is_healed {
@@ -177,6 +179,11 @@ impl<Q: Clone + Debug, R: Clone + Debug> RequestSource<Q, R> for GeneratedSource
                 let operation = log.complete(client, now, CompletionType::Ok, text(response));
                 self.calls[operation as usize].response = Some(response.clone());
                 self.completed_in_a_row[client] += u32::from(log.is_healed);
+                // Only a longer row is progress, because reads may complete forever while every write fails.
+                if self.completed_in_a_row[client] > self.longest_row[client] {
+                    self.longest_row[client] = self.completed_in_a_row[client];
+                    log.last_progress = now;
+                }
                 return Ok(0);
             }
             RequestEnd::NotExecuted => CompletionType::Fail,
