@@ -2,7 +2,10 @@
 //! Comments cite the sections of that paper's extended version.
 //!
 //! It has elections, replication, snapshots and linearizable reads. The members are fixed, and writes have no sessions,
-//! so one without a response stays in doubt. This file only passes each input to the part that it concerns.
+//! so one without a response stays in doubt. It has neither pre-votes nor a check of the quorum, so a leader that can send
+//! but not receive blocks the cluster, and a sync must take well below the election timeout.
+//!
+//! This file only passes each input to the part that it concerns.
 
 mod election;
 mod follower;

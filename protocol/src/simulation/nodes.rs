@@ -2,12 +2,15 @@
 
 use crate::definition::InspectableProcess;
 use crate::log::DamageFilter;
-use seedfast_boundary::{Geometry, Input, Kind, NodeId, Now, Outbox, Process};
+use seedfast_boundary::{Geometry, Input, Kind, NodeId, Now, Outbox, Output, Process};
 use seedfast_sim::Damage;
 use seedfast_typed::TypedProcess;
 use std::cell::{Cell, Ref, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+
+/// Number of halts without a fault from which a node is in a restart loop. The first may follow from the last fault.
+const RESTART_LOOP: usize = 3;
 
 type SharedProcess = Rc<RefCell<Box<dyn InspectableProcess>>>;
 
@@ -28,18 +31,28 @@ impl RequestArrivals {
     }
 }
 
+/// What is recorded about a node over all of its incarnations.
+struct NodeRecord {
+    damage_filter: DamageFilter,
+    /// Whether a fault has broken it permanently.
+    is_broken: bool,
+    /// The reasons of its halts since the faults have ended.
+    halts: Vec<String>,
+}
+
 /// The processes that are running.
 pub(super) struct RunningNodes {
-    /// One for each node, over all of its incarnations.
-    damage_filters: Vec<Rc<RefCell<DamageFilter>>>,
+    records: Vec<Rc<RefCell<NodeRecord>>>,
     processes: BTreeMap<NodeId, SharedProcess>,
     pub(super) arrivals: RequestArrivals,
 }
 
 impl RunningNodes {
     pub(super) fn new(nodes: usize, geometry: &Geometry) -> Self {
+        let record =
+            || NodeRecord { damage_filter: DamageFilter::new(geometry), is_broken: false, halts: Vec::new() };
         RunningNodes {
-            damage_filters: (0..nodes).map(|_| Rc::new(DamageFilter::new(geometry).into())).collect(),
+            records: (0..nodes).map(|_| Rc::new(record().into())).collect(),
             processes: BTreeMap::new(),
             arrivals: RequestArrivals::default(),
         }
@@ -47,15 +60,34 @@ impl RunningNodes {
 
     /// Whether a `TypedLog` could detect this damage.
     pub(super) fn may_damage(&self, damage: &Damage<'_>) -> bool {
-        self.damage_filters[usize::from(damage.node.0)].borrow().may_damage(damage)
+        self.records[usize::from(damage.node.0)].borrow().damage_filter.may_damage(damage)
+    }
+
+    /// Notes that a node may never start again, through no fault of the protocol.
+    pub(super) fn set_broken(&self, node: NodeId) {
+        self.records[usize::from(node.0)].borrow_mut().is_broken = true;
+    }
+
+    pub(super) fn healed(&self) {
+        self.records.iter().for_each(|record| record.borrow_mut().halts.clear());
+    }
+
+    /// Returns a node that halts again and again, with its last reason. A quorum of the others would hide that.
+    pub(super) fn restart_loop(&self) -> Option<(NodeId, String)> {
+        self.records.iter().zip(0..).find_map(|(record, node)| {
+            let record = record.borrow();
+            let why =
+                record.halts.last().filter(|_| !record.is_broken && record.halts.len() >= RESTART_LOOP)?;
+            Some((NodeId(node), why.clone()))
+        })
     }
 
     /// Begins an incarnation, and returns the world's handle to it.
     pub(super) fn start(&mut self, node: NodeId, process: Box<dyn InspectableProcess>) -> Box<dyn Process> {
         let process = Rc::new(RefCell::new(process));
         self.processes.insert(node, process.clone());
-        let damage_filter = self.damage_filters[usize::from(node.0)].clone();
-        Box::new(WatchedProcess { process, damage_filter, arrivals: self.arrivals.clone() })
+        let record = self.records[usize::from(node.0)].clone();
+        Box::new(WatchedProcess { process, record, arrivals: self.arrivals.clone() })
     }
 
     pub(super) fn stop(&mut self, node: NodeId) {
@@ -98,7 +130,7 @@ impl ClusterState<'_> {
 
 struct WatchedProcess {
     process: SharedProcess,
-    damage_filter: Rc<RefCell<DamageFilter>>,
+    record: Rc<RefCell<NodeRecord>>,
     arrivals: RequestArrivals,
 }
 
@@ -107,10 +139,14 @@ impl Process for WatchedProcess {
         if let Input::Request { sequence, .. } = input {
             self.arrivals.record(sequence);
         }
-        let mut damage_filter = self.damage_filter.borrow_mut();
-        damage_filter.before_turn(&input);
+        let mut record = self.record.borrow_mut();
+        record.damage_filter.before_turn(&input);
         self.process.borrow_mut().turn(now, input, out);
-        damage_filter.after_turn(out.outputs());
+        record.damage_filter.after_turn(out.outputs());
+        record.halts.extend(out.outputs().iter().find_map(|output| match output {
+            Output::Halt { why } => Some(String::from_utf8_lossy(why).into_owned()),
+            _ => None,
+        }));
     }
 
     fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {

@@ -6,7 +6,7 @@ use super::judges::RunningJudge;
 use super::nodes::RunningNodes;
 use crate::NodeConfig;
 use crate::definition::ProtocolDefinition;
-use seedfast_boundary::{Duration, Incarnation, Instant, NodeId, ObservationKind, Process};
+use seedfast_boundary::{Duration, Geometry, Incarnation, Instant, NodeId, ObservationKind, Process};
 use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::strike::PlannedStrike;
@@ -78,7 +78,17 @@ impl Scene for ProtocolScene {
     }
 
     fn may_damage(&self, damage: &Damage<'_>) -> bool {
-        self.definition.group_of(damage.node).formatter.is_some() || self.running.may_damage(damage)
+        let is_allowed =
+            self.definition.group_of(damage.node).formatter.is_some() || self.running.may_damage(damage);
+        if is_allowed {
+            self.running.set_broken(damage.node);
+        }
+        is_allowed
+    }
+
+    fn replacement_devices(&mut self, node: NodeId, lost: &[Geometry]) -> Formatted {
+        self.running.set_broken(node);
+        self.inner.replacement_devices(node, lost)
     }
 
     fn reuses_operation_numbers(&self) -> bool {
@@ -146,6 +156,7 @@ impl Scene for ProtocolScene {
     fn healed(&mut self, at: Instant) {
         self.healed = Some(at);
         self.inner.healed(at);
+        self.running.healed();
         if let Some(clients) = &mut self.clients {
             clients.healed();
         }
@@ -168,6 +179,14 @@ impl Scene for ProtocolScene {
         // Safety comes first, because a lost write often stalls the final reads too.
         if let Some(clients) = &mut self.clients {
             self.failures = clients.judge();
+        }
+        if let Some((node, why)) = self.healed.and(self.running.restart_loop()) {
+            let mut failure = FailureRecord::new(
+                "restart loop",
+                format!("{node} halts again and again without any fault: {why}"),
+            );
+            failure.identity.error = why;
+            self.failures.push(failure);
         }
         if self.inner.finish(at).is_err() {
             self.failures.extend(self.inner.take_failures());

@@ -9,7 +9,11 @@ struct Witness(u64);
 impl TypedProcess for Witness {
     type Message = ();
 
-    fn start(&mut self, _: &Start, _: &mut Context<'_, Self>) {}
+    fn start(&mut self, _: &Start, cx: &mut Context<'_, Self>) {
+        if self.0 == 0 {
+            cx.out.halt("it has no weight");
+        }
+    }
 
     fn receive(&mut self, _: NodeId, (): (), _: &mut Context<'_, Self>) {}
 
@@ -86,4 +90,10 @@ fn a_pass_that_checked_nothing_has_a_warning() {
     assert_eq!(warning(primary(Bug::None)).unwrap(), "no-judges");
     assert_eq!(warning(primary(Bug::None).allow_warning("no-judges")), None);
     assert_eq!(warning(primary(Bug::None).invariant("absent", |_: &[&Witness]| false)).unwrap(), "no-match");
+}
+
+#[test]
+fn a_node_that_keeps_halting_fails_although_clients_are_served() {
+    let what = violation_of(&with_registers(Bug::None).nodes(1, |_| Witness(0)), "restart loop");
+    assert_eq!(what, "n2 halts again and again without any fault: it has no weight");
 }
