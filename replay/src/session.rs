@@ -22,7 +22,7 @@ use std::sync::Arc;
 /// Replays recordings and returns the exit code of the worst of them.
 ///
 /// # Errors
-/// The report cannot be printed.
+/// No recording has a turn, or the report cannot be printed.
 pub fn replay_all(
     format: &Arc<dyn RecordingFormat>,
     paths: &[PathBuf],
@@ -31,21 +31,21 @@ pub fn replay_all(
     console: &mut Console<'_>,
 ) -> Result<u8, UserError> {
     let paint = console.paint();
-    let mut worst = 0;
+    let mut worst = None;
     for path in paths {
         let (shared, name, selection) = (format.clone(), path.clone(), selection.clone());
         let ended =
             watched(watchdog, console, move |reporter| one(&*shared, &name, selection, reporter, paint))?;
         let (code, text) = match ended {
             Ok(report) => report?,
-            Err(turn) => (1, stuck(&**format, path, turn, watchdog, paint)),
+            Err(turn) => (Some(1), stuck(&**format, path, turn, watchdog, paint)),
         };
         console.print(&text)?;
         // A recording that differs is worse than one whose turn loops, and that is worse than one that cannot be read.
         let weight = |code: &u8| [0, 2, 1, 3].iter().position(|one| one == code);
-        worst = [worst, code].into_iter().max_by_key(weight).unwrap_or(code);
+        worst = worst.into_iter().chain(code).max_by_key(weight);
     }
-    Ok(worst)
+    worst.ok_or_else(|| UserError::new("the recordings have no turns, so there is nothing to replay"))
 }
 
 /// The parts of a recording that are printed.
@@ -86,30 +86,35 @@ pub(crate) struct RecordingReplay<'a> {
     pub(crate) reporter: &'a Reporter,
 }
 
-/// Replays one recording. Returns the exit code and the report.
+/// Replays one recording. Returns the exit code, which a protocol's recording without turns lacks, and the report.
 fn one(
     format: &dyn RecordingFormat,
     path: &Path,
     selection: Selection,
     reporter: &Reporter,
     paint: Paint,
-) -> Result<(u8, String), UserError> {
+) -> Result<(Option<u8>, String), UserError> {
     let name = path.display().to_string();
+    let empty = || {
+        let why = "it has no turns: the replica was killed before it wrote any, or its disk was full";
+        format!("{}  {name}\n\n  {why}\n\n", paint.bold("EMPTY"))
+    };
     let mut session = match RecordingReplay::open(format, path, format.is_protocol(), reporter) {
         Ok(Some(session)) => RecordingReplay { selection, ..session },
-        Ok(None) => {
-            let why = "it has no turns: the replica was killed before it wrote any, or its disk was full";
-            return Ok((0, format!("{}  {name}\n\n  {why}\n\n", paint.good("SAME"))));
-        }
+        Ok(None) => return Ok((None, empty())),
         Err(why) => {
             reporter.note(format!("error: {why}\n"))?;
-            return Ok((2, String::new()));
+            return Ok((Some(2), String::new()));
         }
     };
     if let Some(warning) = &session.origin.warning {
         reporter.note(format!("warning: {name}: {warning}\n"))?;
     }
     let ending = session.run(|session| session.print_turn())?;
+    let is_cut = matches!(ending, Ending::Open | Ending::Unreadable(Unreadable::Torn { .. }));
+    if format.is_protocol() && is_cut && session.replay.turn().is_none() {
+        return Ok((None, empty()));
+    }
     let mut text = session.summary(&name, &ending, paint);
     let differs = matches!(ending, Ending::Differs(_) | Ending::Panicked { also_there: false, .. });
     if differs && let Some(commit) = &session.origin.other_commit {
@@ -130,7 +135,7 @@ fn one(
         Ending::Differs(_) | Ending::Panicked { .. } => 3,
         Ending::Unreadable(_) => 2,
     };
-    Ok((code, text))
+    Ok((Some(code), text))
 }
 
 /// Reports a recording whose turn `number` does not end. The replica is busy in that turn, so the file is read again.

@@ -12,7 +12,7 @@ pub trait RecordingFormat: Send + Sync {
     fn subject(&self, header: &[u8]) -> Result<ReplaySubject, String>;
 
     /// Whether these are recordings of a user's protocol. Their turns are printed with log lines and described writes,
-    /// and a file that ends before its header is no error.
+    /// and a file that ends before its first turn is an error only if all files do.
     fn is_protocol(&self) -> bool;
 }
 

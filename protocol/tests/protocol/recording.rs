@@ -144,6 +144,9 @@ fn a_full_recording_is_renewed_within_the_limit() {
         let _ = client.call(&request);
         node.output().contains("n0-000003.rec").then_some(())
     });
+    wait_for("its first turns", || {
+        site.command("replay all/n0-000003.rec").output().unwrap().status.success().then_some(())
+    });
     drop(node);
     let sizes = fs::read_dir(site.path("all")).unwrap().map(|file| file.unwrap().metadata().unwrap().len());
     assert!(sizes.sum::<u64>() <= 1 << 20);
@@ -180,8 +183,9 @@ fn torn_recordings_replay_and_all_other_bad_input_gets_a_sentence() {
     fs::write(site.path("good.rec"), &good).unwrap();
     for (bytes, command, code, sentence) in [
         (good[..good.len() - 1].to_vec(), "replay", 0, "is incomplete"),
-        (good[..20].to_vec(), "replay", 0, "it has no turns"),
-        (Vec::new(), "replay", 0, "it has no turns"),
+        (good[..20].to_vec(), "replay good.rec", 0, "EMPTY  other.rec"),
+        (heartbeats(0, 0, 0), "replay", 2, "nothing to replay"),
+        (Vec::new(), "replay", 2, "nothing to replay"),
         (Vec::new(), "show", 2, "nothing to draw"),
         (Vec::new(), "show good.rec", 0, "1 recording\n"),
         (damaged, "replay", 2, "it is damaged at byte"),
