@@ -1,6 +1,6 @@
 //! A scenario for any register store of three nodes: default faults, three clients and the judges.
 
-use crate::subjects::NodeFactory;
+use crate::subjects::SubjectNodes;
 use seedfast_boundary::{Duration, Geometry, Instant, NodeId, Process, SessionId};
 use seedfast_harness::history::{Function, History, Key, OperationEnd, OperationIndex, ReadValue};
 use seedfast_harness::sampler::generic::{FaultFamily, FaultMix};
@@ -31,7 +31,7 @@ pub enum StoreResponse {
     InDoubt,
 }
 
-pub struct WithClients(pub NodeFactory);
+pub struct WithClients(pub SubjectNodes);
 
 impl Scenario for WithClients {
     fn name(&self) -> &'static str {
@@ -70,7 +70,7 @@ struct Client {
 }
 
 pub struct StoreScene {
-    factory: NodeFactory,
+    factory: SubjectNodes,
     batch: usize,
     nodes: u8,
     end: u64,
@@ -85,7 +85,7 @@ pub struct StoreScene {
 }
 
 impl StoreScene {
-    pub fn new(factory: NodeFactory, batch: usize, nodes: u8, end: u64) -> Self {
+    pub fn new(factory: SubjectNodes, batch: usize, nodes: u8, end: u64) -> Self {
         StoreScene {
             factory,
             batch,

@@ -2,7 +2,7 @@
 
 use crate::clients::{FAULTS_END, SETTLE, StoreScene};
 use crate::naive::{CAPACITY, execute, start_input};
-use crate::subjects::NodeFactory;
+use crate::subjects::SubjectNodes;
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{
     Buffer, BufferMut, ConnectionId, GroupId, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox,
@@ -203,7 +203,7 @@ fn one_of<T: Copy>(values: &[T], random: &mut Random) -> T {
 }
 
 /// Runs one seed, and panics at a violation.
-pub fn run(seed: u64, factory: NodeFactory) {
+pub fn run(seed: u64, factory: SubjectNodes) {
     let random = &mut Random::from_seed(seed);
     let heal = Duration::from_nanos(FAULTS_END);
     let end = Duration::from_nanos(FAULTS_END + SETTLE);

@@ -37,12 +37,12 @@ const TICK: TimerId = TimerId(1);
 /// A key with its new value, or a no-op.
 type Decree = Option<(u16, u64)>;
 /// The ballot and the decree of the last vote in each slot.
-type SlotVotes = BTreeMap<usize, (u64, Decree)>;
+type SynodVotes = BTreeMap<usize, (u64, Decree)>;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub enum SynodMessage {
     Prepare { ballot: u64, first: usize },
-    Promise { ballot: u64, votes: SlotVotes },
+    Promise { ballot: u64, votes: SynodVotes },
     Accept { ballot: u64, slot: usize, decree: Decree },
     Accepted { ballot: u64, slot: usize },
     Rejected { ballot: u64 },
@@ -63,7 +63,7 @@ enum SynodRole {
     Follower,
     Candidate {
         promises: PeerSet,
-        reported: SlotVotes,
+        reported: SynodVotes,
     },
     /// `open` has the proposals that follow the decided slots, each with its acceptors.
     Leader {
@@ -78,7 +78,7 @@ pub struct SmallPaxos {
     log: GatedLog<SynodRecord, SynodMessage>,
     /// The highest ballot seen. That of a candidate or a leader is its own.
     promised: u64,
-    votes: SlotVotes,
+    votes: SynodVotes,
     role: SynodRole,
     decided: Vec<Decree>,
     store: BTreeMap<u16, u64>,
@@ -123,7 +123,7 @@ impl SmallPaxos {
     fn campaign(&mut self, cx: &mut Context<Self>) {
         let ballot = (self.promised / 3 + 1) * 3 + u64::from(cx.node.0);
         self.promise(ballot, cx);
-        self.role = SynodRole::Candidate { promises: PeerSet::EMPTY, reported: SlotVotes::new() };
+        self.role = SynodRole::Candidate { promises: PeerSet::EMPTY, reported: SynodVotes::new() };
         for to in cx.nodes.iter() {
             self.send(
                 to,
@@ -134,7 +134,7 @@ impl SmallPaxos {
         }
     }
 
-    fn on_promise(&mut self, from: NodeId, votes: SlotVotes, cx: &mut Context<Self>) {
+    fn on_promise(&mut self, from: NodeId, votes: SynodVotes, cx: &mut Context<Self>) {
         let SynodRole::Candidate { promises, reported } = &mut self.role else { return };
         *promises = promises.with(from);
         for (slot, vote) in votes {

@@ -23,7 +23,7 @@ const NEVER_SET_ASIDE: [&str; 3] = ["old-term-commit", "stale-flush", "reused-re
 pub const BASELINES: [&str; 2] = ["naive", "turmoil"];
 
 /// Creates one of three nodes, given the maximum number of entries in a message.
-pub type NodeFactory = Arc<dyn Fn(usize) -> Box<dyn Process> + Send + Sync>;
+pub type SubjectNodes = Arc<dyn Fn(usize) -> Box<dyn Process> + Send + Sync>;
 type SeedRunner = Box<dyn Fn(&mut World, u64) -> SeedResult>;
 
 pub struct SeedResult {
@@ -134,15 +134,15 @@ fn counting_only(invariants: &'static [&str], runner: SeedRunner) -> SeedRunner 
     })
 }
 
-pub fn paxos_nodes(bug: PaxosBug) -> NodeFactory {
+pub fn paxos_nodes(bug: PaxosBug) -> SubjectNodes {
     factory(move |batch| SmallPaxos::new(bug, batch))
 }
 
-pub fn raft_nodes(bug: RaftBug) -> NodeFactory {
+pub fn raft_nodes(bug: RaftBug) -> SubjectNodes {
     factory(move |batch| SmallRaft::new(bug, batch, false))
 }
 
-pub fn factory<P: TypedProcess + 'static>(new: impl Fn(usize) -> P + Send + Sync + 'static) -> NodeFactory {
+pub fn factory<P: TypedProcess + 'static>(new: impl Fn(usize) -> P + Send + Sync + 'static) -> SubjectNodes {
     Arc::new(move |batch| Box::new(Typed::new(new(batch), PeerSet::first(3))))
 }
 
@@ -194,7 +194,7 @@ fn run_seed(scenario: &dyn Scenario, world: &mut World, seed: u64) -> SeedResult
 }
 
 /// Wraps a simulator that panics at a violation.
-fn on_baseline(run: fn(u64, NodeFactory), factory: NodeFactory) -> SeedRunner {
+fn on_baseline(run: fn(u64, SubjectNodes), factory: SubjectNodes) -> SeedRunner {
     Box::new(move |_, seed| {
         let panic = catch_unwind(AssertUnwindSafe(|| run(seed, factory.clone()))).err();
         SeedResult { violation: panic.map(|panic| format!("panic: {}", panic_message(&*panic))), events: 0 }

@@ -5,7 +5,7 @@
 mod tests;
 
 use crate::clients::{StoreRequest, StoreResponse};
-use crate::subjects::NodeFactory;
+use crate::subjects::SubjectNodes;
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{
     Buffer, BufferMut, ClusterId, Completion, ConnectionId, Geometry, GroupId, Incarnation, Input, Instant,
@@ -18,7 +18,7 @@ pub const CAPACITY: u64 = 512 << 10;
 
 struct NaiveWorld {
     random: Random,
-    factory: NodeFactory,
+    factory: SubjectNodes,
     batch: usize,
     nodes: Vec<Box<dyn Process>>,
     disks: Vec<Vec<u8>>,
@@ -33,7 +33,7 @@ struct NaiveWorld {
 }
 
 impl NaiveWorld {
-    fn new(random: Random, factory: NodeFactory, batch: usize) -> Self {
+    fn new(random: Random, factory: SubjectNodes, batch: usize) -> Self {
         let mut world = NaiveWorld {
             random,
             nodes: (0..3).map(|_| factory(batch)).collect(),
@@ -162,7 +162,7 @@ fn take<T>(from: &mut Vec<T>, random: &mut Random) -> Option<T> {
 }
 
 /// Runs one seed, and panics at a violation of safety.
-pub fn run(seed: u64, factory: NodeFactory) {
+pub fn run(seed: u64, factory: SubjectNodes) {
     let mut random = Random::from_seed(seed);
     let batch = 1 + random.below(8) as usize;
     let weights = [

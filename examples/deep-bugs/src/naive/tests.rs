@@ -12,7 +12,7 @@ const TICK: u16 = 1;
 /// The timer at which a leader of Zab proposes.
 const LOAD: u16 = 2;
 
-fn zab_nodes(bug: ZabBug) -> NodeFactory {
+fn zab_nodes(bug: ZabBug) -> SubjectNodes {
     factory(move |batch| SmallZab::new(bug, batch))
 }
 
@@ -75,7 +75,7 @@ impl NaiveWorld {
 }
 
 /// Lets n0 lead, and checks that the schedule then breaks only the second of the variants.
-fn breaks_second(variants: [NodeFactory; 2], schedule: fn(&mut NaiveWorld)) {
+fn breaks_second(variants: [SubjectNodes; 2], schedule: fn(&mut NaiveWorld)) {
     let is_broken = variants.map(|factory| {
         let world = &mut NaiveWorld::new(Random::from_seed(0), factory, 8);
         (0..3).for_each(|node| world.sync(node));

@@ -70,13 +70,13 @@ impl TypedProcess for SmallRaft {
             return;
         }
         match message {
-            RequestVote { last, .. } => {
-                if self.vote.is_none_or(|vote| vote == from) && last >= self.position(self.log.len()) {
-                    self.vote = Some(from);
-                    self.save_term();
-                    self.held.push((0, from, Vote { term }));
-                    Self::wait_for_leader(cx);
-                }
+            RequestVote { last, .. }
+                if self.vote.is_none_or(|vote| vote == from) && last >= self.position(self.log.len()) =>
+            {
+                self.vote = Some(from);
+                self.save_term();
+                self.held.push((0, from, Vote { term }));
+                Self::wait_for_leader(cx);
             }
             Vote { .. } => {
                 self.votes = self.votes.map(|votes| votes.with(from));
