@@ -1,7 +1,7 @@
 //! Records the turns of a node that serves.
 
 use crate::definition::NodeConfig;
-use seedfast_boundary::{ClusterId, Completion, Duration, Input, Now, Output};
+use seedfast_boundary::{ClusterId, Duration, Input, Now, OperationId, Output, Step};
 use seedfast_node::__private::exit_error::ExitError;
 use seedfast_node::__private::record::{RecordOptions, Tape, is_worth};
 use seedfast_runtime::recording::__private::{ProtocolHeader, TurnRecorder};
@@ -22,9 +22,9 @@ type SharedRecorder = RefCell<Option<TurnRecorder<Tape>>>;
 #[derive(Default)]
 pub(crate) struct RecordingTap {
     recorder: Rc<SharedRecorder>,
-    /// Shared with the tape. Recovery lasts until the first burst after which no read is pending.
+    /// Shared with the tape. Recovery lasts until the first burst after which no read or sync is pending.
     is_recovering: Rc<Cell<bool>>,
-    pending_reads: usize,
+    pending: Vec<OperationId>,
 }
 
 impl RecordingTap {
@@ -54,7 +54,7 @@ impl RecordingTap {
         if cfg!(panic = "abort") {
             close_before_abort(Rc::downgrade(&recorder));
         }
-        Ok(RecordingTap { recorder, is_recovering, pending_reads: 0 })
+        Ok(RecordingTap { recorder, is_recovering, pending: Vec::new() })
     }
 
     /// Returns a function that says whether the recording has ended, and a restart would yield a useful new one.
@@ -81,24 +81,35 @@ impl Tap for RecordingTap {
     fn input(&mut self, now: Now, input: &Input) {
         let Some(recorder) = &mut *self.recorder.borrow_mut() else { return };
         recorder.input(now, input);
-        if let Input::Completed { result: Completion::Data(_) | Completion::Failed(_), .. } = input {
-            self.pending_reads = self.pending_reads.saturating_sub(1);
+        if let Input::Completed { op, .. } = input {
+            self.pending.retain(|pending| pending != op);
         }
     }
 
     fn outputs(&mut self, outputs: &[Output]) {
         let Some(recorder) = &mut *self.recorder.borrow_mut() else { return };
         recorder.outputs(outputs);
-        self.pending_reads += outputs.iter().filter(|output| matches!(output, Output::Read { .. })).count();
+        if self.is_recovering.get() {
+            self.pending.extend(outputs.iter().filter_map(read_or_sync));
+        }
     }
 
     fn burst(&mut self) {
         let Some(recorder) = &mut *self.recorder.borrow_mut() else { return };
         recorder.burst();
         // If recovery alone has filled the recording, the flag stays, and prevents useless restarts.
-        if self.pending_reads == 0 && recorder.ended().is_none() {
+        if self.pending.is_empty() && recorder.ended().is_none() {
             self.is_recovering.set(false);
         }
+    }
+}
+
+fn read_or_sync(output: &Output) -> Option<OperationId> {
+    let is_write = |step: &Step| matches!(step, Step::Write { .. });
+    match output {
+        Output::Read { op, .. } => Some(*op),
+        Output::Submit { op, chain, .. } if !chain.iter().any(is_write) => Some(*op),
+        _ => None,
     }
 }
 

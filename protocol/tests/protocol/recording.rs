@@ -138,12 +138,14 @@ fn a_full_recording_is_renewed_within_the_limit() {
     let site = Site::new();
     let _others = [1, 2].map(|node| site.serve(node, ""));
     let node = site.serve(0, "--record all --record-limit 1MiB --record-restart=1");
-    let (mut client, request) = (site.client(), Request::Length("x".repeat(200_000)));
-    wait_for("the third recording", || {
-        // A request that meets a restart is in doubt.
-        let _ = client.call(&request);
-        node.output().contains("n0-000003.rec").then_some(())
-    });
+    for next in ["n0-000002.rec", "n0-000003.rec"] {
+        // This waits for the end of recovery. A recording that is full before that is not renewed.
+        site.client().call(&Request::Add { amount: 1 }).unwrap();
+        let mut client = site.client();
+        // Only the third request exceeds the limit. It is in doubt if it meets the restart.
+        (0..3).for_each(|_| drop(client.call(&Request::Length("x".repeat(400_000)))));
+        node.prints(next);
+    }
     wait_for("its first turns", || {
         site.command("replay all/n0-000003.rec").output().unwrap().status.success().then_some(())
     });
