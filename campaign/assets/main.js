@@ -104,8 +104,7 @@ class Page {
     if (this.run.leftOut) verdict.append(` (the first ${this.run.leftOut} events are left out)`);
     if (head.recordings) {
       document.title = id('title').title = id('title').textContent = `${head.scenario}, ${head.recordings}`;
-      verdict.className = '';
-      verdict.replaceChildren(element('b', {}, 'RECORDED'), ` ${head.about}`);
+      verdict.textContent = head.about;
     }
     id('broke').hidden = !broken;
     if (broken) drawCycle(this.run, id('cycle'), broken.cycle, (k) => this.select(k));

@@ -12,11 +12,12 @@ function stateRecordsOf(run) {
 
 /** Each node's state after everything up to and including `record`. */
 function stateAt(run, record) {
-  const nodes = Array.from({ length: run.nodes }, () => ({ role: 'not started', incarnation: 0, kept: {}, raw: {} }));
+  const nodes = Array.from({ length: run.nodes }, () => ({ role: run.head.recordings ? 'no event yet' : 'not started', incarnation: 0, kept: {}, raw: {} }));
   for (const i of run.stateRecords ??= stateRecordsOf(run)) {
     if (i > record) break;
     const node = nodes[run.lane[i]], code = run.code(i);
-    if (code === 'start') {
+    // A window of recordings may begin after the start of a node.
+    if (code === 'start' || (run.head.recordings && !node.incarnation)) {
       Object.assign(node, { role: 'up', incarnation: run.incarnation[i], raw: {} });
       delete node.ballot;
     } else if (code === 'down') {
@@ -105,9 +106,10 @@ function incarnationsOf(run) {
   const spans = [], last = new Array(run.lanes).fill(null);
   for (let i = 0; i < run.n; i++) {
     const node = run.lane[i], code = run.code(i);
-    if (code !== 'start' && code !== 'down') continue;
+    const isFirst = run.head.recordings && node < run.nodes && !last[node];
+    if (code !== 'start' && code !== 'down' && !isFirst) continue;
     if (last[node]) last[node].to = i;
-    last[node] = { node, from: i, to: -1, up: code === 'start', power: run.powerLosses.has(i) };
+    last[node] = { node, from: i, to: -1, up: code !== 'down', power: run.powerLosses.has(i) };
     spans.push(last[node]);
   }
   return spans;

@@ -12,7 +12,7 @@ use seedfast_sim::WALL_EPOCH;
 use seedfast_sim::trace::{Actor, Event, EventKind, SendOutcome, TurnCause, UNNUMBERED};
 use std::collections::{HashMap, HashSet};
 
-/// Maximum number of lanes for clients. Further sessions share them.
+/// Maximum number of lanes for clients. Further connections share them.
 const CLIENT_LANES: usize = 6;
 /// A node counts as killed if its recording has no end mark, and another one is longer by this many nanoseconds.
 const KILLED_AFTER: i128 = 1_000_000_000;
@@ -54,8 +54,6 @@ struct EventConverter<'a> {
     /// The id of the next request or response.
     next_id: u64,
     delivered: HashSet<u64>,
-    /// The client's lane of each session.
-    sessions: HashMap<u64, u8>,
     /// Numbers for the connections of all recordings, each of which counts its own.
     connections: HashMap<(usize, u64), u64>,
     /// The client's lane of each of those numbers.
@@ -91,9 +89,8 @@ impl<'a> EventConverter<'a> {
             (TurnCause::Request { message, connection, session, sequence }, Input::Request { bytes, .. }) => {
                 self.renumber(drawn, connection);
                 let (connection, session, sequence) = (*connection, *session, *sequence);
-                let next = (self.sessions.len() % CLIENT_LANES) as u8;
-                let client = *self.sessions.entry(session).or_insert(next);
-                self.clients.insert(connection, client);
+                let next = (self.clients.len() % CLIENT_LANES) as u8;
+                let client = *self.clients.entry(connection).or_insert(next);
                 let sent = self.client_message(drawn.node.0);
                 *message = sent.message;
                 description = process.describe_request(bytes);
