@@ -3,8 +3,8 @@
 use crate::definition::{NodeConfig, NodeConstructor, NodeGroup, ProtocolDefinition, ProtocolSetting};
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, Geometry, NodeId};
-use seedfast_typed::__private::ServingProcess;
-use seedfast_typed::{Typed, TypedProcess, TypedService};
+use seedfast_typed::__private::{ServingProcess, with_loopback};
+use seedfast_typed::{TypedProcess, TypedService};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::marker::PhantomData;
@@ -53,7 +53,7 @@ impl<S: TypedService> Protocol<S> {
         T: TypedService<Message = S::Message, Request = S::Request, Response = S::Response>,
     {
         let factory: NodeConstructor =
-            Arc::new(move |config| Box::new(ServingProcess(Typed::new(node(config), config.nodes))));
+            Arc::new(move |config| Box::new(ServingProcess(with_loopback(node(config), config.nodes))));
         self.with_group(NodeGroup { count, factory, serves_clients: true, formatter: None })
     }
 
@@ -67,7 +67,7 @@ impl<S: TypedService> Protocol<S> {
         T: TypedProcess<Message = S::Message> + 'static,
     {
         let factory: NodeConstructor =
-            Arc::new(move |config| Box::new(Typed::new(node(config), config.nodes)));
+            Arc::new(move |config| Box::new(with_loopback(node(config), config.nodes)));
         self.with_group(NodeGroup { count, factory, serves_clients: false, formatter: None })
     }
 

@@ -26,5 +26,6 @@ pub use wal::{TypedWal, TypedWalEvent};
 /// What the other crates of Seedfast need. It may change in any release.
 #[doc(hidden)]
 pub mod __private {
+    pub use crate::process::with_loopback;
     pub use crate::service::{MALFORMED_REQUEST, ServingProcess};
 }

@@ -12,6 +12,12 @@ use std::fmt::{Debug, Display};
 use std::io::Write;
 use std::marker::PhantomData;
 
+/// The timer that delivers the messages of a node to itself, so that they get a turn and an end of burst of their own.
+const LOOPBACK: TimerId = TimerId(u16::MAX - 1);
+
+/// The encoded messages of a node to itself; `None` if they are discarded.
+type LoopbackQueue = Option<Vec<Vec<u8>>>;
+
 /// One node of a protocol. Each call is one turn.
 pub trait TypedProcess: Sized {
     /// The messages between nodes. Traces show their `Debug` form. The variant of an enum is the [`Kind`] of the
@@ -57,13 +63,20 @@ pub struct Context<'a, P> {
     pub random: &'a mut Random,
     /// The outputs of the turn, for storage, responses and probes.
     pub out: &'a mut Outbox,
+    loopback: &'a mut LoopbackQueue,
     protocol: PhantomData<P>,
 }
 
 impl<P: TypedProcess> Context<'_, P> {
-    /// Sends a message to another node.
+    /// Sends a message. A node of a `Protocol` may be its own receiver; under [`Typed::new`] such a message is discarded.
     pub fn send(&mut self, to: NodeId, message: &P::Message) {
-        self.multicast(PeerSet::one(to), message);
+        match self.loopback {
+            Some(queue) if to == self.node => {
+                queue.push(encode(message, self.out.buffer()).to_vec());
+                self.set_timer(LOOPBACK, Duration::ZERO);
+            }
+            _ => self.multicast(PeerSet::one(to), message),
+        }
     }
 
     /// Sends a message to all other nodes.
@@ -107,13 +120,19 @@ pub struct Typed<P> {
     node: NodeId,
     nodes: PeerSet,
     random: Random,
+    loopback: LoopbackQueue,
+}
+
+/// Wraps a node that receives the messages which it sends to itself.
+pub fn with_loopback<P: TypedProcess>(protocol: P, nodes: PeerSet) -> Typed<P> {
+    Typed { loopback: Some(Vec::new()), ..Typed::new(protocol, nodes) }
 }
 
 impl<P: TypedProcess> Typed<P> {
     /// Wraps one node of a cluster that consists of `nodes`.
     pub fn new(protocol: P, nodes: PeerSet) -> Self {
         // `Start` replaces the id and the generator before the protocol runs.
-        Typed { protocol, node: NodeId(0), nodes, random: Random::from_seed(0) }
+        Typed { protocol, node: NodeId(0), nodes, random: Random::from_seed(0), loopback: None }
     }
 
     /// Returns the state of the node.
@@ -123,8 +142,8 @@ impl<P: TypedProcess> Typed<P> {
 
     /// Returns the node with the context of one turn.
     pub(crate) fn enter<'a>(&'a mut self, now: Now, out: &'a mut Outbox) -> (&'a mut P, Context<'a, P>) {
-        let Typed { protocol, node, nodes, random } = self;
-        (protocol, Context { node: *node, nodes: *nodes, now, random, out, protocol: PhantomData })
+        let Typed { protocol, node, nodes, random, loopback } = self;
+        (protocol, Context { node: *node, nodes: *nodes, now, random, out, loopback, protocol: PhantomData })
     }
 }
 
@@ -142,6 +161,11 @@ impl<P: TypedProcess> Process for Typed<P> {
                 Err(_) if group != GroupId(0) => protocol.receive_embedded(input, cx),
                 Err(_) => {}
             },
+            Input::Timer { id: LOOPBACK } if let Some(frames) = cx.loopback.as_mut().map(std::mem::take) => {
+                for message in frames.iter().flat_map(|frame| decode(frame)) {
+                    protocol.receive(cx.node, message, cx);
+                }
+            }
             Input::Timer { id } => protocol.timer(id, cx),
             input => protocol.input(input, cx),
         }

@@ -10,12 +10,14 @@ impl TypedProcess for Witness {
     type Message = ();
 
     fn start(&mut self, _: &Start, cx: &mut Context<'_, Self>) {
+        cx.send(cx.node, &());
+    }
+
+    fn receive(&mut self, _: NodeId, (): (), cx: &mut Context<'_, Self>) {
         if self.0 == 0 {
             cx.out.halt("it has no weight");
         }
     }
-
-    fn receive(&mut self, _: NodeId, (): (), _: &mut Context<'_, Self>) {}
 
     fn input(&mut self, input: Input, _: &mut Context<'_, Self>) {
         assert!(ReplyTo::of(&input).is_none(), "a witness got a request");
