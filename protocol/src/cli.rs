@@ -134,6 +134,10 @@ fn simulate(
 ) -> ExitCode {
     let adapt = |parser: clap::Command| {
         let parser = parser.mut_subcommands(|command| command.mut_args(without_cluster_files));
+        let parser = parser.mut_subcommand("explore", |explore| {
+            explore
+                .mut_arg("scenario", |scenario| scenario.required(false).default_value(scenarios[0].name()))
+        });
         #[cfg(feature = "serve")]
         let parser = crate::serve::with_commands(parser);
         introduced(parser, program, protocol)

@@ -20,6 +20,8 @@ mod writer;
 pub(crate) use damage::DamageFilter;
 pub use error::LogError;
 pub(crate) use format::format;
+#[cfg(feature = "sim")]
+pub(crate) use operations::is_write;
 
 use operations::JournalOperations;
 use recovery::LogRecovery;

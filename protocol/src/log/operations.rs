@@ -82,6 +82,6 @@ impl JournalOperations {
     }
 }
 
-fn is_write(output: &Output) -> bool {
+pub(crate) fn is_write(output: &Output) -> bool {
     matches!(output, Output::Submit { chain, .. } if chain.iter().any(|step| matches!(step, Step::Write { .. })))
 }

@@ -40,7 +40,10 @@ pub(crate) fn call<S: TypedService>(
 
 /// Returns the nodes to which the request may be sent.
 fn servers(definition: &ProtocolDefinition, options: &CallArgs) -> Result<Cluster, ExitError> {
-    let mut cluster = members::or_default(definition, options.cluster.as_ref());
+    let mut cluster = match options.port {
+        Some(port) => members::loopback(definition.size(), port).parse().map_err(ExitError::usage)?,
+        None => members::or_default(definition, options.cluster.as_ref()),
+    };
     if let Some(node) = options.id {
         cluster.replicas = vec![cluster.replica(node).map_err(ExitError::usage)?.clone()];
     }

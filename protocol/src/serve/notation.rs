@@ -1,15 +1,34 @@
 //! Requests as they are typed: in the form of a derived `Debug`, in RON, or in JSON.
 
-use serde::de::DeserializeOwned;
+use serde::de::{Deserialize, DeserializeOwned, Deserializer};
+
+/// A value, and a field that its type does not have. Serde skips such a field, and the user would send another request
+/// than the intended one.
+struct ParsedRequest<T> {
+    value: T,
+    ignored: Option<String>,
+}
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for ParsedRequest<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut ignored = None;
+        let value = serde_ignored::deserialize(deserializer, |path| ignored = Some(path.to_string()))?;
+        Ok(ParsedRequest { value, ignored })
+    }
+}
 
 /// Parses a request. The error lists the variants if the type is an enum.
 pub(super) fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+    let complete = |parsed: ParsedRequest<T>| match parsed.ignored {
+        Some(field) => Err(format!("`{text}` is not a request: it has no field `{field}`")),
+        None => Ok(parsed.value),
+    };
     let ron_error = match ron::from_str(&to_ron(text)) {
-        Ok(value) => return Ok(value),
+        Ok(parsed) => return complete(parsed),
         Err(error) => error,
     };
     let json_error = match serde_json::from_str(text) {
-        Ok(value) => return Ok(value),
+        Ok(parsed) => return complete(parsed),
         Err(error) => error,
     };
     let why = match ron_error.code {
@@ -89,6 +108,13 @@ mod tests {
         let (ron, json) = (ron::to_string(&request).unwrap(), serde_json::to_string(&request).unwrap());
         for text in [format!("{request:?}"), format!("{request:#?}\r\n"), ron, json] {
             assert_eq!(parse(&text).as_ref(), Ok(&request));
+        }
+    }
+
+    #[test]
+    fn an_unknown_field_is_refused() {
+        for text in ["Lease { ownr: Some('a') }", r#"{"ownr": "a"}"#] {
+            assert!(parse::<Lease>(text).unwrap_err().ends_with("no field `ownr`"));
         }
     }
 

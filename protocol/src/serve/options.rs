@@ -188,6 +188,9 @@ pub(crate) struct CallArgs {
     /// The nodes to try, as for `format` [default: the cluster of `local`]
     #[arg(long, value_name = "LIST")]
     pub(super) cluster: Option<Cluster>,
+    /// The --port with which `local` was started
+    #[arg(long, conflicts_with = "cluster", value_parser = clap::value_parser!(u16).range(1..=64_000))]
+    pub(super) port: Option<u16>,
     /// Send the request only to this node
     #[arg(long, value_name = "N", value_parser = cluster::node)]
     pub(super) id: Option<NodeId>,

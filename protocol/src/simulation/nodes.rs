@@ -1,7 +1,7 @@
 //! Shares the processes of a run between the world, which runs them, and the judges, which read their state.
 
 use crate::definition::InspectableProcess;
-use crate::log::DamageFilter;
+use crate::log::{DamageFilter, is_write};
 use seedfast_boundary::{Geometry, Input, Kind, NodeId, Now, Outbox, Output, Process};
 use seedfast_sim::Damage;
 use seedfast_typed::TypedProcess;
@@ -36,6 +36,7 @@ struct NodeRecord {
     damage_filter: DamageFilter,
     /// Whether a fault has broken it permanently.
     is_broken: bool,
+    has_written: bool,
     /// The reasons of its halts since the faults have ended.
     halts: Vec<String>,
 }
@@ -49,8 +50,12 @@ pub(super) struct RunningNodes {
 
 impl RunningNodes {
     pub(super) fn new(nodes: usize, geometry: &Geometry) -> Self {
-        let record =
-            || NodeRecord { damage_filter: DamageFilter::new(geometry), is_broken: false, halts: Vec::new() };
+        let record = || NodeRecord {
+            damage_filter: DamageFilter::new(geometry),
+            is_broken: false,
+            has_written: false,
+            halts: Vec::new(),
+        };
         RunningNodes {
             records: (0..nodes).map(|_| Rc::new(record().into())).collect(),
             processes: BTreeMap::new(),
@@ -66,6 +71,11 @@ impl RunningNodes {
     /// Notes that a node may never start again, through no fault of the protocol.
     pub(super) fn set_broken(&self, node: NodeId) {
         self.records[usize::from(node.0)].borrow_mut().is_broken = true;
+    }
+
+    /// Whether any node has submitted a write to its device.
+    pub(super) fn has_written(&self) -> bool {
+        self.records.iter().any(|record| record.borrow().has_written)
     }
 
     pub(super) fn healed(&self) {
@@ -143,6 +153,7 @@ impl Process for WatchedProcess {
         record.damage_filter.before_turn(&input);
         self.process.borrow_mut().turn(now, input, out);
         record.damage_filter.after_turn(out.outputs());
+        record.has_written = record.has_written || out.outputs().iter().any(is_write);
         record.halts.extend(out.outputs().iter().find_map(|output| match output {
             Output::Halt { why } => Some(String::from_utf8_lossy(why).into_owned()),
             _ => None,

@@ -46,7 +46,11 @@ impl ProtocolScene {
                 1 => "the node".to_owned(),
                 count => format!("the cluster of {count} nodes"),
             };
-            let what = format!("{nodes} stalled for {recovery:?} without any fault: {what}");
+            let mut what = format!("{nodes} stalled for {recovery:?} without any fault: {what}");
+            if !self.running.has_written() {
+                what +=
+                    "; no node has written to its device (a log needs `open` in `start`, and every input)";
+            }
             return Some(FailureRecord::new("progress", what));
         }
         let state = self.running.state();
