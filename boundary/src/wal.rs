@@ -19,6 +19,7 @@ use crate::codec::{Reader, Write};
 use crate::{
     Buffer, Completion, DeviceId, Durability, Failure, Geometry, OperationId, Outbox, Range, Start, Step,
 };
+use alloc::borrow::Cow;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::fmt;
@@ -27,6 +28,8 @@ use core::fmt;
 const HEADER: usize = 12;
 /// Number of bytes that recovery reads at once.
 const CHUNK: u64 = 64 << 10;
+/// Maximum capacity in bytes of a body whose memory the next write reuses.
+const MAX_REUSED_BODY: usize = 64 << 10;
 
 /// The progress of a [`Wal`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -166,7 +169,7 @@ impl Wal {
             WalPhase::Idle => {}
             _ => return Ok(()),
         }
-        let Some((body, last)) = self.queued.pop_front() else { return Ok(()) };
+        let Some((mut body, last)) = self.queued.pop_front() else { return Ok(()) };
         let size = self.aligned(HEADER + body.len());
         let fits = |_: &u32| size <= self.geometry.capacity - self.end;
         let Some(length) = u32::try_from(body.len()).ok().filter(fits) else {
@@ -180,6 +183,10 @@ impl Wal {
         bytes.resize(size as usize, 0);
         self.write(bytes.freeze(), out);
         self.end += size;
+        if self.body.is_empty() && body.capacity() <= MAX_REUSED_BODY {
+            body.clear();
+            self.body = body;
+        }
         self.phase = WalPhase::Writing(last);
         Ok(())
     }
@@ -198,10 +205,14 @@ impl Wal {
             return Ok(None);
         }
         match (core::mem::replace(&mut self.phase, WalPhase::Idle), result) {
-            (WalPhase::Draining, Completion::Done) => Ok(self.scan(Vec::new(), Vec::new(), out)),
+            (WalPhase::Draining, Completion::Done) => Ok(self.scan(Cow::default(), Vec::new(), out)),
+            // Most of the first chunk is usually blank, so it is not copied.
+            (WalPhase::Reading { unread, records }, Completion::Data(bytes)) if unread.is_empty() => {
+                Ok(self.scan(Cow::Borrowed(bytes), records, out))
+            }
             (WalPhase::Reading { mut unread, records }, Completion::Data(bytes)) => {
                 unread.extend_from_slice(bytes);
-                Ok(self.scan(unread, records, out))
+                Ok(self.scan(Cow::Owned(unread), records, out))
             }
             (WalPhase::Erasing(records), Completion::Done) => Ok(Some(WalEvent::Recovered(records))),
             (WalPhase::Writing(number), Completion::Done) => Ok(Some(WalEvent::Durable(number))),
@@ -211,7 +222,12 @@ impl Wal {
     }
 
     /// Takes the records of the valid writes at the front of `unread`, then reads on or ends recovery.
-    fn scan(&mut self, mut unread: Vec<u8>, mut records: Vec<Buffer>, out: &mut Outbox) -> Option<WalEvent> {
+    fn scan(
+        &mut self,
+        unread: Cow<'_, [u8]>,
+        mut records: Vec<Buffer>,
+        out: &mut Outbox,
+    ) -> Option<WalEvent> {
         let mut at = 0;
         loop {
             match self.next_write(&unread[at..]) {
@@ -232,6 +248,7 @@ impl Wal {
                     return None;
                 }
                 NextWrite::Incomplete => {
+                    let mut unread = unread.into_owned();
                     unread.drain(..at);
                     let at = self.end + unread.len() as u64;
                     let length = self.aligned(CHUNK as usize).min(self.geometry.capacity - at);

@@ -265,7 +265,9 @@ impl Scene for ProcessClusterScene {
         let Seen { at, node, incarnation, kind: ObservationKind::LOG, bytes, .. } = seen else {
             return Ok(());
         };
-        let text = String::from_utf8_lossy(bytes).into_owned();
+        // The strict conversion is much faster on ASCII.
+        let text =
+            str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes).into_owned(), str::to_owned);
         let line = LogLine { at, node, name: node.to_string(), incarnation, text };
         self.strikes.line(&line);
         if self.failures.is_empty() {

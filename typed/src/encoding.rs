@@ -1,20 +1,46 @@
 //! The format of messages, requests and responses: postcard, followed by its XXH3-64.
 
+use postcard::ser_flavors::Flavor;
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_boundary::codec::Malformed;
 use seedfast_boundary::{Buffer, BufferMut};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+/// Appends to a vector. Most integers have one byte, for which postcard's own flavors call `memcpy`.
+struct VecFlavor<'a>(&'a mut Vec<u8>);
+
+impl Flavor for VecFlavor<'_> {
+    type Output = ();
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.0.push(byte);
+        Ok(())
+    }
+
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        match bytes {
+            [byte] => self.0.push(*byte),
+            _ => self.0.extend_from_slice(bytes),
+        }
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<()> {
+        Ok(())
+    }
+}
+
 /// Encodes `value` into an empty buffer.
 ///
 /// # Panics
 /// If postcard cannot encode the type, such as one with `#[serde(flatten)]`.
 pub fn encode(value: &impl Serialize, mut buffer: BufferMut) -> Buffer {
-    let mut bytes =
-        postcard::to_extend(value, std::mem::take(&mut *buffer)).expect("postcard supports the type");
-    bytes.extend(xxh3_64(&bytes).to_le_bytes());
-    *buffer = bytes;
+    let bytes = &mut *buffer;
+    postcard::serialize_with_flavor(value, VecFlavor(bytes)).expect("postcard supports the type");
+    bytes.extend_from_slice(&xxh3_64(bytes).to_le_bytes());
     buffer.freeze()
 }
 

@@ -2,7 +2,7 @@
 
 use crate::{decode, encode};
 use seedfast_boundary::wal::{Wal, WalEvent};
-use seedfast_boundary::{BufferMut, DeviceId, Input, Outbox, Start};
+use seedfast_boundary::{Buffer, BufferMut, DeviceId, Input, Outbox, Start};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::VecDeque;
@@ -26,11 +26,13 @@ pub struct TypedWal<R> {
     wal: Option<Wal>,
     /// The records to return, each with its number.
     pending: VecDeque<(u64, R)>,
+    /// The last record, whose memory the next one reuses.
+    encoded: Buffer,
 }
 
 impl<R> Default for TypedWal<R> {
     fn default() -> Self {
-        TypedWal { wal: None, pending: VecDeque::new() }
+        TypedWal { wal: None, pending: VecDeque::new(), encoded: Buffer::new() }
     }
 }
 
@@ -42,16 +44,22 @@ impl<R: Serialize + DeserializeOwned> TypedWal<R> {
 
     /// Appends a record, which [`input`](Self::input) returns when it is durable. The records of a burst share a write.
     pub fn append(&mut self, record: R) {
-        if let Some(wal) = &mut self.wal {
-            self.pending.push_back((wal.append(&encode(&record, BufferMut::new())), record));
+        if let Some(number) = self.add(&record) {
+            self.pending.push_back((number, record));
         }
     }
 
     /// Appends a record that may be lost. It causes no write but joins the next one, and only recovery returns it.
     pub fn append_lazily(&mut self, record: &R) {
-        if let Some(wal) = &mut self.wal {
-            wal.append(&encode(record, BufferMut::new()));
-        }
+        self.add(record);
+    }
+
+    /// Adds a record to the next write and returns its number, unless the log has stopped.
+    fn add(&mut self, record: &R) -> Option<u64> {
+        let wal = self.wal.as_mut()?;
+        let buffer = BufferMut::try_from(std::mem::take(&mut self.encoded)).unwrap_or_default();
+        self.encoded = encode(record, buffer);
+        Some(wal.append(&self.encoded))
     }
 
     /// Whether every record of [`append`](Self::append) has been returned.

@@ -55,7 +55,12 @@ impl LogLine {
 
     /// Returns the text behind the first occurrence of `marker`.
     pub fn after(&self, marker: &str) -> Option<&str> {
-        self.text.split_once(marker).map(|(_, rest)| rest)
+        // `split_once` analyses the marker in every call, which takes longer than scanning a line.
+        let marker = marker.as_bytes();
+        let Some(last) = marker.len().checked_sub(1) else { return Some(&self.text) };
+        let is_marker = |part: &[u8]| part[0] == marker[0] && part[last] == marker[last] && part == marker;
+        let start = self.text.as_bytes().windows(marker.len()).position(is_marker)?;
+        self.text.get(start + marker.len()..)
     }
 
     /// Returns the value of a field of JSON or logfmt, as it was printed but without its quotes. Of several fields with

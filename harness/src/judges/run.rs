@@ -225,7 +225,10 @@ impl LogJudge {
                 }
                 LogRule::AtEnd(_) | LogRule::Eventually(..) => None,
             };
-            failures.extend(wrong.map(|failure| of_judge(name, failure)));
+            // A record is large, and `extend` would copy its space for every line.
+            if let Some(failure) = wrong {
+                failures.push(of_judge(name, failure));
+            }
         }
         if failures.is_empty() {
             self.evaluate_liveness();

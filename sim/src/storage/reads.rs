@@ -10,7 +10,7 @@ use crate::disk::DeviceModel;
 use seedfast_boundary::{Buffer, Completion, Failure, Range};
 use twox_hash::XxHash3_64;
 
-/// Reads of more than this many bytes are long. The pool of the outbox keeps no buffers of that size.
+/// Reads of at least this many bytes are long, as are those with which a `Wal` recovers.
 const LONG: u64 = 64 << 10;
 /// Maximum number of buffers that are kept for reuse.
 const MOST_BUFFERS: usize = 8;
@@ -71,7 +71,7 @@ impl StorageModel {
         let draws = self.submissions[s].timing.part(READ_MIX);
         let device = &self.nodes[n].devices[usize::from(self.submissions[s].device)];
         let landed = |unit| draws.bits(unit) & 1 == 0;
-        let (hash, bytes) = if range.length <= LONG {
+        let (hash, bytes) = if range.length < LONG {
             let mut bytes = cx.out.buffer();
             bytes.resize(range.length as usize, 0);
             device.read(range, landed, |at, part| bytes[at..][..part.len()].copy_from_slice(part));
