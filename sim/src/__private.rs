@@ -1,5 +1,6 @@
 //! What only the crates of Seedfast need of this one. It may change in any release.
 
+pub use crate::behaviours::{BehaviourId, BehaviourSet, MAX_BEHAVIOURS};
 pub use crate::context::writes::DescribedWrite;
 pub use crate::decoded::notices::{KernelNotice, KillCause, NOTICE, VIOLATION};
 pub use crate::decoded::places::{SwitchPlace, SwitchPlacePart};
@@ -15,7 +16,7 @@ pub use crate::strike::sentence::{reset_sentence, strike_sentence, with_reasons}
 pub use crate::suite::{RunActivity, SuiteTest, TEST_TURNS, TestEnding, TestExecution};
 pub use crate::trees::{BTreeMap, BTreeSet, TreeEntry};
 pub use crate::world::boot::{continue_boot, wake_all_nodes};
-pub use crate::world::with_described_writes;
+pub use crate::world::{with_described_writes, with_new_behaviours};
 
 /// The name of a program's first thread in a snapshot.
 pub const MAIN_THREAD: &str = "thread main";

@@ -8,6 +8,7 @@ pub(crate) mod writes;
 
 pub(crate) use event::{MessageInTransit, QueuedEvent, StreamPayload};
 
+use crate::behaviours::BehaviourTracker;
 use crate::draw::SeedKeys;
 use crate::effects::EffectCounters;
 use crate::outcome::Broken;
@@ -29,6 +30,8 @@ pub(crate) struct WorldContext {
     pub(crate) out: Outbox,
     /// `None` unless the descriptions of writes are collected.
     pub(crate) writes: Option<Vec<writes::DescribedWrite>>,
+    /// `None` unless behaviours are counted.
+    pub(crate) behaviours: Option<BehaviourTracker>,
 }
 
 impl WorldContext {
@@ -41,6 +44,7 @@ impl WorldContext {
             status: RunStatus::default(),
             out: Outbox::new(true),
             writes: None,
+            behaviours: None,
         }
     }
 

@@ -7,7 +7,9 @@
 
 #[doc(hidden)]
 pub mod __private;
+mod behaviours;
 mod check;
+mod class;
 mod clients;
 mod compat;
 mod context;

@@ -31,6 +31,7 @@ mod turn;
 
 pub use run::{PlanExecutor, RunOutput, RunRequest};
 
+use crate::behaviours::{BehaviourId, BehaviourSet, BehaviourTracker};
 use crate::clients::ClientModel;
 use crate::context::writes::DescribedWrite;
 use crate::context::{QueuedEvent, WorldContext};
@@ -93,6 +94,19 @@ pub fn with_described_writes<T>(
     world.cx.writes = Some(Vec::new());
     let result = run(world);
     (result, world.cx.writes.take().unwrap_or_default())
+}
+
+/// Calls `run`, which runs one plan, adds its behaviours to `seen`, and also returns those that are new.
+pub fn with_new_behaviours<T>(
+    world: &mut World,
+    seen: &mut BehaviourSet,
+    run: impl FnOnce(&mut World) -> T,
+) -> (T, Vec<BehaviourId>) {
+    world.cx.behaviours = Some(BehaviourTracker::new(std::mem::take(seen)));
+    let result = run(world);
+    let (all, new) = world.cx.behaviours.take().map(BehaviourTracker::finish).unwrap_or_default();
+    *seen = all;
+    (result, new)
 }
 
 impl World {

@@ -81,6 +81,7 @@ pub(crate) fn explore(
         if options.no_regressions { " --no-regressions" } else { "" }
     );
     let settings = RunSettings {
+        until_flat: false,
         campaign,
         base: SeedBase::Given,
         regressions: Vec::from_iter(tries_regressions.then(|| regression::directory_of(scenario.name()))),

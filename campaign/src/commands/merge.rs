@@ -9,6 +9,7 @@ use crate::base::text::{Console, count};
 use crate::base::user_error::UserError;
 use crate::base::{identity, names};
 use crate::commands::state::{FILE, SavedCampaign};
+use crate::engine::behaviours::{BehaviourCurve, CurvePart};
 use crate::engine::campaign::{Findings, Sums};
 use crate::engine::collect::MISMATCHES;
 use crate::engine::refusal::Refusals;
@@ -223,6 +224,7 @@ fn add_up(scenarios: &[&'static dyn Scenario], parts: Vec<CampaignPart>) -> Resu
     let effort = format!("in {} ({} together)", count(parts.len() as u64, "part"), human(work.as_nanos()));
     let mut conclusion = Conclusion::new(findings, refusals, effort);
     conclusion.add_regressions(regressions(&parts));
+    conclusion.behaviours = curve(&parts);
     let mut missing = missing(&parts);
     if let Some(census) = &first.kept.explored {
         let mut coverage = ScheduleCoverage::none(census);
@@ -237,6 +239,18 @@ fn add_up(scenarios: &[&'static dyn Scenario], parts: Vec<CampaignPart>) -> Resu
     }
     conclusion.missing = missing;
     Ok(Merged { conclusion, work, parts })
+}
+
+/// Returns the curve of all parts, unless their scenarios differ: the seeds of one say nothing about another.
+fn curve(parts: &[CampaignPart]) -> Option<BehaviourCurve> {
+    let mut counted = Vec::new();
+    for CampaignPart { kept, .. } in parts {
+        if kept.scenarios != parts[0].kept.scenarios {
+            return None;
+        }
+        counted.push(CurvePart { behaviours: &kept.behaviours, span: kept.span(), seeds: kept.sums.seeds });
+    }
+    BehaviourCurve::of(&counted)
 }
 
 /// Returns the regressions of all parts, with their bundles where the parts are now.

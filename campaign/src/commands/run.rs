@@ -53,6 +53,7 @@ pub(crate) struct RunSettings {
     pub(crate) command: String,
     /// The schedules, if the campaign is an exploration.
     pub(crate) explored: Option<(Arc<dyn NumberedSchedules>, Census)>,
+    pub(crate) until_flat: bool,
 }
 
 /// What has determined the first seed.
@@ -124,6 +125,11 @@ pub(crate) fn conduct(
         console.note(&note);
     }
     opened.state.space = setting.explored.as_ref().map(|(space, _)| space.clone());
+    if setting.explored.is_some() {
+        // Schedules are no random sample, so their curve would say nothing about later ones.
+        opened.state.behaviours.clear();
+    }
+    opened.state.until_flat = setting.until_flat;
     opened.state.has_given_limit = options.limit.is_some();
     opened.state.has_default_reruns = options.rerun.is_none();
     // A script that asks only for the verdict does not pay for a diagnostic replay.
@@ -383,6 +389,13 @@ fn setting(
             "every scenario has a planted bug, so none is run by default; name the scenarios to run",
         ));
     }
+    let until_flat = options.until_flat;
+    if until_flat && let Some(programs) = chosen.iter().find(|scenario| scenario.executor().is_some()) {
+        return Err(UserError::new(format!(
+            "--until-flat counts the behaviours of protocols, and `{}` runs programs; use --for or --seeds instead",
+            programs.name()
+        )));
+    }
     let ((first, end), base) = match seeds::bounds(options.seeds) {
         _ if options.fresh => super::fresh::bounds(options)?,
         (first, end, true) => ((first, end), SeedBase::Build),
@@ -401,15 +414,16 @@ fn setting(
             count(end - first, "seed")
         )));
     }
-    campaign.limit = campaign.limit.or(options.seeds.is_none().then_some(DEFAULT_DURATION));
+    campaign.limit = campaign.limit.or((options.seeds.is_none() && !until_flat).then_some(DEFAULT_DURATION));
     let mut words = vec!["run".to_owned()];
     words.extend(
         options.scenarios.iter().map(|name| parameters::scenario_words(&parameters::with_given(name))),
     );
     words.extend(options.seeds.map(|_| format!("--seeds {first}..{end}")));
     words.extend((options.fresh && options.seeds.is_none()).then(|| "--fresh".to_owned()));
+    words.extend(until_flat.then(|| "--until-flat".to_owned()));
     words.extend(options.no_regressions.then(|| "--no-regressions".to_owned()));
-    Ok(RunSettings { campaign, base, regressions, command: words.join(" "), explored: None })
+    Ok(RunSettings { campaign, base, regressions, command: words.join(" "), explored: None, until_flat })
 }
 
 /// Describes what is about to be run, and how to run the same again.
@@ -429,9 +443,10 @@ fn opening(setting: &RunSettings) -> String {
     let until = if span.end == u64::MAX { String::new() } else { format!(" to {}", span.end - 1) };
     let shard = if span.shard == Shard::WHOLE { String::new() } else { format!(", shard {}", span.shard) };
     let limit = limit.map_or_else(String::new, |limit| format!(", for {}", human(limit.as_nanos())));
+    let flat = if setting.until_flat { ", until flat" } else { "" };
     let runs = match &setting.explored {
         Some(_) => format!("exploring {what}, {}", count(span.end, "schedule")),
         None => format!("running {what}, seeds from {}{base}{until}", span.first),
     };
-    format!("{}\n{runs}{shard}{limit}, {}\n\n", identity::banner(), count(*jobs as u64, "job"))
+    format!("{}\n{runs}{shard}{limit}{flat}, {}\n\n", identity::banner(), count(*jobs as u64, "job"))
 }

@@ -12,6 +12,7 @@ use crate::base::text::count;
 use crate::base::user_error::UserError;
 use crate::base::{files, interrupt};
 use crate::commands::run::RunSettings;
+use crate::engine::behaviours::ScenarioBehaviours;
 use crate::engine::campaign::{Campaign, CampaignState, Stuck, Sums};
 use crate::engine::refusal::Refusals;
 use crate::engine::regressions::TriedRegression;
@@ -41,7 +42,9 @@ const FORMAT_WITH_INPUTS: &str = "seedfast campaign, format 3";
 /// The format that adds `evidence`, and whose failures have bundles of format 5.
 const FORMAT_WITH_EVIDENCE: &str = "seedfast campaign, format 4";
 /// The format that adds known failures, regressions and requests, and whose failures have bundles of format 6.
-const NEWEST_FORMAT: &str = "seedfast campaign, format 5";
+const FORMAT_WITH_KINDS: &str = "seedfast campaign, format 5";
+/// The format that adds `behaviours`.
+const NEWEST_FORMAT: &str = "seedfast campaign, format 6";
 /// Minimum time between two saves.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// A save takes at most one part in this number of the campaign's time.
@@ -78,6 +81,9 @@ pub(crate) struct SavedCampaign {
     pub(crate) stuck: Option<SavedStuck>,
     /// The results so far.
     pub(crate) sums: Sums,
+    /// The behaviours of each scenario; empty if they were not counted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) behaviours: Vec<ScenarioBehaviours>,
     /// The seeds that could not be run.
     #[serde(default, skip_serializing_if = "Refusals::is_empty")]
     pub(crate) refusals: Refusals,
@@ -123,6 +129,7 @@ impl SavedCampaign {
             wall_nanos: 0,
             stuck: None,
             sums: Sums::none(campaign.scenarios.len()),
+            behaviours: Vec::new(),
             refusals: Refusals::default(),
             regressions: Vec::new(),
             _guided: IgnoredAny,
@@ -142,14 +149,16 @@ impl SavedCampaign {
             .signatures
             .values()
             .flat_map(|signature| signature.examples.iter().chain([&signature.quickest]));
-        let is_newest = failures.clone().any(|failure| failure.bundle.format == bundle::NEWEST_FORMAT)
+        let has_kinds = failures.clone().any(|failure| failure.bundle.format == bundle::NEWEST_FORMAT)
             || self.sums.tallies.iter().any(|tally| !tally.known.is_empty() || tally.unlisted > 0)
             || self.explored.as_ref().is_some_and(|census| census.requests.is_some())
             || !self.regressions.is_empty();
         let of_failures = Vec::from_iter(failures.filter_map(|failure| failure.bundle.inputs.as_ref()));
         let has_evidence = self.sums.tallies.iter().any(|tally| !tally.evidence.is_empty());
-        let format = if is_newest {
+        let format = if !self.behaviours.is_empty() {
             NEWEST_FORMAT
+        } else if has_kinds {
+            FORMAT_WITH_KINDS
         } else if has_evidence || of_failures.iter().any(|inputs| inputs.machine.is_some()) {
             FORMAT_WITH_EVIDENCE
         } else if !self.inputs.is_empty() || !of_failures.is_empty() || self.explored.is_some() {
@@ -195,12 +204,19 @@ impl SavedCampaign {
         let text = fs::read_to_string(&path).map_err(|error| wrong(files::plain(&error)))?;
         let head: Head = serde_json::from_str(&text)
             .map_err(|_| wrong("it is not the file of a campaign; name another directory".to_owned()))?;
-        if ![FORMAT, FORMAT_WITH_REFUSALS, FORMAT_WITH_INPUTS, FORMAT_WITH_EVIDENCE, NEWEST_FORMAT]
-            .contains(&head.format.as_str())
+        if ![
+            FORMAT,
+            FORMAT_WITH_REFUSALS,
+            FORMAT_WITH_INPUTS,
+            FORMAT_WITH_EVIDENCE,
+            FORMAT_WITH_KINDS,
+            NEWEST_FORMAT,
+        ]
+        .contains(&head.format.as_str())
         {
             let format = head.format;
             return Err(wrong(format!(
-                "it is `{format}`, this build reads `{FORMAT}` and formats 2 to 5; use the build that wrote it"
+                "it is `{format}`, this build reads `{FORMAT}` and formats 2 to 6; use the build that wrote it"
             )));
         }
         let kept: SavedCampaign = serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;
@@ -214,6 +230,7 @@ impl SavedCampaign {
             })
             || kept.first >= kept.end
             || kept.sums.tallies.len() != kept.scenarios.len()
+            || ![0, kept.scenarios.len()].contains(&kept.behaviours.len())
         {
             return Err(wrong("its contents are inconsistent".to_owned()));
         }
@@ -354,7 +371,10 @@ impl StateFile {
                 format!("continuing after {seeds} that were run before in {name}\n")
             });
             let before = found.wall();
-            let state = CampaignState::new(found.sums, found.refusals, before);
+            let mut state = CampaignState::new(found.sums, found.refusals, before);
+            // A campaign that was killed before its first seed has saved no lists.
+            state.behaviours =
+                if state.sums.seeds == 0 { campaign.start().behaviours } else { found.behaviours };
             return Ok(Opened { state_file: Some(state_file), state, note });
         }
         let note = (!found.is_complete).then(|| {
@@ -395,6 +415,7 @@ impl StateFile {
         let began = Instant::now();
         self.kept.sums.clone_from(&state.sums);
         self.kept.refusals.clone_from(&state.refusals);
+        self.kept.behaviours.clone_from(&state.behaviours);
         self.kept.set_format();
         self.kept.wall_nanos = nanos(state.wall);
         self.kept.is_complete = state.is_complete;

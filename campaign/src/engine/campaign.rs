@@ -7,6 +7,7 @@ use crate::base::seeds::SeedRange;
 use crate::base::status::{LONG_RUN, StatusEntry, StatusText};
 use crate::base::user_error::UserError;
 use crate::base::watchdog::{DIAGNOSIS_SLOWDOWN, SUSPENDED, TICK, is_overdue};
+use crate::engine::behaviours::{BehaviourCurve, CurvePart, ScenarioBehaviours};
 use crate::engine::board::{Board, SeedItem};
 use crate::engine::collect::Collector;
 use crate::engine::confirmation::ExplainedRun;
@@ -301,12 +302,20 @@ pub(crate) struct CampaignState {
     pub(crate) found: Vec<FailedSeed>,
     /// The sums to report, if the campaign has ended before a failure could be merged.
     pub(crate) with_pending: Option<Sums>,
+    /// The behaviours of the seeds in `sums`, by scenario; empty if they are not counted.
+    pub(crate) behaviours: Vec<ScenarioBehaviours>,
+    /// Whether the campaign ends once the curve of its behaviours is flat.
+    pub(crate) until_flat: bool,
 }
 
 impl CampaignState {
     /// Returns the state of a campaign that is about to continue.
     pub(crate) fn new(sums: Sums, refusals: Refusals, wall: Duration) -> Self {
         CampaignState { sums, refusals, wall, ..CampaignState::default() }
+    }
+
+    pub(crate) fn curve(&self, span: SeedRange) -> Option<BehaviourCurve> {
+        BehaviourCurve::of(&[CurvePart { behaviours: &self.behaviours, span, seeds: self.sums.seeds }])
     }
 
     fn checkpoint(&self, is_end: bool) -> CampaignCheckpoint<'_> {
@@ -368,7 +377,13 @@ impl Campaign {
 
     /// Returns the state before the first seed.
     pub(crate) fn start(&self) -> CampaignState {
-        CampaignState::new(Sums::none(self.scenarios.len()), Refusals::default(), Duration::ZERO)
+        let mut state =
+            CampaignState::new(Sums::none(self.scenarios.len()), Refusals::default(), Duration::ZERO);
+        // The turns of programs are those of their kernels, which say little about them.
+        if self.scenarios.iter().all(|scenario| scenario.executor().is_none()) {
+            state.behaviours = vec![ScenarioBehaviours::default(); self.scenarios.len()];
+        }
+        state
     }
 
     /// Returns the findings of a state.
@@ -415,7 +430,7 @@ impl Campaign {
         let (mut ticked, mut resumed) = (began, began);
         let status = StatusEntry::empty();
         let is_complete = loop {
-            if collector.state.sums.is_over {
+            if collector.is_over() {
                 // Only seeds after the one that ended the campaign are still running.
                 break true;
             }
@@ -443,7 +458,7 @@ impl Campaign {
                 Err(RecvTimeoutError::Disconnected) => break true,
             }
             if collector.state.found.len() > found && keep(&collector.state).is_break() {
-                break collector.state.sums.is_over;
+                break collector.is_over();
             }
         };
         board.close();

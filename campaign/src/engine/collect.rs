@@ -1,5 +1,6 @@
 //! Collects the reports of workers, which arrive in any order, and merges them in the order of the seeds.
 
+use crate::engine::behaviours::FLAT_SEEDS;
 use crate::engine::board::Board;
 use crate::engine::campaign::{
     Campaign, CampaignError, CampaignProgress, CampaignState, EXAMPLES, MOST_KINDS, Signature, Sums,
@@ -53,6 +54,8 @@ pub(crate) struct Collector<'a> {
     pub(crate) state: CampaignState,
     /// The failures of all seeds below this index have been announced. It does not wait for second runs.
     announced: u64,
+    /// With `until_flat`, the number of seeds after which the campaign ends unless one has a new behaviour.
+    flat_at: Option<u64>,
     ran: u64,
     failed: u64,
 }
@@ -62,17 +65,26 @@ impl<'a> Collector<'a> {
         let ran = state.sums.seeds;
         let failed =
             state.sums.tallies.iter().map(|tally| tally.new_failures()).sum::<u64>() + state.refusals.seeds();
-        Collector { campaign, board, open: BTreeMap::new(), state, announced: ran, ran, failed }
+        let since_new = state.curve(campaign.span).map_or(ran, |curve| curve.seeds_since_new());
+        let flat_at = state.until_flat.then(|| ran - since_new + FLAT_SEEDS);
+        Collector { campaign, board, open: BTreeMap::new(), state, announced: ran, flat_at, ran, failed }
+    }
+
+    /// Whether no further seed is merged. Unlike a failure, a flat curve is not saved as the end, so that the campaign
+    /// can be resumed beyond it.
+    pub(crate) fn is_over(&self) -> bool {
+        self.state.sums.is_over || self.flat_at.is_some_and(|end| self.state.sums.seeds >= end)
     }
 
     pub(crate) fn take(&mut self, reports: Vec<WorkerReport>) -> Result<(), CampaignError> {
         reports.into_iter().try_for_each(|report| self.note(report))?;
         self.announce();
         let before = self.state.sums.seeds / SETTLE;
-        while !self.state.sums.is_over
-            && self.open.get(&self.state.sums.seeds).is_some_and(PendingSeed::is_complete)
-        {
-            let open = self.open.remove(&self.state.sums.seeds).expect("it was just found");
+        while !self.is_over() && self.open.get(&self.state.sums.seeds).is_some_and(PendingSeed::is_complete) {
+            let mut open = self.open.remove(&self.state.sums.seeds).expect("it was just found");
+            if let Some(ran) = &mut open.ran {
+                self.add_behaviours(ran);
+            }
             self.merge(open);
             self.state.sums.seeds += 1;
         }
@@ -82,12 +94,24 @@ impl<'a> Collector<'a> {
         Ok(())
     }
 
+    fn add_behaviours(&mut self, ran: &mut FirstRun) {
+        if let Some(behaviours) = self.state.behaviours.get_mut(ran.item.place)
+            && behaviours.add(ran.item.seed, std::mem::take(&mut ran.behaviours))
+            && self.state.until_flat
+        {
+            self.flat_at = Some(ran.item.index + 1 + FLAT_SEEDS);
+            // Failures beyond the former end now belong to the campaign.
+            self.announce();
+        }
+    }
+
     /// Adds the first failure of each new kind to the state, as soon as no lower seed can precede it.
     fn announce(&mut self) {
         let CampaignState { found, sums, .. } = &mut self.state;
         while let Some(open) =
             self.open.get(&self.announced).filter(|open| open.ran.is_some() || open.is_complete())
             && (self.campaign.keep_going || found.is_empty())
+            && self.flat_at.is_none_or(|end| self.announced < end)
         {
             self.announced += 1;
             let Some(ran) = &open.ran else { continue };
@@ -223,8 +247,8 @@ impl<'a> Collector<'a> {
         let limit = self.campaign.limit;
         let is_ending = !self.campaign.keep_going && !self.state.found.is_empty();
         let of = if is_ending { self.ran } else { self.campaign.span.len() };
-        // A campaign that only a time limit ends has practically unlimited seeds.
-        let of = (limit.is_none() || of < UNBOUNDED).then_some(of);
+        // A campaign that only a time limit or a flat curve ends has practically unlimited seeds.
+        let of = ((limit.is_none() && !self.state.until_flat) || of < UNBOUNDED).then_some(of);
         CampaignProgress { seeds: self.ran, of, failures: self.failed, elapsed, limit }
     }
 }

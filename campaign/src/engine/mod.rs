@@ -1,5 +1,6 @@
 //! Runs many seeds on many workers, and adds up their results. It prints nothing.
 
+pub(crate) mod behaviours;
 pub(crate) mod board;
 pub mod campaign;
 pub(crate) mod collect;

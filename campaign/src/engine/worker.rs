@@ -17,6 +17,7 @@ use crate::run::rerun::{self, Capped, Mismatch, Reference, Subject};
 use crate::run::trial::Trial;
 use crate::run::{execute, monitor};
 use crate::store::bundle::Bundle;
+use seedfast_sim::__private::{BehaviourId, BehaviourSet, with_new_behaviours};
 use seedfast_sim::trace::NoTrace;
 use seedfast_sim::{Outcome, World};
 use serde::{Deserialize, Serialize};
@@ -102,6 +103,8 @@ pub(crate) enum WorkerReport {
 pub(crate) struct FirstRun {
     pub(crate) item: SeedItem,
     pub(crate) outcome: Outcome,
+    /// Its behaviours, except those that its worker has reported for lower seeds.
+    pub(crate) behaviours: Vec<BehaviourId>,
     /// One for each kind.
     pub(crate) failures: Vec<FailedSeed>,
     pub(crate) known: KnownTally,
@@ -129,6 +132,7 @@ pub(super) struct CampaignWork {
     control_deadline: Option<Instant>,
     reruns: RerunSample,
     explains: bool,
+    counts_behaviours: bool,
     shortlist: Mutex<FailureShortlist>,
 }
 
@@ -154,6 +158,7 @@ impl CampaignWork {
                 .map(|(end, limit)| end + limit / CONTROL_OVERTIME),
             reruns: RerunSample::new(campaign, state.has_default_reruns),
             explains: state.explained.is_some(),
+            counts_behaviours: !state.behaviours.is_empty(),
             shortlist: Mutex::new(FailureShortlist::after(&state.sums.signatures)),
         }
     }
@@ -162,6 +167,7 @@ impl CampaignWork {
     pub(super) fn work(&self, worker: usize, reports: &Sender<Vec<WorkerReport>>) {
         let board = &self.board;
         let mut world = World::new();
+        let mut reported = vec![BehaviourSet::default(); self.campaign.scenarios.len()];
         let mut post = ReportBatcher { reports, waiting: Vec::new(), sent: Instant::now() };
         let ended = panics::caught(|| {
             loop {
@@ -169,12 +175,16 @@ impl CampaignWork {
                     WorkerTask::End => return,
                     WorkerTask::Run(item) => {
                         let mut again = None;
-                        match self.watched(worker, item, || self.first(&mut world, worker, item, &mut post)) {
+                        let seen = &mut reported[item.place];
+                        let first = || self.first(&mut world, worker, item, seen, &mut post);
+                        match self.watched(worker, item, first) {
                             Some(Ok((ran, bytes))) => {
                                 again = ran.is_rechecked.then_some((item, bytes, ran.outcome.trace_hash));
                                 post.add(WorkerReport::Ran(Box::new(ran)));
                             }
                             Some(Err(problem)) => {
+                                // The behaviours of this seed are not reported.
+                                *seen = BehaviourSet::default();
                                 post.add(WorkerReport::Refused { item, problem, is_recheck: false })
                             }
                             None => {}
@@ -230,16 +240,25 @@ impl CampaignWork {
         world: &mut World,
         worker: usize,
         item: SeedItem,
+        seen: &mut BehaviourSet,
         post: &mut ReportBatcher<'_>,
     ) -> Result<(FirstRun, Option<Vec<u8>>), UserError> {
         let mut trial = self.trial(world, item)?;
         let subject = Subject { scenario: item.scenario, seed: trial.seed, plan: &trial.plan };
         let mut sink = self.reruns.contains(item).then(|| Capped::new(self.board.room()));
-        let (outcome, reads) = with_reads_of_failure(|| match &mut sink {
-            Some(sink) => subject.run(world, sink),
-            None => subject.run(world, &mut NoTrace),
-        });
+        let mut run = |world: &mut World| {
+            with_reads_of_failure(|| match &mut sink {
+                Some(sink) => subject.run(world, sink),
+                None => subject.run(world, &mut NoTrace),
+            })
+        };
+        let ((outcome, reads), behaviours) = if self.counts_behaviours {
+            with_new_behaviours(world, seen, run)
+        } else {
+            (run(world), Vec::new())
+        };
         let mut ran = self.judge(world, worker, item, &mut trial, outcome?)?;
+        ran.behaviours = behaviours;
         let is_late = self.deadline.is_some_and(|deadline| deadline <= Instant::now());
         ran.is_sampled = sink.is_some() || (is_late && self.reruns.takes_substitute(item));
         ran.is_rechecked = ran.is_sampled;
@@ -347,6 +366,7 @@ impl CampaignWork {
         Ok(FirstRun {
             item,
             outcome,
+            behaviours: Vec::new(),
             failures,
             known,
             requests,

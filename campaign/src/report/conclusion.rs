@@ -5,6 +5,7 @@ use crate::base::hint::ReplayHint;
 use crate::base::interrupt::StopSignal;
 use crate::base::text::{Paint, count, grouped};
 use crate::base::user_error::UserError;
+use crate::engine::behaviours::BehaviourCurve;
 use crate::engine::campaign::{Campaign, CampaignState, Findings, Signature};
 use crate::engine::refusal::Refusals;
 use crate::engine::regressions::{RegressionFailure, RegressionResult, TriedRegression};
@@ -23,6 +24,8 @@ pub(crate) struct Conclusion {
     pub(crate) interruption: Option<Interruption>,
     /// What was covered, if the campaign is an exploration.
     pub(crate) coverage: Option<ScheduleCoverage>,
+    /// `None` if behaviours were not counted.
+    pub(crate) behaviours: Option<BehaviourCurve>,
     /// The time and the machines that it took, as words that follow the number of seeds.
     pub(crate) effort: String,
     pub(crate) saved: report::Saved,
@@ -48,7 +51,8 @@ impl Conclusion {
         let refusals = state.refusals.clone();
         let effort =
             format!("in {} with {}", human(state.wall.as_nanos()), count(campaign.jobs as u64, "job"));
-        Conclusion::new(campaign.findings(state), refusals, effort)
+        let behaviours = state.curve(campaign.span);
+        Conclusion { behaviours, ..Conclusion::new(campaign.findings(state), refusals, effort) }
     }
 
     pub(crate) fn new(findings: Findings, refusals: Refusals, effort: String) -> Self {
@@ -58,6 +62,7 @@ impl Conclusion {
             regressions: Vec::new(),
             interruption: None,
             coverage: None,
+            behaviours: None,
             effort,
             saved: report::Saved::new(),
             investigations: Investigations::new(),

@@ -29,6 +29,9 @@ pub(super) fn text(conclusion: &Conclusion, paint: Paint) -> String {
         let of = if scenarios.len() > 1 { format!(" in {scenario}") } else { String::new() };
         text += &evidence::table(&format!("what was checked{of}"), examined, conclusion.noun(), paint);
     }
+    if let Some(curve) = &conclusion.behaviours {
+        let _ = writeln!(text, "  behaviours: {}", super::behaviours::sentence(curve));
+    }
     let _ = writeln!(text, "  {}", super::summary::extent(conclusion));
     let _ = writeln!(
         text,

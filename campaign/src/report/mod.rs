@@ -2,6 +2,7 @@
 //! Nothing here runs a plan.
 
 pub(crate) mod annotate;
+mod behaviours;
 pub(crate) mod conclusion;
 mod counters;
 mod effects;

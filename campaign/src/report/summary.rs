@@ -1,7 +1,7 @@
 //! A campaign on one screen: what ran, which faults struck, what was checked, and the warnings.
 
 use super::conclusion::Conclusion;
-use super::{effects, evidence, regressions, requests};
+use super::{behaviours, effects, evidence, regressions, requests};
 use crate::base::duration::human;
 use crate::base::text::{Paint, clipped, count, grouped, wrapped};
 use crate::engine::campaign::Findings;
@@ -65,6 +65,8 @@ pub(super) fn text(conclusion: &Conclusion, paint: Paint) -> String {
         if of_requests.is_none() {
             lines.extend(labelled("faults", faults(conclusion), paint));
         }
+        let curve = conclusion.behaviours.iter().map(behaviours::sentence).collect();
+        lines.extend(labelled("behaviours", curve, paint));
         let unreached = labelled("not reached", unreached(conclusion), paint);
         let room = SUMMARY_LINES - 1 - lines.len() - unreached.len() - warnings.len();
         lines.extend(labelled("checked", checked(conclusion, room), paint));

@@ -157,13 +157,13 @@ impl Check {
     fn run_options(&self, mut words: CommandWords) -> Result<RunArgs, UserError> {
         let mut options: RunArgs = self.flags(&mut words)?;
         self.place(&mut options.campaign);
-        let seeds =
-            match options.seeds.or(options.campaign.limit.is_none().then_some(Seeds::Count(self.seeds))) {
-                Some(Seeds::Count(count)) if !options.fresh => {
-                    Some(Seeds::Range(self.first, self.first.saturating_add(count)))
-                }
-                other => other,
-            };
+        let needs_end = options.campaign.limit.is_none() && !options.until_flat;
+        let seeds = match options.seeds.or(needs_end.then_some(Seeds::Count(self.seeds))) {
+            Some(Seeds::Count(count)) if !options.fresh => {
+                Some(Seeds::Range(self.first, self.first.saturating_add(count)))
+            }
+            other => other,
+        };
         let scenarios = vec![self.own_scenario(words, "--seeds selects the seeds")?];
         Ok(RunArgs { scenarios, seeds, ..options })
     }

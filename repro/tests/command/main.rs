@@ -1,5 +1,6 @@
 //! The command `seedfast` and the library behind it, as their users call them.
 
+mod behaviours;
 mod binary;
 mod browser;
 mod check;

@@ -2,6 +2,7 @@
 
 use super::burst::InputBurst;
 use super::clock::LocalClock;
+use crate::behaviours::InputClass;
 use crate::context::{QueuedEvent, WorldContext};
 use crate::deviation::CrashSeverity;
 use crate::effects::{Effect, EffectCounters};
@@ -289,8 +290,12 @@ impl Node {
             cx.effects.count(Effect::Recovery);
         }
         cx.status.attribute_panics(Some(self.id));
+        let class = InputClass::of(&input);
         cx.run_turn(process, now, input, halt_on_panic);
         cx.status.attribute_panics(None);
+        if let Some(behaviours) = &mut cx.behaviours {
+            behaviours.add_turn(self.id, class, cx.out.outputs());
+        }
         if self.slow != 0 {
             self.begin_slow_turn(cx);
             return false;

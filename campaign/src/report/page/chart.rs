@@ -12,10 +12,10 @@ use seedfast_sim::Nanos;
 use std::fmt::Write as _;
 
 /// The edges of the plot, and the height of a fault's row, in the units of the SVG.
-const LEFT: f64 = 64.0;
-const RIGHT: f64 = 1060.0;
-const TOP: f64 = 22.0;
-const BOTTOM: f64 = 222.0;
+pub(super) const LEFT: f64 = 64.0;
+pub(super) const RIGHT: f64 = 1060.0;
+pub(super) const TOP: f64 = 22.0;
+pub(super) const BOTTOM: f64 = 222.0;
 const ROW: f64 = 24.0;
 /// Maximum number of faults that have a row.
 const FAULT_ROWS: usize = 10;

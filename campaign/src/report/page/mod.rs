@@ -1,6 +1,7 @@
 //! A campaign as one HTML file that needs no other, and no script except in its pictures.
 
 mod chart;
+mod curve;
 
 use super::conclusion::Conclusion;
 use super::{counters, effects, evidence, failure, summary};
@@ -78,6 +79,7 @@ pub(crate) fn file(conclusion: &Conclusion, pictures: &CampaignPictures) -> Stri
         ("failures", "Failures", failures(conclusion, pictures)),
         ("requests", "Tests and requests", preformatted(&super::requests::details(conclusion, PLAIN))),
         ("sample", "One of the runs", sample),
+        ("behaviours", "Behaviours", conclusion.behaviours.as_ref().map(curve::figure).unwrap_or_default()),
         ("unreached", "Never reached", unreached(conclusion)),
         ("faults", "Injected faults", faults(conclusion)),
         ("activity", "What ran", activity(conclusion)),
