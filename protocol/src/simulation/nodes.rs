@@ -44,7 +44,8 @@ struct NodeRecord {
 /// The processes that are running.
 pub(super) struct RunningNodes {
     records: Vec<Rc<RefCell<NodeRecord>>>,
-    processes: BTreeMap<NodeId, SharedProcess>,
+    /// In the order of their ids. It is read after every turn, for which a map is too slow.
+    processes: Vec<(NodeId, SharedProcess)>,
     pub(super) arrivals: RequestArrivals,
 }
 
@@ -58,7 +59,7 @@ impl RunningNodes {
         };
         RunningNodes {
             records: (0..nodes).map(|_| Rc::new(record().into())).collect(),
-            processes: BTreeMap::new(),
+            processes: Vec::new(),
             arrivals: RequestArrivals::default(),
         }
     }
@@ -95,13 +96,15 @@ impl RunningNodes {
     /// Begins an incarnation, and returns the world's handle to it.
     pub(super) fn start(&mut self, node: NodeId, process: Box<dyn InspectableProcess>) -> Box<dyn Process> {
         let process = Rc::new(RefCell::new(process));
-        self.processes.insert(node, process.clone());
+        self.stop(node);
+        let place = self.processes.partition_point(|(other, _)| *other < node);
+        self.processes.insert(place, (node, process.clone()));
         let record = self.records[usize::from(node.0)].clone();
         Box::new(WatchedProcess { process, record, arrivals: self.arrivals.clone() })
     }
 
     pub(super) fn stop(&mut self, node: NodeId) {
-        self.processes.remove(&node);
+        self.processes.retain(|(other, _)| *other != node);
     }
 
     /// Borrows all nodes, which is possible between turns.
