@@ -1,6 +1,6 @@
 //! What only the crates of Seedfast need of this one. It may change in any release.
 
-pub use crate::behaviours::{BehaviourId, BehaviourSet, MAX_BEHAVIOURS};
+pub use crate::behaviours::{BehaviourId, BehaviourSet, FLAT_SEEDS, MAX_BEHAVIOURS};
 pub use crate::context::writes::DescribedWrite;
 pub use crate::decoded::notices::{KernelNotice, KillCause, NOTICE, VIOLATION};
 pub use crate::decoded::places::{SwitchPlace, SwitchPlacePart};

@@ -11,6 +11,8 @@ use seedfast_boundary::{Completion, Input, ObservationKind, Output};
 pub type BehaviourId = u16;
 /// Number of behaviours that can be distinguished.
 pub const MAX_BEHAVIOURS: usize = 1 << BehaviourId::BITS;
+/// A campaign's curve is flat after this many successive seeds without a new behaviour.
+pub const FLAT_SEEDS: u64 = 1_000;
 
 /// Kinds of messages, timers and probes each fall into this many classes, because a kind or an id may be a counter.
 const FOLD: u32 = 16;

@@ -129,9 +129,9 @@ pub(crate) fn conduct(
         // Schedules are no random sample, so their curve would say nothing about later ones.
         opened.state.behaviours.clear();
     }
-    opened.state.until_flat = setting.until_flat;
-    opened.state.has_given_limit = options.limit.is_some();
-    opened.state.has_default_reruns = options.rerun.is_none();
+    opened.state.flags.until_flat = setting.until_flat;
+    opened.state.flags.has_given_limit = options.limit.is_some();
+    opened.state.flags.has_default_reruns = options.rerun.is_none();
     // A script that asks only for the verdict does not pay for a diagnostic replay.
     let has_reader = !options.json || options.ci.junit.is_some() || options.ci.html.is_some();
     opened.state.explained = (has_reader && options.no_shrink).then(BTreeMap::new);

@@ -2,12 +2,9 @@
 //! of merged shards is that of one campaign over their seeds.
 
 use crate::base::seeds::SeedRange;
-use seedfast_sim::__private::{BehaviourId, BehaviourSet, MAX_BEHAVIOURS};
+use seedfast_sim::__private::{BehaviourId, BehaviourSet, FLAT_SEEDS, MAX_BEHAVIOURS};
 use seedfast_sim::sorting::SharedSort;
 use serde::{Deserialize, Serialize};
-
-/// The curve is flat after this many successive seeds without a new behaviour.
-pub(crate) const FLAT_SEEDS: u64 = 2_000;
 
 /// A seed, and the behaviours that no lower one had.
 type Discovery = (u64, Vec<BehaviourId>);

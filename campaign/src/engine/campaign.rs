@@ -279,6 +279,17 @@ pub struct CampaignCheckpoint<'a> {
 /// Replays by the keys of their bundles.
 pub(crate) type ExplainedRuns = BTreeMap<String, Arc<ExplainedRun>>;
 
+/// Further settings. Users build a [`Campaign`] from its fields, so that cannot grow.
+#[derive(Clone, Default)]
+pub(crate) struct CampaignFlags {
+    /// Whether the user has left it open how many seeds are run twice.
+    pub(crate) has_default_reruns: bool,
+    /// Whether the user has set the time limit. The default one is too short to cut control runs.
+    pub(crate) has_given_limit: bool,
+    /// Whether the campaign ends once the curve of its behaviours is flat.
+    pub(crate) until_flat: bool,
+}
+
 /// Everything that a campaign has found so far.
 #[derive(Clone, Default)]
 pub(crate) struct CampaignState {
@@ -292,10 +303,7 @@ pub(crate) struct CampaignState {
     pub(crate) is_complete: bool,
     /// The schedules whose numbers take the place of seeds, in an exploration.
     pub(crate) space: Option<Arc<dyn NumberedSchedules>>,
-    /// Whether the user has left it open how many seeds are run twice.
-    pub(crate) has_default_reruns: bool,
-    /// Whether the user has set the time limit. The default one is too short to cut control runs.
-    pub(crate) has_given_limit: bool,
+    pub(crate) flags: CampaignFlags,
     /// The replays that have confirmed failures, if a report will explain those as they were found.
     pub(crate) explained: Option<ExplainedRuns>,
     /// The first failures of new kinds, which appear here before they are confirmed and merged.
@@ -304,8 +312,6 @@ pub(crate) struct CampaignState {
     pub(crate) with_pending: Option<Sums>,
     /// The behaviours of the seeds in `sums`, by scenario; empty if they are not counted.
     pub(crate) behaviours: Vec<ScenarioBehaviours>,
-    /// Whether the campaign ends once the curve of its behaviours is flat.
-    pub(crate) until_flat: bool,
 }
 
 impl CampaignState {

@@ -1,6 +1,5 @@
 //! Collects the reports of workers, which arrive in any order, and merges them in the order of the seeds.
 
-use crate::engine::behaviours::FLAT_SEEDS;
 use crate::engine::board::Board;
 use crate::engine::campaign::{
     Campaign, CampaignError, CampaignProgress, CampaignState, EXAMPLES, MOST_KINDS, Signature, Sums,
@@ -11,6 +10,7 @@ use crate::run::executor::EXHAUSTED;
 use crate::run::failure_kind::FailureKind;
 use crate::run::known::KnownTally;
 use crate::run::rerun::Mismatch;
+use seedfast_sim::__private::FLAT_SEEDS;
 use seedfast_sim::Violation;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -66,7 +66,7 @@ impl<'a> Collector<'a> {
         let failed =
             state.sums.tallies.iter().map(|tally| tally.new_failures()).sum::<u64>() + state.refusals.seeds();
         let since_new = state.curve(campaign.span).map_or(ran, |curve| curve.seeds_since_new());
-        let flat_at = state.until_flat.then(|| ran - since_new + FLAT_SEEDS);
+        let flat_at = state.flags.until_flat.then(|| ran - since_new + FLAT_SEEDS);
         Collector { campaign, board, open: BTreeMap::new(), state, announced: ran, flat_at, ran, failed }
     }
 
@@ -97,7 +97,7 @@ impl<'a> Collector<'a> {
     fn add_behaviours(&mut self, ran: &mut FirstRun) {
         if let Some(behaviours) = self.state.behaviours.get_mut(ran.item.place)
             && behaviours.add(ran.item.seed, std::mem::take(&mut ran.behaviours))
-            && self.state.until_flat
+            && self.state.flags.until_flat
         {
             self.flat_at = Some(ran.item.index + 1 + FLAT_SEEDS);
             // Failures beyond the former end now belong to the campaign.
@@ -248,7 +248,7 @@ impl<'a> Collector<'a> {
         let is_ending = !self.campaign.keep_going && !self.state.found.is_empty();
         let of = if is_ending { self.ran } else { self.campaign.span.len() };
         // A campaign that only a time limit or a flat curve ends has practically unlimited seeds.
-        let of = ((limit.is_none() && !self.state.until_flat) || of < UNBOUNDED).then_some(of);
+        let of = ((limit.is_none() && !self.state.flags.until_flat) || of < UNBOUNDED).then_some(of);
         CampaignProgress { seeds: self.ran, of, failures: self.failed, elapsed, limit }
     }
 }

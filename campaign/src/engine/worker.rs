@@ -154,9 +154,9 @@ impl CampaignWork {
             deadline,
             control_deadline: deadline
                 .zip(campaign.limit)
-                .filter(|_| state.has_given_limit)
+                .filter(|_| state.flags.has_given_limit)
                 .map(|(end, limit)| end + limit / CONTROL_OVERTIME),
-            reruns: RerunSample::new(campaign, state.has_default_reruns),
+            reruns: RerunSample::new(campaign, state.flags.has_default_reruns),
             explains: state.explained.is_some(),
             counts_behaviours: !state.behaviours.is_empty(),
             shortlist: Mutex::new(FailureShortlist::after(&state.sums.signatures)),

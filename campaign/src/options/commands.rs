@@ -30,7 +30,7 @@ pub(crate) struct RunArgs {
     /// Run N seeds from a base that the build determines, or those from A to before B
     #[arg(long, value_name = "N | A..B")]
     pub(crate) seeds: Option<Seeds>,
-    /// Stop after 2,000 successive seeds without a new behaviour, or sooner by --seeds or --for; for protocols
+    /// Stop after 1,000 successive seeds without a new behaviour, or sooner by --seeds or --for; for protocols
     #[arg(long)]
     pub(crate) until_flat: bool,
     /// Begin at a new base each time, and print it; for a nightly job

@@ -1,7 +1,8 @@
 //! Reports whether further seeds still reach new behaviours.
 
 use crate::base::text::{count, grouped};
-use crate::engine::behaviours::{BehaviourCurve, FLAT_SEEDS};
+use crate::engine::behaviours::BehaviourCurve;
+use seedfast_sim::__private::FLAT_SEEDS;
 use serde_json::{Value, json};
 
 /// Describes the curve in one line, which follows the word "behaviours".

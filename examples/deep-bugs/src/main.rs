@@ -2,6 +2,8 @@
 
 mod clients;
 mod earlier;
+#[cfg(feature = "flat")]
+mod flat;
 mod gated_log;
 mod measure;
 mod naive;
@@ -28,6 +30,7 @@ Measures finds of known protocol bugs per CPU second
   --set-aside       Include the subjects that must not guide changes of the search
   --against COMMIT  Also run each subject on the simulator of this commit
   --controls SEEDS  Run this many seeds of each correct variant, and no bugs
+  --until-flat      Count the bugs that appear only after the curve of behaviours is flat; needs the feature `flat`
   --verbose         Print the first violation of each subject
   --json            Print only the counts of this tree, as JSON lines, and exit with 0";
 
@@ -96,8 +99,20 @@ fn run() -> Result<ExitCode, Error> {
         println!("{HELP}");
         return Ok(ExitCode::SUCCESS);
     }
+    #[cfg(feature = "flat")]
+    let until_flat = arguments.contains("--until-flat");
     let options = Options::parse(arguments)?;
     let subjects = options.subjects()?;
+    #[cfg(feature = "flat")]
+    if until_flat {
+        if options.json || options.against.is_some() || options.controls.is_some() {
+            return Err(
+                "--until-flat is a mode of its own: leave out --json, --against and --controls".into()
+            );
+        }
+        flat::report(&subjects, &options);
+        return Ok(ExitCode::SUCCESS);
+    }
     if options.json {
         for subject in subjects {
             println!("{}", serde_json::to_string(&(subject.name(), measure::measure(&subject, &options)))?);

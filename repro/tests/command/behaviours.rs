@@ -6,7 +6,7 @@ use seedfast_sim::{Plan, Scenario, Scene, Schedule};
 use serde_json::{Value, json};
 
 /// The seed after the one at which the curve is flat.
-const FAILING_SEED: u64 = 2_042;
+const FAILING_SEED: u64 = 1_042;
 
 /// Its nodes send one message, whose kind is new in the seeds 0, 7 and 41.
 struct Steps;
@@ -89,10 +89,10 @@ fn a_flat_curve_ends_the_campaign_at_one_seed_from_which_it_can_continue() {
     let scratch = Scratch::new("behaviours-flat");
     for flags in ["--jobs 1", "--jobs 4", "--resume"] {
         let ran = run(&format!("--seeds 0..3000 --until-flat {flags}"), scratch.path()).exits(0);
-        ran.prints("flat for 2,000 seeds").prints("HELD  2,042 seeds");
+        ran.prints("flat for 1,000 seeds").prints("HELD  1,042 seeds");
         assert!(scratch.names().iter().all(|name| !name.ends_with(".repro")), "{ran:?}");
     }
-    run("--seeds 0..3000 --resume", scratch.path()).exits(1).prints("BROKEN  1 of 2,043 seeds");
+    run("--seeds 0..3000 --resume", scratch.path()).exits(1).prints("BROKEN  1 of 1,043 seeds");
 }
 
 #[test]
