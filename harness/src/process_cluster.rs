@@ -2,9 +2,8 @@
 //! lines that the nodes log.
 
 use crate::judges::{Judged, Judges, LogJudge, LogLine};
-use crate::rules::failovers::add_rolling_outage;
 use crate::rules::{FaultRole, FaultRule, FaultSurface, RuleBook, StrikeTracker};
-use crate::sampler::generic::{FaultFamily, FaultMix};
+use crate::sampler::generic::{FaultFamily, FaultMix, bound_delays};
 use crate::sampler::{Draws, MILLI, SECOND};
 use crate::warnings::{FAULTS, WarningPolicy, idle_faults};
 use seedfast_boundary::{Geometry, Incarnation, Instant, NodeId, ObservationKind, PeerSet, Process};
@@ -164,6 +163,12 @@ impl ProcessCluster {
         self
     }
 
+    /// Lets each message arrive within this time or never, for a protocol that assumes so. See [`bound_delays`].
+    #[must_use]
+    pub fn max_message_delay(self, longest: std::time::Duration) -> Self {
+        self.edit_schedule(move |schedule| bound_delays(schedule, longest))
+    }
+
     /// Changes every schedule after it was drawn.
     #[must_use]
     pub fn edit_schedule(mut self, edit: impl Fn(&mut Schedule) + Send + Sync + 'static) -> Self {
@@ -190,9 +195,10 @@ impl Scenario for ProcessCluster {
     fn plan(&self, seed: u64) -> Plan {
         let draws = Draws::new(self.name, seed);
         // A process that halts after an error of its disk is restarted, as a service manager would do.
-        let mut schedule =
-            Schedule { restart_halted_after: Some(100 * MILLI), ..self.surface().schedule(&draws) };
-        add_rolling_outage(&self.surface(), &[(0..self.nodes).collect()], &mut schedule, seed, &draws);
+        let mut schedule = Schedule {
+            restart_halted_after: Some(100 * MILLI),
+            ..self.surface().schedule_of_processes(&draws)
+        };
         self.edits.iter().for_each(|edit| edit(&mut schedule));
         let workload = self.settings.iter().map(|(name, range)| {
             ((*name).to_owned(), draws.of(&format!("setting {name}")).between(*range.start(), *range.end()))

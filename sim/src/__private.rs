@@ -13,6 +13,10 @@ pub use crate::requests::{
     Conversation, RECORDS_TRAFFIC, RequestDeviation, RequestFault, RequestLabel, RequestPlace, StreamWrite,
 };
 pub use crate::strike::sentence::{reset_sentence, strike_sentence, with_reasons};
+pub use crate::strike::triggers::{
+    LateSelection, PlannedTriggers, RelativeTime, TriggerAction, TriggerRule, TriggerTimes, fired_strikes,
+    list_fired_strikes, planned_triggers, remove_triggers,
+};
 pub use crate::suite::{RunActivity, SuiteTest, TEST_TURNS, TestEnding, TestExecution};
 pub use crate::trees::{BTreeMap, BTreeSet, TreeEntry};
 pub use crate::world::boot::{continue_boot, wake_all_nodes};

@@ -123,8 +123,17 @@ impl Schedule {
     fn check_strike(&self, strike: &PlannedStrike) -> Checked {
         bounded("lasts", strike.lasts().unwrap_or_default())?;
         bounded("delay", strike.moment.as_ref().map_or(0, |moment| moment.delay))?;
-        if let StrikeEffect::SlowThreads { delay, .. } = strike.effect {
-            bounded("delay", delay)?;
+        match &strike.effect {
+            StrikeEffect::SlowThreads { delay, .. } => bounded("delay", *delay)?,
+            StrikeEffect::Late { messages, delay, .. } => {
+                bounded("delay", *delay)?;
+                check_probability("share", messages.share)?;
+            }
+            StrikeEffect::Triggers(rule) => {
+                check_probability("armed", rule.armed)?;
+                check_probability("share", rule.late.map_or(0, |late| late.share))?;
+            }
+            _ => {}
         }
         strike.effect.world_faults().into_iter().try_for_each(|fault| {
             if fault == Fault::Heal || PlannedStrike::of(&fault).is_some() {

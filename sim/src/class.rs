@@ -53,7 +53,7 @@ impl EventClass {
         Self::Line(with_word.unwrap_or(hash))
     }
 
-    /// Returns a number that no other class has.
+    /// Returns a number that no other class has. Plans store it, so neither it nor the hash of a line may change.
     #[inline]
     pub(crate) fn key(self) -> u64 {
         match self {

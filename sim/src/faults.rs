@@ -6,7 +6,7 @@
 //! fault's applies.
 
 use crate::context::{QueuedEvent, WorldContext};
-use crate::schedule::{Disk, Fault, Impairment, Network};
+use crate::schedule::{Disk, Fault, Impairment, Network, Target};
 
 /// A fault that lasts.
 #[derive(Debug)]
@@ -15,6 +15,8 @@ struct Active {
     target: usize,
     since: u64,
     fault: Fault,
+    /// Whether it stands for a stall of the devices, which no [`Fault`] expresses.
+    is_stall: bool,
 }
 
 /// What the active faults require of a node.
@@ -99,7 +101,14 @@ impl FaultTable {
         if let Some(lasts) = fault.lasts() {
             cx.timeline.push(cx.now().saturating_add(lasts), QueuedEvent::FaultEnd(number));
         }
-        self.active.push(Active { number, target, since: cx.now(), fault });
+        self.active.push(Active { number, target, since: cx.now(), fault, is_stall: false });
+    }
+
+    /// Stalls the devices of a node. Unlike an impairment, that ends with the heal.
+    pub(crate) fn begin_stall(&mut self, number: u32, node: u8, lasts: u64, cx: &mut WorldContext) {
+        let fault = Fault::DiskDegrade { target: Target::Node(node), disk: Disk::default(), lasts };
+        cx.timeline.push(cx.now().saturating_add(lasts), QueuedEvent::FaultEnd(number));
+        self.active.push(Active { number, target: node.into(), since: cx.now(), fault, is_stall: true });
     }
 
     /// Ends a fault and returns it with its target, unless it is no longer active.
@@ -120,6 +129,17 @@ impl FaultTable {
         Some((ended.target, ended.fault))
     }
 
+    /// Makes the active faults of a strike due to [end](Self::end), and returns how many there are.
+    pub(crate) fn expire(&mut self, number: u32) -> usize {
+        let mut count = 0;
+        let own = self.active.iter_mut().filter(|active| active.number == number);
+        for lasts in own.filter_map(|active| active.fault.lasts_mut()) {
+            *lasts = 0;
+            count += 1;
+        }
+        count
+    }
+
     /// Ends all faults except impairments.
     pub(crate) fn heal(&mut self) {
         self.heals += 1;
@@ -127,7 +147,10 @@ impl FaultTable {
     }
 
     fn active_on(&self, n: usize) -> impl Iterator<Item = &Fault> {
-        self.active.iter().filter(move |active| active.target == n).map(|active| &active.fault)
+        self.active
+            .iter()
+            .filter(move |active| active.target == n && !active.is_stall)
+            .map(|active| &active.fault)
     }
 
     pub(crate) fn is_impaired(&self, n: usize) -> bool {
@@ -150,7 +173,8 @@ impl FaultTable {
 
     /// The condition of the devices of `n`, which behave like `base` without faults.
     pub(crate) fn device_condition(&self, n: usize, base: Disk) -> DeviceCondition {
-        let mut condition = DeviceCondition { disk: base, full: 0, hangs: false };
+        let hangs = self.active.iter().any(|active| active.target == n && active.is_stall);
+        let mut condition = DeviceCondition { disk: base, full: 0, hangs };
         for fault in self.active_on(n) {
             match *fault {
                 Fault::DiskDegrade { disk, .. } => condition.disk = disk,

@@ -48,6 +48,7 @@ mod suite;
 mod timers;
 pub mod trace;
 mod trees;
+mod triggers;
 mod world;
 
 pub use effects::Effect;

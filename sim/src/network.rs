@@ -2,12 +2,14 @@
 //!
 //! A cut link can stop a message at two times: when it is sent, and when it would be delivered. A message that was in
 //! transit when a cut began is therefore lost if the link is still cut when the message would arrive, and arrives
-//! otherwise.
+//! otherwise. Only a very late message is not stopped a second time.
 
 mod intercept;
+mod late;
 mod link;
 
 pub(crate) use intercept::ArrivalKind;
+pub(crate) use late::LateDelivery;
 
 use crate::FRAME_LIMIT;
 use crate::context::{MessageInTransit, QueuedEvent, WorldContext};
@@ -37,6 +39,7 @@ pub(crate) struct NetworkModel {
     held: Vec<(usize, QueuedEvent)>,
     flapping: Vec<FlappingLink>,
     interceptor: Interceptor,
+    late: Option<LateDelivery>,
     /// The kinds of messages that are lost, each with the only node to which that applies, if there is one.
     starved: Vec<(u8, Option<u8>)>,
     /// Number of messages sent, which is also the identifier of the last one.
@@ -54,6 +57,7 @@ impl NetworkModel {
     pub(crate) fn clear(&mut self) {
         (self.node_count, self.endpoints, self.messages, self.delivered) = (0, 0, 0, 0);
         self.held.clear();
+        self.late = None;
         self.interceptor = Interceptor::default();
         self.flapping.clear();
         self.starved.clear();
@@ -161,6 +165,12 @@ impl NetworkModel {
             };
             match self.links[index].decide(draws, cx.now(), frame.len()) {
                 LinkDecision::Deliver(at) => {
+                    if let Some(late) = &self.late
+                        && let Some(arrival) = late.arrival(at, draws)
+                    {
+                        late.send(message(), at, arrival, cx);
+                        continue;
+                    }
                     cx.trace.fate(fate::IN_TRANSIT, at, 0);
                     cx.timeline.push_with(at, || QueuedEvent::Deliver(message()));
                 }
@@ -271,6 +281,11 @@ impl NetworkModel {
         }
     }
 
+    /// Makes some messages very late, instead of those that were so far.
+    pub(crate) fn set_late(&mut self, late: LateDelivery) {
+        self.late = Some(late);
+    }
+
     /// Counts a message as delivered, unless it does not [pass](Self::pass) or its receiver is not up.
     #[inline(always)]
     pub(crate) fn accept(
@@ -281,7 +296,9 @@ impl NetworkModel {
     ) -> Result<(), u8> {
         let (from, to) = (usize::from(message.from), usize::from(message.to));
         let index = self.link(from, to);
-        self.pass(from, to, message.id, ArrivalKind::Frame, cx)?;
+        if message.flags & MessageInTransit::LATE == 0 {
+            self.pass(from, to, message.id, ArrivalKind::Frame, cx)?;
+        }
         if !is_up {
             return Err(record_stop(message.id, Effect::ArrivedAtDead, stop::NODE_DOWN, cx));
         }
@@ -347,6 +364,7 @@ impl NetworkModel {
     /// Ends loss, duplication and corruption from the next [`apply_faults`](Self::apply_faults) on.
     pub(crate) fn heal(&mut self) {
         self.interceptor.heal();
+        self.late = None;
         self.settings = Network { loss: 0, duplication: 0, corruption: 0, ..self.settings };
     }
 }

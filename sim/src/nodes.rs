@@ -36,6 +36,11 @@ impl NodeTable {
         }
     }
 
+    /// Returns the reading of a node's monotonic clock at a true time.
+    pub(crate) fn monotonic(&self, n: usize, now: u64) -> u64 {
+        self.nodes[n].clock.monotonic(now)
+    }
+
     /// Draws the ends of later bursts from other keys.
     pub(crate) fn rekey(&mut self, keys: &SeedKeys) {
         for (n, node) in self.nodes[..self.count].iter_mut().enumerate() {

@@ -7,6 +7,7 @@
 //! |---|---|---|
 //! | `WorldContext` (`context.rs`) | true time and the queue, the keys of draws, buffers, the trace, counters, the verdict | |
 //! | `FaultTable` (`faults.rs`) | the faults, and which of them are active | |
+//! | `TriggerTable` (`triggers.rs`) | the rules that strike after rare events, and what they have learned | |
 //! | `NodeTable` (`nodes.rs`) | processes, clocks, timers, bursts, waiting inputs | |
 //! | `NetworkModel` (`network.rs`) | links, held messages, identifiers of messages | faults |
 //! | `ClientModel` (`clients.rs`) | clients, their timers and connections | network, nodes |
@@ -27,6 +28,7 @@ mod events;
 mod outputs;
 mod run;
 mod strike;
+mod triggers;
 mod turn;
 
 pub use run::{PlanExecutor, RunOutput, RunRequest};
@@ -46,6 +48,7 @@ use crate::scene::{ClientId, ClientOutput, Scene, Violation};
 use crate::schedule::{Fault, Schedule, Turns};
 use crate::storage::StorageModel;
 use crate::trace::TraceSink;
+use crate::triggers::TriggerTable;
 use seedfast_boundary::{Buffer, ClusterId, Incarnation, Instant, NodeId, Process, SessionId};
 use std::collections::BTreeMap;
 
@@ -73,6 +76,7 @@ pub struct World {
     cx: WorldContext,
     rules: TurnRules,
     faults: FaultTable,
+    triggers: TriggerTable,
     nodes: NodeTable,
     network: NetworkModel,
     clients: ClientModel,
@@ -116,6 +120,7 @@ impl World {
             cx: WorldContext::new(),
             rules: TurnRules::default(),
             faults: FaultTable::default(),
+            triggers: TriggerTable::default(),
             nodes: NodeTable::default(),
             network: NetworkModel::default(),
             clients: ClientModel::default(),
@@ -128,6 +133,7 @@ impl World {
     /// reported as the violation `schedule`.
     pub fn reset(&mut self, seed: u64, schedule: &Schedule, scene: &mut dyn Scene) {
         self.faults.clear();
+        self.triggers = TriggerTable::default();
         self.nodes.clear();
         self.network.clear();
         self.clients.clear();
@@ -149,10 +155,14 @@ impl World {
         self.network.set_distances(scene);
         self.clients.configure(schedule);
         self.storage.configure(schedule, scene);
+        let of_triggers = self.triggers.configure(schedule);
 
         // Faults are queued first, so that a fault strikes before any other event of the same instant.
         for timed in &schedule.faults {
             let number = self.faults.add(timed.fault.clone());
+            if of_triggers.contains(&(number as usize)) {
+                continue;
+            }
             if timed.at == 0 && matches!(Deviation::of(&timed.fault), Some(Deviation::Crash { .. })) {
                 // The first turns, below, precede every queued event.
                 self.inject_fault(number, scene);

@@ -14,14 +14,17 @@ mod run;
 use crate::base::identity;
 use crate::base::text::{Console, shell_path};
 use crate::base::user_error::UserError;
+use crate::base::watchdog::guarded;
 use crate::options::commands::DEFAULT_DIRECTORY;
 use crate::options::words::FromWords;
 use crate::options::{moment, nanoseconds};
-use crate::run::execute;
+use crate::run::trial::Trial;
+use crate::run::{execute, triggers};
 use crate::store::{bundle, scenarios, target};
 use game::Game;
 use level::Level;
 use moves::PlayerMove;
+use seedfast_sim::__private::remove_triggers;
 use seedfast_sim::{Nanos, Scenario};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -132,10 +135,15 @@ fn select(
         if let Some(bundle) = &case.bundle {
             target::warn(case.scenario, bundle, console);
         }
-        return Ok(vec![Level::new(case.scenario, case.seed, case.plan)]);
+        let scenario = case.scenario;
+        let case = Trial { seed: case.seed, plan: case.plan };
+        let fixed = guarded(options.watchdog, move || triggers::at_fixed_times(scenario, case))?;
+        let case = fixed.ok_or_else(|| UserError::new("the run did not end in time; raise --watchdog"))??;
+        return Ok(vec![Level::new(scenario, case.seed, case.plan)]);
     }
     let scenario = named?;
     let mut plan = execute::plan(scenario, 0)?;
+    remove_triggers(&mut plan.schedule);
     plan.schedule.faults.retain(|timed| !moves::is_disturbance(&timed.fault));
     Ok(vec![Level::new(scenario, 0, plan)])
 }

@@ -15,4 +15,5 @@ mod submissions;
 pub(crate) mod template;
 pub(crate) mod threads;
 pub(crate) mod trial;
+pub(crate) mod triggers;
 pub(crate) mod variation;

@@ -7,7 +7,7 @@ use crate::run::execute;
 use crate::run::pool::PooledRun;
 use crate::run::trial::Trial;
 use seedfast_sim::__private::DecodedFault;
-use seedfast_sim::__private::SuiteTest;
+use seedfast_sim::__private::{SuiteTest, planned_triggers, remove_triggers};
 use seedfast_sim::draw::{Branch, KeyedDraws};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
@@ -100,10 +100,21 @@ pub(crate) fn branch(scenario: &dyn Scenario, case: &Trial, after: Option<Nanos>
     let seed = KeyedDraws::of(case.seed, BRANCHES).bits(number);
     let (mut plan, heal) = (case.plan.clone(), heal_time(&case.plan.schedule));
     let is_redrawn = |timed: &Timed| Some(timed.at) > after && heal.is_none_or(|heal| timed.at < heal);
+    if let Some(after) = after
+        && planned_triggers(&plan.schedule).iter().any(|triggers| triggers.at <= after)
+    {
+        // Triggers draw their faults during the run.
+        return (case.clone(), Some(Branch::new(after, seed)));
+    }
     plan.schedule.faults.retain(|timed| !is_redrawn(timed));
 
-    let donor = execute::plan(scenario, seed).unwrap_or_default().schedule;
+    let mut donor = execute::plan(scenario, seed).unwrap_or_default().schedule;
     let (donor_heal, mut alone) = (heal_time(&donor), plan.schedule.clone());
+    alone.faults = triggers_after(&donor, after);
+    if alone.check().is_ok() {
+        plan.schedule.faults.append(&mut alone.faults);
+    }
+    remove_triggers(&mut donor);
     for mut timed in donor.faults.into_iter().filter(|timed| timed.fault != Fault::Heal) {
         if let (Some(heal), Some(donor_heal @ 1..)) = (heal, donor_heal) {
             let scaled = u128::from(timed.at) * u128::from(heal) / u128::from(donor_heal);
@@ -122,10 +133,28 @@ pub(crate) fn branch(scenario: &dyn Scenario, case: &Trial, after: Option<Nanos>
     }
 }
 
+/// Returns the entries of the triggers of a schedule, cut so that they begin after a time.
+fn triggers_after(schedule: &Schedule, after: Option<Nanos>) -> Vec<Timed> {
+    let mut entries = Vec::new();
+    for mut triggers in planned_triggers(schedule) {
+        let at = after.map_or(0, |after| after + 1).max(triggers.at);
+        let Some(lasts) = triggers.rule.lasts.checked_sub(at - triggers.at) else { continue };
+        triggers.rule.lasts = lasts;
+        entries.push(Timed {
+            at,
+            fault: PlannedStrike::new(0, StrikeEffect::Triggers(triggers.rule.into())).fault(),
+        });
+        entries.extend(triggers.entries[1..].iter().map(|index| schedule.faults[*index].clone()));
+    }
+    entries
+}
+
 /// Returns variation `number` of a case: the same faults in the same order, with other draws, at other times, or both.
 pub(crate) fn nearby(scenario: &dyn Scenario, case: &Trial, number: u64) -> Trial {
     let draws = KeyedDraws::of(case.seed, SHIFTS).part(number);
-    let is_prescribed = scenario.executor().is_some() && warm_up(scenario).is_none();
+    // Triggers find their limits by their time, and other draws already move their faults.
+    let has_triggers = !planned_triggers(&case.plan.schedule).is_empty();
+    let is_prescribed = has_triggers || (scenario.executor().is_some() && warm_up(scenario).is_none());
     let (keeps_times, keeps_draws) = (is_prescribed || number % 4 == 1, number % 4 == 2);
     let mut plan = case.plan.clone();
     let end = heal_time(&plan.schedule).unwrap_or(plan.schedule.end);

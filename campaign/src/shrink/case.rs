@@ -240,7 +240,7 @@ impl Cost {
 pub(super) fn strike_size(strike: &PlannedStrike) -> Option<u64> {
     match strike.effect {
         StrikeEffect::Reset { skip, .. } => Some(skip.into()),
-        StrikeEffect::SlowThreads { delay, .. } => Some(delay),
+        StrikeEffect::SlowThreads { delay, .. } | StrikeEffect::Late { delay, .. } => Some(delay),
         _ => None,
     }
 }

@@ -119,6 +119,9 @@ fn of_strike(strike: &PlannedStrike, schedule: &Schedule) -> Vec<Fault> {
         [only] => variants(only, schedule),
         _ => faults,
     };
+    if strike.is_triggered() {
+        return within(strike, simpler);
+    }
     if strike.role.is_none() && strike.moment.is_none() {
         return if matches!(strike.effect, StrikeEffect::Faults(_)) {
             within(strike, simpler)

@@ -29,7 +29,7 @@ use crate::run::executor::with_reads;
 use crate::run::failure_kind::FailureKind;
 use crate::run::pool::RunPool;
 use crate::run::rerun::Subject;
-use crate::run::{known, variation};
+use crate::run::{known, triggers, variation};
 use crate::store::bundle::Bundle;
 use crate::store::other_failures::{OtherFailures, SavedFailure};
 use case::{Trial, TrialResult, time};
@@ -108,7 +108,7 @@ pub(crate) fn shrink_case(
     tick: &mut dyn FnMut(SearchProgress),
 ) -> Result<Shrunk, ShrinkError> {
     let began = Instant::now();
-    let (seed, before) = (case.seed, case.plan.schedule.clone());
+    let seed = case.seed;
     let jobs = means.jobs.max(1);
     let pool = RunPool::start(scenario, jobs, means.watchdog)?;
     // A case that is not reproducible cannot be shrunk. These runs also let all workers boot at the same time.
@@ -120,6 +120,15 @@ pub(crate) fn shrink_case(
     let again = runs.remove(0)?;
     let seen = lab::same_failure(Ok(again), &signature).filter(|seen| seen.hash == outcome.trace_hash);
     let seen = seen.ok_or(ShrinkError::Differs)?;
+    let (case, seen) = match triggers::listed(scenario, &case)? {
+        Some(listed) => {
+            let run = pool.run(&[(listed.clone(), None)])?.remove(0);
+            // A scene that reads its plan may behave differently with the list.
+            lab::same_failure(run, &signature).map_or((case, seen), |seen| (listed, seen))
+        }
+        None => (case, seen),
+    };
+    let before = case.plan.schedule.clone();
 
     let deadline = Instant::now() + means.limit;
     let mut lab = TrialRunner::new(pool, signature.clone(), jobs, OtherFailures::new(scenario));

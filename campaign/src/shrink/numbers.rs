@@ -201,7 +201,7 @@ fn of_strike(knobs: &mut Vec<Knob>, strike: &PlannedStrike, index: usize) {
     if let Some(value) = super::case::strike_size(strike) {
         number(value, |strike, value| match &mut strike.effect {
             StrikeEffect::Reset { skip, .. } => *skip = value as u32,
-            StrikeEffect::SlowThreads { delay, .. } => *delay = value,
+            StrikeEffect::SlowThreads { delay, .. } | StrikeEffect::Late { delay, .. } => *delay = value,
             _ => {}
         });
     }

@@ -77,7 +77,7 @@ impl ScheduleDraft<'_> {
     }
 
     /// Draws what a family changes for the whole run.
-    fn draw_environment(&mut self, family: FaultFamily, draw: &mut Draw) {
+    pub(super) fn draw_environment(&mut self, family: FaultFamily, draw: &mut Draw) {
         let phases = self.phases;
         let surface = self.surface;
         let spared = surface.nodes(&|node, _| surface.spares(node, family));

@@ -304,6 +304,15 @@ impl<'a> FaultSurface<'a> {
 
     /// Draws a schedule without client endpoints.
     pub fn schedule(&self, draws: &Draws) -> Schedule {
+        self.schedule_with(draws, &|draft| draft.add_defaults(draws))
+    }
+
+    /// Draws a schedule of the scenario's rules, its quiet stretches and these default faults.
+    pub(super) fn schedule_with(
+        &self,
+        draws: &Draws,
+        add_defaults: &dyn Fn(&mut ScheduleDraft<'_>),
+    ) -> Schedule {
         let schedule = Schedule {
             nodes: self.mix.nodes,
             end: self.mix.window.end + self.mix.settle,
@@ -313,7 +322,7 @@ impl<'a> FaultSurface<'a> {
         };
         let phases = self.phases(&mut draws.of("phases"));
         let mut draft = ScheduleDraft { surface: self, phases: &phases, schedule };
-        draft.add_defaults(draws);
+        add_defaults(&mut draft);
         // The scene reports a mistake, because a plan cannot.
         if self.check().is_ok() {
             for (name, rule) in &self.book.rules {

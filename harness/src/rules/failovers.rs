@@ -63,6 +63,17 @@ pub fn add_rolling_outage(
         FAST_SEED => true,
         _ => return false,
     };
+    replace_by_outage(surface, groups, schedule, is_fast, draws)
+}
+
+/// Does the same for any seed.
+pub(super) fn replace_by_outage(
+    surface: &FaultSurface<'_>,
+    groups: &[Vec<u8>],
+    schedule: &mut Schedule,
+    is_fast: bool,
+    draws: &Draws,
+) -> bool {
     let mut draw = draws.of("rolling outage");
     let outages =
         Vec::from_iter(groups.iter().filter_map(|group| RollingOutage::new(surface, group, is_fast)));

@@ -3,6 +3,7 @@
 //! - `shapes` turns a [`FaultShape`] and a node into faults
 //! - `defaults` draws the rules of a seed for the families that the scenario has not steered
 //! - `failovers` replaces those of some seeds by a rolling outage of replicas
+//! - `triggers` draws faults that follow rare events instead, and `shares` says how many seeds of a protocol get which
 //! - `programs` lets a cluster of programs add default faults of its own
 //! - `drawing` turns rules into the entries of a schedule
 //! - `tracker` resolves roles and moments during a run
@@ -13,9 +14,11 @@ pub(crate) mod failovers;
 mod operators;
 pub(crate) mod programs;
 mod shapes;
+mod shares;
 #[cfg(test)]
 mod tests;
 mod tracker;
+mod triggers;
 
 #[doc(hidden)]
 pub use drawing::{FaultHost, FaultSurface, HostKind, RuleBook};

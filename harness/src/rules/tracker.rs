@@ -110,7 +110,8 @@ impl StrikeTracker {
                 let rule = rules.iter().find(|rule| rule.name == strike.rule);
                 let lacks_role = |role: &String| rule.is_none() || surface.book.role(role).is_none();
                 if strike.role.as_ref().is_some_and(lacks_role)
-                    || (strike.moment.is_some() && rule.is_none_or(|rule| rule.trigger.is_none()))
+                    || (strike.moment.as_ref().is_some_and(|moment| moment.class.is_none())
+                        && rule.is_none_or(|rule| rule.trigger.is_none()))
                 {
                     return Err(format!(
                         "the plan needs the rule `{}` with its role and its moment: add it again",

@@ -5,8 +5,9 @@ use crate::rules::{FaultSurface, RuleBook};
 use seedfast_sim::__private::DecodedFault;
 use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::strike::StrikeEffect;
-use seedfast_sim::{Fault, Nanos, Schedule};
+use seedfast_sim::{Fault, Nanos, Network, Schedule};
 use std::ops::Range;
+use std::time::Duration;
 
 /// A family of faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,7 +69,7 @@ pub struct FaultMix<'a> {
 impl FaultMix<'_> {
     /// Draws a schedule without client endpoints.
     pub fn schedule(&self, draws: &Draws) -> Schedule {
-        FaultSurface::of_processes(self, self.families, &RuleBook::default()).schedule(draws)
+        FaultSurface::of_processes(self, self.families, &RuleBook::default()).schedule_of_processes(draws)
     }
 
     /// Draws a schedule with client endpoints. A partition leaves each client on one of its sides, and clients still reach
@@ -106,6 +107,30 @@ pub(crate) fn add_clients(schedule: &mut Schedule, draws: &Draws, clients: u8) {
         {
             faults.iter_mut().for_each(&mut place_clients);
             timed.fault = strike.fault();
+        }
+    }
+}
+
+/// Changes a drawn schedule for a protocol that assumes bounded delays: each message arrives within `longest`, or never.
+///
+/// Links that would hold messages back drop them instead. A node that is paused still handles its messages late, and the
+/// faults of a scenario's own rules stay as they are.
+pub fn bound_delays(schedule: &mut Schedule, longest: Duration) {
+    /// A message that is reordered takes up to this many latencies.
+    const REORDERED: u64 = 4;
+    let longest = Nanos::try_from(longest.as_nanos()).unwrap_or(Nanos::MAX);
+    let bound = |network: &mut Network| {
+        network.latency_max = network.latency_max.min(longest / (REORDERED + 1));
+        network.latency_min = network.latency_min.min(network.latency_max);
+        network.tail_max = network.tail_max.min(longest - REORDERED * network.latency_max);
+    };
+    bound(&mut schedule.network);
+    for timed in &mut schedule.faults {
+        match timed.fault {
+            Fault::Degrade { ref mut network, .. } => bound(network),
+            // Clogs can overlap, so shorter ones would not do. Without them, triggers make no message late either.
+            Fault::Clog { from, to, lasts } => timed.fault = Fault::Sever { from, to, lasts },
+            _ => {}
         }
     }
 }

@@ -1,8 +1,6 @@
 //! Rolling outages: which servers they take, and that they find what only a failover shows.
 
 use super::*;
-use seedfast_boundary::{Input, Now, Outbox, Process};
-use seedfast_harness::process_cluster::ProcessCluster;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use std::collections::BTreeSet;
 use std::net::UdpSocket;
@@ -124,28 +122,19 @@ fn replicas_are_recognised_by_their_names_or_commands() {
 #[test]
 fn fast_turns_leave_no_time_to_recover_and_never_take_a_majority() {
     let programs = Cluster::new().faults([FaultFamily::Pauses]).programs("db", 5, || ());
-    let processes = ProcessCluster::new("idle", 5, |_| IdleReplica).faults(&[FaultFamily::Pauses]);
-    for scenario in [&programs as &dyn Scenario, &processes] {
-        let mut sizes = BTreeSet::new();
-        for seed in (4..140).step_by(7) {
-            let mut faults = scenario.plan(seed).schedule.faults;
-            assert_eq!(faults.pop().unwrap().fault, Fault::Heal);
-            let turns = Vec::from_iter(faults.chunk_by(|one, other| one.at == other.at));
-            assert!(turns.len() >= 3, "{turns:?}");
-            for (turn, next) in turns.iter().zip(&turns[1..]) {
-                sizes.insert(turn.len());
-                for Timed { at, fault } in *turn {
-                    assert_eq!(at + fault.lasts().unwrap(), next[0].at);
-                    assert!(next.iter().all(|later| later.fault.target() != fault.target()));
-                }
+    let mut sizes = BTreeSet::new();
+    for seed in (4..140).step_by(7) {
+        let mut faults = programs.plan(seed).schedule.faults;
+        assert_eq!(faults.pop().unwrap().fault, Fault::Heal);
+        let turns = Vec::from_iter(faults.chunk_by(|one, other| one.at == other.at));
+        assert!(turns.len() >= 3, "{turns:?}");
+        for (turn, next) in turns.iter().zip(&turns[1..]) {
+            sizes.insert(turn.len());
+            for Timed { at, fault } in *turn {
+                assert_eq!(at + fault.lasts().unwrap(), next[0].at);
+                assert!(next.iter().all(|later| later.fault.target() != fault.target()));
             }
         }
-        assert_eq!(sizes, [1, 2].into());
     }
-}
-
-struct IdleReplica;
-
-impl Process for IdleReplica {
-    fn turn(&mut self, _now: Now, _input: Input, _out: &mut Outbox) {}
+    assert_eq!(sizes, [1, 2].into());
 }

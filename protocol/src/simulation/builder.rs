@@ -148,6 +148,12 @@ impl<S: TypedService> Protocol<S> {
         self
     }
 
+    /// Lets each message arrive within this time or never, for a protocol that assumes so. By default some arrive seconds late.
+    pub fn max_message_delay(mut self, longest: impl Into<std::time::Duration>) -> Self {
+        self.simulation.cluster = self.simulation.cluster.max_message_delay(longest.into());
+        self
+    }
+
     /// Changes every schedule after it was drawn, with random numbers from its seed. Faults may be added in any order.
     pub fn edit_schedule(mut self, edit: impl Fn(&mut Schedule, &mut Draw) + Send + Sync + 'static) -> Self {
         // An edit may add any fault, so the cluster must not warn that its families have no effect.

@@ -1,11 +1,11 @@
 //! The commands of the simulator on a protocol with clients.
 
-use crate::primary::{Bug, Primary, with_registers};
+use crate::primary::{Bug, with_registers};
 use seedfast_campaign::cli::{Console, leak, run_with};
 use seedfast_protocol::prelude::*;
 
 #[track_caller]
-fn command(protocol: Protocol<Primary>, line: &str, last: &str, code: u8) -> String {
+pub(crate) fn command(protocol: impl Scenario + 'static, line: &str, last: &str, code: u8) -> String {
     let (mut out, mut err) = (Vec::new(), Vec::new());
     let mut console = Console { out: &mut out, err: &mut err, colour: false, live: false };
     let arguments = ["primary"].into_iter().chain(line.split(' ')).chain([last]);

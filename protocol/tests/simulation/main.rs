@@ -4,6 +4,7 @@
 mod commands;
 mod judges;
 mod primary;
+mod triggers;
 mod workloads;
 
 use seedfast_protocol::prelude::*;

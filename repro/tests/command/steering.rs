@@ -160,7 +160,7 @@ fn stored_strikes_replay_and_newer_ones_are_refused() {
         format!("{SERVERS}roles.leader = 'elected'\nrules.r = {{ fault = 'kill', when = 'elected' }}"),
     );
     scratch.put("1.repro", stored);
-    scratch.put("2.repro", stored.replace("version = 1", "version = 3"));
+    scratch.put("2.repro", stored.replace("version = 1", "version = 4"));
     let sentences = [
         "stays down",
         "2 is cut off",
@@ -178,7 +178,7 @@ fn stored_strikes_replay_and_newer_ones_are_refused() {
         "right after a line",
     ];
     check(&scratch, "replay c.toml 1.repro --verbose --kind fault", 0, &sentences);
-    check(&scratch, "replay c.toml 2.repro", 2, &["only strikes with a `version` from 1 to 2"]);
+    check(&scratch, "replay c.toml 2.repro", 2, &["only strikes with a `version` from 1 to 3"]);
     scratch.put("3.repro", include_str!("strikes-2.repro"));
     let sentences =
         ["db-0 is reset", "a request is lost", "a reply is lost", "each by up to 50 ms", "a long outage"];

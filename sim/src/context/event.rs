@@ -13,7 +13,7 @@ pub(crate) struct MessageInTransit {
     pub(crate) from: u8,
     pub(crate) to: u8,
     pub(crate) kind: u8,
-    /// A combination of [`CHANGED`](MessageInTransit::CHANGED) and [`COPY`](MessageInTransit::COPY).
+    /// A combination of the constants below.
     pub(crate) flags: u8,
 }
 
@@ -22,6 +22,8 @@ impl MessageInTransit {
     pub(crate) const CHANGED: u8 = 1;
     /// The message is a second copy.
     pub(crate) const COPY: u8 = 2;
+    /// The message is very late. It has passed its link, which can no longer stop it.
+    pub(crate) const LATE: u8 = 4;
 }
 
 /// What is in transit on a client's connection.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
 
 /// The newest version of the table. Any change of its fields or of their meaning after a release needs the next one.
-const VERSION: u64 = 2;
+const VERSION: u64 = 3;
 const KIND: &str = "strike";
 
 #[derive(Serialize)]
@@ -20,6 +20,16 @@ struct StoredStrike {
 
 /// Returns the first version that can hold a strike, so that earlier releases read all that they can execute.
 fn version_of(strike: &PlannedStrike) -> u64 {
+    if matches!(
+        strike.effect,
+        StrikeEffect::Hold { .. }
+            | StrikeEffect::Stall { .. }
+            | StrikeEffect::Late { .. }
+            | StrikeEffect::Triggers(_)
+    ) || strike.is_triggered()
+    {
+        return 3;
+    }
     let has_new_effect =
         matches!(strike.effect, StrikeEffect::Reset { .. } | StrikeEffect::SlowThreads { .. });
     if has_new_effect || strike.delays_heal { 2 } else { 1 }

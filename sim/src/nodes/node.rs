@@ -54,7 +54,7 @@ pub(crate) struct Node {
     process: Option<Box<dyn Process>>,
     /// Incarnation of the running process, or of the last one.
     incarnation: u32,
-    clock: LocalClock,
+    pub(super) clock: LocalClock,
     unseen: u8,
     timers: Timers,
     burst: InputBurst,

@@ -5,12 +5,14 @@
 
 mod action;
 pub(crate) mod sentence;
+pub(crate) mod triggers;
 
 pub use action::OperatorAction;
 
 use crate::decoded::DecodedFault;
 use crate::schedule::{Fault, Nanos, Schedule, Target};
 use serde::{Deserialize, Serialize};
+use triggers::{LateSelection, TriggerRule};
 
 /// What happens to which node, and at which moment after the time of its entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,9 +51,13 @@ pub struct StrikeMoment {
     pub skip: u64,
     /// The time from the event to the strike.
     pub delay: Nanos,
+    /// The class of the event, if a trigger has chosen it. The strike waits for the next one on its own node, and `event`
+    /// has no subject: `sends Vote`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub class: Option<u64>,
 }
 
-/// What a strike does. The world executes the first five, and sends any other to the process of the node.
+/// What a strike does. The world executes the first five and the last four, and sends any other to the process of the node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[non_exhaustive]
@@ -120,6 +126,34 @@ pub enum StrikeEffect {
         /// Duration of the fault.
         lasts: Nanos,
     },
+    /// The links between two sides hold their messages back, and release them in order at the end.
+    Hold {
+        /// The endpoints of each side.
+        sides: [Vec<u8>; 2],
+        /// Duration of the fault.
+        lasts: Nanos,
+    },
+    /// No operation of the node's devices makes progress, including those in flight.
+    Stall {
+        /// Duration of the fault.
+        lasts: Nanos,
+        /// Whether the node is also cut off from the other nodes.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_isolated: bool,
+    },
+    /// Some messages between nodes arrive very late, even if their link has been cut since they were sent.
+    #[doc(hidden)]
+    Late {
+        /// The messages.
+        messages: LateSelection,
+        /// The longest delay.
+        delay: Nanos,
+        /// Duration of the fault, within which all of them arrive.
+        lasts: Nanos,
+    },
+    /// Further strikes are drawn during the run.
+    #[doc(hidden)]
+    Triggers(Box<TriggerRule>),
 }
 
 /// When a connection is reset. A request is what the end sends that has opened it, and a reply what the other end sends.
@@ -159,6 +193,10 @@ impl StrikeEffect {
             Self::Split { sides: [near, far], lasts } => {
                 near.iter().for_each(|a| far.iter().for_each(|b| cut(*a, *b, *lasts)));
             }
+            Self::Hold { sides: [near, far], lasts } => {
+                let links = near.iter().flat_map(|&a| far.iter().flat_map(move |&b| [(a, b), (b, a)]));
+                return links.map(|(from, to)| Fault::Clog { from, to, lasts: *lasts }).collect();
+            }
             Self::Ring { order, lasts } => {
                 let reach = (order.len() / 2).div_ceil(2);
                 for (second, node) in order.iter().enumerate() {
@@ -180,6 +218,9 @@ impl StrikeEffect {
             Self::Faults(faults) => faults.iter_mut().filter_map(of).collect(),
             Self::Split { lasts, .. }
             | Self::Ring { lasts, .. }
+            | Self::Hold { lasts, .. }
+            | Self::Stall { lasts, .. }
+            | Self::Late { lasts, .. }
             | Self::Quiet { lasts }
             | Self::Wipe { lasts }
             | Self::SlowThreads { lasts, .. }
@@ -187,6 +228,7 @@ impl StrikeEffect {
                 vec![lasts]
             }
             Self::Action { lasts, .. } => lasts.iter_mut().collect(),
+            Self::Triggers(rule) => vec![&mut rule.lasts],
             Self::File { .. } | Self::Reset { .. } => Vec::new(),
         }
     }
@@ -231,6 +273,12 @@ impl PlannedStrike {
         self
     }
 
+    /// Whether a trigger has chosen its moment.
+    #[doc(hidden)]
+    pub fn is_triggered(&self) -> bool {
+        self.moment.as_ref().is_some_and(|moment| moment.class.is_some())
+    }
+
     /// Returns the longest of its durations.
     pub fn lasts(&self) -> Option<Nanos> {
         self.effect.clone().durations_mut().into_iter().map(|lasts| *lasts).max()
@@ -242,7 +290,9 @@ impl PlannedStrike {
             StrikeEffect::Faults(faults) => {
                 faults.iter_mut().for_each(|fault| fault.each_endpoint(&mut *visit))
             }
-            StrikeEffect::Split { sides, .. } => sides.iter_mut().flatten().for_each(visit),
+            StrikeEffect::Split { sides, .. } | StrikeEffect::Hold { sides, .. } => {
+                sides.iter_mut().flatten().for_each(visit)
+            }
             StrikeEffect::Ring { order, .. } => order.iter_mut().for_each(visit),
             _ => {}
         }

@@ -36,6 +36,22 @@ pub fn strike_sentence(
         StrikeEffect::Ring { order, .. } => {
             format!("{} form a ring for {lasts}, in which each reaches only its neighbours", list(order))
         }
+        StrikeEffect::Hold { sides: [near, far], .. } => {
+            format!("all traffic of {} with {} is held back for {lasts}", list(near), list(far))
+        }
+        StrikeEffect::Stall { is_isolated: false, .. } => format!("the disk of {host} stalls for {lasts}"),
+        StrikeEffect::Stall { .. } => {
+            format!("{host} is cut off from the other nodes and its disk stalls for {lasts}")
+        }
+        StrikeEffect::Late { messages, delay, .. } => {
+            let percent = messages.share.div_ceil(10_000);
+            let again = if messages.is_copy { " a second time," } else { "" };
+            format!(
+                "for {lasts}, {percent} % of the messages between nodes arrive{again} up to {} late",
+                time(*delay)
+            )
+        }
+        StrikeEffect::Triggers(_) => format!("faults follow rare events for {lasts}"),
         StrikeEffect::Quiet { .. } => format!("all faults end for {lasts}"),
         StrikeEffect::Kill { lasts: 0 } => format!("{host} is killed"),
         StrikeEffect::Kill { .. } => format!("{host} is killed and stays down for {lasts}"),
@@ -73,6 +89,14 @@ pub fn reset_sentence(connection: &str, point: ResetPoint) -> String {
 
 /// Adds to `what` a strike does why it has chosen its host and its moment.
 pub fn with_reasons(what: String, strike: &PlannedStrike, host: &str, time: fn(Nanos) -> String) -> String {
+    if let Some(moment) = strike.moment.as_ref().filter(|moment| moment.class.is_some()) {
+        let is_subject = what.starts_with(&format!("{host} ")) && strike.effect.world_faults().len() == 1;
+        let subject = if is_subject { "it" } else { host };
+        return match moment.delay {
+            0 => format!("{what} right after {subject} {}", moment.event),
+            delay => format!("{what}, {} after {subject} {}", time(delay), moment.event),
+        };
+    }
     let role = strike.role.as_ref().map(|role| format!("{host} is `{role}`"));
     let moment = strike.moment.as_ref().map(|moment| match moment.delay {
         0 => format!("right after {}", moment.event),

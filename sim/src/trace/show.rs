@@ -2,6 +2,7 @@
 //! recordings all use it.
 
 use super::event::{Actor, Event, EventKind, RemoteAction, SendOutcome, TracedStep, TurnCause};
+use crate::strike::PlannedStrike;
 use core::fmt;
 use seedfast_boundary::OperationId;
 
@@ -167,7 +168,10 @@ impl fmt::Display for EventKind<'_> {
             EventKind::Halt { why } => write!(f, "  halt        {}", String::from_utf8_lossy(why)),
             EventKind::Stopped { message, why } => write!(f, "stopped       #{message}: {why}"),
             EventKind::Fault { number, target, text } => {
-                write!(f, "fault {number:<7} {text}")?;
+                match PlannedStrike::of_command(text.as_bytes()) {
+                    Some(fired) => write!(f, "fault {number:<7} {}", fired.fault())?,
+                    None => write!(f, "fault {number:<7} {text}")?,
+                }
                 match target {
                     Some(target) => write!(f, " (n{target})"),
                     None => Ok(()),

@@ -3,15 +3,25 @@
 //! A strike is one event of the trace, with its number in the schedule, at the time at which it takes effect.
 
 use super::World;
-use crate::context::QueuedEvent;
+use crate::decoded::DecodedFault;
+use crate::network::LateDelivery;
 use crate::scene::Scene;
-use crate::schedule::{Fault, Loss};
-use crate::strike::{PlannedStrike, StrikeEffect};
+use crate::schedule::{Fault, Loss, Target};
+use crate::strike::{PlannedStrike, StrikeEffect, StrikeMoment};
+use crate::triggers::AwaitedClass;
 use seedfast_boundary::NodeId;
 
 impl World {
     /// Offers a strike whose time has come to the scene.
     pub(super) fn aim(&mut self, number: u32, strike: &PlannedStrike, scene: &mut dyn Scene) {
+        if let Some(StrikeMoment { class: Some(class), delay, .. }) = strike.moment {
+            return self.triggers.awaited.push(AwaitedClass {
+                number,
+                node: strike.node.into(),
+                class,
+                delay,
+            });
+        }
         // A command that an action starts may ask for a quiet stretch.
         self.faults.polls_scene |= matches!(strike.effect, StrikeEffect::Action { .. });
         match scene.aim(self.cx.instant(), number, strike) {
@@ -33,11 +43,7 @@ impl World {
             let moment = PlannedStrike::of(self.faults.get(number)).and_then(|strike| strike.moment);
             match moment.map_or(0, |moment| moment.delay) {
                 0 => self.execute_strike(number, node, scene),
-                delay => {
-                    let event =
-                        QueuedEvent::DelayedStrike { number, node: node.0, heals: self.faults.heals() };
-                    self.cx.timeline.push(self.cx.now().saturating_add(delay), event);
-                }
+                delay => self.queue_strike(number, node.0, delay),
             }
         }
     }
@@ -50,14 +56,20 @@ impl World {
         if (is_fault && !scene.begin_fault(self.cx.instant())) || !scene.admits(&strike) {
             return;
         }
-        let target = if matches!(strike.effect, StrikeEffect::Quiet { .. }) { 255 } else { node.0 };
-        self.cx.trace.fault(self.cx.now(), number, target, &strike.sentence(&[], &Fault::to_string));
+        let has_target = !matches!(strike.effect, StrikeEffect::Quiet { .. } | StrikeEffect::Late { .. });
+        let text = if self.begin_fired(number, scene) {
+            // No plan has this strike, so the trace needs all of it.
+            DecodedFault::Strike(strike.clone()).command()
+        } else {
+            strike.sentence(&[], &Fault::to_string)
+        };
+        self.cx.trace.fault(self.cx.now(), number, if has_target { node.0 } else { 255 }, &text);
         scene.struck(self.cx.instant(), &strike);
         match &strike.effect {
             StrikeEffect::Faults(faults) => {
                 faults.iter().for_each(|fault| self.execute_fault(number, fault.clone(), scene));
             }
-            StrikeEffect::Split { .. } | StrikeEffect::Ring { .. } => {
+            StrikeEffect::Split { .. } | StrikeEffect::Ring { .. } | StrikeEffect::Hold { .. } => {
                 for cut in strike.effect.world_faults() {
                     self.faults.begin(number, 0, cut, &mut self.cx);
                 }
@@ -71,6 +83,23 @@ impl World {
                 self.crash(node.0.into(), Loss::Power, Some(*lasts), 0, scene);
                 self.storage.replace_devices(node.0.into(), scene, &mut self.cx);
             }
+            &StrikeEffect::Stall { lasts, is_isolated } => {
+                self.faults.begin_stall(number, node.0, lasts, &mut self.cx);
+                self.storage.apply_faults(node.0.into(), &self.faults, scene, &mut self.cx);
+                if is_isolated {
+                    let cut = Fault::Isolate { target: Target::Node(node.0), clients_too: false, lasts };
+                    self.execute_fault(number, cut, scene);
+                }
+            }
+            &StrikeEffect::Late { messages, delay, lasts } => {
+                self.network.set_late(LateDelivery {
+                    messages,
+                    delay,
+                    until: self.cx.now().saturating_add(lasts),
+                });
+            }
+            // A rule is armed with its limits when the run begins.
+            StrikeEffect::Triggers(_) => {}
             _ => self.execute_fault(number, strike.fault(), scene),
         }
     }

@@ -27,6 +27,9 @@ impl World {
     /// Carries out the outputs of one turn, or only those before the crash that cuts it.
     #[inline(always)]
     pub(super) fn execute_outputs(&mut self, n: usize, scene: &mut dyn Scene) {
+        if self.triggers.is_watching() {
+            self.watch_outputs(n);
+        }
         if self.nodes[n].pending_crash().is_some() {
             self.execute_until_crash(n, scene);
         } else {

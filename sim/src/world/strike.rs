@@ -158,6 +158,7 @@ impl World {
     /// Ends all faults except impairments, which outlast the heal.
     pub(super) fn end_faults(&mut self, scene: &mut dyn Scene) {
         self.faults.heal();
+        self.triggers.heal(self.cx.now());
         self.network.heal();
         self.rdma.heal();
         self.storage.heal();

@@ -8,6 +8,7 @@
 //! former incarnation, or one that was moved or cancelled after it became due; a turn within a turn.
 
 use super::{CLUSTER, QUEUE_DEPTH, TURNS_PER_INSTANT, World};
+use crate::class::EventClass;
 use crate::nodes::{NextTurn, Node};
 use crate::scene::{Scene, Violation};
 use crate::trace::encode::Carried;
@@ -36,6 +37,9 @@ impl World {
         };
         scene.lifecycle(self.cx.instant(), id, incarnation, true);
         self.cx.status.scene_changed();
+        if self.triggers.is_watching() {
+            self.watch_event(n, EventClass::Start, None);
+        }
         self.arrive(n, Input::Start(start), Carried::default(), scene);
     }
 

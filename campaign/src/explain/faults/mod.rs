@@ -15,7 +15,10 @@ pub(crate) use sentences::{of_disk, of_network};
 use crate::base::duration::approximate;
 use crate::run::events;
 use delivery::FaultDelivery;
-use seedfast_sim::__private::{BTreeMap, DecodedFault, KernelNotice, KillCause, RequestFault, with_reasons};
+use seedfast_sim::__private::{
+    BTreeMap, DecodedFault, KernelNotice, KillCause, RequestFault, fired_strikes, planned_triggers,
+    with_reasons,
+};
 use seedfast_sim::deviation::Deviation;
 use seedfast_sim::explanation::{ActionKind, Explanation};
 use seedfast_sim::sorting::SharedSort;
@@ -41,7 +44,7 @@ pub(crate) enum FaultCourse {
 /// A fault that a run has injected.
 #[derive(Clone)]
 pub(crate) struct InjectedFault {
-    /// Its index in the schedule.
+    /// Its index in the schedule, or beyond it if a trigger has fired it.
     pub(crate) index: usize,
     /// Its number in the trace. A fault at a request has none.
     pub(crate) number: Option<u32>,
@@ -68,7 +71,9 @@ pub(crate) struct InjectedFault {
 impl InjectedFault {
     /// Returns its planned length, if it is a long outage.
     pub(crate) fn long_outage(&self, schedule: &Schedule) -> Option<Nanos> {
-        PlannedStrike::of(&schedule.faults[self.index].fault).filter(|strike| strike.delays_heal)?.lasts()
+        PlannedStrike::of(&schedule.faults.get(self.index)?.fault)
+            .filter(|strike| strike.delays_heal)?
+            .lasts()
     }
 
     /// Describes its record, which has the time `recorded`.
@@ -154,11 +159,11 @@ fn course_of(fault: &DecodedFault) -> FaultCourse {
 /// Returns the fault that an event injects, if any. `planned` has the world's faults with their indices in the schedule.
 fn begun(
     event: &Event<'_>,
-    planned: &[(usize, DecodedFault)],
+    planned: &BTreeMap<u32, (usize, DecodedFault)>,
     wording: &FaultWording<'_>,
 ) -> Option<InjectedFault> {
     let EventKind::Fault { number, target, .. } = event.what else { return None };
-    let (index, mut what) = planned.get(number as usize)?.clone();
+    let (index, mut what) = planned.get(&number)?.clone();
     if let (DecodedFault::Strike(strike), Some(node)) = (&what, target) {
         what = DecodedFault::Strike(strike.clone().aimed_at(node));
     }
@@ -251,7 +256,13 @@ fn supersede(earlier: &mut [InjectedFault], next: &InjectedFault) {
 pub(crate) fn injected(schedule: &Schedule, trace: &[u8], wording: &FaultWording<'_>) -> Vec<InjectedFault> {
     let decoded = schedule.faults.iter().map(|timed| wording.decode(&timed.fault));
     // A trace numbers only the faults that the world gets.
-    let planned = Vec::from_iter(decoded.enumerate().filter(|(_, fault)| !fault.is_placed()));
+    let mut planned: BTreeMap<_, _> =
+        (0..).zip(decoded.enumerate().filter(|(_, fault)| !fault.is_placed())).collect();
+    if !planned_triggers(schedule).is_empty() {
+        for (number, timed) in fired_strikes(&mut events::read(trace)) {
+            planned.insert(number, (number as usize, wording.decode(&timed.fault)));
+        }
+    }
     let mut all: Vec<InjectedFault> = Vec::new();
     let mut armed = BTreeMap::new();
     let mut down = Vec::new();

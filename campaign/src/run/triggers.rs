@@ -1,0 +1,52 @@
+//! Replaces the triggers of a plan by the faults that they inject in its run.
+
+use super::events;
+use super::rerun::Subject;
+use super::trial::Trial;
+use crate::base::user_error::UserError;
+use seedfast_sim::__private::{list_fired_strikes, planned_triggers};
+use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::strike::PlannedStrike;
+use seedfast_sim::trace::EventKind;
+use seedfast_sim::{Scenario, Timed, World};
+
+fn trace_of(scenario: &'static dyn Scenario, case: &Trial) -> Result<Vec<u8>, UserError> {
+    Ok(Subject { scenario, seed: case.seed, plan: &case.plan }.record(&mut World::new())?.1)
+}
+
+/// Returns the same run with one entry for each trigger that fires, which waits for its event; `None` without triggers.
+pub(crate) fn listed(scenario: &'static dyn Scenario, case: &Trial) -> Result<Option<Trial>, UserError> {
+    if planned_triggers(&case.plan.schedule).is_empty() {
+        return Ok(None);
+    }
+    let mut listed = case.clone();
+    list_fired_strikes(&mut listed.plan.schedule, &mut events::read(&trace_of(scenario, case)?));
+    Ok(Some(listed))
+}
+
+/// Returns the same run with plain faults at fixed times instead, which a player can foresee and repair.
+pub(crate) fn at_fixed_times(scenario: &'static dyn Scenario, case: Trial) -> Result<Trial, UserError> {
+    let mut case = listed(scenario, &case)?.unwrap_or(case);
+    let triggered = |timed: &Timed| PlannedStrike::of(&timed.fault).filter(PlannedStrike::is_triggered);
+    if case.plan.schedule.faults.iter().all(|timed| triggered(timed).is_none()) {
+        return Ok(case);
+    }
+    let trace = trace_of(scenario, &case)?;
+    let faults = &mut case.plan.schedule.faults;
+    for event in events::read(&trace) {
+        if let EventKind::Fault { number, .. } = event.what
+            && let Some(mut strike) = faults.get(number as usize).and_then(triggered)
+        {
+            let at = event.at.as_nanos();
+            let mut plain = strike.effect.world_faults();
+            if plain.is_empty() {
+                strike.moment = None;
+                plain.push(strike.fault());
+            }
+            faults.extend(plain.into_iter().map(|fault| Timed { at, fault }));
+        }
+    }
+    faults.retain(|timed| triggered(timed).is_none());
+    faults.shared_sort_by_key(|timed| timed.at);
+    Ok(case)
+}

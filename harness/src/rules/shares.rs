@@ -1,0 +1,59 @@
+//! The kinds of seeds of a protocol, and the share of each.
+
+use super::FaultSurface;
+use super::failovers::replace_by_outage;
+use crate::sampler::Draws;
+use seedfast_sim::Schedule;
+
+/// How a seed draws its default faults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SeedKind {
+    /// A node is cut off or paused right after a rare event.
+    TriggeredCuts,
+    /// A node crashes right after a rare event.
+    TriggeredCrashes,
+    /// Disks are slow and stall after rare events, and nodes crash while they write.
+    TriggeredStalls,
+    /// Some messages are very late, beside triggers.
+    LateMessages,
+    /// Faults of all families strike at drawn times.
+    Rounds,
+    /// The nodes go out of service in turns that outlast leases.
+    RollingOutage,
+}
+
+/// The percentage of the seeds of each kind, by what it finds in `examples/deep-bugs`. `docs/protocols/search.md` has the
+/// same table.
+pub(super) const SHARES: [(SeedKind, u64); 6] = [
+    (SeedKind::RollingOutage, 5),
+    (SeedKind::Rounds, 25),
+    (SeedKind::TriggeredCuts, 30),
+    (SeedKind::TriggeredCrashes, 12),
+    (SeedKind::TriggeredStalls, 13),
+    (SeedKind::LateMessages, 15),
+];
+
+impl SeedKind {
+    fn of(draws: &Draws) -> Self {
+        let mut percentiles = SHARES.iter().flat_map(|&(kind, share)| (0..share).map(move |_| kind));
+        percentiles.nth(draws.of("kind of seed").between(0, 99) as usize).expect("the shares add up to 100")
+    }
+}
+
+impl FaultSurface<'_> {
+    /// Draws a schedule for processes. A seed of a kind that the scenario does not allow has rounds.
+    pub(crate) fn schedule_of_processes(&self, draws: &Draws) -> Schedule {
+        let kind = SeedKind::of(draws);
+        let mut schedule = self.schedule_with(draws, &|draft| {
+            if !draft.add_triggers(kind, &mut draws.of("triggers")) {
+                draft.add_defaults(draws);
+            }
+        });
+        if kind == SeedKind::RollingOutage {
+            // Triggers interrupt failovers better than fast turns do.
+            let is_fast = false;
+            replace_by_outage(self, &[self.servers(None)], &mut schedule, is_fast, draws);
+        }
+        schedule
+    }
+}

@@ -1,0 +1,232 @@
+//! What triggers inject into a protocol, and what they must not.
+
+use crate::judges::{Judged, LineRule, LineSelector};
+use crate::process_cluster::ProcessCluster;
+use crate::rules::shares::SHARES;
+use crate::sampler::generic::FaultFamily;
+use crate::sampler::{MILLI, SECOND};
+use seedfast_boundary::wal::Wal;
+use seedfast_boundary::{
+    Buffer, DeviceId, Duration, GroupId, Input, Kind, Now, ObservationKind, Outbox, Output, PeerSet, Process,
+    TimerId,
+};
+use seedfast_sim::__private::{fired_strikes, list_fired_strikes, planned_triggers};
+use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
+use seedfast_sim::trace::{Event, EventKind, Memory, TraceReader};
+use seedfast_sim::{Fault, Loss, Nanos, Plan, Scenario, Target, Timed, World};
+
+const SEEDS: u64 = 60;
+const HEARTBEAT: Kind = Kind(1);
+const RARE: Kind = Kind(2);
+
+/// Broadcasts its time at each tick, and logs a message that took more than 50 ms. Each tenth tick is rare, and writes.
+#[derive(Default)]
+struct TimeBeacon {
+    tick: Nanos,
+    ticks: u64,
+    wal: Option<Wal>,
+}
+
+impl Process for TimeBeacon {
+    fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        let next_tick = Some(now.monotonic + Duration::from_nanos(self.tick));
+        let time = now.monotonic.as_nanos();
+        match input {
+            Input::Start(start) => {
+                self.wal = Wal::open(&start, DeviceId(0), out).ok();
+                out.timer(TimerId(0), next_tick);
+            }
+            Input::Timer { id } => {
+                self.ticks += 1;
+                let kind = if self.ticks.is_multiple_of(10) { RARE } else { HEARTBEAT };
+                if kind == RARE
+                    && let Some(wal) = &mut self.wal
+                {
+                    out.observe(ObservationKind::LOG, |to| to.extend(b"rare"));
+                    wal.append(b"rare");
+                    _ = wal.flush(out);
+                }
+                let frame = Buffer::copy_from(&[time.to_le_bytes(); 2].concat());
+                out.push(Output::Send { to: PeerSet::first(3), kind, group: GroupId(0), frame });
+                out.timer(id, next_tick);
+            }
+            Input::Receive { frame, .. } => {
+                if let ([sent, copy], _) = frame.as_chunks()
+                    && sent == copy
+                {
+                    let line = match time.saturating_sub(u64::from_le_bytes(*sent)) / MILLI {
+                        ..=50 => return,
+                        51..=1_000 => "late",
+                        _ => "very late",
+                    };
+                    out.observe(ObservationKind::LOG, |to| to.extend(line.bytes()));
+                }
+            }
+            Input::Completed { op, result } => {
+                _ = self.wal.as_mut().map(|wal| wal.completed(op, &result, out))
+            }
+            _ => {}
+        }
+    }
+}
+
+fn with_tick(tick: Nanos) -> ProcessCluster {
+    ProcessCluster::new("beacons", 3, move |_| TimeBeacon { tick, ..TimeBeacon::default() })
+}
+
+fn beacons() -> ProcessCluster {
+    with_tick(40 * MILLI)
+}
+
+fn trace_of(cluster: &ProcessCluster, seed: u64, plan: &Plan) -> Vec<u8> {
+    let mut trace = Memory::default();
+    let outcome =
+        World::new().run(seed, &plan.schedule, &mut *cluster.scene(plan, seed).unwrap(), &mut trace);
+    assert_eq!(outcome.broken, None, "seed {seed}");
+    trace.0
+}
+
+fn events(trace: &[u8]) -> impl Iterator<Item = Event<'_>> {
+    TraceReader::new(trace).unwrap().map(Result::unwrap)
+}
+
+fn plans_with_triggers(cluster: &ProcessCluster) -> Vec<(u64, Plan)> {
+    let mut plans: Vec<_> = (0..SEEDS).map(|seed| (seed, cluster.plan(seed))).collect();
+    plans.retain(|(_, plan)| !planned_triggers(&plan.schedule).is_empty());
+    assert!(!plans.is_empty());
+    plans
+}
+
+fn fired_in(cluster: &ProcessCluster, seed: u64, plan: &Plan) -> Vec<Timed> {
+    fired_strikes(&mut events(&trace_of(cluster, seed, plan))).into_iter().map(|(_, timed)| timed).collect()
+}
+
+fn all_fired(cluster: &ProcessCluster) -> Vec<Timed> {
+    plans_with_triggers(cluster).iter().flat_map(|(seed, plan)| fired_in(cluster, *seed, plan)).collect()
+}
+
+/// Returns the plain faults of an entry, or the entry itself if it has none.
+fn parts(timed: &Timed) -> Vec<Fault> {
+    let parts = PlannedStrike::of(&timed.fault).map(|strike| strike.effect.world_faults());
+    parts.filter(|parts| !parts.is_empty()).unwrap_or_else(|| vec![timed.fault.clone()])
+}
+
+fn is_crash(fault: &Fault) -> bool {
+    matches!(fault, Fault::Crash { .. })
+}
+
+#[test]
+fn a_rare_message_is_struck_about_as_often_as_all_heartbeats() {
+    let fired = all_fired(&beacons());
+    let after = |event| fired.iter().filter(|timed| timed.fault.to_string().contains(event)).count();
+    let (rare, heartbeats) = (after("sends a message of kind 2"), after("sends a message of kind 1"));
+    assert!(heartbeats > 0 && rare * 4 > heartbeats, "{rare} and {heartbeats}");
+}
+
+#[test]
+fn the_list_of_fired_strikes_gives_the_same_run() {
+    let cluster = beacons();
+    let is_of_processes =
+        |event: &Event<'_>| !matches!(event.what, EventKind::Fault { .. } | EventKind::FaultEnded { .. });
+    for (seed, mut plan) in plans_with_triggers(&cluster) {
+        let drawn = trace_of(&cluster, seed, &plan);
+        list_fired_strikes(&mut plan.schedule, &mut events(&drawn));
+        assert!(planned_triggers(&plan.schedule).is_empty());
+        let listed = trace_of(&cluster, seed, &plan);
+        for (one, other) in
+            events(&drawn).filter(is_of_processes).zip(events(&listed).filter(is_of_processes))
+        {
+            assert_eq!((one.at, one.who, one.what), (other.at, other.who, other.what), "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn triggers_keep_to_the_families_and_spare_nodes() {
+    let fired = all_fired(&beacons().faults(&[FaultFamily::Crashes]).spare("n1", [FaultFamily::Crashes]));
+    assert!(!fired.is_empty());
+    for fault in fired.iter().flat_map(parts) {
+        assert!(
+            matches!(fault, Fault::Crash { loss: Loss::Process, target: Target::Node(0 | 2), .. }),
+            "{fault}"
+        );
+    }
+}
+
+#[test]
+fn an_edit_that_shortens_plain_faults_shortens_those_of_triggers() {
+    let cluster = beacons().edit_schedule(|schedule| {
+        for lasts in schedule.faults.iter_mut().filter_map(|timed| timed.fault.lasts_mut()) {
+            *lasts = MILLI;
+        }
+    });
+    let lasts = |fault: Fault| PlannedStrike::of(&fault).map_or(fault.lasts(), |strike| strike.lasts());
+    assert_eq!(all_fired(&cluster).iter().flat_map(parts).filter_map(lasts).max(), Some(MILLI));
+}
+
+#[test]
+fn an_edit_that_leaves_one_crash_gets_one() {
+    let cluster = beacons().edit_schedule(|schedule| {
+        let mut is_first = true;
+        schedule.faults.retain(|timed| !is_crash(&timed.fault) || std::mem::take(&mut is_first));
+    });
+    let crashes =
+        |(seed, plan)| fired_in(&cluster, seed, &plan).iter().flat_map(parts).filter(is_crash).count();
+    assert_eq!(plans_with_triggers(&cluster).into_iter().map(crashes).max(), Some(1));
+}
+
+#[test]
+fn nothing_is_fired_in_a_quiet_stretch_or_after_the_heal() {
+    let cluster = beacons()
+        .line_rule("up", LineRule::Recovers(LineSelector::text("rare"), std::time::Duration::from_secs(2)));
+    for (seed, plan) in plans_with_triggers(&cluster) {
+        let calm = |timed: &Timed| match PlannedStrike::of(&timed.fault).map(|strike| strike.effect) {
+            Some(StrikeEffect::Quiet { lasts }) => Some(timed.at..timed.at + lasts),
+            _ => (timed.fault == Fault::Heal).then_some(timed.at..Nanos::MAX),
+        };
+        let stretches: Vec<_> = plan.schedule.faults.iter().filter_map(calm).collect();
+        assert!(stretches.len() > 1);
+        for timed in fired_in(&cluster, seed, &plan) {
+            assert!(!stretches.iter().any(|stretch| stretch.contains(&timed.at)), "seed {seed}: {timed:?}");
+        }
+    }
+}
+
+#[test]
+fn latencies_follow_the_timers() {
+    let latency = |timed: Timed| match timed.fault {
+        Fault::Degrade { network, .. } => Some(network.latency_max),
+        _ => None,
+    };
+    let longest = |tick| all_fired(&with_tick(tick)).into_iter().filter_map(latency).max().unwrap();
+    assert_eq!(2 * longest(SECOND * 2 / 5), longest(SECOND * 4 / 5));
+}
+
+#[test]
+fn messages_are_very_late_unless_their_delay_is_bounded() {
+    let cluster = beacons().faults(&[FaultFamily::Messages, FaultFamily::Partitions]);
+    let has_very_late_message = |(seed, plan): (u64, Plan)| {
+        let rule = &planned_triggers(&plan.schedule)[0].rule;
+        rule.actions == [super::Isolate]
+            && events(&trace_of(&cluster, seed, &plan))
+                .any(|event| matches!(event.what, EventKind::Observe { bytes: b"very late", .. }))
+    };
+    assert!(plans_with_triggers(&cluster).into_iter().any(has_very_late_message));
+
+    let bounded = cluster
+        .max_message_delay(std::time::Duration::from_millis(50))
+        .never("late", |line| line.contains("late"));
+    for seed in 0..SEEDS {
+        trace_of(&bounded, seed, &bounded.plan(seed));
+    }
+}
+
+#[test]
+fn the_manual_has_the_table_of_shares() {
+    let page =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/protocols/search.md")).unwrap();
+    let share = |line: &str| line.split(" | ").nth(1)?.strip_suffix(" %")?.parse().ok();
+    let shares: Vec<u64> = page.lines().filter_map(share).collect();
+    assert_eq!(shares, SHARES.map(|(_, share)| share));
+    assert_eq!(shares.iter().sum::<u64>(), 100);
+}

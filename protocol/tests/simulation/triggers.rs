@@ -1,0 +1,88 @@
+//! The commands of the simulator on a failure that a trigger has found.
+
+use crate::commands::command;
+use crate::run;
+use seedfast_harness::process_cluster::ProcessCluster;
+use seedfast_protocol::prelude::*;
+use seedfast_sim::__private::planned_triggers;
+use seedfast_typed::Typed;
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Serialize, Deserialize)]
+enum CountMessage {
+    Count(u64),
+}
+
+/// Announces rising numbers. With the bug, it does so before they are durable.
+#[derive(Default)]
+struct CountingNode {
+    has_bug: bool,
+    count: u64,
+    wal: TypedWal<u64>,
+}
+
+impl CountingNode {
+    fn announce(&self, cx: &mut Context<'_, Self>) {
+        cx.broadcast(&CountMessage::Count(self.count));
+        cx.log(format!("announces {}-{}", cx.node, self.count));
+    }
+}
+
+impl TypedProcess for CountingNode {
+    type Message = CountMessage;
+
+    fn start(&mut self, start: &Start, cx: &mut Context<'_, Self>) {
+        self.wal.open(start, DeviceId(0), cx.out);
+    }
+
+    fn timer(&mut self, _: TimerId, cx: &mut Context<'_, Self>) {
+        self.count += 1;
+        self.wal.append(self.count);
+        if self.has_bug {
+            self.announce(cx);
+        }
+    }
+
+    fn receive(&mut self, _: NodeId, _: CountMessage, _: &mut Context<'_, Self>) {}
+
+    fn input(&mut self, input: Input, cx: &mut Context<'_, Self>) {
+        let Some(event) = self.wal.input(&input, cx.out) else { return };
+        self.count = event.records.last().copied().unwrap_or_default();
+        if !event.is_recovery && !self.has_bug {
+            self.announce(cx);
+        }
+        cx.set_timer(TimerId(0), Duration::from_millis(300));
+    }
+}
+
+fn counting(has_bug: bool) -> ProcessCluster {
+    ProcessCluster::new("counting", 2, move |setup| {
+        Typed::new(CountingNode { has_bug, ..CountingNode::default() }, setup.nodes)
+    })
+    .faults(&[FaultFamily::PowerLosses])
+    .unique("once", |line| line.after("announces "))
+}
+
+#[test]
+fn a_fired_trigger_is_shrunk_explained_and_fixed() {
+    let cluster = counting(true);
+    let has_triggers = |seed: &u64| !planned_triggers(&cluster.plan(*seed).schedule).is_empty();
+    let seed = (0..200).filter(has_triggers).find(|seed| run(&cluster, *seed).broken.is_some()).unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name: &str| folder.path().join(name).display().to_string();
+
+    let shrunk = command(counting(true), &format!("shrink counting {seed} --out"), &path("small.repro"), 0);
+    assert!(shrunk.contains("and 1 fault.") && shrunk.contains(" right after it "), "{shrunk}");
+    let why = command(counting(true), &format!("why counting {seed} --runs 300 --out"), &path("why.html"), 0);
+    assert!(why.contains("loses power right after"), "{why}");
+    command(counting(true), "fixed", &path("small.repro"), 1);
+    command(counting(false), "replay", &path("small.repro"), 0);
+}
+
+#[test]
+fn stored_triggers_fire_as_they_did() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/strikes-3.repro");
+    let replay = command(counting(false), "replay --verbose --kind fault", path, 0);
+    assert!(replay.contains("n0 with n1 is held back for 0.100s right after n0 sends Count"), "{replay}");
+    assert!(replay.contains("9dcae992d8ef0e096439ee6f63d2e0e6"), "the trace has changed:\n{replay}");
+}

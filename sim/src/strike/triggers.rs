@@ -1,0 +1,171 @@
+//! Triggers as a plan holds them, and as a trace records those that have fired.
+//!
+//! Scenarios edit the faults that were drawn for them, and know only plain ones. So a [`TriggerRule`] comes with *limits*:
+//! plain faults at the instant at which it ends. They never strike. A trigger strikes a node only with a fault that is among
+//! them, and for no longer. An edit that removes or shortens crashes thereby does the same to those of triggers.
+
+use super::{PlannedStrike, StrikeEffect};
+use crate::schedule::{Fault, Nanos, Ppm, Schedule, Timed};
+use crate::sorting::SharedSort;
+use crate::trace::{Event, EventKind};
+use serde::{Deserialize, Serialize};
+
+/// A time in thousandths of the protocol's timeout, which the world learns from its timers.
+pub type RelativeTime = u16;
+
+/// The time from an event to a strike without a delay. The instant of the event thus ends first.
+pub(crate) const REACTION: Nanos = 1;
+
+/// Strikes nodes right after they have done something rare.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct TriggerRule {
+    /// The time until it ends, and all of its faults with it.
+    pub lasts: Nanos,
+    /// The number of its limits. If the plan has fewer, the scenario may count its faults, and each permits one strike.
+    pub limits: usize,
+    /// The timeout as a multiple of the longest timer, if that is short enough to be a tick.
+    pub ticks: u8,
+    /// Selects the classes of events that are armed.
+    pub salt: u32,
+    /// The share of the classes that are armed.
+    pub armed: Ppm,
+    /// The actions, each as often as it is to be drawn.
+    pub actions: Vec<TriggerAction>,
+    /// Further actions for a node whose disk is busy.
+    pub busy_actions: Vec<TriggerAction>,
+    /// The mean time between two strikes if all armed classes keep occurring.
+    pub interval: RelativeTime,
+    /// The times of its strikes.
+    pub times: TriggerTimes,
+    /// The greatest latency of all links meanwhile.
+    pub latency: RelativeTime,
+    /// The longest sync of each node meanwhile.
+    pub syncs: Vec<RelativeTime>,
+    /// The messages that are late without a trigger.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub late: Option<LateSelection>,
+}
+
+/// The times of the strikes of a [`TriggerRule`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct TriggerTimes {
+    /// The longest time from an event to its strike.
+    pub delay: RelativeTime,
+    /// The mean duration of a cut, a pause or a stall, unless the next one ends it.
+    pub outage: RelativeTime,
+    /// The mean time until a crashed node restarts.
+    pub downtime: RelativeTime,
+    /// The longest delay of a late message.
+    pub lateness: RelativeTime,
+}
+
+/// What a trigger does to the node of its event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum TriggerAction {
+    /// It crashes.
+    Crash,
+    /// All nodes crash.
+    CrashAll,
+    /// It crashes, and its last messages arrive late.
+    CrashAndDelay,
+    /// Its last messages arrive late.
+    Delay,
+    /// It is cut off from the other nodes.
+    Isolate,
+    /// Its links to and from the other nodes hold their messages back.
+    Hold,
+    /// Its messages to some other nodes are lost.
+    Mute,
+    /// It is suspended.
+    Pause,
+    /// Its disk stalls.
+    Stall,
+    /// It is cut off from the other nodes and its disk stalls, so that it returns with outdated writes in flight.
+    IsolateAndStall,
+}
+
+/// Which messages between nodes are very late.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LateSelection {
+    /// The probability that a message is late.
+    pub share: Ppm,
+    /// Whether such a message also arrives on time.
+    pub is_copy: bool,
+}
+
+/// A [`TriggerRule`] with its place in a schedule.
+#[derive(Clone, Debug)]
+pub struct PlannedTriggers {
+    /// The time at which it begins.
+    pub at: Nanos,
+    /// The rule.
+    pub rule: TriggerRule,
+    /// The indices of its own entry and then of its limits.
+    pub entries: Vec<usize>,
+}
+
+/// Returns the triggers of a schedule.
+pub fn planned_triggers(schedule: &Schedule) -> Vec<PlannedTriggers> {
+    let mut all = Vec::new();
+    for (index, Timed { at, fault }) in schedule.faults.iter().enumerate() {
+        let Some(StrikeEffect::Triggers(rule)) = PlannedStrike::of(fault).map(|strike| strike.effect) else {
+            continue;
+        };
+        let is_limit = |index: &usize| {
+            let timed = &schedule.faults[*index];
+            timed.at == at.saturating_add(rule.lasts)
+                && !matches!(timed.fault, Fault::Heal | Fault::Control { .. })
+        };
+        let entries = [index].into_iter().chain((0..schedule.faults.len()).filter(is_limit)).collect();
+        all.push(PlannedTriggers { at: *at, rule: *rule, entries });
+    }
+    all
+}
+
+/// Removes the triggers of a schedule with their limits.
+pub fn remove_triggers(schedule: &mut Schedule) {
+    let entries: Vec<usize> =
+        planned_triggers(schedule).into_iter().flat_map(|planned| planned.entries).collect();
+    let mut indices = 0..;
+    schedule.faults.retain(|_| indices.next().is_some_and(|index| !entries.contains(&index)));
+}
+
+/// Returns the strikes that triggers have fired in a run, after their numbers in its trace. Each has the time of its event
+/// and the duration that it really had.
+pub fn fired_strikes(events: &mut dyn Iterator<Item = Event<'_>>) -> Vec<(u32, Timed)> {
+    let mut fired: Vec<(u32, Nanos, PlannedStrike)> = Vec::new();
+    for event in events {
+        let now = event.at.as_nanos();
+        match event.what {
+            EventKind::Fault { number, text, .. } => {
+                fired.extend(PlannedStrike::of_command(text.as_bytes()).map(|strike| (number, now, strike)));
+            }
+            EventKind::FaultEnded { number } => {
+                if let Some((_, began, strike)) = fired.iter_mut().find(|(own, ..)| *own == number) {
+                    strike.effect.durations_mut().into_iter().for_each(|lasts| *lasts = now - *began);
+                }
+            }
+            _ => {}
+        }
+    }
+    let entry = |(number, began, strike): (u32, Nanos, PlannedStrike)| {
+        let timed = match (&strike.moment, &strike.effect.world_faults()[..]) {
+            (Some(moment), _) => Timed { at: began - moment.delay - REACTION, fault: strike.fault() },
+            (None, [only]) => Timed { at: began, fault: only.clone() },
+            (None, _) => Timed { at: began, fault: strike.fault() },
+        };
+        (number, timed)
+    };
+    fired.into_iter().map(entry).collect()
+}
+
+/// Replaces the triggers of a schedule by the strikes that they have fired in its run. The run stays the same.
+pub fn list_fired_strikes(schedule: &mut Schedule, events: &mut dyn Iterator<Item = Event<'_>>) {
+    remove_triggers(schedule);
+    schedule.faults.extend(fired_strikes(events).into_iter().map(|(_, timed)| timed));
+    schedule.faults.shared_sort_by_key(|timed| timed.at);
+}

@@ -1,0 +1,179 @@
+//! Decides at which events triggers fire. `triggers/effects.rs` decides what they do, and `world/triggers.rs` does it.
+//!
+//! Deep bugs need a fault within a short step of a rare procedure, such as an election, and often several times in a row.
+//! A fault at a drawn time nearly always meets the steady state instead. So the chance of an event grows with the time for
+//! which its node has had none of its class: a thousand heartbeats are together as likely to be struck as one vote.
+//!
+//! What can never happen: a strike outside the time of its rule, after the heal, or beyond the limits in the plan.
+//! Stored plans contain rules, so a change of these decisions needs a new version of strikes.
+
+mod effects;
+
+use crate::class::EventClass;
+use crate::draw::KeyedDraws;
+use crate::schedule::{Disk, Fault, Nanos, Network, Schedule};
+use crate::strike::triggers::{RelativeTime, TriggerAction, TriggerRule, planned_triggers};
+
+/// The most strikes of one rule, so that their list can be shrunk.
+const MAX_STRIKES: usize = 128;
+/// The most classes of one node. Lines can have values that look like words.
+const MAX_CLASSES: usize = 128;
+/// A timer says nothing about the pace of a protocol unless this many fit into the time of a rule.
+const FEWEST_TIMERS: u64 = 2;
+/// A timeout that is guessed from a tick fits at least this often into the time of a rule.
+const FEWEST_TIMEOUTS: u64 = 10;
+
+/// An event as triggers distinguish it.
+#[derive(Clone, Copy)]
+pub(crate) struct WatchedEvent {
+    pub(crate) class: EventClass,
+    /// A node that acts before its disk has responded may promise what it can still lose.
+    pub(crate) is_disk_busy: bool,
+}
+
+impl WatchedEvent {
+    /// Returns the `class` of a moment. Plans store it, so it never changes.
+    pub(crate) fn key(self) -> u64 {
+        self.class.key() << 1 | u64::from(self.is_disk_busy)
+    }
+}
+
+/// A listed strike that waits for its event.
+pub(crate) struct AwaitedClass {
+    pub(crate) number: u32,
+    pub(crate) node: usize,
+    pub(crate) class: u64,
+    pub(crate) delay: Nanos,
+}
+
+/// The triggers of a run.
+#[derive(Default)]
+pub(crate) struct TriggerTable {
+    /// The rules that have not ended.
+    pub(crate) rules: Vec<ArmedRule>,
+    pub(crate) awaited: Vec<AwaitedClass>,
+    /// The numbers of the strikes that rules have fired, each with whether it is an outage.
+    pub(crate) fired: Vec<(u32, bool)>,
+    /// The number of the latest outage.
+    pub(crate) outage: Option<u32>,
+}
+
+impl TriggerTable {
+    /// Takes the rules of a schedule. Returns the indices of their entries, which must not strike.
+    pub(crate) fn configure(&mut self, schedule: &Schedule) -> Vec<usize> {
+        let mut entries = Vec::new();
+        for planned in planned_triggers(schedule) {
+            let limits: Vec<Fault> =
+                planned.entries[1..].iter().map(|index| schedule.faults[*index].fault.clone()).collect();
+            // A scenario may have moved the heal.
+            let heals = schedule.faults.iter().filter(|timed| timed.fault == Fault::Heal);
+            self.rules.push(ArmedRule {
+                // The first turns precede all faults, so no listed strike could wait for them.
+                start: planned.at.max(1),
+                end: heals.map(|timed| timed.at).fold(planned.at + planned.rule.lasts, Nanos::min),
+                spends_limits: limits.len() < planned.rule.limits,
+                limits,
+                rule: planned.rule,
+                network: schedule.network,
+                disk: schedule.disk,
+                classes: vec![Vec::new(); schedule.nodes.into()],
+                ..ArmedRule::default()
+            });
+            entries.extend(planned.entries);
+        }
+        entries
+    }
+
+    /// Whether events have to be classified.
+    #[inline(always)]
+    pub(crate) fn is_watching(&self) -> bool {
+        !self.rules.is_empty() || !self.awaited.is_empty()
+    }
+
+    /// Ends the rules that have begun, and drops the strikes that wait.
+    pub(crate) fn heal(&mut self, now: Nanos) {
+        self.rules.retain(|rule| rule.start > now);
+        self.awaited.clear();
+    }
+}
+
+/// A rule with what it has learned in the run.
+#[derive(Default)]
+pub(crate) struct ArmedRule {
+    rule: TriggerRule,
+    start: Nanos,
+    end: Nanos,
+    limits: Vec<Fault>,
+    /// Whether a limit permits only one strike.
+    spends_limits: bool,
+    /// The links and the disks without faults.
+    network: Network,
+    disk: Disk,
+    longest_timer: Nanos,
+    /// The timeout to which the links and the disks were last scaled.
+    scaled_to: Nanos,
+    /// For each node, the armed classes that it has had, each with the time of its latest event.
+    classes: Vec<Vec<(u64, Nanos)>>,
+    strikes: usize,
+    /// The time at which the latest strike takes effect. Until then no other is drawn, which would undo it at once.
+    pending_until: Nanos,
+}
+
+impl ArmedRule {
+    pub(crate) fn is_active(&self, now: Nanos) -> bool {
+        (self.start..self.end).contains(&now)
+    }
+
+    /// Learns that a process has set a timer this far ahead.
+    pub(crate) fn timer_set(&mut self, ahead: Nanos) {
+        if ahead <= self.rule.lasts / FEWEST_TIMERS {
+            self.longest_timer = self.longest_timer.max(ahead);
+        }
+    }
+
+    /// Estimates the time after which the protocol reacts to a failure.
+    fn timeout(&self) -> Nanos {
+        let longest_guess = self.rule.lasts / FEWEST_TIMEOUTS;
+        match self.longest_timer {
+            0 => longest_guess,
+            timer => timer.saturating_mul(self.rule.ticks.into()).min(longest_guess).max(timer),
+        }
+    }
+
+    fn nanos(&self, time: RelativeTime) -> Nanos {
+        self.timeout() / 1000 * u64::from(time)
+    }
+
+    /// Records an event, and returns the action that follows it, if any.
+    pub(crate) fn action_after(
+        &mut self,
+        n: usize,
+        event: WatchedEvent,
+        now: Nanos,
+        draws: KeyedDraws,
+    ) -> Option<TriggerAction> {
+        let is_armed = KeyedDraws::of(self.rule.salt.into(), event.class.key()).chance(0, self.rule.armed);
+        if !is_armed || self.strikes >= MAX_STRIKES {
+            return None;
+        }
+        let classes = &mut self.classes[n];
+        let silence = match classes.iter().position(|(key, _)| *key == event.key()) {
+            Some(index) => now - std::mem::replace(&mut classes[index].1, now),
+            None if classes.len() < MAX_CLASSES => {
+                classes.push((event.key(), now));
+                now - self.start + self.timeout() / 2
+            }
+            None => return None,
+        };
+        let known: usize = self.classes.iter().map(Vec::len).sum();
+        let period = self.nanos(self.rule.interval).saturating_mul(known as u64);
+        // A procedure that is interrupted every time never reaches its later steps.
+        if now < self.pending_until || draws.below(0, period) >= silence.min(period / 2) {
+            return None;
+        }
+        let mut actions =
+            self.rule.actions.iter().chain(self.rule.busy_actions.iter().filter(|_| event.is_disk_busy));
+        let count = actions.clone().count();
+        actions.nth(draws.below(1, count as u64) as usize).copied()
+    }
+}

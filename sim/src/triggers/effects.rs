@@ -1,0 +1,177 @@
+//! The faults of a rule: scaled to the protocol's timeout, and within the limits of the plan.
+
+use super::ArmedRule;
+use crate::deviation::Deviation;
+use crate::draw::KeyedDraws;
+use crate::schedule::{Disk, Fault, Nanos, Network, Target};
+use crate::strike::triggers::{LateSelection, REACTION, RelativeTime, TriggerAction};
+use crate::strike::{PlannedStrike, StrikeEffect, StrikeMoment};
+
+impl TriggerAction {
+    /// Whether it is an outage. It then ends the previous one, so that a majority can work afterwards.
+    pub(crate) fn is_outage(self) -> bool {
+        !matches!(self, Self::Crash | Self::CrashAndDelay | Self::Delay)
+    }
+
+    fn is_limited_by(self, fault: &Fault, node: u8) -> bool {
+        match (self, fault) {
+            (Self::Hold, Fault::Clog { from, .. }) | (Self::Mute, Fault::Sever { from, .. }) => *from == node,
+            (Self::Crash, Fault::Crash { target, .. })
+            | (Self::Isolate, Fault::Isolate { target, .. })
+            | (Self::Pause, Fault::Pause { target, .. })
+            | (Self::Stall, Fault::DiskDegrade { target, .. }) => *target == Target::Node(node),
+            _ => false,
+        }
+    }
+}
+
+impl ArmedRule {
+    fn nodes(&self) -> std::ops::Range<u8> {
+        0..self.classes.len() as u8
+    }
+
+    /// Returns the limit of an action on a node, shortened to a duration.
+    fn limited(&mut self, action: TriggerAction, node: u8, duration: Nanos) -> Option<Fault> {
+        let index = self.limits.iter().position(|limit| action.is_limited_by(limit, node))?;
+        let mut fault =
+            if self.spends_limits { self.limits.remove(index) } else { self.limits[index].clone() };
+        let longest = if fault.lasts().is_some() { fault.lasts_mut() } else { fault.restart_after_mut() };
+        if let Some(longest) = longest {
+            *longest = duration.min(*longest);
+        }
+        Some(fault)
+    }
+
+    /// Returns the worst that the network may become, and for how long.
+    fn network_limit(&self) -> Option<(Network, Nanos)> {
+        self.limits.iter().find_map(|limit| match limit {
+            Fault::Degrade { from: None, to: None, network, lasts } => Some((*network, *lasts)),
+            _ => None,
+        })
+    }
+
+    /// Returns the longest delay of a late message. The plan has to permit both that links reorder and that they hold.
+    fn lateness(&self) -> Option<Nanos> {
+        let (network, _) = self.network_limit().filter(|(network, _)| network.tail > 0)?;
+        let clogs = self.limits.iter().filter(|limit| matches!(limit, Fault::Clog { .. }));
+        Some(
+            clogs
+                .filter_map(Fault::lasts)
+                .min()?
+                .min(network.tail_max)
+                .min(self.nanos(self.rule.times.lateness)),
+        )
+    }
+
+    /// Returns a limit of a disk as a fault with syncs of up to this time, unless the disk is as slow already.
+    fn slow_syncs(&self, limit: &Fault, longest: Nanos, left: Nanos) -> Option<Fault> {
+        let Fault::DiskDegrade { target, disk, lasts } = *limit else { return None };
+        let sync_max = longest.min(disk.sync_max);
+        let disk = Disk { sync_min: sync_max / 4, sync_max, ..self.disk };
+        (sync_max > self.disk.sync_max).then_some(Fault::DiskDegrade { target, disk, lasts: lasts.min(left) })
+    }
+
+    /// Returns the strikes that scale links and disks to the timeout, when that becomes known and whenever it has doubled.
+    /// On fast ones, each step of a protocol is over before any other event can interfere.
+    pub(crate) fn conditions(&mut self, now: Nanos) -> Vec<PlannedStrike> {
+        let awaits_timer = self.longest_timer == 0 && now < self.start + self.timeout();
+        if awaits_timer || self.timeout() <= 2 * self.scaled_to {
+            return Vec::new();
+        }
+        self.scaled_to = self.timeout();
+        let left = self.end - now - REACTION;
+        let mut strikes = Vec::new();
+        if let Some((limit, lasts)) = self.network_limit() {
+            let lasts = lasts.min(left);
+            let latency_max = self.nanos(self.rule.latency).min(limit.latency_max);
+            if latency_max > self.network.latency_max {
+                let network = Network { latency_max, ..self.network };
+                let fault = Fault::Degrade { from: None, to: None, network, lasts };
+                strikes.push(PlannedStrike::new(0, StrikeEffect::Faults(vec![fault])));
+            }
+            if let Some((late, delay)) = self.rule.late.zip(self.lateness()) {
+                let messages = LateSelection { is_copy: late.is_copy && limit.duplication > 0, ..late };
+                strikes.push(PlannedStrike::new(0, StrikeEffect::Late { messages, delay, lasts }));
+            }
+        }
+        for (node, sync) in self.nodes().zip(&self.rule.syncs) {
+            let limit = self.limits.iter().find(|limit| TriggerAction::Stall.is_limited_by(limit, node));
+            let fault = limit.and_then(|limit| self.slow_syncs(limit, self.nanos(*sync), left));
+            strikes.extend(fault.map(|fault| PlannedStrike::new(node, StrikeEffect::Faults(vec![fault]))));
+        }
+        strikes
+    }
+
+    /// Draws the strike of an action, unless the limits forbid it. Its moment has only the delay.
+    pub(crate) fn strike(
+        &mut self,
+        action: TriggerAction,
+        node: u8,
+        now: Nanos,
+        draws: KeyedDraws,
+    ) -> Option<PlannedStrike> {
+        let delay = draws.below(1, self.nanos(self.rule.times.delay));
+        let left = self.end.checked_sub(now + delay + REACTION).filter(|left| *left > 0)?;
+        let mut strike = PlannedStrike::new(node, self.effect(action, node, left, draws)?);
+        strike.moment = Some(StrikeMoment { delay, ..StrikeMoment::default() });
+        self.strikes += 1;
+        self.pending_until = self.end - left;
+        Some(strike)
+    }
+
+    fn effect(
+        &mut self,
+        action: TriggerAction,
+        node: u8,
+        left: Nanos,
+        draws: KeyedDraws,
+    ) -> Option<StrikeEffect> {
+        let around = |mean: RelativeTime| {
+            draws.between(2, self.nanos(mean) / 4, self.nanos(mean) / 4 * 7).clamp(1, left)
+        };
+        let outage = around(self.rule.times.outage);
+        let downtime = around(self.rule.times.downtime);
+        let peers: Vec<u8> = self.nodes().filter(|peer| *peer != node).collect();
+        // A broadcast that reaches only some nodes leaves them in different states.
+        let some_peers = peers.iter().copied().filter(|peer| draws.part((*peer).into()).below(0, 3) > 0);
+        let faults: Vec<Fault> = match action {
+            TriggerAction::Crash => vec![self.limited(action, node, downtime)?],
+            TriggerAction::CrashAll => {
+                self.nodes().filter_map(|node| self.limited(TriggerAction::Crash, node, downtime)).collect()
+            }
+            TriggerAction::Delay | TriggerAction::CrashAndDelay => {
+                let delay = Some(draws.between(3, 1, self.lateness()?.min(left)));
+                let crash = match action {
+                    TriggerAction::Delay => None,
+                    _ => Some(self.limited(TriggerAction::Crash, node, downtime)?),
+                };
+                let delays =
+                    some_peers.map(|to| Deviation::Message { from: node, to, skip: 0, delay }.fault());
+                delays.chain(crash).collect()
+            }
+            TriggerAction::Isolate | TriggerAction::Pause => vec![self.limited(action, node, outage)?],
+            TriggerAction::Hold => {
+                let lasts = self.limited(action, node, outage)?.lasts()?;
+                return Some(StrikeEffect::Hold { sides: [vec![node], peers], lasts });
+            }
+            TriggerAction::Mute => {
+                let lasts = self.limited(action, node, outage)?.lasts()?;
+                some_peers.map(|to| Fault::Sever { from: node, to, lasts }).collect()
+            }
+            TriggerAction::Stall | TriggerAction::IsolateAndStall => {
+                let Fault::DiskDegrade { disk, mut lasts, .. } =
+                    self.limited(TriggerAction::Stall, node, outage)?
+                else {
+                    return None;
+                };
+                let is_isolated = action == TriggerAction::IsolateAndStall;
+                if is_isolated {
+                    lasts = self.limited(TriggerAction::Isolate, node, lasts)?.lasts()?;
+                }
+                return (disk.stall > 0)
+                    .then_some(StrikeEffect::Stall { lasts: lasts.min(disk.stall_max), is_isolated });
+            }
+        };
+        (!faults.is_empty()).then_some(StrikeEffect::Faults(faults))
+    }
+}
