@@ -12,6 +12,7 @@ use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{ClientInput, ClientOutbox, Nanos};
 use seedfast_typed::__private::MALFORMED_REQUEST;
 use seedfast_typed::{Disposition, TypedService, decode, encode};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -338,7 +339,17 @@ impl<S: TypedService> SimulatedClients for ProtocolClients<S> {
     }
 
     fn judge(&mut self) -> Vec<FailureRecord> {
+        let responses = self.arrivals.responses.take();
+        let completed: BTreeSet<u64> = responses
+            .iter()
+            .filter_map(|bytes| decode::<(u64, S::Response)>(bytes).ok())
+            .filter(|(_, response)| matches!(S::disposition(response), Disposition::Completed))
+            .map(|(sequence, _)| sequence)
+            .collect();
         for issued in &self.issued {
+            if issued.sequences.iter().any(|sequence| completed.contains(sequence)) {
+                self.log.executed.extend(issued.operation);
+            }
             let rank = issued.sequences.iter().filter_map(|sequence| self.arrivals.rank(*sequence)).max();
             self.log.arrivals.extend(issued.operation.zip(rank));
         }

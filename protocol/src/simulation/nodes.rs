@@ -2,7 +2,7 @@
 
 use crate::definition::InspectableProcess;
 use crate::log::{DamageFilter, is_write};
-use seedfast_boundary::{Geometry, Input, Kind, NodeId, Now, Outbox, Output, Process};
+use seedfast_boundary::{Buffer, Geometry, Input, Kind, NodeId, Now, Outbox, Output, Process};
 use seedfast_sim::Damage;
 use seedfast_typed::TypedProcess;
 use std::cell::{Cell, Ref, RefCell};
@@ -16,18 +16,22 @@ type SharedProcess = Rc<RefCell<Box<dyn InspectableProcess>>>;
 
 /// The order in which requests have reached a process, by their sequence numbers, which are unique within a run.
 #[derive(Clone, Default)]
-pub(super) struct RequestArrivals(Rc<RefCell<BTreeMap<u64, usize>>>);
+pub(super) struct RequestArrivals {
+    ranks: Rc<RefCell<BTreeMap<u64, usize>>>,
+    /// All responses that were sent, including those that no client has received.
+    pub(super) responses: Rc<RefCell<Vec<Buffer>>>,
+}
 
 impl RequestArrivals {
     fn record(&self, sequence: u64) {
-        let mut ranks = self.0.borrow_mut();
+        let mut ranks = self.ranks.borrow_mut();
         let rank = ranks.len();
         ranks.insert(sequence, rank);
     }
 
     /// Returns how many requests arrived before this one, or `None` if it has not arrived.
     pub(super) fn rank(&self, sequence: u64) -> Option<usize> {
-        self.0.borrow().get(&sequence).copied()
+        self.ranks.borrow().get(&sequence).copied()
     }
 }
 
@@ -156,6 +160,11 @@ impl Process for WatchedProcess {
         record.damage_filter.before_turn(&input);
         self.process.borrow_mut().turn(now, input, out);
         record.damage_filter.after_turn(out.outputs());
+        for output in out.outputs() {
+            if let Output::Respond { bytes, .. } = output {
+                self.arrivals.responses.borrow_mut().push(bytes.clone());
+            }
+        }
         record.has_written = record.has_written || out.outputs().iter().any(is_write);
         record.halts.extend(out.outputs().iter().find_map(|output| match output {
             Output::Halt { why } => Some(String::from_utf8_lossy(why).into_owned()),

@@ -229,6 +229,7 @@ fn check<M: ReferenceModel>(
             client: *client,
             interval: entry.invoked.index..entry.returned(),
             arrival,
+            is_executed: log.executed.contains(&operation),
             request,
             response: response.as_ref(),
         });

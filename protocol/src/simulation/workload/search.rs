@@ -6,6 +6,7 @@
 //! doubt. The preferences affect only its cost, never its verdict.
 
 use super::ReferenceModel;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -15,6 +16,8 @@ const BUDGET: usize = 200_000;
 const REORDERING_PENALTY: i64 = 3;
 /// It loses this for a call in doubt, and twice as much unless the call takes effect about when it arrived.
 const DOUBT_PENALTY: i64 = 12;
+/// It gains this instead if the server has completed that call. With a slow disk, most calls time out and still take effect.
+const EXECUTED_BONUS: i64 = 2;
 
 /// A request that has reached a server.
 pub(super) struct ObservedCall<'a, M: ReferenceModel> {
@@ -23,6 +26,8 @@ pub(super) struct ObservedCall<'a, M: ReferenceModel> {
     /// The entries of the history between which it took effect.
     pub(super) interval: Range<u32>,
     pub(super) arrival: usize,
+    /// Whether a server has reported it as completed.
+    pub(super) is_executed: bool,
     pub(super) request: &'a M::Request,
     /// `None` if it is in doubt.
     pub(super) response: Option<&'a M::Response>,
@@ -108,13 +113,15 @@ pub(super) fn linearize<M: ReferenceModel>(initial: &M, calls: &[ObservedCall<'_
             let first_arrival = candidates.iter().map(|call| call.arrival).min().unwrap_or_default();
             let unused = in_doubt.iter().copied().filter(|call| !order.doubts.contains(&call.operation));
             for call in candidates.into_iter().chain(unused).filter(|call| call.interval.start < horizon) {
+                let is_due = (order.last_arrival..first_arrival).contains(&call.arrival);
                 let gain = match call.response {
                     Some(_) if call.arrival == first_arrival => 1,
                     Some(_) => 1 - REORDERING_PENALTY,
-                    None if (order.last_arrival..first_arrival).contains(&call.arrival) => -DOUBT_PENALTY,
+                    None if is_due && call.is_executed => EXECUTED_BONUS,
+                    None if is_due => -DOUBT_PENALTY,
                     None => -2 * DOUBT_PENALTY,
                 };
-                steps.insert((score + gain, orders.len(), call.operation), call);
+                steps.insert((score + gain, orders.len(), Reverse((call.arrival, call.operation))), call);
             }
             if order.length() > longest.length() {
                 longest = order.clone();
@@ -194,6 +201,7 @@ mod tests {
                 client: operation as usize % 3,
                 interval: timed.invoked..timed.returned.unwrap_or(u32::MAX),
                 arrival: random.below(9) as usize,
+                is_executed: random.below(2) == 0,
                 request: &timed.call.0,
                 response: timed.call.1.as_ref(),
             });

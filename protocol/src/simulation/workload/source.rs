@@ -5,7 +5,7 @@ use seedfast_harness::sampler::MILLI;
 use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::Nanos;
 use seedfast_sim::evidence::Evidence;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The interval at which a client checks whether the faults or the other clients have ended.
 pub(super) const POLL: Nanos = 50 * MILLI;
@@ -56,6 +56,8 @@ pub(crate) struct OperationLog {
     pub(crate) last_progress: Nanos,
     /// At the end of the run, the order in which the operations have reached a server, if they have.
     pub(crate) arrivals: BTreeMap<u32, usize>,
+    /// The operations that a server has reported as completed, whether or not their clients have learned it.
+    pub(crate) executed: BTreeSet<u32>,
     /// The clients are the endpoints after the nodes.
     nodes: u8,
     /// The process of each client in the history.
@@ -73,6 +75,7 @@ impl OperationLog {
             is_healed: false,
             last_progress: 0,
             arrivals: BTreeMap::new(),
+            executed: BTreeSet::new(),
             nodes,
             processes: (0..clients as u64).collect(),
             pending: vec![None; clients],
