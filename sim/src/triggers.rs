@@ -2,7 +2,7 @@
 //!
 //! Deep bugs need a fault within a short step of a rare procedure, such as an election, and often several times in a row.
 //! A fault at a drawn time nearly always meets the steady state instead. So the chance of an event grows with the time for
-//! which its node has had none of its class: a thousand heartbeats are together as likely to be struck as one vote.
+//! which its node has had none of its class: one vote weighs as much as many heartbeats.
 //!
 //! What can never happen: a strike outside the time of its rule, after the heal, or beyond the limits in the plan.
 //! Stored plans contain rules, so a change of these decisions needs a new version of strikes.

@@ -27,9 +27,9 @@ pub(super) enum SeedKind {
 pub(super) const SHARES: [(SeedKind, u64); 6] = [
     (SeedKind::RollingOutage, 5),
     (SeedKind::Rounds, 25),
-    (SeedKind::TriggeredCuts, 30),
+    (SeedKind::TriggeredCuts, 33),
     (SeedKind::TriggeredCrashes, 12),
-    (SeedKind::TriggeredStalls, 13),
+    (SeedKind::TriggeredStalls, 10),
     (SeedKind::LateMessages, 15),
 ];
 

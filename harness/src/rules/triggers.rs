@@ -67,10 +67,10 @@ fn draw_rule(kind: SeedKind, nodes: u8, draw: &mut Draw) -> Option<TriggerRule> 
         salt: draw.between(0, u32::MAX.into()) as u32,
         armed: draw.one_of(&[300_000, 300_000, 500_000, 500_000, 1_000_000]),
         actions: draw.one_of(actions).to_vec(),
-        interval: draw.one_of(&[300, 600, 800, 1_000, 2_000]),
+        interval: draw.one_of(&[300, 500, 700, 700, 1_000, 2_000]),
         times: TriggerTimes {
             // With a delay, some of the node's last messages still arrive.
-            delay: draw.one_of(&[0, 0, 0, 2 * latency]),
+            delay: draw.one_of(&[0, 0, 0, 0, 2 * latency]),
             outage: draw.one_of(if kind == SeedKind::TriggeredStalls {
                 &[1_200, 2_500, 8_000]
             } else {

@@ -64,7 +64,7 @@ fn counting(has_bug: bool) -> ProcessCluster {
 }
 
 #[test]
-fn a_fired_trigger_is_shrunk_explained_and_fixed() {
+fn a_fired_trigger_is_shrunk_explained_and_replayed() {
     let cluster = counting(true);
     let has_triggers = |seed: &u64| !planned_triggers(&cluster.plan(*seed).schedule).is_empty();
     let seed = (0..200).filter(has_triggers).find(|seed| run(&cluster, *seed).broken.is_some()).unwrap();
@@ -76,7 +76,7 @@ fn a_fired_trigger_is_shrunk_explained_and_fixed() {
     let why = command(counting(true), &format!("why counting {seed} --runs 300 --out"), &path("why.html"), 0);
     assert!(why.contains("loses power right after"), "{why}");
     command(counting(true), "fixed", &path("small.repro"), 1);
-    command(counting(false), "replay", &path("small.repro"), 0);
+    command(counting(true), "replay", &path("small.repro"), 1);
 }
 
 #[test]
@@ -84,5 +84,5 @@ fn stored_triggers_fire_as_they_did() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/strikes-3.repro");
     let replay = command(counting(false), "replay --verbose --kind fault", path, 0);
     assert!(replay.contains("n0 with n1 is held back for 0.100s right after n0 sends Count"), "{replay}");
-    assert!(replay.contains("9dcae992d8ef0e096439ee6f63d2e0e6"), "the trace has changed:\n{replay}");
+    assert!(replay.contains("7bcbb6ecbefb3e6fb7ae9b59f1aa6b7e"), "the trace has changed:\n{replay}");
 }

@@ -1,5 +1,6 @@
 //! Strikes in plain words, for reports and for traces. A change of a released sentence changes traces.
 
+use super::triggers::JITTER;
 use super::{FileFault, OperatorAction, PlannedStrike, ResetPoint, StrikeEffect};
 use crate::schedule::{Fault, Nanos};
 use seedfast_boundary::Duration;
@@ -93,7 +94,7 @@ pub fn with_reasons(what: String, strike: &PlannedStrike, host: &str, time: fn(N
         let is_subject = what.starts_with(&format!("{host} ")) && strike.effect.world_faults().len() == 1;
         let subject = if is_subject { "it" } else { host };
         return match moment.delay {
-            0 => format!("{what} right after {subject} {}", moment.event),
+            ..JITTER => format!("{what} right after {subject} {}", moment.event),
             delay => format!("{what}, {} after {subject} {}", time(delay), moment.event),
         };
     }

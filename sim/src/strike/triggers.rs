@@ -15,6 +15,9 @@ pub type RelativeTime = u16;
 
 /// The time from an event to a strike without a delay. The instant of the event thus ends first.
 pub(crate) const REACTION: Nanos = 1;
+/// A strike "right after" an event has a drawn delay below this. A fixed one would make it coincide with the timers of a
+/// node that an earlier strike has resumed, and a listed plan might order the two differently.
+pub(crate) const JITTER: Nanos = 1_000;
 
 /// Strikes nodes right after they have done something rare.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,7 +4,7 @@ use super::ArmedRule;
 use crate::deviation::Deviation;
 use crate::draw::KeyedDraws;
 use crate::schedule::{Disk, Fault, Nanos, Network, Target};
-use crate::strike::triggers::{LateSelection, REACTION, RelativeTime, TriggerAction};
+use crate::strike::triggers::{JITTER, LateSelection, REACTION, RelativeTime, TriggerAction};
 use crate::strike::{PlannedStrike, StrikeEffect, StrikeMoment};
 
 impl TriggerAction {
@@ -110,7 +110,7 @@ impl ArmedRule {
         now: Nanos,
         draws: KeyedDraws,
     ) -> Option<PlannedStrike> {
-        let delay = draws.below(1, self.nanos(self.rule.times.delay));
+        let delay = draws.below(1, self.nanos(self.rule.times.delay).max(JITTER));
         let left = self.end.checked_sub(now + delay + REACTION).filter(|left| *left > 0)?;
         let mut strike = PlannedStrike::new(node, self.effect(action, node, left, draws)?);
         strike.moment = Some(StrikeMoment { delay, ..StrikeMoment::default() });

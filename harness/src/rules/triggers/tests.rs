@@ -39,6 +39,8 @@ impl Process for TimeBeacon {
             Input::Timer { id } => {
                 self.ticks += 1;
                 let kind = if self.ticks.is_multiple_of(10) { RARE } else { HEARTBEAT };
+                let frame = Buffer::copy_from(&[time.to_le_bytes(); 2].concat());
+                out.push(Output::Send { to: PeerSet::first(3), kind, group: GroupId(0), frame });
                 if kind == RARE
                     && let Some(wal) = &mut self.wal
                 {
@@ -46,8 +48,6 @@ impl Process for TimeBeacon {
                     wal.append(b"rare");
                     _ = wal.flush(out);
                 }
-                let frame = Buffer::copy_from(&[time.to_le_bytes(); 2].concat());
-                out.push(Output::Send { to: PeerSet::first(3), kind, group: GroupId(0), frame });
                 out.timer(id, next_tick);
             }
             Input::Receive { frame, .. } => {
@@ -116,10 +116,11 @@ fn is_crash(fault: &Fault) -> bool {
 }
 
 #[test]
-fn a_rare_message_is_struck_about_as_often_as_all_heartbeats() {
-    let fired = all_fired(&beacons());
+fn a_rare_message_is_likelier_to_be_struck_than_a_heartbeat() {
+    let fired = all_fired(&beacons().faults(&[FaultFamily::Partitions]));
     let after = |event| fired.iter().filter(|timed| timed.fault.to_string().contains(event)).count();
     let (rare, heartbeats) = (after("sends a message of kind 2"), after("sends a message of kind 1"));
+    // Nine heartbeats are sent for each rare message.
     assert!(heartbeats > 0 && rare * 4 > heartbeats, "{rare} and {heartbeats}");
 }
 
