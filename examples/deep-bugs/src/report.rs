@@ -6,6 +6,9 @@ use crate::subjects::{BASELINES, BenchSubject};
 /// After no find, the expected number of finds is below this with a confidence of 95 %.
 const POISSON_LIMIT: f64 = 3.0;
 
+/// The finds with which a bug that only the other side has found enters a mean. The upper limit could count it as a gain.
+const FINDS_OF_A_MISS: f64 = 0.5;
+
 pub struct SubjectRow {
     pub subject: BenchSubject,
     pub here: FindCount,
@@ -52,15 +55,14 @@ fn mean_ratio(pairs: &[(&FindCount, &FindCount)]) -> String {
     if found.is_empty() {
         return "-".to_owned();
     }
-    let sum: f64 =
-        found.iter().map(|(ours, theirs)| (rate_or_limit(ours) / rate_or_limit(theirs)).ln()).sum();
+    let own_rate = |count: &FindCount| count.rate().max(FINDS_OF_A_MISS / count.cpu_seconds);
+    let sum: f64 = found.iter().map(|(ours, theirs)| (own_rate(ours) / rate_or_limit(theirs)).ln()).sum();
     let we_missed = found.iter().any(|(ours, _)| ours.finds == 0);
     let they_missed = found.iter().any(|(_, theirs)| theirs.finds == 0);
     let sign = match (we_missed, they_missed) {
         (false, false) => "",
         (false, true) => ">",
-        (true, false) => "<",
-        (true, true) => "~",
+        (true, _) => "~",
     };
     format!("{sign}{:.2}", (sum / found.len() as f64).exp())
 }
@@ -117,8 +119,8 @@ mod tests {
             [0, 3, 12].map(|finds| FindCount { finds, cpu_seconds: 2.0, ..FindCount::default() });
         assert_eq!(mean_ratio(&[(&many, &few), (&few, &few), (&none, &none)]), "2.00");
         assert_eq!(mean_ratio(&[(&many, &none)]), ">4.00");
-        assert_eq!(mean_ratio(&[(&none, &many)]), "<0.25");
-        assert_eq!(mean_ratio(&[(&many, &none), (&none, &many)]), "~1.00");
+        assert_eq!(mean_ratio(&[(&none, &many)]), "~0.04");
+        assert_eq!(mean_ratio(&[(&many, &none), (&none, &many)]), "~0.41");
         assert_eq!(mean_ratio(&[(&none, &none)]), "-");
     }
 }
