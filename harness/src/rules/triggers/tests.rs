@@ -10,7 +10,7 @@ use seedfast_boundary::{
     Buffer, DeviceId, Duration, GroupId, Input, Kind, Now, ObservationKind, Outbox, Output, PeerSet, Process,
     TimerId,
 };
-use seedfast_sim::__private::{fired_strikes, list_fired_strikes, planned_triggers};
+use seedfast_sim::__private::{TriggerRule, fired_strikes, list_fired_strikes, planned_triggers};
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::trace::{Event, EventKind, Memory, TraceReader};
 use seedfast_sim::{Fault, Loss, Nanos, Plan, Scenario, Target, Timed, World};
@@ -117,11 +117,19 @@ fn is_crash(fault: &Fault) -> bool {
 
 #[test]
 fn a_rare_message_is_likelier_to_be_struck_than_a_heartbeat() {
-    let fired = all_fired(&beacons().faults(&[FaultFamily::Partitions]));
+    // With a short interval, the chances of both would reach their upper bound.
+    let sparse = beacons().faults(&[FaultFamily::Partitions]).edit_schedule(|schedule| {
+        for planned in planned_triggers(schedule) {
+            let rule = TriggerRule { armed: 1_000_000, ticks: 10, interval: 1_000, ..planned.rule };
+            schedule.faults[planned.entries[0]].fault =
+                PlannedStrike::new(0, StrikeEffect::Triggers(rule.into())).fault();
+        }
+    });
+    let fired = all_fired(&sparse);
     let after = |event| fired.iter().filter(|timed| timed.fault.to_string().contains(event)).count();
     let (rare, heartbeats) = (after("sends a message of kind 2"), after("sends a message of kind 1"));
     // Nine heartbeats are sent for each rare message.
-    assert!(heartbeats > 0 && rare * 4 > heartbeats, "{rare} and {heartbeats}");
+    assert!(heartbeats > 0 && rare * 2 > heartbeats, "{rare} and {heartbeats}");
 }
 
 #[test]
