@@ -17,13 +17,13 @@ pub const FAULTS_END: u64 = 3 * SECOND;
 pub const SETTLE: u64 = 10 * SECOND;
 
 #[derive(Debug, Serialize, Deserialize)]
-pub enum StoreRequest {
+pub enum BenchRequest {
     Put(u16, u64),
     Get(u16),
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub enum StoreResponse {
+pub enum BenchResponse {
     Written,
     Value(Option<u64>),
     /// Not executed. It names the leader, if one is known.
@@ -153,9 +153,9 @@ impl Scene for StoreScene {
                     true => (
                         client.leader.take().unwrap_or(any),
                         Function::Write { value: number },
-                        StoreRequest::Put(key, number),
+                        BenchRequest::Put(key, number),
                     ),
-                    false => (any, Function::Read, StoreRequest::Get(key)),
+                    false => (any, Function::Read, BenchRequest::Get(key)),
                 };
                 let operation = self.history.invoke(now.as_nanos(), number, Key::Register(key), function);
                 let (sequence, bytes) = client.pending.begin(&request, operation, out.buffer());
@@ -167,17 +167,17 @@ impl Scene for StoreScene {
                     return;
                 };
                 let end = match response {
-                    StoreResponse::Written => {
+                    BenchResponse::Written => {
                         client.leader = Some(node);
                         self.has_recovered |= self.healed.is_some_and(|first| first <= operation);
                         OperationEnd::Written
                     }
-                    StoreResponse::Value(value) => OperationEnd::Read(ReadValue::Register(value)),
-                    StoreResponse::Refused(leader) => {
+                    BenchResponse::Value(value) => OperationEnd::Read(ReadValue::Register(value)),
+                    BenchResponse::Refused(leader) => {
                         client.leader = leader.map(NodeId);
                         OperationEnd::Fail
                     }
-                    StoreResponse::InDoubt => OperationEnd::Info,
+                    BenchResponse::InDoubt => OperationEnd::Info,
                 };
                 self.history.explain(operation, node, None);
                 self.history.end(now.as_nanos(), operation, end);

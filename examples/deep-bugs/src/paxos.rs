@@ -1,6 +1,6 @@
 //! A register store on Multi-Paxos. A read takes a slot, like a write. Node `n` owns the ballots that are `n` modulo 3.
 
-use crate::clients::{StoreRequest, StoreResponse};
+use crate::clients::{BenchRequest, BenchResponse};
 use crate::gated_log::GatedLog;
 use seedfast_boundary::{Duration, Input, NodeId, PeerSet, Start, TimerId};
 use seedfast_typed::{Context, ReplyTo, TypedProcess};
@@ -82,7 +82,7 @@ pub struct SmallPaxos {
     role: SynodRole,
     decided: Vec<Decree>,
     store: BTreeMap<u16, u64>,
-    waiters: BTreeMap<usize, (StoreRequest, ReplyTo)>,
+    waiters: BTreeMap<usize, (BenchRequest, ReplyTo)>,
 }
 
 impl SmallPaxos {
@@ -106,7 +106,7 @@ impl SmallPaxos {
         self.role = SynodRole::Follower;
         if self.bug != PaxosBug::StaleWaiter {
             for (_, reply) in std::mem::take(&mut self.waiters).into_values() {
-                reply.respond(&StoreResponse::InDoubt, cx.out);
+                reply.respond(&BenchResponse::InDoubt, cx.out);
             }
         }
     }
@@ -178,8 +178,8 @@ impl SmallPaxos {
             self.apply(decree, cx);
             let Some((request, reply)) = self.waiters.remove(&slot) else { continue };
             let response = match request {
-                StoreRequest::Put(..) => StoreResponse::Written,
-                StoreRequest::Get(key) => StoreResponse::Value(self.store.get(&key).copied()),
+                BenchRequest::Put(..) => BenchResponse::Written,
+                BenchRequest::Get(key) => BenchResponse::Value(self.store.get(&key).copied()),
             };
             reply.respond(&response, cx.out);
         }
@@ -204,14 +204,14 @@ impl SmallPaxos {
         self.store.extend(decree);
     }
 
-    fn on_request(&mut self, request: StoreRequest, reply: ReplyTo, cx: &mut Context<Self>) {
+    fn on_request(&mut self, request: BenchRequest, reply: ReplyTo, cx: &mut Context<Self>) {
         let decree = match request {
-            StoreRequest::Put(key, value) => Some((key, value)),
-            StoreRequest::Get(_) => None,
+            BenchRequest::Put(key, value) => Some((key, value)),
+            BenchRequest::Get(_) => None,
         };
         match self.propose(decree, cx) {
             Some(slot) => _ = self.waiters.insert(slot, (request, reply)),
-            None => reply.respond(&StoreResponse::Refused(Some((self.promised % 3) as u8)), cx.out),
+            None => reply.respond(&BenchResponse::Refused(Some((self.promised % 3) as u8)), cx.out),
         }
     }
 }

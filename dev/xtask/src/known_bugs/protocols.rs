@@ -16,7 +16,10 @@ pub(super) static BUGS: [ProtocolBug; 7] = [
     ProtocolBug { name: "raft-rs-slow-entries", breaks: &["panic"] },
     ProtocolBug { name: "craq-expiry-ignores-renewal", breaks: &["leased"] },
     ProtocolBug { name: "craq-dirty-tail-resolves-reads", breaks: &["linearizable"] },
-    ProtocolBug { name: "craq-older-table-adopted", breaks: &["replicated", "leased", "progress", "complete"] },
+    ProtocolBug {
+        name: "craq-older-table-adopted",
+        breaks: &["replicated", "leased", "progress", "complete"],
+    },
 ];
 
 impl ProtocolBug {

@@ -4,7 +4,7 @@
 #[cfg(test)]
 mod tests;
 
-use crate::clients::{StoreRequest, StoreResponse};
+use crate::clients::{BenchRequest, BenchResponse};
 use crate::subjects::SubjectNodes;
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{
@@ -52,7 +52,7 @@ impl NaiveWorld {
         world
     }
 
-    fn request(&mut self, node: usize, request: StoreRequest, value: u64) {
+    fn request(&mut self, node: usize, request: BenchRequest, value: u64) {
         let (sequence, bytes) = self.requests.begin(&request, (value, self.seen), BufferMut::new());
         self.turn(
             node,
@@ -94,10 +94,10 @@ impl NaiveWorld {
                     self.judge(std::str::from_utf8(&bytes).expect("text"))
                 }
                 Output::Respond { bytes, .. } => match self.requests.finish(&bytes) {
-                    Some(((value, _), StoreResponse::Written)) => {
+                    Some(((value, _), BenchResponse::Written)) => {
                         self.seen = self.seen.max(self.indexes[&value])
                     }
-                    Some(((_, before), StoreResponse::Value(value))) => {
+                    Some(((_, before), BenchResponse::Value(value))) => {
                         let index = value.map_or(0, |value| self.indexes[&value]);
                         assert!(index >= before, "a read is stale");
                         self.seen = self.seen.max(index);
@@ -193,9 +193,9 @@ pub fn run(seed: u64, factory: SubjectNodes) {
             4 => world.start(node),
             _ => {
                 let request = if world.random.below(100) < 40 {
-                    StoreRequest::Put(0, step)
+                    BenchRequest::Put(0, step)
                 } else {
-                    StoreRequest::Get(0)
+                    BenchRequest::Get(0)
                 };
                 world.request(node, request, step);
             }

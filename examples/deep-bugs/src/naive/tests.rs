@@ -64,7 +64,7 @@ impl NaiveWorld {
     }
 
     fn put(&mut self, node: usize, value: u64) {
-        self.request(node, StoreRequest::Put(0, value), value);
+        self.request(node, BenchRequest::Put(0, value), value);
     }
 
     fn crash(&mut self, node: usize) {
@@ -115,7 +115,7 @@ fn stale_flush_loses_a_committed_entry() {
 fn reused_read_id_serves_a_stale_read() {
     breaks_second([RaftBug::None, RaftBug::ReusedReadId].map(raft_nodes), |world| {
         // A retry of a read and a confirmation stay on the link from n1 to n0.
-        world.request(1, StoreRequest::Get(0), 0);
+        world.request(1, BenchRequest::Get(0), 0);
         (0..2).for_each(|_| world.fire(1, TICK));
         world.deliver_some(1, 0, 1);
         world.deliver(0, 1);
@@ -125,7 +125,7 @@ fn reused_read_id_serves_a_stale_read() {
         world.exchange(2, 1, 3);
         world.put(2, 5);
         world.exchange(2, 1, 3);
-        world.request(0, StoreRequest::Get(0), 0);
+        world.request(0, BenchRequest::Get(0), 0);
         world.deliver(1, 0);
     });
 }

@@ -1,7 +1,7 @@
 //! How the Raft processes timers, messages, requests and completed writes.
 
 use super::{RaftTurn, SmallRaft, SmallRaftMessage, SmallRaftRecord, TICK};
-use crate::clients::StoreResponse;
+use crate::clients::BenchResponse;
 use seedfast_boundary::{DeviceId, Duration, Input, NodeId, PeerSet, Start, TimerId};
 use seedfast_typed::{ReplyTo, TypedProcess};
 
@@ -28,7 +28,7 @@ impl TypedProcess for SmallRaft {
             }
             self.reads.values_mut().for_each(|read| read.ticks += 1);
             for (_, read) in self.reads.extract_if(.., |_, read| read.ticks > 20) {
-                read.reply.respond(&StoreResponse::Refused(None), cx.out);
+                read.reply.respond(&BenchResponse::Refused(None), cx.out);
             }
             let late = self.reads.iter().filter(|(_, read)| read.index.is_none() && read.ticks > 1);
             for id in late.map(|(id, _)| *id).collect::<Vec<_>>() {
@@ -147,7 +147,7 @@ impl TypedProcess for SmallRaft {
         if let Some((request, reply)) = ReplyTo::request(&input) {
             return self.request(request, reply, cx);
         } else if let Some(reply) = ReplyTo::of(&input) {
-            return reply.respond(&StoreResponse::Refused(None), cx.out);
+            return reply.respond(&BenchResponse::Refused(None), cx.out);
         }
         let Some(event) = self.wal.input(&input, cx.out) else {
             return;

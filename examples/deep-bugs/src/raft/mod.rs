@@ -6,7 +6,7 @@ mod inputs;
 
 pub use bugs::{BUGS, RaftBug};
 
-use crate::clients::{StoreRequest, StoreResponse};
+use crate::clients::{BenchRequest, BenchResponse};
 use seedfast_boundary::{Duration, NodeId, PeerSet, TimerId};
 use seedfast_typed::{Context, ReplyTo, TypedWal};
 use serde::{Deserialize, Serialize};
@@ -122,7 +122,7 @@ impl SmallRaft {
         self.rounds.clear();
         self.held.clear();
         for (_, reply) in std::mem::take(&mut self.writes) {
-            reply.respond(&StoreResponse::InDoubt, cx.out);
+            reply.respond(&BenchResponse::InDoubt, cx.out);
         }
         self.save_term();
     }
@@ -200,13 +200,13 @@ impl SmallRaft {
             cx.log(format_args!("applies {:?} of term {} at index {}", entry.put, entry.term, self.commit));
             self.store.extend(entry.put);
             if let Some(reply) = self.writes.remove(&self.commit) {
-                reply.respond(&StoreResponse::Written, cx.out);
+                reply.respond(&BenchResponse::Written, cx.out);
             }
         }
         for (_, read) in
             self.reads.extract_if(.., |_, read| read.index.is_some_and(|index| index <= self.commit))
         {
-            read.reply.respond(&StoreResponse::Value(self.store.get(&read.key).copied()), cx.out);
+            read.reply.respond(&BenchResponse::Value(self.store.get(&read.key).copied()), cx.out);
         }
     }
 
@@ -254,18 +254,18 @@ impl SmallRaft {
         Self::wait_for_leader(cx);
     }
 
-    fn request(&mut self, request: StoreRequest, reply: ReplyTo, cx: RaftTurn) {
+    fn request(&mut self, request: BenchRequest, reply: ReplyTo, cx: RaftTurn) {
         match request {
-            StoreRequest::Put(key, value) if self.leads(cx) => {
+            BenchRequest::Put(key, value) if self.leads(cx) => {
                 self.writes.insert(self.log.len() + 1, reply);
                 self.propose(Some((key, value)), cx);
             }
-            StoreRequest::Get(key) if self.leader.is_some() => {
+            BenchRequest::Get(key) if self.leader.is_some() => {
                 let id = cx.random.next() >> 32;
                 self.reads.insert(id, WaitingGet { key, reply, index: None, ticks: 0 });
                 self.ask_for_index(id, cx);
             }
-            _ => reply.respond(&StoreResponse::Refused(self.leader.map(|node| node.0)), cx.out),
+            _ => reply.respond(&BenchResponse::Refused(self.leader.map(|node| node.0)), cx.out),
         }
     }
 }
