@@ -200,7 +200,8 @@ impl<S: TypedService> ProtocolClients<S> {
         out.request(issued.server, SessionId::NONE, self.last_sequence, bytes);
 
         let client = &mut self.clients[id];
-        let divisor = if self.log.is_healed { 1 } else { client.draw.one_of(&TIMEOUT_DIVISORS) };
+        let divisor =
+            if self.log.is_healed || self.log.is_patient { 1 } else { client.draw.one_of(&TIMEOUT_DIVISORS) };
         wake(now + self.timeout / divisor, out);
         client.current = Some(current);
     }

@@ -20,6 +20,11 @@ const FINAL_REQUESTS: u32 = 8;
 /// Maximum number of requests that are due at the same time. At even distances, they would hardly ever overlap.
 const MAX_BURST: u64 = 12;
 
+/// Each request in doubt can double the search. From this number on, clients wait for their whole timeout.
+const DOUBTS_BEFORE_PATIENCE: u32 = 4;
+/// From this number on, they send nothing until the faults have ended.
+const MAX_DOUBTS: u32 = 8;
+
 /// The service as a single copy that executes one request at a time. A history must be linearizable with respect to it.
 pub trait ReferenceModel: Clone + Ord + Send + Sync + 'static {
     /// The requests that the generator returns.
@@ -86,6 +91,7 @@ impl<Q: Clone + Debug + 'static, R: Clone + Debug + 'static> ClientWorkload<Q, R
                 final_draw: setup.draws.of("final requests"),
                 last_unique: settings.operations,
                 calls: Vec::new(),
+                doubts: 0,
                 completed_in_a_row: vec![0; setup.clients],
                 longest_row: vec![0; setup.clients],
             })
@@ -130,6 +136,8 @@ struct GeneratedSource<Q, R> {
     planned: VecDeque<PlannedRequest>,
     final_draw: Draw,
     last_unique: u64,
+    /// Number of requests in doubt that a model has to explain.
+    doubts: u32,
     /// The operations of the history, by their numbers.
     calls: Vec<GeneratedCall<Q, R>>,
     /// For each client, since the end of the faults.
@@ -190,8 +198,12 @@ impl<Q: Clone + Debug, R: Clone + Debug> RequestSource<Q, R> for GeneratedSource
             RequestEnd::InDoubt => CompletionType::Info,
         };
         log.complete(client, now, outcome, Datum::Null);
+        self.doubts += u32::from(outcome == CompletionType::Info && self.check.is_some());
+        log.is_patient = self.doubts >= DOUBTS_BEFORE_PATIENCE;
+        if self.doubts >= MAX_DOUBTS {
+            self.planned.clear();
+        }
         self.completed_in_a_row[client] = 0;
-        // Each operation in doubt makes the history harder to check.
         Ok(POLL)
     }
 

@@ -1,7 +1,7 @@
 //! Searches for a linearization with respect to a user's model.
 //!
 //! The configurations are those of Wing and Gong ("Testing and Verifying Concurrent Objects", 1993). A depth-first search
-//! tries every subset of the operations in doubt before it revises an earlier choice, and a run under faults has dozens of
+//! tries every subset of the operations in doubt before it revises an earlier choice, and a run under faults has many of
 //! them. So this one is best-first: it prefers the order in which the requests reached their servers, and few operations in
 //! doubt. The preferences affect only its cost, never its verdict.
 
@@ -10,14 +10,25 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// Maximum number of configurations, beyond one for each call.
-const BUDGET: usize = 200_000;
-/// A configuration scores 1 for each completed call. It loses this for one that overtakes an earlier arrival.
-const REORDERING_PENALTY: i64 = 3;
-/// It loses this for a call in doubt, and twice as much unless the call takes effect about when it arrived.
-const DOUBT_PENALTY: i64 = 12;
-/// It gains this instead if the server has completed that call. With a slow disk, most calls time out and still take effect.
+/// Maximum number of configurations of one search, beyond one for each call.
+const BUDGET: usize = 100_000;
+/// The score of a call in doubt that its server has completed. With a slow disk, most calls time out and still take effect.
 const EXECUTED_BONUS: i64 = 2;
+
+/// A configuration scores 1 for each completed call, and loses these for each deviation from the order of arrival.
+struct SearchPenalties {
+    /// A completed call overtakes an earlier arrival.
+    reordering: i64,
+    /// A call in doubt takes effect about when it arrived.
+    timely_doubt: i64,
+    /// A call in doubt takes effect at another time.
+    late_doubt: i64,
+}
+
+/// One leader executes requests as they arrive, so the main question is which of those in doubt have survived.
+const WITH_A_LEADER: SearchPenalties = SearchPenalties { reordering: 200, timely_doubt: 8, late_doubt: 300 };
+/// If any node serves requests, concurrent ones take effect in any order.
+const WITHOUT_A_LEADER: SearchPenalties = SearchPenalties { reordering: 3, timely_doubt: 12, late_doubt: 24 };
 
 /// A request that has reached a server.
 pub(super) struct ObservedCall<'a, M: ReferenceModel> {
@@ -81,6 +92,17 @@ impl<M: ReferenceModel> PartialOrder<M> {
 
 /// Checks calls that are in the order of their invocations.
 pub(super) fn linearize<M: ReferenceModel>(initial: &M, calls: &[ObservedCall<'_, M>]) -> SearchResult<M> {
+    match search(initial, calls, &WITH_A_LEADER) {
+        SearchResult::Stuck { is_exhaustive: false, .. } => search(initial, calls, &WITHOUT_A_LEADER),
+        decided => decided,
+    }
+}
+
+fn search<M: ReferenceModel>(
+    initial: &M,
+    calls: &[ObservedCall<'_, M>],
+    penalties: &SearchPenalties,
+) -> SearchResult<M> {
     let clients = calls.iter().map(|call| call.client + 1).max().unwrap_or_default();
     let mut completed = vec![Vec::new(); clients];
     let mut in_doubt = Vec::new();
@@ -116,10 +138,10 @@ pub(super) fn linearize<M: ReferenceModel>(initial: &M, calls: &[ObservedCall<'_
                 let is_due = (order.last_arrival..first_arrival).contains(&call.arrival);
                 let gain = match call.response {
                     Some(_) if call.arrival == first_arrival => 1,
-                    Some(_) => 1 - REORDERING_PENALTY,
+                    Some(_) => 1 - penalties.reordering,
                     None if is_due && call.is_executed => EXECUTED_BONUS,
-                    None if is_due => -DOUBT_PENALTY,
-                    None => -2 * DOUBT_PENALTY,
+                    None if is_due => -penalties.timely_doubt,
+                    None => -penalties.late_doubt,
                 };
                 steps.insert((score + gain, orders.len(), Reverse((call.arrival, call.operation))), call);
             }

@@ -52,6 +52,8 @@ pub(crate) struct OperationLog {
     pub(crate) history: ClientHistory,
     /// Whether the faults have ended.
     pub(crate) is_healed: bool,
+    /// Whether attempts wait for the whole timeout during the faults too.
+    pub(crate) is_patient: bool,
     /// The time from which a stall counts. A workload raises it whenever it comes closer to its end.
     pub(crate) last_progress: Nanos,
     /// At the end of the run, the order in which the operations have reached a server, if they have.
@@ -73,6 +75,7 @@ impl OperationLog {
         OperationLog {
             history,
             is_healed: false,
+            is_patient: false,
             last_progress: 0,
             arrivals: BTreeMap::new(),
             executed: BTreeSet::new(),
