@@ -135,12 +135,12 @@ impl ClusterState<'_> {
         })
     }
 
-    /// Returns the state of each node that describes it, one on a line.
+    /// Returns the beginning of the state of each node that describes it, one on a line.
     pub(super) fn describe(&self) -> String {
         let lines = self
             .nodes
             .iter()
-            .filter_map(|(node, process)| Some(format!("\n{node}: {}", process.describe_state()?)));
+            .filter_map(|(node, process)| Some(format!("\n{node}: {:.200}", process.describe_state()?)));
         lines.collect()
     }
 }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub(super) enum MemberRecord {
     /// A dirty revision.
     Write(Revision),
-    /// A revision is clean. Only checkpoints have this record: later revisions are committed or copied again.
+    /// A revision is clean. Nothing waits for this record, but without it a later `DiscardDirty` would void the revision.
     Commit { key: String, version: ObjectVersion },
     /// All dirty revisions are void.
     DiscardDirty,
@@ -21,17 +21,15 @@ pub(super) enum MemberRecord {
 }
 
 impl ChainMember {
-    /// Appends a record. A member whose objects have outgrown its device halts, and the chain continues without it.
+    /// Appends a record. A member whose log is full halts, and the chain continues without it.
     pub(super) fn append(&mut self, record: MemberRecord, cx: &mut Context<'_, Self>) {
-        if let Err(error) = self.checkpoint_if_needed().and_then(|()| self.log.append(record)) {
+        if let Err(error) = self.log.append(record) {
             cx.out.halt(&error.to_string());
         }
     }
 
-    fn checkpoint_if_needed(&mut self) -> Result<(), LogError> {
-        if !self.log.needs_checkpoint() {
-            return Ok(());
-        }
+    /// Every record has to be in the store or pending, so this must not be called in the middle of an event.
+    pub(super) fn checkpoint(&mut self, cx: &mut Context<'_, Self>) {
         let mut records = Vec::new();
         for (revision, is_clean) in self.store.revisions() {
             records.push(MemberRecord::Write(revision.clone()));
@@ -40,7 +38,9 @@ impl ChainMember {
             }
         }
         records.extend(self.log.pending().cloned());
-        self.log.checkpoint(&records)
+        if let Err(error) = self.log.checkpoint(&records) {
+            cx.out.halt(&error.to_string());
+        }
     }
 
     pub(super) fn on_log_event(

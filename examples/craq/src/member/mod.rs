@@ -95,6 +95,9 @@ impl TypedProcess for ChainMember {
     fn input(&mut self, input: Input, cx: &mut Context<'_, Self>) {
         if let Some(event) = self.log.input(&input, cx.out) {
             self.on_log_event(event, cx);
+            if self.log.needs_checkpoint() {
+                self.checkpoint(cx);
+            }
         }
     }
 

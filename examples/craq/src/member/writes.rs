@@ -68,6 +68,7 @@ impl ChainMember {
             return;
         }
         cx.observe(|| CraqEvent::Committed(key.to_owned(), version));
+        self.append(MemberRecord::Commit { key: key.to_owned(), version }, cx);
         self.acknowledge(key, cx);
         // An older write that never reached the tail takes effect immediately before this one.
         for write in self.writes.extract_if(.., |write| write.key == key && write.version <= version) {
