@@ -89,8 +89,7 @@ impl ReaderShell {
         command.args(["-c", line]).current_dir(&self.directory);
         command.env("CARGO_TARGET_DIR", shell::target().join("raft-tutorial"));
         // The few seeds of the tutorial do not repay an optimised build.
-        command.env("CARGO_PROFILE_DEV_OPT_LEVEL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
-        command.env("CARGO_INCREMENTAL", "0");
+        command.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0");
         command
     }
 
