@@ -43,9 +43,9 @@ pub fn run(packages: &Path, directory: &Path, program: &Path) -> TortureResult {
     let queue_pairs = guest.run("rdma resource show qp | grep -c 'type RC state RTS'")?;
     let means = guest.run("grep -m 1 -o 'stores, [a-z]* and a fence' /tmp/log-0")?;
     NODES.into_iter().try_for_each(|node| guest.kill(node + 1))?;
-    let replayed = guest.run("raft replay /tmp/recordings >/tmp/replay && tail -n 1 /tmp/replay")?;
+    let replayed = guest.run("raft replay /tmp/recordings >/tmp/replay && grep -c ^SAME /tmp/replay")?;
     println!(
-        "a user's protocol: {writes} writes across kills, over {queue_pairs} queue pairs and by {means}; {replayed}"
+        "a user's protocol: {writes} writes across kills, over {queue_pairs} queue pairs and by {means}; {replayed} recordings replay"
     );
     Ok(())
 }
