@@ -2,6 +2,7 @@
 
 use super::compression::decompressed;
 use super::protobuf;
+use super::request::TypedRequest;
 use super::text::{as_text, escaped};
 use crate::base::secrets::is_secret_header;
 
@@ -22,6 +23,12 @@ impl HttpFields {
 
     pub(super) fn get(&self, name: &str) -> Option<&str> {
         self.all(name).last()
+    }
+
+    /// Returns the request that has these fields.
+    pub(super) fn request(&self, method: &str, target: &str, body: &[u8]) -> TypedRequest {
+        let names = self.0.iter().map(|(name, _)| name.as_bytes());
+        TypedRequest::of_target(method, target).with_data(names.chain([target.as_bytes(), body]))
     }
 
     /// Returns ` [name: value]` for each field that may matter.

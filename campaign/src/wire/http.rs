@@ -57,7 +57,7 @@ fn message(
     mut text: String,
     has_body: bool,
     default_length: usize,
-) -> WireMessage {
+) -> (WireMessage, HttpContent) {
     let mut content = HttpContent::default();
     let is_complete = content.read(from, has_body, default_length).is_some();
     text += &content.fields.with_body(&content.body);
@@ -65,10 +65,10 @@ fn message(
         from.take_up_to(usize::MAX);
         text += " (incomplete)";
     }
-    WireMessage { range: start..from.at, text }
+    (WireMessage { range: start..from.at, text }, content)
 }
 
-fn request(client: &mut WireCursor<'_>) -> Option<WireMessage> {
+fn request(client: &mut WireCursor<'_>) -> Option<WireExchange> {
     let start = client.at;
     let mut ahead = *client;
     let line = std::iter::from_fn(|| ahead.until(b'\n'))
@@ -76,23 +76,25 @@ fn request(client: &mut WireCursor<'_>) -> Option<WireMessage> {
         .find(|line| !line.is_empty())?;
     let text = line.strip_suffix(b" HTTP/1.1").or(line.strip_suffix(b" HTTP/1.0"))?;
     *client = ahead;
-    Some(message(client, start, printable(text), true, 0))
+    let (request, content) = message(client, start, printable(text), true, 0);
+    let mut words = text.split(|byte| *byte == b' ').map(printable);
+    let typed = content.fields.request(&words.next()?, &words.next().unwrap_or_default(), &content.body);
+    Some(WireExchange { request: Some(request), typed, ..WireExchange::default() })
 }
 
-fn is_upgrade(request: &str, status: u16) -> bool {
-    status == 101 || (request.starts_with("CONNECT ") && status / 100 == 2)
+fn is_upgrade(method: &str, status: u16) -> bool {
+    status == 101 || (method == "CONNECT" && status / 100 == 2)
 }
 
 /// Returns the final response to a request, and its status.
-fn response(server: &mut WireCursor<'_>, request: &str) -> Option<(WireMessage, u16)> {
+fn response(server: &mut WireCursor<'_>, method: &str) -> Option<(WireMessage, u16)> {
     loop {
         let start = server.at;
         let status: u16 = server.line()?.strip_prefix("HTTP/1.")?.split(' ').nth(1)?.parse().ok()?;
-        let has_body = !matches!(status, ..200 | 204 | 304)
-            && !request.starts_with("HEAD ")
-            && !is_upgrade(request, status);
-        let mut response = message(server, start, status.to_string(), has_body, usize::MAX);
-        if request.starts_with("GET ") && response.text == "200" {
+        let has_body =
+            !matches!(status, ..200 | 204 | 304) && method != "HEAD" && !is_upgrade(method, status);
+        let (mut response, _) = message(server, start, status.to_string(), has_body, usize::MAX);
+        if method == "GET" && response.text == "200" {
             response.text += " (empty body)";
         }
         if status >= 200 || status == 101 {
@@ -104,13 +106,13 @@ fn response(server: &mut WireCursor<'_>, request: &str) -> Option<(WireMessage, 
 pub(super) fn decode(mut client: WireCursor<'_>, mut server: WireCursor<'_>) -> Option<Vec<WireExchange>> {
     let mut exchanges = Vec::new();
     while let Some(request) = request(&mut client) {
-        let exchange = exchanges.push_mut(WireExchange::default());
-        if let Some((response, status)) = response(&mut server, &request.text) {
+        let exchange = exchanges.push_mut(request);
+        if let Some((response, status)) = response(&mut server, &exchange.typed.verb) {
             exchange.reply = Some(response);
+            exchange.traits.status = Some(status);
             exchange.traits.is_error = status >= 500;
-            exchange.traits.is_upgrade = is_upgrade(&request.text, status);
+            exchange.traits.is_upgrade = is_upgrade(&exchange.typed.verb, status);
         }
-        exchange.request = Some(request);
         if exchange.traits.is_upgrade {
             break;
         }

@@ -13,17 +13,23 @@ mod lua;
 mod mysql;
 mod postgres;
 mod protobuf;
+mod request;
 mod resp;
 pub(crate) mod shape;
+#[cfg(test)]
+mod shape_tests;
 mod sql;
+mod statement;
 #[cfg(test)]
 mod tests;
 mod text;
+pub(crate) mod timeline;
 #[cfg(test)]
 mod value_tests;
 
 use std::ops::Range;
 
+pub(crate) use request::TypedRequest;
 pub(crate) use text::{CUT_MARK, printable};
 
 const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -32,6 +38,7 @@ const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 pub(crate) struct WireMessage {
     /// Its bytes in the stream of its sender.
     pub(crate) range: Range<usize>,
+    /// What timelines show of it.
     pub(crate) text: String,
 }
 
@@ -39,6 +46,7 @@ pub(crate) struct WireMessage {
 #[derive(Default)]
 pub(crate) struct WireExchange {
     pub(crate) request: Option<WireMessage>,
+    pub(crate) typed: TypedRequest,
     pub(crate) reply: Option<WireMessage>,
     pub(crate) traits: ExchangeTraits,
 }
@@ -49,6 +57,8 @@ pub(crate) struct ExchangeTraits {
     pub(crate) is_one_way: bool,
     /// Whether the reply reports an error.
     pub(crate) is_error: bool,
+    /// The status of a response of HTTP.
+    pub(crate) status: Option<u16>,
     /// Whether it is a login or the like, which matters only if it fails.
     pub(crate) is_routine: bool,
     /// Whether a transaction is open after the reply.
@@ -66,9 +76,15 @@ impl WireExchange {
         WireExchange { request: Some(WireMessage { range, text }), ..Self::default() }
     }
 
+    fn of_sql(range: Range<usize>, sql::SqlRequest { text, typed }: sql::SqlRequest) -> Self {
+        let is_routine = typed.access == request::DataAccess::Routine;
+        let traits = ExchangeTraits { is_routine, ..ExchangeTraits::default() };
+        WireExchange { typed, traits, ..Self::of_request(range, text) }
+    }
+
     pub(crate) fn of_server(range: Range<usize>, text: String) -> Self {
         let traits = ExchangeTraits { is_one_way: true, ..ExchangeTraits::default() };
-        WireExchange { request: None, reply: Some(WireMessage { range, text }), traits }
+        WireExchange { reply: Some(WireMessage { range, text }), traits, ..Self::default() }
     }
 }
 

@@ -1,5 +1,6 @@
 //! The protocol of Redis, in versions 2 and 3.
 
+use super::request::{RequestSubject, TypedRequest};
 use super::text::escaped;
 use super::{WireCursor, WireExchange, WireMessage, lua};
 
@@ -176,12 +177,21 @@ pub(super) fn decode(
         }
         // The commands of a transaction take effect together, with its `EXEC`.
         let queued = exchanges.pop_if(|last| is_queuing && !last.traits.is_error);
-        if let Some(queued) = queued.and_then(|queued| queued.request) {
+        let mut typed = TypedRequest::of_command(&command.parts);
+        if name == "MULTI" {
+            typed.subject = RequestSubject::Transaction(Vec::new());
+        }
+        if let Some(WireExchange { request: Some(queued), typed: mut transaction, .. }) = queued {
             text = queued.text + "; " + &text;
+            if let RequestSubject::Transaction(commands) = &mut transaction.subject {
+                commands.extend((name != "EXEC").then_some(typed));
+            }
+            typed = transaction;
         }
         is_queuing = name == "MULTI" || (is_queuing && !matches!(&*name, "EXEC" | "DISCARD"));
         replies.has_subscribed |= name.ends_with("SUBSCRIBE");
-        let exchange = exchanges.push_mut(WireExchange::of_request(start..client.at, text));
+        let exchange =
+            exchanges.push_mut(WireExchange { typed, ..WireExchange::of_request(start..client.at, text) });
         exchange.traits.is_routine = matches!(
             &*name,
             "AUTH" | "HELLO" | "CLIENT" | "COMMAND" | "INFO" | "PING" | "SELECT" | "REPLCONF"

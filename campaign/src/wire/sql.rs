@@ -1,11 +1,35 @@
 //! What the protocols of SQL databases share: statements with their parameters, and rows.
 
+use super::request::{RequestSubject, TypedRequest};
 use super::text::{LONGEST_TEXT, bounded, escaped};
 use crate::base::secrets::mask_data;
 use crate::base::text::count;
 
 /// The text of a login, without the user and the password.
 pub(super) const LOGIN: &str = "log in";
+
+/// A request to a database, for readers and as data.
+#[derive(Clone)]
+pub(super) struct SqlRequest {
+    pub(super) text: String,
+    pub(super) typed: TypedRequest,
+}
+
+impl SqlRequest {
+    /// Returns a command of the protocol itself, which has no SQL.
+    pub(super) fn command(verb: &str, operand: &str) -> Self {
+        let text = format!("{verb} {operand}").trim().to_owned();
+        SqlRequest { text, typed: TypedRequest::new(verb, RequestSubject::Operand(operand.to_owned())) }
+    }
+
+    pub(super) fn login() -> Self {
+        SqlRequest { text: LOGIN.to_owned(), typed: TypedRequest::new("", RequestSubject::Login) }
+    }
+
+    pub(super) fn prepared(self) -> Self {
+        SqlRequest { text: format!("prepare {}", self.text), ..Self::command("prepare", &self.typed.verb) }
+    }
+}
 
 /// The rules by which a server splits a statement into strings, comments and parameters.
 #[derive(Clone, Copy)]
@@ -19,6 +43,7 @@ pub(super) struct SqlDialect {
 enum SqlToken {
     /// White space, or a comment up to the end of its line, which within one line would hide the rest.
     Space,
+    Comment,
     Parameter,
     /// A string or a name between two equal quotes.
     Quoted,
@@ -72,7 +97,7 @@ fn dollar_quote_end(sql: &[u8]) -> Option<usize> {
 impl SqlDialect {
     /// Returns the first token and its length, or `None` if that is not closed.
     fn token(self, sql: &[u8]) -> Option<(SqlToken, usize)> {
-        use SqlToken::{Other, Parameter, Quoted, Space};
+        use SqlToken::{Comment, Other, Parameter, Quoted, Space};
         Some(match (self.is_mysql, sql) {
             (true, [b'#', ..] | [b'-', b'-'] | [b'-', b'-', ..=b' ' | 0x7f, ..]) => {
                 (Space, run_end(sql, 0, |byte| byte != b'\n'))
@@ -87,7 +112,7 @@ impl SqlDialect {
             (true, [quote @ b'`', ..]) | (_, [quote @ (b'\'' | b'"'), ..]) => {
                 (Quoted, quote_end(sql, 0, self.escaping_quotes.contains(quote))?)
             }
-            (_, [b'/', b'*', ..]) => (Other, comment_end(sql, !self.is_mysql)?),
+            (_, [b'/', b'*', ..]) => (Comment, comment_end(sql, !self.is_mysql)?),
             (_, [first, ..]) if first.is_ascii_whitespace() => (Space, 1),
             (_, [first, ..]) if is_in_name(*first) => {
                 (Other, run_end(sql, 0, |byte| is_in_name(byte) || byte == b'$'))
@@ -107,33 +132,45 @@ impl SqlDialect {
         self.tokens(sql).filter(|(token, _)| *token == SqlToken::Parameter).count()
     }
 
-    /// Returns a statement as one line, with the values in place of `$1` or of `?`.
-    pub(super) fn statement(self, sql: &[u8], values: &[String]) -> String {
+    /// Reads a query. Its text is one line, with the values in place of `$1` or of `?`.
+    pub(super) fn statement(self, sql: &[u8], values: &[String]) -> SqlRequest {
         let mut text = String::new();
+        let mut words = Vec::new();
+        let mut word = String::new();
         let mut unused = values.iter();
         let numbered =
             |digits| values.get(str::from_utf8(digits).ok()?.parse::<usize>().ok()?.checked_sub(1)?);
         for (token, bytes) in self.tokens(sql) {
-            match token {
-                _ if text.len() > LONGEST_TEXT => return bounded(text),
-                SqlToken::Space => text.extend((!text.is_empty() && !text.ends_with(' ')).then_some(' ')),
+            let piece = match token {
+                _ if text.len() > LONGEST_TEXT => break,
+                SqlToken::Space if text.is_empty() || text.ends_with(' ') => continue,
+                SqlToken::Space => " ".to_owned(),
                 SqlToken::Parameter => {
                     match if self.is_mysql { unused.next() } else { numbered(&bytes[1..]) } {
                         // In PostgreSQL, the two signs would read as a comment.
                         Some(value) if !self.is_mysql && value.starts_with('-') && text.ends_with('-') => {
-                            text += &format!("({value})")
+                            format!("({value})")
                         }
-                        Some(value) => text += value,
-                        None => text += &escaped(bytes),
+                        Some(value) => value.clone(),
+                        None => escaped(bytes),
                     }
                 }
                 SqlToken::Quoted => {
-                    text += &format!("{0}{1}{0}", char::from(bytes[0]), escaped(&bytes[1..bytes.len() - 1]))
+                    format!("{0}{1}{0}", char::from(bytes[0]), escaped(&bytes[1..bytes.len() - 1]))
                 }
-                SqlToken::Other => text += &escaped(bytes),
+                SqlToken::Comment | SqlToken::Other => escaped(bytes),
+            };
+            match token {
+                SqlToken::Space | SqlToken::Comment => words.push(std::mem::take(&mut word)),
+                // Within a string or a value, these signs are no syntax.
+                _ if piece.len() > 1 && piece.contains(['(', ')', ';']) => word += "''",
+                _ => word += &piece,
             }
+            text += &piece;
         }
-        bounded(text.trim_end().to_owned())
+        words.push(word);
+        words.retain(|word| !word.is_empty());
+        SqlRequest { text: bounded(text).trim_end().to_owned(), typed: super::statement::typed(&words) }
     }
 }
 
@@ -180,16 +217,4 @@ pub(super) fn rows(rows: &[Vec<String>]) -> String {
     };
     let separator = if rows.is_empty() { "" } else { ": " };
     count(rows.len() as u64, "row") + separator + &Vec::from_iter(rows.iter().map(row)).join(", ")
-}
-
-/// Whether drivers send such statements by themselves.
-pub(super) fn is_routine(statements: &str) -> bool {
-    statements.to_ascii_uppercase().split(';').map(str::trim).all(|upper| {
-        let is_setting = upper.starts_with("SET ")
-            && !["ISOLATION", "AUTOCOMMIT", "SYNCHRONOUS", "TIMEOUT"].iter().any(|word| upper.contains(word));
-        is_setting
-            || matches!(upper, "" | "SELECT 1")
-            || upper.starts_with("DEALLOCATE")
-            || upper.starts_with("SELECT @@")
-    })
 }

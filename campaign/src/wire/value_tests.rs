@@ -31,7 +31,7 @@ fn each_dialect_has_its_own_comments_and_quotes() {
         (POSTGRES, r"E'''\'$1' like'\' $1 ` # ? $3", r"E'''\'$1' like'\' -3 ` # ? $3"),
         (POSTGRES, "/* /* */ $1 ' */ n-$1--x\r'open $1", "/* /* */ $1 ' */ n-(-3) 'open $1"),
     ] {
-        assert_shows(statement.as_bytes(), shown, |bytes| dialect.statement(bytes, &values));
+        assert_shows(statement.as_bytes(), shown, |bytes| dialect.statement(bytes, &values).text);
     }
 }
 
@@ -45,7 +45,7 @@ fn a_value_in_a_row_looks_like_no_other() {
 fn a_cut_is_marked() {
     assert_eq!(printable(&[b'7'; LONGEST_TEXT]).len(), LONGEST_TEXT);
     assert!(printable("€".repeat(LONGEST_TEXT).as_bytes()).ends_with(&format!("€{CUT_MARK}")));
-    assert!(MYSQL.statement(&b"1 ".repeat(LONGEST_TEXT), &[]).ends_with(CUT_MARK));
+    assert!(MYSQL.statement(&b"1 ".repeat(LONGEST_TEXT), &[]).text.ends_with(CUT_MARK));
 }
 
 #[test]

@@ -59,7 +59,7 @@ fn each_test_gets_its_verdict_whatever_the_jobs_and_shards() {
     assert_eq!(merged["trace_hash_sum"], whole["trace_hash_sum"]);
     in_directory(&scratch, "merge parts --verbose")
         .prints(&format!("FINDING  {CHARGED_TWICE} (2 tests)"))
-        .prints("tests-0 -> store-0  INCR charges => 1  THE REPLY IS LOST")
+        .prints("tests-0 -> store-0 (a)  INCR charges  => 1  THE REPLY IS LOST")
         .prints("if the reply to `RPUSH` at shop.py:10 is lost, it is executed twice (1 test)")
         .prints("6 set aside: the test fails even after a fault at a read");
 }

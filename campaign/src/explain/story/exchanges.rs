@@ -1,6 +1,7 @@
 //! Joins the events of sockets into connections, and finds when each message was written and read.
 
 use super::steps::PROMPT;
+use crate::wire::timeline::StoryMoment;
 use crate::wire::{self, ExchangeTraits, WireExchange, WireMessage, WireProtocol, printable};
 use seedfast_sim::__private::BTreeMap;
 use seedfast_sim::explanation::{Explanation, ProgramAction, SocketChannel, TrafficEvent, TrafficKind};
@@ -11,21 +12,6 @@ const DNS_PORT: u16 = 53;
 const MANY_TURNS: usize = 8;
 /// The number of writes within which a client begins TLS, also if it first asks a database for that.
 const OPENING_WRITES: usize = 4;
-
-/// A place in the order of all actions and events of sockets.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct StoryMoment {
-    order: (usize, usize),
-    pub(super) at: u64,
-}
-
-impl StoryMoment {
-    pub(super) const NEVER: Self = StoryMoment { order: (usize::MAX, 0), at: u64::MAX };
-
-    pub(super) fn of_action(index: usize, action: &ProgramAction) -> Self {
-        StoryMoment { order: (index, usize::MAX), at: action.at }
-    }
-}
 
 /// A message, and what became of it.
 pub(super) struct MessageFate<'a> {
@@ -288,7 +274,7 @@ fn of_connection<'a>(
 ) -> Vec<StoryExchange<'a>> {
     let ends = [sides[0].end, sides[1].end];
     let (protocol, decoded) = decoded(sides, channel.ends[1].1, has_replies);
-    let located = |WireExchange { request, reply, traits }| {
+    let located = |WireExchange { request, reply, traits, .. }| {
         let fate = |side: usize, mut message: WireMessage| {
             // A read within the range may be of another stream, so only that of the last byte counts.
             if traits.is_multiplexed {

@@ -1,30 +1,20 @@
 //! Formats steps as the rows of a report.
 
 use super::episodes::is_invocation;
-use super::exchanges::{MessageFate, StoryExchange, StoryMoment};
+use super::exchanges::{MessageFate, StoryExchange};
 use super::steps::{PROMPT, RunSteps, StoryStep, contents, is_same_call};
-use super::words::{excerpt, time};
 use crate::base::text::count;
 use crate::explain::call_chain;
 use crate::wire::WireProtocol;
+use crate::wire::timeline::{StoryMoment, StoryRow, TEXT_WIDTH, aligned, excerpt, letter, reply_text, time};
 use seedfast_sim::__private::{BTreeMap, BTreeSet};
 use seedfast_sim::explanation::{ActionKind, ActionVerb, ProgramAction, TrafficKind};
 use seedfast_sim::sorting::SharedSort;
 
-/// Maximum number of bytes of a line or a request, of a reply, and of the data of a file.
-const TEXT_WIDTH: usize = 150;
-const REPLY_WIDTH: usize = 100;
+/// Maximum number of bytes of the data of a file.
 const DATA_WIDTH: usize = 64;
-/// Maximum width of the requests whose outcomes are aligned.
-const ALIGNED: usize = 52;
 /// Maximum number of the user's lines that are shown for a step.
 const PLACES: usize = 3;
-
-/// Returns `a` to `z`, and then `a2`.
-fn letter(number: usize) -> String {
-    let round = if number < 26 { String::new() } else { (number / 26 + 1).to_string() };
-    format!("({}{round})", char::from(b'a' + (number % 26) as u8))
-}
 
 fn place(action: &ProgramAction) -> String {
     if action.places.is_empty() {
@@ -48,14 +38,6 @@ fn plain_entry(entry: &str) -> String {
         .replace(",f:", " ")
         .replace(",key:", " key ")
         .replace(",value:", " ")
-}
-
-pub(super) struct StoryRow {
-    pub(super) moment: StoryMoment,
-    follows_omission: bool,
-    who: String,
-    text: String,
-    outcome: String,
 }
 
 pub(super) struct StoryRows<'a> {
@@ -204,12 +186,8 @@ impl<'a> StoryRows<'a> {
             .clone()
             .filter_map(|other| other.exchange.as_ref())
             .filter(|other| other.nodes[1] == exchange.nodes[1] && other.connection != exchange.connection);
-        let row = |moment, from, to, text, outcome| StoryRow {
-            moment,
-            follows_omission: false,
-            who: format!("{from} -> {to} {}", label(exchange)),
-            text,
-            outcome,
+        let row = |moment, from, to, text, outcome| {
+            StoryRow::new(moment, format!("{from} -> {to} {}", label(exchange)), text, outcome)
         };
         let mut rows = Vec::new();
         let mut parts = Vec::new();
@@ -232,7 +210,7 @@ impl<'a> StoryRows<'a> {
             parts.extend(self.reading(&exchange.request, server, exchange.protocol).or(order));
         }
         if let Some(reply) = &exchange.reply {
-            let text = format!("=> {}", excerpt(&reply.text, self.values, REPLY_WIDTH));
+            let text = reply_text(&reply.text, self.values);
             let reading = self.reading(reply, client, exchange.protocol);
             // In a row of its own, the reply could be taken for that of another stream.
             let others = shown.iter().filter(|other| **other != index);
@@ -366,13 +344,12 @@ impl<'a> StoryRows<'a> {
                 let is_one_of_many =
                     !thread.is_empty() && (threads[node].len() > 1 || step.kind == ActionKind::Switch);
                 let thread = if is_one_of_many { format!("[{thread}] ") } else { String::new() };
-                rows.push(StoryRow {
-                    moment: step.moment,
-                    follows_omission: false,
-                    who: self.run.host(*node).into(),
-                    text: thread + &self.text(step, "logs: "),
-                    outcome: String::new(),
-                });
+                rows.push(StoryRow::new(
+                    step.moment,
+                    self.run.host(*node).into(),
+                    thread + &self.text(step, "logs: "),
+                    String::new(),
+                ));
             }
             rows[first].follows_omission = steps[next..index].iter().any(|omitted| !omitted.is_minor);
             next = index + 1;
@@ -388,12 +365,13 @@ impl<'a> StoryRows<'a> {
             self.errors.iter().filter(|(shape, _)| shown.iter().all(|step| steps[*step].shape != **shape));
         let mut firsts = Vec::from_iter(others.map(|(_, all)| &steps[all[0]]));
         firsts.shared_sort_by_key(|step| (step.remark.is_empty(), step.moment));
-        let row = |step: &StoryStep<'_>| StoryRow {
-            moment: step.moment,
-            follows_omission: false,
-            who: self.run.host(step.action.node).into(),
-            text: self.text(step, ""),
-            outcome: String::new(),
+        let row = |step: &StoryStep<'_>| {
+            StoryRow::new(
+                step.moment,
+                self.run.host(step.action.node).into(),
+                self.text(step, ""),
+                String::new(),
+            )
         };
         aligned(&Vec::from_iter(firsts.into_iter().map(row)))
     }
@@ -436,29 +414,10 @@ impl<'a> StoryRows<'a> {
                 (all, _) => format!("the first of {all} like it, of which {server} has read {read}"),
             };
             let text = excerpt(&step.text, self.values, TEXT_WIDTH);
-            Some(StoryRow {
-                moment: step.moment,
-                follows_omission: false,
-                who: format!("{client} -> {server}"),
-                text,
-                outcome,
-            })
+            Some(StoryRow::new(step.moment, format!("{client} -> {server}"), text, outcome))
         };
         let mut rows = Vec::from_iter(kinds.values().filter_map(row));
         rows.shared_sort_by_key(|row| row.moment);
         aligned(&rows)
     }
-}
-
-pub(super) fn aligned(rows: &[StoryRow]) -> Vec<String> {
-    let hosts = rows.iter().map(|row| row.who.len()).max().unwrap_or(0);
-    let texts = rows.iter().filter(|row| !row.outcome.is_empty()).map(|row| row.text.len());
-    let width = texts.filter(|width| *width <= ALIGNED).max().unwrap_or(0);
-    let line = |StoryRow { moment, follows_omission, who, text, outcome }: &StoryRow| {
-        let mark = if *follows_omission { ".." } else { "  " };
-        format!("{mark}{:>9}  {who:hosts$}  {text:width$}  {}", time(moment.at), outcome.trim_start())
-            .trim_end()
-            .to_owned()
-    };
-    rows.iter().map(line).collect()
 }

@@ -1,10 +1,11 @@
 //! Turns the actions and the traffic of a run into steps, each of which can become a row of the story.
 
 use super::errors;
-use super::exchanges::{StoryExchange, StoryMoment, exchanges};
+use super::exchanges::{StoryExchange, exchanges};
 use super::untaken::{UntakenJob, untaken_jobs};
-use super::words::{shape, time, without_timestamp};
+use super::words::{shape, without_timestamp};
 use crate::base::secrets::looks_generated;
+use crate::wire::timeline::{StoryMoment, time};
 use crate::wire::{WireProtocol, printable};
 use seedfast_sim::__private::{BTreeMap, BTreeSet, FailureRecord};
 use seedfast_sim::explanation::{ActionKind, ActionVerb, Explanation, ProgramAction};

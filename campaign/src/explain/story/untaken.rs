@@ -4,7 +4,8 @@
 //! If requests of one form were passed on up to some point and never again, the later ones are still in their queue.
 
 use super::steps::StoryStep;
-use super::words::{has_digit, is_small_number, words};
+use super::words::{has_digit, words};
+use crate::wire::timeline::is_small_number;
 use seedfast_sim::__private::{BTreeMap, BTreeSet};
 
 /// Maximum number of forms of requests that are examined; those that were passed on last count.

@@ -4,7 +4,8 @@
 //! takes the other values that the offending line has in its place, and so only that counts.
 
 use super::steps::StoryStep;
-use super::words::{has_digit, is_small_number, occurrences, without_timestamp, words};
+use super::words::{has_digit, without_timestamp, words};
+use crate::wire::timeline::{is_small_number, occurrences};
 use seedfast_sim::__private::{BTreeMap, BTreeSet};
 use seedfast_sim::explanation::ActionKind;
 use seedfast_sim::sorting::SharedSort;

@@ -2,10 +2,10 @@
 
 use super::FailureStory;
 use super::relevance::{LEAST, NAMED};
-use super::rows::{StoryRow, StoryRows, aligned};
+use super::rows::StoryRows;
 use super::steps::StoryStep;
-use super::words::time;
 use crate::explain::faults::FailureClue;
+use crate::wire::timeline::{StoryRow, aligned, time};
 use seedfast_sim::__private::BTreeSet;
 use seedfast_sim::Nanos;
 use seedfast_sim::sorting::SharedSort;

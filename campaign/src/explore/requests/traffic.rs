@@ -1,7 +1,7 @@
 //! Finds the requests in the traffic of a run: by the decoder of their protocol, or else by the turns of a conversation.
 
 use crate::wire::shape::{DataAccess, RequestShape};
-use crate::wire::{self, ExchangeTraits, WireExchange, WireMessage, WireProtocol, printable};
+use crate::wire::{self, ExchangeTraits, TypedRequest, WireExchange, WireMessage, WireProtocol, printable};
 use seedfast_sim::__private::{Conversation, RequestPlace, StreamWrite};
 use seedfast_sim::Nanos;
 use seedfast_sim::sorting::SharedSort;
@@ -73,6 +73,7 @@ fn name_commit(transaction: &mut [SeenRequest]) {
         && let Some(main) = statements.iter().rev().max_by_key(|statement| statement.shape.access)
     {
         commit.shape.name = format!("{} .. COMMIT", main.shape.name);
+        commit.shape.subject.clone_from(&main.shape.subject);
         commit.shape.access = main.shape.access;
         commit.shape_id ^= main.shape_id;
         commit.digest ^= main.digest;
@@ -91,6 +92,9 @@ fn turns(conversation: &Conversation, from: u64) -> Vec<WireExchange> {
     let bounds = Vec::from_iter(starts.chain([conversation.end.request]));
     let exchange = |pair: &[u64]| WireExchange {
         request: message(0, pair[0], pair[1]),
+        typed: TypedRequest::of_unknown(
+            conversation.bytes[0].get(pair[0] as usize..pair[1] as usize).unwrap_or_default(),
+        ),
         reply: message(1, written_before(conversation, pair[1]), written_before(conversation, pair[1] + 1)),
         ..WireExchange::default()
     };
@@ -99,7 +103,7 @@ fn turns(conversation: &Conversation, from: u64) -> Vec<WireExchange> {
 
 fn shape_of(exchange: &WireExchange) -> Option<RequestShape> {
     let request = exchange.request.as_ref()?;
-    let mut shape = RequestShape::of(&request.text);
+    let mut shape = RequestShape::of(&exchange.typed);
     if exchange.traits.is_routine {
         shape.access = DataAccess::Routine;
     }

@@ -3,6 +3,7 @@
 use super::frames::HalfStream;
 use crate::base::text::count;
 use crate::wire::compression::decompressed;
+use crate::wire::request::{RequestSubject, TypedRequest};
 use crate::wire::text::{described, escaped};
 use crate::wire::{WireCursor, WireExchange, WireMessage, protobuf};
 
@@ -46,6 +47,10 @@ fn messages(half: &HalfStream) -> Vec<WireMessage> {
     messages
 }
 
+pub(super) fn typed(path: &str) -> TypedRequest {
+    TypedRequest::new("gRPC", RequestSubject::Procedure(path.to_owned()))
+}
+
 /// Returns the call with its first message, and adds the others to `streamed`.
 pub(super) fn request(
     path: &str,
@@ -63,10 +68,10 @@ pub(super) fn request(
     }
     call.text += &half.fields.text();
     for WireMessage { range, text } in messages {
-        streamed
-            .push_mut(WireExchange::of_request(range, format!("gRPC {path} streams {text}")))
-            .traits
-            .is_one_way = true;
+        let exchange =
+            streamed.push_mut(WireExchange::of_request(range, format!("gRPC {path} streams {text}")));
+        exchange.typed = typed(path);
+        exchange.traits.is_one_way = true;
     }
     Some(call)
 }

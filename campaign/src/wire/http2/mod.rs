@@ -5,6 +5,7 @@ mod grpc;
 #[cfg(test)]
 mod tests;
 
+use super::request::{RequestSubject, TypedRequest};
 use super::{HTTP2_PREFACE, WireCursor, WireExchange, WireMessage};
 use frames::{GoAway, HalfConnection, HalfStream};
 use seedfast_sim::sorting::SharedSort;
@@ -32,7 +33,8 @@ fn message(half: &HalfStream, first_line: &str) -> Option<WireMessage> {
 fn add_response(exchange: &mut WireExchange, response: &HalfStream) {
     let status = response.fields.get(":status");
     exchange.reply = status.and_then(|status| message(response, status));
-    exchange.traits.is_error = status.is_some_and(|status| status.starts_with('5'));
+    exchange.traits.status = status.and_then(|status| status.parse().ok());
+    exchange.traits.is_error = exchange.traits.status >= Some(500);
 }
 
 /// Adds that either side has ended a stream before its response was complete.
@@ -64,6 +66,7 @@ fn add_interruptions(
 /// Returns the exchange of a connection on which no request could be made.
 fn handshake(preface: std::ops::Range<usize>, mut server: WireCursor<'_>) -> WireExchange {
     let mut exchange = WireExchange::of_request(preface, "start HTTP/2".into());
+    exchange.typed = TypedRequest::new("start", RequestSubject::Unknown);
     let start = server.at;
     exchange.traits.is_routine = true;
     exchange.traits.is_error = server.rest.starts_with(b"HTTP/1");
@@ -97,7 +100,7 @@ pub(super) fn decode(
     let first = exchanges.len().saturating_sub(1);
     if let Some(upgrade) = exchanges.last_mut() {
         upgrade.traits.is_upgrade = false;
-        if upgrade.reply.as_ref().is_some_and(|reply| reply.text.starts_with("101")) {
+        if upgrade.traits.status == Some(101) {
             add_response(upgrade, halves(1)[1]);
             add_interruptions(upgrade, 1, halves(1), go_away);
         }
@@ -110,8 +113,10 @@ pub(super) fn decode(
         let exchange = exchanges.push_mut(WireExchange::default());
         if grpc::is_grpc(request) {
             exchange.request = grpc::request(target, request, &mut streamed);
+            exchange.typed = grpc::typed(target);
         } else {
             exchange.request = message(request, &format!("{method} {target}"));
+            exchange.typed = request.fields.request(method, target, &request.body);
         }
         // A proxy may respond to a call in plain HTTP.
         if grpc::is_grpc(response) {

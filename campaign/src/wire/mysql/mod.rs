@@ -2,7 +2,7 @@
 
 pub(super) mod types;
 
-use super::sql::SqlDialect;
+use super::sql::{SqlDialect, SqlRequest};
 use super::text::{LONGEST_TEXT, bounded};
 use super::{WireCursor, WireExchange, WireMessage, printable, sql};
 use crate::base::text::count;
@@ -125,14 +125,14 @@ impl MysqlStatement<'_> {
         dialect: SqlDialect,
         mut from: WireCursor<'_>,
         has_names: bool,
-    ) -> Option<String> {
+    ) -> Option<SqlRequest> {
         // The flags and the number of iterations.
         from.take(5)?;
         let count = if has_names { encoded_number(&mut from)? as usize } else { self.parameters };
         Some(dialect.statement(self.sql, &self.read_values(&mut from, count, has_names)?))
     }
 
-    fn bulk_execution(&mut self, dialect: SqlDialect, mut from: WireCursor<'_>) -> Option<String> {
+    fn bulk_execution(&mut self, dialect: SqlDialect, mut from: WireCursor<'_>) -> Option<SqlRequest> {
         const HAS_TYPES: u64 = 128;
         if from.little_endian(2)? & HAS_TYPES != 0 {
             self.read_types(&mut from, self.parameters, false)?;
@@ -148,9 +148,9 @@ impl MysqlStatement<'_> {
             };
             let values: Vec<_> = self.parameter_types.iter().map(value).collect::<Option<_>>()?;
             text += if text.is_empty() { "" } else { "; " };
-            text += &dialect.statement(self.sql, &values);
+            text += &dialect.statement(self.sql, &values).text;
         }
-        Some(bounded(text))
+        Some(SqlRequest { text: bounded(text), ..dialect.statement(self.sql, &[]) })
     }
 }
 
@@ -221,9 +221,8 @@ impl<'a> MysqlSession<'a> {
         }
     }
 
-    fn results(&mut self, statement: &str, types: &mut Vec<MysqlType>, is_binary: bool) -> Option<String> {
-        let upper = statement.to_ascii_uppercase();
-        let changes_rows = ["INSERT", "UPDATE", "DELETE"].iter().any(|verb| upper.starts_with(verb));
+    fn results(&mut self, query: &SqlRequest, types: &mut Vec<MysqlType>, is_binary: bool) -> Option<String> {
+        let changes_rows = matches!(&*query.typed.verb, "INSERT INTO" | "UPDATE" | "DELETE FROM");
         let mut results = Vec::new();
         while results.is_empty() || self.status & MORE_RESULTS != 0 {
             self.status &= !CURSOR_EXISTS;
@@ -287,8 +286,8 @@ impl<'a> MysqlSession<'a> {
         Some("ok".into())
     }
 
-    /// Returns the texts of a command and of its response, unless none is due.
-    fn follow(&mut self, mut command: WireCursor<'a>) -> Option<(String, Option<String>)> {
+    /// Returns a command and the text of its response, unless none is due.
+    fn follow(&mut self, mut command: WireCursor<'a>) -> Option<(SqlRequest, Option<String>)> {
         let dialect = self.dialect();
         let has_attributes = self.has(QUERY_ATTRIBUTES);
         match command.byte()? {
@@ -299,27 +298,24 @@ impl<'a> MysqlSession<'a> {
                     encoded_number(&mut command)?;
                     MysqlStatement::default().read_values(&mut command, count, true);
                 }
-                let text = dialect.statement(command.rest, &[]);
-                let response = self.results(&text, &mut Vec::new(), false);
-                Some((text, response))
+                let query = dialect.statement(command.rest, &[]);
+                let response = self.results(&query, &mut Vec::new(), false);
+                Some((query, response))
             }
-            PREPARE => Some((
-                format!("prepare {}", dialect.statement(command.rest, &[])),
-                self.prepare(command.rest),
-            )),
+            PREPARE => Some((dialect.statement(command.rest, &[]).prepared(), self.prepare(command.rest))),
             kind @ (EXECUTE | BULK_EXECUTE | FETCH | RESET | SEND_LONG_DATA) => {
                 let id = Some(command.little_endian(4)?)
                     .filter(|id| *id != LAST_PREPARED)
                     .unwrap_or(self.last_prepared);
                 let statement = self.statements.entry(id).or_default();
                 let mut types = statement.column_types.clone();
-                let text = match kind {
+                let query = match kind {
                     EXECUTE => statement.execution(dialect, command, has_attributes),
                     BULK_EXECUTE => statement.bulk_execution(dialect, command),
-                    FETCH => return Some(("fetch rows".into(), self.rows(&types, true))),
+                    FETCH => return Some((SqlRequest::command("fetch", "rows"), self.rows(&types, true))),
                     RESET => {
                         statement.long_data.clear();
-                        return Some(("reset a statement".into(), self.skip_response()));
+                        return Some((SqlRequest::command("reset", "a statement"), self.skip_response()));
                     }
                     _ => {
                         let parameter = command.little_endian(2)? as usize;
@@ -327,29 +323,27 @@ impl<'a> MysqlSession<'a> {
                         return None;
                     }
                 };
-                let text = text.unwrap_or_else(|| dialect.statement(statement.sql, &[]));
-                let response = self.results(&text, &mut types, true);
+                let query = query.unwrap_or_else(|| dialect.statement(statement.sql, &[]));
+                let response = self.results(&query, &mut types, true);
                 self.statements.entry(id).or_default().column_types = types;
-                Some((text, response))
+                Some((query, response))
             }
-            INIT_DB => Some((format!("USE {}", printable(command.rest)), self.skip_response())),
-            PING => Some(("ping".into(), self.skip_response())),
-            other => Some((format!("command {other:#04x}"), self.skip_response())),
+            INIT_DB => Some((SqlRequest::command("USE", &printable(command.rest)), self.skip_response())),
+            PING => Some((SqlRequest::command("ping", ""), self.skip_response())),
+            other => Some((SqlRequest::command("command", &format!("{other:#04x}")), self.skip_response())),
         }
     }
 
     fn exchange(
         &mut self,
-        request: WireMessage,
+        mut exchange: WireExchange,
         start: usize,
         response: Option<String>,
         is_query: bool,
     ) -> WireExchange {
-        let mut exchange = WireExchange::default();
         exchange.traits.is_error = self.error.is_some();
-        exchange.traits.is_routine = !is_query || sql::is_routine(&request.text);
+        exchange.traits.is_routine |= !is_query;
         exchange.traits.is_in_transaction = self.status & IN_TRANSACTION != 0;
-        exchange.request = Some(request);
         exchange.reply =
             self.error.take().or(response).map(|text| WireMessage { range: start..self.server.at, text });
         exchange
@@ -388,7 +382,7 @@ pub(super) fn decode<'a>(
     };
     let response = session.skip_response();
     let mut exchanges = vec![session.exchange(
-        WireMessage { range: 0..client.at, text: super::sql::LOGIN.into() },
+        WireExchange::of_sql(0..client.at, SqlRequest::login()),
         server.at,
         response,
         false,
@@ -402,9 +396,9 @@ pub(super) fn decode<'a>(
             // It continues the login or a command. The numbers wrap around within a file, which an empty packet ends.
             session.awaited_files = session.awaited_files.saturating_sub(command.rest.is_empty().into());
             exchanges.last_mut()?.request.as_mut()?.range.end = client.at;
-        } else if let Some((text, response)) = session.follow(command) {
+        } else if let Some((query, response)) = session.follow(command) {
             exchanges.push(session.exchange(
-                WireMessage { range: start..client.at, text },
+                WireExchange::of_sql(start..client.at, query),
                 response_start,
                 response,
                 is_query,

@@ -5,7 +5,7 @@
 mod time;
 pub(super) mod types;
 
-use super::sql::SqlDialect;
+use super::sql::{SqlDialect, SqlRequest};
 use super::text::escaped;
 use super::{WireCursor, WireExchange, WireMessage, printable, sql};
 use crate::base::text::count;
@@ -36,7 +36,7 @@ struct PostgresStatement<'a> {
 struct PostgresPortal<'a> {
     statement_name: &'a [u8],
     statement: PostgresStatement<'a>,
-    text: Option<String>,
+    request: Option<SqlRequest>,
 }
 
 /// What the client has created in the server with extended queries.
@@ -64,7 +64,7 @@ struct PostgresSession<'a> {
     is_copying: bool,
     dialect: SqlDialect,
     /// The statement that was parsed, and not executed since.
-    prepared: Option<String>,
+    prepared: Option<SqlRequest>,
 }
 
 fn message<'a>(from: &mut WireCursor<'a>) -> Option<(u8, WireCursor<'a>)> {
@@ -171,7 +171,7 @@ impl<'a> PostgresSession<'a> {
         let name = body.until(0)?;
         let sql = body.until(0)?;
         let parameter_types = numbers(&mut body, 4)?;
-        self.prepared = Some(format!("prepare {}", self.dialect.statement(sql, &[])));
+        self.prepared = Some(self.dialect.statement(sql, &[]).prepared());
         let mut response = self.server;
         self.skip_through(b"1");
         let is_name_taken = message(&mut response).is_some_and(|(kind, fields)| {
@@ -193,11 +193,17 @@ impl<'a> PostgresSession<'a> {
         let formats = numbers(&mut body, 2)?;
         let values = values(&mut body, &formats, &statement.description.parameter_types)?;
         statement.description.column_formats = numbers(&mut body, 2)?;
-        let text = match statement.sql {
+        let request = match statement.sql {
             Some(sql) => self.dialect.statement(sql, &values),
-            None => format!("EXECUTE {}({})", printable(statement_name), values.join(", ")),
+            None => {
+                let mut request = SqlRequest::command("EXECUTE", &printable(statement_name));
+                request.text += &format!("({})", values.join(", "));
+                request
+            }
         };
-        self.objects.portals.insert(name, PostgresPortal { statement_name, statement, text: Some(text) });
+        self.objects
+            .portals
+            .insert(name, PostgresPortal { statement_name, statement, request: Some(request) });
         self.skip_through(b"2");
         Some(())
     }
@@ -223,12 +229,11 @@ impl<'a> PostgresSession<'a> {
         portal.statement.description = description;
     }
 
-    fn add(&mut self, request: WireMessage, is_answered: bool, is_routine: bool) {
-        let exchange = self.exchanges.push_mut(WireExchange::default());
-        exchange.traits.is_routine = is_routine || sql::is_routine(&request.text);
+    fn add(&mut self, exchange: WireExchange, is_answered: bool, is_routine: bool) {
+        let exchange = self.exchanges.push_mut(exchange);
+        exchange.traits.is_routine |= is_routine;
         exchange.traits.is_error = self.has_failed;
         exchange.traits.is_in_transaction = self.is_in_transaction;
-        exchange.request = Some(request);
         let text = match (std::mem::take(&mut self.results).join("; "), self.has_failed) {
             (_, false) if !is_answered => return,
             (results, _) if !results.is_empty() => results,
@@ -246,16 +251,16 @@ impl<'a> PostgresSession<'a> {
         let start = client.at;
         let (kind, mut body) = message(client)?;
         let range = start..client.at;
-        let request = |text| WireMessage { range, text };
+        let request = |query| WireExchange::of_sql(range, query);
         // After an error, a client need not end its `COPY`.
         self.is_copying &= matches!(kind, b'd' | b'H' | b'S');
         match kind {
             b'Q' => {
-                let text = self.dialect.statement(body.until(0)?, &[]);
+                let query = self.dialect.statement(body.until(0)?, &[]);
                 // A stream of replication is no result, and is left to the reader of unknown protocols.
-                let is_stream = text.starts_with("START_REPLICATION");
+                let is_stream = query.typed.verb == "START_REPLICATION";
                 let is_answered = self.skip_through(b"ZW").is_some();
-                self.add(request(text), is_answered, false);
+                self.add(request(query), is_answered, false);
                 self.has_failed = false;
                 if is_stream {
                     self.exchanges.last_mut()?.traits.is_upgrade = true;
@@ -271,8 +276,10 @@ impl<'a> PostgresSession<'a> {
                 let mut portal = self.objects.portals.entry(name).or_default().clone();
                 let is_answered = self.read_through(b"CsI", &mut portal.statement.description).is_some();
                 self.prepared = None;
-                let text = portal.text.unwrap_or_else(|| format!("FETCH FROM {}", printable(name)));
-                self.add(request(text), is_answered, false);
+                let query = portal
+                    .request
+                    .unwrap_or_else(|| SqlRequest::command("FETCH", &format!("FROM {}", printable(name))));
+                self.add(request(query), is_answered, false);
             }
             b'C' => {
                 match (body.byte()?, body.until(0)?) {
@@ -285,10 +292,10 @@ impl<'a> PostgresSession<'a> {
             b'S' if self.is_copying => {}
             b'S' | b'F' => {
                 let is_answered = self.skip_through(b"Z").is_some();
-                if let Some(text) = self.prepared.take() {
-                    self.add(request(text), is_answered, true);
+                if let Some(query) = self.prepared.take() {
+                    self.add(request(query), is_answered, true);
                 } else if !self.results.is_empty() {
-                    self.add(request("(the implicit commit)".into()), is_answered, false);
+                    self.add(request(SqlRequest::command("", "(the implicit commit)")), is_answered, false);
                 }
                 let last = self.exchanges.last_mut()?;
                 last.traits.is_in_transaction = self.is_in_transaction;
@@ -319,7 +326,7 @@ pub(super) fn decode<'a>(
         let startup = client.take(length)?;
         let code = WireCursor::new(startup).big_endian(4)?;
         if code == CANCEL_REQUEST {
-            let mut exchange = WireExchange::of_request(0..client.at, "cancel a query".into());
+            let mut exchange = WireExchange::of_sql(0..client.at, SqlRequest::command("cancel", "a query"));
             exchange.traits.is_one_way = true;
             return Some(vec![exchange]);
         }
@@ -348,7 +355,7 @@ pub(super) fn decode<'a>(
         prepared: None,
     };
     let is_answered = session.skip_through(b"Z").is_some();
-    session.add(WireMessage { range: 0..client.at, text: super::sql::LOGIN.into() }, is_answered, true);
+    session.add(WireExchange::of_sql(0..client.at, SqlRequest::login()), is_answered, true);
     while session.follow(&mut client).is_some() {}
     // A server that shuts down sends an error to its idle clients.
     let start = if session.results.is_empty() { session.server.at } else { session.replied };

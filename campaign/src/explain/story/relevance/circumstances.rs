@@ -1,9 +1,9 @@
 //! Rates what met the leading episodes: faults, concurrent requests, and losses of data.
 
 use super::{ANCHORS, CARRIER, CLOSE, LEAST, NAMED, STRUCK, StepRating, UNUSUAL};
-use crate::explain::story::exchanges::StoryMoment;
 use crate::explain::story::steps::StoryStep;
 use crate::explain::story::words::words;
+use crate::wire::timeline::StoryMoment;
 use seedfast_sim::__private::BTreeSet;
 use seedfast_sim::explanation::{ActionKind, ActionVerb};
 use seedfast_sim::sorting::SharedSort;

@@ -5,11 +5,12 @@
 
 mod circumstances;
 
-use super::exchanges::{StoryExchange, StoryMoment};
+use super::exchanges::StoryExchange;
 use super::oddities::oddities;
 use super::steps::{RunSteps, StoryStep};
 use super::values::{SoughtValue, ValueIndex};
-use super::words::{has_digit, is_small_number, value_words, words};
+use super::words::{has_digit, value_words, words};
+use crate::wire::timeline::{StoryMoment, is_small_number};
 use seedfast_sim::__private::{BTreeMap, BTreeSet, FailureClass, FailureRecord, NamedOperation};
 use seedfast_sim::explanation::ActionKind;
 use seedfast_sim::sorting::SharedSort;
