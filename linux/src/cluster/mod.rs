@@ -1,54 +1,18 @@
 //! The description of a cluster: its programs, their settings, the faults and the judges.
 
-mod assertions;
-pub(crate) mod boot;
-pub(crate) mod calendar;
-pub(crate) mod certificates;
-mod container;
-mod copies;
-pub(crate) mod crash_points;
-pub(crate) mod crashes;
-mod damage;
-mod default_faults;
-mod density;
-mod disks;
-mod ending;
-mod environments;
 mod evidence;
-pub(crate) mod executables;
 mod executor;
-pub(crate) mod explain;
 #[cfg(feature = "cluster-file")]
 pub mod file;
-mod healing;
-mod host_names;
-#[cfg(feature = "cluster-file")]
-mod images;
-mod judge_programs;
-pub(crate) mod libraries;
-pub(crate) mod lifecycle;
-pub(crate) mod limits;
-mod line_judges;
-mod models;
-mod network;
-pub(crate) mod nodes_of;
-mod operators;
+mod judges;
 pub(crate) mod plan;
-pub(crate) mod readiness;
-mod regions;
-mod remedies;
-mod replicas;
-mod rules;
-pub(crate) mod scene;
+mod run;
 mod shell_words;
+mod spec;
 mod suites;
-pub(crate) mod switches;
-mod test_templates;
-mod users;
-mod volumes;
 mod workloads;
 
-use crate::cluster::nodes_of::OuterScenario;
+use crate::cluster::run::nodes_of::OuterScenario;
 use crate::kernel::{ProgramRole, ReadySign};
 use crate::platform::{FileContents, ProgramMain};
 use seedfast_harness::judges::{Judged, Judges};
@@ -76,7 +40,7 @@ pub(crate) struct ProgramSpec {
     /// The arguments that the audit has instead of the usual ones.
     pub(crate) audit_arguments: Option<Vec<String>>,
     pub(crate) setup: SetupSpec,
-    pub(crate) container: container::ContainerSpec,
+    pub(crate) container: spec::container::ContainerSpec,
     pub(crate) environment: Vec<(String, String)>,
     pub(crate) files: Vec<(String, Arc<FileContents>)>,
     /// The paths of the files in which placeholders are replaced.
@@ -85,7 +49,7 @@ pub(crate) struct ProgramSpec {
     verbatim: Vec<String>,
     host_names: crate::kernel::settings::HostNames,
     pub(crate) ready: Option<ReadySign>,
-    pub(crate) lifecycle: lifecycle::LifecycleSpec,
+    pub(crate) lifecycle: spec::lifecycle::LifecycleSpec,
     /// Whether its first failure is a violation.
     pub(crate) runs_once: bool,
 }
@@ -132,9 +96,9 @@ pub struct Cluster {
     pub(crate) numbers: Vec<(&'static str, RangeInclusive<u64>)>,
     pub(crate) families: Vec<FaultFamily>,
     book: seedfast_harness::rules::RuleBook,
-    default_faults: default_faults::DefaultFaults,
-    regions: regions::RegionSettings,
-    operators: operators::OperatorSettings,
+    default_faults: plan::default_faults::DefaultFaults,
+    regions: spec::regions::RegionSettings,
+    operators: spec::operators::OperatorSettings,
     /// Whether thread switches are among the faults.
     pub(crate) preempts: bool,
     /// The programs whose threads are preempted after single steps.
@@ -149,11 +113,11 @@ pub struct Cluster {
     pub(crate) times: ClusterTimes,
     pub(crate) growth: crate::kernel::settings::GrowthLimits,
     pub(crate) root_certificates: String,
-    pub(crate) executables: crate::cluster::executables::ExecutableSettings,
+    pub(crate) executables: spec::executables::ExecutableSettings,
     pub(crate) allows_panics: bool,
     pub(crate) syncs_names: bool,
-    pub(crate) crashes: crate::cluster::crashes::CrashSettings,
-    disks: disks::DiskSettings,
+    pub(crate) crashes: plan::crashes::CrashSettings,
+    disks: spec::disks::DiskSettings,
     /// The workloads, by the names of their adapters.
     workloads: BTreeMap<&'static str, ReadyWorkload>,
     suites: BTreeMap<&'static str, suites::SuiteSpec>,

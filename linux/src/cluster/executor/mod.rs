@@ -10,7 +10,7 @@ mod serving;
 pub(super) mod spins;
 
 use crate::cluster::Cluster;
-use crate::cluster::switches;
+use crate::cluster::plan::switches;
 use crate::job::messages::{DiagnosisRequest, JobQuery, JobRequest, JobResponse};
 use crate::kernel::file_system::remark_on_ext4;
 use seedfast_boundary::Instant;

@@ -6,8 +6,8 @@
 
 use super::loops::ContinuedTrace;
 use crate::cluster::Cluster;
-use crate::cluster::boot::BOOT_SEED;
 use crate::cluster::plan::nanos;
+use crate::cluster::run::boot::BOOT_SEED;
 use crate::job::messages::{JobQuery, JobRequest, JobResponse};
 use seedfast_campaign::duration::human;
 use seedfast_campaign::executor::is_overdue;

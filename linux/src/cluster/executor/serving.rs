@@ -2,11 +2,11 @@
 
 use super::requests;
 use crate::cluster::Cluster;
-use crate::cluster::copies;
-use crate::cluster::explain;
-use crate::cluster::limits;
-use crate::cluster::scene::{PreparedRun, ProgramScene, RunVariant};
-use crate::cluster::switches;
+use crate::cluster::plan::switches;
+use crate::cluster::run::copies;
+use crate::cluster::run::explain;
+use crate::cluster::run::scene::{PreparedRun, ProgramScene, RunVariant};
+use crate::cluster::spec::limits;
 use crate::job::messages::{
     BootReport, DiagnosisRequest, JobMessage, JobQuery, JobRequest, JobResponse, JobStream, receive, send,
 };

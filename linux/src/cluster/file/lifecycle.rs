@@ -4,7 +4,7 @@ use super::commands::ParsedCommand;
 use super::container::is_on_node;
 use super::keys::keys_of;
 use super::values::{ParseResult, TomlEntry, in_order, suggestion};
-use crate::cluster::lifecycle::signal_number;
+use crate::cluster::spec::lifecycle::signal_number;
 use crate::{Cluster, HealthCheck, StartCondition};
 use seedfast_campaign::names::kept;
 use seedfast_campaign::scenario_files::ScenarioSource;

@@ -168,7 +168,7 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
         "max_file_data" => cluster.max_file_data(entry.size()? as u64),
         "date" => {
             let date = entry.word()?;
-            crate::cluster::calendar::parse(&date).map_err(|why| entry.mistake(why))?;
+            crate::cluster::spec::calendar::parse(&date).map_err(|why| entry.mistake(why))?;
             cluster.date(date)
         }
         // Its services are among the servers by now.

@@ -5,7 +5,7 @@ use super::commands::words_of;
 use super::secrets::examine_mount;
 use super::values::{ParseResult, TomlEntry, in_order};
 use crate::Cluster;
-use crate::cluster::environments::{is_environment, is_of_system};
+use crate::cluster::spec::environments::{is_environment, is_of_system};
 use crate::kernel::settings::container::MountBoundary;
 use seedfast_campaign::scenario_files::ScenarioSource;
 use seedfast_containers::compose::join_path;

@@ -97,7 +97,7 @@ impl FixedScript {
         let end = self.end.map_or(plan.schedule.end, |end| end.in_run(cluster));
         plan.schedule = Schedule { end, faults, ..self.surroundings.clone() };
         // An epilogue would drop the later steps.
-        plan.workload.remove(crate::cluster::ending::OUTLAST_CLIENTS);
+        plan.workload.remove(crate::cluster::run::ending::OUTLAST_CLIENTS);
         if let Some(numbers) = &self.numbers {
             plan.workload = usual_numbers(cluster).into_iter().chain(numbers.clone()).collect_map();
         }

@@ -78,7 +78,7 @@ impl Cluster {
     /// If the command is empty.
     #[track_caller]
     pub fn suite(self, name: &'static str, command: impl IntoIterator<Item = impl Into<String>>) -> Self {
-        let (main, arguments) = super::executables::split_command(strings(command));
+        let (main, arguments) = crate::cluster::spec::executables::split_command(strings(command));
         self.add(name, 1, crate::kernel::ProgramRole::Client, main).args(arguments).make_suite()
     }
 
@@ -207,7 +207,7 @@ impl Cluster {
             state.hooks.stated = spec.runner;
             let is_compiled = matches!(spec.runner, Some(SuiteRunner::Go | SuiteRunner::Cargo));
             let is_script = program.own_file(words[0].as_ref()).is_some_and(|file| file.starts_with(b"#!"));
-            let is_tool = is_script || super::environments::is_of_system(words[0].as_ref());
+            let is_tool = is_script || crate::cluster::spec::environments::is_of_system(words[0].as_ref());
             state.hooks.binary = (is_compiled && !is_tool).then(|| words[0].clone());
             if let Some(script) = script_index(&words).filter(|_| !spec.select.is_empty()) {
                 words[script] = format!("{} \"$@\"", words[script].trim_end());

@@ -6,7 +6,7 @@
 use super::tables::{ComposeOrigins, program_name};
 use crate::Cluster;
 use crate::cluster::file::values::in_order;
-use crate::cluster::volumes::{MountSpec, MountUse, VolumeName};
+use crate::cluster::spec::volumes::{MountSpec, MountUse, VolumeName};
 use seedfast_campaign::scenario_files::ScenarioSource;
 use seedfast_containers::compose::ComposeProject;
 use std::collections::BTreeSet;

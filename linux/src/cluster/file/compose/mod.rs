@@ -8,7 +8,7 @@ mod tables;
 use super::keys::keys_of;
 use super::values::{Mistake, ParseResult, TomlEntry, in_order, suggestion};
 use crate::Cluster;
-use crate::cluster::volumes::VolumeName;
+use crate::cluster::spec::volumes::VolumeName;
 use crate::kernel::settings::container::MountBoundary;
 pub(super) use problems::report;
 use seedfast_campaign::scenario_files::ScenarioSource;

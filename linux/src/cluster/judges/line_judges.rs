@@ -1,0 +1,83 @@
+//! The judges that read what the programs of one run print.
+
+use crate::cluster::Cluster;
+use crate::cluster::judges::assertions::AssertionJudge;
+use crate::cluster::judges::judge_programs::RunTranscript;
+use crate::kernel::{ClusterProgress, ProgramRole};
+use crate::platform::leave_nodes;
+use seedfast_harness::__private::line_failures;
+use seedfast_harness::judges::{LogJudge, LogLine};
+use seedfast_harness::printed::PrintedHistory;
+use seedfast_sim::__private::{FailureRecord, KernelNotice, NOTICE};
+use seedfast_sim::Seen;
+use seedfast_sim::evidence::Evidence;
+
+pub(crate) struct LineJudges {
+    /// `None` if the cluster has no rules, so that no line has to be kept.
+    pub(crate) rules: Option<LogJudge>,
+    pub(crate) history: PrintedHistory,
+    pub(crate) assertions: AssertionJudge,
+    /// `None` if no program is a judge.
+    transcript: Option<RunTranscript>,
+    servers: Vec<&'static str>,
+}
+
+impl LineJudges {
+    pub(crate) fn new(cluster: &Cluster, names: &[String]) -> Self {
+        let has_rules = !cluster.judges.is_empty() && !cluster.times.ends_when_ready;
+        let servers = cluster.programs.iter().filter(|program| program.role == ProgramRole::Server);
+        LineJudges {
+            rules: has_rules.then(|| LogJudge::new(&cluster.judges)),
+            history: cluster.printed_history(names),
+            assertions: AssertionJudge::new(cluster),
+            transcript: cluster.has_judge_programs().then(|| RunTranscript::new(cluster)),
+            servers: servers.map(|server| server.name).collect(),
+        }
+    }
+
+    /// Returns the rules, with the statics loaded that their closures expect.
+    pub(crate) fn loaded_rules(&mut self) -> Option<&mut LogJudge> {
+        self.rules.as_mut().inspect(|_| leave_nodes())
+    }
+
+    /// Judges a line of a program or of its kernel.
+    pub(crate) fn line(
+        &mut self,
+        seen: Seen<'_>,
+        names: &[String],
+        progress: &ClusterProgress,
+    ) -> Vec<FailureRecord> {
+        let Seen { at, node, incarnation, .. } = seen;
+        let is_notice = seen.bytes.starts_with(NOTICE.as_bytes());
+        if is_notice && self.rules.is_none() && self.transcript.is_none() {
+            return Vec::new();
+        }
+        let text = String::from_utf8_lossy(seen.bytes);
+        let name = &names[usize::from(node.0)];
+        if let Some(transcript) = &mut self.transcript {
+            // A judge may quote what it has read, so no other judge gets its lines.
+            if transcript.is_judge(node.0) {
+                if KernelNotice::decode(&text) == Some(KernelNotice::JudgeIsDue) {
+                    progress.judge_input.files.get_or_init(|| transcript.deliver(&self.history));
+                }
+                return Vec::new();
+            }
+            transcript.push(seen, name, &text, is_notice);
+        }
+        self.history.line(at, node, &text);
+        let Some(rules) = self.loaded_rules() else { return Vec::new() };
+        line_failures(rules, LogLine { at, node, name: name.clone(), incarnation, text: text.into() })
+    }
+
+    pub(crate) fn evidence(&self, progress: &ClusterProgress, evidence: &mut Evidence) {
+        if let Some(rules) = &self.rules {
+            rules.evidence(evidence);
+            rules.expect_output_of(&self.servers, evidence);
+        }
+        if let Some(transcript) = &self.transcript {
+            transcript.evidence(evidence);
+        }
+        self.history.evidence(evidence);
+        self.assertions.evidence(progress, evidence);
+    }
+}

@@ -1,0 +1,179 @@
+//! Steers the faults of a cluster (`docs/simulating/steering.md`), and connects its rules to a run.
+
+use crate::cluster::Cluster;
+use crate::cluster::plan::crashes::kernel_command;
+use crate::cluster::plan::damage::DamageQuota;
+use crate::cluster::plan::nanos;
+use crate::cluster::plan::test_templates::RequestedQuiet;
+use crate::cluster::spec::operators::LastStrikes;
+use crate::kernel::strikes::names_file;
+use crate::kernel::{ClusterProgress, NodeSetup, ProgramEvent, ProgramRole};
+use crate::platform::leave_nodes;
+use seedfast_boundary::{Instant, NodeId, PeerSet};
+use seedfast_harness::judges::LogLine;
+use seedfast_harness::rules::{FaultHost, FaultRole, FaultRule, FaultSurface, HostKind, StrikeTracker};
+use seedfast_harness::sampler::generic::{FaultFamily, FaultMix};
+use seedfast_sim::__private::{DecodedFault, KernelNotice, NOTICE};
+use seedfast_sim::evidence::Evidence;
+use seedfast_sim::strike::{FileFault, PlannedStrike, StrikeEffect};
+use seedfast_sim::{Fault, Nanos, Scenario, Schedule, Seen};
+use std::collections::BTreeMap;
+
+impl Cluster {
+    /// Adds a rule, which strikes in every seed whatever the [families](Self::faults) are.
+    pub fn rule(mut self, name: impl Into<String>, rule: FaultRule) -> Self {
+        self.book.rules.push((name.into(), rule));
+        self.changed()
+    }
+
+    /// Defines a role, such as the leader, that rules can strike.
+    pub fn role(mut self, name: impl Into<String>, role: FaultRole) -> Self {
+        self.book.roles.push((name.into(), role));
+        self.changed()
+    }
+
+    /// Lets these families strike a program or a host only by a rule that names it. It still shares the network.
+    pub fn spare(mut self, name: &str, families: impl IntoIterator<Item = FaultFamily>) -> Self {
+        self.book.spared.extend(families.into_iter().map(|family| (name.to_owned(), family)));
+        self.changed()
+    }
+
+    pub(crate) fn fault_surface(&self) -> FaultSurface<'_> {
+        let hosts = Vec::from_iter(self.nodes().zip(self.node_names()).zip(0..).map(
+            |(((program, _), name), node)| {
+                let kind = match program.role {
+                    ProgramRole::Server if self.only_hosts_drivers(node) => HostKind::Client,
+                    ProgramRole::Server => HostKind::Server,
+                    ProgramRole::Client if program.runs_once => HostKind::Test,
+                    ProgramRole::Client => HostKind::Client,
+                    _ => HostKind::Idle,
+                };
+                FaultHost { name, program: program.name, kind }
+            },
+        ));
+        let start = nanos(self.times.warm_up);
+        let mix = FaultMix {
+            nodes: hosts.len() as u8,
+            targets: &[],
+            families: &self.families,
+            window: start..start + nanos(self.times.faults),
+            settle: self.settle_time(),
+        };
+        let recovery = self.judges.longest_recovery();
+        FaultSurface { mix, hosts, book: &self.book, recovery, kernel_command: Some(kernel_command) }
+    }
+}
+
+/// Decides which strikes and which damage reach which node in one run, and how far apart the nodes are.
+pub(crate) struct RunSteering {
+    pub(crate) tracker: StrikeTracker,
+    pub(crate) damage: DamageQuota,
+    pub(crate) quiet: RequestedQuiet,
+    clients: PeerSet,
+    /// What regions add to the latency of each link.
+    pub(crate) latencies: BTreeMap<(u8, u8), Nanos>,
+    last: LastStrikes,
+}
+
+impl RunSteering {
+    pub(crate) fn new(cluster: &Cluster, nodes: &[NodeSetup], schedule: &Schedule) -> Result<Self, String> {
+        let clients = nodes.iter().filter(|setup| setup.role == ProgramRole::Client);
+        Ok(RunSteering {
+            quiet: RequestedQuiet::default(),
+            last: LastStrikes::default(),
+            latencies: cluster.link_latencies()?,
+            tracker: StrikeTracker::new(&cluster.fault_surface(), schedule)?,
+            damage: DamageQuota::new(cluster, nodes, schedule.disk.atlas),
+            clients: clients.map(|setup| NodeId(setup.node)).collect(),
+        })
+    }
+
+    /// Shows the kernels what strikes wait for.
+    pub(crate) fn publish(&self, progress: &ClusterProgress) {
+        progress.strikes.awaits_line.set(self.tracker.awaits_line());
+        progress.strikes.awaited_files.replace(self.tracker.awaited_files());
+    }
+
+    pub(crate) fn aim(
+        &mut self,
+        at: Instant,
+        number: u32,
+        strike: &PlannedStrike,
+        progress: &ClusterProgress,
+    ) -> Option<NodeId> {
+        if strike.is_last {
+            self.last.hold(number, strike, progress);
+            return None;
+        }
+        let node = self.tracker.aim(at, number, strike);
+        self.publish(progress);
+        node
+    }
+
+    /// Releases a strike that has waited for the end of the clients.
+    pub(crate) fn due_last_strike(&mut self, progress: &ClusterProgress) -> Option<(u32, NodeId)> {
+        let (number, strike) = self.last.next_due(progress)?;
+        Some((number, self.tracker.holder(&strike).unwrap_or(NodeId(strike.node))))
+    }
+
+    pub(crate) fn admits(&self, strike: &PlannedStrike, progress: &ClusterProgress) -> bool {
+        let node = NodeId(strike.node);
+        match &strike.effect {
+            StrikeEffect::File { fault, .. } if !matches!(fault, FileFault::FailedSync(_)) => {
+                self.damage.admit_to_file(node)
+            }
+            // A client that has succeeded is beyond reach, and would start again with its machine.
+            StrikeEffect::Faults(faults)
+                if self.clients.contains(node)
+                    && matches!(faults[..], [Fault::Crash { .. } | Fault::Pause { .. }]) =>
+            {
+                progress.unfinished.borrow().iter().any(|(unfinished, _)| *unfinished == node.0)
+            }
+            _ => true,
+        }
+    }
+
+    pub(crate) fn evidence(&self, progress: &ClusterProgress, evidence: &mut Evidence) {
+        let board = &progress.strikes;
+        self.tracker.evidence(evidence, &|node, fault| match DecodedFault::of(fault) {
+            DecodedFault::CrashInWrite(_) => board.crashed_in_calls.get().contains(node),
+            DecodedFault::Plain(Fault::FailSync { .. } | Fault::FailWrite { .. }) => {
+                board.failed_disks.get().contains(node)
+            }
+            _ => self.damage.has_struck(node),
+        });
+    }
+
+    /// Follows a line, and returns whether it is meant for the judges too.
+    pub(crate) fn line(&mut self, seen: Seen<'_>, names: &[String], progress: &ClusterProgress) -> bool {
+        let Seen { at, node, incarnation, bytes, .. } = seen;
+        if bytes.starts_with(NOTICE.as_bytes()) {
+            progress.strikes.uncounted.take().iter().for_each(|rule| self.tracker.count(rule));
+            if ProgramEvent::of_line(bytes).is_some() {
+                self.tracker.ended(node);
+            }
+            match KernelNotice::of_bytes(bytes) {
+                Some(KernelNotice::ChangedFile(path)) => {
+                    self.tracker.file_changed(node, &|pattern| names_file(pattern, path));
+                    return false;
+                }
+                // A judge such as `never = "lost"` is not meant for the words of a fault.
+                Some(notice) if notice.is_injection() => return false,
+                _ => {}
+            }
+        }
+        if self.tracker.reads_lines() {
+            // A selector may be a closure of the test.
+            leave_nodes();
+            let name = names[usize::from(node.0)].clone();
+            self.tracker.line(&LogLine {
+                at,
+                node,
+                name,
+                incarnation,
+                text: String::from_utf8_lossy(bytes).into(),
+            });
+        }
+        true
+    }
+}

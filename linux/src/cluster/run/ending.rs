@@ -1,0 +1,79 @@
+//! When a run ends (`docs/simulating/steering.md`, "After the clients").
+//!
+//! A client that retries hides a request that is stuck in a server, and is done long before that server's own timeout
+//! reports it. So some seeds have an *epilogue*, in which the servers run on without clients and without new faults.
+
+use crate::cluster::Cluster;
+use crate::kernel::ProgramRole;
+use seedfast_harness::__private::demands_lines;
+use seedfast_harness::sampler::Draws;
+use seedfast_sim::Plan;
+use std::cell::Cell;
+
+/// Whether a run has an epilogue. A plan without this number has none.
+pub(crate) const OUTLAST_CLIENTS: &str = "outlast-clients";
+/// The line that ends an epilogue early. The world asks a scene whether it is done only after an observation.
+pub(crate) const END_OF_EPILOGUE: &[u8] = b"[seedfast] the run ends, because the clients are done";
+const EPILOGUE_PERCENT: u64 = 33;
+/// The turns of all nodes after which an epilogue ends. They last for a minute if the servers' timers fire at 30 Hz.
+const EPILOGUE_TURNS: u32 = 2_000;
+
+impl Cluster {
+    /// Returns the number of a plan that asks for an epilogue, if the seed has one.
+    pub(crate) fn draw_epilogue(&self, draws: &Draws) -> Option<(String, u64)> {
+        let has_servers = self.programs.iter().any(|program| program.role == ProgramRole::Server);
+        let has_faults = self.preempts || !self.families.is_empty();
+        // A deadline may need the load of the clients, a limit is meant for the usual length of a run, and an operator
+        // may still have to undo an action.
+        let limits = [self.growth.descriptors, self.growth.threads, self.growth.memory, self.growth.output];
+        let relies_on_end = !self.judges.longest_wait().is_zero()
+            || limits.iter().any(Option::is_some)
+            || self.has_operators()
+            || !self.suites.is_empty()
+            || self.outer.is_some();
+        let is_possible = has_servers && self.has_clients() && has_faults && !relies_on_end;
+        (is_possible && draws.of(OUTLAST_CLIENTS).percent(EPILOGUE_PERCENT))
+            .then(|| (OUTLAST_CLIENTS.to_owned(), 1))
+    }
+}
+
+/// What decides the end of one run.
+pub(crate) struct EndConditions {
+    pub(crate) has_clients: bool,
+    /// Whether a program or a judge demands anything after the heal, and so has to wait until the run has settled.
+    pub(crate) demands_progress: bool,
+    pub(crate) has_epilogue: Cell<bool>,
+    /// What is left of [`EPILOGUE_TURNS`], once the epilogue has begun.
+    turns_left: Cell<Option<u32>>,
+}
+
+impl EndConditions {
+    pub(crate) fn new(cluster: &Cluster, plan: &Plan, has_clients: bool) -> Self {
+        let has_demanding_judge = demands_lines(&cluster.judges) || !cluster.judges.longest_wait().is_zero();
+        EndConditions {
+            has_clients,
+            demands_progress: has_clients
+                || has_demanding_judge
+                || cluster.has_clients()
+                || cluster.has_operators(),
+            has_epilogue: Cell::new(plan.workload.get(OUTLAST_CLIENTS) == Some(&1)),
+            turns_left: Cell::new(None),
+        }
+    }
+
+    pub(crate) fn begin_epilogue(&self) {
+        self.turns_left.set(Some(EPILOGUE_TURNS));
+    }
+
+    pub(crate) fn is_in_epilogue(&self) -> bool {
+        self.turns_left.get().is_some()
+    }
+
+    pub(crate) fn count_turn(&self) {
+        self.turns_left.update(|left| left.map(|left| left.saturating_sub(1)));
+    }
+
+    pub(crate) fn is_epilogue_over(&self) -> bool {
+        self.turns_left.get() == Some(0)
+    }
+}
