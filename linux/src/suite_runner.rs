@@ -30,22 +30,20 @@ pub enum SuiteRunner {
 
 #[cfg(has_model)]
 impl SuiteRunner {
-    /// All runners in the order of their definition, with their names in a cluster file.
-    pub(crate) const NAMED: [(&str, Self); 11] = [
-        ("pytest", Self::Pytest),
-        ("unittest", Self::Unittest),
-        ("go", Self::Go),
-        ("jest", Self::Jest),
-        ("vitest", Self::Vitest),
-        ("node", Self::Node),
-        ("cargo", Self::Cargo),
-        ("junit", Self::Junit),
-        ("mocha", Self::Mocha),
-        ("ava", Self::Ava),
-        ("tape", Self::Tape),
-    ];
-
+    /// Returns its name in a cluster file.
     pub(crate) fn name(self) -> &'static str {
-        Self::NAMED[self as usize].0
+        match self {
+            Self::Pytest => "pytest",
+            Self::Unittest => "unittest",
+            Self::Go => "go",
+            Self::Jest => "jest",
+            Self::Vitest => "vitest",
+            Self::Node => "node",
+            Self::Cargo => "cargo",
+            Self::Junit => "junit",
+            Self::Mocha => "mocha",
+            Self::Ava => "ava",
+            Self::Tape => "tape",
+        }
     }
 }

@@ -5,6 +5,7 @@ pub use crate::context::writes::DescribedWrite;
 pub use crate::decoded::notices::{KernelNotice, KillCause, NOTICE, VIOLATION};
 pub use crate::decoded::places::{SwitchPlace, SwitchPlacePart};
 pub use crate::decoded::{AimedCrash, DecodedFault, SIGNAL_NAMES, SwitchTrigger, ThreadSwitch, signal_name};
+pub use crate::failure::program_error::{LoggedError, ProgramError};
 pub use crate::failure::sentence::{is_broken_contract, names_node, reporting_client};
 pub use crate::failure::{
     CycleLink, FailureClass, FailureIdentity, FailureRecord, NamedOperation, QuotedLine,

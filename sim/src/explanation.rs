@@ -4,6 +4,7 @@
 
 use crate::RunRequest;
 use crate::failure::FailureRecord;
+use crate::failure::program_error::LoggedError;
 use serde::{Deserialize, Serialize};
 
 /// The run that a diagnostic replay repeats.
@@ -227,6 +228,9 @@ pub struct ProgramAction {
     pub places: Vec<String>,
     /// Whether the call failed.
     pub has_failed: bool,
+    /// The error that begins with this printed line.
+    #[serde(default)]
+    pub(crate) error: Option<Box<LoggedError>>,
 }
 
 impl ProgramAction {

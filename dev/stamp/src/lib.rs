@@ -8,8 +8,18 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The folders of the simulator's crates that can change a trace.
-const SIMULATOR: &[&str] =
-    &["boundary", "typed", "sim", "harness", "campaign", "containers", "linux/kernel", "linux", "host"];
+const SIMULATOR: &[&str] = &[
+    "boundary",
+    "typed",
+    "sim",
+    "harness",
+    "campaign",
+    "containers",
+    "linux/languages",
+    "linux/kernel",
+    "linux",
+    "host",
+];
 /// Those that the built-in scenarios add.
 const SCENARIOS: &[&str] = &["runtime", "core", "kv", "runtime-sim", "scenarios", "repro"];
 

@@ -18,8 +18,9 @@ const SIMULATOR: &[(&str, &str)] = &[
     ("campaign", "stamp harness sim typed macros help boundary"),
     ("containers", ""),
     ("init", "containers campaign"),
-    ("kernel", "sim boundary"),
-    ("linux", "kernel containers campaign harness sim boundary"),
+    ("languages", "sim boundary"),
+    ("kernel", "languages sim boundary"),
+    ("linux", "kernel languages containers campaign harness sim boundary"),
     // Only its feature `full` needs `seedfast`.
     ("host", "linux campaign harness sim boundary seedfast"),
 ];
@@ -53,7 +54,7 @@ const OTHERS: &[(&str, &str)] = &[
 const LEAN: [&[&str]; 2] = [&["-p", "seedfast-host", "--no-default-features"], &["-p", "seedfast-campaign"]];
 
 /// The crates that no build of a user's protocol compiles.
-const NEVER_IN_A_PROTOCOL: &str = "core kv server linux kernel";
+const NEVER_IN_A_PROTOCOL: &str = "core kv server linux kernel languages";
 /// Features of `protocol`, each with the further crates that such a build does not compile.
 const PROTOCOL_BUILDS: [(&str, &str); 4] = [
     ("serve", "sim harness campaign rustls"),

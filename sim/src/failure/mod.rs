@@ -1,5 +1,6 @@
 //! A failure as data. Its detector fills in the record, and kinds, stories and pictures read only its fields.
 
+pub(crate) mod program_error;
 pub(crate) mod sentence;
 
 use crate::scene::Violation;

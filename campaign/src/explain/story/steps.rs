@@ -224,7 +224,7 @@ impl<'a> RunSteps<'a> {
         let quoted =
             self.steps.iter().filter(|step| step.is_quoted).map(|step| step.moment).collect::<BTreeSet<_>>();
         for lines in of_threads.values() {
-            for entry in errors::entries(&Vec::from_iter(lines.iter().map(|(_, line)| &*line.text))) {
+            for entry in errors::entries(&Vec::from_iter(lines.iter().map(|(_, line)| *line))) {
                 let (moment, line) = lines[entry.line];
                 // The exchanges show what an access log would.
                 let is_access = entry.text.contains("] STATEMENT: ")

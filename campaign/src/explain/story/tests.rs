@@ -2,7 +2,7 @@
 
 use super::FailureStory;
 use super::steps::is_scratch_path;
-use seedfast_sim::__private::{FailureClass, FailureRecord, QuotedLine};
+use seedfast_sim::__private::{FailureClass, FailureRecord, LoggedError, QuotedLine};
 use seedfast_sim::explanation::{ActionKind, ActionVerb, Explanation, ProgramAction};
 
 fn printing(lines: impl Iterator<Item = String>) -> Explanation {
@@ -54,34 +54,13 @@ fn a_long_loop_does_not_displace_the_change_before_a_fault_or_a_quoted_line() {
 
 #[test]
 fn a_traceback_appears_once_as_its_message_and_the_innermost_frame_of_the_user() {
-    for (printed, expected) in [
-        (
-            "Traceback (most recent call last):\n  File \"/srv/a.py\", line 3, in f\n    g()\nKeyError: 1\n\n\
-             During handling of the above exception, another exception occurred:\n\nTraceback (most recent call last):\n  \
-             File \"/srv/a.py\", line 9, in f\n  File \"/srv/a.py\", line 5, in g\n  File \"/usr/lib/python3/b.py\", line 1, in h\nEmpty: 7",
-            "Empty: 7  at a.py:5",
-        ),
-        (
-            "java.io.IOException: a\n\tat java.base/java.net.Socket.read(Socket.java:9)\n\tat Shop.pay(Shop.java:4)\nCaused by: B\n\t... 2 more",
-            "java.io.IOException: a; Caused by: B  at Shop.java:4",
-        ),
-        (
-            "Error: a\n    at /srv/node_modules/pg/a.js:1:2\n    at f (node:net:3:4)\n    at async pay (/srv/a.js:5:6) {\n  code: 1\n}",
-            "Error: a  at a.js:5",
-        ),
-        (
-            "panic: a\n\ngoroutine 1 [running]:\nnet/http.f()\n\tnet/http/server.go:1 +0x1\nmain.pay()\n\t./main.go:8 +0x2",
-            "panic: a  at main.go:8",
-        ),
-        ("thread 'main' panicked at src/a.rs:1:2:\nno entry", "src/a.rs:1:2: no entry"),
-    ] {
-        let run = printing([printed; 3].into_iter().flat_map(str::lines).chain(["bad"]).map(str::to_owned));
-        let text = story(&run, logged("bad"), 40);
-        assert!(
-            text.contains(&format!("{expected}  (3 times")) && text.matches(" a-0 ").count() == 2,
-            "{text}"
-        );
+    let printed = [["heading", "  frame", "Empty: 7"]; 3];
+    let mut run = printing(printed.into_iter().flatten().chain(["bad"]).map(str::to_owned));
+    for line in run.actions.iter_mut().filter(|line| line.text == "heading") {
+        LoggedError { lines: 3, text: "Empty: 7".into(), place: Some("a.py:5".into()) }.attach_to(line);
     }
+    let text = story(&run, logged("bad"), 40);
+    assert!(text.contains("Empty: 7  at a.py:5  (3 times") && text.matches(" a-0 ").count() == 2, "{text}");
 }
 
 #[test]

@@ -1,10 +1,11 @@
 //! What programs print, and what the kernel reports about them. Every line is an observation.
 
 use super::descriptors::pipes::InputPipe;
-use super::diagnosis::RuntimeErrors;
+use super::diagnosis::watch_line;
 use super::operator::composer::STOP_REQUEST;
 use super::{Kernel, ProgramDriver, ReadySign};
 use seedfast_boundary::{ObservationKind, Outbox};
+use seedfast_languages::__private::RuntimeErrors;
 use seedfast_sim::__private::{FailureRecord, NOTICE, VIOLATION};
 use std::fmt;
 use std::io::Write;
@@ -131,7 +132,7 @@ impl Kernel {
                     *awaits_setup && !String::from_utf8_lossy(line).contains("\"antithesis_setup\"");
             }
             if self.caller.process.space.has_own_runtime() {
-                errors.line(self.caller.process.id(), self.caller.now(), line);
+                watch_line(errors, self.caller.process.id(), self.caller.now(), line);
             }
         };
         let driver =

@@ -60,7 +60,7 @@ pub use driven::{DrivenProgram, ProgramDriver};
 pub use files::{
     ExportedFile, ExportedKind, PowerDamage, SharedVolumes, USUAL_GROUPS, USUAL_USERS, WORKING_DIRECTORY,
 };
-pub use memory::loader::ProgramStart;
+pub use seedfast_languages::__private::ProgramStart;
 pub(crate) use network::NetworkInterface;
 pub use network::{NetworkUse, describe, node_address};
 pub use progress::ClusterProgress;

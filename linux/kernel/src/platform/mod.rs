@@ -37,7 +37,7 @@ pub(crate) use executable::go_table::GoTable;
 pub(crate) use executable::sys_context::{GENERAL_REGISTERS, ThreadContext, VECTOR_STATE};
 pub(crate) use executable::sys_pages::FilePage;
 pub(crate) use executable::sys_process::go_home;
-pub(crate) use function::symbols::{KnownFunction, portable};
+pub(crate) use function::symbols::KnownFunction;
 pub(crate) use function::sys_inspect::{UnwoundFrame, resolve};
 pub use function::sys_names::is_simulated;
 pub(crate) use function::sys_stack::StackRequest;

@@ -1,6 +1,5 @@
 //! What a run shows about its programs and its faults, beside what the judges examined (`docs/simulating/evidence.md`).
 
-pub(super) mod failed_tests;
 mod faults;
 mod output;
 mod program;

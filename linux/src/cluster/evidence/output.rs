@@ -1,8 +1,8 @@
 //! The last lines of a program, and the part of them that explains its failure.
 
-use super::failed_tests::failed_tests;
 use super::runners::begins_failure;
-use crate::kernel::diagnosis::{PrintedError, is_io_error};
+use seedfast_languages::__private::suites::failed_tests::failed_tests;
+use seedfast_languages::__private::{PrintedError, is_io_error};
 use seedfast_sim::__private::FailureRecord;
 
 /// The number of bytes that are kept at least: of a test, and of another program.

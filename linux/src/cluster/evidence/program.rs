@@ -3,10 +3,10 @@
 use super::output::OutputTail;
 use super::runners::RunnerResults;
 use crate::cluster::ProgramSpec;
-use crate::kernel::diagnosis::{PrintedError, RuntimeErrors};
 use crate::kernel::{NetworkUse, ProgramRole, ReadySign};
 use crate::platform::ProgramMain;
 use seedfast_harness::sampler::MILLI;
+use seedfast_languages::__private::{PrintedError, RuntimeErrors};
 use seedfast_sim::__private::{FailureRecord, KernelNotice, KillCause, QuotedLine};
 use seedfast_sim::Nanos;
 use seedfast_sim::evidence::{Doubt, SubjectEvidence};

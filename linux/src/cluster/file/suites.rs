@@ -4,12 +4,14 @@ use super::commands::words_of;
 use super::keys::keys_of;
 use super::programs;
 use super::values::{ParseResult, TomlEntry};
+use crate::Cluster;
 use crate::cluster::shell_words::split;
-use crate::cluster::suites::compiled::{CompiledBinary, CompilerCall};
+use crate::cluster::suites::{JUNIT, compiled};
 use crate::kernel::ProgramRole;
-use crate::{Cluster, SuiteRunner};
 use seedfast_campaign::names::kept;
 use seedfast_campaign::scenario_files::ScenarioSource;
+use seedfast_languages::__private::suites::compiled::CompiledBinary;
+use seedfast_languages::__private::suites::runner_names;
 
 const EXAMPLE: &str = "[suite.NAME]";
 
@@ -35,7 +37,10 @@ pub(super) fn add_all(
 
 fn set(cluster: Cluster, entry: TomlEntry<'_>) -> ParseResult<Cluster> {
     Ok(match entry.key {
-        "runner" => cluster.suite_runner(entry.choice(&SuiteRunner::NAMED)?),
+        "runner" => {
+            let names: Vec<_> = runner_names().chain([JUNIT]).map(|name| (name, name)).collect();
+            cluster.runner_named(entry.choice(&names)?)
+        }
         "junit" => cluster.junit_report(entry.text()?),
         "select" if entry.value.is_str() => {
             let wanted = "an array of arguments, because it has more shell syntax than quotes";
@@ -54,15 +59,18 @@ pub(super) fn compile(
     source: &mut ScenarioSource,
 ) -> ParseResult<Cluster> {
     let name = cluster.last().name;
-    let Some(call) = CompilerCall::find(&words_of(command)?, &cluster.last().environment)
+    let Some(call) = compiled::find(&words_of(command)?, &cluster.last().environment)
         .filter(|_| cluster.suites.contains_key(name))
     else {
         return Ok(cluster);
     };
     let mistake = |why: String| command.mistake(format!("the suite `{name}` {why}"));
     // A bundle starts nothing on the machine. It names the binaries of its run, as it does other executables.
-    let built =
-        if source.is_bundle() { Vec::new() } else { call.compile(source.directory()).map_err(mistake)? };
+    let built = if source.is_bundle() {
+        Vec::new()
+    } else {
+        compiled::compile(&call, source.directory()).map_err(mistake)?
+    };
     let built = built.iter().flat_map(serde_json::to_string).collect();
     let answer = source.answer(&format!("binaries {name}"), built);
     let binaries =
@@ -71,5 +79,5 @@ pub(super) fn compile(
         let path = missing.path.display();
         return Err(mistake(format!("lacks its binary {path}; `seedfast replay FILE BUNDLE` compiles it")));
     }
-    Ok(call.install(cluster, binaries))
+    Ok(compiled::install(&call, cluster, binaries))
 }

@@ -5,6 +5,7 @@ use crate::kernel::diagnosis::{HangAnalysis, LOSES_POWER, analyse_hang, waiting_
 use crate::kernel::progress::TestKind;
 use crate::kernel::{ClusterProgress, Kernel};
 use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_languages::__private::read_errors;
 use seedfast_sim::__private::{FailureClass, FailureRecord};
 use seedfast_sim::RunOutput;
 use seedfast_sim::explanation::{
@@ -13,6 +14,7 @@ use seedfast_sim::explanation::{
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::trace::{Actor, EventKind, TraceReader, TurnCause};
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 /// The turns of a node, by the kernel's numbers, which begin with 1.
@@ -118,6 +120,21 @@ pub(crate) fn locate_hangs(failures: &mut [FailureRecord], snapshot_of: impl Fn(
     }
 }
 
+/// Marks the first line of each error that a thread has printed with its stack.
+fn mark_errors(actions: &mut [ProgramAction]) {
+    let mut of_threads = BTreeMap::<_, Vec<_>>::new();
+    for line in actions.iter_mut().filter(|action| action.kind == ActionKind::Log) {
+        of_threads.entry((line.node, line.thread.clone())).or_default().push(line);
+    }
+    for mut lines in of_threads.into_values() {
+        let texts: Vec<&str> = lines.iter().map(|line| line.text.as_str()).collect();
+        for report in read_errors(&texts) {
+            let first = report.lines.start;
+            report.into_row().attach_to(lines[first]);
+        }
+    }
+}
+
 /// Returns the explanation of a run that has just ended, and the node and its step at which `stop` lies.
 pub(crate) fn assemble(
     kernels: &[Rc<RefCell<Kernel>>],
@@ -209,6 +226,7 @@ pub(crate) fn assemble(
             }
         }
     }
+    mark_errors(&mut explanation.actions);
     for (((kernel, turns), snapshot), node) in
         kernels.iter_mut().zip(&turns).zip(&mut explanation.nodes).zip(0..)
     {

@@ -3,7 +3,6 @@
 //! A seed draws one such test of each suite. These runs are made when a plan first needs them.
 
 use super::aliases::public_name;
-use super::runners::is_go_suite;
 use super::verdicts::{ending_clause, last_lines};
 use super::{LEFT_OUT, LISTS_TESTS, USUAL_MENTIONS, left_out_by};
 use crate::cluster::Cluster;
@@ -15,6 +14,7 @@ use seedfast_campaign::executor::is_overdue;
 use seedfast_harness::rules::FaultSurface;
 use seedfast_harness::sampler::environment::calm_disk;
 use seedfast_harness::sampler::{Draw, Draws, MICRO};
+use seedfast_languages::__private::suites::is_go_suite;
 use seedfast_sim::__private::{RECORDS_TRAFFIC, SuiteTest, TEST_TURNS, TestEnding, TestExecution};
 use seedfast_sim::evidence::Doubt;
 use seedfast_sim::scope::DeviationKind;

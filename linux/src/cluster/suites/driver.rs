@@ -1,14 +1,14 @@
 //! Drives the runner of one suite: starts it in the boot, selects a test when that ends, and waits for the verdict.
 
-use super::messages::{HookMessage, ListedTest, RunnerVerdict};
-use super::runners::{
-    HOOKS_DIRECTORY, RunnerHooks, binary_message, crash, is_go_suite, is_method, started_subtest,
-};
 use super::verdicts::EndedTest;
 use super::{SuiteSpec, aliases, junit};
 use crate::kernel::{DrivenProgram, ProgramDriver, ProgramStart};
 use seedfast_campaign::duration::human;
 use seedfast_harness::sampler::MILLI;
+use seedfast_languages::__private::suites::messages::{HookMessage, ListedTest, RunnerVerdict};
+use seedfast_languages::__private::suites::{
+    HOOKS_DIRECTORY, RunnerHooks, binary_message, crash, is_go_suite, is_method, started_subtest,
+};
 use seedfast_sim::__private::{FailureRecord, SuiteTest, TestEnding, TestExecution};
 use seedfast_sim::Nanos;
 use std::cell::RefCell;

@@ -1,6 +1,6 @@
 //! The verdicts of a runner that writes JUnit XML, and the arguments that select one of its tests.
 
-use super::messages::RunnerVerdict;
+use seedfast_languages::__private::suites::messages::RunnerVerdict;
 use seedfast_sim::__private::TestEnding;
 
 /// What stands between the class and the name of a test.

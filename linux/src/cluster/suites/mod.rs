@@ -9,8 +9,6 @@ mod baselines;
 pub(super) mod compiled;
 mod driver;
 mod junit;
-mod messages;
-mod runners;
 mod verdicts;
 
 pub(crate) use baselines::{DrawnTests, SuiteBaselines};
@@ -22,14 +20,17 @@ use crate::cluster::{Cluster, ProgramSpec, strings};
 use crate::kernel::{NodeSetup, ReadySign};
 use crate::platform::{Launch, ProgramMain};
 use driver::{SuiteSelection, SuiteState};
-use runners::{HOOKS, HOOKS_DIRECTORY, SHELL};
 use seedfast_harness::sampler::SECOND;
 use seedfast_harness::sampler::generic::FaultFamily;
+use seedfast_languages::__private::suites::compiled::TestCompiler;
+use seedfast_languages::__private::suites::{HOOKS_DIRECTORY, SHELL, hook_files};
 use seedfast_sim::__private::{SuiteTest, TEST_TURNS};
 use seedfast_sim::{Fault, Nanos, Plan};
 use std::rc::Rc;
 use std::time::Duration;
 
+/// The name for any runner that writes JUnit XML.
+pub(super) const JUNIT: &str = "junit";
 /// The number of a plan whose run only lists the tests, or the methods of the one that it selects.
 const LISTS_TESTS: &str = "lists-tests";
 /// The number of a plan that counts the words of connection errors which its tests print without faults.
@@ -42,7 +43,7 @@ const OPT_IN_FAMILIES: [FaultFamily; 4] =
 
 #[derive(Clone)]
 pub(crate) struct SuiteSpec {
-    runner: Option<SuiteRunner>,
+    runner: Option<&'static str>,
     /// The path or the pattern of its reports.
     junit: Option<String>,
     select: Vec<String>,
@@ -92,7 +93,7 @@ impl Cluster {
             self.families.retain(|family| !OPT_IN_FAMILIES.contains(family));
         }
         let install = |cluster: Self, (path, text)| cluster.file(format!("{HOOKS_DIRECTORY}/{path}"), text);
-        HOOKS.into_iter().fold(self, install).once().boot_once()
+        hook_files().fold(self, install).once().boot_once()
     }
 
     #[track_caller]
@@ -106,7 +107,12 @@ impl Cluster {
     /// # Panics
     /// If the program that was added last is not a suite, as do the other settings of suites.
     #[track_caller]
-    pub fn suite_runner(mut self, runner: SuiteRunner) -> Self {
+    pub fn suite_runner(self, runner: SuiteRunner) -> Self {
+        self.runner_named(runner.name())
+    }
+
+    #[track_caller]
+    pub(super) fn runner_named(mut self, runner: &'static str) -> Self {
         self.last_suite().runner = Some(runner);
         self.changed()
     }
@@ -143,10 +149,8 @@ impl Cluster {
             };
             let mistake = match (runner, junit) {
                 _ if let Some(error) = error => error,
-                (Some(SuiteRunner::Junit), None) => {
-                    "needs `junit`, the path of the XML that its runner writes"
-                }
-                (Some(runner), Some(_)) if *runner != SuiteRunner::Junit => {
+                (Some(JUNIT), None) => "needs `junit`, the path of the XML that its runner writes",
+                (Some(runner), Some(_)) if *runner != JUNIT => {
                     "has both a `runner` and `junit`: remove one of them"
                 }
                 (_, None) if !select.is_empty() => {
@@ -205,7 +209,7 @@ impl Cluster {
             let mut state = SuiteState::default();
             state.selection = self.suite_selection(name, plan)?;
             state.hooks.stated = spec.runner;
-            let is_compiled = matches!(spec.runner, Some(SuiteRunner::Go | SuiteRunner::Cargo));
+            let is_compiled = spec.runner.and_then(TestCompiler::named).is_some();
             let is_script = program.own_file(words[0].as_ref()).is_some_and(|file| file.starts_with(b"#!"));
             let is_tool = is_script || crate::cluster::spec::environments::is_of_system(words[0].as_ref());
             state.hooks.binary = (is_compiled && !is_tool).then(|| words[0].clone());

@@ -2,8 +2,8 @@
 
 use super::driver::SuiteDriver;
 use crate::kernel::ClusterProgress;
-use crate::kernel::diagnosis::PrintedError;
 use seedfast_campaign::__private::{connection_mentions, fault_mentions};
+use seedfast_languages::__private::PrintedError;
 use seedfast_sim::__private::{FailureClass, FailureRecord, TestEnding, TestExecution};
 use seedfast_sim::evidence::{Doubt, Evidence};
 

@@ -1,8 +1,7 @@
 //! Parses the dumps of threads that Go and Java print.
 
-use super::place::FrameOwner;
 use super::snapshot::WAITS_FOR_LOCK;
-use super::symbols::owners::{OwnedFrame, source_frame};
+use seedfast_languages::__private::{FrameOwner, OwnedFrame, source_frame};
 use seedfast_sim::explanation::WaitKind;
 
 #[derive(Default)]

@@ -6,25 +6,14 @@ use super::place;
 use super::snapshot::{MAIN_GOROUTINE, TASK, TIMER, WITHOUT_TIMEOUT};
 use crate::kernel::Kernel;
 use crate::kernel::threads::ThreadState;
+use seedfast_languages::__private::{TOP_FRAMES, function_name};
 use seedfast_sim::__private::{BTreeSet, MAIN_THREAD};
-use seedfast_sim::explanation::{ProgramSnapshot, SourceFrame, ThreadSnapshot, WaitKind};
+use seedfast_sim::explanation::{ProgramSnapshot, ThreadSnapshot, WaitKind};
 
-/// The number of frames that identify a crash. One would join the callers of a helper, and more split a bug by its paths.
-pub(super) const TOP_FRAMES: usize = 2;
 /// Maximum number of functions that identify a hang.
 const MOST_WAITS: usize = 6;
 /// The number of outer functions that count in a thread that is amid a request.
 const LOOP_DEPTH: usize = 2;
-
-/// Returns the name of a frame's function, if it has one.
-pub(super) fn function_name(frame: &SourceFrame) -> Option<&str> {
-    // Without debug information, the object and an offset follow the symbol or replace it.
-    let name = frame.function.split(" (").next()?.split("::{").next()?;
-    let is_anonymous = name.is_empty()
-        || name.starts_with(['{', '('])
-        || ["<module>", "<anonymous>", "<unknown>", "+0x"].iter().any(|sign| name.contains(sign));
-    (!is_anonymous).then_some(name)
-}
 
 /// Returns the function of the user in which a thread waits, and its caller.
 fn waiting_place(thread: &ThreadSnapshot) -> Option<(&str, Option<&str>)> {

@@ -1,5 +1,6 @@
 //! The lines of one start of a program. The reason for a failure is often among the first, and a dump of threads last.
 
+use seedfast_languages::__private::{HINTS, is_marked};
 use std::collections::VecDeque;
 
 /// Maximum numbers of lines that are kept: of those that report errors, and at the end.
@@ -7,25 +8,6 @@ const ERROR_LINES: usize = 100;
 const LAST_LINES: usize = 5;
 /// Maximum number of bytes that are kept of a line.
 const LONGEST_LINE: usize = 300;
-/// The ends of the words that mark a line as an error, as in `ValueError`.
-const MARKS: [&str; 8] = ["error", "exception", "fatal", "panic", "emerg", "sigsegv", "sigabrt", "sigbus"];
-/// Phrases that occur in errors, but also in warnings.
-pub(super) const HINTS: [&str; 14] = [
-    "already",
-    "bad ",
-    "can't",
-    "cannot",
-    "could not",
-    "denied",
-    "exists",
-    "fail",
-    "invalid",
-    "no such",
-    "not ",
-    "refused",
-    "unable",
-    "unknown",
-];
 
 #[derive(Default)]
 pub struct StartOutput {
@@ -34,20 +16,6 @@ pub struct StartOutput {
     /// The first line that may report an error, and the latest ones.
     errors: Vec<String>,
     pub last_lines: VecDeque<String>,
-}
-
-/// Whether a line in lower case is marked as an error. A field such as `error=none` is no mark.
-pub(super) fn is_marked(line: &str) -> bool {
-    let mut pieces =
-        line.split_inclusive(|letter: char| !letter.is_alphanumeric() && !"_-/".contains(letter));
-    !line.starts_with([' ', '\t'])
-        && !line.contains("warn")
-        && pieces.any(|piece| {
-            let word = piece.trim_end_matches([':', ' ', ']', '"', ',', '\t']);
-            MARKS.iter().any(|mark| word.ends_with(mark))
-                && !word.contains(['_', '-', '/'])
-                && !line.contains(&format!("\"{word}\":"))
-        })
 }
 
 impl StartOutput {

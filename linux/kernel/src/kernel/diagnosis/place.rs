@@ -1,21 +1,8 @@
 //! Turns the text of a backtrace into frames, and names the place in a program's code from which it made a call.
 
-use crate::platform::portable;
-
+use seedfast_languages::__private::{FrameOwner, portable};
 use seedfast_sim::explanation::SourceFrame;
 use std::path::Path;
-
-/// Whose code a frame executes.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum FrameOwner {
-    Simulator,
-    /// The standard library or the C runtime.
-    Runtime,
-    Dependency,
-    User,
-    /// A dependency or the user; only debug information distinguishes them.
-    Program,
-}
 
 /// Whether a file is a source of this crate, which is in the directory `kernel`, or of `seedfast-linux`, whose module
 /// `record` programs call. That is the parent in a checkout, and a sibling among packages.

@@ -4,6 +4,7 @@
 
 use super::{MapFlags, MappedRegion, MappingSource};
 use crate::kernel::CallStop::Refused;
+use crate::kernel::ProgramStart;
 use crate::kernel::base::CLOCK_TICK;
 use crate::kernel::base::arguments::Address;
 use crate::kernel::calls::calls;
@@ -30,14 +31,6 @@ calls! { |kernel, _|
 
 /// A file that is open for the loader, and its headers.
 pub(in crate::kernel) type OpenProgram<'a> = (MappingSource, &'a ElfProgram);
-
-/// The strings that `execve` passes to a program.
-#[derive(Clone, PartialEq, Eq)]
-pub struct ProgramStart {
-    pub path: Vec<u8>,
-    pub arguments: Vec<Vec<u8>>,
-    pub variables: Vec<Vec<u8>>,
-}
 
 impl Caller {
     /// Maps zeros wherever there is room.

@@ -4,8 +4,8 @@
 use super::commands::CommandPurpose;
 use crate::kernel::Kernel;
 use crate::kernel::base::MILLI;
-use crate::kernel::diagnosis::PrintedError;
 use crate::kernel::progress::TestRequest;
+use seedfast_languages::__private::PrintedError;
 use seedfast_sim::__private::FailureRecord;
 
 pub const TEMPLATES: &str = "/opt/antithesis/test/v1";

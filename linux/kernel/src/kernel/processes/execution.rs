@@ -1,10 +1,11 @@
 //! The calls that replace the program of a process. Sources: `execve(2)`, `arch_prctl(2)`.
 
 use crate::kernel::CallStop::{self, Errno, Refused};
+use crate::kernel::ProgramStart;
 use crate::kernel::base::arguments::{Address, Fd, Signed, choices, flags};
 use crate::kernel::calls::calls;
 use crate::kernel::files::InodeId;
-use crate::kernel::memory::loader::{OpenProgram, ProgramStart};
+use crate::kernel::memory::loader::OpenProgram;
 use crate::kernel::threads::ThreadState;
 use crate::kernel::{CallResult, CallState, Kernel, SystemCall, pseudo};
 use crate::platform::{ElfProgram, ExecutableFormat, Launch, ProgramMain, USER_END};

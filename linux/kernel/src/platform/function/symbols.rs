@@ -83,14 +83,3 @@ pub(crate) fn known_function(address: usize) -> Option<KnownFunction> {
 pub(crate) fn relocated_constants() -> std::ops::Range<usize> {
     SYMBOLS.with(|symbols| symbols.relocated.clone())
 }
-
-/// Shortens the path of a source file to a form that is the same on every machine. For a dependency it begins with
-/// the crate and its version.
-pub(crate) fn portable(path: &str) -> &str {
-    if !path.starts_with('/') {
-        return path.trim_start_matches("./");
-    }
-    let crate_end =
-        ["/src/", "/tests/", "/examples/"].iter().filter_map(|directory| path.rfind(directory)).max();
-    path[..crate_end.unwrap_or(path.len())].rfind('/').map_or(path, |start| &path[start + 1..])
-}

@@ -5,12 +5,12 @@
 
 mod forced;
 
-use super::place::{FrameOwner, relevant};
-use super::symbols::owners::{OwnedFrame, script_frame};
+use super::place::relevant;
 use crate::kernel::Kernel;
 use crate::kernel::threads::ThreadState;
 use crate::platform::job_status;
 use forced::{ForcedThread, RETURN_ADDRESS};
+use seedfast_languages::__private::{FrameOwner, OwnedFrame, script_frame};
 use seedfast_sim::explanation::{SourceFrame, ThreadSnapshot, WaitKind};
 use std::time::Duration;
 

@@ -1,7 +1,6 @@
 //! Reads lines of source and the layouts of frames from DWARF, and demangles names.
 
 use super::FrameLayout;
-use super::owners::{OwnedFrame, native_frame};
 use addr2line::Context;
 use addr2line::gimli::{
     BaseAddresses, CfaRule, Dwarf, EhFrame, EhFrameHdr, EndianSlice, LittleEndian, RegisterRule, SectionId,
@@ -10,6 +9,7 @@ use addr2line::gimli::{
 use elf::ElfBytes;
 use elf::endian::NativeEndian;
 use miniz_oxide::inflate::decompress_to_vec_zlib_with_limit;
+use seedfast_languages::__private::{OwnedFrame, native_frame};
 
 /// Maximum length of a section that is read. A file with a longer one has only its symbols.
 const LONGEST_SECTION: usize = 512 << 20;

@@ -4,12 +4,11 @@
 
 #[cfg(feature = "symbols")]
 mod dwarf;
-pub(super) mod owners;
 
 use crate::platform::{GoTable, SharedPages, format, functions};
 use elf::ElfBytes;
 use elf::endian::NativeEndian;
-use owners::{OwnedFrame, native_frame};
+use seedfast_languages::__private::{OwnedFrame, native_frame};
 use seedfast_sim::__private::BTreeMap;
 use std::cell::{OnceCell, RefCell};
 use std::ops::Range;

@@ -1,7 +1,7 @@
 //! Each case of `outputs.txt` has the output of a program, and after `=> ` what identifies each of its failures.
 
 use super::failed_tests;
-use crate::kernel::diagnosis::PrintedError;
+use crate::errors::printed::PrintedError;
 
 #[test]
 fn tests_and_errors_are_read_from_the_output_of_runners_and_runtimes() {

@@ -2,7 +2,8 @@
 //!
 //! `is_io_error` excuses a program and so accepts much. A match here joins failures, and so has to be certain.
 
-use super::runtimes::exception_class;
+use super::words::exception_class;
+use crate::words_of_all;
 
 /// The beginnings of clauses, in lower case.
 const DISCONNECTS: &str = "connection refused|connection reset|connection closed|connection aborted|connection lost|\
@@ -13,10 +14,6 @@ const TIMEOUTS: &str = "i/o timeout|read timed out|connect timed out|connection 
     timeout reading|timeout writing|timeout connecting";
 const DISCONNECT_CODES: [&str; 6] =
     ["ECONNREFUSED", "ECONNRESET", "ECONNABORTED", "EPIPE", "EHOSTUNREACH", "ENETUNREACH"];
-/// The classes that add nothing to such a message.
-const GENERAL_CLASSES: &str = "Error Exception OSError IOError URLError TypeError TimeoutError ConnectionError \
-    ConnectionRefusedError ConnectionResetError ConnectionAbortedError BrokenPipeError IOException ConnectException \
-    SocketException SocketTimeoutException NoRouteToHostException";
 /// The words that libraries, runtimes and loggers put before such a message, in lower case.
 const TRANSPORT_WORDS: &str = "a address an at by call called cannot cause caused client code connect connecting \
     connection consuming could curl data default delete desc dial dialing err errno establish exceeded failed failure \
@@ -72,8 +69,9 @@ pub(super) fn outage(message: &str) -> Option<&str> {
     let is_timeout =
         has(TIMEOUTS) || has_code("ETIMEDOUT") || has_end("error: timed out") || has_end("error timed out>");
     let general = if is_disconnect { "ConnectionError" } else { is_timeout.then_some("TimeoutError")? };
-    let class =
-        exception_class(message).filter(|class| !GENERAL_CLASSES.split(' ').any(|known| known == *class));
+    let class = exception_class(message).filter(|class| {
+        !words_of_all(|language| language.errors.general_classes).any(|known| known == *class)
+    });
     Some(class.unwrap_or(general))
 }
 

@@ -1,31 +1,13 @@
 //! Finds the error with which a program or one of its tests has failed, in what it printed.
 
-use super::dump_text;
-use super::functions::{TOP_FRAMES, function_name};
 use super::outages::outage;
-use super::output::{HINTS, is_marked};
-use super::runtimes::{exception_class, is_io_error, panic_place};
-use super::symbols::owners::{OwnedFrame, script_frame};
-use seedfast_sim::__private::{FailureIdentity, FailureRecord};
+use super::words::{HINTS, exception_class, is_io_error, is_marked};
+use super::{ErrorReport, read_at, read_errors};
+use crate::LANGUAGES;
+use crate::frames::{TOP_FRAMES, function_name};
+use crate::text::is_indented;
+use seedfast_sim::__private::FailureRecord;
 
-/// The beginnings of the lines that runtimes and launchers add to any error.
-const TRAILERS: [&str; 15] = [
-    "Emitted 'error' event",
-    "(Background on this error",
-    "[SQL: ",
-    "[parameters: ",
-    "Node.js v",
-    "npm ",
-    "make:",
-    "make[",
-    "exit status ",
-    "[signal ",
-    "note: ",
-    "stack backtrace:",
-    "error: test failed",
-    "error Command failed",
-    "Aborted",
-];
 /// The words of lines such as `fatal error, exiting` or `found 2 problems`, which give no reason.
 const CLOSING_WORDS: &str = "a abort aborting application bye check checks code complete done down due error errors exit \
     exited exiting fail failed failure failures fatal found info is log now problem problems process server shut shutdown \
@@ -47,41 +29,27 @@ pub struct PrintedError {
     pub frames: Vec<String>,
 }
 
-fn is_indented(line: &str) -> bool {
-    line.starts_with([' ', '\t'])
-}
-
 fn is_closing(lower: &str) -> bool {
     let mut words = lower.split(|c: char| !c.is_alphabetic()).filter(|word| word.len() > 1);
     words.all(|word| CLOSING_WORDS.split(' ').any(|closing| closing == word))
 }
 
-/// Returns the frames and lines of code that Python has printed above a line.
-fn traceback_above<'a>(lines: &'a [&'a str], index: usize) -> &'a [&'a str] {
+/// Returns the error whose message is in a line, if its stack is above that.
+fn stack_above(lines: &[&str], index: usize) -> Option<ErrorReport> {
     let length = lines[..index].iter().rev().take_while(|line| is_indented(line)).count();
-    let block = &lines[index - length..index];
-    if block.iter().any(|line| python_frame(line).is_some()) { block } else { &[] }
+    let report = read_errors(&lines[index - length..=index]).pop()?;
+    (report.headline == length && report.lines.start < length).then_some(report)
 }
 
-/// Reads `File "app.py", line 12, in pay`.
-fn python_frame(line: &str) -> Option<OwnedFrame> {
-    let (path, rest) = line.trim_start().strip_prefix("File \"")?.split_once("\", line ")?;
-    Some(script_frame(rest.split_once(", in ")?.1, path, 0))
-}
-
-/// Reads `at pay (app.js:12:5)`.
-fn javascript_frame(line: &str) -> Option<OwnedFrame> {
-    let (function, place) =
-        line.trim_start().strip_prefix("at ")?.trim_start_matches("async ").split_once(" (")?;
-    Some(script_frame(function, place.rsplit_once(':')?.0, 0))
-}
-
-fn own_function((_, frame): OwnedFrame) -> Option<String> {
-    function_name(&frame).filter(|name| frame.is_own && *name != "panic").map(str::to_owned)
+/// Returns the panic whose place is in a line. Its message may be in the next one.
+fn panic_at(lines: &[&str], index: usize) -> Option<ErrorReport> {
+    read_at(&lines[index..], 0)
+        .filter(|report| report.identity.as_ref().is_some_and(|place| !place.is_empty()))
 }
 
 fn has_reason(line: &str) -> bool {
-    !is_closing(&line.to_ascii_lowercase()) && !TRAILERS.iter().any(|start| line.starts_with(start))
+    let mut trailers = LANGUAGES.iter().flat_map(|language| language.errors.trailers);
+    !is_closing(&line.to_ascii_lowercase()) && !trailers.any(|start| line.starts_with(start))
 }
 
 fn is_message(line: &str) -> bool {
@@ -90,14 +58,12 @@ fn is_message(line: &str) -> bool {
 
 /// Whether a client has handled the error in a line, given that another message follows.
 fn is_handled(lines: &[&str], index: usize) -> bool {
-    let traceback = traceback_above(lines, index);
-    // The traceback of an uncaught exception begins where its thread does.
-    let is_caught = !traceback.is_empty()
-        && !traceback.iter().any(|line| line.ends_with("<module>") || line.contains(", in _bootstrap"));
+    let traceback = stack_above(lines, index);
+    let is_caught = traceback.as_ref().is_some_and(|report| report.is_caught);
     // `main` may also catch a mistake, only to print it and a summary.
     (is_caught && is_io_error(lines[index]) && !lines[index].starts_with("Assertion"))
         || (outage(lines[index]).is_some()
-            && (!traceback.is_empty() || exception_class(lines[index]).is_some()))
+            && (traceback.is_some() || exception_class(lines[index]).is_some()))
 }
 
 /// How well a line explains the end of a program, in ascending order.
@@ -113,10 +79,10 @@ enum ErrorRank {
 
 fn is_fatal(lines: &[&str], index: usize) -> bool {
     let lower = lines[index].to_ascii_lowercase();
-    panic_place(&lower).is_some()
+    panic_at(lines, index).is_some()
         || (is_marked(&lower) && (lower.contains("fatal") || lower.contains("panic")))
         || exception_class(lines[index]).is_some()
-        || !traceback_above(lines, index).is_empty()
+        || stack_above(lines, index).is_some()
 }
 
 fn rank(lines: &[&str], index: usize, is_recent: bool, is_server: bool) -> ErrorRank {
@@ -171,44 +137,34 @@ impl PrintedError {
 
     /// Reads the error whose message is at `index`, with the stack above or below it.
     pub fn at(lines: &[&str], index: usize) -> Self {
-        if let Some(place) = panic_place(lines[index])
-            && let Some(message) = lines.get(index + 1).filter(|_| place.ends_with(':'))
-        {
-            if outage(message).is_some() {
-                return PrintedError::new(message, None);
+        if let Some(panic) = panic_at(lines, index).filter(|panic| panic.headline > 0) {
+            let message = panic.error.message;
+            if outage(&message).is_some() {
+                return PrintedError::new(&message, None);
             }
-            let mut parts = place.split(':');
-            let mut panic = FailureIdentity::default();
-            panic.set_panic(
-                message,
-                parts.next().unwrap_or_default(),
-                parts.nth(1).and_then(|column| column.parse().ok()),
-            );
             return PrintedError {
-                message: (*message).to_owned(),
-                essence: panic.error,
-                frames: panic.frames,
+                essence: message.clone(),
+                message,
+                frames: panic.identity.unwrap_or_default(),
             };
         }
-        let traceback = traceback_above(lines, index);
-        let innermost = traceback.iter().rposition(|line| python_frame(line).is_some());
-        let mut error =
-            PrintedError::new(lines[index], innermost.and_then(|frame| traceback.get(frame + 1).copied()));
+        let above = stack_above(lines, index).unwrap_or_default();
+        let mut error = PrintedError::new(lines[index], above.statement.as_deref());
         // The fault also decides which request of a program fails.
         if !error.is_outage() {
-            let above = traceback.iter().rev().filter_map(|line| python_frame(line));
-            let below = lines[index..]
-                .windows(2)
-                .filter_map(|pair| javascript_frame(pair[1]).or_else(|| dump_text::frame(pair[0], pair[1])));
-            error.frames = above.chain(below).filter_map(own_function).take(TOP_FRAMES).collect();
+            let mut below = read_errors(&lines[index..]);
+            below.retain(|report| report.headline == report.lines.start && report.identity.is_none());
+            let frames = [&above].into_iter().chain(&below).flat_map(|report| report.error.all_frames());
+            let functions = frames.filter(|frame| frame.is_own).filter_map(function_name);
+            error.frames = functions.take(TOP_FRAMES).map(str::to_owned).collect();
         }
         error
     }
 
-    /// Returns the last exception that has a traceback of Python.
-    pub fn of_traceback(lines: &[&str]) -> Option<Self> {
+    /// Returns the last exception whose stack is above its message.
+    pub(crate) fn of_traceback(lines: &[&str]) -> Option<Self> {
         let index = (0..lines.len())
-            .rfind(|index| !is_indented(lines[*index]) && !traceback_above(lines, *index).is_empty())?;
+            .rfind(|index| !is_indented(lines[*index]) && stack_above(lines, *index).is_some())?;
         Some(PrintedError::at(lines, index))
     }
 
@@ -220,7 +176,7 @@ impl PrintedError {
         let best = (handled.map_or(0, |index| index + 1)..lines.len())
             .max_by_key(|index| rank(lines, *index, lines.len() - index <= recent, is_server));
         let Some(index) = best else { return PrintedError::default() };
-        let index = index - usize::from(index > 0 && panic_place(lines[index - 1]).is_some());
+        let index = index - usize::from(index > 0 && panic_at(lines, index - 1).is_some());
         let mut error = PrintedError::at(lines, index);
         // The server may print this error at every start, so the reason may as well be in its last line.
         if is_server && index < last && !is_fatal(lines, index) {

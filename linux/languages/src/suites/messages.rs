@@ -8,27 +8,27 @@ use serde::Deserialize;
 /// A test that can be selected.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-pub(super) struct ListedTest {
-    pub(super) name: String,
+pub struct ListedTest {
+    pub name: String,
     /// The number of the program that has to be started for it. Without one, its runner waits for the selection.
-    pub(super) program: Option<usize>,
+    pub program: Option<usize>,
     /// Whether it stands for a file that could not be loaded.
-    pub(super) is_unloaded: bool,
+    pub is_unloaded: bool,
 }
 
 /// The result of a test, as its runner reports it.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub(super) struct RunnerVerdict {
-    pub(super) ending: TestEnding,
-    pub(super) error: String,
+pub struct RunnerVerdict {
+    pub ending: TestEnding,
+    pub error: String,
     /// The innermost place of the error in the project, as `PATH:LINE`.
-    pub(super) line: String,
+    pub line: String,
     /// The source code at that place.
-    pub(super) statement: Option<String>,
+    pub statement: Option<String>,
 }
 
-pub(super) enum HookMessage<'a> {
+pub enum HookMessage<'a> {
     /// The directory in `/proc` through which hooks reach the driver.
     Descriptors(&'a str),
     /// The program with this number runs in this directory.
@@ -50,7 +50,7 @@ pub(super) enum HookMessage<'a> {
 }
 
 impl<'a> HookMessage<'a> {
-    pub(super) fn parse(line: &'a str) -> Option<Self> {
+    pub fn parse(line: &'a str) -> Option<Self> {
         let message = line.strip_prefix("[suite] ")?;
         let (word, value) = message.split_once(' ').unwrap_or((message, ""));
         let (number, rest) = value.split_once(' ').unwrap_or((value, ""));

@@ -1,0 +1,32 @@
+//! .NET.
+
+use crate::Language;
+use crate::errors::stack::read_stack;
+use crate::errors::watch::{ErrorSeverity, ErrorSign};
+use crate::errors::{ErrorFormat, ErrorReport};
+use crate::frames::{LibraryPaths, OwnedFrame, source_frame};
+
+pub(crate) const LANGUAGE: Language = Language {
+    errors: ErrorFormat { read, sign, mistakes: "NullReferenceException", ..ErrorFormat::NONE },
+    libraries: LibraryPaths { dependency_functions: "System. Microsoft.", ..LibraryPaths::NONE },
+    ..Language::NONE
+};
+
+fn sign(line: &str) -> Option<ErrorSign> {
+    line.starts_with("Unhandled exception.").then_some(ErrorSign::Message(ErrorSeverity::Exception))
+}
+
+/// Reads `at Shop.Pay(Int32 order) in /src/Shop.cs:line 12`.
+fn frame(line: &str) -> Option<OwnedFrame> {
+    let (function, rest) = line.strip_prefix("   at ")?.split_once('(')?;
+    let source = rest.split_once(") in ").and_then(|(_, place)| {
+        let (path, number) = place.rsplit_once(":line ")?;
+        Some((path, number.parse().ok()?))
+    });
+    (!function.contains(' ')).then(|| source_frame(function, source))
+}
+
+fn read(lines: &[&str], at: usize) -> Option<ErrorReport> {
+    // The released kinds of these failures have no functions.
+    Some(ErrorReport { identity: Some(Vec::new()), ..read_stack(lines, at, frame, &[])? })
+}

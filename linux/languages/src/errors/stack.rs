@@ -1,0 +1,60 @@
+//! The most common format of an error: its message, one line for each frame, and then its causes.
+
+use super::words::{exception_class, is_marked};
+use super::{ErrorReport, class_and_message};
+use crate::frames::OwnedFrame;
+use crate::text::is_indented;
+
+/// Maximum number of lines of a message, and of one that begins with a class. An assertion may print a whole diff.
+const MAX_MESSAGE_LINES: usize = 4;
+const MAX_DIFF_LINES: usize = 40;
+
+/// Returns the index of the first line of the message above the stack that begins in the line `at`.
+pub(crate) fn headline_above(lines: &[&str], at: usize) -> usize {
+    let above = |count| (0..at).rev().filter(|index| !lines[*index].trim().is_empty()).take(count);
+    let has_class = |index: &usize| exception_class(lines[*index].trim_start()).is_some();
+    let has_mark = |index: &usize| is_marked(&lines[*index].to_ascii_lowercase());
+    above(MAX_MESSAGE_LINES)
+        .find(|index| has_class(index) || has_mark(index))
+        .or_else(|| above(MAX_DIFF_LINES).find(has_class))
+        .or_else(|| above(1).next())
+        .unwrap_or(at)
+}
+
+/// Reads the error whose first frame is in the line `at`. A cause begins with one of the `cause_marks`.
+pub(crate) fn read_stack(
+    lines: &[&str],
+    at: usize,
+    frame: fn(&str) -> Option<OwnedFrame>,
+    cause_marks: &[&str],
+) -> Option<ErrorReport> {
+    frame(lines[at])?;
+    let headline = headline_above(lines, at);
+    let mut error = class_and_message(lines[headline]);
+    // The properties of an error may follow in braces, and be errors themselves.
+    let mut is_in_braces = false;
+    let mut end = at;
+    while let Some(line) = lines.get(end) {
+        let text = line.trim_start();
+        if let Some((_, frame)) = frame(line) {
+            error.causes.last_mut().map_or(&mut error.frames, |cause| &mut cause.frames).push(frame);
+            is_in_braces |= line.ends_with(" {");
+        } else if let Some(cause) = cause_marks.iter().find_map(|mark| text.strip_prefix(mark)) {
+            error.causes.push(class_and_message(cause));
+        } else if exception_class(text).is_some() {
+            if !is_in_braces || !is_indented(line) {
+                break;
+            }
+            error.causes.push(class_and_message(text));
+        } else if !is_indented(line) && *line != "}" {
+            let continues_cause = error.causes.last().is_some_and(|cause| cause.frames.is_empty())
+                && lines[end..].iter().take(MAX_MESSAGE_LINES).any(|line| frame(line).is_some());
+            if !continues_cause {
+                break;
+            }
+        }
+        end += 1;
+    }
+    let summary = lines[headline].to_owned();
+    Some(ErrorReport { lines: headline..end, headline, error, summary, ..ErrorReport::default() })
+}

@@ -1,0 +1,64 @@
+//! CPython, with pytest and `unittest`.
+
+pub(crate) mod errors;
+mod reports;
+
+use crate::Language;
+use crate::frames::{FrameOwner, LibraryFile, LibraryPaths, portable};
+use crate::suites::{HookVariable, TestRunners};
+use crate::text::begins_with_any;
+
+const RUNNERS: &[&str] = &["pytest", "unittest"];
+
+pub(crate) const LANGUAGE: Language = Language {
+    errors: errors::FORMAT,
+    libraries: LibraryPaths {
+        dependency_sources: "-packages/ /conda/ /conda-bld/",
+        is_standard: |_, path| path.contains("/lib/python"),
+        of_script,
+        of_object,
+        ..LibraryPaths::NONE
+    },
+    tests: TestRunners {
+        names: RUNNERS,
+        hooks: &[
+            ("site-packages/sitecustomize.py", include_str!("hooks/sitecustomize.py")),
+            ("site-packages/seedfast_suite.py", include_str!("hooks/seedfast_suite.py")),
+            ("site-packages/seedfast_pytest.py", include_str!("hooks/seedfast_pytest.py")),
+        ],
+        variables: &[
+            HookVariable {
+                runners: RUNNERS,
+                name: "PYTHONPATH",
+                element: "/opt/seedfast/site-packages",
+                separator: ":",
+            },
+            HookVariable {
+                runners: &["pytest"],
+                name: "PYTEST_PLUGINS",
+                element: "seedfast_pytest",
+                separator: ",",
+            },
+        ],
+        reports: &[reports::pytest, reports::pytest_summary, reports::unittest],
+        ..TestRunners::NONE
+    },
+};
+
+fn of_script<'a>(function: &str, path: &'a str) -> Option<LibraryFile<'a>> {
+    if let Some((_, file)) = path.rsplit_once("-packages/") {
+        return Some((FrameOwner::Dependency, file));
+    }
+    if let Some((_, file)) = path.split_once("/lib/python").and_then(|(_, rest)| rest.split_once('/')) {
+        return Some((FrameOwner::Runtime, file));
+    }
+    // pip writes such a script for each command of a package.
+    let is_launcher = function == "<module>"
+        && path.rsplit_once("bin/").is_some_and(|(_, name)| !name.contains(['.', '/']));
+    (is_launcher || path.starts_with("<frozen")).then(|| (FrameOwner::Runtime, portable(path)))
+}
+
+fn of_object(name: &str) -> Option<FrameOwner> {
+    (name.contains(".cpython-") || begins_with_any(name, "python libpython"))
+        .then_some(FrameOwner::Dependency)
+}
