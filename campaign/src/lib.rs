@@ -118,4 +118,5 @@ pub mod __private {
         ProgramUsage, ProgressPhase, ProgressPosition, RunMonitor, RunUsage, is_repetition,
     };
     pub use crate::show::recorded::{DescribedEvent, recorded_page};
+    pub use crate::store::privacy::decode_leniently;
 }

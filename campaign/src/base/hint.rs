@@ -1,7 +1,7 @@
 //! The command that reproduces a run.
 
 use crate::base::identity;
-use crate::base::parameters::scenario_words;
+use crate::base::parameters::{scenario_words, secret_flags};
 use crate::base::text::{shell_path, shell_word};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -39,7 +39,7 @@ impl ReplayHint<'_> {
     pub(crate) fn replay_of(self, bundle: &Path) -> String {
         match self {
             ReplayHint::Test(command) => format!("SEEDFAST_SEED={} {command}", shell_path(bundle)),
-            _ => identity::subcommand(&format!("replay {}", shell_path(bundle))),
+            _ => identity::subcommand(&format!("replay {}", bundle_words(bundle))),
         }
     }
 
@@ -53,7 +53,7 @@ impl ReplayHint<'_> {
 
     /// Returns a command about any bundle.
     pub(crate) fn on_file(self, verb: &str, bundle: &Path) -> String {
-        let words = format!("{verb} {}", shell_path(bundle));
+        let words = format!("{verb} {}", bundle_words(bundle));
         match self {
             ReplayHint::Test(command) => format!("SEEDFAST={} {command}", shell_word(&words)),
             _ => identity::subcommand(&words),
@@ -66,11 +66,15 @@ impl ReplayHint<'_> {
             ReplayHint::Test(command) => return format!("SEEDFAST_SEED={seed} {command}"),
             ReplayHint::Seed => format!("{} {seed}", scenario_words(scenario)),
             ReplayHint::Schedules(bundles) => match bundles.get(&seed) {
-                Some(path) => shell_path(path),
+                Some(path) => bundle_words(path),
                 None => return "the same exploration".to_owned(),
             },
-            ReplayHint::File(file) => shell_path(Path::new(file)),
+            ReplayHint::File(file) => bundle_words(Path::new(file)),
         };
         identity::subcommand(&format!("replay {run}{flags}"))
     }
+}
+
+fn bundle_words(bundle: &Path) -> String {
+    shell_path(bundle) + &secret_flags()
 }

@@ -174,6 +174,7 @@ pub(crate) fn set_test_command(command: String) {
 
 /// Returns the command that runs this program or test with a subcommand, whose words are quoted already.
 pub(crate) fn subcommand(words: &str) -> String {
+    crate::base::secrets::spare(words);
     TEST_COMMAND.with_borrow(|test| match test {
         Some(test) => format!("SEEDFAST={} {test}", shell_word(words)),
         None => format!("{} {words}", invocation()),

@@ -1,6 +1,8 @@
 //! The values of `--set`. They are part of the scenario's name, as in `db.toml --set sync=off`, so that bundles, saved
-//! campaigns and reports keep them, and results for different values are never mixed.
+//! campaigns and reports keep them, and results for different values are never mixed. In place of a secret, the name
+//! has a mark.
 
+use crate::base::secrets::is_secret_parameter;
 use crate::base::text::shell_word;
 use crate::base::user_error::UserError;
 use seedfast_sim::sorting::CollectTree;
@@ -8,7 +10,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 const FLAG: &str = " --set ";
-/// What a redacted bundle has in place of each value.
+/// What a redacted bundle has in place of each value, and any name in place of a secret.
 const REDACTED: &str = "<redacted>";
 
 thread_local! {
@@ -63,14 +65,27 @@ pub(crate) fn redacted(name: &str) -> String {
     join(path, &values.into_keys().map(|name| (name, REDACTED)).collect_map())
 }
 
-/// Fails if a value is missing because it was [`redacted`].
+/// Returns a name without the values that are secrets.
+pub(crate) fn without_secrets(name: &str) -> String {
+    let (path, mut values) = split(name);
+    values.extend(secrets_of(name).map(|(name, _)| (name, REDACTED)));
+    join(path, &values)
+}
+
+pub(crate) fn secrets_of(name: &str) -> impl Iterator<Item = (&str, &str)> {
+    split(name).1.into_iter().filter(|(name, value)| is_secret_parameter(name, value))
+}
+
+/// Fails if values are missing because they are secret or were [`redacted`].
 pub(crate) fn refuse_redacted(name: &str) -> Result<(), UserError> {
-    let Some((missing, _)) = split(name).1.into_iter().find(|(_, value)| *value == REDACTED) else {
-        return Ok(());
-    };
-    Err(UserError::new(format!(
-        "the bundle is redacted and lacks the value of `{missing}`; add --set {missing}=VALUE"
-    )))
+    let missing = split(name).1.into_iter().filter(|(_, value)| *value == REDACTED);
+    let flags: String = missing.map(|(name, _)| format!("{FLAG}{name}=VALUE")).collect();
+    match flags.is_empty() {
+        true => Ok(()),
+        false => Err(UserError::new(format!(
+            "the bundle lacks the values of secret or redacted parameters; add{flags}"
+        ))),
+    }
 }
 
 /// Fails if there are values, for a command that runs no cluster file.
@@ -81,9 +96,13 @@ pub(crate) fn refuse_given() -> Result<(), UserError> {
     }
 }
 
-/// Calls `load` as if the command line had no values.
-pub(crate) fn without_given<T>(load: impl FnOnce() -> T) -> T {
+/// Calls `load` as if the command line had only the values that a name lacks.
+pub(crate) fn without_given<T>(name: &str, load: impl FnOnce() -> T) -> T {
     let given = GIVEN.take();
+    let (_, stored) = split(name);
+    GIVEN.set(
+        given.iter().filter(|(name, _)| stored.get(name.as_str()) == Some(&REDACTED)).cloned().collect(),
+    );
     let result = load();
     GIVEN.set(given);
     result
@@ -98,10 +117,25 @@ pub(crate) fn with_given(name: &str) -> String {
     })
 }
 
+/// Formats a flag for a shell. A secret comes from a variable, without which the shell stops.
+fn flag((name, value): (&str, &str)) -> String {
+    let word = match value == REDACTED || is_secret_parameter(name, value) {
+        true => format!(
+            "\"${{{}:?}}\"",
+            name.to_ascii_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_")
+        ),
+        false => shell_word(value),
+    };
+    format!("{FLAG}{}={word}", shell_word(name))
+}
+
+/// Formats the flags of the command line that its bundles lack.
+pub(crate) fn secret_flags() -> String {
+    secrets_of(&with_given("")).map(flag).collect()
+}
+
 /// Formats the name of a scenario as the arguments of a command.
 pub fn scenario_words(name: &str) -> String {
     let (path, values) = split(name);
-    values.iter().fold(shell_word(path), |all, (name, value)| {
-        format!("{all}{FLAG}{}={}", shell_word(name), shell_word(value))
-    })
+    shell_word(path) + &values.into_iter().map(flag).collect::<String>()
 }

@@ -137,6 +137,7 @@ pub(crate) fn known_line(scenario: &str, kind: &str) -> String {
         }
     };
     let plain = line(|letter| letter != '\'' && letter.escape_debug().len() > 1);
+    secrets::spare(&plain);
     // Printing escapes the commands of CI systems and masks what looks like a secret. Either would damage the string.
     if inert::text(&secrets::mask(&plain)) == plain {
         plain

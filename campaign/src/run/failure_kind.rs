@@ -1,7 +1,7 @@
 //! Decides which failures are the same bug. A kind is a pure function of the identity in a failure's record.
 
 use super::template::template;
-use crate::base::secrets::{mask, mask_data};
+use crate::base::secrets::{mask, mask_data, mask_within_names};
 use seedfast_sim::__private::{FailureIdentity, FailureRecord};
 use seedfast_sim::Outcome;
 use seedfast_sim::explanation::Explanation;
@@ -103,7 +103,9 @@ impl FailureKind {
                 identity.error.clear();
             }
         }
-        FailureKind::of_identity(&identity).name == self.name
+        let name = FailureKind::of_identity(&identity).name;
+        name == self.name
+            || (self.name.contains("***") && mask_within_names(&name) == mask_within_names(&self.name))
     }
 
     /// Whether any failure of a run is of this kind.

@@ -1,5 +1,6 @@
 //! Decides which kinds of failure are known, and counts the seeds that had them.
 
+use crate::base::secrets::mask_within_names;
 use crate::base::user_error::UserError;
 use crate::run::failure_kind::FailureKind;
 use seedfast_sim::evidence::{Doubt, Evidence};
@@ -23,6 +24,11 @@ impl KnownEntry {
 }
 
 fn matches(pattern: &str, name: &str) -> bool {
+    fits(pattern, name)
+        || (pattern.contains("***") && fits(&mask_within_names(pattern), &mask_within_names(name)))
+}
+
+fn fits(pattern: &str, name: &str) -> bool {
     let rest = pattern.strip_prefix('^').unwrap_or(pattern);
     match (pattern.starts_with('^'), rest.strip_suffix('$')) {
         (true, Some(whole)) => name == whole,

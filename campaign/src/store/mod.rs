@@ -4,7 +4,7 @@ pub mod bundle;
 pub(crate) mod inputs;
 pub(crate) mod machine;
 pub(crate) mod other_failures;
-mod privacy;
+pub(crate) mod privacy;
 pub(crate) mod rate;
 pub mod recorded;
 pub(crate) mod regression;

@@ -61,8 +61,13 @@ pub(crate) fn load(name: &str, saved: Option<&ScenarioInputs>) -> Result<&'stati
     })?;
     parameters::refuse_redacted(name)?;
     let mut source = ScenarioSource::new(name, saved);
-    OWN_WORDS.split(' ').chain([name]).for_each(secrets::add_name);
-    std::env::args_os().for_each(|argument| secrets::add_name(&argument.to_string_lossy()));
+    OWN_WORDS.split(' ').chain([source.name()]).for_each(secrets::add_name);
+    for argument in std::env::args_os() {
+        let argument = argument.to_string_lossy();
+        if !parameters::secrets_of(name).any(|(name, value)| argument.ends_with(&format!("{name}={value}"))) {
+            secrets::add_name(&argument);
+        }
+    }
     // The parser may run a boot to measure it, and every later run depends on that.
     let (parsed, reads) = with_reads(|| parse(&mut source));
     // An error has to be masked too.

@@ -26,6 +26,8 @@ struct CopiedFile {
 /// The files of one scenario, on the disk or in a bundle. It records what the parser reads.
 pub struct ScenarioSource {
     name: &'static str,
+    /// The values of `--set`, with the secrets that the name lacks.
+    parameters: BTreeMap<&'static str, &'static str>,
     directory: PathBuf,
     saved: Option<ScenarioInputs>,
     /// What was read, with whole hashes and with the first texts, whether they are private or not.
@@ -48,8 +50,9 @@ impl ScenarioSource {
         let directory = directory.unwrap_or(&path).to_owned();
         let read = ScenarioInputs { directory: Some(directory.display().to_string()), ..Default::default() };
         secrets::add_name(&directory.display().to_string());
-        ScenarioSource {
-            name: names::kept(name),
+        let mut source = ScenarioSource {
+            name: names::kept(&parameters::without_secrets(name)),
+            parameters: parameters::split(names::kept(name)).1,
             private: PrivateFiles::new(&directory),
             directory,
             saved: saved.cloned(),
@@ -57,7 +60,16 @@ impl ScenarioSource {
             short_texts: BTreeSet::new(),
             needed: BTreeSet::new(),
             copied: BTreeMap::new(),
+        };
+        for (parameter, value) in parameters::secrets_of(name) {
+            source.conceal(Some(parameter), value);
+            // A few digits of its hash show whether a replay or another shard has the same value.
+            let key = format!("--set {parameter}");
+            if !source.is_bundle() || source.has_file(&key) {
+                source.record_private(key, value);
+            }
         }
+        source
     }
 
     /// Returns the name that the scenario must have.
@@ -67,7 +79,7 @@ impl ScenarioSource {
 
     /// Returns the values that `--set` gives to parameters.
     pub fn parameters(&self) -> BTreeMap<&'static str, &'static str> {
-        parameters::split(self.name).1
+        self.parameters.clone()
     }
 
     /// Returns the directory to which the paths in the description refer.
@@ -193,10 +205,14 @@ impl ScenarioSource {
         let key = format!("${name}");
         let value = std::env::var(name).ok().filter(|_| !self.is_bundle() || self.has_file(&key))?;
         self.conceal(Some(name), &value);
-        self.private.add_variable(&key);
-        self.needed.insert(key.clone());
-        self.record(&key, value.as_bytes());
+        self.record_private(key, &value);
         Some(value)
+    }
+
+    fn record_private(&mut self, key: String, value: &str) {
+        self.private.add_variable(&key);
+        self.record(&key, value.as_bytes());
+        self.needed.insert(key);
     }
 
     /// Keeps the secrets in the value of a variable or, without a name, a whole secret out of bundles and reports.

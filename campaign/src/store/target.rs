@@ -75,11 +75,11 @@ fn of_bundle(scenario: &'static dyn Scenario, bundle: Bundle, what: &str) -> Res
 pub(crate) fn warn(scenario: &dyn Scenario, bundle: &Bundle, console: &mut Console<'_>) -> Vec<String> {
     let of_build = BuildIdentity::current().differences(&bundle.build);
     let of_files = bundle.inputs.as_ref().map_or_else(Vec::new, |inputs| inputs.differences(scenario));
+    let stored = parameters::without_secrets(&bundle.scenario);
     let is_changed = [scenario.name(), &parameters::redacted(scenario.name())]
         .iter()
-        .all(|name| parameters::split(&bundle.scenario).1 != parameters::split(name).1);
-    let of_values =
-        Vec::from_iter(is_changed.then(|| format!("{} there, {} here", bundle.scenario, scenario.name())));
+        .all(|name| parameters::split(&stored).1 != parameters::split(name).1);
+    let of_values = Vec::from_iter(is_changed.then(|| format!("{stored} there, {} here", scenario.name())));
     for (cause, parts) in [
         ("this bundle ran with other parameters", &of_values),
         ("another build wrote this bundle", &of_build),

@@ -291,3 +291,105 @@ fn a_story_masks_tokens_in_headers_and_queries() {
     ran.prints("GET /?key=a&api_key=*** [X-Access-Token: ***] [X-Fencing-Token: 33]");
     ran.prints("[X-Auth-Code: ***] [X-Api-Key: ***] [Authentication-Info: ***]");
 }
+
+/// Asserts how a report shows each line, given the contents of `.env`.
+fn assert_masks(variables: &[u8], lines: &[(&str, &str)]) {
+    let cluster =
+        "faults = []\njudges.quiet.never = 'leak'\nclient.c = { files = ['.'], command = 'cat line' }";
+    for (printed, shown) in lines {
+        let scratch = project(&[("c.toml", cluster), ("line", &format!("leak {printed}\n"))]);
+        scratch.put(".env", variables);
+        run(&scratch, CAMPAIGN).exits(1).prints(&format!("c-0 logged \"leak {shown}\""));
+    }
+}
+
+#[test]
+fn a_value_is_masked_as_any_dialect_of_dotenv_reads_it() {
+    let variables = b"# caf\xe9\nN=42\nA_KEY=k9$tail\nB_KEY=\"b!${N}$rest\" # why\nC_KEY=cut!#more\nD_KEY=old!\nD_KEY=new!\n\
+        E_KEY=`tick!`\ndeclare -x F_KEY='it'\\''s!'\nG_KEY=a\\&b$$c\nH_KEY=x${!y\nI_KEY='open!\nJ_KEY=gr\xfcn!\n\
+        URL=redis://:u$rl!@db";
+    assert_masks(
+        variables,
+        &[
+            ("k9$tail b!${N}$rest b!42$rest b!42 why", "*** *** *** *** why"),
+            ("cut! cut!#more old! new! tick! it's!", "*** *** *** *** *** ***"),
+            (r"a\&b$$c a&b$c x${!y open! grün! u$rl!", "*** *** *** *** *** ***"),
+        ],
+    );
+}
+
+#[test]
+fn an_escaped_or_encoded_password_is_masked() {
+    assert_masks(
+        "PASSWORD='p&ss/wö rd'\nURL=redis://:at%40sign@db".as_bytes(),
+        &[
+            (
+                r"p%26ss%2fw%C3%B6+rd p%26ss/w%C3%B6%20rd p\u0026ss\/w\u00f6 rd p&amp;ss/w&#246; rd",
+                "*** *** *** ***",
+            ),
+            ("at@sign 6174407369676e YXRAc2lnbg== dTphdEBzaWdu", "*** *** ***g== dTp***"),
+        ],
+    );
+}
+
+#[test]
+fn a_secret_parameter_is_in_no_output_and_is_passed_again() {
+    let cluster = "faults = []\nparameters = { api_token = '', db = '', auth = '' }\njudges.quiet.never = 'leak'\n\
+        client.c.command = 'echo leak api_token={api_token} {db} {auth}'";
+    let scratch = project(&[("c.toml", cluster)]);
+    let secrets = "--set api_token=madeupTok3n --set=db=redis://:madeup2@db";
+    for flag in ["--verbose", "--json"] {
+        let reports = "--annotate --junit seedfast-failures/j --html seedfast-failures/h";
+        let ran = run(&scratch, &format!("{CAMPAIGN} {secrets} --set auth=off {reports} {flag}")).exits(1);
+        ran.prints("${API_TOKEN:?}").prints("--set auth=off");
+        let files = fs::read_dir(scratch.file("seedfast-failures"))
+            .unwrap()
+            .map(|file| read_text(file.unwrap().path()));
+        for text in files.chain([ran.out, ran.err]) {
+            assert!(!text.contains("madeup") && !text.contains("=VALUE"), "{text}");
+        }
+    }
+    run(&scratch, &format!("replay {BUNDLE}")).exits(2).notes("add --set api_token=VALUE --set db=VALUE");
+    let replay = format!("replay {BUNDLE} {secrets}");
+    let ran = run(&scratch, &replay).exits(1);
+    assert!(
+        ran.out.contains("recorded the same trace") && !ran.err.contains("warning"),
+        "{}{}",
+        ran.out,
+        ran.err
+    );
+    run(&scratch, &replay.replace("Tok3n", "Other")).notes("--set api_token");
+}
+
+#[test]
+fn a_plain_password_damages_no_name_and_no_known_line() {
+    let cluster =
+        failing("echo 'AssertionError: test_pay in pay.test.js' >&2").replace("test.t", "test.test");
+    let scratch = project(&[("c.toml", &cluster), (".env", "DB_PASSWORD=test")]);
+    let ran = run(&scratch, CAMPAIGN).exits(1);
+    let line = ran.out.lines().find_map(|line| line.strip_prefix("  if known")).unwrap();
+    assert!(line.contains("test_pay in pay.test.js") && !ran.out.contains("***"), "{}", ran.out);
+    // Release 0.1.4 printed the second.
+    for line in [line, &line.replace("test_", "***_")] {
+        scratch.put("c.toml", format!("{cluster}[known]\n{line}"));
+        run(&scratch, CAMPAIGN).exits(0);
+    }
+}
+
+#[test]
+fn caches_and_reports_reach_no_node() {
+    for files in ["src", ".", "src/**"] {
+        let cluster = format!("faults = []\ntest.t = {{ files = ['{files}'], command = 'ls -aR src' }}");
+        let scratch = project(&[("c.toml", &cluster), ("src/a.py", "")]);
+        let line = "run c.toml --seeds 0..1 -j1 --json --out src/out --junit src/j.xml --html src/r.html";
+        let hash = || run(&scratch, line).exits(0).json()["trace_hash_sum"].as_str().unwrap().to_owned();
+        let clean = hash();
+        for name in ["src/__pycache__/a.pyc", "src/.pytest_cache/CACHEDIR.TAG", "src/.a.py.swp"] {
+            fs::create_dir_all(scratch.file(name.rsplit_once('/').unwrap().0)).unwrap();
+            scratch.put(name, "left behind");
+        }
+        assert_eq!(hash(), clean, "{files}");
+        scratch.put("src/b.xml", "");
+        assert_ne!(hash(), clean, "{files}");
+    }
+}

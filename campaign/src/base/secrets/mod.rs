@@ -1,5 +1,6 @@
 //! The secrets that this process has read, which no bundle or report may contain, and the names that masking must spare.
 
+pub(crate) mod encodings;
 mod marked;
 mod names;
 
@@ -21,7 +22,7 @@ const SHORTEST_PIECE: usize = 6;
 /// The length up to which a password in lower case, such as `test`, may be a part of another word.
 const LONGEST_WORD: usize = 10;
 /// Values that switch a setting, whatever its name.
-const SWITCHES: [&str; 4] = ["true", "false", "none", "null"];
+const SWITCHES: [&str; 10] = ["true", "false", "none", "null", "yes", "no", "on", "off", "0", "1"];
 /// What reports put where they have cut a text.
 const CUT_STARTS: [&str; 5] = ["..", " ..", "[..", "\"..", "\" and "];
 const CUT_END: &str = "..]";
@@ -41,13 +42,18 @@ pub(crate) enum Secrecy {
 
 struct KnownSecrets {
     values: BTreeMap<String, Secrecy>,
+    /// The credentials in base64 and in hexadecimal.
+    encoded: BTreeSet<String>,
     /// The names of programs, images and files, and the words of commands.
     names: BTreeSet<String>,
 }
 
 fn known() -> MutexGuard<'static, KnownSecrets> {
-    static KNOWN: Mutex<KnownSecrets> =
-        Mutex::new(KnownSecrets { values: BTreeMap::new(), names: BTreeSet::new() });
+    static KNOWN: Mutex<KnownSecrets> = Mutex::new(KnownSecrets {
+        values: BTreeMap::new(),
+        encoded: BTreeSet::new(),
+        names: BTreeSet::new(),
+    });
     KNOWN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -59,7 +65,12 @@ pub(crate) fn add(name: Option<&str>, value: &str) {
             Some(name) if names::is_descriptive_name(name) || names::is_file_path(line) => {}
             Some(name) => {
                 if is_secret_name(name) {
-                    add_value(names::without_scheme(line), Secrecy::Credential);
+                    let token = names::without_scheme(line);
+                    // Some readers replace `$NAME`, and others take it for the password.
+                    add_value(
+                        token,
+                        if names::is_reference(token) { Secrecy::Suspected } else { Secrecy::Credential },
+                    );
                 }
                 let words = line.split([' ', '=']).filter(|word| !names::is_file_path(word));
                 words.flat_map(names::generated_parts).for_each(|part| add_value(part, Secrecy::Suspected));
@@ -86,6 +97,7 @@ pub(crate) fn add_settings(line: &str, secrecy: Secrecy) {
     }
     if let Some(password) = password_of_url().filter(|password| !names::is_reference(password)) {
         add_value(password, Secrecy::Credential);
+        add_value(&String::from_utf8_lossy(&encodings::percent_decoded(password)), Secrecy::Credential);
     }
 }
 
@@ -107,14 +119,27 @@ fn secrecy_of_setting(name: &str, value: &str, of_file: Secrecy) -> Option<Secre
     }
 }
 
+fn is_switch(value: &str) -> bool {
+    SWITCHES.iter().any(|switch| value.eq_ignore_ascii_case(switch))
+}
+
+/// Whether the value of a parameter is a secret, or contains one as a URL or a connection string does.
+pub(crate) fn is_secret_parameter(name: &str, value: &str) -> bool {
+    (marked::is_secret_field(name, value) && !is_switch(value) && !names::is_file_path(value))
+        || marked::places(&value.replace([';', ','], " "), true).next().is_some()
+}
+
 /// Adds one secret.
 pub(crate) fn add_value(value: &str, secrecy: Secrecy) {
-    if value.len() < SHORTEST_CREDENTIAL || SWITCHES.iter().any(|switch| value.eq_ignore_ascii_case(switch)) {
+    if value.len() < SHORTEST_CREDENTIAL || is_switch(value) {
         return;
     }
     // Reports quote lines and payloads with escapes.
     let quoted = format!("{value:?}");
     let mut known = known();
+    if secrecy == Secrecy::Credential {
+        known.encoded.extend(encodings::encoded_forms(value));
+    }
     for form in [value, &quoted[1..quoted.len() - 1], &value.as_bytes().escape_ascii().to_string()] {
         let former = known.values.entry(form.to_owned()).or_insert(secrecy);
         *former = secrecy.max(*former);
@@ -124,6 +149,20 @@ pub(crate) fn add_value(value: &str, secrecy: Secrecy) {
 /// Adds a name, a path or a word of a command, which masking leaves intact.
 pub(crate) fn add_name(name: &str) {
     known().names.extend([name, name.trim_start_matches("./")].map(str::to_owned));
+}
+
+/// Keeps a line intact that users paste. It must consist of names and of what is masked already.
+pub(crate) fn spare(line: &str) {
+    if is_active() && mask(line) != line {
+        add_name(line);
+    }
+}
+
+/// Masks plain passwords even within names, in order to compare a kind with one that release 0.1.4 has stored so.
+pub(crate) fn mask_within_names(kind: &str) -> String {
+    let known = known();
+    let plain = known.values.keys().filter(|value| may_be_in_name(value));
+    plain.fold(kind.to_owned(), |kind, value| kind.replace(value, "***"))
 }
 
 /// Stops masking the suspected values in a text that is stored anyway.
@@ -144,11 +183,15 @@ pub(crate) fn is_active() -> bool {
 /// Whether a text repeats a credential. One that is also a name does not count, because every bundle has the names.
 pub(crate) fn has_credential(text: &str) -> bool {
     let known = known();
-    known.values.iter().any(|(value, secrecy)| {
-        *secrecy == Secrecy::Credential
-            && !known.names.contains(value)
-            && text.match_indices(value).any(|(at, _)| !known.is_within_name(text, &(at..at + value.len())))
-    })
+    known.encoded.iter().any(|form| text.contains(form))
+        || known.values.iter().any(|(value, secrecy)| {
+            let plain = text.match_indices(value).map(|(at, _)| at..at + value.len());
+            *secrecy == Secrecy::Credential
+                && !known.names.contains(value)
+                && plain
+                    .chain(encodings::escaped_places(text, value))
+                    .any(|place| !known.is_within_name(text, &place))
+        })
 }
 
 impl KnownSecrets {
@@ -167,6 +210,21 @@ fn is_word(value: &str) -> bool {
     value.len() <= LONGEST_WORD && value.bytes().all(|byte| byte.is_ascii_lowercase())
 }
 
+/// Whether a value is as plain as `test`, `Admin` or `test_db`, which names contain by chance.
+fn may_be_in_name(value: &str) -> bool {
+    value.len() <= LONGEST_WORD
+        && value.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'_')
+        && !looks_generated(value)
+}
+
+/// Whether the characters on one side of a word, from the nearest on, make it a part of a longer name.
+fn continues_name(mut side: impl Iterator<Item = char>) -> bool {
+    match side.next() {
+        Some('.') => side.next().is_some_and(char::is_alphabetic),
+        next => next.is_some_and(|letter| letter.is_alphabetic() || letter == '_'),
+    }
+}
+
 /// Whether the letter at the end of a text belongs to an escape, or to the option `-p`, which a password follows directly.
 fn ends_with_mark(text: &str) -> bool {
     match text.as_bytes() {
@@ -178,15 +236,16 @@ fn ends_with_mark(text: &str) -> bool {
     }
 }
 
-/// Returns the places of a value. A plain word does not count within another word, or as a step of a path.
+/// Returns the places of a value. A plain word does not count within a name, or as a step of a path.
 fn occurrences(text: &str, value: &str) -> impl Iterator<Item = Range<usize>> {
-    let stands_alone = |place: &Range<usize>| {
+    let stands_alone = move |place: &Range<usize>| {
         let (before, after) = (&text[..place.start], &text[place.end..]);
-        (ends_with_mark(before) || !before.ends_with(|letter: char| letter.is_alphabetic() || letter == '/'))
-            && !after.starts_with(char::is_alphabetic)
+        let is_step = is_word(value) && before.ends_with('/');
+        let is_end = continues_name(before.chars().rev()) && !ends_with_mark(before);
+        !(is_step || is_end || continues_name(after.chars()))
     };
     let places = text.match_indices(value).map(|(at, found)| at..at + found.len());
-    places.filter(move |place| !is_word(value) || stands_alone(place))
+    places.filter(move |place| !may_be_in_name(value) || stands_alone(place))
 }
 
 /// Whether a place lies between double quotes, where reports have what a program has printed or sent.
@@ -250,8 +309,11 @@ fn masked(text: &str, is_data: bool) -> String {
             // Paths and other settings often begin as an innocent text does.
             places.extend(pieces(text, value, *secrecy == Secrecy::Credential && !value.starts_with('/')));
             places.extend(inner_pieces(text, value));
+            places.extend(encodings::escaped_places(text, value));
         }
     }
+    let encoded = known.encoded.iter().flat_map(|form| text.match_indices(form));
+    places.extend(encoded.map(|(at, form)| at..at + form.len()));
     places.retain(|place| !known.is_within_name(text, place));
     places.shared_sort_by_key(|place| place.start);
     let mut masked = String::new();

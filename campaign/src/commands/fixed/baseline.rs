@@ -141,7 +141,7 @@ fn is_same_failure(other: &Bundle, bundle: &Bundle) -> bool {
 
 /// Loads a cluster file as its bundle has it.
 fn former_scenario(bundle: &Bundle) -> Option<&'static dyn Scenario> {
-    parameters::without_given(|| scenarios::of_bundle(&[], bundle)).ok()
+    parameters::without_given(&bundle.scenario, || scenarios::of_bundle(&[], bundle)).ok()
 }
 
 /// Returns the exact kind of a bundle's failure. Earlier releases recorded only which test or judge failed, and then the

@@ -31,7 +31,7 @@ fn document(title: &str, body: &str) -> String {
     // The pictures choose their theme by a script, and this page by the reader's setting alone.
     let dark = THEME.replace("[data-theme=\"dark\"]", "");
     format!(
-        "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
+        "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<meta name=\"generator\" content=\"seedfast\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
          <meta http-equiv=\"Content-Security-Policy\" content=\"{POLICY}\">\n<title>{}</title>\n\
          <style>\n{THEME}@media (prefers-color-scheme: dark) {{\n{dark}}}\n{STYLE}</style>\n</head>\n\

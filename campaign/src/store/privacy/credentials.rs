@@ -1,7 +1,6 @@
 //! Recognises private keys by their contents and files of credentials by their names, and finds the secrets in them.
 
 use crate::base::secrets::{self, Secrecy, is_secret_name, looks_generated};
-use crate::store::scenario_files::decode;
 use base64::prelude::{BASE64_STANDARD_NO_PAD, Engine};
 use std::path::Path;
 
@@ -138,9 +137,9 @@ pub(super) fn add_well_known(path: &Path, text: &str) {
 pub(super) fn add_suspected(path: &Path) {
     if path.metadata().is_ok_and(|found| found.is_file() && found.len() <= LONGEST_SETTINGS)
         && !is_among(path.extension(), GENERATED_EXTENSIONS)
-        && let Some(text) = std::fs::read(path).ok().and_then(|bytes| decode(&bytes))
+        && let Ok(bytes) = std::fs::read(path)
     {
-        add_secrets(path, &text, Secrecy::Suspected);
+        add_secrets(path, &super::settings_text(&bytes), Secrecy::Suspected);
     }
 }
 

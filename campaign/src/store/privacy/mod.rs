@@ -24,6 +24,24 @@ pub(super) struct PrivateFiles {
     undecided: BTreeSet<String>,
 }
 
+/// Decodes a file that may hold secrets. One comment in a legacy encoding must not hide them, so that is read as Latin-1.
+pub fn decode_leniently(bytes: &[u8]) -> String {
+    let mixed = || {
+        let mut text = String::new();
+        for chunk in bytes.utf8_chunks() {
+            text += chunk.valid();
+            text.extend(chunk.invalid().iter().copied().map(char::from));
+        }
+        decode(text.as_bytes())
+    };
+    decode(bytes).or_else(mixed).unwrap_or_default()
+}
+
+/// Returns the text of a file, or none if that is binary.
+fn settings_text(bytes: &[u8]) -> String {
+    if bytes.contains(&0) { decode(bytes).unwrap_or_default() } else { decode_leniently(bytes) }
+}
+
 impl PrivateFiles {
     pub(super) fn new(project: &Path) -> Self {
         PrivateFiles {
@@ -72,7 +90,7 @@ impl PrivateFiles {
         if !self.undecided.insert(path.to_owned()) || contents.len() > TEXT_BYTES {
             return;
         }
-        let text = decode(contents).unwrap_or_default();
+        let text = settings_text(contents);
         let has_key = credentials::add_private_keys(&text);
         let places = self.places_of(path);
         // A project may itself lie in a directory with such a name.

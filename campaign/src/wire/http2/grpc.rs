@@ -1,6 +1,7 @@
 //! gRPC over a stream of HTTP/2. The messages of a streaming call can be far apart in time, so each is shown by itself.
 
 use super::frames::HalfStream;
+use crate::base::secrets::encodings::percent_decoded;
 use crate::base::text::count;
 use crate::wire::compression::decompressed;
 use crate::wire::request::{RequestSubject, TypedRequest};
@@ -76,18 +77,6 @@ pub(super) fn request(
     Some(call)
 }
 
-fn percent_decoded(text: &str) -> String {
-    let mut parts = text.split('%');
-    let mut bytes = Vec::from(parts.next().unwrap_or_default());
-    for part in parts {
-        let digits = part.get(..2).filter(|digits| !digits.starts_with('+'));
-        let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        bytes.push(byte.unwrap_or(b'%'));
-        bytes.extend(part.bytes().skip(if byte.is_some() { 2 } else { 0 }));
-    }
-    escaped(&bytes)
-}
-
 /// Sets the reply to the status and the only message. Several messages are added to `streamed`.
 pub(super) fn add_response(
     exchange: &mut WireExchange,
@@ -112,7 +101,7 @@ pub(super) fn add_response(
     if let Some(details) =
         half.fields.get("grpc-message").filter(|details| !details.is_empty() && *details != text)
     {
-        text += &format!(": {}", percent_decoded(details));
+        text += &format!(": {}", escaped(&percent_decoded(details)));
     }
     match &messages[..] {
         [] => {}

@@ -7,11 +7,17 @@ use crate::platform::FileOrigin;
 use seedfast_campaign::scenario_files::{ScenarioSource, decode};
 use seedfast_containers::compose::join_path;
 use seedfast_sim::sorting::SharedSort;
+use std::fs::File;
+use std::io::Read;
 use std::path::Path;
 
-/// What changes without a change of the project, or by a campaign itself.
-pub(super) const VOLATILE: [&str; 7] =
-    [".git", ".hg", ".jj", "__pycache__", "seedfast-failures", "seedfast-regressions", "*.repro"];
+/// What changes without a change of the project: the output of campaigns, and what tools and editors leave behind.
+pub(super) const VOLATILE: &str = "seedfast-failures seedfast-regressions *.repro __pycache__ .pytest_cache .mypy_cache \
+    .ruff_cache .hypothesis .coverage .ipynb_checkpoints .eslintcache .nyc_output .phpunit.cache .phpunit.result.cache \
+    .rspec_status .DS_Store Thumbs.db .idea .*.sw? .#* #*# *~";
+/// Only the project and patterns leave these out. A directory that is named by itself may be a test's repository.
+pub(super) const REPOSITORIES: [&str; 3] = [".git", ".hg", ".jj"];
+const REPORT_MARKS: [&str; 2] = [r#"<testsuites name="seedfast""#, r#"name="generator" content="seedfast""#];
 const WILDCARDS: [char; 2] = ['*', '?'];
 
 type ReadFile = (Vec<u8>, Option<FileOrigin>);
@@ -167,10 +173,14 @@ fn walk(top: &Path, prefix: &str, steps: &[&str], is_project: bool, names: &mut 
     for entry in top.join(prefix).read_dir().into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
         let path = entry.path();
-        let is_volatile = || VOLATILE.iter().any(|volatile| matches(volatile, &name)) || is_output(&path);
+        let is_volatile = || {
+            VOLATILE.split(' ').any(|volatile| matches(volatile, &name))
+                || is_output(&path)
+                || (is_project && REPOSITORIES.contains(&&*name))
+        };
         // As in a shell, a wildcard does not match the dot that begins a name.
         let is_hidden = !steps.is_empty() && name.starts_with('.') && !step.starts_with('.');
-        if is_hidden || !matches(step, &name) || (is_project && is_volatile()) {
+        if is_hidden || !matches(step, &name) || (*step != name && is_volatile()) {
             continue;
         }
         if !path.is_dir() {
@@ -186,9 +196,14 @@ fn walk(top: &Path, prefix: &str, steps: &[&str], is_project: bool, names: &mut 
     }
 }
 
-/// Whether a campaign has saved its state in a directory.
-fn is_output(directory: &Path) -> bool {
-    std::fs::read_to_string(directory.join("campaign.json"))
+/// Whether Seedfast has written a report, or saved the state of a campaign in a directory.
+fn is_output(path: &Path) -> bool {
+    if path.extension().is_some_and(|end| end == "xml" || end == "html") && path.is_file() {
+        let mut head = [0; 200];
+        let length = File::open(path).and_then(|mut file| file.read(&mut head)).unwrap_or(0);
+        return REPORT_MARKS.iter().any(|mark| String::from_utf8_lossy(&head[..length]).contains(mark));
+    }
+    std::fs::read_to_string(path.join("campaign.json"))
         .is_ok_and(|state| state.contains("seedfast campaign, format"))
 }
 

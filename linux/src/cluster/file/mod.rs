@@ -4,6 +4,7 @@
 mod commands;
 mod compose;
 mod container;
+mod dotenv;
 mod files;
 mod host_names;
 mod judges;

@@ -1,10 +1,11 @@
 //! Shows the scenario's source the secrets that nodes can reach: declared ones, files of variables, and mounted files.
 
-use super::files::VOLATILE;
+use super::files::{REPOSITORIES, VOLATILE};
 use super::projects::is_installed;
 use crate::Cluster;
-use seedfast_campaign::scenario_files::{ScenarioSource, decode};
-use seedfast_containers::compose::{join_path, values_of_env_file};
+use seedfast_campaign::__private::decode_leniently;
+use seedfast_campaign::scenario_files::ScenarioSource;
+use seedfast_containers::compose::join_path;
 use seedfast_sim::__private::BTreeSet;
 use std::collections::VecDeque;
 use std::os::unix::fs::PermissionsExt;
@@ -19,8 +20,8 @@ const LONGEST_EXAMINED: u64 = 16 << 10;
 /// Conceals a file of variables, and the secrets among its values.
 pub(super) fn conceal_env_file(path: &str, source: &mut ScenarioSource) {
     source.conceal_file(path);
-    let text = source.fetch(path).ok().and_then(|bytes| decode(&bytes)).unwrap_or_default();
-    values_of_env_file(&text).iter().for_each(|(name, value)| source.conceal(Some(name), value));
+    let text = decode_leniently(&source.fetch(path).unwrap_or_default());
+    super::dotenv::readings(&text).iter().for_each(|(name, value)| source.conceal(Some(name), value));
 }
 
 /// Does so if the file, or the one to which it links, has a name like `.env`, `.env-prod`, `db.env` or `.envrc`.
@@ -28,7 +29,7 @@ pub(super) fn conceal_if_env_file(path: &str, source: &mut ScenarioSource) {
     let is_env_file = |path: &Path| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let is_sample = ["example", "sample", "template"].iter().any(|end| name.ends_with(end));
-        let has_name = name.ends_with(".env") || name.starts_with(".env");
+        let has_name = name.ends_with(".env") || name.starts_with(".env") || name == ".flaskenv";
         (has_name || path.iter().any(|step| step == ".envs")) && !is_sample
     };
     let on_machine = source.directory().join(path);
@@ -44,7 +45,7 @@ pub(super) fn conceal_secret(path: &str, source: &mut ScenarioSource) {
     let below = source.list(path).into_iter().flatten().map(|name| format!("{path}/{name}"));
     for file in below.chain([path.to_owned()]) {
         let bytes = source.fetch(&file).unwrap_or_default();
-        source.conceal(None, &decode(&bytes).unwrap_or_else(|| String::from_utf8_lossy(&bytes).into_owned()));
+        source.conceal(None, &decode_leniently(&bytes));
         source.conceal_file(&file);
     }
 }
@@ -69,7 +70,8 @@ pub(super) fn examine_mount(top: &str, source: &mut ScenarioSource) {
             let entries = on_machine.read_dir().into_iter().flatten().flatten();
             let names =
                 BTreeSet::from_iter(entries.map(|entry| entry.file_name().to_string_lossy().into_owned()));
-            let names = names.iter().filter(|name| !VOLATILE.contains(&name.as_str()));
+            let names =
+                names.iter().filter(|name| !VOLATILE.split(' ').chain(REPOSITORIES).any(|own| own == *name));
             waiting.extend(names.map(|name| join_path(&path, &format!("./{name}"))));
         }
     }
