@@ -60,7 +60,7 @@ struct RunningTest {
     end: Option<Nanos>,
     turns: u64,
     output: VecDeque<String>,
-    reports: Vec<String>,
+    reports: Vec<Vec<u8>>,
     verdict: Option<RunnerVerdict>,
 }
 
@@ -92,13 +92,13 @@ pub(crate) struct SuiteDriver {
 }
 
 impl ProgramDriver for SuiteDriver {
-    fn take_line(&self, line: &[u8]) -> bool {
-        let line = String::from_utf8_lossy(line.trim_ascii_end());
+    fn take_line(&self, bytes: &[u8]) -> bool {
+        let line = String::from_utf8_lossy(bytes.trim_ascii_end());
         let state = &mut *self.state.borrow_mut();
         if let Some(message) = HookMessage::parse(&line) {
             self.receive(state, message);
         } else if let Some(report) = state.test.reports.last_mut() {
-            report.extend([&*line, "\n"]);
+            report.extend(bytes);
         } else if !line.is_empty() {
             if let Some(message) = state.program.and_then(|_| binary_message(&line)) {
                 self.receive(state, message);
@@ -188,7 +188,7 @@ impl SuiteDriver {
             HookMessage::Begin => state.test.begin = Some(state.now),
             HookMessage::End => state.test.end = state.test.end.or(Some(state.now)),
             HookMessage::Verdict(verdict) => state.test.verdict = Some(verdict),
-            HookMessage::Report => state.test.reports.push(String::new()),
+            HookMessage::Report => state.test.reports.push(Vec::new()),
             HookMessage::Exit(status) => state.status = Some(status),
         }
     }

@@ -18,8 +18,9 @@ pub(super) fn quoted(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }
 
-/// Returns a name without the parameters and the number of the case, which Surefire reports but cannot select.
+/// Returns a name without the parameters and the number of the case, which Surefire and PHPUnit report.
 fn method_of(test: &str) -> &str {
+    let test = test.split(" with data set ").next().unwrap_or(test);
     test.split(['(', '{', '[']).next().unwrap_or(test)
 }
 
@@ -29,6 +30,8 @@ pub(super) fn selection(arguments: &[String], name: &str) -> String {
         return String::new();
     }
     let (class, test) = name.split_once(SEPARATOR).unwrap_or(("", name));
+    // jest-junit puts a space before a test that is in no group.
+    let test = test.trim_start();
     let method = method_of(test);
     let expand = |word: &String| {
         let parts =
@@ -41,7 +44,8 @@ pub(super) fn selection(arguments: &[String], name: &str) -> String {
 /// Whether the name in a report is that of a hook or of a whole class.
 fn is_setup(name: &str) -> bool {
     let Some((class, test)) = name.split_once(SEPARATOR) else { return true };
-    test == class
+    // jest-junit repeats every name as the class, and that has a space.
+    (test == class && !test.contains(' '))
         || [" hook", "setUp", "initializationError", "classMethod"].iter().any(|word| test.contains(word))
 }
 
@@ -60,38 +64,66 @@ pub(super) fn selected(mut cases: Vec<ReportedCase>, name: &str) -> Vec<Reported
 }
 
 #[cfg(not(feature = "cluster-file"))]
-pub(super) fn cases(_: &str) -> Result<Vec<ReportedCase>, String> {
+pub(super) fn cases(_: &[u8]) -> Result<Vec<ReportedCase>, String> {
     Err("JUnit XML needs the feature `images` of seedfast-host".to_owned())
 }
 
 #[cfg(feature = "cluster-file")]
-pub(super) fn cases(report: &str) -> Result<Vec<ReportedCase>, String> {
-    // Runners copy the colours of messages, which XML does not allow.
-    let report = report.replace(|c: char| c.is_control() && !c.is_whitespace(), "").replace("&#x1B;", "");
-    let document =
-        roxmltree::Document::parse(report.trim()).map_err(|why| format!("the report is not XML: {why}"))?;
-    Ok(document.descendants().filter(|node| node.has_tag_name("testcase")).map(case).collect())
+pub(super) fn cases(report: &[u8]) -> Result<Vec<ReportedCase>, String> {
+    super::xml::read(report, |all| {
+        all.descendants().filter(|node| node.has_tag_name("testcase")).map(case).collect()
+    })
 }
 
-/// Hides a method in messages and stacks if its name would count as the error of a fault, as `test_after_timeout` does.
+/// Returns the message of a failure, without the lines by which a runner introduces it.
 #[cfg(feature = "cluster-file")]
-fn without_method(text: String, method: &str) -> String {
-    if seedfast_campaign::__private::fault_mentions(method) == 0 {
-        return text;
+fn message<'a>(result: roxmltree::Node<'a, '_>, name: &str) -> &'a str {
+    // The converters for Go give every failure the same message.
+    let given = result.attribute("message").filter(|given| !["", "Failed"].contains(given));
+    let mut text = given.or(result.text()).unwrap_or_default().trim();
+    // Minitest begins with the kind of the result, and a line that names the test.
+    let heading = ["Failure:", "Error:"].into_iter().find_map(|word| text.strip_prefix(word));
+    if let Some((_, rest)) = heading.and_then(|rest| rest.split_once(&format!("#{name}"))) {
+        text = rest.strip_prefix(':').or(rest.split_once("]:").map(|split| split.1)).unwrap_or(text);
     }
-    let hide = |text: String, mark| text.replace(&format!("{mark}{method}"), &format!("{mark}<test>"));
-    ["#", ".", "`", " in "].into_iter().fold(text, hide)
+    // Go and PHPUnit name the test too.
+    while let Some((first, rest)) = text.split_once('\n')
+        && (first.starts_with("=== ") || first.contains(&format!("::{name}")))
+    {
+        text = rest;
+    }
+    text.trim()
+}
+
+/// Whether an error is the timeout of the runner itself. An assertion may have any message.
+#[cfg(feature = "cluster-file")]
+fn is_timeout(class: &str, message: &str) -> bool {
+    match class {
+        "org.junit.runners.model.TestTimedOutException" | "testTimeoutFailure" => true,
+        // Mocha, Jest, Vitest and pytest give it no class of its own.
+        "" | "Error" => {
+            ["Timeout of ", "thrown: \"Exceeded timeout of ", "Test timed out in ", "Failed: Timeout"]
+                .iter()
+                .any(|words| message.trim_start_matches("Error: ").starts_with(words))
+        }
+        _ => false,
+    }
 }
 
 #[cfg(feature = "cluster-file")]
 fn case(test: roxmltree::Node<'_, '_>) -> ReportedCase {
-    use TestEnding::{Failed, Raised, Skipped, TimedOut};
+    use TestEnding::{Failed, Passed, Raised, Skipped, TimedOut};
 
     let joined = |parts: [Option<&str>; 2], separator| {
         Vec::from_iter(parts.into_iter().flatten().filter(|part| !part.is_empty())).join(separator)
     };
-    let method = method_of(test.attribute("name").unwrap_or_default());
-    let mut verdict = RunnerVerdict::default();
+    // GoogleTest and CTest may state a result only here.
+    let ending = match &*test.attribute("status").unwrap_or_default().to_ascii_lowercase() {
+        "notrun" | "disabled" | "skipped" => Skipped,
+        "fail" | "failed" => Failed,
+        _ => Passed,
+    };
+    let mut verdict = RunnerVerdict { ending, ..RunnerVerdict::default() };
     let results = [
         ("failure", Failed),
         ("error", Raised),
@@ -102,19 +134,15 @@ fn case(test: roxmltree::Node<'_, '_>) -> ReportedCase {
     let result = results
         .into_iter()
         .find_map(|(tag, ending)| Some((test.children().find(|child| child.has_tag_name(tag))?, ending)));
-    if let Some((result, ending)) = result {
-        let message = result.attribute("message").or(result.text()).unwrap_or_default().trim();
-        // Minitest begins with the kind of the result, and a line that names the test.
-        let heading = ["Failure:", "Error:"].into_iter().find_map(|word| message.strip_prefix(word));
-        let named = heading.and_then(|rest| rest.split_once(&format!("#{}", test.attribute("name")?)));
-        let after_place =
-            named.and_then(|(_, rest)| rest.strip_prefix(':').or(rest.split_once("]:").map(|split| split.1)));
-        let message = after_place.map_or(message, str::trim);
-        let class = result.attribute("type").filter(|class| !message.starts_with(class));
-        // These are the words of Mocha, Jest, JUnit 4 and pytest.
-        let timeouts = ["Timeout of ", "Exceeded timeout of ", "test timed out after ", "Failed: Timeout"];
-        verdict.ending = if timeouts.iter().any(|words| message.contains(words)) { TimedOut } else { ending };
-        verdict.error = without_method(joined([class, Some(message)], ": "), method);
+    if test.children().any(|child| child.has_tag_name("skipped") && child.attribute("type") == Some("todo")) {
+        // Node reports the failure of an unfinished test too, but does not count it.
+        verdict.ending = Skipped;
+    } else if let Some((result, ending)) = result {
+        let message = message(result, test.attribute("name").unwrap_or_default());
+        let class = result.attribute("type").unwrap_or_default();
+        verdict.ending = if ending != Skipped && is_timeout(class, message) { TimedOut } else { ending };
+        verdict.error =
+            joined([Some(class).filter(|class| !message.starts_with(class)), Some(message)], ": ");
         verdict.line = joined([test.attribute("file"), test.attribute("line")], ":");
     }
     let texts = test.descendants().filter(roxmltree::Node::is_text).filter_map(|text| text.text());
@@ -122,18 +150,6 @@ fn case(test: roxmltree::Node<'_, '_>) -> ReportedCase {
     ReportedCase {
         name: joined([test.attribute("classname"), test.attribute("name")], SEPARATOR),
         verdict,
-        output: without_method(output, method),
-    }
-}
-
-#[cfg(all(test, feature = "cluster-file"))]
-mod tests {
-    #[test]
-    fn the_name_of_a_test_is_not_taken_for_the_error_of_a_fault() {
-        let report = r#"<testcase classname="A" name="test_no_connection_error">
-            <failure message="Failure:&#10;A#test_no_connection_error [a.rb:3]:&#10;Expected: 1">
-            a.rb:3:in `test_no_connection_error'</failure></testcase>"#;
-        let case = super::cases(report).unwrap().remove(0);
-        assert_eq!([case.verdict.error, case.output], ["Expected: 1", "a.rb:3:in `<test>'"]);
+        output,
     }
 }

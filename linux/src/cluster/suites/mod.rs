@@ -10,6 +10,8 @@ pub(super) mod compiled;
 mod driver;
 mod junit;
 mod verdicts;
+#[cfg(feature = "cluster-file")]
+mod xml;
 
 pub(crate) use baselines::{DrawnTests, SuiteBaselines};
 pub(crate) use driver::SuiteDriver;
