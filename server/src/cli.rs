@@ -7,7 +7,7 @@ use crate::offline;
 use crate::record;
 use crate::security::SecurityOptions;
 use crate::size;
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, Parser, Subcommand, ValueEnum};
 use seedfast_core::NodeId;
 use seedfast_core::groups::MAX_GROUPS;
 use seedfast_core::paxos::NEWEST_VERSION;
@@ -240,6 +240,9 @@ pub(crate) struct Serve {
     /// Take over from leaders with a lower priority, 0 to 255 [default: 0, and 1 in an equal share of several groups]
     #[arg(long, value_name = "N")]
     pub(crate) priority: Option<u8>,
+    /// Whether a state that is outvoted, or damaged in memory, is replaced without waiting for SEEDFAST ADOPT
+    #[arg(long, value_name = "MODE", value_enum, default_value_t)]
+    pub(crate) repair: RepairMode,
     /// Whether to connect to the other replicas over RDMA
     #[arg(long, value_name = "WHEN", value_enum, default_value_t)]
     pub(crate) rdma: crate::security::RdmaUse,
@@ -262,6 +265,14 @@ pub(crate) struct Serve {
     pub(crate) log: LogOptions,
     #[command(flatten)]
     pub(crate) security: SecurityOptions,
+}
+
+/// Who starts a repair.
+#[derive(Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
+pub(crate) enum RepairMode {
+    #[default]
+    Automatic,
+    Manual,
 }
 
 /// The arguments of `local`.

@@ -99,6 +99,7 @@ mod member;
 mod monitor;
 mod offline;
 mod peers;
+mod preserved;
 mod program;
 mod readiness;
 mod record;

@@ -77,7 +77,8 @@ impl Monitor {
         service.set_precondition(move || monitor.check_member());
         let monitor = self.clone();
         service.set_ready(move || {
-            monitor.replicas.iter().try_for_each(|replica| replica.check_lag(monitor.runtime.now()))
+            monitor.replicas.iter().try_for_each(|replica| replica.check_lag(monitor.runtime.now()))?;
+            monitor.replicas.iter().try_for_each(SharedReplica::check_peers)
         });
         let monitor = self.clone();
         service.add_operation(
@@ -335,6 +336,9 @@ impl Monitor {
             "the replica starts"
         );
         log_write_strategy(identity.journal_bytes(), *means);
+        if self.replicas.iter().any(capacity::lacks_sizes) {
+            warn!("{}", capacity::LACKS_SIZES);
+        }
         let abilities = runtime.abilities();
         info!("the ring has {abilities}");
         let lacks = [

@@ -5,7 +5,7 @@
 //! a much longer one, so that readiness does not flap.
 
 use seedfast_core::paxos::{Members, QuarantineCause, ReplicaProgress, Slot};
-use seedfast_core::{Duration, Instant, NodeId};
+use seedfast_core::{Duration, Instant, NodeId, PeerSet};
 
 /// Maximum lag with which a replica becomes ready: the shortest election timeout.
 const CLOSE: Duration = Duration::from_millis(300);
@@ -97,9 +97,27 @@ pub(crate) fn check_member(
     }
 }
 
-/// Returns why a quarantined replica is not ready.
-pub(crate) fn quarantined(cause: QuarantineCause) -> String {
-    format!("the replica is quarantined and has no state, because {cause}: it waits for a peer that has one")
+/// Checks that a stop would not leave a majority that needs one of the `stateless` voters. They trim no log, so writes
+/// would stall when it is full (I55).
+///
+/// # Errors
+/// A sentence that names them.
+pub(crate) fn check_peers(voters: PeerSet, stateless: PeerSet) -> Result<(), String> {
+    if stateless.is_empty() || voters.len() - stateless.len() > voters.majority() {
+        return Ok(());
+    }
+    let ids: Vec<_> = stateless.iter().map(|peer| peer.0.to_string()).collect();
+    Err(format!(
+        "replica {} has no state, so stopping another one would stall writes: repair it first",
+        ids.join(" and ")
+    ))
+}
+
+/// Returns why a quarantined replica is not ready. `obstacle` is what prevents an automatic repair.
+pub(crate) fn quarantined(cause: QuarantineCause, obstacle: Option<&str>) -> String {
+    let awaited =
+        obstacle.map_or("a peer that has one".into(), |why| format!("SEEDFAST ADOPT, because {why}"));
+    format!("the replica is quarantined and has no state, because {cause}: it waits for {awaited}")
 }
 
 /// Why a removed replica is not ready.

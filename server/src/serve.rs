@@ -225,7 +225,7 @@ async fn node(
         )?);
         replicas.push(shared);
     }
-    let admin = Admin::new(&runtime, &clients, &replicas, &roster, *id, options.priority);
+    let admin = Admin::new(&runtime, &clients, &replicas, &roster, *id, &options);
     let monitor = Rc::new(Monitor {
         runtime: runtime.clone(),
         replicas,
@@ -238,6 +238,7 @@ async fn node(
     });
     monitor.register(&service);
     admin.register(&service);
+    admin.supervise_repairs(options.repair);
     runtime.spawn(admin.clone().keep_priorities());
     runtime.spawn(monitor.clone().record_upgrade(data.clone()));
     monitor.introduce(&here.to_string(), &own);

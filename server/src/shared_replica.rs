@@ -1,6 +1,7 @@
 //! The replica of one group, shared between its driver and code that reads its state between two turns.
 
 use crate::machine::of_store;
+use crate::preserved::RepairReport;
 use crate::readiness::{self, LagMeter};
 use crate::roster::{self, Roster};
 use crate::unfinished::GroupProgress;
@@ -9,7 +10,7 @@ use seedfast_core::paxos::{ClockStatus, Members, QuarantineCause, Replica, Repli
 use seedfast_core::{Duration, GroupId, Input, Instant, NodeId, Now, Outbox, Process};
 use seedfast_kv::Store;
 use seedfast_kv::server::RespService;
-use std::cell::{Cell, Ref, RefCell};
+use std::cell::{Cell, Ref, RefCell, RefMut};
 use std::rc::Rc;
 use tracing::{info, warn};
 
@@ -37,6 +38,9 @@ struct ServedReplica {
     now: Cell<Now>,
     /// The cause of a present or recent quarantine, and when it ended.
     quarantine: Cell<Option<(QuarantineCause, Option<Instant>)>>,
+    /// Number of quarantines that have begun in this run.
+    quarantines: Cell<u64>,
+    repairs: RefCell<RepairReport>,
 }
 
 impl SharedReplica {
@@ -58,6 +62,8 @@ impl SharedReplica {
             lag: RefCell::default(),
             now: Cell::default(),
             quarantine: Cell::new(None),
+            quarantines: Cell::new(0),
+            repairs: RefCell::default(),
         }))
     }
 
@@ -121,7 +127,8 @@ impl SharedReplica {
         let (replica, recent) = (self.get(), &self.0.quarantine);
         match (replica.quarantine(), recent.get()) {
             (Some(cause), before) if before != Some((cause, None)) => {
-                warn!(group = self.label(), "{}", readiness::quarantined(cause));
+                warn!(group = self.label(), "{}", readiness::quarantined(cause, None));
+                self.0.quarantines.set(self.quarantines() + 1);
                 recent.set(Some((cause, None)));
             }
             // A replica that has halted reports no quarantine either.
@@ -139,12 +146,38 @@ impl SharedReplica {
         self.0.quarantine.get().map(|(cause, _)| cause)
     }
 
+    /// Number of quarantines that have begun in this run.
+    pub(crate) fn quarantines(&self) -> u64 {
+        self.0.quarantines.get()
+    }
+
+    /// Borrows the report on the repairs.
+    pub(crate) fn repairs(&self) -> RefMut<'_, RepairReport> {
+        self.0.repairs.borrow_mut()
+    }
+
+    /// Checks that a majority would still have a state without one more voter.
+    ///
+    /// # Errors
+    /// Which voters have none.
+    pub(crate) fn check_peers(&self) -> Result<(), String> {
+        let replica = self.get();
+        let Some(members) = replica.members() else { return Ok(()) };
+        // Under an older leader, no comparison may come that shows the end of a repair.
+        if replica.leader().and_then(|leader| replica.version_of(leader)).is_some_and(|version| version < 4) {
+            return Ok(());
+        }
+        readiness::check_peers(members.voters, replica.stateless_peers()).map_err(|why| self.labelled(&why))
+    }
+
     /// Checks that the replica is not quarantined.
     ///
     /// # Errors
     /// Why it is.
     pub(crate) fn check_state(&self) -> Result<(), String> {
-        self.get().quarantine().map_or(Ok(()), |cause| Err(readiness::quarantined(cause)))
+        self.get()
+            .quarantine()
+            .map_or(Ok(()), |cause| Err(readiness::quarantined(cause, self.repairs().obstacle.as_deref())))
     }
 
     /// Halts if this replica has refused a command that `peer` executes. Their states would differ, and release 0.1.2

@@ -56,7 +56,7 @@ pub trait StateMachine: Sized {
     fn digest(&self) -> u64;
 
     /// Returns whether the state contradicts its digest, as after a bit has flipped in memory. The replica asks at each
-    /// snapshot, and then fetches the state of a peer instead of storing this one. A machine that updates its digest with
+    /// snapshot and scrub, and then fetches the state of a peer instead of storing this one. A machine that updates its digest with
     /// each command should compute it anew here, because such a digest does not change with the damage.
     fn is_damaged(&self) -> bool {
         false

@@ -9,8 +9,14 @@
 //! reason for a refusal as a sentence; the status is [`Status::Overloaded`] if the request may succeed in a moment.
 //! The leader drops an accepted removal unless a majority of the remaining voters then votes for a new proposal.
 //!
-//! `adopt N` gets the same responses, from any replica. It [quarantines](super::QuarantineCause) that replica until it
-//! has the state of voter `N`. With its own id, a quarantined replica uses its stored state again from its next start on.
+//! The commands for a [quarantine](super::QuarantineCause) get the same responses, from any replica:
+//!
+//! | command | effect |
+//! |---|---|
+//! | `repair` | a replica that [awaits it](super::Replica::awaits_repair) fetches the state of a peer. Copy its device first |
+//! | `repair manually` | in this incarnation, a replica with damaged memory awaits `repair` too |
+//! | `adopt N` | once voter `N` has replied, the replica responds, discards its state and fetches that one |
+//! | `adopt` with its own id | a quarantined replica uses its stored state again from its next start on |
 
 use super::Slot;
 use super::acceptor::Acceptor;
@@ -96,9 +102,21 @@ impl fmt::Display for Control {
     }
 }
 
-/// Returns the replica that `text` names, if it is the command `adopt N`.
-pub(crate) fn source_to_adopt(text: &[u8]) -> Option<NodeId> {
-    core::str::from_utf8(text).ok()?.strip_prefix("adopt ")?.parse().ok().map(NodeId)
+/// A command for a quarantine.
+pub(crate) enum RepairCommand {
+    Repair,
+    Manual,
+    Adopt(NodeId),
+}
+
+impl RepairCommand {
+    pub(crate) fn parse(text: &[u8]) -> Option<Self> {
+        Some(match core::str::from_utf8(text).ok()? {
+            "repair" => RepairCommand::Repair,
+            "repair manually" => RepairCommand::Manual,
+            text => RepairCommand::Adopt(NodeId(text.strip_prefix("adopt ")?.parse().ok()?)),
+        })
+    }
 }
 
 pub(crate) fn waiter(command: &ControlCommand) -> Waiter {
@@ -119,9 +137,13 @@ pub(crate) fn run(
     turn: &mut Turn<'_>,
 ) {
     if let Some(change) = MemberChange::parse(&command.bytes) {
-        if removes_last_state(paxos, &change) {
-            let why = b"all other voters are quarantined: wait until one of them is repaired";
-            return waiter(command).respond(Status::Malformed, paxos.leader, why, turn.out);
+        if removes_needed_state(paxos, turn.now, &change) {
+            let why =
+                b"too few voters that run and have a state would remain: repair or start the others first";
+            // A rejected state may wait for an operator. Any other is repaired in a moment.
+            let is_lasting = !paxos.digests.standing.quarantined.is_empty();
+            let status = if is_lasting { Status::Malformed } else { Status::Overloaded };
+            return waiter(command).respond(status, paxos.leader, why, turn.out);
         }
         return at_leader(command, paxos, turn.out, |leader, acceptor, versions| {
             change_members(leader, acceptor, versions, turn.now, change)
@@ -156,11 +178,14 @@ pub(crate) fn run(
     waiter(command).respond(status, paxos.leader, &applied.0.to_le_bytes(), turn.out);
 }
 
-/// Whether only quarantined voters would remain. They respond like any other, but none of them could lead.
-fn removes_last_state(paxos: &Paxos, change: &MemberChange) -> bool {
-    let MemberChange::Remove(node) = *change else { return false };
-    let remaining = paxos.acceptor.members.voters.without(node);
-    !remaining.is_empty() && remaining.and(paxos.digests.standing.quarantined) == remaining
+/// Whether a healthy voter is to go although the next majority would need one without a state (I55). That responds like
+/// any other, but cannot lead, and votes only until its log is full.
+fn removes_needed_state(paxos: &Paxos, now: Now, change: &MemberChange) -> bool {
+    let (&MemberChange::Remove(node), Role::Leader(leader)) = (change, &paxos.role) else { return false };
+    let voters = paxos.acceptor.members.voters;
+    let (stateless, silent) = (paxos.digests.stateless.and(voters), leader.silent(&paxos.acceptor, now));
+    let healthy = PeerSet(voters.0 & !stateless.0 & !silent.0);
+    !stateless.is_empty() && healthy.contains(node) && healthy.len() <= voters.without(node).majority()
 }
 
 fn change_members(

@@ -7,6 +7,7 @@
 
 use super::Slot;
 use super::acceptor::Acceptor;
+use super::forks::{LogCheck, send_log};
 use super::member_limits::MemberLimits;
 use super::standing::Standing;
 use super::wire::{DigestFrame, DigestPurpose};
@@ -43,6 +44,11 @@ pub(crate) struct DigestCheck {
     /// The peers that were sent the votes of the majority since this replica's last report.
     informed: PeerSet,
     pub(crate) standing: Standing,
+    /// The peers that have asked for a state, for whatever cause, and have reported no digest since.
+    pub(crate) stateless: PeerSet,
+    /// The peers that have offered a snapshot or named witnesses since an operator's last choice.
+    pub(crate) suppliers: PeerSet,
+    pub(crate) logs: LogCheck,
 }
 
 impl DigestCheck {
@@ -58,36 +64,23 @@ impl DigestCheck {
         self.heartbeats = (self.heartbeats + 1) % HEARTBEATS;
         let peers = acceptor.members.all().without(acceptor.me);
         if self.heartbeats == 0 && acceptor.has_state && !peers.is_empty() {
-            let (address, sender, digest) = (acceptor.address(), acceptor.me, machine.digest());
-            DigestFrame {
-                address,
-                sender,
-                slot,
-                digest,
-                purpose: DigestPurpose::Compare,
-                area: limits.next_area(acceptor),
-                window: limits.window,
-            }
-            .send(peers, out);
+            let (digest, area, window) = (machine.digest(), limits.next_area(acceptor), limits.window);
+            send_log(acceptor, acceptor.log.base()..slot, peers, out);
+            DigestFrame { area, window, ..plain_frame(acceptor, DigestPurpose::Compare, slot, digest) }
+                .send(peers, out);
             self.report(acceptor, slot, digest, out);
         }
     }
 
-    /// Processes a frame of [its kind](DigestFrame::KIND). One that is not from a member of this group is ignored.
+    /// Processes a frame of another member.
     pub(crate) fn receive(
         &mut self,
         acceptor: &Acceptor,
         limits: &mut MemberLimits,
-        from: NodeId,
-        frame: &[u8],
+        frame: DigestFrame,
         out: &mut Outbox,
     ) -> Option<Slot> {
-        let frame = DigestFrame::decode(frame).ok()?;
-        let (own, theirs) = (acceptor.address(), frame.address);
-        let is_peer = acceptor.members.all().without(acceptor.me).iter().any(|member| member == from);
-        if !is_peer || frame.sender != from || (theirs.cluster, theirs.group) != (own.cluster, own.group) {
-            return None;
-        }
+        let from = frame.sender;
         if frame.purpose.has_limits() {
             limits.note(acceptor, &frame);
         }
@@ -115,8 +108,11 @@ impl DigestCheck {
                 DigestFrame { window, ..plain_frame(acceptor, DigestPurpose::Witnesses, frame.slot, 0) }
                     .send(PeerSet::one(from), out);
             }
-            DigestPurpose::Witnesses => self.standing.note_witnesses(from, frame.slot, PeerSet(frame.window)),
-            DigestPurpose::Area | DigestPurpose::Doubt => {}
+            DigestPurpose::Witnesses => {
+                self.suppliers = self.suppliers.with(from);
+                self.standing.note_witnesses(from, frame.slot, PeerSet(frame.window));
+            }
+            _ => {}
         }
         None
     }
@@ -184,6 +180,7 @@ impl DigestCheck {
     fn record(&mut self, frame: &DigestFrame) {
         let DigestFrame { sender, slot, digest, purpose, .. } = *frame;
         self.standing.quarantined = self.standing.quarantined.without(sender);
+        self.stateless = self.stateless.without(sender);
         let reports = self.reports.entry(sender).or_default();
         // An idle group compares the same slot again and again, and a state can change without a slot.
         let earlier = reports.iter().position(|report| report.slot == slot).and_then(|at| reports.remove(at));
@@ -244,8 +241,22 @@ impl DigestCheck {
     }
 }
 
+/// Decodes a frame of [its kind](DigestFrame::KIND), unless it is not from another member of this group.
+pub(crate) fn frame_of_peer(acceptor: &Acceptor, from: NodeId, frame: &[u8]) -> Option<DigestFrame> {
+    let frame = DigestFrame::decode(frame).ok()?;
+    let (own, theirs) = (acceptor.address(), frame.address);
+    let is_peer = acceptor.members.all().without(acceptor.me).iter().any(|member| member == from);
+    (is_peer && frame.sender == from && (theirs.cluster, theirs.group) == (own.cluster, own.group))
+        .then_some(frame)
+}
+
 /// Returns a frame without limits.
-fn plain_frame(acceptor: &Acceptor, purpose: DigestPurpose, slot: Slot, digest: u64) -> DigestFrame {
+pub(crate) fn plain_frame(
+    acceptor: &Acceptor,
+    purpose: DigestPurpose,
+    slot: Slot,
+    digest: u64,
+) -> DigestFrame {
     let (address, sender) = (acceptor.address(), acceptor.me);
     DigestFrame { address, sender, slot, digest, purpose, area: (sender, 0), window: 0 }
 }

@@ -61,7 +61,7 @@ impl Cell {
     }
 
     /// Returns how many bytes these values take as records of the journal.
-    fn record_bytes(&self) -> u64 {
+    pub(crate) fn record_bytes(&self) -> u64 {
         let record = |value: &Value| vote_of(Some(value.bytes.len()));
         let vote = if self.ballot == Ballot::ZERO { 0 } else { record(&self.vote) };
         vote + self.learned().map_or(0, record)

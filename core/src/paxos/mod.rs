@@ -20,6 +20,7 @@ mod election;
 mod ended;
 mod follower;
 mod follower_reads;
+mod forks;
 mod gather;
 mod grantor;
 mod leader;
@@ -39,6 +40,7 @@ mod quarantine;
 mod quota;
 mod reconfigure;
 mod region;
+mod repairs;
 mod replica;
 mod requests;
 mod restart;
@@ -75,9 +77,14 @@ pub use versions::{FIRST_VERSION, NEWEST_VERSION};
 
 #[doc(hidden)]
 pub mod __private {
+    /// Whether `text` is one of the commands that steer a repair.
+    pub fn is_repair_command(text: &[u8]) -> bool {
+        super::control::RepairCommand::parse(text).is_some()
+    }
+
     pub use super::rewind::{latest_timestamp, rewind_snapshot};
     pub use super::sessions::flip_session_bit;
-    pub use super::standing::{stored_epoch, stored_trust, stores_dispute};
+    pub use super::standing::{stored_epoch, stored_trust, stores_dispute, stores_quarantine};
 }
 
 /// A ballot: a round and the node that owns it, in one number that orders them. `Ballot(0)` is below every real one.

@@ -194,6 +194,22 @@ impl<M: ChunkedMachine> Replica<M> {
         Some(paxos.digests.standing.quarantine.unwrap_or(QuarantineCause::DamagedSnapshot))
     }
 
+    /// Whether the replica is quarantined, and keeps its stored state until it gets [the command](control) `repair`.
+    pub fn awaits_repair(&self) -> bool {
+        self.paxos().is_some_and(|paxos| paxos.digests.standing.is_held)
+    }
+
+    /// The other voters that have asked for a state, and have reported none since. They vote until their logs are full.
+    pub fn stateless_peers(&self) -> PeerSet {
+        self.paxos()
+            .map_or(PeerSet::EMPTY, |paxos| paxos.digests.stateless.and(paxos.acceptor.members.voters))
+    }
+
+    /// The last peer whose log differed from this one at a decided slot, and when this incarnation found that.
+    pub fn log_conflict(&self) -> Option<(NodeId, Instant)> {
+        self.paxos()?.digests.logs.conflict
+    }
+
     /// The first slot that this incarnation applied with a command that the group's version still lacks, and that
     /// release 0.1.2 would execute. It was refused.
     pub fn first_refused_slot(&self) -> Option<Slot> {

@@ -13,6 +13,7 @@ use super::members::Members;
 use super::observe::{Observation, VoteSeen, observe};
 use super::protocol::Paxos;
 use super::region::Region;
+use super::repairs::RepairRequests;
 use super::running::Running;
 use super::service::Service;
 use super::snapshots::{DecodedPieces, Snapshots};
@@ -166,7 +167,7 @@ impl Restart {
         storage.begin_epoch(acceptor.members.epoch);
         out.sometimes(matches!(restored.snapshot, SnapshotFound::Damaged(_)), "snapshot-lost");
         let is_whole = matches!(restored.snapshot, SnapshotFound::Whole(_));
-        let snapshots = Snapshots::new(first, snapshot.filter(|_| is_whole && !standing.is_rejected()));
+        let snapshots = Snapshots::new(now, first, snapshot.filter(|_| is_whole && !standing.is_rejected()));
         let mut paxos = Paxos::new(started, acceptor, Versions::new(settings), &start.entropy);
         paxos.region = region;
         paxos.digests.standing = standing;
@@ -179,7 +180,13 @@ impl Restart {
         });
         paxos.announce_members(out);
         storage.observe_durable(out);
-        Ok(Running { paxos, storage, snapshots, effects: Effects::default() })
+        Ok(Running {
+            paxos,
+            storage,
+            snapshots,
+            effects: Effects::default(),
+            repairs: RepairRequests::default(),
+        })
     }
 }
 

@@ -2,16 +2,19 @@
 //! everything that follows from it is done.
 
 use super::Slot;
-use super::control;
+use super::control::{self, RepairCommand};
 use super::ended::HaltReason;
 use super::observe::{Observation, observe};
 use super::protocol::{Paxos, Role};
+use super::quarantine::QuarantineCause;
+use super::repairs::RepairRequests;
 use super::requests::request;
 use super::service::{Service, Waiter};
 use super::snapshots::Snapshots;
 use super::storage::Storage;
 use super::timer::Timer;
 use super::turn::{Effects, StorageTurn, Turn};
+use super::versions::WITH_CLOCKS;
 use super::wire::{ClockFrame, DigestFrame, FrameError, Message, epoch_of};
 use crate::buffer::Buffer;
 use crate::client::Status;
@@ -33,6 +36,7 @@ pub(crate) struct Running {
     pub(crate) snapshots: Snapshots,
     /// The effects of the protocol's last step. They are kept here so that their memory is reused.
     pub(crate) effects: Effects,
+    pub(crate) repairs: RepairRequests,
 }
 
 /// Inputs.
@@ -50,6 +54,9 @@ impl Running {
     ) -> Result<(), HaltReason> {
         let ends_burst = matches!(input, Input::EndOfBurst);
         self.on_input(service, now, input, out)?;
+        if self.repairs.adoption.is_some() {
+            self.finish_adoption(service, now, out);
+        }
         self.follow_up(service, now, out)?;
         if !self.paxos.supports_version() {
             return Err(HaltReason::Version(self.paxos.versions.current));
@@ -73,20 +80,11 @@ impl Running {
         input: Input,
         out: &mut Outbox,
     ) -> Result<(), HaltReason> {
-        let Running { paxos, storage, snapshots, effects } = self;
+        let Running { paxos, storage, snapshots, effects, .. } = self;
         let turn = &mut StorageTurn { now, storage, effects, out };
         match input {
             Input::Receive { from, kind: DigestFrame::KIND, frame, .. } => {
-                let Paxos { acceptor, digests, limits, .. } = paxos;
-                let reported = digests.receive(acceptor, limits, from, &frame, turn.out);
-                limits.pass_on(acceptor, turn.out);
-                limits.apply(acceptor, &mut snapshots.quota, &mut turn.storage.reservation);
-                let compared =
-                    digests.compare(acceptor, limits, &service.machine, service.applied(), turn.out);
-                snapshots.wake();
-                for slot in reported.into_iter().chain(compared) {
-                    self.judge_state(service, now, slot, out);
-                }
+                self.on_digest_frame(service, now, from, &frame, out);
             }
             Input::Receive { from, kind: ClockFrame::KIND, frame, .. } => {
                 paxos.acceptor.on_clock_frame(now, from, &frame, turn.out);
@@ -115,8 +113,8 @@ impl Running {
             },
             Input::Completed { op, result } => return completed(paxos, snapshots, turn, op, result),
             Input::Start(_) => panic!("the driver started a replica that is already running"),
-            Input::Control(command) => match control::source_to_adopt(&command.bytes) {
-                Some(source) => self.adopt(service, now, source, control::waiter(&command), out),
+            Input::Control(command) => match RepairCommand::parse(&command.bytes) {
+                Some(repair) => self.steer_repair(now, repair, control::waiter(&command), out),
                 None => turn.step(|turn| control::run(&command, paxos, snapshots, service.applied(), turn)),
             },
             Input::EndOfBurst => {
@@ -127,10 +125,14 @@ impl Running {
                 // to the journal, so recovery finds a value for every slot of the prefix (I3).
                 let acceptor = &paxos.acceptor;
                 let needed = if paxos.region.is_some() { acceptor.members.first } else { Slot(0) };
+                if snapshots.quota.misfits > 0 {
+                    turn.compact(acceptor);
+                }
                 turn.maintain_journal(acceptor, needed);
                 // No record may state the prefix of an installed snapshot before its note.
                 let decided = if turn.effects.installed.is_some() { Slot(0) } else { acceptor.log.decided() };
                 let ended = turn.storage.end_burst(now, decided, &acceptor.config, turn.out);
+                snapshots.scrub(paxos, service, now);
                 return ended.map_err(|_| HaltReason::Full);
             }
             Input::Landed { .. } => paxos.note_remote_writes(),
@@ -162,6 +164,7 @@ fn on_timer(paxos: &mut Paxos, service: &Service<impl ChunkedMachine>, turn: &mu
     let machine = &service.machine;
     if timer == Timer::Heartbeat {
         paxos.digests.on_heartbeat(&paxos.acceptor, &mut paxos.limits, machine, service.applied(), turn.out);
+        paxos.refute_follower(turn.now, turn.out);
     }
     paxos.on_timer(turn, timer);
     if let (Timer::Heartbeat, Role::Leader(leader)) = (timer, &mut paxos.role)
@@ -232,13 +235,24 @@ fn receive(
     match checked.and_then(|message| paxos.check(from, frame, message).map(|()| message)) {
         // Snapshots contain only decided values, so these three messages need no ballot. They are processed in every
         // role, and also by a replica that must not vote (I20).
-        Ok(&Message::Snapshot(offer)) => snapshots.on_offer(paxos, turn, from, offer),
+        Ok(&Message::Snapshot(offer)) => {
+            paxos.digests.suppliers = paxos.digests.suppliers.with(from);
+            // A leader that was succeeded finds that out by itself. Any other would lose its writes to another history (I54).
+            if !matches!(&paxos.role, Role::Leader(leader) if leader.is_overtaken(&paxos.acceptor, offer.decided))
+            {
+                snapshots.on_offer(paxos, turn, from, offer);
+            }
+        }
         Ok(&Message::Fetch(fetch)) => snapshots.on_fetch(paxos, turn, from, fetch),
         Ok(Message::Piece(piece)) => snapshots.on_piece(turn.now, from, piece.clone()),
         Ok(message) => {
             // A peer that fetched this node's snapshot now needs the slots after it, so they must not be trimmed yet.
             if let Message::CatchUp(request) = *message {
                 snapshots.note_catch_up(paxos, turn.now, from, request);
+                // An older release reports no digest that would end this.
+                let is_stateless = request.stateless && paxos.versions.of(from) >= Some(WITH_CLOCKS);
+                let others = paxos.digests.stateless.without(from);
+                paxos.digests.stateless = if is_stateless { others.with(from) } else { others };
             }
             turn.step(|turn| paxos.on_message(turn, from, message));
             paxos.limits.report(&paxos.acceptor, from, turn.out);
@@ -296,7 +310,7 @@ impl Running {
     /// Enters a configuration that was decided, and does what the protocol requested of the other parts.
     #[inline(never)]
     fn run_tasks<M: ChunkedMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
-        let Running { paxos, storage, snapshots, effects } = self;
+        let Running { paxos, storage, snapshots, effects, .. } = self;
         if let Some(next) = paxos.acceptor.log.reached.take() {
             if paxos.acceptor.is_later(&next) {
                 storage.begin_epoch(next.epoch);
@@ -377,7 +391,7 @@ impl Running {
 
     /// Starts a snapshot of the current state if one is due.
     fn take_snapshot<M: ChunkedMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
-        let Running { paxos, storage, snapshots, effects } = self;
+        let Running { paxos, storage, snapshots, effects, .. } = self;
         let turn = &mut StorageTurn { now, storage, effects, out };
         if snapshots.is_due(paxos, turn, service.applied()) {
             let head = service.head();
@@ -397,10 +411,13 @@ impl Running {
         // A snapshot can become due without a newly applied slot: because a peer or an operator requested it, or
         // because the delay after one that did not fit has passed.
         self.take_snapshot(service, now, out);
-        let Running { paxos, storage, snapshots, effects } = self;
+        let Running { paxos, storage, snapshots, effects, .. } = self;
         let installed = snapshots.step(paxos, service, &mut StorageTurn { now, storage, effects, out });
         if core::mem::take(&mut snapshots.found_damage) {
-            self.on_damaged_memory(service, now, out)?;
+            if paxos.acceptor.config.peers(paxos.acceptor.me).is_empty() {
+                return Err(HaltReason::DamagedMemory);
+            }
+            self.quarantine(service, now, QuarantineCause::DamagedMemory, out);
         }
         // Installing a fetched snapshot ends this node's leadership. As in `follow_up`, its clients get their responses
         // before later slots are applied.
@@ -422,7 +439,7 @@ impl Running {
     /// Serves the reads that a quorum has confirmed, up to the limit of one burst.
     #[inline(never)]
     fn serve_reads<M: ChunkedMachine>(&mut self, service: &mut Service<M>, now: Now, out: &mut Outbox) {
-        let Running { paxos, storage, snapshots, effects } = self;
+        let Running { paxos, storage, snapshots, effects, .. } = self;
         let turn = &mut StorageTurn { now, storage, effects, out };
         if let Role::Leader(leader) = &paxos.role
             && service.reads() > 0

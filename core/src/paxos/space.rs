@@ -12,7 +12,7 @@
 
 use super::acceptor::Acceptor;
 use super::config::Config;
-use super::log::Log;
+use super::log::{Cell, Log};
 use super::storage::{AcceptorRecord, Storage, vote_of};
 use super::turn::{StorageTurn, Turn};
 use super::{Ballot, Slot};
@@ -36,6 +36,8 @@ pub(crate) struct Reservation {
     /// The smallest [`window`](Self::window) of the members. Followers would refuse what a leader proposes beyond it, until
     /// those slots are the first open ones, and the group would decide one slot for each retransmission.
     pub(crate) smallest_window: u64,
+    /// The sixteenths of the ring that were in use when a [compaction](StorageTurn::compact) was last found useless.
+    too_dense_at: u64,
 }
 
 /// Returns how many bytes a command leaves free, so that its slot can be completed by another leader.
@@ -73,7 +75,7 @@ impl Reservation {
         let batch = whole_units((config.least_ring_bytes(layout).min(layout.lap()) - layout.segment) / 8);
         let ahead = whole_units((layout.lap() - layout.segment - 6 * batch) / 4);
         let one_sided = if has_region { ahead / 2 } else { 0 };
-        Reservation { batch, ahead, one_sided, smallest_window: ahead - one_sided }
+        Reservation { batch, ahead, one_sided, smallest_window: ahead - one_sided, too_dense_at: 0 }
     }
 
     /// Returns how many bytes the open slots after the first one may take.
@@ -246,14 +248,44 @@ impl StorageTurn<'_> {
             );
             return;
         }
+        self.rewrite_from(acceptor, decided, open);
+    }
+
+    /// Replaces the log by the records of all slots after the snapshot, if that frees space. It is for a replica that cannot
+    /// take another snapshot: a command that came alone has taken a whole sector, and the log has to last for thousands (I53).
+    #[cold]
+    pub(crate) fn compact(&mut self, acceptor: &Acceptor) {
+        let (log, journal) = (&acceptor.log, &self.storage.journal);
+        let first = Slot(journal.snapshot().map_or(0, |snapshot| snapshot.slot));
+        let ((used, lap), layout) = (journal.log_used(), journal.layout());
+        let sixteenths = 16 * used / lap;
+        // The sum below visits every slot, so it is not repeated in each burst.
+        let is_due = sixteenths >= 8 && sixteenths != self.storage.reservation.too_dense_at;
+        if !is_due || !acceptor.has_state || first >= log.decided() || !journal.may_rewrite() {
+            return;
+        }
+        let bytes = log.range(first, log.end()).map(Cell::record_bytes).sum();
+        if used > layout.segment + 2 * layout.padded(bytes) && self.storage.fits(0, bytes) {
+            self.rewrite_from(acceptor, first, bytes);
+        } else {
+            self.storage.reservation.too_dense_at = sixteenths;
+        }
+    }
+
+    /// Replaces the log by the records of the slots from `first` on, which take `bytes` bytes.
+    fn rewrite_from(&mut self, acceptor: &Acceptor, first: Slot, bytes: u64) {
+        let (log, journal) = (&acceptor.log, &self.storage.journal);
         self.out.sometimes(true, "log-rewritten");
         self.out.sometimes(acceptor.promised.0 > journal.metadata().promised, "rewrite-with-promise");
-        for (cell, slot) in log.range(decided, log.end()).zip((decided.0..).map(Slot)) {
+        for (cell, slot) in log.range(first, log.end()).zip((first.0..).map(Slot)) {
+            // A record may state a decided prefix only from the record of its last value on (I3).
+            let decided = log.decided().min(slot.next());
             if cell.ballot != Ballot::ZERO {
                 // A vote of an earlier configuration stays void (C1).
                 self.out.sometimes(cell.epoch != log.epoch, "rewrite-with-void-vote");
                 let vote = AcceptorRecord::Vote(slot, cell.ballot, cell.vote.clone());
-                self.storage.append(&vote, cell.epoch, decided, self.out);
+                let stated = if cell.learned().is_some() { decided.min(slot) } else { decided };
+                self.storage.append(&vote, cell.epoch, stated, self.out);
             }
             if let Some(value) = cell.learned() {
                 self.out.sometimes(true, "rewrite-with-learned-value");
@@ -267,8 +299,8 @@ impl StorageTurn<'_> {
         }
         invariant!(
             "I46",
-            self.storage.journal.unsubmitted() == open,
-            "the copies do not take the {open} bytes that were reserved for them"
+            self.storage.journal.unsubmitted() == bytes,
+            "the copies do not take the {bytes} bytes that were reserved for them"
         );
         self.storage.journal.rewrite(acceptor.promised.0, self.out);
     }

@@ -17,7 +17,6 @@ use super::Slot;
 use super::acceptor::Acceptor;
 use super::quarantine::QuarantineCause;
 use crate::id::{NodeId, PeerSet};
-use crate::time::{Duration, Instant, Now};
 
 const EPOCH: u32 = 0xff;
 const VERSION_MASK: u32 = 3 << 8;
@@ -58,7 +57,7 @@ fn area_bits(capacity: u64) -> u32 {
 }
 
 /// Whether a replica that starts with this field in its metadata does not use its stored state.
-pub(crate) fn stores_quarantine(field: u32) -> bool {
+pub fn stores_quarantine(field: u32) -> bool {
     field & (OUTVOTED | DISCARDED) != 0
 }
 
@@ -67,9 +66,8 @@ pub(crate) fn stores_quarantine(field: u32) -> bool {
 pub(crate) struct Standing {
     /// Why this replica has given up its state.
     pub(crate) quarantine: Option<QuarantineCause>,
-    /// When the last quarantine of this incarnation began, and for how long it puts off the repair.
-    pub(crate) since: Option<Instant>,
-    pub(crate) delay: Duration,
+    /// Whether the repair waits for a command, so that the journal keeps the state (I54).
+    pub(crate) is_held: bool,
     /// The lowest slot of a snapshot that ends the quarantine. The cause may lie in the log below it.
     pub(crate) repair_from: Slot,
     /// Whether an operator has decided that the next incarnation uses the stored state all the same.
@@ -107,6 +105,7 @@ impl Standing {
         Standing {
             quarantine: stores_quarantine(field).then_some(cause),
             repair_from: if stores_quarantine(field) { acceptor.log.decided() } else { Slot(0) },
+            is_held: has(OUTVOTED),
             is_copy: has(COPY),
             // Any of them may be the one that differed.
             differing: if has(DISPUTED) { others } else { PeerSet::EMPTY },
@@ -148,11 +147,6 @@ impl Standing {
     /// Whether `peer` differs from a majority that includes this replica.
     pub(crate) fn has_outvoted(&self, peer: NodeId) -> bool {
         self.has_majority && self.differing.contains(peer)
-    }
-
-    /// Whether a repair is put off, because the previous one did not last.
-    pub(crate) fn backs_off(&self, now: Now) -> bool {
-        self.since.is_some_and(|since| now.monotonic < since + self.delay)
     }
 
     /// Whether this replica may fetch the snapshot of `peer`.

@@ -55,4 +55,12 @@ impl StateMachine for Bank {
     fn digest(&self) -> u64 {
         self.0.iter().fold(0, |digest, balance| mix(digest ^ balance))
     }
+
+    fn snapshot_len(&self) -> Option<u64> {
+        Some(size_of_val(&self.0) as u64)
+    }
+
+    fn growth(&self, _: &[u8]) -> Option<u64> {
+        Some(0)
+    }
 }

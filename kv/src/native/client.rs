@@ -60,7 +60,10 @@ pub enum FailureReason {
     #[error("no leader was found")]
     NoLeader,
     /// The replicas have no room for more requests, or the command would exceed the quota of the state.
-    #[error("the replicas have no room for more requests")]
+    #[error(
+        "the replicas have no room for more requests, or the state is at its quota; if removals are refused too, \
+         the state machine needs `snapshot_len` and `growth`"
+    )]
     Overloaded,
     /// The leader lost leadership while the request was in progress.
     #[error("the leader changed")]

@@ -1,5 +1,6 @@
 //! Runs an operator's command in one group, and waits for its result.
 
+use crate::preserved::PreservedFiles;
 use crate::roster::Roster;
 use crate::shared_replica::SharedReplica;
 use seedfast_core::client::{Response, Status};
@@ -33,6 +34,7 @@ pub(super) struct GroupAdmin {
     pub(super) all: Vec<SharedReplica>,
     pub(super) me: NodeId,
     pub(super) roster: Roster,
+    pub(super) files: PreservedFiles,
     /// The priority that an operator has chosen.
     pub(super) priority: Cell<Option<u8>>,
 }
@@ -74,20 +76,7 @@ impl GroupAdmin {
         }
     }
 
-    /// Makes the replica take the state of `source`.
-    pub(super) async fn adopt(&self, source: NodeId) -> Result<String, String> {
-        self.replica.status().ok_or(STARTING)?;
-        let command = format!("adopt {}", source.0);
-        self.request(&command, || Ok(())).await?;
-        info!(group = self.replica.label(), %command, "a command was accepted");
-        Ok(if source == self.me {
-            "this replica uses its stored state again from its next start on: restart it".into()
-        } else {
-            format!("this replica is quarantined until it has the state of replica {}", source.0)
-        })
-    }
-
-    async fn exchange(&self, command: impl Display) -> Buffer {
+    pub(super) async fn exchange(&self, command: impl Display) -> Buffer {
         let text = match self.replica.label() {
             Some(_) => addressed(self.replica.group(), command),
             None => command.to_string(),
@@ -100,6 +89,7 @@ impl GroupAdmin {
     }
 
     pub(super) async fn run(&self, command: Control) -> Result<String, String> {
+        let quarantines = self.replica.quarantines();
         let applied = match command {
             Control::Upgrade { .. } => self.request(command, || Ok(())).await.map(|()| Slot(0))?,
             Control::Transfer(Some(to)) if self.roster.mesh.replacements().contains(to) => {
@@ -113,11 +103,21 @@ impl GroupAdmin {
         info!(group = self.replica.label(), %command, "a command was accepted");
         match command {
             Control::Snapshot => {
+                // A repair can be over before the next check.
+                let was_quarantined = || self.replica.quarantines() != quarantines;
                 let has_ended = |status: &ReplicaStatus| {
-                    status.snapshot >= applied || self.replica.get().quarantine().is_some()
+                    status.snapshot >= applied
+                        || self.replica.get().quarantine().is_some()
+                        || was_quarantined()
                 };
                 let durable = self.wait(SNAPSHOT_TIMEOUT, has_ended).await?.snapshot;
                 self.replica.check_state()?;
+                if was_quarantined() {
+                    return Err(
+                        "the replica was quarantined meanwhile, and has the state of a peer: check STATUS"
+                            .into(),
+                    );
+                }
                 if durable < applied {
                     return Err(format!(
                         "the snapshot of everything below slot {applied} is not durable yet: check STATUS"

@@ -1,9 +1,12 @@
 //! Operator's commands for a running node: the subcommands of `SEEDFAST` that change something. This file decides which
-//! groups a command is for, and [`group`] and [`members`] run it in one of them.
+//! groups a command is for, and [`group`], [`members`] and [`repair`] run it in one of them.
 
 mod group;
 mod members;
+mod repair;
 
+use crate::cli::{RepairMode, Serve};
+use crate::preserved::PreservedFiles;
 use crate::roster::Roster;
 use crate::shared_replica::SharedReplica;
 use group::GroupAdmin;
@@ -50,8 +53,8 @@ const COMMANDS: [(&str, &str, &str); 9] = [
     ("UPGRADE", "FORCE or none", "Raises the version of the cluster; `seedfast-kv upgrade` sends it."),
     (
         "ADOPT",
-        "the id of the replica whose state is right",
-        "Discards the state of this replica, and fetches that of the replica with the given id.",
+        "the id of the replica whose state is right, and FORCE or nothing",
+        "Preserves the state of this replica unless FORCE follows, and fetches that of the replica with the given id.",
     ),
     (
         "GROUP",
@@ -68,14 +71,13 @@ pub(crate) struct Admin {
 }
 
 impl Admin {
-    /// `priority` is the one on the command line.
     pub(crate) fn new(
         runtime: &RealRuntime,
         clients: &Clients,
         replicas: &[SharedReplica],
         roster: &Roster,
         me: NodeId,
-        priority: Option<u8>,
+        options: &Serve,
     ) -> Self {
         let groups = replicas.iter().map(|replica| GroupAdmin {
             runtime: runtime.clone(),
@@ -84,7 +86,8 @@ impl Admin {
             all: replicas.to_vec(),
             me,
             roster: roster.clone(),
-            priority: Cell::new(priority),
+            files: PreservedFiles::of(&options.data),
+            priority: Cell::new(options.priority),
         });
         Admin { runtime: runtime.clone(), groups: groups.collect() }
     }
@@ -107,6 +110,14 @@ impl Admin {
                     operate(&groups[index..=index], &name.to_ascii_uppercase(), words).await
                 })
             });
+        }
+    }
+
+    /// Starts the task that repairs each group.
+    pub(crate) fn supervise_repairs(&self, mode: RepairMode) {
+        for index in 0..self.groups.len() {
+            let groups = self.groups.clone();
+            self.runtime.spawn(async move { groups[index].supervise_repairs(mode).await });
         }
     }
 
@@ -156,8 +167,12 @@ async fn operate(groups: &[GroupAdmin], name: &str, words: &[String]) -> Result<
             group.change_members(words).await.map(label).map_err(label)
         }
         ("ADOPT", [group]) => {
-            let source = words.join(" ").parse().map_err(|_| usage(name))?;
-            group.adopt(NodeId(source)).await
+            let (source, is_forced) = match words {
+                [source] => (source, false),
+                [source, force] if force.eq_ignore_ascii_case("force") => (source, true),
+                _ => return Err(usage(name)),
+            };
+            group.adopt(NodeId(source.parse().map_err(|_| usage(name))?), is_forced).await
         }
         ("ADOPT", _) => Err("this command is for one group: send SEEDFAST GROUP <id> ADOPT".into()),
         ("MEMBER" | "TRANSFER" | "UPGRADE", [_, _, ..]) => {

@@ -11,9 +11,11 @@ use tracing::{info, warn};
 type AlarmCheck = fn(&SharedReplica) -> Option<String>;
 
 /// The name and the condition of each alarm.
-pub(super) const ALARMS: [(&str, AlarmCheck); 7] = [
+pub(super) const ALARMS: [(&str, AlarmCheck); 9] = [
     ("state_differs", state_differs),
     ("state_damaged", state_damaged),
+    ("state_preserved", state_preserved),
+    ("logs_differ", logs_differ),
     ("quota", capacity::near_quota),
     ("store_full", capacity::store_full),
     ("snapshot_too_large", capacity::snapshot_too_large),
@@ -38,6 +40,22 @@ fn state_differs(replica: &SharedReplica) -> Option<String> {
 
 fn state_damaged(replica: &SharedReplica) -> Option<String> {
     quarantine(replica, [DamagedMemory, DamagedSnapshot])
+}
+
+fn state_preserved(replica: &SharedReplica) -> Option<String> {
+    let files: Vec<_> = replica.repairs().backups.iter().map(|path| path.display().to_string()).collect();
+    (!files.is_empty()).then(|| format!(
+        "an earlier state of this replica may have writes that the group lacks: examine it with `backup --preserved` and \
+         `restore`, then delete {} (docs/operating/operations.md)", files.join(" and ")))
+}
+
+fn logs_differ(replica: &SharedReplica) -> Option<String> {
+    let marker = replica.repairs().conflict.clone()?;
+    Some(format!(
+        "this replica and a peer have decided different commands in one slot, so a replica has lost votes and acknowledged \
+         writes may be missing: back up all replicas, choose a state, then delete {} (docs/operating/operations.md)",
+        marker.display()
+    ))
 }
 
 /// Describes a present or recent quarantine that has one of these causes.

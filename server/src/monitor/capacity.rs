@@ -1,6 +1,7 @@
 //! The alarms about the size of a group's state.
 
 use crate::shared_replica::SharedReplica;
+use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::QuotaStatus;
 use seedfast_kv::Store;
 
@@ -8,6 +9,16 @@ use seedfast_kv::Store;
 /// has up to 256 KiB, and many tiny keys count about twice their length.
 const RESERVE: usize = 512 << 10;
 const REMEDY: &str = "remove data, or restore backups with a larger --size (docs/operating/operations.md)";
+
+/// The consequence of a machine that [lacks sizes](lacks_sizes).
+pub(super) const LACKS_SIZES: &str = "the state machine reports no size, so its state can outgrow the journal by more than \
+    small removals can undo: implement `snapshot_len` and `growth` (docs/simulating/state-machine.md)";
+
+/// Whether only snapshots show the size of the state, and the machine does not limit it.
+pub(super) fn lacks_sizes(replica: &SharedReplica) -> bool {
+    let replica = replica.get();
+    replica.machine().snapshot_len().is_none() && replica.machine().max_snapshot_len().is_none()
+}
 
 /// Whether the store may refuse a command for lack of room.
 pub(super) fn is_full(store: &Store) -> bool {
@@ -32,5 +43,7 @@ pub(super) fn store_full(replica: &SharedReplica) -> Option<String> {
 /// The alarm for a snapshot that did not fit.
 pub(super) fn snapshot_too_large(replica: &SharedReplica) -> Option<String> {
     let is_oversized = replica.get().quota()?.is_oversized;
-    is_oversized.then(|| format!("a snapshot does not fit its area, so the log is not trimmed: {REMEDY}"))
+    let cause = if lacks_sizes(replica) { format!("; {LACKS_SIZES}") } else { String::new() };
+    is_oversized
+        .then(|| format!("a snapshot does not fit its area, so the log is not trimmed: {REMEDY}{cause}"))
 }

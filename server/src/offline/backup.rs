@@ -7,6 +7,7 @@ use super::{InspectedJournal, Listing, cli, startup};
 use crate::exit_error::ExitError;
 use crate::identity::{self, DirectoryIdentity};
 use crate::machine::ServedMachine;
+use crate::preserved::PreservedFiles;
 use crate::size;
 use seedfast_core::journal::Metadata;
 use seedfast_core::storage::Range;
@@ -20,14 +21,19 @@ use std::time::{SystemTime, UNIX_EPOCH};
 /// The directory is not a data directory, is in use, or has no complete state to save; or the file exists or cannot be
 /// written.
 pub(crate) fn run(options: &cli::Backup, machine: &ServedMachine) -> Result<(), ExitError> {
-    let cli::Backup { data, to } = options;
+    let cli::Backup { data, to, preserved } = options;
     let at = data.display();
     let identity = DirectoryIdentity::read(data)?;
     machine.check(&identity, data)?;
     let machine = &machine.for_cluster(&identity);
-    let journal = identity::journal(data);
-    let source = LockedFile::open(&journal)?;
-    let subject = InspectedJournal::new(&journal, Box::new(source), Some(identity.clone()));
+    let subject = match preserved {
+        Some(number) => super::open(&PreservedFiles::of(data).find(*number).map_err(ExitError::usage)?)?,
+        None => {
+            let journal = identity::journal(data);
+            InspectedJournal::new(&journal, Box::new(LockedFile::open(&journal)?), Some(identity.clone()))
+        }
+    };
+    let identity = subject.identity.clone().unwrap_or(identity);
     let groups: Vec<SavedGroup> = (0..subject.groups())
         .map(|index| examine(&subject, index, data, machine))
         .collect::<Result<_, _>>()?;
@@ -36,7 +42,7 @@ pub(crate) fn run(options: &cli::Backup, machine: &ServedMachine) -> Result<(), 
     // commands in their logs as malformed ones.
     let version = groups.iter().map(|group| group.start.version).fold(identity.version, u8::max);
     let identity = DirectoryIdentity { version, ..identity };
-    let taken = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
+    let taken = seconds_now();
     archive::write(to, &*subject.source, &identity, &ranges, taken).map_err(|why| match why.kind() {
         io::ErrorKind::AlreadyExists => ExitError::usage(format!(
             "{} exists already, and a backup is not overwritten: name another file",
@@ -61,6 +67,11 @@ pub(crate) fn run(options: &cli::Backup, machine: &ServedMachine) -> Result<(), 
     }
     print_line!("content {:016x}", again.content);
     Ok(())
+}
+
+/// Returns the time of a backup that is made now.
+pub(super) fn seconds_now() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }
 
 /// What a backup contains of one group.
@@ -107,7 +118,7 @@ fn examine(
 }
 
 /// Returns the ranges of the device in use: metadata and marks, the snapshot, and the log from its head to its tail.
-fn counts(metadata: &Metadata, used: u64) -> Vec<Range> {
+pub(super) fn counts(metadata: &Metadata, used: u64) -> Vec<Range> {
     let layout = metadata.layout;
     let mut ranges = vec![Range { at: 0, length: layout.snapshot(0) }];
     if let Some(snapshot) = metadata.snapshot {

@@ -55,6 +55,10 @@ pub(crate) struct Backup {
     /// The file to create; it must not exist
     #[arg(long, value_name = "FILE")]
     pub(crate) to: PathBuf,
+    /// Save the state with this number in DIR/preserved, or the oldest one, instead of the journal; the replica may run
+    #[arg(long, value_name = "N")]
+    #[expect(clippy::option_option, reason = "the flag is optional, and so is its value")]
+    pub(crate) preserved: Option<Option<u32>>,
 }
 
 /// The arguments of `restore`.

@@ -11,7 +11,7 @@ use super::dry::SyncDriver;
 use super::medium::{GroupJournal, Shielded};
 use seedfast_core::blocking::RecoveryOutcome;
 use seedfast_core::journal::{DeviceOrigin, Record, RecordKind, Restored, Snapshot, SnapshotFound};
-use seedfast_core::paxos::__private::{stored_trust, stores_dispute};
+use seedfast_core::paxos::__private::{stored_trust, stores_dispute, stores_quarantine};
 use seedfast_core::paxos::Members;
 use seedfast_core::{Buffer, PeerSet};
 use std::collections::BTreeMap;
@@ -104,6 +104,16 @@ fn combine(mut all: Vec<Contents>) -> Result<MergedBackups, String> {
         (contents.decided, contents.snapshot.as_ref().map(|(snapshot, _)| snapshot.slot), usize::MAX - index)
     });
     let Some((most, _)) = most else { return Err("there is no backup".to_owned()) };
+    for (slot, state) in all.iter().flat_map(|contents| &contents.slots) {
+        if let (SlotState::Decided(value), Some(SlotState::Decided(other))) =
+            (state, all[most].slots.get(slot))
+            && value.get(..8) != other.get(..8)
+        {
+            return Err(format!(
+                "the backups differ in the decided slot {slot}: restore from backups that agree, or from the right backup alone"
+            ));
+        }
+    }
     let (decided, snapshot) = (all[most].decided, all[most].snapshot.take());
     let first = snapshot.as_ref().map_or(0, |(snapshot, _)| snapshot.slot);
     let mut values = Vec::new();
@@ -161,6 +171,9 @@ fn read_journal(
              restore from backups that agree, or from the right backup alone",
             other.0
         ));
+    }
+    if stores_quarantine(restored.epoch) && !others.is_empty() {
+        return Err("it is quarantined, and its state is not that of the others: restore from this backup alone, or without it".to_owned());
     }
     members.extend(Members::decode(&restored.configuration));
     let Restored { snapshot, origin, .. } = restored;
@@ -301,6 +314,12 @@ mod tests {
     #[test]
     fn a_decided_slot_without_its_value_is_an_error_and_not_a_gap() {
         assert!(combine(vec![contents(2, &[(1, 1, "b")])]).is_err());
+    }
+
+    #[test]
+    fn logs_that_differ_in_a_decided_slot_are_not_merged() {
+        let all = vec![contents(1, &[(0, 1, "12345678")]), contents(1, &[(0, 2, "87654321")])];
+        assert!(combine(all).is_err_and(|why| why.contains("slot 0")));
     }
 
     #[test]

@@ -33,6 +33,13 @@ pub(crate) struct LockedFile {
 }
 
 impl LockedFile {
+    /// Opens a journal whose lock this process holds, because it serves from it.
+    pub(crate) fn served(path: &Path) -> io::Result<Self> {
+        let file = File::open(path)?;
+        let length = io::Seek::seek(&mut &file, io::SeekFrom::End(0))?;
+        Ok(LockedFile { file, length })
+    }
+
     /// Opens a file for reading. Other processes may read it too, but a replica that starts meanwhile finds it in use.
     ///
     /// # Errors

@@ -5,7 +5,7 @@
 //!
 //! - [`cli`]: the command line; [`medium`]: what a journal is read from and written to
 //! - [`dry`]: recovery without a runtime; [`startup`]: a replica without a runtime
-//! - [`archive`]: the file format of a backup; [`backup()`]: writes one; [`history`]: combines several
+//! - [`archive`]: the file format of a backup; [`backup()`]: writes one; [`live`]: does so while serving; [`history`]: combines several
 //! - [`restore()`]: makes a data directory from backups; [`former`]: condenses them for a journal of another size
 //! - [`decode`]: finds values of the log that this program cannot decode
 //! - [`examine`]: reads a device and finds what is wrong with it; [`figures`], [`report`], [`text`]: the report on it
@@ -19,6 +19,7 @@ mod examine;
 mod figures;
 mod former;
 mod history;
+mod live;
 mod medium;
 mod report;
 mod restore;
@@ -33,6 +34,7 @@ use archive::Archive;
 pub(crate) use backup::run as backup;
 use examine::{Examination, Listing, examine};
 pub(crate) use former::TEMPORARY;
+pub(crate) use live::back_up_live;
 use medium::{GroupJournal, JournalSource, LockedFile};
 use report::Report;
 pub(crate) use restore::run as restore;
@@ -182,7 +184,9 @@ impl InspectedJournal {
                     .unwrap_or_default();
                 list.push(format!("its state must come from a peer before its replica serves{cause}"));
             }
-            None => {}
+            None => report.problems.extend(start.quarantine.map(|cause| {
+                format!("it is quarantined, because {cause}: its state is not the one that the group serves")
+            })),
         }
         report.start = Some(start);
         report.sound = report.problems.is_empty();

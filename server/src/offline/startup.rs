@@ -10,6 +10,7 @@ use seedfast_core::blocking::BlockingDevice;
 use seedfast_core::journal::Metadata;
 use seedfast_core::journal::frame::HEADER;
 use seedfast_core::machine::BoxedMachine;
+use seedfast_core::paxos::__private::stores_quarantine;
 use seedfast_core::paxos::{Ballot, QuotaStatus, Replica, ReplicaStatus};
 use seedfast_core::{
     self as core, Incarnation, Input, Instant, Now, Outbox, Output, PeerSet, Process, WallTime,
@@ -24,10 +25,18 @@ const SPARE: u64 = HEADER as u64 + 8;
 /// memory.
 pub(crate) fn start(source: &dyn JournalSource, metadata: &Metadata, machine: &ServedMachine) -> StartReport {
     let began = quietly(|| {
-        let (replica, status) = OfflineReplica::begin(Shielded::new(source), metadata, machine)?;
+        let (mut replica, mut status) = OfflineReplica::begin(Shielded::new(source), metadata, machine)?;
+        let stored_cause = replica.replica.quarantine();
+        // A state that was given up may be the only copy of some writes, so it can be backed up like any other (I54).
+        if stores_quarantine(metadata.epoch) {
+            let bytes = format!("adopt {}", metadata.identity.node.0).into_bytes().into();
+            replica
+                .process(Input::Control(core::ControlCommand { connection: core::ConnectionId(0), bytes }))?;
+            (replica, status) = OfflineReplica::begin(replica.end(), metadata, machine)?;
+        }
         Ok(StartReport {
             ready: status.applied == status.decided && replica.replica.quarantine().is_none(),
-            quarantine: replica.replica.quarantine(),
+            quarantine: replica.replica.quarantine().or(stored_cause),
             halted: None,
             promised: status.promised.to_string(),
             decided: status.decided.0,

@@ -5,6 +5,7 @@ use super::{FIRST_ROUND, Leader, MAX_DOUBLINGS, PeerProgress, ReadPoint, Resigna
 use crate::ensures;
 use crate::id::NodeId;
 use crate::outbox::Outbox;
+use crate::paxos::Slot;
 use crate::paxos::acceptor::Acceptor;
 use crate::paxos::election::Election;
 use crate::paxos::observe::{Observation, observe};
@@ -186,6 +187,16 @@ impl Leader {
         let rounds = self.peers.iter().map(|peer| peer.round);
         let alone = if majority == 1 { self.round } else { 0 };
         rounds.fold(alone, |best, round| if round > best && by_majority(round) { round } else { best })
+    }
+
+    /// The first heartbeat round that has not begun.
+    pub(crate) fn next_round(&self) -> u64 {
+        self.round + 1
+    }
+
+    /// Whether a peer can have reached the prefix `decided` only under a higher ballot.
+    pub(crate) fn is_overtaken(&self, acceptor: &Acceptor, decided: Slot) -> bool {
+        decided > self.next && self.has_caught_up(acceptor) && !self.is_finishing()
     }
 
     /// Reports a read that is served to the oracles.

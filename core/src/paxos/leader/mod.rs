@@ -238,7 +238,7 @@ impl Leader {
 
     /// The peers that have not replied recently. One that has not replied in this term has the time of the election as
     /// that of its last reply.
-    fn silent(&self, acceptor: &Acceptor, now: Now) -> PeerSet {
+    pub(crate) fn silent(&self, acceptor: &Acceptor, now: Now) -> PeerSet {
         let is_recent = |at| self.begun < at && now.monotonic < at + acceptor.config.election_min;
         self.peers.iter().filter(|peer| !is_recent(peer.last_reply)).map(|peer| peer.node).collect()
     }

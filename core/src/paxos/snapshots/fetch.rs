@@ -219,7 +219,7 @@ impl Snapshots {
         // Even if the snapshot is of no use, this replica learns how far the log is decided.
         turn.step(|turn| paxos.note_commit(turn, from, decided));
         paxos.repair.offered(turn.now, from, &paxos.acceptor.config);
-        let is_wanted = self.is_useful(paxos, name) && !paxos.digests.standing.backs_off(turn.now);
+        let is_wanted = self.is_useful(paxos, name) && !paxos.digests.standing.is_held;
         if is_wanted && paxos.digests.check_source(&paxos.acceptor, from, name.slot, turn.out) {
             if let Role::Leader(leader) = &paxos.role {
                 // Promises reported the votes in these slots, so that a quorum can decide them without the peer that

@@ -13,6 +13,7 @@
 mod fetch;
 mod install;
 mod quarantine;
+mod scrub;
 mod serve;
 mod take;
 
@@ -32,11 +33,12 @@ use crate::client::Status;
 use crate::id::NodeId;
 use crate::journal::{Checkpoint, JournalEvent};
 use crate::machine::ChunkedMachine;
-use crate::time::{Duration, Instant};
+use crate::time::{Duration, Instant, Now};
 use crate::{invariant, requires};
 use alloc::vec::Vec;
 use fetch::{Fetching, Offer};
 use install::{Persisting, ReadingBack};
+use scrub::MemoryScrub;
 use serve::Serving;
 use take::Taking;
 
@@ -77,6 +79,7 @@ pub(crate) struct Snapshots {
     work: SnapshotTask,
     held: Option<StoredSnapshot>,
     serving: Serving,
+    scrub: MemoryScrub,
     /// A snapshot that a peer has offered and that was not considered yet.
     offer: Option<Offer>,
     /// A peer that did not send the snapshot which it had offered, and the time until which its offers are ignored.
@@ -103,7 +106,7 @@ pub(crate) struct Snapshots {
     is_settled: bool,
     /// Whether the current snapshot matches its checksums and cannot be decoded, so that the replica has to stop.
     pub(crate) has_unknown_format: bool,
-    /// Whether the last step has found the state damaged, and has cancelled its snapshot.
+    /// Whether a scrub, or a snapshot that was cancelled for it, has just found the state damaged.
     pub(crate) found_damage: bool,
     /// The command that gets its response once the standing is durable.
     pub(crate) operator: Option<Waiter>,
@@ -112,9 +115,9 @@ pub(crate) struct Snapshots {
 impl Snapshots {
     /// Creates the state of a replica that has just read its journal: `durable` is the slot of the snapshot that the
     /// metadata refers to, and `decoded` its pieces if recovery found all of them. The first step installs their state.
-    pub(crate) fn new(durable: Slot, decoded: Option<DecodedPieces>) -> Self {
+    pub(crate) fn new(now: Now, durable: Slot, decoded: Option<DecodedPieces>) -> Self {
         let work = decoded.map(ReadingBack::recovered).map_or(SnapshotTask::Idle, SnapshotTask::ReadingBack);
-        Snapshots { durable, trimmed: durable, work, ..Snapshots::default() }
+        Snapshots { durable, trimmed: durable, work, scrub: MemoryScrub::new(now), ..Snapshots::default() }
     }
 
     /// Whether a snapshot of a peer is being fetched or installed.
@@ -205,6 +208,9 @@ impl Snapshots {
                     self.continue_persisting(paxos, service, turn, persisting)
                 }
             };
+        }
+        if self.is_fetching() {
+            self.scrub.pause(service, turn.now);
         }
         let is_writing = match &self.work {
             SnapshotTask::Taking(_) => true,

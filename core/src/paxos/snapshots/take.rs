@@ -146,6 +146,7 @@ impl Snapshots {
                 return self.quota.measure(None, 0, &service.sessions);
             }
         }
+        self.scrub.pause(service, turn.now);
         let mut staged = core::mem::take(&mut self.staged);
         let writing = SnapshotWriter::begin(head, &mut service.machine, &mut service.sessions, &mut staged);
         // Values that are applied while the snapshot is written are not in it, so they count towards the next one.

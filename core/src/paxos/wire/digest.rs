@@ -1,6 +1,6 @@
 //! The frame with which replicas compare their states. It is no [`Message`](super::Message), because it takes no part in
 //! consensus. Releases up to 0.1.2 ignore it, as they do any frame of an unknown kind. Release 0.1.3 ignores the
-//! purposes from 4 on.
+//! purposes from 4 on, and 0.1.4 those from 10 on.
 
 use super::{Address, seal, unseal};
 use crate::codec::{Malformed, Write};
@@ -34,6 +34,15 @@ pub enum DigestPurpose {
     Doubt = 8,
     /// The reply. The window is the set of peers that have had the sender's digest at that slot or a later one.
     Witnesses = 9,
+    /// The capacity is the fingerprint of the decided values from the slot in the window up to this one. The digest is 0,
+    /// as in the following ones.
+    Log = 10,
+    /// The reply of a replica that has another fingerprint.
+    Conflict = 11,
+    /// The reply of a follower that has decided more slots than its leader: those below this one.
+    Ahead = 12,
+    /// A quorum has confirmed the leader since, so that follower is outvoted.
+    Forked = 13,
 }
 
 impl DigestPurpose {
@@ -98,6 +107,10 @@ impl DigestFrame {
             7 => DigestPurpose::Majority,
             8 => DigestPurpose::Doubt,
             9 => DigestPurpose::Witnesses,
+            10 => DigestPurpose::Log,
+            11 => DigestPurpose::Conflict,
+            12 => DigestPurpose::Ahead,
+            13 => DigestPurpose::Forked,
             _ => return Err(Malformed),
         };
         let (area, window) = ((NodeId(fields.u8()?), fields.u64()?), fields.u64()?);

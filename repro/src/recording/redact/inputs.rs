@@ -5,6 +5,7 @@ use super::secret::BLANK;
 use seedfast_core::checksum::xxh3_64;
 use seedfast_core::client::Request;
 use seedfast_core::codec::{Malformed, Reader};
+use seedfast_core::paxos::__private::is_repair_command;
 use seedfast_core::paxos::control::Control;
 use seedfast_core::paxos::wire::{
     Accept, Address, ClockFrame, DigestFrame, Entry, Fetch, HEADER, Learn, Message, Promise, SnapshotName,
@@ -65,6 +66,7 @@ impl Learned<'_> {
             }
             Input::Control(command)
                 if Control::parse(&command.bytes).is_none()
+                    && !is_repair_command(&command.bytes)
                     && MemberChange::parse(&command.bytes).is_none() =>
             {
                 let mut redacted = command.clone();

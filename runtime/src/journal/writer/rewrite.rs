@@ -40,6 +40,8 @@ impl Journal {
         metadata.head = Head { number: self.durable + 1, position, previous: self.previous };
         metadata.mark = self.appended;
         self.segments.clear();
+        // Copies of decided slots state the prefix anew, as far as each reaches.
+        self.submitted_decided = 0;
         let mut copies = Vec::new();
         while self.open.is_some() {
             copies.push(self.close_group(0, out).expect("I18: space is reserved for the copies"));

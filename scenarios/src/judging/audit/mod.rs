@@ -61,9 +61,8 @@ use seedfast_core::client::{Request, Response};
 use seedfast_core::machine::{ChunkedMachine, CommandSupport};
 use seedfast_core::paxos::observe::Observation;
 use seedfast_core::paxos::timer::Timer;
-use seedfast_core::paxos::wire::{
-    Address, ClockFrame, DigestFrame, DigestPurpose, HEADER, Message, kind, newest_of,
-};
+use seedfast_core::paxos::wire::DigestPurpose::{Conflict, Different, Forked, Quarantined};
+use seedfast_core::paxos::wire::{Address, ClockFrame, DigestFrame, HEADER, Message, kind, newest_of};
 use seedfast_core::paxos::{Config, Members, Replica, ReplicaStatus, Slot};
 use seedfast_core::process::Room;
 use seedfast_core::{
@@ -244,13 +243,13 @@ impl RoleAudits {
             match output {
                 Output::Send { kind: DigestFrame::KIND, frame, .. } => {
                     let is_calm = DigestFrame::decode(frame).is_ok_and(|sent| {
-                        !matches!(sent.purpose, DigestPurpose::Different | DigestPurpose::Quarantined)
+                        !matches!(sent.purpose, Different | Quarantined | Conflict | Forked)
                     });
                     require!(
                         "I15",
                         "digest-alarm",
                         is_calm,
-                        "a replica reports that its state differs from its leader's, or that it is quarantined"
+                        "a replica reports that its state or its log differs from a peer's, or that it is quarantined"
                     );
                 }
                 Output::Send { kind: ClockFrame::KIND, .. } => {}

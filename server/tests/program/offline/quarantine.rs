@@ -9,11 +9,17 @@ use std::os::unix::fs::FileExt;
 
 /// Starts replicas whose logs give the key `owner` these values.
 fn with_owners(owners: &[&str]) -> Cluster {
-    let mut cluster = Cluster::formatted(owners.len() as u8);
+    let mut cluster = logged(owners);
+    cluster.serve_all();
+    cluster
+}
+
+/// Writes those logs. Their slots have one timestamp, so values of one length pass for a state machine that diverges.
+fn logged(owners: &[&str]) -> Cluster {
+    let cluster = Cluster::formatted(owners.len() as u8);
     for (index, owner) in owners.iter().enumerate() {
         log(&cluster, index, &[(Command::set(b"owner", owner.as_bytes()), Some(3))]);
     }
-    cluster.serve_all();
     cluster
 }
 
@@ -32,7 +38,7 @@ fn repaired_owner(cluster: &Cluster, index: usize) -> String {
 
 /// Flags of the stored standing, in its first byte.
 const DISPUTED: u8 = 0x08;
-const DISCARDED: u8 = 0x20;
+const OUTVOTED: u8 = 0x10;
 
 /// Waits until both copies of the metadata have a flag.
 fn wait_for_flag(data: &str, flag: u8) {
@@ -61,7 +67,33 @@ fn backups_from_both_sides_of_a_dispute_are_not_merged() {
     command(&format!("restore {{}} {flags}"), &[&right, &new]).ended(0);
 }
 
-/// I51.
+/// Backs the first replica up with these flags, and returns the value of `owner` in a cluster that is restored from that.
+fn saved_owner(cluster: &Cluster, flags: &str) -> String {
+    let mut restored = Cluster::unformatted(1);
+    let file = restored.directory.path("backup");
+    command(&format!("backup {{}} --to {{}}{flags}"), &[&cluster.nodes[0].data, &file]).ended(0);
+    command(
+        "restore {} --data {} --found again --id 1 --cluster {}",
+        &[&file, &restored.nodes[0].data, &restored.list],
+    )
+    .ended(0);
+    restored.serve(0);
+    restored.ask(&["GET", "owner"])
+}
+
+fn wait_until_unready(cluster: &Cluster, index: usize, reason: &str) {
+    wait_until(reason, || {
+        get(cluster.nodes[index].metrics, "/readyz")
+            .is_ok_and(|(status, why)| status.contains("503") && why.contains(reason))
+    });
+}
+
+/// Sends `ADOPT` to the first replica until it is accepted. A busy machine can delay the reply of the source.
+fn adopt(cluster: &Cluster, words: &[&str]) {
+    wait_until("the adoption", || !operate(cluster, 0, &[&["ADOPT"], words].concat()).starts_with('-'));
+}
+
+/// I51, I54.
 #[test]
 fn an_outvoted_replica_fetches_the_state_of_the_majority_and_still_reports_it() {
     let cluster = with_owners(&["minority", "majority", "majority"]);
@@ -71,30 +103,60 @@ fn an_outvoted_replica_fetches_the_state_of_the_majority_and_still_reports_it() 
         &["state_differs", "differed from that of the majority"],
     );
     assert!([1, 2].iter().all(|index| !cluster.log(*index).contains("quarantined")));
+    assert_eq!(saved_owner(&cluster, " --preserved"), "minority");
+    assert_contains(&operate(&cluster, 0, &["JSON"]), &["state_preserved"]);
+    fs::remove_file(format!("{}/preserved/1-group1.backup", cluster.nodes[0].data))
+        .expect("it was preserved");
+    wait_until("the end of the alarm", || !operate(&cluster, 0, &["JSON"]).contains("state_preserved"));
 }
 
+/// I55.
 #[test]
-fn an_operator_ends_a_dispute_and_the_quarantine_outlasts_a_restart() {
+fn an_operator_ends_a_dispute_with_a_source_that_replies() {
     let mut cluster = with_owners(&["wrong", "right"]);
     cluster.wait_for_log(0, "SEEDFAST ADOPT");
     cluster.kill(1);
     for (id, reply) in
-        [("x", "wrong arguments"), ("9", "no such voter"), ("1", "name another"), ("2", "is quarantined")]
+        [("x", "wrong arguments"), ("9", "no such voter"), ("1", "name another"), ("2", "does not reply")]
     {
         assert_contains(&operate(&cluster, 0, &["ADOPT", id]), &[reply]);
     }
-    let data = cluster.nodes[0].data.clone();
-    wait_for_flag(&data, DISCARDED);
-    cluster.kill(0);
-    command("backup {} --to {}", &[&data, &cluster.directory.path("backup")]).ended(1).with("is quarantined");
-    cluster.serve(0);
-    wait_until("the reason", || {
-        get(cluster.nodes[0].metrics, "/readyz")
-            .is_ok_and(|(status, why)| status.contains("503") && why.contains("is quarantined"))
-    });
-    assert_contains(&operate(&cluster, 0, &["SNAPSHOT"]), &["-ERR", "is quarantined"]);
     cluster.serve(1);
+    adopt(&cluster, &["2"]);
     assert_eq!(repaired_owner(&cluster, 0), "right");
+    assert_eq!(saved_owner(&cluster, " --preserved 1"), "wrong");
+}
+
+#[test]
+fn logs_that_differ_wait_for_an_operator_and_their_alarm_outlasts_a_restart() {
+    let mut cluster = with_owners(&["the only copy", "other", "other"]);
+    wait_until_unready(&cluster, 0, "the logs differ");
+    wait_until_unready(&cluster, 1, "replica 1 has no state");
+    wait_for_flag(&cluster.nodes[0].data, OUTVOTED);
+    cluster.kill(0);
+    assert_eq!(saved_owner(&cluster, ""), "the only copy");
+    cluster.serve(0);
+    wait_until_unready(&cluster, 0, "the logs differ");
+    assert_contains(&operate(&cluster, 0, &["SNAPSHOT"]), &["-ERR", "is quarantined"]);
+    adopt(&cluster, &["2"]);
+    assert_eq!(repaired_owner(&cluster, 0), "other");
+    cluster.kill(0);
+    cluster.serve(0);
+    wait_until("the alarm", || operate(&cluster, 0, &["JSON"]).contains("logs_differ"));
+}
+
+#[test]
+fn a_repair_waits_if_it_is_manual_or_cannot_preserve_the_state() {
+    for (mode, reason) in [("manual", "--repair manual"), ("automatic", "cannot be preserved")] {
+        let mut cluster = logged(&["minority", "majority", "majority"]);
+        fs::write(format!("{}/preserved", cluster.nodes[0].data), "no folder").expect("it is writable");
+        cluster.more = vec!["--repair".into(), mode.into()];
+        cluster.serve_all();
+        wait_until_unready(&cluster, 0, reason);
+        assert_contains(&operate(&cluster, 0, &["ADOPT", "2"]), &["-ERR", "FORCE"]);
+        adopt(&cluster, &["2", "FORCE"]);
+        assert_eq!(repaired_owner(&cluster, 0), "majority");
+    }
 }
 
 /// The value whose first digit is damaged.
@@ -148,9 +210,9 @@ fn a_single_replica_stops_at_damaged_memory_and_its_restart_repairs_it() {
 
 /// `outvoted` has version 1 of the standing. `flipped` is from a build that did not check its snapshots.
 #[test]
-fn stored_quarantines_and_snapshots_of_damaged_memory_are_named_and_not_backed_up() {
-    for (name, cause) in
-        [("outvoted", "differed from that of the majority"), ("flipped", "snapshot was damaged")]
+fn stored_quarantines_and_snapshots_of_damaged_memory_are_named_and_only_an_intact_state_is_backed_up() {
+    for (name, cause, code) in
+        [("outvoted", "differed from that of the majority", 0), ("flipped", "snapshot was damaged", 1)]
     {
         let directory = Temporary::new();
         let data = directory.path(name);
@@ -158,6 +220,6 @@ fn stored_quarantines_and_snapshots_of_damaged_memory_are_named_and_not_backed_u
             .part(name)
             .unpack(data.as_ref());
         command("verify {}", &[&data]).ended(1).with(cause);
-        command("backup {} --to {}", &[&data, &directory.path("backup")]).ended(1).with(cause);
+        command("backup {} --to {}", &[&data, &directory.path("backup")]).ended(code).with(cause);
     }
 }

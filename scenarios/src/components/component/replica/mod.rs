@@ -143,6 +143,13 @@ const CASES: &[(&str, u64, CaseTest)] = &[
     ("small-removals", 2, quota::small_removals),
     ("damaged-drafts", 3, offers::damaged_draft),
     ("malformed-inputs", 3, malformed::test),
+    ("reverted-disks", 6, divergence::evidence::reverted_disk),
+    ("manual-repairs", 2, divergence::evidence::manual),
+    ("refused-adoptions", 8, divergence::quorum::adoptions),
+    ("refused-removals", 4, divergence::quorum::removals),
+    ("repeated-repairs", 2, divergence::quorum::repeated_repairs),
+    ("idle-damage", 3, divergence::damage::while_idle),
+    ("single-removals", 2, quota::single_removals),
 ];
 
 /// The kinds of case whose probes a campaign counts, because whole clusters seldom reach them.

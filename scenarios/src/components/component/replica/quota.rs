@@ -1,16 +1,16 @@
 //! Each kind of machine is filled to its quota and beyond its area, and has to shrink again (I48, I53).
 
-use super::driver::PEER;
+use super::driver::{HOME, ME, PEER};
 use super::machine::SizeReports::{self, Bounded, Copies, Exact, GrowthOfCopies, Length, Nothing};
 use super::sizes::{SHORT, SizedLeader, clear, opening, query_in_log, resize, sized_config};
 use super::values::{DrawnRequest, batch, entry};
 use super::{CaseVerdict, EdgeDraws, same, takes, within};
-use seedfast_core::Duration;
 use seedfast_core::client::{NEAR_QUOTA, OVER_QUOTA, Verb};
-use seedfast_core::journal::Options;
+use seedfast_core::journal::{Options, format};
 use seedfast_core::paxos::wire::Entry;
-use seedfast_core::paxos::{Ballot, Config};
+use seedfast_core::paxos::{Ballot, Config, founding};
 use seedfast_core::random::Random;
+use seedfast_core::{Duration, Geometry};
 
 /// A log that is longer than an area, so that its own snapshots measure too late.
 const LONG_LOG: Options = Options { copy: 512, area: 72 << 10, segment: 32 << 10, segments: 12 };
@@ -314,4 +314,30 @@ pub(super) fn small_removals(random: &mut Random) -> CaseVerdict {
     }
     leader.expect("a removal", &clear(SHORT), true)?;
     leader.check_recovery(true)
+}
+
+/// More removals than the log has sectors, one at a time, make a state fit. A restart finds all of them.
+pub(super) fn single_removals(random: &mut Random) -> CaseVerdict {
+    let options = Options { copy: 4 << 10, area: 72 << 10, segment: 64 << 10, segments: 4 };
+    let geometry = Geometry { alignment: 4 << 10, ..Geometry::disk(416 << 10) };
+    let leader = &mut SizedLeader::new(Config { piece_bytes: 8_000, ..few_sessions() }, SHORT_LOG, Copies);
+    let lone = &mut leader.lone;
+    lone.device = vec![0; geometry.capacity as usize];
+    lone.start.devices[0] = geometry;
+    for (at, bytes) in format(&founding(HOME.cluster, HOME.group, ME), &geometry, &options).expect("it fits")
+    {
+        lone.device[at as usize..][..bytes.len()].copy_from_slice(&bytes);
+    }
+    leader.restart();
+    leader.expect("a first command", &resize(0, options.area as i64 + 8_000), true)?;
+    while leader.len() > options.area - 4_000 {
+        leader.expect("a single removal", &resize(0, -100), true)?;
+        if random.one_in(40) {
+            let len = leader.len();
+            leader.restart();
+            leader.commit();
+            same("the length after a restart", leader.len(), len)?;
+        }
+    }
+    leader.await_status("the state fits", |quota| !quota.is_oversized)
 }

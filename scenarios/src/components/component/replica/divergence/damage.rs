@@ -5,7 +5,7 @@ use super::super::machine::SizeReports;
 use super::super::sizes::{SizedLeader, opening, sized_config};
 use super::super::values::DrawnRequest;
 use super::super::{CaseVerdict, EdgeDraws};
-use super::group::DivergingGroup;
+use super::group::{DivergingGroup, MOMENT};
 use super::store::{FLIP, VICTIM};
 use super::{DAMAGE, require};
 use seedfast_core::client::Verb;
@@ -16,7 +16,7 @@ use seedfast_core::random::Random;
 use seedfast_kv::{Blocks, Command, Condition, Expiry};
 
 /// Damages a list, a short string or a long one on replica 0, perhaps after snapshots of the intact state.
-fn flip(group: &mut DivergingGroup<'_>) -> CaseVerdict {
+pub(super) fn flip(group: &mut DivergingGroup<'_>) -> CaseVerdict {
     group.invariant = DAMAGE;
     let suffix = &[7; 600][..];
     let elements = [suffix];
@@ -25,6 +25,11 @@ fn flip(group: &mut DivergingGroup<'_>) -> CaseVerdict {
     (0..group.random.pick(&[1, 3])).try_for_each(|_| group.execute(&command))?;
     if group.random.one_in(2) {
         (0..group.members.len()).try_for_each(|node| group.snapshot(node))?;
+    }
+    // This snapshot is newer than any that a peer could offer at once.
+    if group.random.one_in(3) {
+        group.set(b"newer", b"")?;
+        group.snapshot(0)?;
     }
     let field = group.random.pick(&[0, 0, 0, 1, 2]);
     group.set(FLIP, &[0, group.members[0].replica.machine().incarnation, field])?;
@@ -86,6 +91,25 @@ pub(in super::super) fn in_memory(random: &mut Random) -> CaseVerdict {
         group.expect(group.members[0].is_healthy(), "a restart rebuilds a damaged state")?;
     }
     group.expect(group.members[0].snapshot() == stored, "a damaged state replaces no snapshot")?;
+    is_repaired(group)
+}
+
+/// Damage is found without a snapshot or a write, whatever the role of the replica.
+pub(in super::super) fn while_idle(random: &mut Random) -> CaseVerdict {
+    let size = random.pick(&[1, 3]);
+    let group = &mut DivergingGroup::new(random, size)?;
+    flip(group)?;
+    group.is_busy = false;
+    group.run(MOMENT)?;
+    let writes = group.members[0].record.writes;
+    let is_found =
+        |group: &DivergingGroup<'_>| !group.members[0].is_up || !group.members[0].record.causes.is_empty();
+    let was_found = is_found(group);
+    group.until("an idle replica finds damaged memory", is_found)?;
+    group.expect(was_found || group.members[0].record.writes == writes, "a scrub writes nothing")?;
+    if size == 1 {
+        group.start(0)?;
+    }
     is_repaired(group)
 }
 

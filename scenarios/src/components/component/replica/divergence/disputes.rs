@@ -202,6 +202,7 @@ pub(in super::super) fn older_peers(random: &mut Random) -> CaseVerdict {
     group.expect(!group.members[wrong].is_quarantined(), "digests of unknown origin do not count")?;
     group.restart_some(&[wrong])?;
     keeps_state(group, nodes[1])?;
+    group.reconnect();
     group.adopt(wrong, nodes[2])?;
     group.heal()
 }
@@ -235,8 +236,8 @@ pub(in super::super) fn adopted(random: &mut Random) -> CaseVerdict {
         group.compare()?;
         return group.adopt(source, node);
     }
-    group.members[source].is_up = false;
     group.adopt(node, source)?;
+    group.members[source].is_up = false;
     group.until("a quarantine is reported", |group| group.members[node].record.has_announced)?;
     group.heal()
 }

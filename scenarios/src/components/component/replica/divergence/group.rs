@@ -243,11 +243,31 @@ impl<'a> DivergingGroup<'a> {
         Ok(member.record.response.take())
     }
 
-    /// Makes `node` give up its state for that of `source`.
+    /// Asks each of these replicas at once to adopt the state of a source, and returns how many do.
+    pub(super) fn try_to_adopt(&mut self, choices: &[(usize, usize)]) -> Result<usize, Violation> {
+        for &(node, source) in choices {
+            self.members[node].record.causes.push(QuarantineCause::Discarded);
+            self.members[node].record.response = None;
+            self.members[node].record.response = self.control(node, &format!("adopt {source}"))?;
+        }
+        self.until("a choice gets a response", |group| {
+            choices.iter().all(|(node, _)| group.members[*node].record.response.is_some())
+        })?;
+        Ok(choices
+            .iter()
+            .filter(|(node, _)| self.members[*node].record.response.take() == Some(Status::Done))
+            .count())
+    }
+
+    /// Makes `node` give up its state for that of `source`. A refusal may last until the next comparison.
     pub(super) fn adopt(&mut self, node: usize, source: usize) -> CaseVerdict {
-        self.members[node].record.causes.push(QuarantineCause::Discarded);
-        let is_done = self.control(node, &format!("adopt {source}"))? == Some(Status::Done);
-        self.expect(is_done && self.members[node].is_quarantined(), "an operator can discard a state")
+        for _ in 0..PATIENCE / MOMENT {
+            if self.try_to_adopt(&[(node, source)])? == 1 {
+                return self.expect(self.members[node].is_quarantined(), "a discarded state is not used");
+            }
+            self.run(MOMENT)?;
+        }
+        self.expect(false, "an operator can discard a state")
     }
 
     pub(super) fn snapshot(&mut self, node: usize) -> CaseVerdict {

@@ -6,7 +6,7 @@ use super::group::{DivergingGroup, MOMENT};
 use super::reports::{AHEAD, fetches};
 use seedfast_core::paxos::wire::{DigestFrame, DigestPurpose, kind};
 use seedfast_core::random::{Random, mix};
-use seedfast_core::{Duration, NodeId, Outbox};
+use seedfast_core::{NodeId, Outbox};
 
 const OUTVOTED: &str = "an outvoted replica is quarantined";
 
@@ -206,12 +206,12 @@ pub(in super::super) fn disturbed(random: &mut Random) -> CaseVerdict {
     Ok(())
 }
 
-/// A follower that reaches only the leader is outvoted twice. The second repair is put off.
+/// A follower that reaches only the leader is outvoted twice.
 pub(in super::super) fn relapse(random: &mut Random) -> CaseVerdict {
     let group = &mut DivergingGroup::new(random, 3)?;
     let leader = group.settle_leader()?;
     let wrong = (leader + 1) % 3;
-    for is_relapse in [false, true] {
+    for _ in 0..2 {
         group.diverge(&[wrong])?;
         group.lose(move |from, to, _| from != leader && to != leader);
         group.until(OUTVOTED, |group| group.members[wrong].is_quarantined())?;
@@ -222,8 +222,6 @@ pub(in super::super) fn relapse(random: &mut Random) -> CaseVerdict {
             member.snapshot() > stored
                 || member.replica.progress(now).is_some_and(|progress| progress.is_fetching)
         })?;
-        let has_waited = group.now.monotonic.since(now) >= Duration::from_millis(500);
-        group.expect(has_waited || !is_relapse, "repeated repairs back off")?;
         group.heal()?;
     }
     Ok(())

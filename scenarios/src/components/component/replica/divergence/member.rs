@@ -3,16 +3,17 @@
 use super::super::CaseVerdict;
 use super::super::driver::{HOME, first_start};
 use super::store::FaultyStore;
-use super::{DAMAGE, QUARANTINE, require};
+use super::{DAMAGE, EVIDENCE, QUARANTINE, require};
 use seedfast_core::blocking::BlockingDevice;
 use seedfast_core::client::{Response, Status};
 use seedfast_core::journal::{DeviceOrigin, Identity, Options, format};
 use seedfast_core::machine::ChunkedMachine;
+use seedfast_core::paxos::wire::DigestPurpose::{Ahead, Area, Conflict, Copy, Doubt, Log, Vote};
 use seedfast_core::paxos::wire::{DigestFrame, DigestPurpose, kind};
 use seedfast_core::paxos::{Config, QuarantineCause, Replica, Slot, founding};
 use seedfast_core::{
-    Buffer, ConnectionId, Geometry, Incarnation, Input, Instant, Kind, NodeId, Now, Outbox, Output, PeerSet,
-    Process, Start, TimerId,
+    Buffer, ConnectionId, ControlCommand, Geometry, Incarnation, Input, Instant, Kind, NodeId, Now, Outbox,
+    Output, PeerSet, Process, Start, TimerId,
 };
 use seedfast_kv::Store;
 use seedfast_sim::__private::BTreeMap;
@@ -23,6 +24,8 @@ const CAPACITY: u64 = 3 * LAYOUT.copy + 2 * LAYOUT.area + LAYOUT.segment * LAYOU
 /// The connection of the requests whose responses a case awaits, and that of all reads.
 pub(super) const AWAITED: ConnectionId = ConnectionId(1);
 pub(super) const READER: ConnectionId = ConnectionId(2);
+/// The connection on which repairs are permitted.
+const DRIVER: ConnectionId = ConnectionId(3);
 
 /// What a replica has done so far.
 #[derive(Default)]
@@ -35,6 +38,12 @@ pub(super) struct MemberConduct {
     pub(super) causes: Vec<QuarantineCause>,
     /// Whether it has reported its present quarantine to its peers.
     pub(super) has_announced: bool,
+    /// Whether its driver cannot preserve a state, and so permits no repair.
+    pub(super) withholds_repair: bool,
+    /// Whether its driver has permitted the repair of the present quarantine, in this incarnation.
+    may_repair: bool,
+    /// Whether its log may differ from that of a peer.
+    pub(super) may_conflict: bool,
     /// Number of writes to its device.
     pub(super) writes: u64,
     /// The first slot that this incarnation has not applied.
@@ -51,7 +60,7 @@ pub(super) struct GroupMember {
     pub(super) inbox: Vec<Input>,
     pub(super) record: MemberConduct,
     config: Config,
-    device: Vec<u8>,
+    pub(super) device: Vec<u8>,
     /// Between turns it holds only the operations in flight.
     out: Outbox,
     timers: BTreeMap<TimerId, Instant>,
@@ -89,6 +98,7 @@ impl GroupMember {
         self.replica = Replica::new(self.config.clone(), store).expect("it was valid before");
         (self.inbox, self.timers, self.record.applied, self.record.halted) = Default::default();
         (self.is_up, self.is_stalled) = (true, false);
+        self.record.may_repair = false;
         self.out.outputs_mut().clear();
         let (incarnation, has_announced) = (Incarnation(incarnation.into()), self.record.has_announced);
         let start = Start { incarnation, node, entropy, ..first_start(Geometry::nvm(CAPACITY)) };
@@ -108,6 +118,13 @@ impl GroupMember {
             && let Some((op, result)) = self.device.complete_next(&mut self.out)
         {
             inputs.push(Input::Completed { op, result });
+        }
+        if self.replica.awaits_repair() && !self.record.withholds_repair {
+            self.record.may_repair = true;
+            inputs.push(Input::Control(ControlCommand {
+                connection: DRIVER,
+                bytes: Buffer::copy_from(b"repair"),
+            }));
         }
         let mut is_idle = inputs.is_empty();
         inputs.into_iter().try_for_each(|input| self.turn(now, input))?;
@@ -137,7 +154,7 @@ impl GroupMember {
                     let status = Response::decode(&bytes).expect("responses are valid").status;
                     if connection == AWAITED {
                         self.record.response = Some(status);
-                    } else if status == Status::Done {
+                    } else if status == Status::Done && connection != DRIVER {
                         require(QUARANTINE, lasting.is_none(), "a quarantined replica serves no client")?;
                     }
                 }
@@ -169,7 +186,7 @@ impl GroupMember {
                 self.record.has_announced = true;
                 (self.is_quarantined(), "only a quarantined replica reports a quarantine")
             }
-            _ if purpose == Some(DigestPurpose::Area) => (true, ""),
+            _ if matches!(purpose, Some(Area | Doubt | Log | Conflict | Ahead)) => (true, ""),
             DigestFrame::KIND => (quarantine.is_none(), "a quarantined replica reports no digest"),
             kind::PRE_VOTE | kind::PREPARE | kind::ACCEPT | kind::HEARTBEAT => {
                 (quarantine.is_none(), "a quarantined replica neither campaigns nor leads")
@@ -180,9 +197,7 @@ impl GroupMember {
             ),
             _ => (true, ""),
         };
-        if !self.replica.machine().is_old
-            || !matches!(purpose, Some(DigestPurpose::Vote | DigestPurpose::Copy))
-        {
+        if !self.replica.machine().is_old || !matches!(purpose, Some(Vote | Copy | Log)) {
             self.record.sent.push((to, kind, frame));
         }
         require(QUARANTINE, is_allowed, what)
@@ -190,12 +205,17 @@ impl GroupMember {
 
     fn judge_state(&mut self, now: Now, before: Option<QuarantineCause>) -> CaseVerdict {
         let Some(progress) = self.replica.progress(now.monotonic) else { return Ok(()) };
+        let is_calm = self.record.may_conflict || self.replica.log_conflict().is_none();
+        require(EVIDENCE, is_calm, "equal logs raise no alarm")?;
         let Some(cause) = self.replica.quarantine() else {
             require("I11", progress.applied >= Some(self.record.applied), "a state never moves back")?;
             self.record.applied = progress.applied.unwrap_or_default();
             self.record.has_announced = false;
+            self.record.may_repair = false;
             return Ok(());
         };
+        let is_kept = cause != QuarantineCause::Outvoted || self.record.may_repair || !progress.is_fetching;
+        require(EVIDENCE, is_kept, "an outvoted state is replaced only after it was preserved")?;
         if before != Some(cause) {
             let has_state = self.record.applied > Slot(0);
             let has_reason = match cause {

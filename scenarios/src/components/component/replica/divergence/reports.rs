@@ -3,9 +3,9 @@
 use super::super::driver::HOME;
 use super::super::{CaseVerdict, EdgeDraws};
 use super::group::{DivergingGroup, MOMENT};
-use seedfast_core::paxos::Slot;
-use seedfast_core::paxos::wire::DigestPurpose::{self, Quarantined, Vote};
+use seedfast_core::paxos::wire::DigestPurpose::{self, Quarantined, Vote, Witnesses};
 use seedfast_core::paxos::wire::{DigestFrame, Fetch, Message, SnapshotName, SnapshotOffer, kind};
+use seedfast_core::paxos::{QuarantineCause, Slot};
 use seedfast_core::random::Random;
 use seedfast_core::{NodeId, Outbox};
 use seedfast_sim::Violation;
@@ -84,7 +84,9 @@ pub(in super::super) fn ended_dispute(random: &mut Random) -> CaseVerdict {
 pub(in super::super) fn offers(random: &mut Random) -> CaseVerdict {
     let group = &mut isolated(random)?;
     let stored = group.members[0].snapshot();
-    group.adopt(0, 1)?;
+    group.members[0].record.causes.push(QuarantineCause::Discarded);
+    group.control(0, "adopt 1")?;
+    report(group, 1, Witnesses, true)?;
     group.until("a quarantine is reported", |group| group.members[0].record.has_announced)?;
     let name = SnapshotName { slot: stored, bytes: 100, checksum: 0 };
     send(group, 2, 0, &Message::Fetch(Fetch { name, offset: 0, until: 100 }))?;

@@ -11,7 +11,7 @@ pub(super) const DIVERGE: &[u8] = b"diverge";
 pub(super) const FLIP: &[u8] = b"flip";
 pub(super) const VICTIM: &[u8] = b"victim";
 /// The key that only wrong states have.
-const WRONG: &[u8] = b"wrong";
+pub(super) const WRONG: &[u8] = b"wrong";
 
 pub(super) struct FaultyStore {
     pub(super) store: Store,
