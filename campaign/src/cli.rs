@@ -96,7 +96,7 @@ enum CliCommand {
     /// Run every schedule with up to K deviations from a run without faults
     Explore(WithParameters<ExploreArgs>),
     /// Merge the results of the parts of a campaign (`run --shard I/N --out DIR`)
-    Merge(Merge),
+    Merge(WithParameters<Merge>),
     /// Replay one seed, or the bundle of a failed one, in detail
     Replay(WithParameters<ReplayArgs>),
     /// Find the simplest run with the same kind of failure as a seed or bundle
@@ -287,7 +287,9 @@ fn run_common<E: Extension>(
     console: &mut Console<'_>,
 ) -> Result<u8, UserError> {
     match command {
-        CliCommand::Merge(options) => merge::merge(scenarios, &options, E::former_probe_name, console),
+        CliCommand::Merge(command) => {
+            command.run(|options| merge::merge(scenarios, options, E::former_probe_name, console))
+        }
         CliCommand::Run(command) => {
             command.run(|options| run::run(scenarios, options, None, E::former_probe_name, console))
         }

@@ -203,7 +203,7 @@ fn add_up(scenarios: &[&'static dyn Scenario], parts: Vec<CampaignPart>) -> Resu
             let here = kept.stuck(scenarios).ok_or_else(|| {
                 UserError::new(format!(
                     "a seed in {} did not end, and its scenario is not one of this program; merge with the program \
-                     that ran it",
+                     that ran it, and with any secret --set of that run",
                     part.directory.display()
                 ))
             })?;

@@ -92,7 +92,7 @@ impl Regression {
     /// Writes the file into `directory`, and returns its path. Only the same case has the same name.
     pub(crate) fn write(&self, directory: &Path) -> Result<PathBuf, UserError> {
         let plan = layout::table("plan", &self.plan).map_err(|error| unwritable(&error))?;
-        if secrets::mask(&plan) != plan {
+        if secrets::is_in_plan(&plan) {
             return Err(UserError::new(
                 "a fault of this failure quotes a secret, so it must not be committed; remove the secret from its rule",
             ));

@@ -38,6 +38,7 @@ pub(super) enum RequestSubject {
     /// The path of a URL, without the query.
     Path(String),
     /// The service and the method of gRPC.
+    #[cfg(feature = "http2")]
     Procedure(String),
     /// The table or the function of a statement, the first column that it updates, and all its words but data.
     Table {

@@ -54,6 +54,7 @@ impl RequestShape {
                 shape.detail = without_values(key.split_whitespace().next().unwrap_or_default());
             }
             RequestSubject::Path(path) => shape.name += &format!(" {}", without_values(path)),
+            #[cfg(feature = "http2")]
             RequestSubject::Procedure(path) => shape.name = format!("gRPC {}", without_values(path)),
             RequestSubject::Script { beginning, key } => {
                 shape.subject = without_values(key);

@@ -24,6 +24,7 @@ fn each_runner_has_its_message_in_another_form() {
     let results = [
         ("bats", "<failure>&#27;[31mred&#x1b;[0m\x01&#0;&#xD83D;\u{ffff}</failure>", "red"),
         ("surefire", "<error type='a.B'>\n<![CDATA[&amp#27;[1ma & b]]> &amp; c</error>", "a.B: a & b & c"),
+        ("attribute", "<failure message='&amp;#27;[31mred'/>", "red"),
         ("phpunit", "<error type='Gone'>App\\A::phpunit\nGone: boom\n\n/A.php:6</error>", "Gone: boom"),
         ("minitest", "<failure message='Failure:&#10;A#minitest [a.rb:3]:&#10;Expected: 1'/>", "Expected: 1"),
         (

@@ -350,6 +350,9 @@ fn a_secret_parameter_is_in_no_output_and_is_passed_again() {
         }
     }
     run(&scratch, &format!("replay {BUNDLE}")).exits(2).notes("add --set api_token=VALUE --set db=VALUE");
+    run(&scratch, &format!("merge seedfast-failures {secrets}"))
+        .exits(1)
+        .prints("c-0.repro --set api_token=");
     let replay = format!("replay {BUNDLE} {secrets}");
     let ran = run(&scratch, &replay).exits(1);
     assert!(
@@ -369,6 +372,12 @@ fn a_plain_password_damages_no_name_and_no_known_line() {
     let ran = run(&scratch, CAMPAIGN).exits(1);
     let line = ran.out.lines().find_map(|line| line.strip_prefix("  if known")).unwrap();
     assert!(line.contains("test_pay in pay.test.js") && !ran.out.contains("***"), "{}", ran.out);
+    scratch.put(
+        "named.repro",
+        read_text(scratch.file(BUNDLE)).replace("[plan.workload]", "[plan.workload]\n'test:a:b' = 1"),
+    );
+    run(&scratch, "keep named.repro").exits(0);
+    fs::remove_dir_all(scratch.file("seedfast-regressions")).unwrap();
     // Release 0.1.4 printed the second.
     for line in [line, &line.replace("test_", "***_")] {
         scratch.put("c.toml", format!("{cluster}[known]\n{line}"));

@@ -40,6 +40,14 @@ pub(crate) enum Secrecy {
     Credential,
 }
 
+/// The source of a text, which decides where a password is masked that is also a name.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TextOrigin {
+    Program,
+    Report,
+    Plan,
+}
+
 struct KnownSecrets {
     values: BTreeMap<String, Secrecy>,
     /// The credentials in base64 and in hexadecimal.
@@ -194,6 +202,11 @@ pub(crate) fn has_credential(text: &str) -> bool {
         })
 }
 
+/// Whether the text of a plan has a secret. It quotes names, so a password that is also a name does not count.
+pub(crate) fn is_in_plan(plan: &str) -> bool {
+    masked(plan, TextOrigin::Plan) != plan
+}
+
 impl KnownSecrets {
     /// Whether a place is a part of a longer name, as `postgres` is of `postgres:16`.
     fn is_within_name(&self, text: &str, place: &Range<usize>) -> bool {
@@ -291,20 +304,23 @@ pub(crate) fn mask_json(data: &mut Value) -> bool {
 
 /// Replaces each secret in a text of a report with asterisks, and also what a cut has left of one.
 pub fn mask(text: &str) -> String {
-    masked(text, false)
+    masked(text, TextOrigin::Report)
 }
 
 /// Like [`mask`], for a text that consists only of what a program has printed, sent or stored.
 pub(crate) fn mask_data(text: &str) -> String {
-    masked(text, true)
+    masked(text, TextOrigin::Program)
 }
 
-fn masked(text: &str, is_data: bool) -> String {
+fn masked(text: &str, origin: TextOrigin) -> String {
+    let is_data = origin == TextOrigin::Program;
+    let is_of_program =
+        |place: &Range<usize>| is_data || (origin == TextOrigin::Report && is_quoted(text, place));
     let known = known();
     let mut places = Vec::from_iter(marked::places(text, is_data));
     for (value, secrecy) in &known.values {
         let is_name = known.names.contains(value);
-        places.extend(occurrences(text, value).filter(|place| !is_name || is_data || is_quoted(text, place)));
+        places.extend(occurrences(text, value).filter(|place| !is_name || is_of_program(place)));
         if !is_name && !is_word(value) {
             // Paths and other settings often begin as an innocent text does.
             places.extend(pieces(text, value, *secrecy == Secrecy::Credential && !value.starts_with('/')));

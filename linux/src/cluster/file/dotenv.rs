@@ -53,7 +53,9 @@ fn extents(text: &str, is_secret: bool) -> Vec<String> {
         let inner = &text[1..];
         let mut ends = inner.match_indices(quote).map(|(end, _)| &inner[..end]);
         values.extend(
-            ends.find(|value| value.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 0),
+            ends.find(|value| {
+                value.bytes().rev().take_while(|byte| *byte == b'\\').count().is_multiple_of(2)
+            }),
         );
     } else if is_secret && !before(" #").is_empty() {
         values.extend([line, before("#"), before(";")]);

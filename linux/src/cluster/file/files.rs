@@ -17,7 +17,7 @@ pub(super) const VOLATILE: &str = "seedfast-failures seedfast-regressions *.repr
     .rspec_status .DS_Store Thumbs.db .idea .*.sw? .#* #*# *~";
 /// Only the project and patterns leave these out. A directory that is named by itself may be a test's repository.
 pub(super) const REPOSITORIES: [&str; 3] = [".git", ".hg", ".jj"];
-const REPORT_MARKS: [&str; 2] = [r#"<testsuites name="seedfast""#, r#"name="generator" content="seedfast""#];
+const REPORT_MARKS: [&str; 2] = [r#"<testsuites name="seedfast""#, r#"name="generator" content="seedfast"#];
 const WILDCARDS: [char; 2] = ['*', '?'];
 
 type ReadFile = (Vec<u8>, Option<FileOrigin>);
@@ -199,7 +199,7 @@ fn walk(top: &Path, prefix: &str, steps: &[&str], is_project: bool, names: &mut 
 /// Whether Seedfast has written a report, or saved the state of a campaign in a directory.
 fn is_output(path: &Path) -> bool {
     if path.extension().is_some_and(|end| end == "xml" || end == "html") && path.is_file() {
-        let mut head = [0; 200];
+        let mut head = [0; 256];
         let length = File::open(path).and_then(|mut file| file.read(&mut head)).unwrap_or(0);
         return REPORT_MARKS.iter().any(|mark| String::from_utf8_lossy(&head[..length]).contains(mark));
     }

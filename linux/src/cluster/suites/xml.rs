@@ -3,12 +3,14 @@
 use seedfast_campaign::__private::decode_leniently;
 
 const ENTITIES: [&str; 5] = ["amp;", "lt;", "gt;", "quot;", "apos;"];
+/// What Surefire, in CDATA and in attributes, and the libraries of Go and Ruby make of the beginning of a colour.
+const COLOUR_STARTS: [&str; 3] = ["&amp#27;[", "&amp;#27;[", "\u{fffd}["];
 const ESCAPE: char = '\x1b';
 
 /// Parses a report. One that is cut short is an error, because it lacks results.
 pub(super) fn read<T>(report: &[u8], examine: fn(roxmltree::Document<'_>) -> T) -> Result<T, String> {
-    // Surefire writes the first, and the libraries of Go and Ruby the second.
-    let text = decode_leniently(report).replace("&amp#27;", "\x1b").replace("\u{fffd}[", "\x1b[");
+    let text =
+        COLOUR_STARTS.iter().fold(decode_leniently(report), |text, start| text.replace(start, "\x1b["));
     let text = without_controls(&with_valid_references(&text));
     let parse = |text: &str| roxmltree::Document::parse(text).map(examine);
     parse(&text)
