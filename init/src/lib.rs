@@ -6,20 +6,18 @@
 mod command;
 mod compose;
 mod databases;
-mod environments;
 mod machine;
 mod migrations;
-mod programs;
 mod project;
 mod settings;
 mod sources;
-mod suites;
 mod trial;
 
 use command::{InitSteps, run_with};
 use project::ProjectSurvey;
 use seedfast_campaign::cli::Console;
 use seedfast_campaign::user_error::UserError;
+use seedfast_languages::__private::projects::lack_of;
 use settings::ProjectSettings;
 use std::path::Path;
 
@@ -91,9 +89,7 @@ impl ClusterDraft {
 
     /// Notes if nodes will not find a program.
     fn need(&mut self, program: &str, package: &str) {
-        if !machine::nodes_have(program) {
-            self.lacks.push(format!("{program} is not installed below /usr: install the package {package}"));
-        }
+        self.lacks.extend(lack_of(program, package));
     }
 
     /// Adds the test that sends requests to each `HOST:PORT/PATH`.

@@ -1,20 +1,10 @@
 //! What this machine offers to a cluster.
 
+pub(super) use seedfast_languages::__private::projects::{in_path, nodes_have};
+
 use seedfast_campaign::text::shell_word;
 use std::env;
-use std::path::{Path, PathBuf};
-
-/// Whether a program is in the `PATH` that nodes have by default.
-pub(super) fn nodes_have(program: &str) -> bool {
-    ["/usr/local/bin", "/usr/bin", "/bin"]
-        .iter()
-        .any(|directory| Path::new(directory).join(program).is_file())
-}
-
-/// Returns the file that the user's shell would run.
-pub(super) fn in_path(program: &str) -> Option<PathBuf> {
-    env::split_paths(&env::var_os("PATH")?).find_map(|directory| directory.join(program).canonicalize().ok())
-}
+use std::path::Path;
 
 /// Returns the word with which a node starts an installed server. A program of conda brings its environment.
 pub(super) fn command_for_nodes(program: &str) -> Option<String> {

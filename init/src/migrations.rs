@@ -1,22 +1,10 @@
 //! Finds the command that creates a project's tables.
 
 use super::databases::ProjectDatabase;
-use super::sources::{ProjectFile, collect, mentions, package_manifest, pattern};
+use super::sources::{ProjectFile, ProjectFolder, collect, mentions, pattern};
 use seedfast_campaign::text::shell_word;
+use seedfast_languages::__private::projects::ProjectKind;
 use std::path::Path;
-
-/// The file by which each tool is recognised, and its command.
-const TOOLS: [(&str, &str); 9] = [
-    ("alembic.ini", "python3 -m alembic upgrade head"),
-    ("manage.py", "python3 manage.py migrate"),
-    ("prisma/migrations", "prisma migrate deploy"),
-    ("prisma/schema.prisma", "prisma db push"),
-    ("knexfile.js", "knex migrate:latest"),
-    ("knexfile.ts", "knex migrate:latest"),
-    ("drizzle.config.ts", "drizzle-kit migrate"),
-    (".sequelizerc", "sequelize db:migrate"),
-    ("db/schema.rb", "bundle exec rake db:schema:load"),
-];
 
 /// Returns the command, unless the code that will run creates the tables itself.
 pub(super) fn command(
@@ -51,14 +39,8 @@ fn migration(
     if code.iter().any(migrates) {
         return None;
     }
-    if let Some((_, command)) = TOOLS.iter().find(|(file, _)| project.join(file).exists()) {
-        return Some((*command).to_owned());
-    }
-    let manifest = package_manifest(project);
-    if let Some(script) =
-        ["db:migrate", "migrate:up", "migrate"].iter().find(|name| manifest["scripts"][**name].is_string())
-    {
-        return Some(format!("npm run {script}"));
+    if let Some(command) = ProjectKind::all().find_map(|kind| (kind.migration)(&ProjectFolder(project))) {
+        return Some(command);
     }
     let mut files = collect(project, &[".sql"]);
     // The code applies a file that it names or embeds, perhaps as a template.

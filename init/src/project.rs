@@ -1,15 +1,13 @@
 //! Drafts the cluster of a project: its databases, their migrations, its service and its tests.
 
 use super::databases::{self, ProjectDatabase, is_node_name, variables_for};
-use super::environments::{self, EnvironmentFinder};
-use super::programs::{self, ProgramFinder, ProjectProgram};
 use super::settings::{ProjectSettings, repository};
 use super::sources::{
-    CONTAINERS_PLUGIN, ProjectFile, collect, hosts_with_port, listens, mentions, names_in, read, route,
-    uses_http,
+    CONTAINERS_PLUGIN, ProjectFile, ProjectFolder, collect, hosts_with_port, listens, mentions, names_in,
+    read, route, uses_http,
 };
-use super::suites::{self, ProjectSuite, SuiteFinder};
 use super::{CLUSTER_FILE, ClusterDraft, TEST_FILE, migrations, quoted};
+use seedfast_languages::__private::projects::{ProjectKind, ProjectNeeds, ProjectProgram, ProjectSuite};
 use std::path::Path;
 
 const PROJECT_FILES: &str = "files = [\".\"]  # the project, with its installed packages\n";
@@ -17,72 +15,11 @@ const PROJECT_FILES: &str = "files = [\".\"]  # the project, with its installed 
 const OTHER_SERVERS: &str =
     "mongo|rabbitmq|kafka|memcached|nats|etcd|elasticsearch|clickhouse|cassandra|minio";
 
-struct ProjectLanguage {
-    name: &'static str,
-    manifests: &'static [&'static str],
-    endings: &'static [&'static str],
-    environment: EnvironmentFinder,
-    suite: SuiteFinder,
-    program: Option<ProgramFinder>,
-}
-
-/// Node is last, because a service in any language may have a `package.json` for its pages.
-const LANGUAGES: [ProjectLanguage; 6] = [
-    ProjectLanguage {
-        name: "Cargo",
-        manifests: &["Cargo.toml"],
-        endings: &[".rs"],
-        environment: environments::compiled,
-        suite: suites::cargo,
-        program: Some(programs::cargo),
-    },
-    ProjectLanguage {
-        name: "Go",
-        manifests: &["go.mod"],
-        endings: &[".go"],
-        environment: environments::compiled,
-        suite: suites::go,
-        program: Some(programs::go),
-    },
-    ProjectLanguage {
-        name: "Python",
-        manifests: &["pyproject.toml", "requirements.txt", "setup.py", "Pipfile"],
-        endings: &[".py"],
-        environment: environments::python,
-        suite: suites::python,
-        program: Some(programs::python),
-    },
-    ProjectLanguage {
-        name: "Ruby",
-        manifests: &["Gemfile"],
-        endings: &[".rb"],
-        environment: environments::ruby,
-        suite: suites::ruby,
-        program: None,
-    },
-    ProjectLanguage {
-        name: "Maven",
-        manifests: &["pom.xml"],
-        endings: &[".java", ".kt"],
-        environment: environments::maven,
-        suite: suites::maven,
-        program: None,
-    },
-    ProjectLanguage {
-        name: "Node",
-        manifests: &["package.json"],
-        endings: &[".js", ".mjs", ".cjs", ".ts", ".mts"],
-        environment: environments::node,
-        suite: suites::node,
-        program: Some(programs::node),
-    },
-];
-
 /// The code of a project in one language.
 pub(super) struct ProjectSurvey<'a> {
     directory: &'a Path,
     settings: &'a ProjectSettings,
-    language: &'static ProjectLanguage,
+    language: &'static ProjectKind,
     code: Vec<ProjectFile>,
     databases: Vec<ProjectDatabase<'a>>,
     program: ProjectProgram,
@@ -96,14 +33,13 @@ impl<'a> ProjectSurvey<'a> {
         let has =
             |endings: &[&str]| names.iter().any(|name| endings.iter().any(|ending| name.ends_with(ending)));
         let mut surveys = Vec::new();
-        for language in &LANGUAGES {
-            let needs_manifest = matches!(language.name, "Cargo" | "Ruby" | "Maven");
-            if !has(language.manifests) && (needs_manifest || !has(language.endings)) {
+        for language in ProjectKind::all() {
+            if !has(language.manifests) && (language.needs_manifest || !has(language.endings)) {
                 continue;
             }
             let code = collect(directory, language.endings);
-            let suite = (language.suite)(directory, &code).filter(|_| wants_suite);
-            let mut program = language.program.map(|find| find(directory, &code)).unwrap_or_default();
+            let suite = (language.suite)(&ProjectFolder(directory), &code).filter(|_| wants_suite);
+            let mut program = (language.program)(&ProjectFolder(directory), &code);
             program.source.extend(code.iter().filter(|file| !file.is_test()).map(|file| file.text.as_str()));
             let manifest =
                 String::from_iter(language.manifests.iter().map(|name| read(&directory.join(name))));
@@ -150,7 +86,10 @@ impl<'a> ProjectSurvey<'a> {
         // Tests that reach no server leave a service untested.
         let suite = self.suite.as_ref().filter(|_| self.tests_a_server() || !self.program.is_server());
         let mut variables = variables_for(&self.code, self.settings, &self.databases);
-        variables.extend((self.language.environment)(self.directory, &mut draft));
+        let mut needs = ProjectNeeds::default();
+        variables.extend((self.language.environment)(&ProjectFolder(self.directory), &mut needs));
+        draft.machine_paths = needs.machine_paths;
+        draft.lacks = needs.lacks;
         let variables = String::from_iter(
             variables.iter().map(|(name, value)| format!("env.{name} = {}\n", quoted(value))),
         );
@@ -256,9 +195,7 @@ impl<'a> ProjectSurvey<'a> {
         draft.has_suite = true;
         draft.found.push(format!("tests, which `{}` runs", suite.command));
         draft.lacks.extend(suite.lack.clone());
-        if suite.command == "npm test" {
-            draft.notes.push("unless `npm test` starts Jest, Vitest, Mocha, AVA, tape or `node --test`, let it write JUnit XML, and name that as `junit`".to_owned());
-        }
+        draft.notes.extend(suite.note.map(str::to_owned));
         if !self.tests_a_server() {
             draft.notes.push(
                 "no database was found: add a [server.NAME] for each server that the tests use".to_owned(),
@@ -266,9 +203,6 @@ impl<'a> ProjectSurvey<'a> {
         }
         let mut command = suite.command.clone();
         let mut keys = format!("{}{PROJECT_FILES}{variables}", suite.keys);
-        if command.contains("ts-node") {
-            keys += "env.TS_NODE_TRANSPILE_ONLY = \"true\"  # or the types are checked at each start\n";
-        }
         let tests_have =
             |fragments| self.code.iter().any(|file| file.is_test() && mentions(&file.text, fragments));
         if command.contains("pytest")

@@ -1,74 +1,30 @@
 //! Reads the text of a project, and guesses from it how its service is reached.
 
+pub(super) use seedfast_languages::__private::projects::{
+    ProjectFile, listens, mentions, names_in, pattern, port,
+};
+
 use seedfast_campaign::__private::is_secret_name;
 use seedfast_campaign::scenario_files::decode;
+use seedfast_campaign::text::shell_word;
+use seedfast_languages::__private::projects::{MOST_ENTRIES, ProjectView};
 use std::collections::VecDeque;
+use std::ops::Deref;
 use std::path::Path;
 
 /// The plugin that a draft may bring. It names every database, so a later draft must not read it.
 pub(super) const CONTAINERS_PLUGIN: &str = "cluster_containers.py";
 const MOST_FILES: usize = 1_000;
-const MOST_ENTRIES: usize = 20_000;
 const LARGEST_FILE: u64 = 256 << 10;
 const FOREIGN_DIRECTORIES: [&str; 4] = ["node_modules", "target", "vendor", "site-packages"];
 /// These are skipped only at the top. Further down they are packages, such as `com/example` and `config/env`.
 const SIDE_DIRECTORIES: [&str; 8] =
     ["example", "examples", "docs", "bench", "benchmarks", "dist", "build", "coverage"];
-/// The ports that a program is more likely to connect to than to listen on.
-const DATABASE_PORTS: [u16; 8] = [2379, 3306, 4222, 5432, 5672, 6379, 9092, 27017];
-
-/// Returns a regular expression that is compiled once.
-macro_rules! pattern {
-    ($text:literal) => {{
-        static COMPILED: std::sync::LazyLock<regex_lite::Regex> =
-            std::sync::LazyLock::new(|| regex_lite::Regex::new($text).expect("the pattern is valid"));
-        &*COMPILED
-    }};
-}
-pub(super) use pattern;
 
 /// Returns the text of a small file, and an empty one for anything else.
 pub(super) fn read(path: &Path) -> String {
     let is_small = path.metadata().is_ok_and(|file| file.is_file() && file.len() <= LARGEST_FILE);
     is_small.then(|| decode(&std::fs::read(path).ok()?)).flatten().unwrap_or_default()
-}
-
-/// Returns `package.json`, or null.
-pub(super) fn package_manifest(project: &Path) -> serde_json::Value {
-    serde_json::from_str(&read(&project.join("package.json"))).unwrap_or_default()
-}
-
-/// Returns the names in a directory, in order.
-pub(super) fn names_in(directory: &Path) -> Vec<String> {
-    let entries = directory.read_dir().into_iter().flatten().flatten().take(MOST_ENTRIES);
-    let mut names = Vec::from_iter(entries.filter_map(|entry| entry.file_name().into_string().ok()));
-    names.sort();
-    names
-}
-
-pub(super) struct ProjectFile {
-    /// The path below the project.
-    pub(super) path: String,
-    /// Its lines, except comments. The directives of Go stay.
-    pub(super) text: String,
-}
-
-impl ProjectFile {
-    pub(super) fn is_test(&self) -> bool {
-        self.path.split(['/', '_', '.']).any(|word| matches!(word, "test" | "tests" | "spec" | "conftest"))
-    }
-
-    /// Whether a file among the tests prepares them, unlike their cases and their sample data.
-    pub(super) fn prepares_tests(&self) -> bool {
-        let name = self.path.rsplit('/').next().unwrap_or_default().to_lowercase();
-        let has_cases =
-            mentions(&self.text, "def test|func Test|\nit(| it(|\ntest(| test(|describe|test]|@Test");
-        let is_support = mentions(
-            &name,
-            "__init__|helper|util|setup|config|settings|common|fixture|base|env|db|application",
-        );
-        name == "conftest.py" || self.text.contains("func TestMain(") || (is_support && !has_cases)
-    }
 }
 
 /// Returns the files with one of some endings, the shallow ones first.
@@ -104,27 +60,6 @@ pub(super) fn collect(project: &Path, endings: &[&str]) -> Vec<ProjectFile> {
     files
 }
 
-/// Whether a text has one of the fragments that `|` separates.
-pub(super) fn mentions(text: &str, fragments: &str) -> bool {
-    fragments.split('|').any(|fragment| text.contains(fragment))
-}
-
-/// Whether a command may contain a secret: after the name of one, or in a URL.
-pub(super) fn may_hold_secret(command: &str) -> bool {
-    let names = pattern!(r"--[\w-]+|\w+=").find_iter(command);
-    command.contains("://")
-        || names.map(|name| name.as_str()).any(|name| !name.contains("NoTests") && is_secret_name(name))
-}
-
-pub(super) fn listens(text: &str) -> bool {
-    // These contain a fragment by chance.
-    let text = text.replace("reserve(", "").replace("observe(", "").replace("EventListener", "");
-    mentions(
-        &text,
-        "listen(|Listen|Server(|Server::|serve(|start_server|run_app|app.run(|uvicorn|Run(\":|Start(\":|gin.Default(|gin.New(|rocket::",
-    )
-}
-
 pub(super) fn uses_http(text: &str) -> bool {
     // A server of HTTP/2 refuses HTTP/1, and it is not known which port is the other's.
     if mentions(
@@ -135,21 +70,6 @@ pub(super) fn uses_http(text: &str) -> bool {
     }
     let fragments = "http|.route(|flask|fastapi|starlette|django|wsgi|express|fastify|koa|axum|actix|hyper|warp|rocket|gin-gonic|fiber";
     mentions(&text.to_lowercase(), fragments)
-}
-
-/// Returns the first number that may be a port, in a line that listens or else in one that has an address.
-pub(super) fn port(text: &str) -> Option<u16> {
-    let number = |line: &str| {
-        let mut numbers =
-            line.split(|letter: char| !letter.is_alphanumeric()).filter_map(|word| word.parse().ok());
-        numbers.find(|port| (*port == 80 || *port > 1024) && !DATABASE_PORTS.contains(port))
-    };
-    let has_address = |line: &&str| {
-        let mut words = line.split(|letter: char| !letter.is_alphabetic());
-        words.any(|word| word.eq_ignore_ascii_case("port")) || mentions(line, "0.0.0.0|Addr|addr|ADDR")
-    };
-    let listening = text.lines().filter(|line| listens(line) || line.contains("bind("));
-    listening.chain(text.lines().filter(has_address)).find_map(number)
 }
 
 /// Returns the hosts in `shop:8000` and in `"shop", 8000`.
@@ -175,4 +95,69 @@ pub(super) fn route(text: &str) -> Option<&str> {
     let literals = text.lines().filter(is_route).flat_map(|line| line.split(['"', '\'']));
     let paths = literals.map(|literal| literal.trim_start_matches("GET ")).filter(is_plain);
     paths.min_by_key(|path| mentions(path, "health|ready|live|ping"))
+}
+
+/// A project as the languages see it.
+pub(super) struct ProjectFolder<'a>(pub(super) &'a Path);
+
+impl Deref for ProjectFolder<'_> {
+    type Target = Path;
+
+    fn deref(&self) -> &Path {
+        self.0
+    }
+}
+
+impl ProjectView for ProjectFolder<'_> {
+    fn read(&self, path: &Path) -> String {
+        read(path)
+    }
+
+    fn shell_word(&self, word: &str) -> String {
+        shell_word(word)
+    }
+
+    /// Whether a command may contain a secret: after the name of one, or in a URL.
+    fn may_hold_secret(&self, command: &str) -> bool {
+        let names = pattern!(r"--[\w-]+|\w+=").find_iter(command);
+        command.contains("://")
+            || names.map(|name| name.as_str()).any(|name| !name.contains("NoTests") && is_secret_name(name))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ProjectFolder;
+    use seedfast_languages::__private::projects::ProjectKind;
+    use serde_json::json;
+
+    #[test]
+    fn only_the_runner_is_taken_from_a_script() {
+        let directory = tempfile::tempdir().unwrap();
+        let node = ProjectKind::all().find(|kind| kind.name == "Node").unwrap();
+        for (script, expected) in [
+            (
+                "eslint . && docker compose up -d && c8 node --test test/; docker compose down",
+                "node --test test/",
+            ),
+            ("cross-env NODE_ENV=test API_KEY=x jest --coverage -i", "NODE_ENV=test jest -i"),
+            ("npm run lint && pnpm unit", "vitest run"),
+            (
+                "cd api && DB=pg dotenv -e .env.test -- ./node_modules/.bin/jest",
+                "cd api && DB=pg dotenv -e .env.test -- jest",
+            ),
+            ("vitest --coverage.provider v8 --passWithNoTests", "vitest --passWithNoTests"),
+            ("jest --token abc", "npm run test"),
+            ("xo && c8 ava --serial", "ava --serial"),
+            ("nyc tape 'test/*.js'", "tape 'test/*.js'"),
+            ("yarn jest", "jest"),
+            ("npm test", "npm test"),
+        ] {
+            let scripts = json!({ "test": script, "lint": "eslint jest.config.js", "unit": "vitest run" });
+            std::fs::write(directory.path().join("package.json"), json!({ "scripts": scripts }).to_string())
+                .unwrap();
+            let suite = (node.suite)(&ProjectFolder(directory.path()), &[]).unwrap();
+            assert_eq!(suite.command, expected, "{script}");
+        }
+    }
 }

@@ -17,7 +17,7 @@ const SIMULATOR: &[(&str, &str)] = &[
     ("harness", "sim boundary"),
     ("campaign", "stamp harness sim typed macros help boundary"),
     ("containers", ""),
-    ("init", "containers campaign"),
+    ("init", "languages containers campaign"),
     ("languages", "sim boundary"),
     ("kernel", "languages sim boundary"),
     ("linux", "kernel languages containers campaign harness sim boundary"),

@@ -7,6 +7,9 @@
 
 mod errors;
 mod frames;
+#[cfg(feature = "projects")]
+mod projects;
+mod runtimes;
 mod starts;
 mod suites;
 mod text;
@@ -40,6 +43,10 @@ struct Language {
     errors: errors::ErrorFormat,
     libraries: frames::LibraryPaths,
     tests: suites::TestRunners,
+    start: starts::StartHooks,
+    runtime: runtimes::RuntimeHooks,
+    #[cfg(feature = "projects")]
+    project: Option<projects::ProjectKind>,
 }
 
 impl Language {
@@ -47,6 +54,10 @@ impl Language {
         errors: errors::ErrorFormat::NONE,
         libraries: frames::LibraryPaths::NONE,
         tests: suites::TestRunners::NONE,
+        start: starts::StartHooks::NONE,
+        runtime: runtimes::RuntimeHooks::NONE,
+        #[cfg(feature = "projects")]
+        project: None,
     };
 }
 
@@ -65,6 +76,19 @@ pub mod __private {
         FrameOwner, OwnedFrame, TOP_FRAMES, function_name, native_frame, portable, script_frame, source_frame,
     };
     pub use crate::starts::ProgramStart;
+
+    #[cfg(feature = "projects")]
+    pub mod projects {
+        pub use crate::projects::*;
+    }
+
+    pub mod runtimes {
+        pub use crate::runtimes::*;
+    }
+
+    pub mod starts {
+        pub use crate::starts::*;
+    }
 
     pub mod suites {
         pub use crate::suites::*;

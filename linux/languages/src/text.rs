@@ -29,3 +29,7 @@ pub(crate) fn path_and_line(place: &str) -> Option<(&str, usize)> {
     let (path, rest) = place.rsplit_once(':')?;
     Some((path, before(rest, " ").parse().ok()?))
 }
+
+pub(crate) fn between<'a>(text: &'a str, before: &str, after: &str) -> Option<&'a str> {
+    Some(text.split_once(before)?.1.split_once(after)?.0)
+}

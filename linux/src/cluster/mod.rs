@@ -128,6 +128,7 @@ pub struct Cluster {
     pub(crate) declared: Arc<Mutex<BTreeSet<&'static str>>>,
     _jobs: crate::job::JobCleanup,
     pub(crate) spins: executor::spins::KnownSpins,
+    start_verdicts: executor::cold_starts::StartVerdicts,
     pub(crate) calm_length: std::sync::OnceLock<executor::overtime::CalmLength>,
 }
 
@@ -193,6 +194,7 @@ impl Cluster {
             declared: Arc::default(),
             _jobs: crate::job::JobCleanup,
             spins: Default::default(),
+            start_verdicts: Default::default(),
             calm_length: Default::default(),
         }
     }
@@ -204,6 +206,7 @@ impl Cluster {
         Cluster {
             declared: Arc::default(),
             spins: Default::default(),
+            start_verdicts: Default::default(),
             calm_length: Default::default(),
             baselines: Default::default(),
             ..self

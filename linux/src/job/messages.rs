@@ -1,5 +1,6 @@
 //! What a worker and its job send each other. A trace is sent in pieces while it grows, so that a job keeps little of it.
 
+use crate::kernel::settings::StartMode;
 use crate::kernel::settings::switches::CountingLoop;
 use crate::platform::function::sys_coverage::CoverageCounts;
 use seedfast_campaign::CoreFiles;
@@ -25,8 +26,7 @@ pub(crate) struct JobRequest {
     pub(crate) wants_history: bool,
     pub(crate) wants_trace: bool,
     pub(crate) wants_reads: bool,
-    /// Whether the crash model of ext4 replaces that of the cluster.
-    pub(crate) is_on_ext4: bool,
+    pub(crate) control: Option<RunControl>,
     /// What is wanted of a run that is made only for that.
     pub(crate) query: Option<JobQuery>,
     /// The loops in which threads are held. `None` in the first attempt, whose trace ends before any such loop.
@@ -34,6 +34,14 @@ pub(crate) struct JobRequest {
     /// The overtime of clients that are late. With `None`, the trace of such a run lacks its end.
     pub(crate) overtime: Option<u64>,
     pub(crate) diagnosis: Option<DiagnosisRequest>,
+}
+
+/// What is changed in a run that tests whether a failure depends on that.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum RunControl {
+    /// The crash model of ext4 replaces that of the cluster.
+    Ext4,
+    Starts(StartMode),
 }
 
 /// What a run can find out beside its verdict.
@@ -83,6 +91,7 @@ pub(crate) struct JobResponse {
     pub(crate) is_judged_at_end: bool,
     pub(crate) is_tainted: bool,
     pub(crate) has_late_clients: bool,
+    pub(crate) has_cached_start: bool,
     /// Whether the verdict needs a second run from the beginning, which a job that has booted cannot make.
     pub(crate) needs_hindsight: bool,
     /// The loop that has ended the run, and whether a thread was still in one of those of the request.

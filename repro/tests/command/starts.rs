@@ -23,7 +23,11 @@ fn project(name: &str, command: &str, libraries: &[(&str, &str)], own: &[(&str, 
     let packages = format!("base/lib/{}/site-packages", python.file_name().expect("it is a file").display());
     std::fs::create_dir_all(scratch.file(&packages)).expect("the directory is writable");
     libraries.iter().for_each(|(name, text)| _ = scratch.put(&format!("{packages}/{name}"), text));
-    own.iter().for_each(|(name, text)| _ = scratch.put(name, text));
+    for (name, text) in own {
+        let (directory, _) = name.rsplit_once('/').unwrap_or_default();
+        std::fs::create_dir_all(scratch.file(directory)).expect("the directory is writable");
+        scratch.put(name, text);
+    }
     let files = Vec::from_iter(own.iter().map(|(name, _)| name));
     let text = format!(
         "faults = []
@@ -129,4 +133,68 @@ fn a_further_variable_does_not_change_the_hash_seed() {
         log.lines().find_map(|line| line.split_once("hash: ")).expect("it is printed").1.to_owned()
     };
     assert_eq!(hash_with("A=1"), hash_with("B=1"));
+}
+
+#[test]
+fn a_library_that_looks_for_the_program_finds_it() {
+    let libraries = [
+        ("a.py", "import importlib.metadata as m\nFOUND = m.entry_points(group='shop')"),
+        ("b.py", "import pkgutil\nFOUND = any(one.name == 'p' for one in pkgutil.iter_modules())"),
+        ("c.py", "import importlib.util as u\nFOUND = u.find_spec('plugins')"),
+        ("d.py", "import sys\nFOUND = getattr(sys.modules['__main__'], '__file__', None)"),
+        ("e.py", "from sys import path\nFOUND = path[0] == '/srv'"),
+        ("f.py", "import sys\nFOUND = sys.argv[0].endswith('p.py')"),
+    ];
+    let own = [
+        ("plugins/tax.py", ""),
+        ("shop.egg-info/PKG-INFO", "Name: shop\n"),
+        ("shop.egg-info/entry_points.txt", "[shop]\ntax = plugins.tax\n"),
+    ];
+    let command =
+        "for name in a b c d e f; do echo \"import $name; assert $name.FOUND\" >p.py; python3 p.py; done
+        python3 -m p";
+    let log = replay(&project("starts-program", command, &libraries, &own), 0).err;
+    let reasons = [
+        "metadata",
+        "pkgutil.py reads",
+        "`plugins`",
+        "`__main__.__file__`",
+        "e.py reads",
+        "(all",
+        "`sys.argv`",
+    ];
+    crate::lifecycle::assert_in_order(&log, &reasons);
+}
+
+#[test]
+fn a_cached_library_notices_only_the_forks_of_the_program() {
+    let library = "import importlib.metadata, os
+importlib.metadata.entry_points(group='shop')
+SEEN = []
+os.register_at_fork(before=lambda: SEEN.append(1), after_in_child=lambda: SEEN.append(2))";
+    let program = "import forks, os, sys
+assert not forks.SEEN and type(sys.modules['__main__']) is type(sys) and 'path' in vars(sys)
+if os.fork() == 0:
+    print('child', forks.SEEN)
+else:
+    os.wait()";
+    let scratch = project("starts-forks", "python3 p.py", &[("forks.py", library)], &[("p.py", program)]);
+    let log = replay(&scratch, 0).prints("child [1, 2]").err.clone();
+    assert!(log.contains("built (all"), "{log}");
+}
+
+#[test]
+fn a_failure_is_reported_only_if_a_cold_start_can_have_it() {
+    // No guard sees that this library depends on the order of imports.
+    let libraries = [("order.py", "import sys\nIS_LATE = 'first' in sys.modules")];
+    let with = |assertions: &str| {
+        let program = format!("import first, order, os\n{assertions}");
+        project("starts-controls", "python3 p.py", &libraries, &[("first.py", ""), ("p.py", &program)])
+    };
+    let campaign = |scratch: Scratch| run(&scratch, "run c.toml --seeds 0..8 --jobs 1 --strict --no-shrink");
+    campaign(with("assert order.IS_LATE")).exits(0).prints("cold repetitions");
+    campaign(with("assert os.urandom(1)[0] < 99, 'unlucky'")).exits(1).prints("unlucky");
+    let both = campaign(with("assert order.IS_LATE\nassert False, 'a real bug'")).exits(1);
+    both.prints("a real bug");
+    assert!(!both.out.contains("IS_LATE"), "{}", both.out);
 }

@@ -55,7 +55,7 @@ pub(crate) fn probes(line: &[u8]) -> impl Iterator<Item = String> {
         .map(|one| one.message)
 }
 
-/// Puts quotes around the numbers that JSON lacks, and that C++ and Python print among the details.
+/// Puts quotes around the numbers that JSON lacks, and that some SDKs print among the details.
 fn with_finite_numbers(line: &str) -> String {
     const ENDS: [char; 8] = ['"', '\\', ':', ',', '[', ']', '}', ' '];
     let mut finite = String::with_capacity(line.len());
@@ -74,13 +74,13 @@ fn with_finite_numbers(line: &str) -> String {
     finite
 }
 
-/// Returns the truth of a value by the rules of Python, whose SDK passes on any object as the condition.
+/// Returns the truth of a value, because an SDK may pass on any object as the condition.
 fn truth(value: &Value) -> Option<bool> {
     Some(match value {
         Value::Null => false,
         Value::Bool(truth) => *truth,
         Value::Number(number) => number.as_f64() != Some(0.0),
-        // It is true in Python, but a script means the opposite.
+        // It is true for that SDK, but a script means the opposite.
         Value::String(text) if text.eq_ignore_ascii_case("false") => return None,
         Value::String(text) => !text.is_empty(),
         Value::Array(elements) => !elements.is_empty(),
@@ -103,7 +103,7 @@ impl SdkAssertion {
             _ => return None,
         };
         let is_evaluated = truth(fields.get("hit")?)?;
-        // The SDKs differ in the condition of unreachable code. JavaScript leaves out one that is `undefined`.
+        // The SDKs differ in the condition of unreachable code. One leaves out a condition that is undefined.
         let holds = if kind == "reachability" { must_hit } else { truth(&fields["condition"])? };
         let failure = match kind {
             "always" => Some("the assertion is false"),

@@ -13,7 +13,7 @@ use std::io::Write;
 /// A line of JSON that the Antithesis SDK wrote.
 pub const ANTITHESIS: ObservationKind = ObservationKind(251);
 /// The file to which that SDK is configured to write. The SDKs expect a regular file of their own, and discard all
-/// assertions if they cannot truncate it (Go) or change its mode (C++), so this device allows that.
+/// assertions if they cannot truncate it or change its mode, so this device allows that.
 pub const ANTITHESIS_PATH: &str = "/dev/antithesis";
 /// The directory in which scripts find that file as `sdk.jsonl`.
 pub const ANTITHESIS_DIRECTORY: &str = "/run/antithesis";

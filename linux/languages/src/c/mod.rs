@@ -4,7 +4,13 @@ use crate::Language;
 use crate::errors::ErrorFormat;
 use crate::errors::watch::{ErrorSeverity, ErrorSign};
 use crate::frames::{FrameOwner, LibraryPaths};
+use crate::runtimes::{CodeKind, ExportTest, RuntimeHooks};
+use crate::starts::StartHooks;
 use crate::text::{begins_with_any, contains_any};
+
+/// What the loader, libc and the tools of the system look up.
+const PROBED_PATHS: &str = "/bin/ /dev/ /lib /proc/ /sbin/ /sys/ /usr/ /etc/ld.so /etc/locale /etc/gai.conf /etc/perl \
+    /etc/selinux /etc/ssl/openssl.cnf /etc/terminfo /etc/inputrc /run/systemd/ /var/run/nscd/";
 
 pub(crate) const LANGUAGE: Language = Language {
     errors: ErrorFormat { sign, trailers: &["make:", "make[", "Aborted"], ..ErrorFormat::NONE },
@@ -14,6 +20,8 @@ pub(crate) const LANGUAGE: Language = Language {
         of_object,
         ..LibraryPaths::NONE
     },
+    start: StartHooks { probed_paths: PROBED_PATHS, ..StartHooks::NONE },
+    runtime: RuntimeHooks { code_kind, quiet_functions: "je_ _rjem_ _ZN8tcmalloc", ..RuntimeHooks::NONE },
     ..Language::NONE
 };
 
@@ -32,4 +40,12 @@ fn is_standard(function: &str, path: &str) -> bool {
 
 fn of_object(name: &str) -> Option<FrameOwner> {
     begins_with_any(name, "libc. libpthread ld- libstdc++ libc++ libgcc").then_some(FrameOwner::Runtime)
+}
+
+fn code_kind(name: &str, _: ExportTest<'_>) -> Option<CodeKind> {
+    if begins_with_any(name, "libc. libc- libpthread ld-musl") {
+        return Some(CodeKind::Locks);
+    }
+    begins_with_any(name, "ld- libstdc++ libgcc libcrypto libssl libicu libLLVM libjemalloc libtcmalloc")
+        .then_some(CodeKind::Quiet)
 }

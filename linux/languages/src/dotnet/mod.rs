@@ -5,10 +5,16 @@ use crate::errors::stack::read_stack;
 use crate::errors::watch::{ErrorSeverity, ErrorSign};
 use crate::errors::{ErrorFormat, ErrorReport};
 use crate::frames::{LibraryPaths, OwnedFrame, source_frame};
+use crate::runtimes::{CodeKind, RuntimeHooks};
+use crate::text::begins_with_any;
 
 pub(crate) const LANGUAGE: Language = Language {
     errors: ErrorFormat { read, sign, mistakes: "NullReferenceException", ..ErrorFormat::NONE },
     libraries: LibraryPaths { dependency_functions: "System. Microsoft.", ..LibraryPaths::NONE },
+    runtime: RuntimeHooks {
+        code_kind: |name, _| begins_with_any(name, "libcoreclr libclrjit").then_some(CodeKind::Quiet),
+        ..RuntimeHooks::NONE
+    },
     ..Language::NONE
 };
 

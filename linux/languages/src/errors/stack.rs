@@ -9,9 +9,16 @@ use crate::text::is_indented;
 const MAX_MESSAGE_LINES: usize = 4;
 const MAX_DIFF_LINES: usize = 40;
 
+/// Whether a line is empty, or only the heading of a stack.
+fn is_filler(line: &str) -> bool {
+    let heading = line.trim().to_ascii_lowercase();
+    heading.is_empty()
+        || (heading.starts_with("stack") && heading.contains("trace") && heading.ends_with(':'))
+}
+
 /// Returns the index of the first line of the message above the stack that begins in the line `at`.
 pub(crate) fn headline_above(lines: &[&str], at: usize) -> usize {
-    let above = |count| (0..at).rev().filter(|index| !lines[*index].trim().is_empty()).take(count);
+    let above = |count| (0..at).rev().filter(|index| !is_filler(lines[*index])).take(count);
     let has_class = |index: &usize| exception_class(lines[*index].trim_start()).is_some();
     let has_mark = |index: &usize| is_marked(&lines[*index].to_ascii_lowercase());
     above(MAX_MESSAGE_LINES)

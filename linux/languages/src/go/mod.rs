@@ -2,11 +2,16 @@
 
 pub(crate) mod binaries;
 mod compiler;
+mod dump;
 mod errors;
+#[cfg(feature = "projects")]
+mod project;
 mod reports;
+mod table;
 
 use crate::Language;
 use crate::frames::LibraryPaths;
+use crate::runtimes::RuntimeHooks;
 use crate::suites::TestRunners;
 
 /// The directories of Go's standard library.
@@ -22,8 +27,22 @@ pub(crate) const LANGUAGE: Language = Language {
         program: Some(&binaries::GoBinary),
         compiler: Some(compiler::COMPILER),
         reports: &[reports::failed_test],
+        summary: reports::summary,
         ..TestRunners::NONE
     },
+    runtime: RuntimeHooks {
+        dump: Some(dump::DUMP),
+        function_table: table::read,
+        // `crypto` may also verify its own bytes.
+        quiet_functions: "runtime. internal/runtime/maps internal/poll internal/godebug net. net/ crypto/ \
+            syscall. sync.(*Pool) sync.(*pool",
+        // Channels share their locks with the scheduler.
+        switching_functions: "runtime.chansend runtime.chanrecv runtime.closechan runtime.selectgo",
+        ..RuntimeHooks::NONE
+    },
+    #[cfg(feature = "projects")]
+    project: Some(project::KIND),
+    ..Language::NONE
 };
 
 fn is_standard(function: &str, path: &str) -> bool {

@@ -1,11 +1,15 @@
 //! Node.js, with Jest, Vitest, Mocha, AVA, tape and its own runner.
 
 mod errors;
+mod inspector;
+#[cfg(feature = "projects")]
+mod project;
 mod reports;
 
 use crate::Language;
 use crate::frames::{FrameOwner, LibraryFile, LibraryPaths};
-use crate::starts::ProgramStart;
+use crate::runtimes::{CodeKind, ExportTest, RuntimeHooks};
+use crate::starts::{ProgramStart, StartHooks};
 use crate::suites::{HookVariable, ProgramRunner, TestRunners};
 use crate::text::begins_with_any;
 
@@ -37,8 +41,13 @@ pub(crate) const LANGUAGE: Language = Language {
         }],
         program: Some(&NodeTestFile),
         reports: &[reports::jest, reports::vitest, reports::tap, reports::node_spec],
+        summary: reports::summary,
         ..TestRunners::NONE
     },
+    start: StartHooks { cache_directories: "node-compile-cache v8-compile-cache jest_", ..StartHooks::NONE },
+    runtime: RuntimeHooks { inspector: Some(inspector::INSPECTOR), code_kind, ..RuntimeHooks::NONE },
+    #[cfg(feature = "projects")]
+    project: Some(project::KIND),
 };
 
 fn of_script<'a>(_: &str, path: &'a str) -> Option<LibraryFile<'a>> {
@@ -46,6 +55,12 @@ fn of_script<'a>(_: &str, path: &'a str) -> Option<LibraryFile<'a>> {
         Some((_, file)) => Some((FrameOwner::Dependency, file)),
         None => path.starts_with("node:").then_some((FrameOwner::Runtime, path)),
     }
+}
+
+fn code_kind(name: &str, exports: ExportTest<'_>) -> Option<CodeKind> {
+    // Many servers are called `node` too.
+    let is_node = name.starts_with("libnode.") || (name == "node" && exports("node_module_register"));
+    is_node.then_some(CodeKind::Interpreter)
 }
 
 fn of_object(name: &str) -> Option<FrameOwner> {

@@ -2,6 +2,7 @@
 
 use crate::errors::printed::PrintedError;
 use crate::suites::failed_tests::placed;
+use crate::suites::results::{RunnerResults, TestCounts, labelled_counts, number_after, number_before};
 use crate::text::{before, section};
 
 /// Prefixes the name of a test with its suites: the less indented lines above it that begin with `mark`.
@@ -86,4 +87,26 @@ fn node_place(location: &str, message: &str, stack: &[&str]) -> Option<String> {
         Some(offset) => format!("{file}, line {} of the test", offset + 1),
         None => file.to_owned(),
     })
+}
+
+pub(super) fn summary(_: &mut RunnerResults, line: &str) -> Option<TestCounts> {
+    let begins = |texts: &[&str]| texts.iter().any(|text| line.starts_with(text));
+    if begins(&["No tests found", "No test files found", "Tests  no tests"]) {
+        Some((0, 0))
+    } else if begins(&["Tests:  ", "Tests  "]) {
+        labelled_counts(line)
+    } else if begins(&["Test Suites: ", "Test Files  "]) {
+        // Jest and Vitest count no test of a file that they cannot load.
+        Some((0, number_before(line, " failed")?))
+    } else if begins(&["# pass ", "ℹ pass "]) {
+        Some((number_after(line, "pass ")?, 0))
+    } else if begins(&["# fail ", "ℹ fail "]) {
+        Some((0, number_after(line, "fail ").filter(|failed| *failed > 0)?))
+    } else {
+        // Mocha.
+        match line.split_once(' ')? {
+            (count, "failing") => Some((0, count.parse().ok()?)),
+            (count, rest) => Some((count.parse().ok().filter(|_| rest.starts_with("passing ("))?, 0)),
+        }
+    }
 }

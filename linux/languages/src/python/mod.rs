@@ -1,10 +1,17 @@
 //! CPython, with pytest and `unittest`.
 
+mod bytecode;
 pub(crate) mod errors;
+mod inspector;
+#[cfg(feature = "projects")]
+mod project;
 mod reports;
+mod templates;
 
 use crate::Language;
 use crate::frames::{FrameOwner, LibraryFile, LibraryPaths, portable};
+use crate::runtimes::{CodeKind, RuntimeHooks};
+use crate::starts::StartHooks;
 use crate::suites::{HookVariable, TestRunners};
 use crate::text::begins_with_any;
 
@@ -41,8 +48,23 @@ pub(crate) const LANGUAGE: Language = Language {
             },
         ],
         reports: &[reports::pytest, reports::pytest_summary, reports::unittest],
+        summary: reports::summary,
         ..TestRunners::NONE
     },
+    start: StartHooks {
+        templates: Some(&templates::PythonTemplates),
+        bytecode: Some(bytecode::FORMAT),
+        cache_directories: "__pycache__ .pytest_cache",
+        probed_paths: "/etc/python",
+        ..StartHooks::NONE
+    },
+    runtime: RuntimeHooks {
+        inspector: Some(inspector::INSPECTOR),
+        code_kind: |name, _| begins_with_any(name, "python libpython").then_some(CodeKind::Interpreter),
+        ..RuntimeHooks::NONE
+    },
+    #[cfg(feature = "projects")]
+    project: Some(project::KIND),
 };
 
 fn of_script<'a>(function: &str, path: &'a str) -> Option<LibraryFile<'a>> {

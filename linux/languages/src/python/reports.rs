@@ -3,6 +3,7 @@
 use super::errors::is_chain_link;
 use crate::errors::printed::PrintedError;
 use crate::suites::failed_tests::placed;
+use crate::suites::results::{RunnerResults, TestCounts, labelled_counts, number_after};
 use crate::text::{before, section};
 
 /// The name for an error in a fixture, which is the same bug in each test that uses it.
@@ -54,4 +55,39 @@ pub(super) fn unittest(lines: &[&str], at: usize) -> Option<(String, PrintedErro
     let method = if body.iter().any(|line| line.ends_with(", in setUp")) { "setUp" } else { method };
     let error = PrintedError::of_traceback(body).unwrap_or_default();
     Some((format!("{class}.{method}"), placed(error, Some(module).filter(|module| *module != "__main__"))))
+}
+
+/// Whether a line is the summary of pytest: `2 passed, 1 skipped in 0.01s`.
+fn is_of_pytest(line: &str) -> bool {
+    const RESULTS: [&str; 9] =
+        ["passed", "failed", "skipped", "deselected", "xfailed", "xpassed", "warning", "error", "rerun"];
+    let is_result = |part: &str| {
+        part.split_once(' ').is_some_and(|(number, word)| {
+            number.parse::<u64>().is_ok_and(|number| number > 0)
+                && RESULTS.contains(&word.trim_end_matches('s'))
+        })
+    };
+    // Scripts print similar lines, such as `2 errors in 100 requests`.
+    let is_time = |time: &str| {
+        let seconds = time.split_once('s').and_then(|(seconds, _)| seconds.trim_end().split_once('.'));
+        seconds.is_some_and(|(whole, hundredths)| whole.parse::<u64>().is_ok() && hundredths.len() == 2)
+    };
+    line.split_once(" in ").is_some_and(|(results, time)| {
+        is_time(time) && (results == "no tests ran" || results.split(", ").all(is_result))
+    })
+}
+
+fn of_unittest(results: &mut RunnerResults, line: &str) -> Option<TestCounts> {
+    if line.starts_with("Ran ") && line.contains(" test") {
+        results.announced = number_after(line, "Ran ");
+        return results.announced.filter(|tests| *tests == 0).map(|_| (0, 0));
+    }
+    let tests = results.announced.take_if(|_| line.starts_with("OK") || line.starts_with("FAILED ("))?;
+    let skipped = number_after(line, "skipped=").unwrap_or(0);
+    Some(if line.starts_with("OK") { (tests.saturating_sub(skipped), 0) } else { (0, 1) })
+}
+
+pub(super) fn summary(results: &mut RunnerResults, line: &str) -> Option<TestCounts> {
+    of_unittest(results, line)
+        .or_else(|| is_of_pytest(line).then(|| labelled_counts(line).unwrap_or_default()))
 }

@@ -1,9 +1,14 @@
 //! Ruby. Its runners report in JUnit XML.
 
 mod errors;
+#[cfg(feature = "projects")]
+mod project;
 
 use crate::Language;
 use crate::frames::{FrameOwner, LibraryFile, LibraryPaths};
+use crate::runtimes::{CodeKind, RuntimeHooks};
+use crate::starts::StartHooks;
+use crate::suites::TestRunners;
 
 pub(crate) const LANGUAGE: Language = Language {
     errors: errors::FORMAT,
@@ -12,7 +17,17 @@ pub(crate) const LANGUAGE: Language = Language {
         of_object: |name| name.starts_with("libruby").then_some(FrameOwner::Dependency),
         ..LibraryPaths::NONE
     },
-    ..Language::NONE
+    tests: TestRunners {
+        summary: |_, line| line.starts_with("0 examples, 0 failures").then_some((0, 0)),
+        ..TestRunners::NONE
+    },
+    start: StartHooks { cache_directories: "bootsnap", ..StartHooks::NONE },
+    runtime: RuntimeHooks {
+        code_kind: |name, _| name.starts_with("libruby").then_some(CodeKind::Interpreter),
+        ..RuntimeHooks::NONE
+    },
+    #[cfg(feature = "projects")]
+    project: Some(project::KIND),
 };
 
 fn of_script<'a>(_: &str, path: &'a str) -> Option<LibraryFile<'a>> {

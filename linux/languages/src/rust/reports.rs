@@ -2,6 +2,7 @@
 
 use crate::errors::printed::PrintedError;
 use crate::suites::failed_tests::placed;
+use crate::suites::results::{RunnerResults, TestCounts, labelled_counts};
 use crate::text::section;
 
 /// `test pays ... FAILED`, or `pays --- FAILED` with `--quiet`. The thread that has panicked has the same name.
@@ -19,4 +20,8 @@ pub(super) fn failed_test(lines: &[&str], at: usize) -> Option<(String, PrintedE
         (None, None) => PrintedError::default(),
     };
     Some((name.to_owned(), placed(error, None)))
+}
+
+pub(super) fn summary(_: &mut RunnerResults, line: &str) -> Option<TestCounts> {
+    labelled_counts(line.strip_prefix("test result: ")?)
 }

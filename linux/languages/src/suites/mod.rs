@@ -5,6 +5,7 @@
 pub mod compiled;
 pub mod failed_tests;
 pub mod messages;
+pub mod results;
 
 pub use crate::go::binaries::{is_go_suite, is_method, started_subtest};
 
@@ -32,11 +33,20 @@ pub(crate) struct TestRunners {
     pub(crate) compiler: Option<compiled::TestCompiler>,
     /// One reader for each format of a failed test. Of two that report the same test, the earlier has more details.
     pub(crate) reports: &'static [failed_tests::ReportReader],
+    /// Reads a line with the numbers of passed and of failed tests.
+    pub(crate) summary: fn(&mut results::RunnerResults, &str) -> Option<results::TestCounts>,
 }
 
 impl TestRunners {
-    pub(crate) const NONE: Self =
-        TestRunners { names: &[], hooks: &[], variables: &[], program: None, compiler: None, reports: &[] };
+    pub(crate) const NONE: Self = TestRunners {
+        names: &[],
+        hooks: &[],
+        variables: &[],
+        program: None,
+        compiler: None,
+        reports: &[],
+        summary: |_, _| None,
+    };
 }
 
 /// A variable with a list, whose first element makes an interpreter load a hook.

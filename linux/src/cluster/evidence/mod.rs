@@ -3,7 +3,6 @@
 mod faults;
 mod output;
 mod program;
-mod runners;
 
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::{Kernel, ProgramRole};

@@ -1,7 +1,7 @@
 //! The last lines of a program, and the part of them that explains its failure.
 
-use super::runners::begins_failure;
 use seedfast_languages::__private::suites::failed_tests::failed_tests;
+use seedfast_languages::__private::suites::results::begins_failure;
 use seedfast_languages::__private::{PrintedError, is_io_error};
 use seedfast_sim::__private::FailureRecord;
 

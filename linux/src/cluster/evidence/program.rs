@@ -1,11 +1,11 @@
 //! Follows the program of one node through its lines: how it ends, and whether it has done any work.
 
 use super::output::OutputTail;
-use super::runners::RunnerResults;
 use crate::cluster::ProgramSpec;
 use crate::kernel::{NetworkUse, ProgramRole, ReadySign};
 use crate::platform::ProgramMain;
 use seedfast_harness::sampler::MILLI;
+use seedfast_languages::__private::suites::results::RunnerResults;
 use seedfast_languages::__private::{PrintedError, RuntimeErrors};
 use seedfast_sim::__private::{FailureRecord, KernelNotice, KillCause, QuotedLine};
 use seedfast_sim::Nanos;

@@ -53,7 +53,7 @@ impl Cluster {
     ) -> Result<JobResponse, String> {
         let known = || self.spins.loops.lock().unwrap_or_else(PoisonError::into_inner);
         let is_usual = request.branch.is_none()
-            && !request.is_on_ext4
+            && request.control.is_none()
             && request.diagnosis.as_ref().is_none_or(|diagnosis| diagnosis.environment.is_empty());
         let mut trace = ContinuedTrace::new(sink);
         let same = known().get(&request.seed).filter(|(plan, _)| is_usual && *plan == request.plan).cloned();

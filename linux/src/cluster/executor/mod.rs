@@ -1,8 +1,9 @@
 //! Executes the plans of a cluster in [jobs](crate::job).
 //!
-//! A run may take several attempts: [`overtime`] calls [`loops`], which calls [`spins`], which sends the request.
-//! [`serving`] is the job's side.
+//! A run may take several attempts: [`cold_starts`] calls [`overtime`], that [`loops`], and that [`spins`], which sends
+//! the request. [`serving`] is the job's side.
 
+pub(super) mod cold_starts;
 mod loops;
 pub(super) mod overtime;
 mod requests;
@@ -11,7 +12,7 @@ pub(super) mod spins;
 
 use crate::cluster::Cluster;
 use crate::cluster::plan::switches;
-use crate::job::messages::{DiagnosisRequest, JobQuery, JobRequest, JobResponse};
+use crate::job::messages::{DiagnosisRequest, JobQuery, JobRequest, JobResponse, RunControl};
 use crate::kernel::file_system::remark_on_ext4;
 use seedfast_boundary::Instant;
 use seedfast_campaign::__private::is_repetition;
@@ -41,11 +42,11 @@ impl Cluster {
             wants_reads: executor::wants_reads(),
             query: is_repetition().then_some(JobQuery::Trace),
             diagnosis: None,
-            is_on_ext4: false,
+            control: None,
             loops: None,
             overtime: None,
         };
-        let mut response = self.run_in_job(&request, trace)?;
+        let mut response = self.run_checking_starts(&request, trace)?;
         response.reads.take().into_iter().for_each(executor::report_reads);
         if !response.failures.is_empty()
             && !response.losses_beyond_ext4.is_empty()
@@ -54,7 +55,7 @@ impl Cluster {
             && !executor::is_overdue()
         {
             let on_ext4 = JobRequest {
-                is_on_ext4: true,
+                control: Some(RunControl::Ext4),
                 wants_trace: false,
                 wants_reads: true,
                 query: Some(JobQuery::Trace),
@@ -107,7 +108,7 @@ impl PlanExecutor for Cluster {
             query: Some(JobQuery::Switches),
             ..JobRequest::default()
         };
-        let listed = self.run_in_job(&request, &mut NoTrace)?.switches;
+        let listed = self.run_checking_starts(&request, &mut NoTrace)?.switches;
         Ok((!listed.is_empty()).then(|| switches::with_listed(plan, listed)))
     }
 
@@ -141,7 +142,7 @@ impl PlanExecutor for Cluster {
             }),
             ..JobRequest::default()
         };
-        Ok(self.run_in_job(&request, trace)?.explanation)
+        Ok(self.run_checking_starts(&request, trace)?.explanation)
     }
 
     #[cfg(feature = "cluster-file")]

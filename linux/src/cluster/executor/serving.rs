@@ -8,12 +8,14 @@ use crate::cluster::run::explain;
 use crate::cluster::run::scene::{PreparedRun, ProgramScene, RunVariant};
 use crate::cluster::spec::limits;
 use crate::job::messages::{
-    BootReport, DiagnosisRequest, JobMessage, JobQuery, JobRequest, JobResponse, JobStream, receive, send,
+    BootReport, DiagnosisRequest, JobMessage, JobQuery, JobRequest, JobResponse, JobStream, RunControl,
+    receive, send,
 };
 use crate::job::{JobScenario, JobSettings};
 use crate::kernel::diagnosis::CorePaths;
 use crate::kernel::file_system::FileSystem;
 use crate::kernel::progress::LockAddress;
+use crate::kernel::settings::StartMode;
 use crate::kernel::{ClusterProgress, Kernel};
 use crate::platform::executable::sys_checkpoint::JobCheckpoint;
 use crate::platform::executable::sys_process::{finish_run, go_home, with_forked_home};
@@ -277,7 +279,11 @@ impl Cluster {
             overtime: request.overtime.unwrap_or(0),
             loops: request.loops.as_deref().unwrap_or_default(),
             records_switches: request.query == Some(JobQuery::Switches),
-            crash_model: request.is_on_ext4.then_some(FileSystem::Ext4),
+            crash_model: (request.control == Some(RunControl::Ext4)).then_some(FileSystem::Ext4),
+            starts: match request.control {
+                Some(RunControl::Starts(mode)) => mode,
+                _ => StartMode::Drawn,
+            },
             boot_limit: None,
         };
         let Some(boot) = self.boot_of(&request.plan) else {
@@ -291,8 +297,11 @@ impl Cluster {
         let mut scene = match booted {
             Some(scene) => scene,
             None => {
-                // The boot is the same under every crash model.
-                let mut scene = self.boot_scene(&boot, RunVariant { crash_model: None, ..variant })?;
+                // The boot is the same in every control.
+                let mut scene = self.boot_scene(
+                    &boot,
+                    RunVariant { crash_model: None, starts: StartMode::Drawn, ..variant },
+                )?;
                 Self::instrument(&scene.kernels, request, hindsight);
                 sink.attempt = request.loops.is_none().then(|| scene.progress.clone());
                 self.run_boot(world, &boot, request.until.unwrap_or(u64::MAX), &mut scene, sink);
@@ -423,6 +432,7 @@ impl Cluster {
             is_judged_at_end,
             is_tainted: request.diagnosis.is_some() || progress.findings.is_tainted.get(),
             has_late_clients: progress.findings.has_late_clients.get(),
+            has_cached_start: progress.findings.has_cached_start.get(),
             needs_hindsight: !hindsight.suspect_locks.is_empty(),
             counting_loop: progress.findings.counting_loop.get(),
             is_in_counting_loop,

@@ -36,7 +36,7 @@ impl Cluster {
         let ending = |response: &JobResponse| (response.trace_hash, response.calls_left);
         let is_plain = request.branch.is_none()
             && request.until.is_none()
-            && !request.is_on_ext4
+            && request.control.is_none()
             && request.diagnosis.as_ref().is_none_or(|diagnosis| diagnosis.stop.is_none());
         let known =
             spins().get(&request.seed).filter(|(plan, _)| *plan == request.plan).map(|(_, ending)| *ending);

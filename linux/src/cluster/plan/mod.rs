@@ -363,6 +363,7 @@ impl Cluster {
                 allows_crash_loops: self.outer.is_some(),
                 growth: self.growth,
             },
+            starts: variant.starts,
             logs_starts: std::env::var_os("SEEDFAST_LOG_STARTS").is_some(),
             request_faults: crate::cluster::spec::network::request_faults(&plan.schedule)?,
             calendar: self.calendar(&plan.schedule)?,

@@ -12,6 +12,7 @@ use crate::cluster::spec::operators;
 use crate::cluster::suites::SuiteDriver;
 use crate::cluster::workloads::AdapterDriver;
 use crate::cluster::{Cluster, RunObserver};
+use crate::kernel::settings::StartMode;
 use crate::kernel::settings::switches::CountingLoop;
 use crate::kernel::{
     self, ANTITHESIS, ClusterProgress, ClusterSettings, Kernel, NodeSetup, ProgramDriver, ProgramEvent,
@@ -75,6 +76,7 @@ pub(crate) struct RunVariant<'a> {
     pub(crate) records_switches: bool,
     /// The file system whose behaviour in a power loss replaces that of the cluster's.
     pub(crate) crash_model: Option<FileSystem>,
+    pub(crate) starts: StartMode,
     /// What takes the place of the warm-up in a measured boot, until the servers are ready.
     pub(crate) boot_limit: Option<Nanos>,
 }

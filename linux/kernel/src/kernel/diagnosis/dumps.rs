@@ -1,16 +1,17 @@
-//! Asks the runtimes of Go and Java for the stacks of their threads, of which native stacks show nothing.
+//! Asks runtimes for the stacks of their threads, of which native stacks show nothing.
 //!
 //! That happens when a diagnostic replay has ended. The kernel runs on without the world, and discards its outputs.
 
-use super::dump_text::{self, DumpedThread};
 use super::place::relevant;
 use super::symbols::CodePlace;
 use crate::kernel::signals::SentSignal;
 use crate::kernel::{CALLS_PER_TURN, Kernel, SystemCall};
-use libc::{SIGQUIT, SIGSTKFLT, SYS_pause};
+use libc::SYS_pause;
 use seedfast_boundary::Outbox;
+use seedfast_languages::__private::FrameOwner;
+use seedfast_languages::__private::runtimes::{DumpedThread, RuntimeMark, ThreadDump, thread_dumps};
 use seedfast_sim::__private::BTreeMap;
-use seedfast_sim::explanation::{ProgramSnapshot, ThreadSnapshot};
+use seedfast_sim::explanation::{ProgramSnapshot, ThreadSnapshot, WaitKind};
 
 /// The turns that the runtimes get, and the nanoseconds between two.
 const TURNS: usize = 200;
@@ -32,20 +33,18 @@ impl Kernel {
     }
 
     /// Makes the current process print its stacks. Returns the names of its threads, if it has a runtime that can.
-    fn request_dump(&mut self) -> Option<Vec<String>> {
+    fn request_dump(&mut self) -> Option<(&'static ThreadDump, Vec<String>)> {
         self.caller.process.space.as_executable()?;
         let threads = self.started_threads();
         let id = self.caller.process.id();
-        // Unlike `SIGQUIT`, a Go program cannot take this signal over from its runtime.
-        let is_java = self.code_mappings().any(|(_, file)| file.file_name() == "libjvm.so");
-        let signal = if is_java {
-            SIGQUIT
-        } else {
-            self.function_address("runtime.sighandler").and(Some(SIGSTKFLT))?
-        };
-        self.family().post_signal(id, SentSignal::from_kernel(signal));
+        let runtime = thread_dumps().rfind(|runtime| match runtime.mark {
+            RuntimeMark::Library(name) => self.code_mappings().any(|(_, file)| file.file_name() == name),
+            RuntimeMark::Function(name) => self.function_address(name).is_some(),
+        })?;
+        self.family().post_signal(id, SentSignal::from_kernel(runtime.signal));
         self.diagnosis().program.dumps.insert(id, Vec::new());
-        Some(threads.into_iter().map(|thread| format!("thread {}", self.thread_label(thread))).collect())
+        let names = threads.into_iter().map(|thread| format!("thread {}", self.thread_label(thread)));
+        Some((runtime, names.collect()))
     }
 
     /// Takes over what a process prints for its dump, and returns the result of that call. The end that follows a dump
@@ -90,12 +89,16 @@ impl Kernel {
             self.files.return_volumes(has_borrowed);
         }
         let mut causes = Vec::new();
-        for (id, native) in asked {
+        for (id, (runtime, native)) in asked {
             let text = self.diagnosis().program.dumps.remove(&id).unwrap_or_default();
-            let threads = dump_text::threads(&String::from_utf8_lossy(&text));
+            let mut threads = (runtime.read)(&String::from_utf8_lossy(&text));
+            // A runtime has many idle threads of its own.
+            threads.retain(|thread| {
+                thread.wait == WaitKind::Lock
+                    || thread.frames.iter().any(|(owner, _)| *owner != FrameOwner::Runtime)
+            });
             causes.extend(
-                dump_text::cycle(&threads)
-                    .map(|lines| format!("a cycle of locks in {}:{lines}", snapshot.name)),
+                cycle(&threads).map(|lines| format!("a cycle of locks in {}:{lines}", snapshot.name)),
             );
             snapshot.threads.retain(|thread| threads.is_empty() || !native.contains(&thread.name));
             for DumpedThread { name, state, wait, frames, .. } in threads {
@@ -108,4 +111,21 @@ impl Kernel {
         }
         causes
     }
+}
+
+/// Describes a cycle of locks, with a line for each of its threads.
+fn cycle(threads: &[DumpedThread]) -> Option<String> {
+    let mut lines = String::new();
+    for DumpedThread { name, frames, holder, .. } in threads {
+        if let Some(holder) = holder
+            && threads.iter().any(|other| other.holder.as_ref() == Some(name))
+        {
+            let (_, frame) = frames.iter().find(|(_, frame)| frame.is_own).or(frames.first())?;
+            lines += &format!(
+                "\n  {name} waits at {} in {} for a lock that {holder} holds",
+                frame.place, frame.function
+            );
+        }
+    }
+    (!lines.is_empty()).then_some(lines)
 }

@@ -3,9 +3,10 @@
 
 use super::images::frames_of;
 use super::place;
-use super::snapshot::{MAIN_GOROUTINE, TASK, TIMER, WITHOUT_TIMEOUT};
+use super::snapshot::{TASK, TIMER, WITHOUT_TIMEOUT};
 use crate::kernel::Kernel;
 use crate::kernel::threads::ThreadState;
+use seedfast_languages::__private::runtimes::thread_dumps;
 use seedfast_languages::__private::{TOP_FRAMES, function_name};
 use seedfast_sim::__private::{BTreeSet, MAIN_THREAD};
 use seedfast_sim::explanation::{ProgramSnapshot, ThreadSnapshot, WaitKind};
@@ -50,7 +51,9 @@ enum WaiterRank {
 pub fn waiting_functions(snapshot: &ProgramSnapshot) -> Vec<String> {
     let mut places = BTreeSet::from_iter(snapshot.threads.iter().filter_map(|thread| {
         let rank = match (thread.name.as_str(), thread.wait) {
-            (MAIN_THREAD | MAIN_GOROUTINE, _) => WaiterRank::Main,
+            (name, _) if name == MAIN_THREAD || thread_dumps().any(|dump| dump.main_thread == name) => {
+                WaiterRank::Main
+            }
             (TIMER, _) => WaiterRank::Timer,
             (_, WaitKind::Lock) => WaiterRank::Lock,
             (_, WaitKind::Sleep | WaitKind::Poll) => WaiterRank::Idle,

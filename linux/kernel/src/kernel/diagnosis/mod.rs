@@ -3,7 +3,6 @@
 //! The scheduler reports each resumption of a thread and each attempt of a call. Nothing here draws a number, reads a
 //! clock of the program or has an output, so that the replay has the trace of the run that it explains.
 
-mod dump_text;
 mod dumps;
 mod functions;
 mod hangs;

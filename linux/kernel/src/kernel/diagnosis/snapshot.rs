@@ -8,12 +8,11 @@ use super::stacks::StackId;
 use crate::kernel::threads::ThreadState;
 use crate::kernel::{Kernel, SystemCall, pseudo};
 use crate::platform::sys_wakers;
+use seedfast_languages::__private::runtimes::WAITS_FOR_LOCK;
 use seedfast_sim::explanation::{ProgramSnapshot, SourceFrame, ThreadSnapshot, WaitKind};
 use seedfast_sim::sorting::SharedSort;
 
-pub(super) const WAITS_FOR_LOCK: &str = "waits for a lock";
 pub(super) const WITHOUT_TIMEOUT: &str = " without a timeout";
-pub(super) const MAIN_GOROUTINE: &str = "goroutine 1";
 pub(super) const TIMER: &str = "a timer";
 pub(super) const TASK: &str = "a task";
 

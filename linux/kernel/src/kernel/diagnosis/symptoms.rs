@@ -7,6 +7,7 @@
 use super::output::StartOutput;
 use crate::kernel::{Kernel, SystemCall, optional};
 use libc::*;
+use seedfast_languages::__private::starts;
 use seedfast_sim::__private::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddrV4};
 
@@ -16,9 +17,6 @@ const MOST_SYMPTOMS: usize = 256;
 const MOST_OPENED: usize = 10_000;
 /// Maximum number of calls from a symptom to the failure that it explains, without those that print or tidy up.
 const CALLS_TO_FAILURE: u64 = 25;
-/// The beginnings of the paths that loaders, runtimes and libc look up at every start.
-const PROBED_PATHS: &str = "/bin/ /dev/ /lib /proc/ /sbin/ /sys/ /usr/ /etc/ld.so /etc/locale /etc/gai.conf /etc/perl \
-    /etc/python /etc/selinux /etc/ssl/openssl.cnf /etc/terminfo /etc/inputrc /run/systemd/ /var/run/nscd/ <";
 
 /// Something that a program tried in vain.
 #[derive(Clone, PartialEq, Eq)]
@@ -127,7 +125,7 @@ fn path_argument(call: &SystemCall) -> Option<(usize, bool)> {
 }
 
 fn is_probed(path: &str) -> bool {
-    path.is_empty() || PROBED_PATHS.split_whitespace().any(|start| path.starts_with(start))
+    path.is_empty() || path.starts_with('<') || starts::is_probed(path)
 }
 
 impl Kernel {

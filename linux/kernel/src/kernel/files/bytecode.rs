@@ -1,8 +1,8 @@
-//! Supplies the `.pyc` files that CPython lacks, so that no start of a program compiles its modules.
+//! Supplies the bytecode that an interpreter lacks, so that no start of a program compiles its modules.
 //!
-//! An import calls `stat` on `NAME.py`, and then opens `NAME.TAG.pyc` (PEP 3147). If that is missing or out of date, the
+//! An import calls `stat` on the source of a module, and then opens its cache. If that is missing or out of date, the
 //! call gets a file in memory instead, as if another process had written it just before and removed it just after. No
-//! directory changes, so this works where Python may not write, and no fault or listing meets the file.
+//! directory changes, so this works where the program may not write, and no fault or listing meets the file.
 
 use super::inodes::{Inode, InodeKind, Mount, SECOND};
 use super::names::ROOT;
@@ -10,39 +10,36 @@ use super::paths::ResolvedFile;
 use super::{FileCall, InodeId, NodeFiles};
 use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
-use crate::kernel::python::{OWN_BYTECODE, PythonCompiler};
+use crate::kernel::compiler::{BytecodeCompiler, OWN_BYTECODE};
 use libc::{AT_FDCWD, EACCES, R_OK};
+use seedfast_languages::__private::starts::{BytecodeFormat, SourceStamp, bytecode_formats, is_bytecode};
 use seedfast_sim::__private::BTreeMap;
-
-/// A `.pyc` file begins with four words: a magic number, flags, and the time and the length of its source (PEP 552).
-const WORD: usize = 4;
-const HEADER: u64 = 4 * WORD as u64;
 
 /// What the imports of a program have in common.
 #[derive(Default)]
-pub(super) struct PythonImports {
+pub(super) struct ModuleImports {
     /// The module and the inode of each thread's latest `stat` of a path, if that was a source.
-    examined: BTreeMap<i32, (String, InodeId)>,
+    examined: BTreeMap<i32, (String, InodeId, &'static BytecodeFormat)>,
     /// By the inode of the interpreter.
-    compilers: BTreeMap<InodeId, PythonCompiler>,
+    compilers: BTreeMap<InodeId, BytecodeCompiler>,
 }
 
 fn file_name(path: &[u8]) -> Option<&str> {
     str::from_utf8(path.rsplit(|byte| *byte == b'/').next()?).ok()
 }
 
-/// Returns the tag in the name of a module's cache. Tools that rewrite code, such as pytest, use other forms.
-fn cache_tag<'a>(path: &'a [u8], module: &str) -> Option<&'a str> {
-    let tag = file_name(path)?.strip_suffix(".pyc")?.strip_prefix(module)?.strip_prefix('.')?;
-    let level = tag.strip_prefix("cpython-3")?.trim_start_matches(|letter: char| letter.is_ascii_digit());
-    matches!(level, "" | ".opt-1" | ".opt-2").then_some(tag)
+/// Returns the name of the module and the format of its bytecode, if a path is that of a source.
+fn module_of(path: &[u8]) -> Option<(&str, &'static BytecodeFormat)> {
+    let (module, extension) = file_name(path)?.rsplit_once('.')?;
+    Some((module, bytecode_formats().find(|format| format.source_extension == extension)?))
 }
 
 impl NodeFiles {
     /// Whether an inode is supplied bytecode, whose source may be private.
     pub(super) fn is_supplied_bytecode(&self, inode: InodeId) -> bool {
         let Inode { mount, former_entry, .. } = self.inode(inode);
-        *mount == Mount::Memory && former_entry.as_ref().is_some_and(|(_, name)| name.ends_with(b".pyc"))
+        *mount == Mount::Memory
+            && former_entry.as_ref().is_some_and(|(_, name)| file_name(name).is_some_and(is_bytecode))
     }
 
     /// Creates a file in memory that all users may write.
@@ -64,8 +61,8 @@ impl FileCall<'_> {
     pub(super) fn note_examined(&mut self, path: &[u8], file: ResolvedFile) {
         let Some(thread) = self.caller.process.caller_id() else { return };
         let examined = &mut self.files.program.imports.examined;
-        match path.strip_suffix(b".py").and_then(file_name).zip(file.inode()) {
-            Some((module, source)) => examined.insert(thread, (module.to_owned(), source)),
+        match module_of(path).zip(file.inode()) {
+            Some(((module, format), source)) => examined.insert(thread, (module.to_owned(), source, format)),
             None => examined.remove(&thread),
         };
     }
@@ -74,26 +71,30 @@ impl FileCall<'_> {
     pub(super) fn supply_bytecode(&mut self, path: &[u8]) -> CallResult<Option<InodeId>> {
         let Some(thread) = self.caller.process.caller_id() else { return Ok(None) };
         let examined = self.files.program.imports.examined.get(&thread);
-        let Some(&(ref module, source)) = examined else { return Ok(None) };
-        let Some(tag) = cache_tag(path, module).filter(|_| self.is_installed_source(source)) else {
+        let Some(&(ref module, source, format)) = examined else { return Ok(None) };
+        let tag = file_name(path).and_then(|name| (format.tag)(name, module));
+        let Some(tag) = tag.filter(|_| self.is_installed_source(source)) else {
             return Ok(None);
         };
         let modified = self.files.inode(source).times.modified;
-        let stamp = [0, (modified / SECOND) as u32, self.files.length(source) as u32].map(u32::to_le_bytes);
-        if self.has_own_cache(path, stamp)? {
+        let stamp =
+            SourceStamp { modified: (modified / SECOND) as u32, length: self.files.length(source) as u32 };
+        if let Some(cache) = self.find_path(AT_FDCWD, path, 0).ok().and_then(ResolvedFile::inode)
+            && (format.is_current)(&self.read_start(cache, format.header_length)?, stamp)
+        {
             return Ok(None);
         }
-        let Some(interpreter) = self.prepare_compiler() else { return Ok(None) };
+        let Some(interpreter) = self.prepare_compiler(format) else { return Ok(None) };
         let text = self.read_start(source, u64::MAX)?;
         // The call cannot wait any more. Another one for the same path is no part of this import.
         self.files.program.imports.examined.remove(&thread);
         let compiler = self.files.program.imports.compilers.get_mut(&interpreter).expect("it was prepared");
         let compiled = compiler.compile(tag, &text, self.node.setup, self.cluster);
-        let Some((magic, code)) = compiled.split_at_checked(WORD) else { return Ok(None) };
+        let Some(contents) = (format.assemble)(&compiled, stamp) else { return Ok(None) };
         let former_entry = Some((ROOT, path.strip_prefix(b"/").unwrap_or(path).to_vec()));
         let inode = Inode { former_entry, ..Inode::new(InodeKind::File, Mount::Memory, 0o444, modified) };
         let inode = self.files.add_inode(inode);
-        self.files.replace_contents(inode, &[magic, stamp.as_flattened(), code].concat());
+        self.files.replace_contents(inode, &contents);
         Ok(Some(inode))
     }
 
@@ -108,19 +109,8 @@ impl FileCall<'_> {
         is_installed && inode.check_access(self.caller.credentials(), R_OK).is_ok()
     }
 
-    /// Whether a path has a cache that is current, or that Python checks by a hash.
-    fn has_own_cache(&mut self, path: &[u8], stamp: [[u8; WORD]; 3]) -> CallResult<bool> {
-        let Some(cache) = self.find_path(AT_FDCWD, path, 0).ok().and_then(ResolvedFile::inode) else {
-            return Ok(false);
-        };
-        Ok(match *self.read_start(cache, HEADER)?.as_chunks().0 {
-            [_, flags, time, length] => flags != [0; WORD] || [flags, time, length] == stamp,
-            _ => false,
-        })
-    }
-
-    /// Returns the caller's executable, if that is a Python of the machine or of an image. It then has a compiler.
-    fn prepare_compiler(&mut self) -> Option<InodeId> {
+    /// Returns the caller's executable, if that is an interpreter of the machine or of an image. It then has a compiler.
+    fn prepare_compiler(&mut self, format: &BytecodeFormat) -> Option<InodeId> {
         let process = &self.caller.process;
         let executable = process.space.executable_inode()?;
         let environment = &process.space.launch().environment;
@@ -130,15 +120,15 @@ impl FileCall<'_> {
         if !self.files.program.imports.compilers.contains_key(&executable) {
             let InodeKind::Real(file) = &self.files.inode(executable).kind else { return None };
             let path = self.files.path_of(executable);
-            file_name(path.as_bytes()).filter(|name| name.starts_with("python"))?;
+            file_name(path.as_bytes()).filter(|name| name.starts_with(format.interpreter))?;
             let mut mapped = process.mappings.regions().filter_map(|region| region.source.as_ref());
-            let library = mapped.find(|source| self.files.path_of(source.inode).contains("/libpython"));
+            let library = mapped.find(|source| self.files.path_of(source.inode).contains(format.library));
             let code = [file.identity(), library.map_or(0, |source| source.pages.identity())];
             self.files
                 .program
                 .imports
                 .compilers
-                .insert(executable, PythonCompiler::new(path, &code, environment));
+                .insert(executable, BytecodeCompiler::new(format, path, &code, environment));
         }
         Some(executable)
     }

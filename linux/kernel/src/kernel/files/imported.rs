@@ -15,6 +15,7 @@ use crate::kernel::base::ObjectId;
 use crate::kernel::settings::{SYSTEM_PATHS, VisiblePath};
 use crate::platform::{ExecutableFormat, PathAspect, SharedPages, machine_files};
 use libc::*;
+use seedfast_languages::__private::starts::bytecode_formats;
 use seedfast_sim::__private::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
@@ -45,8 +46,8 @@ pub(super) struct MachineView {
     pub(super) copies: super::copies::ProjectCopies,
 }
 
-/// Whether a link may show this file of the machine. Debian moves the editable files of a package, such as Java's
-/// `java.security`, to a directory in `/etc`. The machine's own settings, its trust and its secrets stay hidden.
+/// Whether a link may show this file of the machine. Debian moves the editable files of a package, such as a runtime's
+/// security policy, to a directory in `/etc`. The machine's own settings, its trust and its secrets stay hidden.
 fn is_package_configuration(path: &Path) -> bool {
     let Ok(within) = path.strip_prefix("/etc") else { return false };
     let grants = |path: &Path, kind, bit| {
@@ -91,8 +92,10 @@ impl NodeFiles {
                 Some(of_root(InodeKind::Link(LinkTarget::Path(target.into())), 0o777))
             }
             S_IFREG => {
-                // Python compiles a module again at every start unless it has the time that its cache has recorded.
-                let keeps_time = path.extension().is_some_and(|extension| extension == "py");
+                // An interpreter compiles a module again at every start unless it has the time that its cache has recorded.
+                let keeps_time = path.extension().is_some_and(|extension| {
+                    bytecode_formats().any(|format| extension == format.source_extension)
+                });
                 let kind = InodeKind::Real(SharedPages::of_machine(path, metadata.len()).into());
                 let mut inode = of_root(kind, if metadata.mode() & 0o111 == 0 { 0o644 } else { 0o755 });
                 if keeps_time {

@@ -6,7 +6,11 @@ use super::paths::ResolvedFile;
 use super::{FileCall, InodeId, NodeFiles};
 use libc::{AT_FDCWD, R_OK};
 use seedfast_boundary::checksum::xxh3_64;
+use seedfast_languages::__private::starts::SourceTree;
 use serde::{Deserialize, Serialize};
+
+/// Maximum length of a source that is scanned. Each start repeats the scan.
+const LONGEST_SOURCE: u64 = 1 << 20;
 
 /// What a path leads to, in terms that two kernels can compare.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,5 +93,19 @@ impl FileCall<'_> {
         self.caller.scratch.clear();
         self.read_cached(inode, 0..length);
         String::from_utf8(std::mem::take(&mut self.caller.scratch)).ok()
+    }
+}
+
+impl SourceTree for FileCall<'_> {
+    fn real_path(&mut self, path: &str) -> Option<String> {
+        self.inode_at(path).map(|inode| self.files.path_of(inode))
+    }
+
+    fn names(&mut self, directory: &str) -> Option<Vec<(String, bool)>> {
+        self.names_at(directory)
+    }
+
+    fn text(&mut self, path: &str) -> Option<String> {
+        self.text_at(path, LONGEST_SOURCE)
     }
 }

@@ -108,7 +108,7 @@ struct ProgramFiles {
     yields_to_strike: bool,
     /// Whether a call of an executable has failed with `EIO` or `ENOSPC`.
     has_met_disk_error: bool,
-    imports: bytecode::PythonImports,
+    imports: bytecode::ModuleImports,
 }
 
 #[derive(Default)]

@@ -151,7 +151,7 @@ impl FileCall<'_> {
                 .filter(|(_, child)| self.files.is_directory(*child))
                 .count();
         }
-        // Python examines each directory of its path at each import, so the names are not copied.
+        // An interpreter examines each directory of its path at each import, so the names are not copied.
         self.files.populate(directory);
         self.files.names.entries(directory).filter(|(_, child)| self.files.is_directory(*child)).count()
     }

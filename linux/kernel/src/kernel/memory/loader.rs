@@ -12,6 +12,7 @@ use crate::kernel::{CallResult, Caller};
 use crate::platform::{ElfProgram, LOW, PAGE, RELOCATED_BASE, ThreadContext};
 use libc::*;
 use seedfast_boundary::random::Random;
+use seedfast_languages::__private::starts::default_options;
 use std::ops::Range;
 use std::rc::Rc;
 
@@ -144,8 +145,8 @@ impl Caller {
                 words.push(push(string)?);
             }
         }
-        // These strings lie outside the command line in `/proc`, so that `pkill -f 'java -jar'` still matches.
-        let added = crate::kernel::java::default_options(start).unwrap_or_default();
+        // These strings lie outside the command line in `/proc`, so that a pattern of `pkill -f` still matches.
+        let added = default_options(start);
         for option in added.iter().rev() {
             words.insert(words.len() - 1, push(option)?);
         }

@@ -175,7 +175,8 @@ impl Kernel {
             Some(_) => return Err(Errno(ELIBBAD)),
             None => None,
         };
-        self.caller.take_time(EXECUTION_TIME)?;
+        let delay = self.start_delay(inode);
+        self.caller.take_time(EXECUTION_TIME + delay)?;
         // From here on, the call cannot return to the former program.
         self.abandon_all_mutexes();
         self.release_memory();

@@ -19,6 +19,8 @@ pub struct RunFindings {
     pub counting_loop: Cell<Option<CountingLoop>>,
     /// Whether the time was up before the clients had succeeded.
     pub has_late_clients: Cell<bool>,
+    /// Whether a process has continued a template.
+    pub has_cached_start: Cell<bool>,
     /// Why the core file for a debugger could not be written.
     pub core_error: RefCell<Option<String>>,
     /// What power losses took that ext4 would have kept.

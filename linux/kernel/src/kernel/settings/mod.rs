@@ -103,8 +103,20 @@ pub struct ClusterSettings {
     pub network: NetworkSettings,
     pub switches: switches::SwitchPlan,
     pub request_faults: Vec<(RequestFault, RequestPlace)>,
-    /// Whether the job prints for each start of Python whether it was cached.
+    /// Whether the job prints for each start of an interpreter whether it was cached.
     pub logs_starts: bool,
+    pub starts: StartMode,
+}
+
+/// Which of the starts that can be cached are so.
+#[derive(Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub enum StartMode {
+    /// All but the few that the seed draws.
+    #[default]
+    Drawn,
+    Cold,
+    /// All, after a delay that grows with this number.
+    Delayed(u8),
 }
 
 // No `Cell` or `RefCell` can hide in the settings, where its value would be lost at the end of a shared boot.

@@ -1,6 +1,6 @@
 //! The frames in which the handlers of an executable run. Sources: `sigreturn(2)`, `sigaltstack(2)`.
 //!
-//! They have the layout of Linux, because runtimes read and change the saved registers: Go to preempt a goroutine, and
+//! They have the layout of Linux, because runtimes read and change the saved registers: to preempt a green thread, and
 //! to turn a fault into a panic.
 
 use super::delivery::HandlerEntry;

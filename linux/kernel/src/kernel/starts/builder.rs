@@ -1,9 +1,8 @@
 //! Builds a template on a kernel of its own, which has the node's initial files but no disk, network or faults.
 //!
-//! The interpreter runs `preload.py`, which forks between its imports. The last fork before anything that a node could
+//! The interpreter runs the hook of its language, which forks between its imports. The last fork before anything that a node could
 //! observe, or that depends on the run, becomes the template. The program itself then executes the remaining imports.
 
-use super::python::{BYTECODE, HOOK_DIRECTORY, HOOK_SIGNAL, hook_file, hooked_variables};
 use super::{SavedProcess, TemplateInputs, TemplateRecord, TemplateRequest};
 use crate::kernel::CallStop::Errno;
 use crate::kernel::console::ConsoleKind;
@@ -19,6 +18,7 @@ use crate::platform::executable::templates;
 use crate::platform::{AddressSpace, Launch, ProgramMain, job_status, machine_files};
 use libc::*;
 use seedfast_boundary::random::Random;
+use seedfast_languages::__private::starts::{HOOK_DIRECTORY, HOOK_SIGNAL};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
@@ -27,7 +27,7 @@ use std::time::Duration;
 const TEMPLATE_ID: i32 = 4_190_000;
 /// Its wall clock, in nanoseconds since 1970. Only the standard library gets to keep a reading.
 const WALL_CLOCK: i64 = 1_767_225_600_000_000_000;
-/// An import that polls has to end. FastAPI needs a fiftieth of this.
+/// An import that polls has to end. A large web framework needs a fiftieth of this.
 const MOST_CALLS: usize = 1_000_000;
 /// The CPU time for which it may run without a call. A template must not depend on the speed of the machine.
 const SPIN_LIMIT: Duration = Duration::from_secs(60);
@@ -47,6 +47,7 @@ type BuildResult<T> = Result<T, String>;
 
 struct TemplateBuilder {
     kernel: Box<Kernel>,
+    cache_directory: &'static str,
     /// The inputs up to the last fork, and those since.
     inputs: TemplateInputs,
     recent: TemplateInputs,
@@ -77,6 +78,7 @@ pub(super) fn build(node: &Kernel, request: &TemplateRequest) -> (TemplateRecord
             Rc::default(),
             None,
         )),
+        cache_directory: request.plan.cache_directory,
         inputs: TemplateInputs::default(),
         recent: TemplateInputs::default(),
         looked_up: BTreeSet::new(),
@@ -148,8 +150,8 @@ impl TemplateBuilder {
         kernel.format();
         kernel.files.inode_offset = INODE_OFFSET;
         kernel.files.install_cached(
-            &format!("{HOOK_DIRECTORY}/sitecustomize.py"),
-            hook_file(&request.plan, &request.variables),
+            &format!("{HOOK_DIRECTORY}/{}", request.plan.hook_name),
+            request.plan.hook.clone().into(),
         );
         kernel.mount(false);
         let main = ProgramMain::Executable(request.interpreter.clone());
@@ -168,7 +170,7 @@ impl TemplateBuilder {
         // The allowed calls show only the credentials and the limits, which are part of the request.
         kernel.caller.process.attributes = node.caller.process.attributes.fork(TEMPLATE_ID);
         kernel.caller.process.signals.restore_actions(&request.actions);
-        let [arguments, variables] = [request.arguments.clone(), hooked_variables(&request.variables)]
+        let [arguments, variables] = [request.arguments.clone(), request.plan.variables.clone()]
             .map(|all| all.into_iter().map(String::into_bytes).collect());
         let start = ProgramStart { path: request.interpreter.clone().into(), arguments, variables };
         // A call that has begun takes no more time.
@@ -236,7 +238,7 @@ impl TemplateBuilder {
                     caller.process.signal_caller(HOOK_SIGNAL, &mut self.kernel.objects);
                 }
             }
-            // Since 3.12, Python counts its threads after a fork, and can do without this file.
+            // An interpreter may count its threads after a fork, and can do without this file.
             SYS_open | SYS_openat
                 if std::mem::take(&mut self.has_just_forked)
                     && caller
@@ -249,7 +251,7 @@ impl TemplateBuilder {
             SYS_openat if !writes(third) => self.look_up(fd, second, 0)?,
             SYS_open | SYS_mkdir | SYS_openat => {
                 let path = self.path(if call.number == SYS_openat { second } else { first })?;
-                return if path.contains(BYTECODE) {
+                return if path.contains(self.cache_directory) {
                     Ok((-EACCES).into())
                 } else {
                     Err(format!("an import writes {path}"))
@@ -316,7 +318,7 @@ impl TemplateBuilder {
             return Err(format!("an import reads {path}"));
         }
         // Bytecode only stands for its source, and the node may have compiled that itself.
-        if !path.contains(BYTECODE) {
+        if !path.contains(self.cache_directory) {
             self.recent.lookups.push((path, flags, identity));
         }
         Ok(())

@@ -1,25 +1,22 @@
-//! Cached starts: `execve` of Python continues in a fork of a *template*, which has imported the program's libraries.
+//! Cached starts: `execve` of an interpreter continues in a fork of a *template*, which has loaded the program's libraries.
 //!
 //! A template is a pure function of its [`TemplateRequest`], because a [kernel of its own](builder) builds it. So a run is
 //! the same whether it finds a template in the job's cache or builds it. `docs/internals/starts.md` has the rules.
 
 mod builder;
-mod imports;
-mod python;
-mod statements;
-#[cfg(test)]
-mod tests;
 
 use super::credentials::ProcessCredentials;
 use super::descriptors::ObjectKind;
 use super::files::{FileCall, InodeId, PathIdentity};
 use super::memory::SavedMappings;
+use super::settings::StartMode;
 use super::signals::SavedActions;
 use super::{CallResult, Kernel, ProgramStart};
 use crate::platform::executable::sys_process::FrozenProcess;
 use crate::platform::executable::templates::{self, SavedSpace};
 use crate::platform::{Launch, PathAspect, leave_nodes, machine_files};
 use seedfast_boundary::checksum::xxh3_64;
+use seedfast_languages::__private::starts::{TemplatePlan, TemplatePlanner, template_planner};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -32,6 +29,8 @@ const COLD_ODDS: u64 = 32;
 const CLIENT_VARIANTS: [u8; 8] = [0, 0, 0, 0, 0, 0, 1, 2];
 /// Each start on a node in a run needs a template of its own. Those of later starts would only evict the others.
 const MOST_STARTS: u64 = 16;
+/// The delay of a start in the first round of controls, in nanoseconds. It doubles with each round.
+const SHORTEST_DELAY: u64 = 1_000_000;
 
 /// How often a node has started each command in this run, by the hash of its arguments.
 pub(super) type StartCounts = BTreeMap<u64, u64>;
@@ -45,7 +44,7 @@ struct TemplateRequest {
     directory: String,
     arguments: Vec<String>,
     variables: Vec<String>,
-    plan: imports::ImportPlan,
+    plan: TemplatePlan,
     credentials: ProcessCredentials,
     limits: Vec<[u64; 2]>,
     actions: SavedActions,
@@ -106,7 +105,7 @@ struct TemplateInputs {
 
 impl TemplateInputs {
     /// Returns a path at which a node differs.
-    fn first_change(&self, call: &mut FileCall<'_>) -> Option<&str> {
+    fn first_change(&self, call: &mut FileCall<'_>, cache_directory: &str) -> Option<&str> {
         if let Some((path, ..)) =
             self.lookups.iter().find(|(path, flags, seen)| call.identify(path, *flags) != *seen)
         {
@@ -119,7 +118,7 @@ impl TemplateInputs {
             call.inode_at(path).is_none_or(|directory| {
                 call.files
                     .present_names(directory)
-                    .any(|name| name != python::BYTECODE && !seen.any(|own| own == name))
+                    .any(|name| name != cache_directory && !seen.any(|own| own == name))
             })
         };
         self.listings.iter().find(has_new_name).map(|(path, _)| path.as_str())
@@ -133,6 +132,26 @@ pub(super) struct CachedStart {
 }
 
 impl Kernel {
+    fn planner_of(&self, executable: InodeId) -> Option<&'static dyn TemplatePlanner> {
+        self.starts.as_ref()?;
+        // Most boots run once in a job, so their templates would never be used again.
+        if self.setup.role.is_in_boot() && self.caller.now() < self.supervisor.warm_up_ends {
+            return None;
+        }
+        template_planner(&self.files.path_of(executable))
+    }
+
+    /// Returns the nanoseconds that a control adds to the start of an executable.
+    pub(super) fn start_delay(&self, executable: InodeId) -> u64 {
+        match self.cluster.starts {
+            // The delays differ between nodes, as the lengths of cold starts do.
+            StartMode::Delayed(round) if self.planner_of(executable).is_some() => {
+                (SHORTEST_DELAY << round) >> (hash_of(&(self.setup.node, round)) % 3)
+            }
+            _ => 0,
+        }
+    }
+
     /// Returns the template for an executable that is about to be loaded, unless it starts cold.
     pub(super) fn cached_start(
         &mut self,
@@ -140,16 +159,10 @@ impl Kernel {
         inode: InodeId,
         start: &ProgramStart,
     ) -> Option<CachedStart> {
-        self.starts.as_ref()?;
+        let planner = self.planner_of(inode)?;
         let interpreter = self.files.path_of(inode);
-        // Most boots run once in a job, so their templates would never be used again.
-        if !python::is_interpreter(&interpreter)
-            || (self.setup.role.is_in_boot() && self.caller.now() < self.supervisor.warm_up_ends)
-        {
-            return None;
-        }
         let found = self
-            .template_request(thread, interpreter, start)
+            .template_request(thread, interpreter, planner, start)
             .map_err(str::to_owned)
             .and_then(|request| self.template(&request));
         found.inspect_err(|why| self.log_start("cold", why)).ok()
@@ -159,6 +172,7 @@ impl Kernel {
         &mut self,
         thread: usize,
         interpreter: String,
+        planner: &dyn TemplatePlanner,
         start: &ProgramStart,
     ) -> Result<TemplateRequest, &'static str> {
         let texts =
@@ -166,7 +180,7 @@ impl Kernel {
         let (Ok(arguments), Ok(variables)) = (texts(&start.arguments), texts(&start.variables)) else {
             return Err("an argument or a variable is not UTF-8");
         };
-        if python::variable(&variables, COLD_START).is_some_and(|value| !matches!(value, "" | "0")) {
+        if start.variable(COLD_START).is_some_and(|value| !matches!(value, "" | "0")) {
             return Err(COLD_START);
         }
         if self.cluster.supervision.growth.memory.is_some() {
@@ -177,7 +191,7 @@ impl Kernel {
         }
         let null_streams = Option::from_iter((0..=libc::STDERR_FILENO).map(|fd| self.is_null_stream(fd)))
             .ok_or("a standard stream is neither a pipe nor /dev/null")?;
-        let plan = self.with_files(|call| python::plan(call, &arguments, &variables))?;
+        let plan = self.with_files(|call| planner.plan(call, &arguments, &variables))?;
         let process = &self.caller.process;
         let mut signals = process.signals.fork(0, 0);
         signals.forget_handlers();
@@ -195,8 +209,11 @@ impl Kernel {
             number: 0,
             variant: 0,
         };
-        if self.random.below(COLD_ODDS) == 0 {
-            return Err("drawn by the seed");
+        let is_drawn_cold = self.random.below(COLD_ODDS) == 0;
+        match self.cluster.starts {
+            StartMode::Drawn if is_drawn_cold => return Err("drawn by the seed"),
+            StartMode::Cold => return Err("the control of a failure"),
+            _ => {}
         }
         let counts = self.starts.get_or_insert_default();
         if counts.values().sum::<u64>() == MOST_STARTS {
@@ -210,7 +227,7 @@ impl Kernel {
         Ok(request)
     }
 
-    /// Python remembers whether a stream is a terminal, and its position in a file. The result is `None` for those.
+    /// An interpreter remembers whether a stream is a terminal, and its position in a file. The result is `None` for those.
     fn is_null_stream(&self, fd: i32) -> Option<bool> {
         let entry = self.caller.process.descriptors.entry(fd).ok().filter(|entry| !entry.closes_on_exec)?;
         match self.objects.peek(entry.object)?.kind {
@@ -230,10 +247,11 @@ impl Kernel {
         let TemplateRecord { process, inputs, reads, ending } = record;
         reads.iter().for_each(|(aspect, path)| machine_files::record(*aspect, path.as_ref()));
         let Some((saved, template)) = process.zip(template) else { return Err(ending) };
-        if let Some(path) = self.with_files(|call| inputs.first_change(call)) {
+        if let Some(path) = self.with_files(|call| inputs.first_change(call, request.plan.cache_directory)) {
             return Err(format!("{path} has changed"));
         }
         self.log_start(how, &ending);
+        self.progress.findings.has_cached_start.set(true);
         Ok(CachedStart { saved, template })
     }
 
@@ -245,8 +263,8 @@ impl Kernel {
         }
     }
 
-    /// Takes the place of the loader. The thread returns from the template's `fork` as the child, so that libc, Python and
-    /// its libraries renew their ids and their random generators.
+    /// Takes the place of the loader. The thread returns from the template's `fork` as the child, so that libc and
+    /// the interpreter renew their ids and their random generators.
     pub(super) fn continue_template(
         &mut self,
         thread: usize,

@@ -7,9 +7,10 @@
 use crate::kernel::processes::NodeProcess;
 use crate::kernel::settings::switches::{BETWEEN_CALLS, ThreadSwitch};
 use crate::kernel::{Kernel, SystemCall, pseudo};
-use crate::platform::{BreakpointSite, SiteSelection, is_node_js};
+use crate::platform::{BreakpointSite, SiteSelection, exports};
 use libc::{MAP_SHARED, PROT_EXEC, PROT_READ, PROT_WRITE, REG_RIP, REG_RSP, SYS_mmap, SYS_shmat};
 use seedfast_boundary::random::mix;
+use seedfast_languages::__private::runtimes::{CodeKind, code_kind};
 use seedfast_sim::__private::BTreeMap;
 
 /// The passes that a program has at first, and that each call adds.
@@ -37,13 +38,8 @@ const UNFILTERED_PASSES: u64 = 64;
 /// The rounds without a call from which a thread counts as looping, and as spinning.
 const LOOPING: u32 = 8;
 const SPINNING: u32 = 48;
-/// The stacks of goroutines are aligned to this.
+/// The stacks of green threads are aligned to this.
 const STACK_ALIGNMENT: usize = 2_048;
-/// The beginnings of the names of files. The locks of an interpreter are not those of its program.
-const INTERPRETERS: [&str; 4] = ["python", "libpython", "libnode.", "libruby"];
-const C_LIBRARIES: [&str; 4] = ["libc.", "libc-", "libpthread", "ld-musl"];
-const RUNTIME_LIBRARIES: &str =
-    "ld- libstdc++ libgcc libcrypto libssl libicu libLLVM libjemalloc libtcmalloc libcoreclr libclrjit";
 
 #[derive(Default)]
 struct SiteContext {
@@ -64,7 +60,7 @@ pub(super) struct SiteHistory {
     threads: u32,
     /// The number of mappings of code in the last epoch, and whether it is generated code that has the sites.
     code_regions: usize,
-    is_java: bool,
+    is_generated: bool,
     wear: BTreeMap<usize, u32>,
     contexts: BTreeMap<(usize, usize), SiteContext>,
     /// The number of contexts in which a switch was possible.
@@ -104,7 +100,7 @@ impl Kernel {
         let has_passes = self.has_passes_left();
         let NodeProcess { space, threads, mappings, .. } = &mut *self.caller.process;
         threads.sites.wear.clear();
-        if threads.sites.is_java {
+        if threads.sites.is_generated {
             let caches =
                 mappings.regions().filter(|own| own.protection == PROT_READ | PROT_WRITE | PROT_EXEC);
             for cache in caches.filter(|own| own.source.is_none() && !own.is_shared) {
@@ -122,22 +118,22 @@ impl Kernel {
         if std::mem::replace(&mut threads.sites.code_regions, code.len()) == code.len() {
             return;
         }
-        let paths = Vec::from_iter(code.iter().map(|(_, source)| self.files.path_of(source.inode)));
-        let names = Vec::from_iter(paths.iter().map(|path| path.rsplit('/').next().unwrap_or_default()));
-        threads.sites.is_java = names.contains(&"libjvm.so");
-        let is_interpreter = code.iter().zip(&names).any(|((_, source), name)| {
-            (*name == "node" && is_node_js(&source.pages))
-                || INTERPRETERS.iter().any(|own| name.starts_with(own))
+        let kinds = code.iter().map(|(_, source)| {
+            let path = self.files.path_of(source.inode);
+            code_kind(path.rsplit('/').next().unwrap_or_default(), &|symbol| exports(&source.pages, symbol))
         });
-        if threads.sites.is_java || is_interpreter {
+        let kinds: Vec<_> = kinds.collect();
+        threads.sites.is_generated = kinds.contains(&Some(CodeKind::Generator));
+        if threads.sites.is_generated || kinds.contains(&Some(CodeKind::Interpreter)) {
             return;
         }
-        for ((region, source), name) in code.into_iter().zip(names) {
-            let is_libc = C_LIBRARIES.iter().any(|own| name.starts_with(own));
-            if is_libc || !RUNTIME_LIBRARIES.split(' ').any(|own| name.starts_with(own)) {
-                let selection = if is_libc { SiteSelection::Locks } else { SiteSelection::Program };
-                space.executable().arm_file(&region.range, &source.pages, region.offset as usize, selection);
-            }
+        for ((region, source), kind) in code.into_iter().zip(kinds) {
+            let selection = match kind {
+                None => SiteSelection::Program,
+                Some(CodeKind::Locks) => SiteSelection::Locks,
+                Some(_) => continue,
+            };
+            space.executable().arm_file(&region.range, &source.pages, region.offset as usize, selection);
         }
     }
 

@@ -4,8 +4,8 @@
 use crate::kernel::{Kernel, SystemCall, pseudo};
 use seedfast_sim::__private::{BTreeMap, KernelNotice};
 
-/// The number of parts in which a thread loses its time. One stall at its start would often be waited out: Python's
-/// `Thread.start` and `Popen` return only when the new thread or program runs.
+/// The number of parts in which a thread loses its time. One stall at its start would often be waited out: some
+/// runtimes continue only when the new thread or program runs.
 const STALLS: u8 = 8;
 
 /// A strike of slow threads that is in effect.

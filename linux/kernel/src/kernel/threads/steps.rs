@@ -13,7 +13,7 @@ const FIRST_STEPS: u64 = 100_000;
 const STEPS_PER_CALL: u64 = 20;
 /// Each start draws one of these as the most steps before a switch.
 const MOST_STEPS: [u64; 3] = [4_000, 32_000, 64_000];
-/// In nanoseconds. Python asks a thread for the interpreter's lock after another has waited for 5 ms.
+/// In nanoseconds. An interpreter asks a thread for its global lock after another has waited for 5 ms.
 const STEPPED_HOLD: u64 = 8_000_000;
 /// The steps between two holds of a loop. They vary, so that the holds fall on all of its parts.
 const SLICE: u64 = 2_000;

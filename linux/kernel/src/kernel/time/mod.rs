@@ -24,7 +24,7 @@ const PROCESSOR_STEP: u64 = 10 * MICRO;
 /// The world does not report a step of the wall clock, so a wait for one of its readings checks at this interval.
 const STEP_CHECK: u64 = SECOND / 20;
 
-/// An executable's sleeps last at least this long, as with a coarse timer. Go's runtime would wake up every 20 µs.
+/// An executable's sleeps last at least this long, as with a coarse timer. A runtime's monitor would wake up every 20 µs.
 const SHORTEST_SLEEP: u64 = 1_000 * MICRO;
 
 choices! {

@@ -5,7 +5,7 @@
 //! *streak*: readings with no call between them. In a long streak, the thread pauses before each reading.
 //!
 //! Other code has streaks too, and pauses cost turns, so a thread has an allowance of them. Beyond that it
-//! pauses rarely, which still ends a wait of some microseconds, as in the garbage collector of .NET.
+//! pauses rarely, which still ends a wait of some microseconds, as in a garbage collector.
 
 use crate::kernel::{CallPhase, CallResult, Caller};
 
@@ -13,7 +13,7 @@ use crate::kernel::{CallPhase, CallResult, Caller};
 const LONGEST_LEAD: u64 = 100_000;
 /// The number of readings with which a streak begins, and that do not pause.
 const FREE_READINGS: i32 = 4;
-/// The shortest pause, in nanoseconds. .NET measures for at most this long, so that its first batch suffices.
+/// The shortest pause, in nanoseconds. A runtime that calibrates its spinning measures for at most this long, so that its first batch suffices.
 const SHORTEST_PAUSE: u64 = 4_000;
 /// This many pauses of a streak double at every second one, up to a millisecond. Work that doubles has become too long by
 /// then, so a longer streak is something else, and gets the shortest again.
@@ -84,7 +84,7 @@ impl ReadingPace {
 }
 
 impl Caller {
-    /// Carries out a pause. A short one only advances the clock, because servers in Go have several in each request.
+    /// Carries out a pause. A short one only advances the clock, because some servers have several in each request.
     pub(super) fn compute_for(&mut self, nanos: u64) -> CallResult<()> {
         if self.call.phase == CallPhase::New && self.now() + nanos <= self.world_time + LONGEST_LEAD {
             self.clock().monotonic += nanos;

@@ -3,13 +3,14 @@
 //! A breakpoint in an operand or in a table would change the program. So a function counts only if all of it decodes,
 //! and elsewhere only a long pattern that follows other instructions.
 
-use super::go_table::GoTable;
 use super::sys_scan::{CONTEXT, code_parts, is_usual};
 use crate::platform::SharedPages;
 use crate::platform::processor::decode::{DecodedInstruction, LONGEST};
 use crate::platform::results::lasting_result;
 use elf::endian::NativeEndian;
 use elf::{ElfBytes, abi};
+use seedfast_boundary::checksum::xxh3_64_with_seed;
+use seedfast_languages::__private::runtimes::{function_table, quiet_functions, switching_functions};
 use seedfast_sim::sorting::SharedSort;
 use std::io::BufRead;
 use std::ops::Range;
@@ -22,11 +23,6 @@ pub(super) const PUSH_RBP: u8 = 0x55;
 
 /// The beginnings of the names of the C library's locks.
 const LOCKS: [&str; 5] = ["pthread_mutex_", "pthread_rwlock_", "pthread_spin_", "pthread_cond_", "sem_"];
-/// The same for code that runs often and is well tested. Go's `crypto` may also verify its own bytes.
-const RUNTIME: &str = "runtime. internal/runtime/maps internal/poll internal/godebug net. net/ crypto/ syscall. \
-    sync.(*Pool) sync.(*pool je_ _rjem_ _ZN8tcmalloc";
-/// Go's channels share their locks with its scheduler, so the beginnings of these functions are sites instead.
-const CHANNELS: [&str; 4] = ["runtime.chansend", "runtime.chanrecv", "runtime.closechan", "runtime.selectgo"];
 /// The bytes before an instruction that have to look like code, if a test of its result follows it.
 const SHORT_CONTEXT: usize = 24;
 
@@ -77,7 +73,7 @@ fn unwound_functions(elf: &ElfBytes<'_, NativeEndian>) -> Option<Vec<Range<usize
 /// Returns the functions in order, with their names where the file has them.
 pub(crate) fn functions<'a>(elf: &ElfBytes<'a, NativeEndian>) -> Vec<(Range<usize>, &'a str)> {
     let mut functions = Vec::new();
-    if let Some(table) = GoTable::of(elf) {
+    if let Some(table) = function_table(elf) {
         functions.extend((0..).map_while(|index| table.function(index)));
     }
     for (symbols, names) in [elf.dynamic_symbol_table(), elf.symbol_table()].into_iter().flatten().flatten() {
@@ -109,23 +105,25 @@ fn name_unlock(elf: &ElfBytes<'_, NativeEndian>, functions: &mut [(Range<usize>,
     Some(())
 }
 
-/// Whether a file is Node.js, whose name many servers have too.
-pub(crate) fn is_node_js(file: &SharedPages) -> bool {
+/// Whether a file exports a symbol.
+pub(crate) fn exports(file: &SharedPages, symbol: &str) -> bool {
     let search = |bytes: &[u8]| {
         let (symbols, names) =
             ElfBytes::<NativeEndian>::minimal_parse(bytes).ok()?.dynamic_symbol_table().ok()??;
         symbols
             .iter()
-            .find(|own| matches!(names.get(own.st_name as usize), Ok("node_module_register")))
+            .find(|own| names.get(own.st_name as usize).is_ok_and(|name| name == symbol))
             .map(|_| vec![1])
     };
-    !lasting_result(!file.identity(), || file.with_bytes(search).unwrap_or_default()).is_empty()
+    let key = xxh3_64_with_seed(symbol.as_bytes(), file.identity());
+    !lasting_result(key, || file.with_bytes(search).unwrap_or_default()).is_empty()
 }
 
 fn scan(file: &[u8], selection: SiteSelection) -> Option<Vec<[u8; 5]>> {
     let elf = ElfBytes::<NativeEndian>::minimal_parse(file).ok()?;
     let functions = functions(&elf);
-    let runtime = Vec::from_iter(RUNTIME.split(' '));
+    let runtime = quiet_functions();
+    let switching = switching_functions();
     let mut offsets = Vec::new();
     for [offset, length, address] in code_parts(&elf)? {
         let code = file.get(offset..)?.get(..length)?;
@@ -138,12 +136,12 @@ fn scan(file: &[u8], selection: SiteSelection) -> Option<Vec<[u8; 5]>> {
             let Some(body) = code.get(start..start + range.len()) else { continue };
             gaps.push(covered..start);
             covered = start + body.len();
-            let is_channel = CHANNELS.contains(name);
+            let is_switching = switching.contains(name);
             let is_wanted = match selection {
-                SiteSelection::Program => is_channel || !runtime.iter().any(|own| name.starts_with(own)),
+                SiteSelection::Program => is_switching || !runtime.iter().any(|own| name.starts_with(own)),
                 SiteSelection::Locks => LOCKS.iter().any(|own| name.trim_start_matches('_').starts_with(own)),
             };
-            if is_wanted && let Some(sites) = sites_of(body, is_channel) {
+            if is_wanted && let Some(sites) = sites_of(body, is_switching) {
                 offsets.extend(sites.iter().map(|at| offset + start + at));
             }
         }
@@ -161,14 +159,14 @@ fn scan(file: &[u8], selection: SiteSelection) -> Option<Vec<[u8; 5]>> {
     offsets.iter().map(encode).collect()
 }
 
-fn sites_of(code: &[u8], is_channel: bool) -> Option<Vec<usize>> {
+fn sites_of(code: &[u8], is_switching: bool) -> Option<Vec<usize>> {
     let mut sites = Vec::new();
     let mut at = 0;
     while at < code.len() {
         let instruction = DecodedInstruction::decode(&code[at..])?;
         let is_site = match code[at..] {
             _ if !is_usual(instruction.opcode) => return None,
-            [PUSH_RBP, ..] => is_channel,
+            [PUSH_RBP, ..] => is_switching,
             [PAUSE, 0x90, ..] => true,
             // Without a prefix, the other registers of an exchange of bytes are `ah` to `dh`.
             [0x86, modrm, ..] if modrm & 0x20 != 0 => false,

@@ -7,7 +7,6 @@ pub(crate) mod breakpoints;
 mod code;
 mod cycles;
 pub(crate) mod format;
-pub(crate) mod go_table;
 mod shortcuts;
 pub mod sys_checkpoint;
 pub(crate) mod sys_context;

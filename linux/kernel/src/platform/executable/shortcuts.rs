@@ -13,7 +13,7 @@ use std::ops::Range;
 const TRAPS_PER_PATCH: u32 = 23;
 const STUB: usize = 32;
 const JUMP: usize = 5;
-/// What precedes `syscall` in glibc's `read` and in Go's `Syscall6`.
+/// What precedes `syscall` in glibc's `read` and in `Syscall6`, the wrapper of a runtime without libc.
 const MOVABLE: [&[u8]; 2] = [
     &[0x8b, 0x7c, 0x24, 0x08, 0x31, 0xc0], // mov edi, [rsp + 8]; xor eax, eax
     &[0x48, 0x89, 0xce, 0x48, 0x89, 0xdf], // mov rsi, rcx; mov rdi, rbx

@@ -1,7 +1,7 @@
 //! Finds `cpuid`, `rdrand` and `rdseed` in an executable or a library. The processor cannot trap them, so they are patched.
 //!
 //! Their bytes also occur within other instructions, and in tables among the code. Where unwind information shows the
-//! beginning of the function, decoding from there decides. Go has none, so elsewhere the bytes before them do.
+//! beginning of the function, decoding from there decides. Some code has none, so elsewhere the bytes before them do.
 #![expect(
     unsafe_code,
     reason = "megabytes are searched by assembly code, which is fast in an unoptimised build too"

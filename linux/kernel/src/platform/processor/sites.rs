@@ -3,33 +3,10 @@
 use super::decode::{DecodedInstruction, LONGEST};
 use crate::platform::function::sys_code::{self, CodeFunction, PairSet};
 use seedfast_boundary::random::mix;
+use seedfast_languages::__private::runtimes::WELL_TESTED_CRATES;
 use seedfast_sim::sorting::SharedSort;
 use std::sync::OnceLock;
 
-/// Parts of the symbols of code that runs often and is well tested.
-const RUNTIME: [&[u8]; 21] = [
-    b"5bytes5bytes",
-    b"bytes..bytes",
-    b"bytes_mut",
-    b"5hyper",
-    b"hyper_util",
-    b"7reqwest",
-    b"4want",
-    b"futures_channel",
-    b"atomic_waker",
-    b"5tokio",
-    b"tokio..",
-    b"3mio",
-    b"parking_lot",
-    b"crossbeam",
-    b"rayon_core",
-    b"seedfast_kernel",
-    b"seedfast_linux",
-    b"std..thread",
-    b"9drop_slow",
-    b"3std6thread",
-    b"3sys6thread",
-];
 const STANDARD_LIBRARY: [&[u8]; 3] = [b"4core", b"3std", b"5alloc"];
 /// Atomic loads and most stores are plain instructions, but unoptimised code calls these functions for them. A condition
 /// variable begins with such a load in every build.
@@ -150,7 +127,7 @@ fn sites_of(function: &CodeFunction<'_>, is_accessor: bool) -> Option<Vec<CodeSi
 
 /// Returns the origin of a function and the key of its first site.
 fn identify(function: &CodeFunction<'_>) -> (CodeOrigin, u64) {
-    let origin = match (function.is_named(&RUNTIME), function.is_named(&STANDARD_LIBRARY)) {
+    let origin = match (function.is_named(&WELL_TESTED_CRATES), function.is_named(&STANDARD_LIBRARY)) {
         // The optimiser inlines the futures of a program into the runtime's functions that poll them.
         (true, _) if function.is_named(&[b"4task"]) && function.is_named(&[b"4poll"]) => CodeOrigin::Program,
         (true, _) => CodeOrigin::Runtime,

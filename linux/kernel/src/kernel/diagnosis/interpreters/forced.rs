@@ -5,12 +5,14 @@
 #![expect(non_upper_case_globals, reason = "libc names the system calls so")]
 
 use crate::kernel::processes::NodeProcess;
+use crate::kernel::threads::ThreadState;
 use crate::kernel::{CallStop, Kernel, SystemCall, pseudo};
 use libc::*;
 use seedfast_boundary::Outbox;
+use seedfast_languages::__private::runtimes::ForcedCalls;
 
 /// An address without code. A jump to it ends a forced call.
-pub(super) const RETURN_ADDRESS: usize = 8;
+const RETURN_ADDRESS: usize = 8;
 /// The distance that keeps a forced call away from the red zone of its thread.
 const STACK_GAP: usize = 512;
 /// Maximum numbers of traps of a thread before it waits, and of its waits within one forced call.
@@ -24,9 +26,9 @@ enum ForcedStop {
     Failed,
 }
 
-pub(super) struct ForcedThread<'a> {
-    pub(super) kernel: &'a mut Kernel,
-    pub(super) thread: usize,
+struct ForcedThread<'a> {
+    kernel: &'a mut Kernel,
+    thread: usize,
     /// The other threads that wait for a futex. They run when this one waits, since it may have given them work.
     helpers: Vec<usize>,
     output: Vec<u8>,
@@ -37,7 +39,7 @@ impl Kernel {
     pub(super) fn force(
         &mut self,
         thread: usize,
-        work: &dyn Fn(&mut ForcedThread<'_>) -> Option<usize>,
+        work: &dyn Fn(&mut dyn ForcedCalls) -> Option<usize>,
     ) -> String {
         let context = self.caller.process.space.executable().context(thread).clone();
         let clock = *self.caller.clock();
@@ -62,17 +64,15 @@ impl Kernel {
     }
 }
 
-impl ForcedThread<'_> {
-    /// Copies bytes and a NUL to the stack, and returns their address.
-    pub(super) fn push(&mut self, bytes: &[u8]) -> Option<usize> {
+impl ForcedCalls for ForcedThread<'_> {
+    fn push(&mut self, bytes: &[u8]) -> Option<usize> {
         let context = self.kernel.caller.process.space.executable().context(self.thread);
         let address = context[REG_RSP].checked_sub(STACK_GAP + bytes.len())? & !15;
         context[REG_RSP] = address;
         self.kernel.caller.put(address, &[bytes, &[0]].concat()).ok().map(|()| address)
     }
 
-    /// Returns the result of an exported function, unless that does not exist or does not return.
-    pub(super) fn call(&mut self, function: &str, arguments: &[usize]) -> Option<usize> {
+    fn call(&mut self, function: &str, arguments: &[usize]) -> Option<usize> {
         let function = self.kernel.function_address(function)?;
         let context = self.kernel.caller.process.space.executable().context(self.thread);
         let former = context.clone();
@@ -88,8 +88,25 @@ impl ForcedThread<'_> {
         Some(std::mem::replace(context, former)[REG_RAX])
     }
 
+    fn reach_safepoint(&mut self, request: &str, receiver: usize) -> Option<()> {
+        let process = &mut self.kernel.caller.process;
+        let state = process.threads.get(self.thread).state;
+        let result = match state {
+            _ if !process.space.executable().context(self.thread).is_in_call => 0,
+            // Compiled code reads the clock without a frame for that.
+            ThreadState::Waiting(call, _) if call.number == libc::SYS_clock_gettime => {
+                self.serve(self.thread, &call)
+            }
+            _ => return Some(()),
+        };
+        self.call(request, &[receiver, RETURN_ADDRESS, 0])?;
+        self.resume(result)
+    }
+}
+
+impl ForcedThread<'_> {
     /// Runs the thread, whose last call returned `result`, until it reaches [`RETURN_ADDRESS`].
-    pub(super) fn resume(&mut self, mut result: i64) -> Option<()> {
+    fn resume(&mut self, mut result: i64) -> Option<()> {
         for _ in 0..MOST_WAITS {
             match self.run(self.thread, std::mem::take(&mut result)) {
                 ForcedStop::Returned => return Some(()),
@@ -127,7 +144,7 @@ impl ForcedThread<'_> {
         ForcedStop::Failed
     }
 
-    pub(super) fn serve(&mut self, thread: usize, call: &SystemCall) -> i64 {
+    fn serve(&mut self, thread: usize, call: &SystemCall) -> i64 {
         let [first, second, ..] = call.arguments;
         let outcome = match call.number {
             SYS_write | SYS_writev => {

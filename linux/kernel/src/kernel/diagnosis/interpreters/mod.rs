@@ -1,4 +1,4 @@
-//! Finds the frames of Python and JavaScript, of which native stacks show only the interpreter.
+//! Finds the frames of scripts, of which native stacks show only the interpreter.
 //!
 //! The layouts of their frames change with each version, so the interpreters print them, through their public functions.
 //! That ruins the process, and is done only when it will not run again.
@@ -9,45 +9,22 @@ use super::place::relevant;
 use crate::kernel::Kernel;
 use crate::kernel::threads::ThreadState;
 use crate::platform::job_status;
-use forced::{ForcedThread, RETURN_ADDRESS};
-use seedfast_languages::__private::{FrameOwner, OwnedFrame, script_frame};
+use seedfast_languages::__private::runtimes::{ScriptInspector, script_inspectors};
+use seedfast_languages::__private::{FrameOwner, OwnedFrame};
 use seedfast_sim::explanation::{SourceFrame, ThreadSnapshot, WaitKind};
 use std::time::Duration;
 
-/// This function prints the stacks of all threads, and needs no lock.
-const PYTHON_DUMP: &str = "Py_FatalError";
-/// The functions of V8's API.
-const CURRENT_ISOLATE: &str = "_ZN2v87Isolate13TryGetCurrentEv";
-const REQUEST_INTERRUPT: &str = "_ZN2v87Isolate16RequestInterruptEPFvPS0_PvES2_";
-const CURRENT_CONTEXT: &str = "_ZN2v87Isolate17GetCurrentContextEv";
-const NEW_STRING: &str = "_ZN2v86String11NewFromUtf8EPNS_7IsolateEPKcNS_13NewStringTypeEi";
-const COMPILE: &str = "_ZN2v86Script7CompileENS_5LocalINS_7ContextEEENS1_INS_6StringEEEPNS_12ScriptOriginE";
-const RUN: &str = "_ZN2v86Script3RunENS_5LocalINS_7ContextEEE";
-/// The two constructors of a `HandleScope` have one address, under which only one name is listed.
-const NEW_SCOPE: [&str; 2] = ["_ZN2v811HandleScopeC1EPNS_7IsolateE", "_ZN2v811HandleScopeC2EPNS_7IsolateE"];
-/// An upper bound of its size.
-const SCOPE_BYTES: usize = 64;
-/// The line with which Python ends its dump after 100 threads. The main thread would be the last.
-const MORE_THREADS: &str = "...";
 /// The CPU time of a heap snapshot beyond `spin_limit`. It is generous, because the kind of a hang depends on the result.
 const SNAPSHOT_TIME: Duration = Duration::from_secs(120);
-/// The lines before and after the pending work of an event loop. `pending.js` prints the second.
+/// The lines before and after the pending work of an event loop. The interpreter prints the second.
 const LOOP_START: &str = "Loop";
 const LOOP_END: &str = "End";
-
-/// Reads `File "app.py", line 12 in pay`.
-fn frame(line: &str) -> Option<OwnedFrame> {
-    let (path, rest) = line.strip_prefix("  File \"")?.rsplit_once("\", line ")?;
-    let (number, function) = rest.split_once(" in ")?;
-    // Python has no line for the jump at the end of some loops.
-    Some(script_frame(function, path.trim_start_matches("file://"), number.parse().unwrap_or(0)))
-}
 
 /// Returns the headings of a dump, each with the frames below it.
 fn stacks(dump: &str) -> Vec<(&str, Vec<OwnedFrame>)> {
     let mut stacks = Vec::<(_, Vec<_>)>::new();
     for line in dump.lines() {
-        match (frame(line), stacks.last_mut()) {
+        match (script_inspectors().find_map(|inspector| (inspector.frame)(line)), stacks.last_mut()) {
             (Some(frame), Some((_, frames))) => frames.push(frame),
             _ => stacks.push((line, Vec::new())),
         }
@@ -55,88 +32,35 @@ fn stacks(dump: &str) -> Vec<(&str, Vec<OwnedFrame>)> {
     stacks
 }
 
-impl ForcedThread<'_> {
-    fn pointer(&mut self, function: &str, arguments: &[usize]) -> Option<usize> {
-        self.call(function, arguments).filter(|pointer| *pointer != 0)
-    }
-
-    fn run_python(&mut self, script: &str) -> Option<usize> {
-        // With globals of its own, the script does not see the names that the program has redefined.
-        let source = self.push(format!("exec({script:?}, {{}})").as_bytes())?;
-        let state = self.call("PyGILState_Ensure", &[])?;
-        self.call("PyRun_SimpleStringFlags", &[source, 0])?;
-        self.call("PyGILState_Release", &[state])
-    }
-
-    /// Lets a thread that is amid compiled code continue to a point at which V8 can walk its stack.
-    fn reach_safepoint(&mut self, isolate: usize) -> Option<()> {
-        let process = &mut self.kernel.caller.process;
-        let state = process.threads.get(self.thread).state;
-        let result = match state {
-            _ if !process.space.executable().context(self.thread).is_in_call => 0,
-            // Compiled code reads the clock without a frame for that.
-            ThreadState::Waiting(call, _) if call.number == libc::SYS_clock_gettime => {
-                self.serve(self.thread, &call)
-            }
-            _ => return Some(()),
-        };
-        self.call(REQUEST_INTERRUPT, &[isolate, RETURN_ADDRESS, 0])?;
-        self.resume(result)
-    }
-
-    fn run_javascript(&mut self, script: &str) -> Option<usize> {
-        let isolate = self.pointer(CURRENT_ISOLATE, &[])?;
-        self.reach_safepoint(isolate)?;
-        let scope = self.push(&[0; SCOPE_BYTES])?;
-        NEW_SCOPE.iter().find_map(|constructor| self.call(constructor, &[scope, isolate]))?;
-        let context = self.pointer(CURRENT_CONTEXT, &[isolate])?;
-        // An uncaught exception would run the program's handlers.
-        let script = format!("try {{ {script} }} catch {{}}");
-        let text = self.push(script.as_bytes())?;
-        let source = self.pointer(NEW_STRING, &[isolate, text, 0, script.len()])?;
-        let compiled = self.pointer(COMPILE, &[context, source, 0])?;
-        self.call(RUN, &[compiled, context])
-    }
-}
-
 impl Kernel {
-    /// Returns the frames of Python or JavaScript of a thread whose process will not run again, if it has any.
+    fn inspector(&self) -> Option<&'static ScriptInspector> {
+        script_inspectors().find(|inspector| self.function_address(inspector.symbol).is_some())
+    }
+
+    /// Returns the interpreted frames of a thread whose process will not run again, if it has any.
     pub(in crate::kernel) fn script_frames(&mut self, thread: usize) -> Option<Vec<SourceFrame>> {
         let descriptor = self.caller.process.space.as_executable()?.context(thread).tls;
-        let is_python = self.function_address(PYTHON_DUMP).is_some();
-        // Python prints all threads at once, and only once.
+        let inspector = self.inspector()?;
         let known = self
             .caller
             .process
             .threads
             .records()
-            .filter(|(other, _)| is_python || *other == thread)
+            .filter(|(other, _)| !inspector.is_per_thread || *other == thread)
             .find_map(|(_, record)| record.image.dump.clone());
-        let dump = match known {
-            Some(dump) => dump,
-            None if is_python => self.python_dump(thread),
-            None => {
-                self.function_address(CURRENT_ISOLATE)?;
-                self.force(thread, &|forced| forced.run_javascript(include_str!("stack.js")))
+        let dump = known.unwrap_or_else(|| {
+            let mut dump = String::new();
+            for step in inspector.print_stacks {
+                let printed = self.force(thread, &|forced| step(forced, &dump));
+                dump += &printed;
             }
-        };
-        // Python names a thread by its `pthread_t`, which is its thread pointer.
-        let name = if is_python { format!("{descriptor:#018x}") } else { "Stack".to_owned() };
+            dump
+        });
+        let name = (inspector.heading)(descriptor);
         let own = stacks(&dump).into_iter().find(|(heading, _)| heading.contains(&name));
         let frames = own.map(|(_, frames)| innermost(frames));
         self.caller.process.threads.get(thread).image.dump = Some(dump);
         frames.filter(|frames| !frames.is_empty())
-    }
-
-    fn python_dump(&mut self, thread: usize) -> String {
-        let mut dump = self.force(thread, &|forced| {
-            let message = forced.push(b"")?;
-            forced.call(PYTHON_DUMP, &[message])
-        });
-        if dump.lines().any(|line| line == MORE_THREADS) {
-            dump += &self.force(thread, &|forced| forced.run_python(include_str!("threads.py")));
-        }
-        dump
     }
 
     /// Whether an interpreter in the current process was made to print its frames.
@@ -168,7 +92,7 @@ impl Kernel {
         remark.state = state.to_owned();
     }
 
-    /// Returns a dump of the current process's asyncio tasks, or of the promises and timers of its idle event loops.
+    /// Returns a dump of the current process's tasks, or of the promises and timers of its idle event loops.
     fn pending_work(&mut self) -> String {
         let mut dump = String::new();
         for thread in self.started_threads() {
@@ -177,13 +101,12 @@ impl Kernel {
             if !is_blocked || record.image.dump.as_ref().is_none_or(String::is_empty) {
                 continue;
             }
-            if self.function_address(PYTHON_DUMP).is_some() {
-                dump = self.force(thread, &|forced| forced.run_python(include_str!("tasks.py")));
-                break;
+            let Some(inspector) = self.inspector() else { break };
+            if !inspector.is_per_thread {
+                return self.force(thread, &inspector.print_pending);
             }
-            let pending = job_status().with_longer_spin_limit(SNAPSHOT_TIME, || {
-                self.force(thread, &|forced| forced.run_javascript(include_str!("pending.js")))
-            });
+            let pending = job_status()
+                .with_longer_spin_limit(SNAPSHOT_TIME, || self.force(thread, &inspector.print_pending));
             dump += &format!("{LOOP_START}\n{pending}\n");
         }
         dump

@@ -1,13 +1,14 @@
 //! Turns an instruction of an executable into frames of source, and finds the frame of its caller.
 //!
-//! Symbols and Go's own table are read in every build. DWARF and demangling need the feature `symbols`.
+//! Symbols and a runtime's own table are read in every build. DWARF and demangling need the feature `symbols`.
 
 #[cfg(feature = "symbols")]
 mod dwarf;
 
-use crate::platform::{GoTable, SharedPages, format, functions};
+use crate::platform::{SharedPages, format, functions};
 use elf::ElfBytes;
 use elf::endian::NativeEndian;
+use seedfast_languages::__private::runtimes::function_table;
 use seedfast_languages::__private::{OwnedFrame, native_frame};
 use seedfast_sim::__private::BTreeMap;
 use std::cell::{OnceCell, RefCell};
@@ -116,7 +117,7 @@ impl CodePlace {
                 if let Some(layout) = dwarf::layout(elf, address) {
                     return Some(layout);
                 }
-                let size = GoTable::of(elf)?.frame_size(address)? + size_of::<usize>();
+                let size = function_table(elf)?.frame_size(address)? + size_of::<usize>();
                 Some(FrameLayout { size: size as isize, is_from_stack: true, saved_base: None })
             })
         })
@@ -137,7 +138,7 @@ impl CodePlace {
         {
             return frames;
         }
-        if let Some(lines) = GoTable::of(elf).and_then(|table| table.lines(elf, address)) {
+        if let Some(lines) = function_table(elf).and_then(|table| table.lines(elf, address)) {
             return lines
                 .into_iter()
                 .map(|(function, path, line)| native_frame(object, function, Some((path, line))))

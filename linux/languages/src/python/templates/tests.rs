@@ -1,7 +1,7 @@
 //! Which imports a template gets for a command and its files.
 
-use super::imports::SourceTree;
-use super::python::plan;
+use super::plan_imports;
+use crate::starts::SourceTree;
 
 struct ListedSources<'a>(&'a [(&'a str, &'a str)]);
 
@@ -25,7 +25,7 @@ impl SourceTree for ListedSources<'_> {
 
 fn imports(command: &str, files: &[(&str, &str)]) -> String {
     let arguments = Vec::from_iter(command.split(' ').map(str::to_owned));
-    let Ok(plan) = plan(&mut ListedSources(files), &arguments, &[]) else { return "cold".to_owned() };
+    let Ok(plan) = plan_imports(&mut ListedSources(files), &arguments, &[]) else { return "cold".to_owned() };
     Vec::from_iter(plan.imports.into_iter().map(|(module, names)| [vec![module], names].concat().join(":")))
         .join(" ")
 }

@@ -1,5 +1,6 @@
 //! Reads the table of functions of a Go program, which a stripped one has too. Source: `runtime/symtab.go`, since Go 1.18.
 
+use crate::runtimes::{BoxedTable, FunctionTable};
 use elf::ElfBytes;
 use elf::endian::NativeEndian;
 use std::ffi::CStr;
@@ -34,8 +35,10 @@ const INLINED_DATA: usize = 3;
 const INLINED_CALL: usize = 16;
 const CALL_SITE: usize = 8;
 const DEEPEST_INLINING: usize = 32;
+/// No code has this address or a higher one.
+const USER_END: usize = 1 << 47;
 
-pub(crate) struct GoTable<'a> {
+struct GoTable<'a> {
     bytes: &'a [u8],
     text: usize,
     /// For each function its beginning and the offset of its fields, and then the end of the last.
@@ -75,21 +78,19 @@ fn function_data<'a>(elf: &ElfBytes<'a, NativeEndian>) -> Option<&'a [u8]> {
     elf.section_data(&header).ok()?.0.get((address - header.sh_addr) as usize..)
 }
 
-impl<'a> GoTable<'a> {
-    pub(crate) fn of(elf: &ElfBytes<'a, NativeEndian>) -> Option<Self> {
-        let (_, bytes) = section(elf, TABLE_SECTIONS)?;
-        if !MAGIC.contains(&(half(bytes, 0)? as u32)) {
-            return None;
-        }
-        let stored = [
-            word(bytes, TEXT),
-            section(elf, &[".go.module"]).and_then(|(_, module)| word(module, MODULE_TEXT)),
-        ];
-        let text = stored.into_iter().flatten().find(|text| (1..crate::platform::USER_END).contains(text))?;
-        let entries = bytes.get(word(bytes, FUNCTIONS)?..)?.as_chunks().0.get(..=word(bytes, COUNT)?)?;
-        Some(GoTable { bytes, text, entries })
+pub(super) fn read<'a>(elf: &ElfBytes<'a, NativeEndian>) -> Option<BoxedTable<'a>> {
+    let (_, bytes) = section(elf, TABLE_SECTIONS)?;
+    if !MAGIC.contains(&(half(bytes, 0)? as u32)) {
+        return None;
     }
+    let stored =
+        [word(bytes, TEXT), section(elf, &[".go.module"]).and_then(|(_, module)| word(module, MODULE_TEXT))];
+    let text = stored.into_iter().flatten().find(|text| (1..USER_END).contains(text))?;
+    let entries = bytes.get(word(bytes, FUNCTIONS)?..)?.as_chunks().0.get(..=word(bytes, COUNT)?)?;
+    Some(Box::new(GoTable { bytes, text, entries }))
+}
 
+impl<'a> GoTable<'a> {
     fn part(&self, which: usize, at: usize) -> Option<&'a [u8]> {
         self.bytes.get(word(self.bytes, which)?..)?.get(at..)
     }
@@ -104,11 +105,6 @@ impl<'a> GoTable<'a> {
 
     fn field(&self, index: usize, field: usize) -> Option<usize> {
         half(self.part(FUNCTIONS, half(self.entries.get(index)?, 4)?)?, field)
-    }
-
-    /// Returns the addresses and the name of a function, by its index.
-    pub(crate) fn function(&self, index: usize) -> Option<(Range<usize>, &'a str)> {
-        Some((self.start(index)?..self.start(index + 1)?, self.string(NAMES, self.field(index, NAME)?)?))
     }
 
     fn index_at(&self, address: usize) -> Option<usize> {
@@ -131,11 +127,6 @@ impl<'a> GoTable<'a> {
         value.try_into().ok()
     }
 
-    /// Returns the distance from the stack pointer to the return address.
-    pub(crate) fn frame_size(&self, address: usize) -> Option<usize> {
-        self.value_at(address, FRAME_SIZES)
-    }
-
     /// Returns the name of the function that is inlined at an address, and an address that has the line of its call.
     fn inlined_at(&self, data: &[u8], address: usize) -> Option<(&'a str, usize)> {
         let index = self.index_at(address)?;
@@ -146,8 +137,24 @@ impl<'a> GoTable<'a> {
         (self.index_at(site)? == index).then_some((self.string(NAMES, half(data, call + NAME)?)?, site))
     }
 
-    /// Returns the function, the file and the line of an address, and then of the calls by which it is inlined.
-    pub(crate) fn lines(
+    fn line(&self, address: usize) -> Option<(&'a str, &'a str, usize)> {
+        let index = self.index_at(address)?;
+        let number = self.field(index, UNIT)? + self.value_at(address, FILE_NUMBERS)?;
+        let file = self.string(FILES, half(self.part(UNITS, 4 * number)?, 0)?)?;
+        Some((self.function(index)?.1, file, self.value_at(address, LINES)?))
+    }
+}
+
+impl<'a> FunctionTable<'a> for GoTable<'a> {
+    fn function(&self, index: usize) -> Option<(Range<usize>, &'a str)> {
+        Some((self.start(index)?..self.start(index + 1)?, self.string(NAMES, self.field(index, NAME)?)?))
+    }
+
+    fn frame_size(&self, address: usize) -> Option<usize> {
+        self.value_at(address, FRAME_SIZES)
+    }
+
+    fn lines(
         &self,
         elf: &ElfBytes<'_, NativeEndian>,
         mut address: usize,
@@ -163,12 +170,5 @@ impl<'a> GoTable<'a> {
         }
         lines.push(self.line(address)?);
         Some(lines)
-    }
-
-    fn line(&self, address: usize) -> Option<(&'a str, &'a str, usize)> {
-        let index = self.index_at(address)?;
-        let number = self.field(index, UNIT)? + self.value_at(address, FILE_NUMBERS)?;
-        let file = self.string(FILES, half(self.part(UNITS, 4 * number)?, 0)?)?;
-        Some((self.function(index)?.1, file, self.value_at(address, LINES)?))
     }
 }

@@ -3,7 +3,7 @@
 //! HotSpot first compiles a method with counters, and later again with its optimising compiler. A seed is too short to
 //! repay either, and the next one discards both.
 
-use super::ProgramStart;
+use crate::starts::ProgramStart;
 
 /// Selects the quick compiler alone, and keeps the usual room for code, which that would cut to a fifth. They precede
 /// all arguments, so that a file of arguments overrides them too.

@@ -14,9 +14,12 @@ import time
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     import signal
-    from types import FrameType
+    from collections.abc import Callable
+    from types import FrameType, ModuleType
 else:
     import _signal as signal
+
+    ModuleType = type(sys)
 
 HOOKS = os.path.dirname(__file__)
 STANDARD = os.path.dirname(os.__file__)
@@ -55,6 +58,10 @@ def stop(reason: str) -> None:
     os.write(2, reason.encode(errors="replace"))
 
 
+def is_standard(path: str) -> bool:
+    return path.startswith((STANDARD, "<frozen ", HOOKS)) and "-packages/" not in path
+
+
 def varying_calls(frame: FrameType) -> set[str]:
     """Returns the functions of `VARYING` that the current line of a frame names, directly or by an alias."""
     code = frame.f_code
@@ -81,21 +88,80 @@ def check_reading(_: int, frame: FrameType | None) -> None:
     while module.f_back and module.f_code.co_name != "<module>":
         module = module.f_back
     path = module.f_code.co_filename
-    is_standard = path.startswith((STANDARD, "<frozen ", HOOKS)) and "-packages/" not in path
-    if not is_standard and not module.f_globals.get("__name__", "").startswith(HARMLESS):
+    if not is_standard(path) and not module.f_globals.get("__name__", "").startswith(HARMLESS):
         for function in varying_calls(frame):
             stop(f"{path}:{module.f_lineno} calls `{function}`")
 
 
-class OwnModules:
-    """Ends the build at an import that a module of the program would satisfy."""
+class UnstartedMain(ModuleType):
+    """The class of `__main__` in a template, where it lacks its file and all that the script defines."""
 
-    def __init__(self, names: list[str]) -> None:
-        self.names = names
+    def __getattribute__(self, name: str) -> object:
+        if name not in ("__class__", "__name__"):
+            stop(f"{sys._getframe(1).f_code.co_filename} reads `__main__.{name}`")
+        return super().__getattribute__(name)
+
+
+class ProgramGuard:
+    """Ends the build when a library looks for the program, of which a template has nothing.
+
+    The program's files are reached through an import, through `sys.path`, or through `__main__`.
+    """
+
+    def __init__(self, modules: list[str], directories: list[str], has_metadata: int) -> None:
+        self.modules = modules
+        self.directories = directories
+        self.has_metadata = has_metadata
+        # The attributes that are removed from `sys`, so that reading them calls `read_hidden`.
+        self.hidden: dict[str, list[str]] = {}
+        self.real_register = os.register_at_fork
+        self.is_started = False
+
+    def hide_program(self) -> None:
+        # Python replaces "-m" with the path of the module that it runs.
+        names = ["path", "argv"] if getattr(sys, "argv", [""])[0] == "-m" else ["path"]
+        self.hidden = {name: vars(sys).pop(name) for name in names}
+        vars(sys)["__getattr__"] = self.read_hidden
+        sys.modules["__main__"].__class__ = UnstartedMain
+
+    def start_program(self) -> None:
+        self.is_started = True
+        vars(os)["register_at_fork"] = self.real_register
+        vars(sys).update(self.hidden)
+        del vars(sys)["__getattr__"]
+        sys.modules["__main__"].__class__ = ModuleType
+        sys.meta_path.remove(self)
 
     def find_spec(self, name: str, path: object = None, target: object = None) -> None:
-        if name in self.names:
+        is_own = name in self.modules
+        if name in self.directories and name not in sys.builtin_module_names:
+            # A directory without `__init__.py` counts unless a regular package has its name.
+            spec = sys.modules["_frozen_importlib_external"].PathFinder.find_spec(name)
+            is_own = is_own or spec is None or spec.origin is None
+        if is_own:
             stop(f"a library imports the program's `{name}`")
+
+    def read_hidden(self, name: str) -> list[str]:
+        if name not in self.hidden:
+            raise AttributeError(f"module 'sys' has no attribute {name!r}")
+        reader = sys._getframe(1).f_code.co_filename
+        # Many libraries look up their version or their plugins, which only the metadata of a package could change.
+        is_unaffected = not self.has_metadata and (
+            "/importlib/metadata" in reader or "/importlib_metadata/" in reader
+        )
+        if not is_unaffected and not reader.startswith("<frozen importlib"):
+            stop(f"{reader} reads `sys.{name}`")
+        return self.hidden[name]
+
+    def register_at_fork(self, **handlers: Callable[[], object]) -> None:
+        """Keeps the forks of the template from libraries. The standard library needs them to renew its state."""
+
+        def deferred(handler: Callable[[], object]) -> Callable[[], object]:
+            return lambda: self.is_started and handler()
+
+        if not is_standard(sys._getframe(1).f_code.co_filename):
+            handlers = {moment: deferred(handler) for moment, handler in handlers.items()}
+        self.real_register(**handlers)
 
 
 def run_hidden_customization() -> None:
@@ -134,7 +200,6 @@ def is_start() -> bool:
 
 def preload(imports: list[tuple[str, list[str]]]) -> None:
     """Returns only in a start."""
-    search_path = sys.path[:]
     offered = 0
     follows_library = False
     # This is evaluated only after the imports.
@@ -158,15 +223,16 @@ def preload(imports: list[tuple[str, list[str]]]) -> None:
             load(module, names)
             if random.getstate() != state:
                 stop(f"importing {module} uses `random`")
-            if sys.path[: len(search_path)] != search_path:
+            if "path" in vars(sys):
                 stop(f"importing {module} changes `sys.path`")
     if not is_start():
         stop("all leading imports")
 
 
-def main(reading: int, imports: list[tuple[str, list[str]]], own: list[str], variable: list[str]) -> None:
+def main(
+    guard: ProgramGuard, reading: int, imports: list[tuple[str, list[str]]], variable: list[str]
+) -> None:
     """`reading` is the signal after each varying system call, and `variable` has any PYTHONPATH."""
-    guard = OwnModules(own)
     thresholds = gc.get_threshold()
     try:
         sys.path.remove(HOOKS)
@@ -175,14 +241,16 @@ def main(reading: int, imports: list[tuple[str, list[str]]], own: list[str], var
         signal.signal(reading, check_reading)
         sys.meta_path.insert(0, guard)
         gc.set_threshold(0)
+        vars(os)["register_at_fork"] = guard.register_at_fork
         run_hidden_customization()
+        guard.hide_program()
         preload(imports)
     except BaseException as error:  # noqa: BLE001 (the program will raise it again, with its own traceback)
         stop(f"an import raises {error!r}")
     if gc.get_threshold()[0] == 0:
         gc.set_threshold(*thresholds)
     signal.signal(reading, signal.SIG_DFL)
-    sys.meta_path.remove(guard)
+    guard.start_program()
     first = [os.path.abspath(path) for value in variable if value for path in value.split(":")]
     sys.path[:] = dict.fromkeys(first + sys.path)
     if "logging" in sys.modules:

@@ -1,4 +1,4 @@
-//! Compiles modules of Python outside the run, with the interpreter of the program that imports them.
+//! Compiles modules to bytecode outside the run, with the interpreter of the program that imports them.
 //!
 //! That interpreter may belong to a container image, so it runs on a second kernel with the node's initial files. This
 //! kernel belongs to no world: it has its own time, and its outputs reach no trace. So a run is the same whether a module
@@ -17,22 +17,21 @@ use seedfast_boundary::checksum::{xxh3_64, xxh3_64_with_seed};
 use seedfast_boundary::{
     ClusterId, Incarnation, Input, Instant, NodeId, Now, Outbox, Output, PeerSet, Start, TimerId, WallTime,
 };
+use seedfast_languages::__private::starts::BytecodeFormat;
 use std::rc::Rc;
 use std::time::Duration;
 
 /// The variable with which a program compiles its modules itself.
 pub(super) const OWN_BYTECODE: &str = "SEEDFAST_BYTECODE=0";
-/// The variables of a program without which its interpreter may not start.
-const NEEDED_VARIABLES: [&str; 3] = ["LD_LIBRARY_PATH=", "PYTHONHOME=", "PYTHONPLATLIBDIR="];
 /// The file through which the script receives a source, and returns its bytecode.
 const EXCHANGE_PATH: &str = "/seedfast-module";
-/// Maximum number of turns for one module. It takes about five, unless the executable only has the name of Python.
+/// Maximum number of turns for one module. It takes about five, unless the executable only has the name of an interpreter.
 const MOST_TURNS: usize = 1_000;
 /// The CPU time for which the compiler may run without a call. The result must not depend on the speed of the machine.
 const SPIN_LIMIT: Duration = Duration::from_secs(600);
 
 /// The compiler for one interpreter of a node.
-pub(super) struct PythonCompiler {
+pub(super) struct BytecodeCompiler {
     launch: Rc<Launch>,
     /// The hash of all that decides its results, beside the source.
     identity: u64,
@@ -40,20 +39,22 @@ pub(super) struct PythonCompiler {
     running: Option<Box<CompilerKernel>>,
 }
 
-impl PythonCompiler {
-    /// `code` identifies the contents of the executable and of its `libpython`.
-    pub(super) fn new(path: String, code: &[u64], of_program: &[String]) -> Self {
-        let needed =
-            of_program.iter().filter(|entry| NEEDED_VARIABLES.iter().any(|name| entry.starts_with(name)));
-        let own = [OWN_BYTECODE, "PYTHONHASHSEED=0"].map(str::to_owned);
+impl BytecodeCompiler {
+    /// `code` identifies the contents of the executable and of its shared library.
+    pub(super) fn new(format: &BytecodeFormat, path: String, code: &[u64], of_program: &[String]) -> Self {
+        let needed = of_program
+            .iter()
+            .filter(|entry| format.needed_variables.iter().any(|name| entry.starts_with(name)));
+        let own = [OWN_BYTECODE].iter().chain(format.compiler_variables).map(|entry| (*entry).to_owned());
         let environment = Vec::from_iter(needed.cloned().chain(own));
         let identity = xxh3_64(format!("{path} {code:?} {environment:?}").as_bytes());
-        let arguments = [&path, "-BSc", include_str!("compiler.py"), EXCHANGE_PATH].map(str::to_owned).into();
+        let arguments = [&[path.as_str()], format.compiler_arguments, &[EXCHANGE_PATH]].concat();
+        let arguments = arguments.into_iter().map(str::to_owned).collect();
         let launch = Rc::new(Launch { main: ProgramMain::Executable(path), arguments, environment });
-        PythonCompiler { launch, identity, running: None }
+        BytecodeCompiler { launch, identity, running: None }
     }
 
-    /// Returns the magic number and the marshalled code of a module, or nothing if the program has to compile it.
+    /// Returns the bytecode of a module, or nothing if the program has to compile it.
     pub(super) fn compile(
         &mut self,
         tag: &str,
@@ -78,7 +79,7 @@ impl PythonCompiler {
     }
 }
 
-/// A kernel that runs `compiler.py`.
+/// A kernel that runs the compiler's script.
 struct CompilerKernel {
     kernel: Kernel,
     file: InodeId,

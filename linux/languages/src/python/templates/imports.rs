@@ -3,47 +3,26 @@
 //! The scan follows imports into the program's own modules, which are never cached. It ends at the first statement that
 //! could change what a later import does. The methods return `None` from there on.
 
-use super::python::PATCHERS;
 use super::statements::{PythonStatement, statements};
-use crate::kernel::files::FileCall;
-use serde::Serialize;
+use super::{BYTECODE, PATCHERS};
+use crate::starts::SourceTree;
 use std::collections::BTreeSet;
 
-/// The bounds of a scan, which each start repeats: the number of files, and the length of each.
+/// Maximum number of files in a scan, which each start repeats.
 const MOST_SOURCES: usize = 128;
-const LONGEST_SOURCE: u64 = 1 << 20;
 /// The modules that Python imports before the hook could keep it from doing so, or in its place.
 const STARTUP_MODULES: [&str; 3] = ["encodings", "sitecustomize", "usercustomize"];
 
-/// The files of a node.
-pub(super) trait SourceTree {
-    /// Returns the absolute path of a file that exists, without links.
-    fn real_path(&mut self, path: &str) -> Option<String>;
-    /// See [`FileCall::names_at`].
-    fn names(&mut self, directory: &str) -> Option<Vec<(String, bool)>>;
-    fn text(&mut self, path: &str) -> Option<String>;
-}
-
-impl SourceTree for FileCall<'_> {
-    fn real_path(&mut self, path: &str) -> Option<String> {
-        self.inode_at(path).map(|inode| self.files.path_of(inode))
-    }
-
-    fn names(&mut self, directory: &str) -> Option<Vec<(String, bool)>> {
-        self.names_at(directory)
-    }
-
-    fn text(&mut self, path: &str) -> Option<String> {
-        self.text_at(path, LONGEST_SOURCE)
-    }
-}
-
-#[derive(Default, Serialize)]
+#[derive(Default)]
 pub(super) struct ImportPlan {
     /// Each module with the names that are imported from it. The name `-m` stands for running it.
     pub(super) imports: Vec<(String, Vec<String>)>,
     /// The program's own top-level modules. They would hide a library of the same name.
     pub(super) own_modules: BTreeSet<String>,
+    /// The other directories beside them, which may be parts of namespace packages.
+    pub(super) own_directories: BTreeSet<String>,
+    /// Whether the metadata of a package lies there too.
+    pub(super) has_metadata: bool,
 }
 
 pub(super) struct ImportScan<'a> {
@@ -71,17 +50,17 @@ impl<'a> ImportScan<'a> {
         let mut plan = ImportPlan::default();
         for directory in directories {
             for (name, is_file) in tree.names(directory).ok_or("PYTHONPATH has an archive")? {
-                // A template lacks these directories, so a library would not find a plugin in them.
-                let has_plugins = name.ends_with(".dist-info")
-                    && tree.real_path(&format!("{directory}/{name}/entry_points.txt")).is_some();
-                if has_plugins {
-                    return Err("PYTHONPATH has plugins");
-                }
+                plan.has_metadata |=
+                    [".dist-info", "egg-info"].iter().any(|end| name.to_lowercase().ends_with(end));
                 let is_module = match name.rsplit_once('.') {
                     Some((_, extension)) => matches!(extension, "py" | "pyc" | "so"),
                     None => !is_file && tree.real_path(&format!("{directory}/{name}/__init__.py")).is_some(),
                 };
-                plan.own_modules.extend(is_module.then(|| top_level(&name).to_owned()));
+                if is_module {
+                    plan.own_modules.insert(top_level(&name).to_owned());
+                } else if !is_file && !name.contains('.') && name != BYTECODE {
+                    plan.own_directories.insert(name);
+                }
             }
         }
         if STARTUP_MODULES.iter().any(|name| plan.own_modules.contains(*name)) {

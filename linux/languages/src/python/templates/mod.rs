@@ -1,18 +1,20 @@
 //! What a command line of Python runs, and how a template gets its hook. Source: "Command line and environment" in the
 //! manual of Python.
 
-use super::imports::{ImportPlan, ImportScan, SourceTree};
+mod imports;
+mod statements;
+#[cfg(test)]
+mod tests;
 
-/// The directory that has the hook. It exists only where templates are built.
-pub(super) const HOOK_DIRECTORY: &str = "/.seedfast-preload";
-/// The signal that follows each reading of a clock, of the process id or of random bytes. Linux never sends it.
-pub(super) const HOOK_SIGNAL: i32 = libc::SIGSTKFLT;
-pub(super) const BYTECODE: &str = "__pycache__";
+use crate::starts::{HOOK_DIRECTORY, HOOK_SIGNAL, SourceTree, TemplatePlan, TemplatePlanner};
+use imports::{ImportPlan, ImportScan};
+
+const BYTECODE: &str = "__pycache__";
 const SEARCH_PATH: &str = "PYTHONPATH";
 /// The options without a value that change neither the search for modules nor whether the hook runs.
 const PLAIN_OPTIONS: &str = "bBOqsu";
 /// These replace parts of the standard library, and search all objects for those that exist already.
-pub(super) const PATCHERS: [&str; 2] = ["gevent", "eventlet"];
+const PATCHERS: [&str; 2] = ["gevent", "eventlet"];
 
 /// A server that imports the application which its command line names.
 struct PythonLauncher {
@@ -77,17 +79,12 @@ fn module_before(word: &str, separator: char) -> Option<&str> {
     attribute.starts_with(char::is_alphabetic).then_some(module)
 }
 
-pub(super) fn is_interpreter(path: &str) -> bool {
-    let version = path.rsplit_once("/python").map(|(_, version)| version);
-    version.is_some_and(|version| version.chars().all(|own| own.is_ascii_digit() || own == '.'))
-}
-
-pub(super) fn variable<'a>(variables: &'a [String], name: &str) -> Option<&'a str> {
+fn variable<'a>(variables: &'a [String], name: &str) -> Option<&'a str> {
     variables.iter().find_map(|variable| variable.strip_prefix(name)?.strip_prefix('='))
 }
 
 /// Returns what a template may import for a command, or why the command starts cold.
-pub(super) fn plan(
+fn plan_imports(
     tree: &mut dyn SourceTree,
     arguments: &[String],
     variables: &[String],
@@ -143,15 +140,33 @@ pub(super) fn plan(
     scan.finish()
 }
 
-/// Returns the variables with which Python finds the hook, and none of the program's own modules.
-pub(super) fn hooked_variables(variables: &[String]) -> Vec<String> {
-    let others = variables.iter().filter(|variable| variable.split('=').next() != Some(SEARCH_PATH));
-    others.cloned().chain([format!("{SEARCH_PATH}={HOOK_DIRECTORY}")]).collect()
-}
+pub(super) struct PythonTemplates;
 
-pub(super) fn hook_file(plan: &ImportPlan, variables: &[String]) -> Vec<u8> {
-    let search_path = Vec::from_iter(variable(variables, SEARCH_PATH));
-    // Lists of strings and numbers are the same in JSON and in Python.
-    let arguments = serde_json::json!([HOOK_SIGNAL, plan.imports, plan.own_modules, search_path]);
-    format!("{}\nmain(*{arguments})\n", include_str!("preload.py")).into()
+impl TemplatePlanner for PythonTemplates {
+    fn is_interpreter(&self, path: &str) -> bool {
+        let version = path.rsplit_once("/python").map(|(_, version)| version);
+        version.is_some_and(|version| version.chars().all(|own| own.is_ascii_digit() || own == '.'))
+    }
+
+    fn plan(
+        &self,
+        tree: &mut dyn SourceTree,
+        arguments: &[String],
+        variables: &[String],
+    ) -> Result<TemplatePlan, &'static str> {
+        let ImportPlan { imports, own_modules, own_directories, has_metadata } =
+            plan_imports(tree, arguments, variables)?;
+        let search_path = Vec::from_iter(variable(variables, SEARCH_PATH));
+        // Lists of strings and numbers are the same in JSON and in Python.
+        let project = serde_json::json!([own_modules, own_directories, u8::from(has_metadata)]);
+        let arguments = serde_json::json!([HOOK_SIGNAL, imports, search_path]);
+        // With these, Python finds the hook, and none of the program's own modules.
+        let others = variables.iter().filter(|variable| variable.split('=').next() != Some(SEARCH_PATH));
+        Ok(TemplatePlan {
+            hook_name: "sitecustomize.py",
+            hook: format!("{}\nmain(ProgramGuard(*{project}), *{arguments})\n", include_str!("preload.py")),
+            variables: others.cloned().chain([format!("{SEARCH_PATH}={HOOK_DIRECTORY}")]).collect(),
+            cache_directory: BYTECODE,
+        })
+    }
 }

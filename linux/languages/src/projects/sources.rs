@@ -1,0 +1,82 @@
+//! The code of a project, and what it shows in any language.
+
+use std::path::Path;
+
+pub const MOST_ENTRIES: usize = 20_000;
+/// The ports that a program is more likely to connect to than to listen on.
+const DATABASE_PORTS: [u16; 8] = [2379, 3306, 4222, 5432, 5672, 6379, 9092, 27017];
+
+/// Returns a regular expression that is compiled once.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __pattern {
+    ($text:literal) => {{
+        use $crate::__private::projects::Regex;
+        static COMPILED: std::sync::LazyLock<Regex> =
+            std::sync::LazyLock::new(|| Regex::new($text).expect("the pattern is valid"));
+        &*COMPILED
+    }};
+}
+pub use __pattern as pattern;
+
+/// Returns the names in a directory, in order.
+pub fn names_in(directory: &Path) -> Vec<String> {
+    let entries = directory.read_dir().into_iter().flatten().flatten().take(MOST_ENTRIES);
+    let mut names = Vec::from_iter(entries.filter_map(|entry| entry.file_name().into_string().ok()));
+    names.sort();
+    names
+}
+
+pub struct ProjectFile {
+    /// The path below the project.
+    pub path: String,
+    /// Its lines, except comments. The directives of Go stay.
+    pub text: String,
+}
+
+impl ProjectFile {
+    pub fn is_test(&self) -> bool {
+        self.path.split(['/', '_', '.']).any(|word| matches!(word, "test" | "tests" | "spec" | "conftest"))
+    }
+
+    /// Whether a file among the tests prepares them, unlike their cases and their sample data.
+    pub fn prepares_tests(&self) -> bool {
+        let name = self.path.rsplit('/').next().unwrap_or_default().to_lowercase();
+        let has_cases =
+            mentions(&self.text, "def test|func Test|\nit(| it(|\ntest(| test(|describe|test]|@Test");
+        let is_support = mentions(
+            &name,
+            "__init__|helper|util|setup|config|settings|common|fixture|base|env|db|application",
+        );
+        name == "conftest.py" || self.text.contains("func TestMain(") || (is_support && !has_cases)
+    }
+}
+
+/// Whether a text has one of the fragments that `|` separates.
+pub fn mentions(text: &str, fragments: &str) -> bool {
+    fragments.split('|').any(|fragment| text.contains(fragment))
+}
+
+pub fn listens(text: &str) -> bool {
+    // These contain a fragment by chance.
+    let text = text.replace("reserve(", "").replace("observe(", "").replace("EventListener", "");
+    mentions(
+        &text,
+        "listen(|Listen|Server(|Server::|serve(|start_server|run_app|app.run(|uvicorn|Run(\":|Start(\":|gin.Default(|gin.New(|rocket::",
+    )
+}
+
+/// Returns the first number that may be a port, in a line that listens or else in one that has an address.
+pub fn port(text: &str) -> Option<u16> {
+    let number = |line: &str| {
+        let mut numbers =
+            line.split(|letter: char| !letter.is_alphanumeric()).filter_map(|word| word.parse().ok());
+        numbers.find(|port| (*port == 80 || *port > 1024) && !DATABASE_PORTS.contains(port))
+    };
+    let has_address = |line: &&str| {
+        let mut words = line.split(|letter: char| !letter.is_alphabetic());
+        words.any(|word| word.eq_ignore_ascii_case("port")) || mentions(line, "0.0.0.0|Addr|addr|ADDR")
+    };
+    let listening = text.lines().filter(|line| listens(line) || line.contains("bind("));
+    listening.chain(text.lines().filter(has_address)).find_map(number)
+}
