@@ -2,7 +2,7 @@
 //! campaigns and reports keep them, and results for different values are never mixed. In place of a secret, the name
 //! has a mark.
 
-use crate::base::secrets::is_secret_parameter;
+use crate::base::secrets;
 use crate::base::text::shell_word;
 use crate::base::user_error::UserError;
 use seedfast_sim::sorting::CollectTree;
@@ -73,7 +73,7 @@ pub(crate) fn without_secrets(name: &str) -> String {
 }
 
 pub(crate) fn secrets_of(name: &str) -> impl Iterator<Item = (&str, &str)> {
-    split(name).1.into_iter().filter(|(name, value)| is_secret_parameter(name, value))
+    split(name).1.into_iter().filter(|(name, value)| !secrets::of_parameter(name, value).is_empty())
 }
 
 /// Fails if values are missing because they are secret or were [`redacted`].
@@ -119,11 +119,11 @@ pub(crate) fn with_given(name: &str) -> String {
 
 /// Formats a flag for a shell. A secret comes from a variable, without which the shell stops.
 fn flag((name, value): (&str, &str)) -> String {
-    let word = match value == REDACTED || is_secret_parameter(name, value) {
-        true => format!(
-            "\"${{{}:?}}\"",
-            name.to_ascii_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_")
-        ),
+    let variable = name.to_ascii_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+    let word = match value == REDACTED || !secrets::of_parameter(name, value).is_empty() {
+        // A shell sets this one itself.
+        true if variable == "PWD" => "\"${PASSWORD:?}\"".to_owned(),
+        true => format!("\"${{{variable}:?}}\""),
         false => shell_word(value),
     };
     format!("{FLAG}{}={word}", shell_word(name))

@@ -63,6 +63,9 @@ impl ScenarioSource {
         };
         for (parameter, value) in parameters::secrets_of(name) {
             source.conceal(Some(parameter), value);
+            secrets::of_parameter(parameter, value)
+                .into_iter()
+                .for_each(|secret| source.conceal(None, secret));
             // A few digits of its hash show whether a replay or another shard has the same value.
             let key = format!("--set {parameter}");
             if !source.is_bundle() || source.has_file(&key) {

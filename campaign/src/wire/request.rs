@@ -103,7 +103,13 @@ impl TypedRequest {
             let key = if word(2) == "0" { "" } else { word(3) }.to_owned();
             return Self::new(word(0), RequestSubject::Script { beginning, key });
         }
-        Self::of_target(word(0), word(1)).with_data(words.iter().map(String::as_bytes))
+        let target = match &*word(0).to_ascii_uppercase() {
+            _ if word(1).starts_with('/') => word(1).to_owned(),
+            "HINCRBY" | "HINCRBYFLOAT" => format!("{} {}", word(1), word(2)),
+            "FCALL" | "FCALL_RO" if word(2) != "0" => format!("{} {}", word(1), word(3)),
+            _ => word(1).to_owned(),
+        };
+        Self::of_target(word(0), &target).with_data(words.iter().map(String::as_bytes))
     }
 
     /// Guesses the meaning of a message in an unknown protocol from its first words.

@@ -32,6 +32,8 @@ fn a_command_has_a_name_and_a_subject() {
         (redis("MULTI|HGET,a,b|TTL,c|EXEC"), "MULTI .. EXEC", "a", Read),
         (redis("MULTI|HGET,a,b|SET,c,x; INCR d|EXEC"), "MULTI .. EXEC", "c", Write),
         (redis("MULTI|DEL,a|INCR,b|EXEC"), "MULTI .. INCR .. EXEC", "b", Cumulative),
+        (redis("HINCRBY,user:7,views,1"), "HINCRBY", "user:# views", Cumulative),
+        (redis("FCALL,bump,1,views"), "FCALL", "bump views", Write),
         (redis("MULTI|EXEC"), "MULTI .. EXEC", "", Write),
         (redis("EVAL,return 1,1,job:4"), "EVAL", "job:#", Write),
         (redis("EVAL,return 1,0,value"), "EVAL", "", Write),

@@ -29,7 +29,7 @@ fn each_runner_has_its_message_in_another_form() {
         ("minitest", "<failure message='Failure:&#10;A#minitest [a.rb:3]:&#10;Expected: 1'/>", "Expected: 1"),
         (
             "go",
-            "<failure message='Failed' type=''>=== RUN   go&#xA;  a.go:7: \u{fffd}[1m2</failure>",
+            "<failure message='Failed' type=''>=== RUN   go&#xA;  a.go:5: retrying&#xA;  a.go:7: \u{fffd}[1m2</failure>",
             "a.go:7: 2",
         ),
         ("unescaped", "<failure message='/?a=1&b=2&nbsp;'/>", "/?a=1&b=2&nbsp;"),
@@ -68,5 +68,15 @@ fn encodings_surroundings_and_long_lines_change_nothing() {
     }
     for cut in [format!("<testsuites>{report}"), format!("{report}<testsuite>{PASSED}")] {
         in_directory(&project(cut), EXPLORE).exits(2).notes("the report is not XML");
+    }
+}
+
+#[test]
+fn only_the_timeout_of_a_runner_counts_as_one() {
+    for (message, ending) in [("Timeout of 20ms exceeded", "timed out"), ("Timeout of an order", "failed")] {
+        let scratch =
+            project(format!("<a>{PASSED}<testcase name='b'><failure>{message}</failure></testcase></a>"));
+        in_directory(&scratch, "run c.toml -j1 --seeds 0..1 --verbose")
+            .prints(&format!("{ending}: {message}"));
     }
 }

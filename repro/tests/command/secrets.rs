@@ -112,7 +112,8 @@ fn a_file_is_stored_unless_it_has_a_secret() {
     let joined = format!("k = ('-----BEGIN PRIVATE KEY-----'\n  'madeup{}')", "A1".repeat(29));
     let private = [
         (".env", "PASSWORD=changeme\nTLS_KEY=certs/server.key\nAUTH_HEADER=\"Bearer letmein\""),
-        (".env-prod", "A=madeup"),
+        (".env-prod", "A=madeup\nA_KEY='$uperman'\nB_KEY=user#W0rd"),
+        ("dollar.sh", "login '$uperman' # madeup"),
         (".env_local", "B=madeup"),
         (".envrc.local", "export C=madeup"),
         ("option.sh", "mysql -pchangeme # madeup"),
@@ -321,6 +322,13 @@ fn a_value_is_masked_as_any_dialect_of_dotenv_reads_it() {
 #[test]
 fn an_escaped_or_encoded_password_is_masked() {
     assert_masks(
+        b"A_KEY=Admin\nB_KEY=test_password",
+        &[(
+            "a%253AAdmin -PAdmin test_password_reset TestAdmin",
+            "a%253A*** -P*** test_password_reset TestAdmin",
+        )],
+    );
+    assert_masks(
         "PASSWORD='p&ss/wö rd'\nURL=redis://:at%40sign@db".as_bytes(),
         &[
             (
@@ -337,11 +345,11 @@ fn a_secret_parameter_is_in_no_output_and_is_passed_again() {
     let cluster = "faults = []\nparameters = { api_token = '', db = '', auth = '' }\njudges.quiet.never = 'leak'\n\
         client.c.command = 'echo leak api_token={api_token} {db} {auth}'";
     let scratch = project(&[("c.toml", cluster)]);
-    let secrets = "--set api_token=madeupTok3n --set=db=redis://:madeup2@db";
+    let secrets = "--set api_token=madeupTok3n --set=db=redis://:madeup,/2@db";
     for flag in ["--verbose", "--json"] {
         let reports = "--annotate --junit seedfast-failures/j --html seedfast-failures/h";
-        let ran = run(&scratch, &format!("{CAMPAIGN} {secrets} --set auth=off {reports} {flag}")).exits(1);
-        ran.prints("${API_TOKEN:?}").prints("--set auth=off");
+        let ran = run(&scratch, &format!("{CAMPAIGN} {secrets} --set auth=trust {reports} {flag}")).exits(1);
+        ran.prints("${API_TOKEN:?}").prints("--set auth=trust");
         let files = fs::read_dir(scratch.file("seedfast-failures"))
             .unwrap()
             .map(|file| read_text(file.unwrap().path()));

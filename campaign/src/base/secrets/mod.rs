@@ -22,7 +22,7 @@ const SHORTEST_PIECE: usize = 6;
 /// The length up to which a password in lower case, such as `test`, may be a part of another word.
 const LONGEST_WORD: usize = 10;
 /// Values that switch a setting, whatever its name.
-const SWITCHES: [&str; 10] = ["true", "false", "none", "null", "yes", "no", "on", "off", "0", "1"];
+const SWITCHES: [&str; 4] = ["true", "false", "none", "null"];
 /// What reports put where they have cut a text.
 const CUT_STARTS: [&str; 5] = ["..", " ..", "[..", "\"..", "\" and "];
 const CUT_END: &str = "..]";
@@ -73,12 +73,7 @@ pub(crate) fn add(name: Option<&str>, value: &str) {
             Some(name) if names::is_descriptive_name(name) || names::is_file_path(line) => {}
             Some(name) => {
                 if is_secret_name(name) {
-                    let token = names::without_scheme(line);
-                    // Some readers replace `$NAME`, and others take it for the password.
-                    add_value(
-                        token,
-                        if names::is_reference(token) { Secrecy::Suspected } else { Secrecy::Credential },
-                    );
+                    add_value(names::without_scheme(line), Secrecy::Credential);
                 }
                 let words = line.split([' ', '=']).filter(|word| !names::is_file_path(word));
                 words.flat_map(names::generated_parts).for_each(|part| add_value(part, Secrecy::Suspected));
@@ -88,9 +83,13 @@ pub(crate) fn add(name: Option<&str>, value: &str) {
     }
 }
 
+fn password_of_url(line: &str) -> Option<&str> {
+    Some(line.split_once("://")?.1.rsplit_once('@')?.0.split_once(':')?.1)
+        .filter(|password| !names::is_reference(password))
+}
+
 /// Adds the passwords in a line of settings, such as `user=a password=b`, JSON or a URL.
 pub(crate) fn add_settings(line: &str, secrecy: Secrecy) {
-    let password_of_url = || Some(line.split_once("://")?.1.rsplit_once('@')?.0.split_once(':')?.1);
     let settings = line.split([',', ';', '&', '?', '{']).chain(line.split(' '));
     // The name in `//registry/:_authToken=x` follows a colon.
     let settings = settings.flat_map(|setting| [setting.split_once('='), setting.split_once(':')]).flatten();
@@ -103,7 +102,7 @@ pub(crate) fn add_settings(line: &str, secrecy: Secrecy) {
             add_value(value, secrecy);
         }
     }
-    if let Some(password) = password_of_url().filter(|password| !names::is_reference(password)) {
+    if let Some(password) = password_of_url(line) {
         add_value(password, Secrecy::Credential);
         add_value(&String::from_utf8_lossy(&encodings::percent_decoded(password)), Secrecy::Credential);
     }
@@ -127,19 +126,31 @@ fn secrecy_of_setting(name: &str, value: &str, of_file: Secrecy) -> Option<Secre
     }
 }
 
-fn is_switch(value: &str) -> bool {
-    SWITCHES.iter().any(|switch| value.eq_ignore_ascii_case(switch))
+fn is_trivial(value: &str) -> bool {
+    value.len() < SHORTEST_CREDENTIAL || SWITCHES.iter().any(|switch| value.eq_ignore_ascii_case(switch))
 }
 
-/// Whether the value of a parameter is a secret, or contains one as a URL or a connection string does.
-pub(crate) fn is_secret_parameter(name: &str, value: &str) -> bool {
-    (marked::is_secret_field(name, value) && !is_switch(value) && !names::is_file_path(value))
-        || marked::places(&value.replace([';', ','], " "), true).next().is_some()
+/// Returns the secrets in the value of a parameter, which may be a list, a URL, a header or a connection string.
+pub(crate) fn of_parameter<'a>(name: &str, value: &'a str) -> Vec<&'a str> {
+    let has = |part: &str| name.to_ascii_lowercase().contains(part);
+    let is_certain = ["pass", "pw", "secret", "credential", "api", "access", "private"].into_iter().any(has);
+    // `auth=trust`, `lock_key=orders` and `max_keys=1000` are ordinary settings.
+    let is_likely = marked::is_secret_field(name, value) && (has("token") || !may_be_in_name(value));
+    let spaced = value.replace([';', ','], " ");
+    let mut found: Vec<_> =
+        marked::places(&spaced, true).map(|place| names::without_scheme(&value[place])).collect();
+    found.extend(password_of_url(value));
+    if is_secret_name(name) && (is_certain || is_likely) && !names::is_file_path(value) {
+        found.push(value);
+        found.extend(value.split(',').map(|element| element.trim_matches(['[', ']', '"', '\'', ' '])));
+    }
+    found.retain(|secret| !is_trivial(secret));
+    found
 }
 
 /// Adds one secret.
 pub(crate) fn add_value(value: &str, secrecy: Secrecy) {
-    if value.len() < SHORTEST_CREDENTIAL || is_switch(value) {
+    if is_trivial(value) {
         return;
     }
     // Reports quote lines and payloads with escapes.
@@ -196,6 +207,7 @@ pub(crate) fn has_credential(text: &str) -> bool {
             let plain = text.match_indices(value).map(|(at, _)| at..at + value.len());
             *secrecy == Secrecy::Credential
                 && !known.names.contains(value)
+                && !known.is_fragment(value)
                 && plain
                     .chain(encodings::escaped_places(text, value))
                     .any(|place| !known.is_within_name(text, &place))
@@ -208,6 +220,12 @@ pub(crate) fn is_in_plan(plan: &str) -> bool {
 }
 
 impl KnownSecrets {
+    /// Whether a value is the plain word that some readers make of a longer one, as `pass` of `pass#W0rd`.
+    fn is_fragment(&self, value: &str) -> bool {
+        let mut rests = self.values.keys().filter_map(|whole| whole.strip_prefix(value));
+        may_be_in_name(value) && rests.any(|rest| rest.starts_with(['#', ';', '$', ',']))
+    }
+
     /// Whether a place is a part of a longer name, as `postgres` is of `postgres:16`.
     fn is_within_name(&self, text: &str, place: &Range<usize>) -> bool {
         let part = &text[place.clone()];
@@ -225,7 +243,7 @@ fn is_word(value: &str) -> bool {
 
 /// Whether a value is as plain as `test`, `Admin` or `test_db`, which names contain by chance.
 fn may_be_in_name(value: &str) -> bool {
-    value.len() <= LONGEST_WORD
+    value.split('_').all(|word| word.len() <= LONGEST_WORD)
         && value.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'_')
         && !looks_generated(value)
 }
@@ -238,13 +256,14 @@ fn continues_name(mut side: impl Iterator<Item = char>) -> bool {
     }
 }
 
-/// Whether the letter at the end of a text belongs to an escape, or to the option `-p`, which a password follows directly.
+/// Whether the letter at the end of a text belongs to an escape, or to an option such as `-p`, which a password follows directly.
 fn ends_with_mark(text: &str) -> bool {
     match text.as_bytes() {
-        [.., b'\\', b'n' | b'r' | b't'] | [.., b'-', b'p'] => true,
-        [.., b'\\', b'x', high, low] | [.., b'%', high, low] => {
-            high.is_ascii_hexdigit() && low.is_ascii_hexdigit()
-        }
+        [.., b'\\', b'n' | b'r' | b't'] | [.., b'-', b'p'] | [.., b' ', b'-', _] => true,
+        [.., b'\\', b'u', _, _, high, low]
+        | [.., b'%', b'2', b'5', high, low]
+        | [.., b'\\', b'x', high, low]
+        | [.., b'%', high, low] => high.is_ascii_hexdigit() && low.is_ascii_hexdigit(),
         _ => false,
     }
 }
@@ -323,7 +342,8 @@ fn masked(text: &str, origin: TextOrigin) -> String {
         places.extend(occurrences(text, value).filter(|place| !is_name || is_of_program(place)));
         if !is_name && !is_word(value) {
             // Paths and other settings often begin as an innocent text does.
-            places.extend(pieces(text, value, *secrecy == Secrecy::Credential && !value.starts_with('/')));
+            let is_distinct = *secrecy == Secrecy::Credential && !value.starts_with('/');
+            places.extend(pieces(text, value, is_distinct).filter(|piece| piece.len() < value.len()));
             places.extend(inner_pieces(text, value));
             places.extend(encodings::escaped_places(text, value));
         }

@@ -36,7 +36,12 @@ pub(super) fn readings(text: &str) -> Vec<(String, String)> {
             }
         }
         // A Compose file may repeat such a reference, and is no secret for that.
-        let is_reference = |value: &str| value.starts_with("${") && value.ends_with('}');
+        let is_reference = |value: &str| {
+            value.strip_prefix('$').is_some_and(|rest| {
+                (rest.starts_with('{') && rest.ends_with('}'))
+                    || rest.chars().all(|c| c.is_ascii_uppercase() || c == '_')
+            })
+        };
         values.retain(|value| if is_secret { !is_reference(value) } else { !value.contains("${") });
         all.extend(values.into_iter().map(|value| (name.to_owned(), value)));
     }

@@ -86,6 +86,13 @@ fn message<'a>(result: roxmltree::Node<'a, '_>, name: &str) -> &'a str {
     if let Some((_, rest)) = heading.and_then(|rest| rest.split_once(&format!("#{name}"))) {
         text = rest.strip_prefix(':').or(rest.split_once("]:").map(|split| split.1)).unwrap_or(text);
     }
+    // A test of Go may log before it fails.
+    let is_entry = |line: &&str| {
+        line.split_whitespace().next().is_some_and(|place| place.contains(".go:") && place.ends_with(':'))
+    };
+    if let Some(last) = text.lines().rfind(is_entry).filter(|_| given.is_none()) {
+        text = &text[text.rfind(last).unwrap_or(0)..];
+    }
     // Go and PHPUnit name the test too.
     while let Some((first, rest)) = text.split_once('\n')
         && (first.starts_with("=== ") || first.contains(&format!("::{name}")))
@@ -101,11 +108,16 @@ fn is_timeout(class: &str, message: &str) -> bool {
     match class {
         "org.junit.runners.model.TestTimedOutException" | "testTimeoutFailure" => true,
         // Mocha, Jest, Vitest and pytest give it no class of its own.
-        "" | "Error" => {
-            ["Timeout of ", "thrown: \"Exceeded timeout of ", "Test timed out in ", "Failed: Timeout"]
-                .iter()
-                .any(|words| message.trim_start_matches("Error: ").starts_with(words))
-        }
+        "" | "Error" => [
+            "Timeout of ",
+            "thrown: \"Exceeded timeout of ",
+            "Test timed out in ",
+            "Failed: Timeout >",
+            "Failed: Timeout (>",
+        ]
+        .iter()
+        .filter_map(|words| message.trim_start_matches("Error: ").strip_prefix(words))
+        .any(|rest| rest.starts_with(|first: char| first.is_ascii_digit())),
         _ => false,
     }
 }
