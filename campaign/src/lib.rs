@@ -113,7 +113,7 @@ pub mod __private {
     pub use crate::base::secrets::{is_secret_name, looks_generated, mask};
     pub use crate::base::status::{StatusEntry, pause_status};
     pub use crate::explain::faults::FaultWording;
-    pub use crate::run::injected::{FAULT_AT_REQUEST, NO_TIMEOUT, connection_mentions, fault_mentions};
+
     pub use crate::run::monitor::{
         ProgramUsage, ProgressPhase, ProgressPosition, RunMonitor, RunUsage, is_repetition,
     };

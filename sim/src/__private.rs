@@ -11,14 +11,18 @@ pub use crate::failure::{
     CycleLink, FailureClass, FailureIdentity, FailureRecord, NamedOperation, QuotedLine,
 };
 pub use crate::requests::{
-    Conversation, RECORDS_TRAFFIC, RequestDeviation, RequestFault, RequestLabel, RequestPlace, StreamWrite,
+    Conversation, FAULT_AT_REQUEST, KEY_MARK, NO_RECOVERY, NO_TIMEOUT, RECORDS_TRAFFIC, RequestDeviation,
+    RequestFault, RequestLabel, RequestPlace, SERVER_EXIT, StreamWrite,
 };
 pub use crate::strike::sentence::{reset_sentence, strike_sentence, with_reasons};
 pub use crate::strike::triggers::{
     LateSelection, PlannedTriggers, RelativeTime, TriggerAction, TriggerRule, TriggerTimes, fired_strikes,
     list_fired_strikes, planned_triggers, remove_triggers,
 };
-pub use crate::suite::{RunActivity, SuiteTest, TEST_TURNS, TestEnding, TestExecution};
+pub use crate::suite::{
+    ErrorOrigin, RepeatMode, RunActivity, SuiteTest, TEST_REPEATS, TEST_TURNS, TestEnding, TestExecution,
+    TestRepeat,
+};
 pub use crate::trees::{BTreeMap, BTreeSet, TreeEntry};
 pub use crate::world::boot::{continue_boot, wake_all_nodes};
 pub use crate::world::{with_described_writes, with_new_behaviours};

@@ -9,6 +9,16 @@ use serde::{Deserialize, Serialize};
 
 /// The number of a plan that makes its run report [`Conversation`]s, if it is 1. It has no effect on the trace.
 pub const RECORDS_TRAFFIC: &str = "record-traffic";
+/// The rule of the failure of a test after a fault at a request.
+pub const FAULT_AT_REQUEST: &str = "fault at a request";
+/// The rule of the failure that a test does not pass on what has survived a fault.
+pub const NO_RECOVERY: &str = "no recovery";
+/// The rule of the failure that a caller waited for a held reply until it came.
+pub const NO_TIMEOUT: &str = "no timeout";
+/// The rule of the failure that a server has exited after a fault at a request.
+pub const SERVER_EXIT: &str = "exit";
+/// What precedes the key of a request at the end of a stored shape, and of a kind.
+pub const KEY_MARK: &str = ", on key ";
 
 /// What happens to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -24,6 +34,44 @@ pub enum RequestFault {
     ServerKilled,
     /// The caller's program is killed after the server has written the reply, and before it can read it.
     CallerKilled,
+    /// The request, and all that follows it on the connection, arrives this much later.
+    HeldRequest(Nanos),
+    /// The server's program is killed before it can read the request.
+    ServerKilledEarly,
+    /// The caller's program is killed when it writes the request, of which the server receives nothing.
+    CallerKilledEarly,
+}
+
+impl RequestFault {
+    /// Returns the fault that looks the same to the caller, on the other side of the request's effect.
+    pub fn twin(self) -> Self {
+        match self {
+            Self::LostRequest => Self::LostReply,
+            Self::LostReply => Self::LostRequest,
+            Self::HeldReply(hold) => Self::HeldRequest(hold),
+            Self::HeldRequest(hold) => Self::HeldReply(hold),
+            Self::ServerKilled => Self::ServerKilledEarly,
+            Self::ServerKilledEarly => Self::ServerKilled,
+            Self::CallerKilled => Self::CallerKilledEarly,
+            Self::CallerKilledEarly => Self::CallerKilled,
+        }
+    }
+
+    /// Whether it is only compared with a schedule, and so is never reported or stored.
+    pub fn is_only_twin(self) -> bool {
+        matches!(self, Self::HeldRequest(_) | Self::ServerKilledEarly | Self::CallerKilledEarly)
+    }
+
+    /// Returns what reports call it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::LostRequest => "lost request",
+            Self::LostReply => "lost reply",
+            Self::HeldReply(_) | Self::HeldRequest(_) => "held reply",
+            Self::ServerKilled | Self::ServerKilledEarly => "server killed",
+            Self::CallerKilled | Self::CallerKilledEarly => "caller killed",
+        }
+    }
 }
 
 /// Where a request and its reply are in a run.
@@ -46,7 +94,7 @@ pub struct RequestPlace {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RequestLabel {
-    /// The request without its values: `RPUSH`, `INSERT INTO jobs`.
+    /// The request without its values: `RPUSH, on key mails`, `INSERT INTO jobs`.
     pub shape: String,
     /// The line of the user's code that sends it, if that is known: `rq/queue.py:412`.
     pub line: String,
@@ -54,6 +102,32 @@ pub struct RequestLabel {
     pub function: String,
     /// A digest of the test and the error that the fault has caused, by which a later run recognises them.
     pub symptom: String,
+}
+
+impl RequestLabel {
+    /// Appends the pattern of the request's key to the shape, unless it is empty.
+    pub fn add_key(&mut self, key: &str) {
+        if !key.is_empty() {
+            self.shape.extend([KEY_MARK, key]);
+        }
+    }
+
+    /// Returns the shape without its key, and the rest of it.
+    pub fn shape_and_key(&self) -> (&str, &str) {
+        self.shape.split_at(self.shape.find(KEY_MARK).unwrap_or(self.shape.len()))
+    }
+
+    /// Whether 0.1.4 has written it. Its shapes have no keys, and its symptom is one digest of a message.
+    pub fn predates_keys(&self) -> bool {
+        !self.symptom.contains(' ')
+    }
+
+    /// Names the function and its file, if they are known.
+    pub fn caller(&self) -> Option<String> {
+        let file = self.line.rsplit_once(':').map_or(&*self.line, |(file, _)| file);
+        (!self.function.is_empty())
+            .then(|| format!("{} in {}", self.function, file.rsplit('/').next().unwrap_or(file)))
+    }
 }
 
 /// One fault at one request. The run before it is that without the fault.
@@ -81,8 +155,8 @@ impl RequestDeviation {
     /// Describes it as a clause, with the names of the nodes: ``the reply to `RPUSH` at queue.py:412 is lost``.
     pub fn clause(&self, names: &[String]) -> String {
         let name = |node: u8| names.get(usize::from(node)).cloned().unwrap_or_else(|| format!("n{node}"));
-        let RequestLabel { shape, line, .. } = &self.label;
-        let mut request = match shape.as_str() {
+        let line = &self.label.line;
+        let mut request = match self.label.shape_and_key().0 {
             "" => format!("a request from {} to {}", name(self.place.caller), name(self.place.server)),
             shape => format!("`{shape}`"),
         };
@@ -92,13 +166,13 @@ impl RequestDeviation {
         match self.fault {
             RequestFault::LostRequest => format!("the connection is reset before {request} arrives"),
             RequestFault::LostReply => format!("the reply to {request} is lost"),
-            RequestFault::HeldReply(hold) => {
+            RequestFault::HeldReply(hold) | RequestFault::HeldRequest(hold) => {
                 format!("the reply to {request} is {:?} late", core::time::Duration::from_nanos(hold))
             }
-            RequestFault::ServerKilled => {
+            RequestFault::ServerKilled | RequestFault::ServerKilledEarly => {
                 format!("{} is killed before it replies to {request}", name(self.place.server))
             }
-            RequestFault::CallerKilled => {
+            RequestFault::CallerKilled | RequestFault::CallerKilledEarly => {
                 format!("{} is killed before it reads the reply to {request}", name(self.place.caller))
             }
         }

@@ -1,6 +1,7 @@
 //! The tests of a user's suite: how a plan selects them, and what a run reports about them.
 
-use crate::requests::Conversation;
+use crate::__private::ProgramError;
+use crate::requests::{Conversation, RequestPlace};
 use crate::scene::Plan;
 use crate::schedule::Nanos;
 use core::ops::Range;
@@ -8,6 +9,8 @@ use serde::{Deserialize, Serialize};
 
 /// The number of a plan that bounds the [turns](TestExecution::turns) of each test. Absent or 0, there is no bound.
 pub const TEST_TURNS: &str = "test-turns";
+/// The number of a plan that has its [`RepeatMode`]. Without it, a test runs once.
+pub const TEST_REPEATS: &str = "test-repeats";
 /// The beginning of the numbers of a plan that select a test by its name.
 const SELECTS: &str = "test:";
 
@@ -64,6 +67,49 @@ pub enum TestEnding {
     Busy,
 }
 
+impl TestEnding {
+    /// Whether the test has neither passed nor been skipped.
+    pub fn is_failure(self) -> bool {
+        !matches!(self, Self::Passed | Self::Skipped)
+    }
+}
+
+/// What the hook of a runner can see of where an error comes from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ErrorOrigin {
+    /// There is no error, or the runner has no hook.
+    #[default]
+    Unknown,
+    /// Code has raised it.
+    Code,
+    /// It is, or has as its cause, a failed system call on a socket.
+    Network,
+    /// The test holds a response with a status 5xx.
+    ServerError,
+    /// No code has caught it, so it would have ended a process without a runner.
+    Uncaught,
+}
+
+/// How often a test runs again, on the processes and the data that it has left. The pauses between its runs grow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RepeatMode {
+    /// Once, if it has passed.
+    Once = 1,
+    /// Until it passes, or leases have been waited out.
+    UntilPassed = 2,
+    /// After each of those pauses, as long as it passes.
+    Always = 3,
+}
+
+/// The result of running a test again.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TestRepeat {
+    /// Its last run.
+    pub last: TestExecution,
+    /// Whether its fixtures could not be torn down or set up again.
+    pub has_failed_fixture: bool,
+}
+
 /// One execution of a test.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TestExecution {
@@ -81,6 +127,10 @@ pub struct TestExecution {
     pub error: String,
     /// The file and the line of the error, if they are known.
     pub line: String,
+    /// The error as data. Its causes are only those that were passed on deliberately.
+    pub exception: ProgramError,
+    /// Where that error comes from.
+    pub origin: ErrorOrigin,
     /// The errors with their causes, and the end of what the test printed or logged. It quotes no source code, if the
     /// runner can omit that.
     pub output: String,
@@ -91,10 +141,26 @@ pub struct TestExecution {
 pub struct RunActivity {
     /// The tests that have run, in order.
     pub tests: Vec<TestExecution>,
+    /// The tests that have run again.
+    pub repeats: Vec<TestRepeat>,
+    /// The servers that have exited while a test ran.
+    pub exits: Vec<u8>,
     /// The connections that were used after the boot, if the plan [asks for them](crate::requests::RECORDS_TRAFFIC).
     pub conversations: Vec<Conversation>,
     /// When the fault at a request was injected, if the run reached its place.
     pub injected: Option<Nanos>,
     /// Nodes with the cost of their latest start, in system calls.
     pub start_costs: Vec<(u8, u64)>,
+}
+
+impl RunActivity {
+    /// Returns the connection of a request.
+    pub fn conversation(&self, place: RequestPlace) -> Option<&Conversation> {
+        self.conversations.iter().find(|one| (one.end.caller, one.end.stream) == (place.caller, place.stream))
+    }
+
+    /// Whether a test has run again, and passed.
+    pub fn has_passed_again(&self) -> bool {
+        self.repeats.iter().any(|repeat| repeat.last.ending == TestEnding::Passed)
+    }
 }

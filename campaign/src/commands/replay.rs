@@ -156,6 +156,11 @@ pub(crate) fn replay(
     let mut replayed = replayed?;
     let mut mismatch = recover_trace(&case, options, &mut replayed)?;
     let kind = known::select(scenario, case.kind().as_ref(), &mut replayed.outcome);
+    if case.bundle.is_none() && kind.is_some() && !replayed.outcome.activity.tests.is_empty() {
+        console.note(&format!(
+            "note: a replay shows every failed test; `run --seeds {seed}` decides whether that is a finding\n"
+        ));
+    }
     let extension = options.history.as_deref().and_then(Path::extension).unwrap_or_default();
     // elle-cli reads JSON only as an array. Other histories keep the lines that earlier releases wrote.
     if extension == "json" && replayed.history.contains(r#""f":"txn""#) {

@@ -16,7 +16,6 @@ use crate::engine::tally::Tally;
 use crate::engine::worker::{CampaignWork, FailedSeed};
 use crate::explore::NumberedSchedules;
 use crate::explore::requests::tally::RequestGroup;
-use crate::run::injected::NO_TIMEOUT;
 use crate::run::known::short_id;
 use crate::run::rerun::Mismatch;
 use crate::store::bundle::{FailureRate, FindingExtent};
@@ -209,15 +208,14 @@ impl Findings {
     }
 
     /// Returns the signatures that are not known, with their keys. The findings of tests come last: those that affect
-    /// the most tests first, and missing timeouts at the end.
+    /// the most tests first.
     pub(crate) fn new_kinds(&self) -> impl Iterator<Item = (&(&'static str, String), &Signature)> {
         let mut new = Vec::from_iter(
             self.signatures.iter().filter(|(_, signature)| self.known_reason(signature).is_none()),
         );
         new.sort_by_cached_key(|(_, signature)| {
             let group = self.test_finding(signature)?;
-            let identity = signature.shown().bundle.verdict.as_ref()?.failure.as_ref()?;
-            Some((identity.rule == NO_TIMEOUT, Reverse(group.tests.len()), group.first))
+            Some((Reverse(group.tests.len()), group.first))
         });
         new.into_iter()
     }

@@ -336,7 +336,7 @@ impl CampaignWork {
                     &mut outcome,
                     self.control_deadline,
                     &restart_watchdog,
-                )?;
+                );
                 Ok(RequestTally::default())
             }
         })?;

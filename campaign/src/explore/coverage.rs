@@ -52,6 +52,10 @@ impl ScheduleCoverage {
         self.census.requests.as_ref()
     }
 
+    pub(crate) fn schedules(&self) -> u64 {
+        self.census.schedules()
+    }
+
     fn lacks_tests(&self) -> bool {
         self.requests().is_some_and(|found| found.tests_run < found.tests)
     }

@@ -143,6 +143,7 @@ impl Conclusion {
 
     fn has_strict_warning(&self) -> bool {
         self.warnings().iter().any(|warning| warning.is_strict)
+            || report::review::items(self).iter().any(|item| item.is_strict)
     }
 
     /// Whether every seed was run, and no failure is new.
@@ -217,11 +218,13 @@ impl Conclusion {
             return format!("{}  {interrupted}\n", paint.bad("INTERRUPTED"));
         }
         let warnings = self.warnings();
-        if self.has_held() && !warnings.is_empty() {
-            let word = if self.has_strict_warning() { paint.bad("DOUBTFUL") } else { paint.bold("HELD") };
+        let extent = report::requests::extent(self);
+        if self.has_held() && !(warnings.is_empty() && extent.is_empty()) {
+            let held = if warnings.is_empty() { paint.good("HELD") } else { paint.bold("HELD") };
+            let word = if self.has_strict_warning() { paint.bad("DOUBTFUL") } else { held };
             let seeds = count(self.seeds(), self.noun());
             return format!(
-                "{word}  {seeds}, {}{}\n",
+                "{word}  {seeds}, {}{extent}{}\n",
                 report::claim(&self.findings),
                 evidence::clause(&warnings)
             );
@@ -241,7 +244,7 @@ impl Conclusion {
             return format!("{start} {} of {all}: {}\n", regressed.len(), regressed.join(", "));
         }
         if self.refusals.is_empty() {
-            return verdict;
+            return format!("{}{extent}\n", verdict.trim_end());
         }
         let scenarios = self.refusals.0.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
         let refused = self.refusals.seeds();

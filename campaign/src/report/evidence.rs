@@ -1,6 +1,7 @@
 //! Formats what the judges examined, and the warnings that follow from it.
 
 use crate::base::text::{Paint, count, grouped, percent, wrapped};
+use crate::run::known::TO_REVIEW;
 use seedfast_harness::__private::{ROLE_SUBJECT, RULE_SUBJECT};
 use seedfast_harness::warnings::FAULTS;
 use seedfast_sim::evidence::{Evidence, EvidenceWarning, SubjectEvidence};
@@ -23,7 +24,11 @@ pub(crate) struct ScenarioWarning<'a> {
 impl<'a> ScenarioWarning<'a> {
     pub(crate) fn all_of(scenario: &'a str, evidence: &'a Evidence) -> Vec<Self> {
         let is_strict = evidence.is_strict();
-        evidence.warnings().map(|warning| ScenarioWarning { scenario, warning, is_strict }).collect()
+        evidence
+            .warnings()
+            .filter(|warning| warning.kind != TO_REVIEW)
+            .map(|warning| ScenarioWarning { scenario, warning, is_strict })
+            .collect()
     }
 
     /// Formats the subject, the doubt and its remedy on one line.
@@ -120,9 +125,10 @@ pub(crate) fn is_property(subject: &str) -> bool {
 }
 
 pub(super) fn counts(name: &str, subject: &SubjectEvidence) -> String {
-    // JSON and saved campaigns keep the released label.
-    let labelled =
-        subject.counts().iter().map(|(label, number)| (label.replace("strikes", "injections"), number));
+    // JSON and saved campaigns keep the released labels.
+    let labelled = subject.counts().iter().map(|(label, number)| {
+        (label.replace("strikes", "injections").replace("set aside", "to review"), number)
+    });
     let parts = labelled.map(|(label, number)| match label.strip_suffix('s') {
         Some(stem) if *number == 1 && stem.ends_with("sse") => format!("1 {}", stem.trim_end_matches('e')),
         Some(stem) if *number == 1 && !stem.ends_with('s') && !stem.ends_with("ie") => format!("1 {stem}"),

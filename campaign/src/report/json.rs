@@ -102,6 +102,7 @@ fn object(conclusion: &Conclusion, former: FormerName) -> Value {
             .map(|(name, sums)| joined(tally(sums, findings.wall, former), json!({ "scenario": name })))
             .collect::<Vec<_>>(),
     });
+    fields["review"] = super::review::items(conclusion).iter().map(super::review::ReviewItem::json).collect();
     fields["behaviours"] = conclusion.behaviours.as_ref().map(super::behaviours::json).into();
     if let Some(coverage) = &conclusion.coverage {
         fields["exploration"] = coverage.json();

@@ -6,6 +6,7 @@
 //! make `holds` an error, unless it has failed. An interruption, and parts that are missing from a merge, are an error
 //! in a suite of their own. Evidence and warnings are the output of a `holds` that has passed; a strict warning fails it.
 //! A failed regression fails `holds` too. Each known kind is a further, skipped case, as pytest reports an expected failure.
+//! So is each item to review, unless it is strict and fails.
 
 use crate::base::text::{Paint, abbreviated, count};
 use crate::base::{markup, secrets};
@@ -103,6 +104,14 @@ fn suite(conclusion: &Conclusion, name: &str, tally: &Tally) -> Suite {
                 outcome: JunitOutcome::Skipped(text),
             });
         }
+    }
+    for item in report::review::items(conclusion).iter().filter(|item| item.scenario == name) {
+        let text = item.text(Paint(false));
+        let outcome = match item.is_strict {
+            true => JunitOutcome::Failed(item.raised.doubt.what.clone(), "review".to_owned(), text),
+            false => JunitOutcome::Skipped(text.trim().to_owned()),
+        };
+        cases.push(JunitCase { name: format!("to review: {}", item.raised.subject), outcome });
     }
     Suite { name: name.to_owned(), properties, cases }
 }

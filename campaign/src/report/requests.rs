@@ -1,11 +1,11 @@
-//! The parts of a report that only an exploration of requests has: its classes, its findings, and what was set aside.
+//! The parts of a report that only an exploration of requests has: its coverage, its outcomes and its findings.
 
 use super::conclusion::Conclusion;
 use crate::base::text::{Paint, clipped, count, grouped};
 use crate::engine::campaign::Signature;
 use crate::explain::at_most;
-use crate::explore::requests::survey::{RequestCensus, test_name};
-use crate::explore::requests::tally::{RequestGroup, RequestTally, RequestVerdict};
+use crate::explore::requests::survey::{REPEATABLE, RequestCensus, test_name};
+use crate::explore::requests::tally::{FINDING, OUTCOMES, RequestGroup, RequestTally, outcome_of};
 use seedfast_sim::__private::SuiteTest;
 use seedfast_sim::sorting::SharedSort;
 use serde_json::{Value, json};
@@ -38,17 +38,43 @@ fn sentence(group: &RequestGroup) -> String {
     format!("{} ({extent})", clipped(&group.sentence, WIDTH))
 }
 
-/// Returns the groups with a verdict, those of the most tests first.
-fn ranked(tally: &RequestTally, verdict: RequestVerdict) -> Vec<&RequestGroup> {
-    let mut groups =
-        Vec::from_iter(tally.groups.get(&verdict).into_iter().flat_map(|groups| groups.values()));
+/// Returns the groups with an outcome, those of the most tests first.
+fn ranked<'a>(tally: &'a RequestTally, outcome: &str) -> Vec<&'a RequestGroup> {
+    let verdicts = tally.groups.iter().filter(|(verdict, _)| outcome_of(verdict) == outcome);
+    let mut groups: Vec<_> = verdicts.flat_map(|(_, groups)| groups.values()).collect();
     groups.shared_sort_by_key(|group| (Reverse(group.tests.len()), group.first));
     groups
 }
 
-/// Formats the number of schedules in each class.
-pub(crate) fn classes(tally: &RequestTally) -> String {
-    RequestVerdict::CLASSES.map(|class| format!("{} {class}", grouped(tally.in_class(class)))).join(", ")
+/// Formats the number of schedules with each outcome.
+pub(crate) fn outcomes(tally: &RequestTally) -> String {
+    OUTCOMES.map(|(outcome, words)| format!("{} {words}", grouped(tally.with_outcome(outcome)))).join(", ")
+}
+
+/// Adds up a count of all suites. `None` if none has it.
+fn counted(conclusion: &Conclusion, label: &str) -> Option<u64> {
+    let subjects = conclusion.findings.scenarios.iter().flat_map(|(_, tally)| tally.evidence.subjects());
+    let suites = subjects.filter(|(name, _)| name.starts_with("suite "));
+    suites.filter_map(|(_, suite)| suite.counts().get(label).copied()).reduce(u64::saturating_add)
+}
+
+/// Formats what the last line says about the items to review, and about how much of the tests was covered.
+pub(super) fn extent(conclusion: &Conclusion) -> String {
+    let mut text = match super::review::items(conclusion).iter().filter(|item| item.known.is_none()).count() {
+        0 => String::new(),
+        items => format!("; {} to review", count(items as u64, "item")),
+    };
+    if let Some((census, coverage)) = census(conclusion).zip(conclusion.coverage.as_ref()) {
+        let tried: u64 = conclusion.findings.total.requests.verdicts.values().sum();
+        text += &format!("; tried {} of {}", grouped(tried), count(coverage.schedules() - 1, "fault"));
+        if census.tests > 0 {
+            text +=
+                &format!(" in {} of {}", grouped(census.tests_with_requests), count(census.tests, "test"));
+        }
+    } else if let Some(passed) = counted(conclusion, "passed tests").filter(|_| conclusion.has_held()) {
+        text += &format!("; tests passed {}", count(passed, "time"));
+    }
+    text
 }
 
 fn tests(census: &RequestCensus) -> String {
@@ -85,29 +111,38 @@ pub(super) fn summary(conclusion: &Conclusion, is_whole: bool) -> Vec<(&'static 
         count(census.shapes, "shape"),
         count(census.requests, "request")
     );
-    let has_more = !is_whole && tally.groups.keys().any(|verdict| *verdict != RequestVerdict::Finding);
-    let results = classes(tally) + if has_more { "; --verbose lists them" } else { "" };
+    let recovery = counted(conclusion, REPEATABLE).filter(|_| !tally.is_empty()).map(|tests| {
+        format!(
+            "checked in {} of {}: those that can pass twice",
+            grouped(tests),
+            count(census.tests_with_requests, "test")
+        )
+    });
     vec![
         ("tests", Vec::from_iter((census.tests > 0).then(|| tests(census)))),
         ("left out", at_most(left_out.collect(), most)),
         ("covered", vec![format!("{shapes}; {}", coverage.claim())]),
-        ("faults", Vec::from_iter((!tally.is_empty()).then_some(results))),
-        ("notes", at_most(ranked(tally, RequestVerdict::Repeated).into_iter().map(sentence).collect(), most)),
+        ("recovery", recovery.into_iter().collect()),
+        ("faults", Vec::from_iter((!tally.is_empty()).then(|| outcomes(tally)))),
+        ("notes", at_most(ranked(tally, "handled").into_iter().map(sentence).collect(), most)),
     ]
 }
 
-/// Formats the whole summary, and lists what was set aside or is undecided.
+/// Formats the whole summary, and lists how many tests each finding and each item affects.
 pub(super) fn details(conclusion: &Conclusion, paint: Paint) -> String {
     let rows = summary(conclusion, true).into_iter();
     let lines = rows.flat_map(|(label, rows)| super::summary::labelled(label, rows, paint));
     let mut text = String::from_iter(lines.map(|line| line + "\n"));
     let tally = &conclusion.findings.total.requests;
-    for (&verdict, &schedules) in &tally.verdicts {
-        let heading = format!("{} {}: {}", grouped(schedules), verdict.class(), verdict.meaning());
-        let _ = writeln!(text, "\n  {}", paint.bold(&heading));
-        if verdict != RequestVerdict::Repeated {
-            text.extend(ranked(tally, verdict).into_iter().map(|group| format!("    {}\n", sentence(group))));
-        }
+    for (outcome, words) in
+        OUTCOMES.into_iter().skip(1).filter(|(outcome, _)| tally.with_outcome(outcome) > 0)
+    {
+        let _ = writeln!(
+            text,
+            "\n  {}",
+            paint.bold(&format!("{} {words}", grouped(tally.with_outcome(outcome))))
+        );
+        text.extend(ranked(tally, outcome).into_iter().map(|group| format!("    {}\n", sentence(group))));
     }
     if text.is_empty() { text } else { text + "\n" }
 }
@@ -130,10 +165,12 @@ pub(super) fn json(conclusion: &Conclusion) -> Option<Value> {
     let mut object = json!(census(conclusion)?);
     object["shapes_covered"] = tally.shapes.len().into();
     object["verdicts"] = json!(tally.verdicts);
+    object["outcomes"] =
+        OUTCOMES.into_iter().map(|(outcome, _)| (outcome, tally.with_outcome(outcome))).collect();
     let groups = tally.groups.iter().flat_map(|(verdict, groups)| {
         groups.iter().map(move |(cause, group)| {
             json!({
-                "verdict": verdict, "kind": (*verdict == RequestVerdict::Finding).then_some(cause),
+                "verdict": verdict, "outcome": outcome_of(verdict), "kind": (verdict == FINDING).then_some(cause),
                 "sentence": group.sentence, "story": group.story, "tests": test_names(group),
                 "faults": group.faults, "schedules": group.schedules, "first_schedule": group.first,
             })

@@ -3,9 +3,21 @@
 use crate::base::secrets::mask_within_names;
 use crate::base::user_error::UserError;
 use crate::run::failure_kind::FailureKind;
-use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::__private::KEY_MARK;
+use seedfast_sim::evidence::{Doubt, Evidence, EvidenceWarning};
 use seedfast_sim::{KnownFailures, Outcome, Scenario, Violation};
 use serde::{Deserialize, Serialize};
+
+/// The kind of the doubts that are items to review. As evidence they add up over seeds and shards.
+pub(crate) const TO_REVIEW: &str = "to-review";
+
+/// Returns the items to review, each after its kind.
+pub(crate) fn review_items(evidence: &Evidence) -> impl Iterator<Item = (FailureKind, EvidenceWarning<'_>)> {
+    evidence
+        .warnings()
+        .filter(|one| one.kind == TO_REVIEW)
+        .map(|one| (FailureKind::named("", one.subject), one))
+}
 
 /// One pattern of known failures.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,8 +30,11 @@ pub(crate) struct KnownEntry {
 
 impl KnownEntry {
     pub(crate) fn matches(&self, kind: &FailureKind) -> bool {
+        // A pattern without a key, as 0.1.4 printed it, stands for all keys.
+        let keyless = kind.name.split_once(KEY_MARK).map_or(&*kind.name, |(start, _)| start);
         // No result of a run that may not repeat can be trusted.
-        kind.invariant != Violation::NONDETERMINISM && matches(&self.pattern, &kind.name)
+        kind.invariant != Violation::NONDETERMINISM
+            && (matches(&self.pattern, &kind.name) || matches(&self.pattern, keyless))
     }
 }
 
@@ -61,14 +76,15 @@ impl KnownTally {
     pub(crate) fn of_seed(scenario: &dyn Scenario, kinds: &[FailureKind], evidence: &mut Evidence) -> Self {
         let mut tally = KnownTally::of(scenario);
         for entry in &mut tally.entries {
-            entry.seeds = kinds.iter().any(|kind| entry.matches(kind)).into();
+            let is_reviewed = review_items(evidence).any(|(kind, _)| entry.matches(&kind));
+            entry.seeds = (is_reviewed || kinds.iter().any(|kind| entry.matches(kind))).into();
         }
         if !kinds.is_empty() && tally.first_new(kinds).is_none() {
             tally.seeds = 1;
             // The failure ended the run, so a judge that had no work yet is no reason for a doubt.
             let raised = evidence.clone();
             evidence.allow(|subject, kind| {
-                raised.warnings().any(|one| one.subject == subject && one.kind == kind)
+                kind != TO_REVIEW && raised.warnings().any(|one| one.subject == subject && one.kind == kind)
             });
         }
         if !tally.is_empty() && !scenario.known_failures().allows_majority {

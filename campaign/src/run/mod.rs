@@ -5,7 +5,6 @@ pub(crate) mod events;
 pub mod execute;
 pub mod executor;
 pub(crate) mod failure_kind;
-pub(crate) mod injected;
 pub(crate) mod known;
 pub(crate) mod monitor;
 pub(crate) mod pool;

@@ -276,7 +276,8 @@ impl Check {
             text.extend(unsaved.map(|problem| format!("  no bundle    {problem}\n\n")));
             text += &conclusion.verdict(Paint(false));
         }
-        if !broken && !conclusion.warnings().is_empty() {
+        let has_items = report::review::items(&conclusion).iter().any(|item| item.known.is_none());
+        if !broken && (has_items || !conclusion.warnings().is_empty()) {
             self.show_warnings(&conclusion.verdict(Paint(false)));
         }
         Ok(TestReport { broken, text })

@@ -85,4 +85,6 @@ mod suites;
 #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod supervision;
 mod typed;
+#[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+mod verdicts;
 mod volumes;

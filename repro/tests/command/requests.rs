@@ -23,7 +23,7 @@ fn shop(name: &str, tables: &str) -> Scratch {
     scratch
 }
 
-fn strings<'a>(array: &'a Value, field: &str) -> Vec<&'a str> {
+pub(crate) fn strings<'a>(array: &'a Value, field: &str) -> Vec<&'a str> {
     array.as_array().unwrap().iter().filter_map(|one| one[field].as_str()).collect()
 }
 
@@ -34,16 +34,15 @@ fn each_test_gets_its_verdict_whatever_the_jobs_and_shards() {
     assert_eq!(
         strings(&whole["signatures"], "kind"),
         [
-            "tests (fault at a request): INCR at charge in shop.py",
-            "tests (fault at a request): LOCK at succeeds in shop.py",
-            "tests (no timeout): tests to store",
+            "tests (fault at a request): INCR at charge in shop.py, on key charges",
+            "tests (fault at a request): LOCK at succeeds in shop.py, on key cart",
         ]
     );
     let requests = &whole["exploration"]["requests"];
     assert_eq!(requests["left_out"], json!({ "test_shop.Shop.test_wrong": "AssertionError: 0 != 7" }));
-    // Nine requests have four faults each. The findings are two charges, two hangs, and a hold of each shape.
+    // Nine requests have four faults each. The findings are two charges and three hangs.
     let verdicts = json!({
-        "tolerated": 12, "repeated": 1, "waited": 1, "reported": 3, "fails_at_reads": 6, "uncontrolled": 1, "finding": 12,
+        "tolerated": 12, "repeated": 1, "waited": 9, "reported": 3, "uncontrolled": 6, "finding": 5,
     });
     assert_eq!(requests["verdicts"], verdicts);
     assert!(read_text(scratch.file("j.xml")).contains(CHARGED_TWICE));
@@ -61,7 +60,7 @@ fn each_test_gets_its_verdict_whatever_the_jobs_and_shards() {
         .prints(&format!("FINDING  {CHARGED_TWICE} (2 tests)"))
         .prints("tests-0 -> store-0 (a)  INCR charges  => 1  THE REPLY IS LOST")
         .prints("if the reply to `RPUSH` at shop.py:10 is lost, it is executed twice (1 test)")
-        .prints("6 set aside: the test fails even after a fault at a read");
+        .prints("^tests (swallowed error): succeeds in shop.py$");
 }
 
 #[test]
@@ -95,8 +94,8 @@ fn without_a_suite_the_judges_of_the_cluster_decide() {
     explore("")
         .exits(1)
         .prints("one charge  if the reply to `INCR` at shop.py:26 is lost: ")
-        .prints("3 tolerated");
-    explore(" --set fix=1").exits(0).prints("4 tolerated");
+        .prints("3 handled");
+    explore(" --set fix=1").exits(0).prints("4 handled");
     explore(",loss").exits(2).notes("cannot be combined");
     explore(" -k 2").exits(2).notes("at most one fault");
     explore(" --test charge").exits(2).notes("has no table [suite.NAME]");
@@ -111,11 +110,13 @@ fn a_swallowed_error_is_found_however_the_test_waits_and_logging_it_is_no_fix() 
     assert_eq!(
         strings(&found["signatures"], "kind"),
         [
-            "tests (fault at a request): ADD at succeeds in shop.py",
-            "tests (fault at a request): PUT at succeeds in shop.py",
-            "tests (fault at a request): TAKE at take in shop.py",
-            "tests (no timeout): tests to store",
+            "tests (fault at a request): ADD at succeeds in shop.py, on key job",
+            "tests (fault at a request): PUT at succeeds in shop.py, on key job"
         ]
+    );
+    assert!(
+        strings(&found["review"], "kind")
+            .contains(&"tests (replaced error): UnboundLocalError at take in shop.py")
     );
     let logging = include_str!("requests/shop.py").replace("return False", "print('connection lost')");
     scratch.put("shop.py", logging);
@@ -156,7 +157,7 @@ fn a_harmless_write_is_not_blamed_for_another_of_its_pipeline() {
         let found = in_directory(&scratch, "explore c.toml -j 1 --rerun 100 --json").exits(1).json();
         let kinds = strings(&found["signatures"], "kind");
         let is_blamed =
-            |name| kinds.contains(&&*format!("tests (fault at a request): {name} at charge in shop.py"));
+            |name| kinds.iter().any(|kind| kind.contains(&format!("{name} at charge in shop.py")));
         // A fault at a later `SET` is a finding too, because the client then repeats the `INCR`.
         assert!(is_blamed("INCR") && !(order.starts_with("SET") && is_blamed("SET")), "{kinds:?}");
         let bundle = strings(&found["signatures"], "bundle")[0];
@@ -166,7 +167,7 @@ fn a_harmless_write_is_not_blamed_for_another_of_its_pipeline() {
 }
 
 #[test]
-fn the_reads_of_a_test_are_no_control_for_the_errors_of_its_project() {
+fn an_error_of_an_installed_driver_that_the_project_hides_is_to_review() {
     let suite = r#"[suite.tests]
         command = "python3 -m unittest check_test"
         files = ["."]
@@ -188,10 +189,10 @@ class Jobs(unittest.TestCase):
     def test_swallow(self): assert jobs.swallow()[0] == driver.retry('GET a')
     def test_report(self): assert jobs.report() == driver.retry('GET a')";
     scratch.put("check_test.py", tests);
-    let found = in_directory(&scratch, "explore c.toml -j 1 --rerun 0 --json").exits(1).json();
-    let kinds =
-        ["tests (fault at a request): SET at swallow in jobs.py", "tests (no timeout): tests to store"];
-    assert_eq!(strings(&found["signatures"], "kind"), kinds);
+    let found = in_directory(&scratch, "explore c.toml -j 1 --rerun 0 --json").exits(0).json();
+    let items = strings(&found["review"], "kind");
+    assert!(items.contains(&"tests (swallowed error): swallow in jobs.py"), "{items:?}");
+    assert!(items.contains(&"tests (replaced error): RuntimeError at report in jobs.py"), "{items:?}");
 }
 
 #[test]
@@ -204,8 +205,7 @@ class Shop(unittest.TestCase):
     def test_count(self): assert shop.count() == [1, 2]";
     scratch.put("test_shop.py", tests);
     let found = in_directory(&scratch, "explore c.toml -j 1 --rerun 0 --json").exits(1).json();
-    let kinds =
-        ["tests (fault at a request): EVALSHA at count in shop.py", "tests (no timeout): tests to store"];
+    let kinds = ["tests (fault at a request): EVALSHA at count in shop.py, on key a"];
     assert_eq!(strings(&found["signatures"], "kind"), kinds);
     assert_eq!(found["signatures"][0]["seeds"], 2);
 }

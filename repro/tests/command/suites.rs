@@ -100,7 +100,7 @@ fn a_hook_that_fails_with_the_injected_error_is_no_finding() {
         suite.tests = { command = '/usr/bin/python3 runner.py', files = ['runner.py'], junit = 'report.xml', select = '{test}' }";
     scratch.put("c.toml", file);
     let ran = in_directory(&scratch, "explore c.toml -j1").exits(0);
-    assert!(ran.out.contains(" reported") && !ran.out.contains(" 0 reported"), "{}", ran.out);
+    ran.prints("(unknown error): tests to counter");
 }
 
 const COUNTER_TESTS: &str = r#"
@@ -153,7 +153,7 @@ fn project(name: &str, tests: &str) -> Option<Scratch> {
 }
 
 #[test]
-fn run_sets_aside_a_test_that_measures_time_or_has_its_own_error() {
+fn under_run_a_test_that_measures_time_or_has_its_own_error_is_to_review() {
     let tests = "
     def test_time(self) -> None:
         start = time.time()
@@ -165,7 +165,7 @@ fn run_sets_aside_a_test_that_measures_time_or_has_its_own_error() {
         self.assertTrue(result)";
     let Some(scratch) = project("suite-controls", tests) else { return };
     let ran = in_directory(&scratch, "run c.toml --seeds 0..40 -j1 --no-shrink --json").exits(0);
-    ran.prints("the test fails after a late reply").prints("test test_counter.Counter.test_value");
+    ran.prints("(no timeout): tests to counter").prints("test test_counter.Counter.test_value");
 }
 
 #[test]

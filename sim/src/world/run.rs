@@ -118,6 +118,9 @@ pub trait PlanExecutor {
         Ok(Vec::new())
     }
 
+    /// Removes the warnings that the scenario allows, from evidence to which a campaign has added.
+    fn filter_warnings(&self, _evidence: &mut crate::evidence::Evidence) {}
+
     /// Returns the signal that asks the program of a node to stop; by default SIGTERM.
     fn stop_signal_of(&self, _node: u8) -> u8 {
         15

@@ -17,7 +17,9 @@ use crate::base::user_error::UserError;
 use crate::explore::requests::drawn::pool_with_controls;
 use crate::options::commands::{DEFAULT_DIRECTORY, FixedArgs};
 use crate::report::evidence::{ScenarioWarning, clause, paragraphs};
+use crate::report::review::ReviewItem;
 use crate::run::failure_kind::FailureKind;
+use crate::run::known::KnownTally;
 use crate::run::pool::{RunPace, processors};
 use crate::run::trial::Trial;
 use crate::run::{execute, variation};
@@ -229,7 +231,12 @@ impl FixCheck<'_> {
         // A change that silences the line of a judge also makes its failure disappear.
         let examined = evidence.examined();
         let warnings = ScenarioWarning::all_of(self.scenario.name(), &examined);
+        let known = KnownTally::of(self.scenario);
+        let items: Vec<_> = ReviewItem::all_of(self.scenario.name(), &examined, &known).collect();
         let (verdict, reason) = match evidence.verdict() {
+            (FixVerdict::Fixed, reason) if items.iter().any(|item| item.is_strict) => {
+                (FixVerdict::Undecided, reason + "; a strict test needs the items to review made known")
+            }
             (FixVerdict::Fixed, reason) if warnings.iter().any(|warning| warning.is_strict) => {
                 let remedy = "; a strict test needs it corrected, or named in `allow_warnings`";
                 (FixVerdict::Undecided, reason + &clause(&warnings) + remedy)
@@ -250,6 +257,7 @@ impl FixCheck<'_> {
                 "verdict": verdict.to_lowercase(),
                 "reason": reason,
                 "warnings": warnings.iter().map(ScenarioWarning::json).collect::<Vec<_>>(),
+            "review": items.iter().map(ReviewItem::json).collect::<Vec<_>>(),
                 "rate": evidence.rate,
                 "variation_rate": evidence.variation_rate,
                 "ruled_out": { "rate": evidence.rules_out_seeds(), "variation_rate": evidence.rules_out_variations() },
@@ -270,8 +278,8 @@ impl FixCheck<'_> {
             return Ok(code);
         }
         let paint = console.paint();
-        let mut text =
-            format!("  old failure  {}\n{}", abbreviated(&violation(&self.bundle)), evidence.text());
+        let mut text: String = items.iter().map(|item| item.text(paint)).collect();
+        text += &format!("  old failure  {}\n{}", abbreviated(&violation(&self.bundle)), evidence.text());
         if let Some((what, path)) = found {
             let replay = ReplayHint::Seed.replay_of(&path);
             let _ = writeln!(

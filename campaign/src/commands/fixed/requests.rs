@@ -7,15 +7,16 @@ use crate::base::progress::Meter;
 use crate::base::text::{Console, Paint, abbreviated, count, grouped};
 use crate::base::user_error::UserError;
 use crate::explore::requests::again::{JudgedSchedule, RepeatedExploration};
-use crate::explore::requests::tally::{RequestTally, RequestVerdict};
+use crate::explore::requests::tally::RequestTally;
 use crate::options::commands::DEFAULT_DIRECTORY;
-use crate::report::requests::classes;
+use crate::report::requests::outcomes;
+use crate::report::review::ReviewItem;
 use crate::run::failure_kind::FailureKind;
-use crate::run::injected::NO_TIMEOUT;
-use crate::run::known::short_id;
+use crate::run::known::{KnownTally, review_items, short_id};
 use crate::run::trial::Trial;
 use crate::store::other_failures::{OtherFailures, SavedFailure, save_failure};
 use seedfast_sim::__private::{BTreeSet, RequestDeviation, SuiteTest};
+use seedfast_sim::evidence::Evidence;
 use serde_json::json;
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -30,8 +31,10 @@ struct RequestEvidence {
     others: OtherFailures,
     /// Whether one of those may be the finding in another place.
     has_moved: bool,
-    /// Whether a schedule like that of the finding has no verdict.
+    /// Whether a schedule like that of the finding cannot be decided.
     is_undecided: bool,
+    /// It has the items to review of such schedules.
+    nearest: Evidence,
 }
 
 impl RequestEvidence {
@@ -63,7 +66,10 @@ impl RequestEvidence {
                 format!("{} of {all} ran; --for allows more time", grouped(self.schedules())),
             )
         } else if self.is_undecided {
-            (FixVerdict::Undecided, format!("after that fault, {}", RequestVerdict::Undecided.meaning()))
+            (
+                FixVerdict::Undecided,
+                "what that fault does now is to review; make it known if it is intended".to_owned(),
+            )
         } else {
             let place =
                 if census.tests == 0 { "the run".to_owned() } else { count(census.tests, "affected test") };
@@ -94,7 +100,9 @@ impl FixCheck<'_> {
                         scenario.name()
                     ))
                 })?;
-        let evidence = self.run_schedules(&again, kind, console)?;
+        let evidence = self.run_schedules(&again, former, kind, console)?;
+        let known = KnownTally::of(scenario);
+        let items = ReviewItem::all_of(scenario.name(), &evidence.nearest, &known);
         let (verdict, reason) = evidence.verdict(&again);
         let (code, verdict) = verdict.code_and_word();
 
@@ -114,13 +122,14 @@ impl FixCheck<'_> {
                 "verdict": verdict.to_lowercase(), "reason": reason,
                 "requests": { "tests": again.census.tests, "schedules": again.schedules, "verdicts": evidence.tally.verdicts },
                 "failure": found.map(|found| json!({ "what": violation(&found), "bundle": path })),
-                "other_kinds": others,
+                "other_kinds": others, "review": items.map(|item| item.json()).collect::<Vec<_>>(),
             });
             return console.print_json(&format!("{object}\n")).map(|()| code);
         }
         let headline = |bundle| abbreviated(violation(bundle).lines().next().unwrap_or_default());
-        let mut text =
-            format!("  old failure  {}\n  faults       {}\n", headline(bundle), classes(&evidence.tally));
+        let mut text: String = items.map(|item| item.text(console.paint())).collect();
+        text +=
+            &format!("  old failure  {}\n  faults       {}\n", headline(bundle), outcomes(&evidence.tally));
         if let Some(found) = &found {
             text += &format!(
                 "  found        {}\n  replay it    {}\n",
@@ -136,6 +145,7 @@ impl FixCheck<'_> {
     fn run_schedules(
         &self,
         again: &RepeatedExploration,
+        former: &RequestDeviation,
         kind: &FailureKind,
         console: &mut Console<'_>,
     ) -> Result<RequestEvidence, UserError> {
@@ -145,17 +155,23 @@ impl FixCheck<'_> {
             RequestEvidence { others: OtherFailures::new(self.scenario), ..Default::default() };
         let earlier =
             self.bundle.finding.as_ref().map(|finding| &finding.other_kinds[..]).unwrap_or_default();
-        let ended = again.run(again.schedules, &mut |JudgedSchedule { trial, outcome, tally }| {
+        let known = KnownTally::of(self.scenario);
+        let ended = again.run(again.schedules, &mut |JudgedSchedule { trial, outcome, tally, symptom }| {
             evidence.tally.merge(&tally);
-            evidence.is_undecided |= evidence.schedules() <= again.nearest()
-                && tally.in_class(RequestVerdict::Undecided.class()) > 0;
+            if evidence.schedules() <= again.nearest() {
+                // If the test still fails as it did, only the proof that this is a bug has gone.
+                let may_remain = symptom.is_none_or(|symptom| symptom == former.label.symptom)
+                    || former.label.predates_keys();
+                evidence.is_undecided |= may_remain
+                    && review_items(&outcome.evidence).any(|(kind, _)| known.reason(&kind).is_none());
+                evidence.nearest.merge(&outcome.evidence);
+            }
             if kind.is_in(&outcome) {
                 evidence.same = Some(trial);
                 return ControlFlow::Break(());
             }
             // Each schedule has one fault, so another finding hides nothing. But a new one may be this one, moved.
-            let failures = outcome.failures.iter().filter(|failure| failure.identity.rule != NO_TIMEOUT);
-            let kinds = failures.map(|failure| FailureKind::of_identity(&failure.identity));
+            let kinds = outcome.failures.iter().map(|failure| FailureKind::of_identity(&failure.identity));
             let new = Vec::from_iter(kinds.filter(|other| !earlier.contains(&short_id(&other.name))));
             evidence.has_moved |= evidence.others.add(kind, &new, &trial) && again.may_have_moved_to(&trial);
             let text = format!("{} of {}", grouped(evidence.schedules()), count(again.schedules, "schedule"));

@@ -220,9 +220,7 @@ fn at_request(
         RequestFault::CallerKilled => (deviation.place.caller, 0, FaultCourse::Crash),
         RequestFault::ServerKilled => (deviation.place.server, 0, FaultCourse::Crash),
         RequestFault::HeldReply(hold) => (deviation.place.server, hold, FaultCourse::Impairment),
-        RequestFault::LostRequest | RequestFault::LostReply => {
-            (deviation.place.server, 0, FaultCourse::Other)
-        }
+        _ => (deviation.place.server, 0, FaultCourse::Other),
     };
     let what = DecodedFault::Request(deviation);
     Some(InjectedFault {

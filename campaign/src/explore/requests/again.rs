@@ -4,7 +4,7 @@
 //! that the tests send now.
 
 use super::RequestSpace;
-use super::judge::has_shape;
+use super::blame::{has_shape, symptom};
 use super::survey::{RequestCensus, RequestSurvey, test_name};
 use super::tally::RequestTally;
 use crate::base::user_error::UserError;
@@ -13,7 +13,7 @@ use crate::explore::options::ExplorationBounds;
 use crate::run::execute::execute;
 use crate::run::pool::RunPool;
 use crate::run::trial::Trial;
-use seedfast_sim::__private::{RequestDeviation, RequestFault, SuiteTest};
+use seedfast_sim::__private::{RequestDeviation, RequestFault, SuiteTest, TestEnding};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{NoTrace, Outcome, Scenario, World};
 use std::ops::ControlFlow;
@@ -21,13 +21,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// A schedule with its controls takes at most as long as this number of runs.
-const RUNS_OF_SCHEDULE: u32 = 10;
+const RUNS_OF_SCHEDULE: u32 = 20;
 
 /// A schedule that was run and judged.
 pub(crate) struct JudgedSchedule {
     pub(crate) trial: Trial,
     pub(crate) outcome: Outcome,
     pub(crate) tally: RequestTally,
+    /// How its test has ended, as in the label of a finding; `None` if that has no verdict.
+    pub(crate) symptom: Option<String>,
 }
 
 /// The schedules that could show a finding again. Those with its fault at its shape come first.
@@ -106,9 +108,9 @@ impl RepeatedExploration {
         let (Some(former), Some(new)) = (&self.space.former, RequestDeviation::of_plan(&trial.plan)) else {
             return true;
         };
-        let has_symptom = former.label.symptom == new.label.symptom;
+        let has_symptom = former.label.symptom == new.label.symptom || former.label.predates_keys();
         let has_function = former.label.function == new.label.function;
-        let is_alike = former.label.shape == new.label.shape;
+        let is_alike = former.label.shape_and_key().0 == new.label.shape_and_key().0;
         // Without a function, the request has no other mark than its shape.
         let is_gone = self.alike == 0 || former.label.function.is_empty();
         former.fault == new.fault
@@ -125,8 +127,13 @@ impl RepeatedExploration {
         let work = move |world: &mut World, number: &u64| {
             let mut trial = space.trial(world, *number)?;
             let mut outcome = execute(world, space.scenario, trial.seed, &trial.plan, &mut NoTrace)?;
+            let tests = outcome.activity.tests.iter();
+            let decided = tests.filter(|test| {
+                matches!(test.ending, TestEnding::Passed | TestEnding::Failed | TestEnding::Raised)
+            });
+            let symptom = decided.min_by_key(|test| !test.ending.is_failure()).map(symptom);
             let tally = space.judge(world, *number, &mut trial, &mut outcome, &|| {})?;
-            Ok(JudgedSchedule { trial, outcome, tally })
+            Ok(JudgedSchedule { trial, outcome, tally, symptom })
         };
         let jobs = self.survey.jobs.min(last as usize).max(1);
         let pool = RunPool::on(

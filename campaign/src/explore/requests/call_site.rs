@@ -31,7 +31,7 @@ pub(super) struct RequestSender {
     pub(super) is_direct: bool,
 }
 
-fn package(frame: &SourceFrame) -> Option<&str> {
+pub(super) fn package(frame: &SourceFrame) -> Option<&str> {
     frame.place.split_once('/').map(|(package, _)| package)
 }
 
@@ -39,7 +39,7 @@ fn words(name: &str) -> impl Iterator<Item = &str> {
     name.split(|c: char| !c.is_alphanumeric())
 }
 
-pub(super) fn is_test_path(path: &str) -> bool {
+fn is_test_path(path: &str) -> bool {
     let (folders, file) = path.rsplit_once('/').unwrap_or(("", path));
     // A project's own code may be in `ab_test/` or `api/spec/`.
     let is_of_tests = |folder: &str| {
@@ -52,7 +52,7 @@ pub(super) fn is_test_path(path: &str) -> bool {
 }
 
 /// Rust has its unit tests in a module within the file that they test.
-fn is_test_frame(frame: &SourceFrame) -> bool {
+pub(super) fn is_test_frame(frame: &SourceFrame) -> bool {
     is_test_path(&frame.place)
         || ["::tests::", "::test::"].iter().any(|module| frame.function.contains(module))
 }

@@ -1,52 +1,42 @@
-//! The control runs for a test that has failed under the drawn faults of `run`.
+//! Judges a test that has failed under the drawn faults of `run`.
 //!
-//! A test may measure time, report errors in its own way, or have sent a repeated write itself. One fault at one of its
-//! requests then makes it fail at the same place, and [`judge`](super::judge) can decide about that.
+//! Such a run has no twin. So the test is explored, and the failure gets the [verdict](super::judge) of the single faults
+//! after which the test fails alike. If there are none, it is reported.
 
-use super::survey::RequestSurvey;
-use super::tally::RequestVerdict;
+use super::blame::restate;
+use super::comparison::{ControlRunner, RunComparison};
+use super::judge::{self, RequestVerdict};
+use super::survey::{RequestSurvey, test_name};
+use super::symptoms::{RunSymptoms, are_alike, library_error};
+use super::{RequestSchedule, RequestSpace, RunCache};
 use crate::base::user_error::UserError;
-use crate::explore::NumberedSchedules;
 use crate::explore::options::ExplorationBounds;
-use crate::run::execute::execute;
 use crate::run::executor;
-use crate::run::injected::NO_TIMEOUT;
 use crate::run::pool::{PooledRun, RunPool, run_one};
-use crate::run::template::template;
 use crate::run::trial::Trial;
-use seedfast_sim::__private::{BTreeMap, RequestFault, SuiteTest, TestEnding, TestExecution};
+use seedfast_sim::__private::{
+    ErrorOrigin, NO_RECOVERY, RequestFault, RunActivity, SuiteTest, TEST_REPEATS, TestEnding, TestExecution,
+};
 use seedfast_sim::draw::Branch;
 use seedfast_sim::evidence::Doubt;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, NoTrace, Outcome, Scenario, World};
+use seedfast_sim::{Fault, Nanos, Outcome, Scenario, Target, Timed, World};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The seed of the control runs, as in `explore`. It is fixed so that all seeds can share their result.
 const CONTROL_SEED: u64 = 1;
-/// The failure of a test with more schedules than this is reported without controls.
-const MOST_SCHEDULES: usize = 1_000;
+/// Maximum number of schedules of a test that are controls.
+const MAX_SCHEDULES: usize = 1_000;
+/// The length of an outage that outlasts the usual retries and timeouts.
+const OUTAGE: Nanos = 300_000_000_000;
 
-/// A test, and where it has failed.
-type FailureSite = (SuiteTest, String);
+/// The explored tests, by the address of their scenario.
+static EXPLORED: RunCache<(usize, SuiteTest), Arc<RequestSpace>> = RunCache::new();
 
-/// The results of [`explore_site`], by the address of their scenario.
-static EXPLORED: Mutex<BTreeMap<(usize, FailureSite), Option<RequestVerdict>>> = Mutex::new(BTreeMap::new());
-
-fn site_of(execution: &TestExecution) -> Option<FailureSite> {
-    let TestExecution { test, ending, error, line, .. } = execution;
-    let place = match ending {
-        TestEnding::Failed if !line.is_empty() => line.clone(),
-        TestEnding::Failed | TestEnding::Raised => format!("{line} {}", template(error)),
-        _ => return None,
-    };
-    Some((test.clone(), place))
-}
-
-fn fails_at(outcome: &Outcome, site: &FailureSite) -> bool {
-    outcome.activity.tests.iter().filter_map(site_of).any(|other| other == *site)
-}
+/// A verdict that is no finding, and the subject of its item.
+type DrawnVerdict = (RequestVerdict, String);
 
 /// Whether a fault only delays requests or breaks connections.
 fn disturbs_requests(fault: &Fault) -> bool {
@@ -73,6 +63,10 @@ fn disturbs_requests(fault: &Fault) -> bool {
     }
 }
 
+fn slows_threads(fault: &Fault) -> bool {
+    PlannedStrike::of(fault).is_some_and(|strike| matches!(strike.effect, StrikeEffect::SlowThreads { .. }))
+}
+
 /// Starts workers that run plans and judge them as a campaign does.
 pub(crate) fn pool_with_controls(
     scenario: &'static dyn Scenario,
@@ -86,7 +80,7 @@ pub(crate) fn pool_with_controls(
         let (trial, branch) = run;
         apply_controls(world, scenario, trial, *branch, &mut outcome, None, &|| {
             beat.store(true, Ordering::Relaxed)
-        })?;
+        });
         Ok(outcome)
     };
     let mut pool = RunPool::of(work, jobs, watchdog)?;
@@ -94,8 +88,8 @@ pub(crate) fn pool_with_controls(
     Ok(pool)
 }
 
-/// Removes the failure of a run if it is that of a test, and an exploration would set it aside. If the controls
-/// have not ended by the `deadline`, a warning replaces the failure.
+/// Removes the failures of tests that are no findings. If the controls have not ended by the `deadline`, a warning
+/// replaces the failure.
 pub(crate) fn apply_controls(
     world: &mut World,
     scenario: &'static dyn Scenario,
@@ -104,110 +98,209 @@ pub(crate) fn apply_controls(
     outcome: &mut Outcome,
     deadline: Option<Instant>,
     before_run: &dyn Fn(),
-) -> Result<(), UserError> {
-    let [failure] = &outcome.failures[..] else { return Ok(()) };
-    let test = SuiteTest { suite: failure.identity.invariant.clone(), name: failure.identity.test.clone() };
-    let site = outcome.activity.tests.iter().filter_map(site_of).find(|(failed, _)| *failed == test);
-    let Some(site) = site.filter(|_| SuiteTest::selected_by(&trial.plan).contains(&test)) else {
-        return Ok(());
-    };
-    let subject = format!("test {}", test.name);
-    let controls = || run_controls(world, scenario, (trial.clone(), branch), site, before_run);
-    match executor::before(deadline, controls).transpose()? {
-        Some(None) => return Ok(()),
-        Some(Some(verdict)) => {
-            let why = if verdict == RequestVerdict::Waited {
-                "the test fails after a late reply"
-            } else {
-                verdict.meaning()
+) {
+    for selected in SuiteTest::selected_by(&trial.plan) {
+        for is_relapse in [false, true] {
+            let failures = std::mem::take(&mut outcome.failures).into_iter();
+            let (own, others): (Vec<_>, Vec<_>) = failures.partition(|failure| {
+                let identity = &failure.identity;
+                identity.invariant == selected.suite
+                    && !identity.test.is_empty()
+                    && (identity.rule == NO_RECOVERY) == is_relapse
+            });
+            outcome.failures = others;
+            // In a suite that runs as a whole, later failures may follow from the first.
+            let Some(failure) = own.first() else { continue };
+            let test = SuiteTest { name: failure.identity.test.clone(), ..selected.clone() };
+            let run = (trial.clone(), branch);
+            let controls = || {
+                let failed = outcome.activity.tests.iter().find(|one| one.test == test)?;
+                if matches!(failed.ending, TestEnding::Hung | TestEnding::Crashed) {
+                    return None;
+                }
+                // A control that cannot be run excuses nothing.
+                before_run();
+                let space = explored(world, scenario, &selected).ok()?;
+                let mut runner = ControlRunner { space: &space, world, before_run };
+                match is_relapse {
+                    true => runner.judge_relapse(&outcome.activity),
+                    false => runner.judge_failure(run, failed, &outcome.activity),
+                }
+                .ok()?
             };
-            outcome.evidence.of(&subject).count("failures set aside", 1).quote(why);
+            let subject = format!("test {}", test_name(&test));
+            let suite = format!("suite {}", test.suite);
+            let sentence = failure.headline.as_ref().unwrap_or(&failure.what);
+            match executor::before(deadline, controls) {
+                Some(Some((RequestVerdict::Review(reason), place))) => {
+                    reason.raise(&test.suite, place, sentence, outcome);
+                    outcome.evidence.of(&subject).count("failures set aside", 1);
+                }
+                Some(Some(_)) => _ = outcome.evidence.of(&suite).count("expected errors", 1),
+                Some(None) => {
+                    outcome.evidence.of(&suite).count("failed tests", own.len() as u64);
+                    outcome.failures.splice(..0, own);
+                }
+                None => {
+                    let doubt = Doubt::new(
+                        "it failed, and --for left no time for the control runs that show whether that is a bug",
+                        "run that seed alone with --seeds, or allow more time",
+                    );
+                    outcome.evidence.of(&subject).warn("no-controls", doubt.with_example(sentence));
+                }
+            }
+            restate(outcome);
+            before_run();
         }
-        None => {
-            let doubt = Doubt::new(
-                "it failed, and --for left no time for the control runs that show whether that is a bug",
-                "run that seed alone with --seeds, or allow more time",
-            );
-            outcome.evidence.of(&subject).warn("no-controls", doubt.with_example(&failure.what));
+        if let Some(executor) = scenario.executor() {
+            executor.filter_warnings(&mut outcome.evidence);
         }
     }
-    outcome.broken = None;
-    outcome.failures.clear();
-    Ok(())
 }
 
-/// Returns why the failure of a run at `site` is set aside, if it is. The result is void once the thread is overdue.
-fn run_controls(
+fn explored(
     world: &mut World,
     scenario: &'static dyn Scenario,
-    (mut undisturbed, branch): PooledRun,
-    site: FailureSite,
-    before_run: &dyn Fn(),
-) -> Result<Option<RequestVerdict>, UserError> {
-    // A race between threads, or data that a crash has lost, may break the same assertion.
-    undisturbed.plan.schedule.faults.retain(|timed| !disturbs_requests(&timed.fault));
-    before_run();
-    if executor::is_overdue() || fails_at(&run_one(world, scenario, &(undisturbed, branch))?, &site) {
-        return Ok(None);
-    }
-
-    let explored = || EXPLORED.lock().unwrap_or_else(PoisonError::into_inner);
-    let key = (std::ptr::from_ref(scenario).addr(), site);
-    let known = explored().get(&key).copied();
-    // A control that cannot be run excuses nothing.
-    let verdict = known.unwrap_or_else(|| explore_site(world, scenario, &key.1, before_run).unwrap_or(None));
-    if !executor::is_overdue() {
-        explored().insert(key, verdict);
-    }
-    before_run();
-    Ok(verdict)
+    test: &SuiteTest,
+) -> Result<Arc<RequestSpace>, UserError> {
+    EXPLORED.get((std::ptr::from_ref(scenario).addr(), test.clone()), || {
+        let scope = scenario.exploration_scope(CONTROL_SEED);
+        let survey = RequestSurvey {
+            scenario,
+            bounds: ExplorationBounds::of_requests(scenario, &scope, CONTROL_SEED),
+            plan: scope.plan,
+            jobs: 1,
+            threads: Default::default(),
+            watchdog: Duration::MAX,
+            is_shared: false,
+            max_turns: None,
+        };
+        Ok(Arc::new(survey.number(vec![survey.baseline(world, Some(test))?], 1).0))
+    })
 }
 
-/// Returns why a failure is set aside: some fault at a request causes it, and no reset that does is a finding.
-fn explore_site(
-    world: &mut World,
-    scenario: &'static dyn Scenario,
-    site: &FailureSite,
-    before_run: &dyn Fn(),
-) -> Result<Option<RequestVerdict>, UserError> {
-    let scope = scenario.exploration_scope(CONTROL_SEED);
-    let survey = RequestSurvey {
-        scenario,
-        bounds: ExplorationBounds::of_requests(scenario, &scope, CONTROL_SEED),
-        plan: scope.plan,
-        jobs: 1,
-        threads: Default::default(),
-        watchdog: Duration::MAX,
-        is_shared: false,
-        max_turns: None,
-    };
-    before_run();
-    let (space, _) = survey.number(vec![survey.baseline(world, Some(&site.0))?], 1);
-    if space.schedules.len() > MOST_SCHEDULES {
-        return Ok(None);
+/// Each method returns `None` for a finding. Its result is void once the thread is overdue.
+impl<'a> ControlRunner<'a> {
+    fn schedules(&self) -> impl Iterator<Item = RequestSchedule> + use<'a> {
+        self.space.schedules.iter().copied().take(MAX_SCHEDULES).take_while(|_| !executor::is_overdue())
     }
-    let mut excuse = None;
-    for (number, schedule) in (1..).zip(&space.schedules).take_while(|_| !executor::is_overdue()) {
-        match schedule.fault {
-            RequestFault::LostRequest | RequestFault::LostReply => {}
-            RequestFault::HeldReply(_) if excuse.is_none() => {}
-            _ => continue,
+
+    fn verdict(
+        &mut self,
+        schedule: RequestSchedule,
+        run: Arc<RunSymptoms>,
+    ) -> Result<DrawnVerdict, UserError> {
+        let runner = ControlRunner { space: self.space, world: self.world, before_run: self.before_run };
+        let mut comparison = RunComparison { runner, schedule, run };
+        let verdict = judge::decide(&mut comparison)?;
+        Ok((verdict, comparison.subject(verdict)))
+    }
+
+    fn judge_relapse(&mut self, activity: &RunActivity) -> Result<Option<DrawnVerdict>, UserError> {
+        let is_decidable = activity.repeats.iter().any(|repeat| !repeat.has_failed_fixture);
+        let mut item = (judge::LEFTOVER, String::new());
+        for schedule in self.schedules().filter(|_| is_decidable) {
+            let run = self.symptoms(schedule)?;
+            match run.relapse.is_some().then(|| self.verdict(schedule, run)).transpose()? {
+                Some((judge::UNRECOVERED, _)) => return Ok(None),
+                Some(found @ (judge::LEFTOVER, _)) => item = found,
+                _ => {}
+            }
         }
-        let mut trial = space.trial(world, number)?;
-        before_run();
-        let mut outcome = execute(world, scenario, trial.seed, &trial.plan, &mut NoTrace)?;
-        if !fails_at(&outcome, site) {
-            continue;
+        Ok(Some(item))
+    }
+
+    fn judge_failure(
+        &mut self,
+        mut drawn: PooledRun,
+        failed: &TestExecution,
+        activity: &RunActivity,
+    ) -> Result<Option<DrawnVerdict>, UserError> {
+        let is_of_library = library_error(failed).is_some();
+        let mut follows_kill = is_of_library || failed.origin == ErrorOrigin::Network;
+        let mut follows_delay = false;
+        let mut found = (failed.origin == ErrorOrigin::Network).then_some((judge::REPORTED, String::new()));
+        for schedule in self.schedules() {
+            let run = self.symptoms(schedule)?;
+            if run.has_exit && !activity.exits.is_empty() {
+                return Ok(None);
+            }
+            // The error by which a driver reports one broken connection means the same at any other request.
+            let is_of_driver = is_of_library && run.answer.is_none() && have_same_classes(&run.test, failed);
+            let is_alike = are_alike(&run.test, failed);
+            if !is_alike && !is_of_driver {
+                continue;
+            }
+            follows_delay |= matches!(schedule.fault, RequestFault::HeldReply(_));
+            follows_kill |= matches!(schedule.fault, RequestFault::ServerKilled | RequestFault::CallerKilled);
+            match self.verdict(schedule, run)? {
+                (judge::WRONG_RESULT, _) if is_alike => return Ok(None),
+                (judge::REPORTED | judge::LEFTOVER, _) if is_of_driver && activity.exits.is_empty() => {
+                    return Ok(Some((judge::REPORTED, String::new())));
+                }
+                // The repeat of the drawn run has a verdict of its own.
+                (judge::LEFTOVER | judge::UNRECOVERED | RequestVerdict::Handled(_), _) => {
+                    found.get_or_insert((judge::REPORTED, String::new()));
+                }
+                item @ (RequestVerdict::Review(_), _)
+                    if !matches!(found, Some((RequestVerdict::Review(_), _))) =>
+                {
+                    found = Some(item)
+                }
+                _ => {}
+            }
         }
-        if outcome.failures.iter().any(|failure| failure.identity.rule == NO_TIMEOUT) {
-            excuse = Some(RequestVerdict::Waited);
-            continue;
+        if found.is_none() && (is_of_library || self.fails_in_outage(failed)?) {
+            follows_kill = true;
+            follows_delay = true;
+            found = Some((judge::OUTAGE, failed.exception.class.clone()));
         }
-        let tally = space.judge(world, number, &mut trial, &mut outcome, before_run)?;
-        if outcome.broken.is_some() {
+        if found.is_none() || executor::is_overdue() {
             return Ok(None);
         }
-        excuse = excuse.or(tally.verdicts.into_keys().find(|verdict| verdict.class() == "set aside"));
+        // A race between threads, or data that a crash has lost, may break the same assertion.
+        drawn.0.plan.workload.remove(TEST_REPEATS);
+        drawn.0.plan.schedule.faults.retain(|Timed { fault, .. }| {
+            let is_explained =
+                if slows_threads(fault) { follows_delay } else { follows_kill || disturbs_requests(fault) };
+            *fault == Fault::Heal || !is_explained
+        });
+        (self.before_run)();
+        let undisturbed = run_one(self.world, self.space.scenario, &drawn)?;
+        Ok(found.filter(|_| !undisturbed.activity.tests.iter().any(|test| are_alike(test, failed))))
     }
-    Ok(excuse)
+
+    /// Whether the test fails alike while a server is unreachable. Code that survives any one fault gives up then.
+    fn fails_in_outage(&mut self, failed: &TestExecution) -> Result<bool, UserError> {
+        let space = self.space;
+        let baseline = &space.baselines[0];
+        for schedule in self.schedules().filter(|schedule| schedule.fault == RequestFault::LostRequest) {
+            let request = &baseline.requests[schedule.request];
+            let run = space.symptoms.get(
+                RequestSchedule { fault: RequestFault::HeldRequest(Nanos::MAX), ..schedule },
+                || {
+                    let mut trial = space
+                        .trial_of(RequestSchedule { fault: RequestFault::HeldRequest(OUTAGE), ..schedule });
+                    let fault = Fault::Isolate {
+                        target: Target::Node(request.place.server),
+                        clients_too: true,
+                        lasts: OUTAGE,
+                    };
+                    trial.plan.schedule.faults.push(Timed { at: request.at, fault });
+                    Ok(Arc::new(RunSymptoms::of(baseline, schedule.request, &self.execute(&trial)?)))
+                },
+            )?;
+            if are_alike(&run.test, failed) && run.test.time.end < request.at + OUTAGE {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+fn have_same_classes(one: &TestExecution, other: &TestExecution) -> bool {
+    let [one, other] = [one, other].map(|test| {
+        (test.origin, &test.exception.class, test.exception.causes.last().map(|cause| &cause.class))
+    });
+    one == other
 }

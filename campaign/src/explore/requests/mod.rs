@@ -2,30 +2,38 @@
 //!
 //! ```text
 //! survey: each test without faults ─► traffic: its requests ─► order: new shapes first ─► a campaign
-//!                                   tally ◄─ story, call_site ◄─ judge: one run, then its controls ◄─┘
+//!               tally ◄─ blame ◄─ judge: the table ◄─ comparison of runs ◄─ symptoms ◄─┘
 //! ```
 //! A cluster without a suite counts as one test, of which its own judges give the verdict. [`again`] repeats a part of
 //! an exploration after the code has changed. `docs/simulating/existing-tests.md` describes all this for users.
 
 pub(crate) mod again;
+mod blame;
 mod call_site;
+mod comparison;
 pub(crate) mod drawn;
 mod judge;
 mod order;
 mod story;
 pub(crate) mod survey;
+mod symptoms;
 pub(crate) mod tally;
 mod traffic;
 
 use super::NumberedSchedules;
 use crate::base::user_error::UserError;
+use crate::run::executor::is_overdue;
 use crate::run::threads::WorkerThreads;
 use crate::run::trial::Trial;
-use judge::{RunSymptoms, ScheduleJudge};
-use seedfast_sim::__private::{BTreeMap, DecodedFault, RequestDeviation, RequestFault, RequestLabel};
+use comparison::{ControlRunner, RunComparison};
+use seedfast_sim::__private::{
+    BTreeMap, DecodedFault, RequestDeviation, RequestFault, RequestLabel, RequestPlace, TEST_REPEATS,
+};
+use seedfast_sim::explanation::SourceFrame;
 use seedfast_sim::{Fault, Outcome, Scenario, World};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex, PoisonError};
 use survey::BaselineRun;
+use symptoms::RunSymptoms;
 use tally::RequestTally;
 
 /// One fault at one request of one test.
@@ -35,6 +43,28 @@ struct RequestSchedule {
     baseline: usize,
     request: usize,
     fault: RequestFault,
+}
+
+/// Results of runs. It only saves repeating those, so no verdict depends on their order.
+struct RunCache<K, V>(Mutex<BTreeMap<K, V>>);
+
+impl<K: Ord, V: Clone> RunCache<K, V> {
+    const fn new() -> Self {
+        RunCache(Mutex::new(BTreeMap::new()))
+    }
+
+    fn get(&self, key: K, compute: impl FnOnce() -> Result<V, UserError>) -> Result<V, UserError> {
+        let entries = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(known) = entries().get(&key) {
+            return Ok(known.clone());
+        }
+        let value = compute()?;
+        // A deadline may have cut the run short.
+        if !is_overdue() {
+            entries().insert(key, value.clone());
+        }
+        Ok(value)
+    }
 }
 
 /// The numbered schedules. Number 0 is the first baseline.
@@ -47,8 +77,11 @@ pub(crate) struct RequestSpace {
     schedules: Vec<RequestSchedule>,
     /// The fault of the finding for which the tests are explored again.
     former: Option<RequestDeviation>,
-    /// What the runs so far have shown. It only saves repeating them as controls, so no result depends on their order.
-    symptoms: Mutex<BTreeMap<RequestSchedule, RunSymptoms>>,
+    symptoms: RunCache<RequestSchedule, Arc<RunSymptoms>>,
+    /// The stacks that send requests, by baseline and place.
+    stacks: RunCache<(usize, RequestPlace), Vec<SourceFrame>>,
+    /// Whether the test of a baseline passes all of its repeats.
+    repeatable: RunCache<usize, bool>,
 }
 
 impl RequestSpace {
@@ -63,10 +96,17 @@ impl RequestSpace {
         RequestDeviation { fault: schedule.fault, place: request.place, label }
     }
 
+    fn trial_of(&self, schedule: RequestSchedule) -> Trial {
+        self.trial_with(schedule, self.deviation(schedule))
+    }
+
     fn trial_with(&self, schedule: RequestSchedule, deviation: RequestDeviation) -> Trial {
         let baseline = &self.baselines[schedule.baseline];
         let mut plan = baseline.plan.clone();
-        if let RequestFault::HeldReply(hold) = deviation.fault {
+        if deviation.fault.is_only_twin() {
+            plan.workload.remove(TEST_REPEATS);
+        }
+        if let RequestFault::HeldReply(hold) | RequestFault::HeldRequest(hold) = deviation.fault {
             // Judges require progress from the heal on.
             let heals = plan.schedule.faults.iter_mut().filter(|timed| timed.fault == Fault::Heal);
             heals.for_each(|heal| heal.at += hold);
@@ -81,7 +121,7 @@ impl RequestSpace {
 impl NumberedSchedules for RequestSpace {
     fn trial(&self, _world: &mut World, number: u64) -> Result<Trial, UserError> {
         Ok(match self.schedule(number) {
-            Some(schedule) => self.trial_with(schedule, self.deviation(schedule)),
+            Some(schedule) => self.trial_of(schedule),
             None => Trial { seed: self.seed, plan: self.baselines[0].plan.clone() },
         })
     }
@@ -98,7 +138,20 @@ impl NumberedSchedules for RequestSpace {
         outcome: &mut Outcome,
         before_run: &dyn Fn(),
     ) -> Result<RequestTally, UserError> {
-        let Some(schedule) = self.schedule(number) else { return Ok(RequestTally::default()) };
-        ScheduleJudge { space: self, world, schedule, before_run }.judge(number, trial, outcome)
+        let mut tally = RequestTally::default();
+        if let Some(schedule) = self.schedule(number) {
+            let baseline = &self.baselines[schedule.baseline];
+            let run = self
+                .symptoms
+                .get(schedule, || Ok(Arc::new(RunSymptoms::of(baseline, schedule.request, outcome))))?;
+            let runner = ControlRunner { space: self, world, before_run };
+            tally = RunComparison { runner, schedule, run }.conclude(number, trial, outcome)?;
+        } else {
+            survey::add_coverage(&self.baselines, &mut outcome.evidence);
+        }
+        if let Some(executor) = self.scenario.executor() {
+            executor.filter_warnings(&mut outcome.evidence);
+        }
+        Ok(tally)
     }
 }

@@ -35,7 +35,7 @@ pub(super) fn rows(
         RequestFault::LostReply => "THE REPLY IS LOST",
         RequestFault::HeldReply(_) => "THE REPLY IS HELD",
         RequestFault::ServerKilled => "THE SERVER IS KILLED",
-        RequestFault::CallerKilled => "THE CALLER IS KILLED",
+        _ => "THE CALLER IS KILLED",
     };
     let mut connections = BTreeMap::new();
     let mut rows = Vec::new();

@@ -1,7 +1,7 @@
 //! Runs each test by itself without faults, which gives its verdict and its requests.
 
 use super::traffic::{self, SeenRequest};
-use super::{RequestSpace, judge, order};
+use super::{RequestSpace, RunCache, order};
 use crate::base::secrets::mask;
 use crate::base::text::clipped;
 use crate::base::user_error::UserError;
@@ -13,7 +13,10 @@ use crate::run::executor::{is_overdue, set_deadline};
 use crate::run::known::short_id;
 use crate::run::pool::RunPool;
 use crate::run::threads::WorkerThreads;
-use seedfast_sim::__private::{RECORDS_TRAFFIC, SuiteTest, TEST_TURNS, TestEnding, TestExecution};
+use seedfast_sim::__private::{
+    RECORDS_TRAFFIC, RepeatMode, SuiteTest, TEST_REPEATS, TEST_TURNS, TestEnding, TestExecution,
+};
+use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{Fault, NoTrace, Plan, Scenario, World};
@@ -30,6 +33,8 @@ const TURN_FACTOR: u64 = 4;
 const SPARE_TURNS: u64 = 3_000;
 /// The reason for which a sample leaves out a test.
 pub(crate) const TOO_LONG: &str = "it is too long for this --for; select it with --test";
+/// The label of the count of tests whose recovery is checked.
+pub(crate) const REPEATABLE: &str = "repeatable tests";
 /// Maximum number of characters of the reason for which a test is left out.
 const REASON_WIDTH: usize = 200;
 
@@ -41,8 +46,10 @@ pub(super) struct BaselineRun {
     pub(super) plan: Plan,
     /// The requests that get faults.
     pub(super) requests: Vec<SeenRequest>,
-    /// How often it shows errors of connections by itself.
-    pub(super) error_signs: judge::ErrorSigns,
+    /// The number of tests that its runner has reported.
+    pub(super) reported_tests: usize,
+    /// The servers that exit even without faults.
+    pub(super) exits: Vec<u8>,
     events: u64,
     has_passed: bool,
     /// Whether a server or a judge of the cluster has failed, which is reported and not only left out.
@@ -161,8 +168,20 @@ impl RequestSurvey {
         if let Some(test) = test {
             let turns = self.max_turns.unwrap_or(BASELINE_TURNS).min(BASELINE_TURNS);
             plan.workload.extend([(test.key(), 1), (TEST_TURNS.to_owned(), turns)]);
+            plan.workload
+                .extend((self.bounds.bound > 0).then(|| (TEST_REPEATS.to_owned(), RepeatMode::Once as u64)));
         }
-        let result = execute(world, self.scenario, self.bounds.seed, &plan, &mut NoTrace);
+        let mut result = execute(world, self.scenario, self.bounds.seed, &plan, &mut NoTrace);
+        if plan.workload.remove(TEST_REPEATS).is_some()
+            && let Ok(outcome) = &result
+        {
+            if outcome.broken.is_none() && outcome.activity.has_passed_again() {
+                plan.workload.insert(TEST_REPEATS.to_owned(), RepeatMode::UntilPassed as u64);
+            } else if outcome.failures.iter().any(|failure| failure.identity.test.is_empty()) {
+                // A judge of the cluster may count on the test running once.
+                result = execute(world, self.scenario, self.bounds.seed, &plan, &mut NoTrace);
+            }
+        }
         let outcome = match (result, test) {
             (Err(problem), Some(test)) => {
                 let failures = vec![(test_name(test).to_owned(), problem.without_advice())];
@@ -179,7 +198,8 @@ impl RequestSurvey {
         let mut run = BaselineRun {
             test: test.cloned(),
             plan,
-            error_signs: judge::error_signs(&outcome, &requests),
+            reported_tests: outcome.activity.tests.len(),
+            exits: outcome.activity.exits.clone(),
             requests,
             events: outcome.events,
             has_passed: outcome.broken.is_none(),
@@ -247,9 +267,41 @@ impl RequestSurvey {
             baselines,
             schedules,
             former: None,
-            symptoms: Default::default(),
+            symptoms: RunCache::new(),
+            stacks: RunCache::new(),
+            repeatable: RunCache::new(),
         };
         (space, Census { bounds: self.bounds.clone(), levels, requests: Some(found) })
+    }
+}
+
+/// Warns of each suite of which an exploration checks little or nothing.
+pub(super) fn add_coverage(baselines: &[BaselineRun], evidence: &mut Evidence) {
+    let suites: BTreeSet<_> = baselines.iter().flat_map(|run| &run.test).map(|test| &test.suite).collect();
+    for suite in suites {
+        let runs = baselines.iter().filter(|run| run.test.as_ref().is_some_and(|test| test.suite == *suite));
+        let size = |run: &BaselineRun| run.reported_tests.max(1);
+        let all: usize = runs.clone().map(size).sum();
+        let left_out: usize =
+            runs.clone().map(|run| if run.has_passed { run.failures.len() } else { size(run) }).sum();
+        let explored = runs.filter(|run| !run.requests.is_empty());
+        let subject = evidence.of(&format!("suite {suite}"));
+        subject.count(
+            REPEATABLE,
+            explored.clone().filter(|run| run.plan.workload.contains_key(TEST_REPEATS)).count() as u64,
+        );
+        if 2 * left_out > all {
+            let what = format!("{left_out} of {all} tests are skipped or left out");
+            subject.warn("left-out", Doubt::new(what, "deselect them, or add what they need to the cluster"));
+        } else if explored.count() == 0 {
+            subject.warn(
+                "no-requests",
+                Doubt::new(
+                    "no test sends a request over TCP",
+                    "check that they use no mocks or Unix sockets",
+                ),
+            );
+        }
     }
 }
 
@@ -258,9 +310,7 @@ impl BaselineRun {
     fn apply_verdicts(&mut self, selected: &SuiteTest, tests: &[TestExecution], violation: Option<String>) {
         let passed = Vec::from_iter(tests.iter().filter(|test| test.ending == TestEnding::Passed));
         self.has_passed &= !passed.is_empty();
-        for failed in
-            tests.iter().filter(|test| !matches!(test.ending, TestEnding::Passed | TestEnding::Skipped))
-        {
+        for failed in tests.iter().filter(|test| test.ending.is_failure()) {
             let why = if failed.error.is_empty() { "it does not end" } else { &failed.error };
             self.failures.push((test_name(&failed.test).to_owned(), why.to_owned()));
         }

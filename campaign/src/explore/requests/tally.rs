@@ -3,63 +3,18 @@
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The verdict on one schedule.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum RequestVerdict {
-    Tolerated,
-    Repeated,
-    Waited,
-    Reported,
-    Logged,
-    FailsAtReads,
-    FailsWhenSlow,
-    Uncontrolled,
-    SentByTest,
-    Undecided,
-    Missed,
-    Finding,
-}
+/// The verdict of a finding, as JSON and saved campaigns name it.
+pub(crate) const FINDING: &str = "finding";
+/// The names of the outcomes in JSON, and in a summary.
+pub(crate) const OUTCOMES: [(&str, &str); 3] =
+    [("handled", "handled"), ("review", "to review"), (FINDING, "with a finding")];
 
-impl RequestVerdict {
-    /// The classes that a summary counts, in its order.
-    pub(crate) const CLASSES: [&str; 5] =
-        ["tolerated", "reported", "set aside", "undecided", "with a finding"];
-
-    /// Returns one of the [`CLASSES`](Self::CLASSES).
-    pub(crate) fn class(self) -> &'static str {
-        let [tolerated, reported, set_aside, undecided, finding] = Self::CLASSES;
-        match self {
-            Self::Tolerated | Self::Repeated => tolerated,
-            Self::Reported => reported,
-            Self::Waited
-            | Self::Logged
-            | Self::FailsAtReads
-            | Self::FailsWhenSlow
-            | Self::Uncontrolled
-            | Self::SentByTest => set_aside,
-            Self::Undecided | Self::Missed => undecided,
-            Self::Finding => finding,
-        }
-    }
-
-    pub(crate) fn meaning(self) -> &'static str {
-        match self {
-            Self::Tolerated => "nothing failed",
-            Self::Repeated => "nothing failed, but a write was executed twice",
-            Self::Waited => "the caller has no timeout, as at the first request of this shape",
-            Self::Reported => "the test failed with the injected error",
-            Self::Logged => "the injected error is in the test's output, or became a status 5xx",
-            Self::FailsAtReads => "the test fails even after a fault at a read",
-            Self::FailsWhenSlow => "the test fails alike if the reply is only as late as the retry",
-            Self::Uncontrolled => "no read shows whether the test could pass after such a fault",
-            Self::SentByTest => "the test itself sent the request",
-            Self::Undecided => {
-                "the test was skipped, timed out or polled too much before leases could expire"
-            }
-            Self::Missed => "the run ended before the fault",
-            Self::Finding => "a wrong result, an unrelated exception, a crash or a hang",
-        }
+/// Returns the outcome that the name of a verdict refines.
+pub(crate) fn outcome_of(verdict: &str) -> &'static str {
+    match verdict {
+        FINDING => FINDING,
+        "tolerated" | "repeated" | "reported" => "handled",
+        _ => "review",
     }
 }
 
@@ -81,11 +36,11 @@ pub(crate) struct RequestGroup {
 /// The verdicts of an exploration of requests.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestTally {
-    pub(crate) verdicts: BTreeMap<RequestVerdict, u64>,
+    pub(crate) verdicts: BTreeMap<String, u64>,
     /// The shapes that have had a fault.
     pub(crate) shapes: BTreeSet<u32>,
-    /// The schedules that can be listed, by their causes. The cause of a finding is its kind.
-    pub(crate) groups: BTreeMap<RequestVerdict, BTreeMap<String, RequestGroup>>,
+    /// The schedules that can be listed, by their causes. The cause of a finding or an item is its kind.
+    pub(crate) groups: BTreeMap<String, BTreeMap<String, RequestGroup>>,
 }
 
 impl RequestTally {
@@ -94,22 +49,26 @@ impl RequestTally {
     }
 
     pub(crate) fn finding(&self, kind: &str) -> Option<&RequestGroup> {
-        self.groups.get(&RequestVerdict::Finding)?.get(kind)
+        self.groups.get(FINDING)?.get(kind)
     }
 
-    /// Returns the number of schedules in one of the [classes](RequestVerdict::CLASSES).
-    pub(crate) fn in_class(&self, class: &str) -> u64 {
-        self.verdicts.iter().filter(|(verdict, _)| verdict.class() == class).map(|(_, number)| number).sum()
+    /// Returns the number of schedules with one of the [`OUTCOMES`].
+    pub(crate) fn with_outcome(&self, outcome: &str) -> u64 {
+        self.verdicts
+            .iter()
+            .filter(|(verdict, _)| outcome_of(verdict) == outcome)
+            .map(|(_, number)| number)
+            .sum()
     }
 
     pub(crate) fn merge(&mut self, other: &RequestTally) {
         for (verdict, number) in &other.verdicts {
-            *self.verdicts.entry(*verdict).or_default() += number;
+            *self.verdicts.entry(verdict.clone()).or_default() += number;
         }
         self.shapes.extend(&other.shapes);
         for (verdict, groups) in &other.groups {
             for (cause, group) in groups {
-                let entry = self.groups.entry(*verdict).or_default().entry(cause.clone());
+                let entry = self.groups.entry(verdict.clone()).or_default().entry(cause.clone());
                 entry.and_modify(|own| own.merge(group)).or_insert_with(|| group.clone());
             }
         }

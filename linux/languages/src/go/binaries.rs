@@ -64,7 +64,7 @@ impl ProgramRunner for GoBinary {
         let error = testify_error(lines).or_else(|| first_failure(lines))?;
         let has_panicked = lines.iter().any(|line| line.starts_with("panic: "));
         let ending = if has_panicked { TestEnding::Raised } else { TestEnding::Failed };
-        Some(RunnerVerdict { ending, error, line: last_place(lines, "_test.go"), statement: None })
+        Some(RunnerVerdict { ending, error, line: last_place(lines, "_test.go"), ..RunnerVerdict::default() })
     }
 }
 

@@ -47,7 +47,11 @@ impl ProgramRunner for RustBinary {
 
     fn failure(&self, lines: &[&str]) -> Option<RunnerVerdict> {
         let error = first_failure(lines)?;
-        let ending = if error.starts_with("assertion") { TestEnding::Failed } else { TestEnding::Raised };
-        Some(RunnerVerdict { ending, error, line: last_place(lines, ".rs"), statement: None })
+        Some(RunnerVerdict {
+            ending: TestEnding::Failed,
+            error,
+            line: last_place(lines, ".rs"),
+            ..RunnerVerdict::default()
+        })
     }
 }

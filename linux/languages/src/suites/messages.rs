@@ -1,9 +1,11 @@
 //! What the hooks of a suite send to its driver: lines of the standard output that begin with `[suite]`.
 //!
-//! The driver responds on the standard input, with one line that selects a test.
+//! The driver responds on the standard input, in lines of JSON: to `ready` with the name of a test, or `null` if the runner
+//! is to exit; to a verdict with the seconds after which the test runs again, or not at all.
 
-use seedfast_sim::__private::TestEnding;
-use serde::Deserialize;
+use crate::frames::script_frame;
+use seedfast_sim::__private::{ErrorOrigin, ProgramError, TestEnding};
+use serde::{Deserialize, Deserializer};
 
 /// A test that can be selected.
 #[derive(Default, Deserialize)]
@@ -14,6 +16,9 @@ pub struct ListedTest {
     pub program: Option<usize>,
     /// Whether it stands for a file that could not be loaded.
     pub is_unloaded: bool,
+    /// Whether its runner is the one that waits at the end of the boot.
+    #[serde(skip)]
+    pub can_run: bool,
 }
 
 /// The result of a test, as its runner reports it.
@@ -26,6 +31,23 @@ pub struct RunnerVerdict {
     pub line: String,
     /// The source code at that place.
     pub statement: Option<String>,
+    #[serde(rename = "chain", deserialize_with = "read_chain")]
+    pub exception: Option<ProgramError>,
+    pub origin: ErrorOrigin,
+}
+
+/// A function, its path and a line.
+type HookFrame = (String, String, usize);
+
+/// Reads an error and then its causes, each as its class and its frames.
+fn read_chain<'de, D: Deserializer<'de>>(from: D) -> Result<Option<ProgramError>, D::Error> {
+    let mut errors =
+        Vec::<(String, Vec<HookFrame>)>::deserialize(from)?.into_iter().map(|(class, frames)| {
+            let frames =
+                frames.iter().map(|(function, path, line)| script_frame(function, path, *line).1).collect();
+            ProgramError { class, frames, ..ProgramError::default() }
+        });
+    Ok(errors.next().map(|error| ProgramError { causes: errors.collect(), ..error }))
 }
 
 pub enum HookMessage<'a> {
@@ -43,6 +65,10 @@ pub enum HookMessage<'a> {
     /// The fixtures are about to be torn down.
     End,
     Verdict(RunnerVerdict),
+    /// The fixtures are torn down, and the test is about to run again.
+    Pause {
+        is_clean: bool,
+    },
     /// A file of JUnit XML follows.
     Report,
     /// The command or the selected program has ended with this status.
@@ -67,6 +93,7 @@ impl<'a> HookMessage<'a> {
                 error: format!("its verdict cannot be read: {why}"),
                 ..RunnerVerdict::default()
             })),
+            "pause" => Self::Pause { is_clean: value.parse().ok()? },
             "report" => Self::Report,
             "exit" => Self::Exit(value.parse().ok()?),
             _ => return None,

@@ -185,7 +185,7 @@ impl TestProgram {
             package.push(binary);
         }
         let name = format!("{}::{test}", package.display()).trim_end_matches("::").to_owned();
-        Some(ListedTest { name, program: None, is_unloaded: line.is_empty() })
+        Some(ListedTest { name, is_unloaded: line.is_empty(), ..ListedTest::default() })
     }
 
     /// Returns the start of this program that runs one test.

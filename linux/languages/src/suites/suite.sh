@@ -7,22 +7,23 @@ send() { printf '\n[suite] %s\n' "$*"; }
 if [ -n "$SEEDFAST_JUNIT" ]; then
     # The pattern is expanded, but not split at spaces.
     IFS=
-    rm -f $SEEDFAST_JUNIT
     send ready
-    read -r selection <&8
-    (eval 'exec "$@"' "$selection" 8<&- 9>&-)
-    status=$?
-    for report in $SEEDFAST_JUNIT; do
-        [ -f "$report" ] && send report && cat "$report"
+    while read -r selection <&8; do
+        rm -f $SEEDFAST_JUNIT
+        (eval 'exec "$@"' "$selection" 8<&- 9>&-)
+        status=$?
+        for report in $SEEDFAST_JUNIT; do
+            [ -f "$report" ] && send report && cat "$report"
+        done
+        send "exit $status"
     done
 else
     send "descriptors /proc/$$/fd"
     ("$@" 8<&- 9>&-)
     send "exit $?"
     # The command has only listed the tests of some programs. The driver puts one of those in place of this path.
-    read -r directory <&8
-    cd "$directory" && (/opt/seedfast/selected 8<&- 9>&-)
-    status=$?
+    while read -r directory <&8; do
+        cd "$directory" && (/opt/seedfast/selected 8<&- 9>&-)
+        send "exit $?"
+    done
 fi
-send "exit $status"
-read -r _ <&8

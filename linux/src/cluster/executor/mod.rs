@@ -160,6 +160,10 @@ impl PlanExecutor for Cluster {
         Ok(self.run_in_job(&request, &mut NoTrace)?.sender)
     }
 
+    fn filter_warnings(&self, evidence: &mut seedfast_sim::evidence::Evidence) {
+        self.warnings.apply(evidence);
+    }
+
     fn stop_signal_of(&self, node: u8) -> u8 {
         let program = self.nodes().nth(node.into());
         program.map_or(libc::SIGTERM, |(program, _)| program.lifecycle.policy.stop_signal) as u8

@@ -5,10 +5,9 @@
 
 use crate::cluster::Cluster;
 use crate::kernel::{Kernel, ProgramRole};
-use seedfast_campaign::__private::{FAULT_AT_REQUEST, NO_TIMEOUT};
 use seedfast_sim::__private::{
-    Conversation, FailureIdentity, FailureRecord, RECORDS_TRAFFIC, RequestDeviation, RequestFault,
-    RunActivity, TestEnding, TestExecution,
+    Conversation, FAULT_AT_REQUEST, FailureIdentity, FailureRecord, NO_RECOVERY, NO_TIMEOUT, RECORDS_TRAFFIC,
+    RequestDeviation, RequestFault, RunActivity, SERVER_EXIT, TestEnding, TestExecution,
 };
 use seedfast_sim::explanation::SourceFrame;
 use seedfast_sim::{Plan, Scenario};
@@ -43,16 +42,11 @@ pub(super) fn collect(
     std::mem::take(&mut log.sender)
 }
 
-fn conversation_of<'a>(deviation: &RequestDeviation, activity: &'a RunActivity) -> Option<&'a Conversation> {
-    let place = deviation.place;
-    activity.conversations.iter().find(|one| (one.end.caller, one.end.stream) == (place.caller, place.stream))
-}
-
 /// Returns the test that has waited for a held reply until it came.
 fn waiting_test<'a>(deviation: &RequestDeviation, activity: &'a RunActivity) -> Option<&'a TestExecution> {
     let RequestFault::HeldReply(hold) = deviation.fault else { return None };
     let arrival = activity.injected?.saturating_add(hold);
-    let is_open = conversation_of(deviation, activity)?.closed.is_none_or(|closed| closed >= arrival);
+    let is_open = activity.conversation(deviation.place)?.closed.is_none_or(|closed| closed >= arrival);
     let spans = |test: &&TestExecution| test.time.start <= arrival - hold && test.time.end >= arrival;
     activity.tests.iter().find(spans).filter(|test| {
         // A driver that shares its connection keeps it open after a timeout, so the test may be late for another reason.
@@ -62,14 +56,15 @@ fn waiting_test<'a>(deviation: &RequestDeviation, activity: &'a RunActivity) -> 
     })
 }
 
-/// Whether another connection has the same bytes after the fault.
-fn is_sent_again(deviation: &RequestDeviation, activity: &RunActivity) -> Option<bool> {
-    let own = conversation_of(deviation, activity)?;
+/// Whether another connection has the same bytes between the fault and `end`.
+fn is_sent_again(deviation: &RequestDeviation, activity: &RunActivity, end: u64) -> Option<bool> {
+    let own = activity.conversation(deviation.place)?;
     let last = own.writes[0].iter().rfind(|write| write.written <= deviation.place.request)?;
     let request = own.bytes[0].get(last.written as usize..).filter(|bytes| !bytes.is_empty())?;
     let mut others = activity.conversations.iter().filter(|other| other.end != own.end);
     Some(others.any(|other| {
-        let mut later = other.writes[0].iter().filter(|write| Some(write.at) >= activity.injected);
+        let mut later =
+            other.writes[0].iter().filter(|write| Some(write.at) >= activity.injected && write.at <= end);
         later.any(|write| {
             other.bytes[0].get(write.written as usize..).is_some_and(|rest| rest.starts_with(request))
         })
@@ -93,7 +88,7 @@ fn consequence(test: &TestExecution) -> String {
 }
 
 impl Cluster {
-    /// Words the failures of a run by its fault at a request, if it had one, and adds that of a missing timeout.
+    /// Words the failures of a run by its fault at a request, if it had one, and adds those of an exit and a missing timeout.
     pub(super) fn attribute_to_request(
         &self,
         plan: &Plan,
@@ -105,24 +100,45 @@ impl Cluster {
         let clause = deviation.clause(&names);
         let test_of = |failure: &FailureRecord| {
             let FailureIdentity { invariant, test, .. } = &failure.identity;
-            activity.tests.iter().rfind(|one| one.test.suite == *invariant && one.test.name == *test)
+            let all = activity.repeats.iter().map(|repeat| &repeat.last).chain(&activity.tests);
+            all.rev().find(|one| one.test.suite == *invariant && one.test.name == *test)
         };
-        let waiting = waiting_test(&deviation, activity);
-        // A test that has waited so long may fail for the time alone.
-        failures.retain(|failure| waiting.is_none() || test_of(failure).is_none());
         for failure in failures.iter_mut() {
             let Some(test) = test_of(failure) else {
                 failure.what = format!("if {clause}: {}", failure.what);
                 continue;
             };
+            failure.headline = None;
+            if failure.identity.rule == NO_RECOVERY
+                && let Some(repeat) = activity.repeats.first()
+            {
+                failure.what = format!(
+                    "if {clause}, the damage stays: in a later run without faults, {}",
+                    consequence(&repeat.last)
+                );
+                failure.identity = self.cause(&deviation, test, NO_RECOVERY);
+                continue;
+            }
             let is_repeated = deviation.fault != RequestFault::LostRequest
-                && is_sent_again(&deviation, activity) == Some(true);
+                && is_sent_again(&deviation, activity, test.time.end) == Some(true);
             let again = if is_repeated { "it is sent again, and " } else { "" };
             failure.what = format!("if {clause}, {again}{}", consequence(test));
-            failure.headline = None;
-            failure.identity = self.cause(&deviation, test);
+            failure.identity = self.cause(&deviation, test, FAULT_AT_REQUEST);
         }
-        if let Some(test) = waiting {
+        // A server that was killed may need several starts, which the judge of crash loops bounds.
+        let killed = match deviation.fault {
+            RequestFault::ServerKilled => Some(deviation.place.server),
+            RequestFault::CallerKilled => Some(deviation.place.caller),
+            _ => None,
+        };
+        let exited = activity.exits.iter().rfind(|node| Some(**node) != killed);
+        if let Some((&node, test)) = exited.zip(activity.tests.first()) {
+            let what = format!("if {clause}, {} exits", names[usize::from(node)]);
+            let failure = failures.push_mut(FailureRecord::new(&test.test.suite, what));
+            failure.node = Some(node);
+            failure.identity = self.cause(&deviation, test, SERVER_EXIT);
+        }
+        if let Some(test) = waiting_test(&deviation, activity) {
             let caller = &names[usize::from(deviation.place.caller)];
             let what =
                 format!("if {clause}, {caller} waits all that time: it has no timeout, or a longer one");
@@ -138,22 +154,17 @@ impl Cluster {
         format!("{} to {}", program(deviation.place.caller), program(deviation.place.server))
     }
 
-    fn cause(&self, deviation: &RequestDeviation, test: &TestExecution) -> FailureIdentity {
-        let label = &deviation.label;
-        let mut identity = FailureIdentity {
+    fn cause(&self, deviation: &RequestDeviation, test: &TestExecution, rule: &str) -> FailureIdentity {
+        let (shape, key) = deviation.label.shape_and_key();
+        let caller =
+            deviation.label.caller().unwrap_or_else(|| format!("a call from {}", self.route(deviation)));
+        FailureIdentity {
             invariant: test.test.suite.clone(),
-            rule: FAULT_AT_REQUEST.to_owned(),
+            rule: rule.to_owned(),
             // Drivers send one script in both ways.
-            program: if label.shape == "EVAL" { "EVALSHA".to_owned() } else { label.shape.clone() },
+            program: if shape == "EVAL" { "EVALSHA" } else { shape }.to_owned(),
+            frames: vec![caller + key],
             ..FailureIdentity::default()
-        };
-        if label.function.is_empty() {
-            identity.frames = vec![format!("a call from {}", self.route(deviation))];
-        } else {
-            let file = label.line.rsplit_once(':').map_or(&*label.line, |(file, _)| file);
-            identity.frames =
-                vec![format!("{} in {}", label.function, file.rsplit('/').next().unwrap_or(file))];
         }
-        identity
     }
 }

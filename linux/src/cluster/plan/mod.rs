@@ -17,7 +17,7 @@ use crate::cluster::run::nodes_of::ProgramsAsNodes;
 use crate::cluster::run::scene::{PreparedRun, ProgramScene, RunVariant};
 use crate::cluster::spec::disks::BEFORE_DAMAGE;
 use crate::cluster::spec::executables::USUAL_PATH;
-use crate::cluster::suites::{DrawnTests, USUAL_MENTIONS};
+use crate::cluster::suites::{DrawnTests, PINNED_NUMBERS};
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::judging::JUDGE_PATHS;
 use crate::kernel::settings::switches::{PREEMPT, REACH, REACHES_WAKES, SwitchPlan};
@@ -28,7 +28,7 @@ use crate::kernel::{
 use crate::platform::{FileContents, Launch, ProgramMain};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{Draws, MILLI};
-use seedfast_sim::__private::{RECORDS_TRAFFIC, TEST_TURNS};
+use seedfast_sim::__private::RECORDS_TRAFFIC;
 use seedfast_sim::KnownFailures;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::sorting::CollectTree;
@@ -442,7 +442,7 @@ impl Scenario for Cluster {
     }
 
     fn pinned(&self) -> Vec<&'static str> {
-        vec![OPENING, TEST_TURNS, USUAL_MENTIONS]
+        [OPENING].into_iter().chain(PINNED_NUMBERS).collect()
     }
 
     fn known_failures(&self) -> KnownFailures {

@@ -4,18 +4,19 @@
 
 use super::aliases::public_name;
 use super::verdicts::{ending_clause, last_lines};
-use super::{LEFT_OUT, LISTS_TESTS, USUAL_MENTIONS, left_out_by};
+use super::{DRAWN_TESTS, LEFT_OUT, LISTS_OTHERS, LISTS_TESTS, REPORTED_TESTS, left_out_by};
 use crate::cluster::Cluster;
 use crate::cluster::plan::nanos;
 use crate::cluster::run::boot::BOOT_SEED;
 use crate::kernel::ProgramRole;
-use seedfast_campaign::__private::fault_mentions;
 use seedfast_campaign::executor::is_overdue;
 use seedfast_harness::rules::FaultSurface;
 use seedfast_harness::sampler::environment::calm_disk;
 use seedfast_harness::sampler::{Draw, Draws, MICRO};
 use seedfast_languages::__private::suites::is_go_suite;
-use seedfast_sim::__private::{RECORDS_TRAFFIC, SuiteTest, TEST_TURNS, TestEnding, TestExecution};
+use seedfast_sim::__private::{
+    RECORDS_TRAFFIC, RepeatMode, SuiteTest, TEST_REPEATS, TEST_TURNS, TestEnding, TestExecution,
+};
 use seedfast_sim::evidence::Doubt;
 use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::scope::ExplorationScope;
@@ -23,7 +24,7 @@ use seedfast_sim::trace::NoTrace;
 use seedfast_sim::{Fault, Nanos, Network, Outcome, Plan, PlanExecutor, RunRequest, Schedule, Timed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The number of tests that a seed draws until one uses the network. The others may still have races.
 const MOST_DRAWS: [usize; 4] = [1, 32, 32, 32];
@@ -42,6 +43,12 @@ type BaselineResult = Result<Arc<[TestExecution]>, String>;
 pub(crate) struct SuiteBaselines {
     results: Mutex<BTreeMap<String, BaselineResult>>,
     with_traffic: Mutex<BTreeSet<String>>,
+    /// The keys of the tests that pass twice.
+    repeatable: Mutex<BTreeSet<String>>,
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// What the suites contribute to the plan of a seed.
@@ -66,13 +73,12 @@ fn has_passed(execution: &TestExecution) -> bool {
     execution.ending == TestEnding::Passed
 }
 
-fn is_unusable(execution: &TestExecution) -> bool {
-    !matches!(execution.ending, TestEnding::Passed | TestEnding::Skipped)
-}
-
-fn left_out_numbers(executions: &[TestExecution]) -> impl Iterator<Item = (String, u64)> {
-    let unusable = executions.iter().filter(|execution| is_unusable(execution));
-    unusable.map(|execution| (format!("{LEFT_OUT}{}", execution.test.key()), 0))
+/// Returns the numbers with which a run is compared to these results of a test or a whole suite.
+fn expectations(executions: &[TestExecution]) -> impl Iterator<Item = (String, u64)> {
+    let unusable = executions.iter().filter(|execution| execution.ending.is_failure());
+    let size =
+        executions.get(1).map(|one| (format!("{REPORTED_TESTS}{}", one.test.suite), executions.len() as u64));
+    unusable.map(|execution| (format!("{LEFT_OUT}{}", execution.test.key()), 0)).chain(size)
 }
 
 impl Cluster {
@@ -93,7 +99,7 @@ impl Cluster {
     /// Returns the result of the run in which these numbers are 1.
     fn baseline_with(&self, numbers: &[&str]) -> BaselineResult {
         let key = &*numbers.join(" ");
-        let known = || self.baselines.results.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = || locked(&self.baselines.results);
         if let Some(result) = known().get(key) {
             return result.clone();
         }
@@ -103,11 +109,10 @@ impl Cluster {
         let result = self.execute(RunRequest::whole(BOOT_SEED, &plan), &mut NoTrace).and_then(|output| {
             let Outcome { activity, failures, .. } = output.outcome;
             if !activity.conversations.is_empty() {
-                self.baselines
-                    .with_traffic
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .insert(key.to_owned());
+                locked(&self.baselines.with_traffic).insert(key.to_owned());
+            }
+            if activity.has_passed_again() && failures.is_empty() {
+                locked(&self.baselines.repeatable).insert(numbers[0].to_owned());
             }
             let Some(failure) = failures.first().filter(|_| activity.tests.is_empty()) else {
                 return Ok(activity.tests.into());
@@ -129,6 +134,14 @@ impl Cluster {
         result
     }
 
+    /// Whether a test uses the network and passes twice, so that its recovery can be checked.
+    fn is_repeatable(&self, key: &str) -> bool {
+        let has_traffic = locked(&self.baselines.with_traffic).contains(key);
+        has_traffic
+            && self.baseline_with(&[key, TEST_REPEATS]).is_ok()
+            && locked(&self.baselines.repeatable).contains(key)
+    }
+
     /// Returns the methods of a suite of testify, which only running it shows. Any other test has none.
     fn methods_of(&self, test: &SuiteTest) -> Arc<[TestExecution]> {
         if !is_go_suite(&test.name) {
@@ -143,6 +156,8 @@ impl Cluster {
         for (name, spec) in &self.suites {
             if spec.junit.is_none() {
                 let listed = self.baseline(LISTS_TESTS)?;
+                // Its result is only needed for a warning.
+                _ = self.baseline_with(&[LISTS_TESTS, LISTS_OTHERS]);
                 let own = listed.iter().map(|one| &one.test).filter(|test| test.suite == *name);
                 let names = Vec::from_iter(own.clone().map(|test| test.name.as_str()));
                 for test in own {
@@ -175,7 +190,7 @@ impl Cluster {
         let whole = self.suites.iter().filter(|(_, spec)| spec.junit.is_some() && spec.select.is_empty());
         let keys = whole.map(|(name, _)| SuiteTest { suite: (*name).to_owned(), name: String::new() }.key());
         keys.flat_map(|key| self.baseline(&key))
-            .flat_map(|parts| Vec::from_iter(left_out_numbers(&parts)))
+            .flat_map(|parts| Vec::from_iter(expectations(&parts)))
             .collect()
     }
 
@@ -197,9 +212,9 @@ impl Cluster {
         while !keys.is_empty() && offline.len() < most {
             let key = keys.swap_remove(draw.between(0, keys.len() as u64 - 1) as usize);
             let Ok(executions) = self.baseline(&key) else { return Some(key) };
-            drawn.numbers.extend(left_out_numbers(&executions));
+            drawn.numbers.extend(expectations(&executions));
             if executions.iter().any(has_passed) {
-                if self.baselines.with_traffic.lock().unwrap_or_else(PoisonError::into_inner).contains(&key) {
+                if locked(&self.baselines.with_traffic).contains(&key) {
                     return Some(key);
                 }
                 offline.push(key);
@@ -224,8 +239,11 @@ impl Cluster {
                 drawn.numbers.insert(key, 1);
             }
         }
-        let mentions = passed.iter().map(|one| fault_mentions(&one.output) as u64).max();
-        drawn.numbers.insert(USUAL_MENTIONS.to_owned(), mentions.unwrap_or(0));
+        let mut keys = drawn.numbers.keys().filter(|key| SuiteTest::of_key(key).is_some());
+        if keys.all(|key| self.is_repeatable(key)) {
+            drawn.numbers.insert(TEST_REPEATS.to_owned(), RepeatMode::UntilPassed as u64);
+        }
+        drawn.numbers.insert(DRAWN_TESTS.to_owned(), 0);
         let turns = passed.iter().map(|one| one.turns * TURNS_FACTOR + SPARE_TURNS).max();
         drawn.numbers.insert(TEST_TURNS.to_owned(), turns.unwrap_or(BASELINE_TURNS));
         let times =
@@ -240,7 +258,7 @@ impl Cluster {
         drawn
     }
 
-    /// Refuses a run that could not have its tests, and lists those that its seed has left out.
+    /// Refuses a run that could not have its tests, and warns of the tests that are not checked.
     pub(crate) fn complete_suite_run(
         &self,
         request: RunRequest<'_>,
@@ -257,7 +275,7 @@ impl Cluster {
                 return Err(format!("the suite `{suite}` has no test `{name}`; it may have been renamed"));
             }
         }
-        if is_whole && !is_listing && request.plan.workload.contains_key(USUAL_MENTIONS) {
+        if is_whole && !is_listing && request.plan.workload.contains_key(DRAWN_TESTS) {
             // Shrinking lowers the number of a drawn test, but keeps it.
             let drawn = Vec::from_iter(request.plan.workload.keys().filter_map(|key| SuiteTest::of_key(key)));
             if let Some(name) = self.suites.keys().find(|name| drawn.iter().all(|test| test.suite != **name))
@@ -267,7 +285,25 @@ impl Cluster {
                 ));
             }
         }
-        let known = self.baselines.results.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = locked(&self.baselines.results);
+        let others = known.get(&format!("{LISTS_TESTS} {LISTS_OTHERS}")).into_iter().flatten();
+        for other in others.flat_map(|all| all.iter()) {
+            let doubt = Doubt::new(
+                "its command has a second runner, whose tests never run",
+                "give each runner its own suite",
+            );
+            outcome
+                .evidence
+                .of(&format!("suite {}", other.test.suite))
+                .warn("second-runner", doubt.with_example(&other.test.name));
+        }
+        let needs_requests = request.plan.workload.contains_key(DRAWN_TESTS) && !self.families.is_empty();
+        for test in selected.iter().filter(|test| needs_requests && known.contains_key(&test.key())) {
+            let has_traffic = locked(&self.baselines.with_traffic).contains(&test.key());
+            outcome.evidence.of(&format!("suite {}", test.suite)).expect("no-requests", has_traffic, || {
+                Doubt::new("no test sends a request over TCP", "check that they use no mocks or Unix sockets")
+            });
+        }
         for test in left_out_by(request.plan) {
             let whole = SuiteTest { name: String::new(), ..test.clone() };
             let executions = known.get(&test.key()).or(known.get(&whole.key())).into_iter().flatten();

@@ -1,15 +1,16 @@
 //! Drives the runner of one suite: starts it in the boot, selects a test when that ends, and waits for the verdict.
 
+use super::repeats::TestAttempts;
 use super::verdicts::EndedTest;
 use super::{SuiteSpec, aliases, junit};
 use crate::kernel::{DrivenProgram, ProgramDriver, ProgramStart};
 use seedfast_campaign::duration::human;
-use seedfast_harness::sampler::MILLI;
+use seedfast_harness::sampler::{MILLI, SECOND};
 use seedfast_languages::__private::suites::messages::{HookMessage, ListedTest, RunnerVerdict};
 use seedfast_languages::__private::suites::{
     HOOKS_DIRECTORY, RunnerHooks, binary_message, crash, is_go_suite, is_method, started_subtest,
 };
-use seedfast_sim::__private::{FailureRecord, SuiteTest, TestEnding, TestExecution};
+use seedfast_sim::__private::{FailureRecord, RepeatMode, SuiteTest, TestEnding, TestExecution};
 use seedfast_sim::Nanos;
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
@@ -19,6 +20,12 @@ use std::path::PathBuf;
 const FREE_TURN: Nanos = 10_000_000;
 /// The time that servers without a sign of readiness get before the runner starts.
 const START_DELAY: Nanos = 100 * MILLI;
+/// The time and the turns in which a command has to reach its second runner.
+const SECOND_RUNNER_TIME: Nanos = 20 * SECOND;
+const SECOND_RUNNER_TURNS: u64 = 5_000;
+/// A repeat may take this multiple of the turns of a run that has passed, and these spare ones.
+const REPEAT_FACTOR: u64 = 4;
+const SPARE_TURNS: u64 = 3_000;
 /// The number of a test's last lines that are kept, and the bytes of each.
 const KEPT_LINES: usize = 400;
 const LONGEST_LINE: usize = 500;
@@ -32,8 +39,13 @@ pub(super) struct SuiteSelection {
     /// The tests that fail without faults.
     pub(super) left_out: BTreeSet<String>,
     pub(super) max_turns: u64,
-    /// How often the test prints the words of a connection error without faults.
-    pub(super) usual_mentions: u64,
+    /// Whether only the tests of further runners are listed.
+    pub(super) lists_others: bool,
+    /// Whether a seed has drawn the test and its faults.
+    pub(super) is_drawn: bool,
+    pub(super) repeats: Option<RepeatMode>,
+    /// The number of tests in the reports of the whole suite without faults.
+    pub(super) reported_tests: usize,
     /// The time from the selection to the heal.
     pub(super) faults_for: Nanos,
 }
@@ -45,7 +57,9 @@ enum SuitePhase {
     Listing,
     /// The tests are listed, and the boot has not ended.
     Ready,
-    /// A test was selected at this time.
+    /// The first runner was asked to exit at this time.
+    ListingOthers(Nanos),
+    /// A run of the selected test begins at this time.
     Running(Nanos),
     Ended,
 }
@@ -57,11 +71,14 @@ struct RunningTest {
     name: String,
     subtests: Vec<String>,
     begin: Option<Nanos>,
+    has_begun: bool,
     end: Option<Nanos>,
     turns: u64,
     output: VecDeque<String>,
     reports: Vec<Vec<u8>>,
     verdict: Option<RunnerVerdict>,
+    /// Whether a hook runs it again in the same process.
+    is_in_hook: bool,
 }
 
 /// All times are on the node's clock.
@@ -78,6 +95,7 @@ pub(super) struct SuiteState {
     /// The number of the program with the selected test.
     program: Option<usize>,
     test: RunningTest,
+    pub(super) attempts: TestAttempts,
     status: Option<i32>,
     /// The results that the scene has not judged yet.
     pub(super) ended: Option<Vec<EndedTest>>,
@@ -135,6 +153,7 @@ impl ProgramDriver for SuiteDriver {
             SuitePhase::Listing => self.await_list(state, program),
             SuitePhase::Ready if now < booted_at + program.warm_up() => Some(booted_at + program.warm_up()),
             SuitePhase::Ready => self.select(state, program),
+            SuitePhase::ListingOthers(since) => self.await_others(state, program, since),
             SuitePhase::Running(since) => self.await_verdict(state, program, since),
             SuitePhase::Ended => None,
         }
@@ -142,7 +161,7 @@ impl ProgramDriver for SuiteDriver {
 
     fn change_start(&self, start: &mut ProgramStart) {
         let state = &mut *self.state.borrow_mut();
-        if state.phase == SuitePhase::Listing {
+        if matches!(state.phase, SuitePhase::Listing | SuitePhase::ListingOthers(_)) {
             state.hooks.install(start);
         } else if let Some(program) = state.program
             && start.path.strip_prefix(HOOKS_DIRECTORY.as_bytes()) == Some(b"/selected")
@@ -164,7 +183,7 @@ impl SuiteDriver {
 
     /// Whether the run has to go on for its test. The driver ends that in time.
     pub(crate) fn is_running(&self) -> bool {
-        matches!(self.state.borrow().phase, SuitePhase::Running(_))
+        matches!(self.state.borrow().phase, SuitePhase::Running(_) | SuitePhase::ListingOthers(_))
     }
 
     fn receive(&self, state: &mut SuiteState, message: HookMessage<'_>) {
@@ -185,7 +204,15 @@ impl SuiteDriver {
             }
             HookMessage::Test(test) => state.tests.push(test),
             HookMessage::Ready => state.awaits_selection = true,
-            HookMessage::Begin => state.test.begin = Some(state.now),
+            HookMessage::Begin => {
+                state.test.begin = Some(state.now);
+                state.test.has_begun = true;
+            }
+            HookMessage::Pause { is_clean } => {
+                state.attempts.is_tearing_down = false;
+                state.attempts.is_unclean |= !is_clean;
+                state.test.end = None;
+            }
             HookMessage::End => state.test.end = state.test.end.or(Some(state.now)),
             HookMessage::Verdict(verdict) => state.test.verdict = Some(verdict),
             HookMessage::Report => state.test.reports.push(Vec::new()),
@@ -201,14 +228,15 @@ impl SuiteDriver {
         let loads_nothing = !state.tests.is_empty() && state.tests.iter().all(|test| test.is_unloaded);
         // Only the process that waits now can be asked for a test: either a runner, or the shell that starts programs.
         let mut names = BTreeSet::new();
-        state.tests.retain(|test| {
-            let can_run = match test.program {
+        state.tests.retain(|test| names.insert(test.name.clone()));
+        for test in &mut state.tests {
+            test.can_run = match test.program {
                 Some(number) => status.is_some() && number < state.hooks.programs.len(),
                 None => state.awaits_selection,
             };
-            can_run && names.insert(test.name.clone())
-        });
-        let has_tests = self.spec.junit.is_some() || state.tests.iter().any(|test| !test.is_unloaded);
+        }
+        let has_tests =
+            self.spec.junit.is_some() || state.tests.iter().any(|test| test.can_run && !test.is_unloaded);
         if has_tests && program.is_running() {
             state.phase = SuitePhase::Ready;
             state.awaits_selection = true;
@@ -229,9 +257,39 @@ impl SuiteDriver {
         None
     }
 
+    /// Lists the tests that the command has besides those which can be selected.
+    fn await_others(
+        &self,
+        state: &mut SuiteState,
+        program: &mut DrivenProgram<'_>,
+        since: Nanos,
+    ) -> Option<Nanos> {
+        let other = state.tests.iter().find(|test| !test.can_run && !test.is_unloaded);
+        let deadline = since + SECOND_RUNNER_TIME;
+        let is_over =
+            state.status.is_some() || state.now >= deadline || state.test.turns > SECOND_RUNNER_TURNS;
+        if other.is_none() && !is_over && !state.awaits_selection {
+            return Some(deadline);
+        }
+        state.ended =
+            Some(other.iter().map(|test| self.ended_test(state, &test.name, skipped(), "")).collect());
+        state.phase = SuitePhase::Ended;
+        program.notice(format_args!("runs no test"));
+        None
+    }
+
     fn select(&self, state: &mut SuiteState, program: &mut DrivenProgram<'_>) -> Option<Nanos> {
         state.test.output.clear();
         state.test.turns = 0;
+        if state.selection.lists_others {
+            if state.tests.iter().any(|test| test.can_run && test.program.is_none()) {
+                state.awaits_selection = false;
+                program.send(format_args!("null"));
+            }
+            state.phase = SuitePhase::ListingOthers(state.now);
+            return self.await_others(state, program, state.now);
+        }
+        state.tests.retain(|test| test.can_run);
         let listed = state.selection.test.as_ref().and_then(|name| find_listed(&state.tests, name));
         let Some(name) =
             state.selection.test.as_ref().filter(|_| listed.is_some() || self.spec.junit.is_some())
@@ -257,6 +315,9 @@ impl SuiteDriver {
         since: Nanos,
     ) -> Option<Nanos> {
         let name = state.selection.test.as_deref().unwrap_or_default();
+        if state.awaits_selection && state.now < since {
+            return Some(since);
+        }
         if std::mem::take(&mut state.awaits_selection) {
             let line = match state.program {
                 Some(number) => state.hooks.programs[number].directory.clone(),
@@ -306,9 +367,53 @@ impl SuiteDriver {
         for test in &tests {
             program.notice(format_args!("{}", test.sentence()));
         }
-        state.ended = Some(tests);
-        state.phase = SuitePhase::Ended;
-        None
+        self.repeat_or_end(state, program, tests, since)
+    }
+
+    fn repeat_or_end(
+        &self,
+        state: &mut SuiteState,
+        program: &mut DrivenProgram<'_>,
+        tests: Vec<EndedTest>,
+        since: Nanos,
+    ) -> Option<Nanos> {
+        let SuiteState { selection, attempts, test, .. } = state;
+        let rank = |index: &usize| {
+            let TestExecution { test, ending, .. } = &tests[*index].execution;
+            (selection.left_out.contains(&test.name), !ending.is_failure(), *ending != TestEnding::Passed)
+        };
+        let decisive = (0..tests.len()).min_by_key(rank).unwrap_or_default();
+        let ending = attempts.add(tests, decisive, test.has_begun || !test.is_in_hook);
+        let Some(mut pause) =
+            selection.repeats.and_then(|mode| attempts.next_pause(mode, ending, self.spec.hang_after))
+        else {
+            state.ended = Some(std::mem::take(&mut attempts.first));
+            state.phase = SuitePhase::Ended;
+            return None;
+        };
+        if selection.is_drawn {
+            pause += (since + std::mem::take(&mut selection.faults_for)).saturating_sub(state.now);
+        }
+        if selection.repeats == Some(RepeatMode::Once) {
+            selection.max_turns = REPEAT_FACTOR * test.turns + SPARE_TURNS;
+        }
+        // A hook tears down the fixtures and pauses by itself. A program that has exited is started again.
+        let is_in_hook = state.status.take().is_none();
+        if is_in_hook {
+            program.send(format_args!("{pause}e-9"));
+        }
+        program.notice(format_args!("runs it again after {}", human(pause.into())));
+        let begin = state.now + pause;
+        attempts.is_tearing_down = is_in_hook;
+        *test = RunningTest {
+            name: std::mem::take(&mut test.name),
+            begin: Some(begin),
+            is_in_hook,
+            ..RunningTest::default()
+        };
+        state.awaits_selection = !is_in_hook;
+        state.phase = SuitePhase::Running(begin);
+        Some(begin)
     }
 
     /// Returns the selected tests of the JUnit reports, of which there is at least one.
@@ -329,10 +434,16 @@ impl SuiteDriver {
             let output = if name.is_empty() { case.output } else { format!("{output}\n{}", case.output) };
             tests.push(self.ended_test(state, &case.name, case.verdict, output.trim()));
         }
+        // A runner may stop at a failure, which then has to be judged. Without one, it has died.
+        let missing = state.selection.reported_tests.saturating_sub(tests.len());
+        let mut failed = tests.iter().map(|test| &test.execution).filter(|test| test.ending.is_failure());
+        let has_died =
+            missing > 0 && failed.all(|failed| state.selection.left_out.contains(&failed.test.name));
         match tests[..] {
             [] if state.test.reports.is_empty() => Err(format!("{path} was not written")),
             [] if name.is_empty() => Err(format!("{path} has no test")),
             [] => Err(format!("{path} lacks the test, so check `select`")),
+            _ if has_died => Err(format!("{path} lacks {missing} of its tests")),
             _ => Ok(tests),
         }
     }
@@ -349,7 +460,9 @@ impl SuiteDriver {
             turns: state.test.turns,
             error: clipped(error),
             line: line.to_owned(),
-            output: without_name(output, name),
+            exception: verdict.exception.unwrap_or_default(),
+            origin: verdict.origin,
+            output: output.to_owned(),
         };
         EndedTest { execution, statement: verdict.statement }
     }
@@ -376,15 +489,4 @@ fn clipped(line: &str) -> String {
     }
     let end = line[..line.floor_char_boundary(LONGEST_LINE)].rfind(' ').unwrap_or(0);
     format!("{} ..", &line[..end])
-}
-
-/// Removes the lines in which a runner names its test. A name such as `TestConnectionReset` is no error.
-fn without_name(output: &str, name: &str) -> String {
-    let Some((_, test)) = name.rsplit_once("::") else { return output.to_owned() };
-    let is_of_runner = |line: &str| {
-        let line = line.trim_start();
-        line.contains(test)
-            && (line.ends_with(test) || ["=== ", "---", "test "].iter().any(|mark| line.starts_with(mark)))
-    };
-    Vec::from_iter(output.lines().filter(|line| !is_of_runner(line))).join("\n")
 }

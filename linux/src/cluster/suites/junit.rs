@@ -155,7 +155,14 @@ fn case(test: roxmltree::Node<'_, '_>) -> ReportedCase {
         verdict.ending = if ending != Skipped && is_timeout(class, message) { TimedOut } else { ending };
         verdict.error =
             joined([Some(class).filter(|class| !message.starts_with(class)), Some(message)], ": ");
-        verdict.line = joined([test.attribute("file"), test.attribute("line")], ":");
+        let stack: Vec<_> = result.text().unwrap_or_default().lines().collect();
+        let mut exception = seedfast_languages::__private::last_error(&stack).unwrap_or_default();
+        class.clone_into(&mut exception.class);
+        verdict.line = match exception.own_frame() {
+            Some(frame) => frame.place.clone(),
+            None => joined([test.attribute("file"), test.attribute("line")], ":"),
+        };
+        verdict.exception = Some(exception);
     }
     let texts = test.descendants().filter(roxmltree::Node::is_text).filter_map(|text| text.text());
     let output = Vec::from_iter(texts.map(str::trim).filter(|text| !text.is_empty())).join("\n");

@@ -9,6 +9,7 @@ mod baselines;
 pub(super) mod compiled;
 mod driver;
 mod junit;
+mod repeats;
 mod verdicts;
 #[cfg(feature = "cluster-file")]
 mod xml;
@@ -26,7 +27,7 @@ use seedfast_harness::sampler::SECOND;
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_languages::__private::suites::compiled::TestCompiler;
 use seedfast_languages::__private::suites::{HOOKS_DIRECTORY, SHELL, hook_files};
-use seedfast_sim::__private::{SuiteTest, TEST_TURNS};
+use seedfast_sim::__private::{RepeatMode, SuiteTest, TEST_REPEATS, TEST_TURNS};
 use seedfast_sim::{Fault, Nanos, Plan};
 use std::rc::Rc;
 use std::time::Duration;
@@ -35,8 +36,14 @@ use std::time::Duration;
 pub(super) const JUNIT: &str = "junit";
 /// The number of a plan whose run only lists the tests, or the methods of the one that it selects.
 const LISTS_TESTS: &str = "lists-tests";
-/// The number of a plan that counts the words of connection errors which its tests print without faults.
-pub(super) const USUAL_MENTIONS: &str = "test-error-mentions";
+/// With this number too, the runner exits after its list, and the run lists the tests of any further runner.
+const LISTS_OTHERS: &str = "lists-other-runners";
+/// The number that marks a plan whose tests a seed has drawn. Stored plans fix its name, and its value has no meaning.
+const DRAWN_TESTS: &str = "test-error-mentions";
+/// The number of a plan that counts the tests which a suite without `select` reports without faults. Its name follows.
+const REPORTED_TESTS: &str = "reported-tests:";
+/// The numbers that shrinking has to keep.
+pub(super) const PINNED_NUMBERS: [&str; 3] = [TEST_TURNS, TEST_REPEATS, DRAWN_TESTS];
 /// The beginning of the numbers that name a test which fails without faults. They are 0, so shrinking keeps them.
 const LEFT_OUT: &str = "left-out:";
 /// The families that are no default with a suite. Tests rightly assume that their data stays and that clocks agree.
@@ -177,7 +184,9 @@ impl Cluster {
     /// Whether a number of a plan concerns a suite of this cluster.
     pub(super) fn is_suite_number(&self, name: &str) -> bool {
         let test = SuiteTest::of_key(name.strip_prefix(LEFT_OUT).unwrap_or(name));
-        [LISTS_TESTS, TEST_TURNS, USUAL_MENTIONS].contains(&name)
+        [LISTS_TESTS, LISTS_OTHERS].contains(&name)
+            || PINNED_NUMBERS.contains(&name)
+            || name.starts_with(REPORTED_TESTS)
             || test.is_some_and(|test| self.suites.contains_key(&*test.suite))
     }
 
@@ -191,7 +200,15 @@ impl Cluster {
         Ok(SuiteSelection {
             lists: plan.workload.contains_key(LISTS_TESTS),
             test: selected.pop(),
-            usual_mentions: plan.workload.get(USUAL_MENTIONS).copied().unwrap_or(0),
+            lists_others: plan.workload.contains_key(LISTS_OTHERS),
+            is_drawn: plan.workload.contains_key(DRAWN_TESTS),
+            repeats: [RepeatMode::Once, RepeatMode::UntilPassed, RepeatMode::Always]
+                .into_iter()
+                .find(|mode| plan.workload.get(TEST_REPEATS) == Some(&(*mode as u64))),
+            reported_tests: plan
+                .workload
+                .get(&format!("{REPORTED_TESTS}{suite}"))
+                .map_or(0, |tests| *tests as usize),
             left_out: left_out_by(plan).filter_map(own).collect(),
             max_turns: plan.workload.get(TEST_TURNS).copied().filter(|turns| *turns > 0).unwrap_or(u64::MAX),
             faults_for: heal.map_or(0, |heal| heal.at.saturating_sub(nanos(self.times.warm_up))),

@@ -1,10 +1,13 @@
 //! Decides which results of a suite's tests are failures of the run, and counts the others.
+//!
+//! One run cannot show whether such a failure is a bug. The campaign's judge compares it with others.
 
 use super::driver::SuiteDriver;
 use crate::kernel::ClusterProgress;
-use seedfast_campaign::__private::{connection_mentions, fault_mentions};
 use seedfast_languages::__private::PrintedError;
-use seedfast_sim::__private::{FailureClass, FailureRecord, TestEnding, TestExecution};
+use seedfast_sim::__private::{
+    ErrorOrigin, FailureClass, FailureRecord, NO_RECOVERY, RunActivity, TestEnding, TestExecution,
+};
 use seedfast_sim::evidence::{Doubt, Evidence};
 
 /// The number of a test's last lines that a failure quotes.
@@ -38,15 +41,9 @@ pub(super) fn last_lines(execution: &TestExecution) -> Vec<String> {
     lines[lines.len().saturating_sub(QUOTED_LINES)..].to_vec()
 }
 
-/// Whether a test has failed with the error that a fault causes, which is no bug.
-fn is_reported(execution: &TestExecution, usual_mentions: u64) -> bool {
-    match execution.ending {
-        TestEnding::Hung => false,
-        TestEnding::TimedOut => true,
-        _ => {
-            fault_mentions(&execution.error) > 0 || fault_mentions(&execution.output) as u64 > usual_mentions
-        }
-    }
+/// Whether a test has only passed on the error of a socket, which the judge would accept without further runs.
+fn is_expected(execution: &TestExecution, activity: &RunActivity) -> bool {
+    execution.origin == ErrorOrigin::Network && activity.exits.is_empty()
 }
 
 impl EndedTest {
@@ -91,13 +88,21 @@ impl SuiteDriver {
             _ if state.selection.left_out.contains(&execution.test.name) => false,
             TestEnding::Passed | TestEnding::Skipped | TestEnding::Busy => false,
             TestEnding::Hung => has_recovered || is_injected,
-            // A logged retry may still repeat a write, and a timeout may be the test's own. An exploration decides those.
-            _ if is_injected => {
-                execution.ending == TestEnding::Crashed || connection_mentions(&execution.error) == 0
-            }
-            _ => !(has_faults && is_reported(execution, state.selection.usual_mentions)),
+            _ if is_injected || !has_faults => true,
+            ending => ending != TestEnding::TimedOut && !is_expected(execution, activity),
         });
-        let failures = failed.map(EndedTest::failure).collect();
+        let mut failures: Vec<_> = failed.map(EndedTest::failure).collect();
+        if let Some(repeat) = state.attempts.repeat.take() {
+            if repeat.last.ending.is_failure() && (is_injected || (has_faults && has_recovered)) {
+                let mut failure = EndedTest { execution: repeat.last.clone(), statement: None }.failure();
+                failure.identity.rule = NO_RECOVERY.to_owned();
+                for text in [&mut failure.what].into_iter().chain(&mut failure.headline) {
+                    text.insert_str(0, "the damage stays: in a later run without faults, ");
+                }
+                failures.push(failure);
+            }
+            activity.repeats.push(repeat);
+        }
         activity.tests.extend(tests.into_iter().map(|test| test.execution));
         failures
     }
@@ -105,20 +110,19 @@ impl SuiteDriver {
     pub(crate) fn evidence(&self, progress: &ClusterProgress, evidence: &mut Evidence) {
         let subject = evidence.of(&format!("suite {}", self.name));
         for execution in progress.activity.borrow().tests.iter().filter(|test| test.node == self.node) {
-            let label = match execution.ending {
+            // The campaign counts the other failures, once it has judged them.
+            match execution.ending {
                 _ if self.state.borrow().selection.left_out.contains(&execution.test.name) => continue,
-                TestEnding::Passed => "passed tests",
-                TestEnding::Skipped => "skipped tests",
-                TestEnding::Busy => "undecided tests",
-                _ if is_reported(execution, self.state.borrow().selection.usual_mentions) => {
-                    "expected errors"
+                TestEnding::Passed => _ = subject.count("passed tests", 1),
+                TestEnding::Skipped => _ = subject.count("skipped tests", 1),
+                TestEnding::Busy | TestEnding::TimedOut => _ = subject.count("undecided tests", 1),
+                _ if is_expected(execution, &progress.activity.borrow()) => {
+                    _ = subject.count("expected errors", 1)
                 }
-                _ => "failed tests",
-            };
-            subject.count(label, 1);
+                _ => {}
+            }
             let is_undecided = match execution.ending {
-                TestEnding::Busy => true,
-                TestEnding::TimedOut => progress.activity.borrow().injected.is_some(),
+                TestEnding::Busy | TestEnding::TimedOut => true,
                 // A suite that runs as a whole also reports the tests that it always skips.
                 TestEnding::Skipped => {
                     self.state.borrow().selection.test.as_ref() == Some(&execution.test.name)

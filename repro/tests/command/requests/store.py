@@ -9,5 +9,5 @@ while True:
     with listener.accept()[0] as connection, contextlib.suppress(OSError, ValueError):
         verb, key = connection.recv(100).split()
         if verb != b"GET":
-            counters[key] = 1 if verb == b"SET" else counters.get(key, 0) + 1
+            counters[key] = {b"SET": 1, b"DEL": 0}.get(verb, counters.get(key, 0) + 1)
         connection.sendall(b"%d\n" % counters.get(key, 0))

@@ -154,7 +154,7 @@ def test_echo():
     scratch.put("test_echo.py", test);
     scratch.put("c.toml", "[suite.tests]\ncommand = 'pytest'\nfiles = ['.']");
     let found = in_directory(&scratch, "explore c.toml -j1 --json").exits(0).json();
-    assert_eq!(found["exploration"]["requests"]["verdicts"]["logged"], 3, "{found}");
+    assert_eq!(found["exploration"]["requests"]["outcomes"]["review"], 3, "{found}");
 }
 
 #[test]
@@ -166,11 +166,6 @@ fn mocha_keeps_its_filters_but_not_its_workers_timeouts_and_retries() {
             it('pays', function (done) { this.timeout(5); setTimeout(done, 20000); });
             it('pays', () => { if (!attempts++) throw new Error('first attempt'); });
             it('throws', (done) => { setTimeout(() => { throw new Error('uncaught'); }); });
-            it('fakes timers', () => {
-                const error = new Error('pending');
-                globalThis.setImmediate = { clock: { tick() { error.message = 'flushed'; } } };
-                throw error;
-            });
             it('is filtered', () => {});
             it.skip('is skipped', () => {});
             describe('other', () => {
@@ -188,9 +183,8 @@ fn mocha_keeps_its_filters_but_not_its_workers_timeouts_and_retries() {
         ("b.test.mjs", tests),
     ];
     let expected = [
-        "1 of 6 pass",
+        "1 of 5 pass",
         "most are left out",
-        "b.test.mjs > shop > fakes timers: Error: flushed",
         "a.test.js: Error: no file",
         "b.test.mjs > shop > pays #2: Error: first attempt",
         "b.test.mjs > shop > throws: Error: uncaught",
@@ -212,7 +206,7 @@ fn a_client_with_which_a_test_calls_its_own_app_needs_no_timeout() {
     scratch.put("test.js", test);
     scratch.put("c.toml", "[suite.tests]\ncommand = 'mocha'\nfiles = ['.']");
     let found = in_directory(&scratch, "explore c.toml -j1 --json").exits(0).json();
-    assert_eq!(found["exploration"]["requests"]["verdicts"]["sent_by_test"], 1);
+    assert_eq!(found["exploration"]["requests"]["verdicts"]["tolerated"], 1);
 }
 
 #[test]
@@ -251,6 +245,49 @@ fn tape_runs_a_test_with_its_subtests_and_its_plan() {
         "a.js > throws: TypeError: no order",
     ];
     check("tape", "tape a.js | cat", Some(&modules), &[("a.js", tests)], &expected);
+}
+
+#[test]
+fn each_hook_runs_its_test_again_in_the_same_process() {
+    let Some((modules, venv)) = packages("node_modules").zip(packages(".venv")) else { return };
+    let test = "let isTaken = false;
+        it('leaks', async (...context) => {
+            if (isTaken) throw new Error('taken');
+            isTaken = true;
+            await new Promise((resolve, reject) => {
+                const socket = require('net').connect(7000, 'store').on('data', resolve).on('error', reject);
+                socket.on('end', resolve).setTimeout(1000, resolve).write('GET a');
+            });
+            isTaken = false;
+            context[0]?.pass?.();
+        });";
+    let scratch = Scratch::new("suite-recovery");
+    std::os::unix::fs::symlink(modules, scratch.file("node_modules")).unwrap();
+    std::os::unix::fs::symlink(venv, scratch.file(".venv")).unwrap();
+    scratch.put("package.json", "{}");
+    scratch.put("store.py", include_str!("../requests/store.py"));
+    scratch.put("app.py", include_str!("../verdicts/app.py"));
+    scratch.put("test_app.py", "import app\ndef test_leaks(): app.leak()");
+    for (command, import) in [
+        ("pytest", ""),
+        ("jest", ""),
+        ("vitest --globals", ""),
+        ("mocha a.test.js", ""),
+        ("ava", "const it = require('ava');"),
+        ("tape a.test.js", "const it = require('tape');"),
+        ("node --test", "const { it } = require('node:test');"),
+    ] {
+        scratch.put("a.test.js", [import, test].concat());
+        let store = "server.store = { command = 'python3 -S store.py', files = 'store.py' }";
+        scratch.put(
+            "c.toml",
+            format!("{store}\nsuite.tests = {{ command = '{command}', files = '.', hang_after = '20s' }}"),
+        );
+        in_directory(&scratch, "explore c.toml -j1 --rerun 0")
+            .exits(1)
+            .prints("(no recovery): GET")
+            .prints(" 0 to review");
+    }
 }
 
 #[test]

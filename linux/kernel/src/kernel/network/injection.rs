@@ -96,14 +96,14 @@ impl SocketCall<'_> {
         let Some((fault, offset)) = self.take_fault(slot, StreamSide::Sender, bytes) else { return };
         let rest = self.caller.scratch.split_off((offset - start) as usize);
         match fault {
-            RequestFault::HeldReply(hold) => {
+            RequestFault::HeldReply(hold) | RequestFault::HeldRequest(hold) => {
                 let connection = self.network.sockets[slot].open_connection().expect("it was open above");
                 connection.pipe.write(&mut self.caller.scratch);
                 connection.pipe.withhold(Instant::from_nanos(self.caller.now().saturating_add(hold)));
                 self.caller.scratch.extend(rest);
             }
-            RequestFault::ServerKilled | RequestFault::CallerKilled => self.request_kill(),
             RequestFault::LostRequest | RequestFault::LostReply => self.reset_both_ends(slot),
+            _ => self.request_kill(),
         }
     }
 
@@ -114,8 +114,8 @@ impl SocketCall<'_> {
         let end = connection.pipe.received() - u64::from(connection.pipe.ended);
         match self.take_fault(slot, StreamSide::Receiver, start..end) {
             None => return false,
-            // The reply stays unread, so the server gets a reset when the socket is closed.
-            Some((RequestFault::CallerKilled, _)) => self.request_kill(),
+            // The bytes stay unread, so the peer gets a reset when the socket is closed.
+            Some((RequestFault::CallerKilled | RequestFault::ServerKilledEarly, _)) => self.request_kill(),
             Some((_, offset)) => {
                 let pipe = &mut self.network.sockets[slot].open_connection().expect("it was open above").pipe;
                 pipe.unread.truncate(pipe.unread.len() - (end - offset) as usize);
@@ -138,7 +138,12 @@ impl SocketCall<'_> {
         let ends = self.network.caller_and_server(key);
         let placed = self.cluster.request_faults.iter().enumerate().filter_map(|(index, &(fault, place))| {
             let offset = match (fault, side, is_request) {
-                (RequestFault::LostRequest, StreamSide::Receiver, true) => place.request,
+                (RequestFault::LostRequest | RequestFault::ServerKilledEarly, StreamSide::Receiver, true)
+                | (
+                    RequestFault::HeldRequest(_) | RequestFault::CallerKilledEarly,
+                    StreamSide::Sender,
+                    true,
+                ) => place.request,
                 (RequestFault::LostReply | RequestFault::CallerKilled, StreamSide::Receiver, false)
                 | (RequestFault::HeldReply(_) | RequestFault::ServerKilled, StreamSide::Sender, false) => {
                     place.reply

@@ -6,6 +6,7 @@ const suite = require('./suite.cjs');
 
 /** @param {any} event @returns {unknown} The error with which a worker has ended, if this event reports one. */
 function errorOf({ type, err, forcedExit, nonZeroExitCode, signal }) {
+  if (type === 'test-failed' || type === 'hook-failed') return undefined;
   if (err) return { name: err.name, message: err.message ?? err.originalError?.message ?? err.formattedError ?? err.formatted, stack: err.stack };
   if (type === 'missing-ava-import') return new Error('the file does not import AVA');
   if (type === 'worker-failed') return new Error(`its worker exited with ${signal ?? `status ${nonZeroExitCode}`}`);
@@ -43,7 +44,6 @@ module.exports = async (main) => {
       else if (event.testFile) suite.listUnloaded(event.testFile, error);
       else suite.logChain(error);
     };
-    // A reporter would print titles, which may contain the words of a connection error.
     this.clearListeners();
     this.on('run', (/** @type {any} */ message) => {
       const { files, status } = message.data ?? message;
@@ -56,7 +56,7 @@ module.exports = async (main) => {
     // The worker replaces this file by that of the selected test.
     const files = Object.keys(seedfast.names).slice(0, 1);
     if (files.length) await run.call(this, { files });
-    process.exit(1);
+    process.exit(0);
   };
   await import(pathToFileURL(main).href);
 };

@@ -67,12 +67,21 @@ function runOnly(file, selected) {
     }
     const result = await runSingle.call(this, runnable);
     for (const line of result.logs) suite.log(line);
-    return result.passed ? result : suite.finish([unwrap(result.error)]);
+    if (result.passed) return result;
+    if (runnable.metadata.type === 'before') suite.finish([unwrap(result.error)]);
+    // AVA omits these hooks after a failure.
+    if (runnable !== running || this.tasks.afterEach.length) suite.markUnclean();
+    suite.report([unwrap(result.error)]);
+    return result;
   };
   /** @param {...unknown} rest */
   runner.runTest = async function (...rest) {
-    await runTest.apply(this, rest);
-    suite.finish([...unhandled.values()]);
+    for (;;) {
+      await runTest.apply(this, rest);
+      suite.report([...unhandled.values()]);
+      unhandled.clear();
+      await suite.pause();
+    }
   };
 }
 

@@ -32,6 +32,7 @@ function prune(state, path) {
     child.parent.children = [child];
     for (const hook of child.parent.hooks) hook.timeout = NEVER;
   }
+  test.parent.children = Array.from({ length: suite.MAX_RUNS }, () => ({ ...test, concurrent: false, errors: [] }));
 }
 
 /**
@@ -51,7 +52,13 @@ module.exports = (settings, config, environment, runtime, path, ...rest) => {
     if ('error' in event) errors.push(event.error);
     // After an uncaught error the test may hang, and never report it.
     if (event.name === 'error') suite.logChain(event.error);
-    if (event.name === 'test_done') suite.finish(errors.length ? errors : event.test.errors.flat());
+    if (event.name === 'hook_failure') suite.markUnclean();
+    if (event.name === 'test_done') {
+      // Without its errors, Jest does not retry the test itself.
+      const own = event.test.errors.splice(0).flat();
+      suite.report(errors.length ? errors.splice(0) : own);
+      return Promise.resolve(handle?.(event, state)).then(suite.pause);
+    }
     if (event.name === 'test_skip' || event.name === 'test_todo') suite.finish([], true);
     return handle?.(event, state);
   };

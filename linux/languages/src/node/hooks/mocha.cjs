@@ -4,7 +4,6 @@ const suite = require('./suite.cjs');
 
 /** The longest delay of a timer, in milliseconds. */
 const NEVER = 2 ** 31 - 1;
-const { setImmediate } = globalThis;
 /** The errors of the files that cannot be loaded, by their names. @type {Map<string, unknown>} */
 const unloaded = new Map();
 /** Whether a test has been selected. It may use Mocha itself, as those of plugins do. */
@@ -81,7 +80,7 @@ function isolateLoading(prototype) {
     mocha.options.parallel && mocha.loadFilesAsync && !isLoaded ? mocha.loadFilesAsync().then(() => run(done)) : run(done));
 }
 
-/** Lists the tests, and removes all but the selected one. @param {any} runner @param {any} root @returns {any} That test. */
+/** Lists the tests, and removes all but the selected one. @param {any} runner @param {any} root @returns {any[]} One copy of that for each run. */
 function prune(runner, root) {
   const unique = suite.numbering();
   const wanted = testsOf(root, []).filter(([, test]) => Boolean(test.fullTitle().match(runner._grep)) !== Boolean(runner._invert));
@@ -92,10 +91,12 @@ function prune(runner, root) {
   hasSelected = true;
   if (unloaded.has(selected)) suite.finish([unloaded.get(selected)]);
   const test = suite.find(tests, selected);
-  Object.assign(test.parent, { tests: [test], suites: [] });
+  const copy = () => Object.assign(new test.constructor(test.title, test.fn), { parent: test.parent, ctx: test.ctx, file: test.file });
+  const runs = [test, ...Array.from({ length: suite.MAX_RUNS - 1 }, copy)];
+  Object.assign(test.parent, { _bail: false, tests: runs, suites: [] });
   for (let group = test.parent; group.parent; group = group.parent) Object.assign(group.parent, { tests: [], suites: [group] });
   runner.grep(/.*/, false);
-  return test;
+  return runs;
 }
 
 /** Makes a setting of a test or a hook constant. @param {any} runnable @param {string} name @param {number} value */
@@ -103,45 +104,34 @@ function pin(runnable, name, value) {
   runnable[name] = (/** @type {unknown[]} */ ...values) => (values.length ? runnable : value);
 }
 
-/**
- * Reports a failure. Express passes errors on with `setImmediate`, so under Sinon's fake timers an injected error would
- * never be logged, and seem swallowed.
- * @param {unknown} error
- */
-function fail(error) {
-  const { clock } = /** @type {any} */ (globalThis.setImmediate) ?? {};
-  if (!clock) suite.finish([error]);
-  try {
-    clock.tick(0);
-  } catch (other) {
-    suite.logChain(other);
-  }
-  setImmediate(() => suite.finish([error]));
-}
-
-/** Reports the time and the verdict of a test. @param {any} runner @param {any} test */
-function observe(runner, test) {
-  const { hook, runTest } = runner;
-  // A reporter would print titles, which may contain the words of a connection error.
+/** Reports the time and the verdict of each run of a test. @param {any} runner @param {any[]} runs */
+function observe(runner, runs) {
+  const { hook, hookUp, runTest } = runner;
   runner.removeAllListeners();
   runner.fullStackTrace = true;
-  pin(test, 'timeout', NEVER);
-  pin(test, 'retries', 0);
+  for (const test of runs) {
+    pin(test, 'timeout', NEVER);
+    pin(test, 'retries', 0);
+  }
   runner.on('hook', (/** @type {any} */ runnable) => pin(runnable, 'timeout', NEVER));
   runner.on('test end', () => suite.send('end'));
-  runner.once('fail', (/** @type {unknown} */ _, /** @type {unknown} */ error) => {
-    // The hooks that follow a failure may hang, which would hide its error.
-    runner.hook = () => {};
-    fail(error);
-  });
+  // The hooks that follow a failure may hang, so it is reported at once. Mocha gives up after that of a hook.
+  runner.on('fail', (/** @type {any} */ failed, /** @type {unknown} */ error) =>
+    (failed.type === 'test' ? suite.report : suite.finish)([error]));
   // Some versions discard these errors, so the test would hang without a reason. In others they are uncaught exceptions.
   if (process.listenerCount('unhandledRejection')) process.on('unhandledRejection', (error) => suite.logChain(error));
   runner.runTest = (/** @type {Function} */ done) => {
     suite.send('begin');
     return runTest.call(runner, done);
   };
+  runner.hookUp = (/** @type {string} */ name, /** @type {Function} */ done) =>
+    hookUp.call(runner, name, async () => {
+      suite.report([], runner.test?.state !== 'passed');
+      await suite.pause();
+      done();
+    });
   runner.hook = (/** @type {string} */ name, /** @type {Function} */ done) =>
-    name === 'afterAll' ? suite.finish([], test.state !== 'passed') : hook.call(runner, name, done);
+    name === 'afterAll' ? suite.finish([], true) : hook.call(runner, name, done);
 }
 
 /** @param {any} Mocha @param {() => void} onStart Is called if this process runs the tests. The command may start another for that. */

@@ -26,9 +26,11 @@ const nameOf = (test) => (test.parent ? `${nameOf(test.parent)} > ${test.name}` 
 /** @param {any} test @returns {boolean} Whether it is the root, or a `describe` outside any test. */
 const isGroup = (test) => !test.parent || (test.constructor.name === 'Suite' && isGroup(test.parent));
 /** @param {any} error @returns {any} The error of the user's code. */
-const causeOf = (error) => (error.code === 'ERR_TEST_FAILURE' ? (error.cause ?? error) : error);
+const causeOf = (error) => (error.code === 'ERR_TEST_FAILURE' && error.failureType !== 'testTimeoutFailure' ? (error.cause ?? error) : error);
 /** @param {any} test @returns {any[]} The errors of its subtests, and its own. */
 const errorsOf = (test) => [...test.subtests.flatMap(errorsOf), ...(test.error && !test.isTodo ? [causeOf(test.error)] : [])];
+/** @param {any} test @returns {any[]} The errors of its groups. */
+const errorsAbove = ({ parent }) => (parent ? [...(parent.error ? [causeOf(parent.error)] : []), ...errorsAbove(parent)] : []);
 
 /** @param {any} prototype That of all tests, groups and hooks. */
 function install(prototype) {
@@ -42,24 +44,38 @@ function install(prototype) {
   /** @param {any} test @returns {boolean} */
   const isUnit = (test) => test.constructor.name === 'Test' && test.parent && isGroup(test.parent);
 
+  /** Runs the selected test as often as the driver asks. Its group never ends. @param {any} first @param {unknown[]} rest */
+  async function runSelected(first, rest) {
+    const { name, parent } = first;
+    // A proxy keeps the number of parameters, by which Node recognises a callback.
+    const fn = new Proxy(first.fn, {
+      apply(...call) {
+        suite.send('begin');
+        const result = Reflect.apply(...call);
+        return result instanceof Promise ? result.finally(() => suite.send('end')) : result;
+      },
+    });
+    process.prependListener('beforeExit', () => {
+      suite.send('verdict', { ending: 'Hung', error: 'it waits, although no timer or connection is left' });
+      process.exit();
+    });
+    for (let test = first; ; test = new first.constructor({ name, parent })) {
+      Object.assign(test, { fn, timeout: null, postRun() {} });
+      await run.apply(test, rest);
+      suite.report([...errorsAbove(test), ...errorsOf(test)], test.skipped || test.isTodo);
+      test.mock?.reset();
+      await suite.pause();
+    }
+  }
+
   /** @param {string} name @param {Function} body @param {unknown} options */
   prototype.createHook = function (name, body, options) {
     return createHook.call(this, name, !isGroup(this) || isWanted(this) ? body : () => {}, options);
   };
   /** @this {any} @param {...unknown} rest */
   prototype.run = function (...rest) {
-    if (isUnit(this) && listedName(this) === selected) {
-      const body = this.fn;
-      this.timeout = null;
-      // A proxy keeps the number of parameters, by which Node recognises a callback.
-      this.fn = new Proxy(body, {
-        apply(...call) {
-          suite.send('begin');
-          const result = Reflect.apply(...call);
-          return result instanceof Promise ? result.finally(() => suite.send('end')) : result;
-        },
-      });
-    } else if (isUnit(this)) {
+    if (isUnit(this) && listedName(this) === selected) return runSelected(this, rest);
+    if (isUnit(this)) {
       if (selected === undefined) {
         if (!this.skipped && !this.filtered) suite.send('test', { name: listedName(this), program: Number(program) });
         exitWhenIdle();
@@ -71,13 +87,9 @@ function install(prototype) {
   };
   /** @param {...unknown} rest */
   prototype.postRun = function (...rest) {
-    if (isUnit(this) && listedName(this) === selected) {
-      // Node cancels a test that waits although no timer or connection is left.
-      const cancelled = this.passed || this.error ? [] : [new Error('the test never ended')];
-      const ofGroups = [];
-      for (let group = this.parent; group; group = group.parent) if (group.error) ofGroups.push(causeOf(group.error));
-      suite.finish([...ofGroups, ...errorsOf(this), ...cancelled], this.skipped || this.isTodo);
-    }
+    if (this.hookType && this.error) suite.markUnclean();
+    // The test is cancelled without having run if a hook of its group fails.
+    if (isUnit(this) && listedName(this) === selected) suite.finish([...errorsAbove(this), ...errorsOf(this), new Error('the test never ran')]);
     return postRun.apply(this, rest);
   };
 }
@@ -96,6 +108,7 @@ if (selected === undefined) {
   exitWhenIdle();
   process.on('uncaughtExceptionMonitor', (error) => suite.listUnloaded(file, error, Number(program)));
 } else {
+  suite.watchUncaught();
   // The reporter's stream is meant for a parent, and binary.
   const write = process.stdout.write.bind(process.stdout);
   process.stdout.write = (data, /** @type {any[]} */ ...rest) => data[0] === 0xff || write(data, ...rest);

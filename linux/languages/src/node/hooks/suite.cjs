@@ -8,7 +8,16 @@ const { format, stripVTControlCharacters } = require('util');
 const gate = openSync(`${process.env.SEEDFAST_SUITE}/8`, 'r');
 const driver = openSync(`${process.env.SEEDFAST_SUITE}/9`, 'w');
 const directory = process.cwd();
-const TIMEOUT = /^(Error: )?(Exceeded timeout of|(test|hook) timed out (in|after)) /i;
+const { setTimeout } = globalThis;
+const { exit } = process;
+/** Vitest's own error for a timeout has no class. */
+const TIMEOUT = /^(Test|Hook) timed out in \d+ms\.\nIf this is a long-running/;
+const FRAME = /^ +at (?:async )?(?:(.*?) \()?(?:file:\/\/)?(.*):(\d+):\d+\)?$/gm;
+const SOCKET_CALLS = ['connect', 'getaddrinfo', 'read', 'write'];
+/** The number of times that the driver may have a test run. */
+const MAX_RUNS = 4;
+/** The current run of the test. `pause` has the seconds before the next one, once this one has its verdict. */
+let run = { pause: NaN, isClean: true, hasUncaught: false };
 
 /** Bounds a string, and replaces its lone surrogates. @param {string} text @returns {string} */
 const wellFormed = (text) => Buffer.from(text.slice(0, 4000)).toString();
@@ -49,13 +58,28 @@ function isWithin(name, group) {
   return name === group || name.startsWith(`${group} > `);
 }
 
-/** @returns {string} The test that a run selects. All runs share what precedes this call. */
-function select() {
-  send('ready');
-  const buffer = Buffer.alloc(1 << 20);
+/** @returns {any} The next line of the driver. */
+function receive() {
+  const buffer = Buffer.alloc(1 << 16);
   let length = 0;
   while (buffer[length - 1] !== 10) length += readSync(gate, buffer, length, buffer.length - length, null);
   return JSON.parse(buffer.toString('utf8', 0, length));
+}
+
+/** Notes uncaught errors. A listener would change what the process does after one. */
+function watchUncaught() {
+  const { emit } = process;
+  /** @type {any} */ (process).emit = (/** @type {any[]} */ ...event) => {
+    if (['uncaughtExceptionMonitor', 'unhandledRejection'].includes(event[0]) && !isAssertion(event[1])) run.hasUncaught = true;
+    return Reflect.apply(emit, process, event);
+  };
+}
+
+/** @returns {string} The test that a run selects. All runs share what precedes this call. */
+function select() {
+  watchUncaught();
+  send('ready');
+  return receive() ?? exit(0);
 }
 
 /** Logs at once what a runner would print after the verdict. @param {Console} console */
@@ -70,35 +94,80 @@ function describe(error) {
   return stripVTControlCharacters(`${error.name ?? 'Error'}${hasCode ? ` [${error.code}]` : ''}: ${error.message}`);
 }
 
-/** @param {any} error @param {Set<unknown>} [seen] */
-function logChain(error, seen = new Set()) {
-  if (error === undefined || error === null || seen.has(error)) return;
+/** @param {any} error @param {Set<unknown>} [seen] @returns {any[]} The error and its causes. */
+function chainOf(error, seen = new Set()) {
+  if (error === undefined || error === null || seen.has(error)) return [];
   seen.add(error);
-  for (const cause of [error.cause, error.errors].flat()) logChain(cause, seen);
-  log(describe(error));
+  return [error, ...[error.cause, error.errors].flat().flatMap((cause) => chainOf(cause, seen))];
+}
+
+/** @param {any} error */
+function logChain(error) {
+  for (const link of chainOf(error).reverse()) log(describe(link));
+}
+
+/** @param {any} error @returns {Array<[string, string, number]>} The function, the path and the line of each frame. */
+function framesOf(error) {
+  // A message may quote another stack.
+  const frames = String(error?.stack).replace(`: ${error?.message}`, '').matchAll(FRAME);
+  return Array.from(frames, ([, name, path, line]) => [name ?? '<anonymous>', path, Number(line)]);
 }
 
 /** @param {any} error @returns {string | undefined} Its innermost place in the project, as `PATH:LINE`. */
 function placeOf(error) {
-  const frames = String(error?.stack).matchAll(/^ +at (?:.*? \(|async )?(?:file:\/\/)?(\/.*:\d+):\d+\)?$/gm);
-  return Array.from(frames, (frame) => frame[1]).find((place) => !place.includes('/node_modules/'));
+  return framesOf(error).find(([, path]) => path.startsWith('/') && !path.includes('/node_modules/'))?.slice(1).join(':');
 }
 
-/** Reports the verdict, and never returns. @param {any[]} errors @param {boolean} [isSkipped] */
+/** @param {any} error @returns {boolean} */
+const isAssertion = (error) => Boolean(error?.matcherResult) || `${error?.name} ${error?.constructor?.name}`.includes('Assertion');
+/** @param {any} error @returns {boolean} */
+const isOfSocket = (error) => SOCKET_CALLS.includes(error.syscall) || error.code === 'ECONNRESET';
+/** @param {any} error @returns {string} Most errors differ only in their codes. */
+const classOf = (error) => [error.name, error.code].filter((part) => typeof part === 'string').join(' ');
+
+/** @param {any} error @returns {object} The verdict on a test that has failed with it. */
+function verdictOf(error) {
+  const chain = chainOf(error);
+  const isTimeout = error?.failureType === 'testTimeoutFailure' || TIMEOUT.test(error?.message);
+  const ending = isAssertion(error) ? 'Failed' : isTimeout ? 'TimedOut' : 'Raised';
+  return {
+    ending,
+    error: describe(error).split('\n').map((line) => line.trim()).filter(Boolean).slice(0, 3).join(' '),
+    line: placeOf(error),
+    origin: run.hasUncaught ? 'Uncaught' : ending === 'Raised' && chain.some(isOfSocket) ? 'Network' : 'Code',
+    chain: chain.map((link) => [classOf(link), framesOf(link)]),
+  };
+}
+
+/** Sends the first verdict of a run. It returns only if the test is to run again. @param {any[]} errors @param {boolean} [isSkipped] */
+function report(errors, isSkipped = false) {
+  if (!Number.isNaN(run.pause)) return;
+  new Set(errors).forEach(logChain);
+  send('verdict', errors.length && !isSkipped ? verdictOf(errors[0]) : { ending: isSkipped ? 'Skipped' : 'Passed' });
+  run.pause = receive();
+}
+
+/** Notes that a fixture has failed, or was not torn down. */
+function markUnclean() {
+  run.isClean = false;
+}
+
+/** @returns {Promise<void> | undefined} The wait for the next run of the test, if the current one has its verdict. */
+function pause() {
+  const seconds = run.pause;
+  if (Number.isNaN(seconds)) return undefined;
+  send('pause', run.isClean);
+  run = { pause: NaN, isClean: true, hasUncaught: false };
+  return new Promise((resolve) => setTimeout(resolve, seconds * 1000));
+}
+
+/** Reports a failure after which the runner cannot continue, and never returns. @param {any[]} errors @param {boolean} [isSkipped] */
 function finish(errors, isSkipped = false) {
-  /** @type {{ending: string, error?: string, line?: string}} */
-  const verdict = { ending: isSkipped ? 'Skipped' : 'Passed' };
-  if (errors.length && !isSkipped) {
-    const [error] = errors;
-    const seen = new Set();
-    errors.forEach((one) => logChain(one, seen));
-    verdict.error = describe(error).split('\n').map((line) => line.trim()).filter(Boolean).slice(0, 3).join(' ');
-    const isAssertion = error?.matcherResult || /^\w*Assertion|^Error: expect[.(]/.test(verdict.error);
-    verdict.ending = isAssertion ? 'Failed' : TIMEOUT.test(verdict.error) ? 'TimedOut' : 'Raised';
-    verdict.line = placeOf(error);
+  for (;;) {
+    report(errors, isSkipped);
+    markUnclean();
+    void pause();
   }
-  send('verdict', verdict);
-  for (;;) readSync(gate, Buffer.alloc(1));
 }
 
 /** Lists a file that cannot be loaded. @param {string} file @param {any} error @param {number} [program] */
@@ -107,4 +176,7 @@ function listUnloaded(file, error, program) {
   send('test', { name: nameOf(file), program, is_unloaded: true });
 }
 
-module.exports = { capture, find, finish, isWithin, listUnloaded, log, logChain, nameOf, numbering, placeOf, select, send };
+module.exports = {
+  MAX_RUNS, capture, find, finish, isWithin, listUnloaded, log, logChain, markUnclean, nameOf, numbering, pause, placeOf, report,
+  select, send, watchUncaught,
+};

@@ -18,22 +18,28 @@ function observe(test) {
   test.on('test', observe);
   test.on('result', (/** @type {any} */ result) => {
     if (typeof result === 'string') suite.log(result);
-    else if (!result.ok && !result.todo && !result.skip) suite.finish([errorOf(result)]);
+    else if (!result.ok && !result.todo && !result.skip) suite.report([errorOf(result)]);
   });
 }
 
 /** Lists the tests, and runs the selected one. @param {Array<[string, any]>} tests */
-function runOne(tests) {
+async function runOne(tests) {
   tests.forEach(([name]) => suite.send('test', { name }));
-  const test = suite.find(tests, suite.select());
-  observe(test);
+  const first = suite.find(tests, suite.select());
   // The output is often piped into a formatter.
   suite.capture(console);
-  // tape checks the planned number of assertions after this event.
-  test.on('end', () => Promise.resolve([]).then(suite.finish));
   process.on('uncaughtExceptionMonitor', (error) => process.listenerCount('uncaughtException') || suite.finish([error]));
-  suite.send('begin');
-  Object.getPrototypeOf(test).run.call(test);
+  const prototype = Object.getPrototypeOf(first);
+  for (let test = first; ; test = new prototype.constructor(first.name, {}, first._cb)) {
+    observe(test);
+    // tape checks the planned number of assertions after this event.
+    const ended = new Promise((resolve) => test.on('end', resolve));
+    suite.send('begin');
+    prototype.run.call(test);
+    await ended;
+    suite.report([]);
+    await suite.pause();
+  }
 }
 
 /** @param {any} Results The class of tape's queue of tests. @param {() => void} onStart */
@@ -51,7 +57,7 @@ module.exports = ({ prototype }, onStart) => {
     test.run = () => {
       prototype.push = push;
       onStart();
-      runOne(tests.filter(([, one]) => !this._only || [one, one.name].includes(this._only)));
+      void runOne(tests.filter(([, one]) => !this._only || [one, one.name].includes(this._only)));
     };
   };
 };

@@ -27,5 +27,5 @@ module.exports = async (main) => {
     await vitest.pool?.close();
     vitest.pool = undefined;
   }
-  process.exit(1);
+  process.exit(0);
 };

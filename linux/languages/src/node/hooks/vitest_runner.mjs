@@ -57,8 +57,9 @@ export default class extends Runner {
       }
       if (errors.length) suite.finish(errors);
       const test = suite.find(tests, selected);
-      Object.assign(test, { retry: 0, repeats: 0 });
+      Object.assign(test, { retry: 0, repeats: 0, concurrent: false });
       for (let task = test; task !== file; task = task.suite ?? file) (task.suite ?? file).tasks = [task];
+      (test.suite ?? file).tasks = Array(suite.MAX_RUNS).fill(test);
       files.push(file);
     }
     return super.onBeforeRunFiles?.(files);
@@ -75,8 +76,15 @@ export default class extends Runner {
   }
 
   /** @param {any} test */
-  onAfterRunTask(test) {
-    suite.finish([...(test.result.errors ?? []), ...uncaught], test.result.state === 'skip');
+  async onAfterRunTask(test) {
+    const errors = test.result.errors ?? [];
+    // The body has at most one error, unless its assertions are soft.
+    if (errors.length > 1) suite.markUnclean();
+    suite.report([...errors, ...uncaught.splice(0)], test.result.state === 'skip');
+    await super.onAfterRunTask?.(test);
+    // Vitest does not run a test that has failed.
+    test.result = { state: 'pass' };
+    await suite.pause();
   }
 
   /** Runs only if a `beforeAll` has failed, or the test has skipped itself. @param {any} group */

@@ -4,19 +4,20 @@ from __future__ import annotations
 
 import contextlib
 import sys
-import threading
-import traceback
 from collections import Counter
 from collections.abc import Generator
 from typing import Any
 
 import pytest
-from seedfast_suite import finish, log, mark, select
+from seedfast_suite import log, mark, pause, report, select
 
 # Fixtures of plugins, and those of their servers, which they request only while a test is set up.
 SERVER_FIXTURES = {"postgresql": "postgresql_proc", "redisdb": "redis_proc"}
 
 unloaded: dict[str, str] = {}
+# The phases of the current run that have failed.
+failed_phases: set[str] = set()
+is_in_call = False
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -80,15 +81,25 @@ def pytest_runtestloop(session: pytest.Session) -> None:
     set_up_shared_fixtures(session)
     name = select([*items, *unloaded])
     if name not in items:
-        finish("Raised", RuntimeError(f"cannot be collected: {unloaded[name]}"))
+        report("Raised", RuntimeError(f"cannot be collected: {unloaded[name]}"))
     item: Any = items[name]
     # Formatting a traceback costs more than most tests.
     item.repr_failure = item._repr_failure_py = lambda *_, **__: ""
     # With a next test, the fixtures of wider scopes are not torn down.
-    others = [other for other in session.items if other is not item]
-    following = max(others, key=lambda other: other.parent is item.parent, default=None)
-    item.ihook.pytest_runtest_protocol(item=item, nextitem=following)
-    finish("Skipped")
+    siblings = (other for other in session.items if other is not item and other.parent is item.parent)
+    following = next(siblings, item.parent)
+    while True:
+        item.ihook.pytest_runtest_protocol(item=item, nextitem=following)
+        report("Skipped")
+        is_clean = failed_phases <= {"call"}
+        if not is_clean:
+            # The fixtures of its class and its module may be broken too.
+            with contextlib.suppress(Exception):
+                session._setupstate.teardown_exact(session)  # type: ignore[arg-type]
+        failed_phases.clear()
+        item._report_sections.clear()
+        vars(sys).update(last_exc=None, last_value=None, last_traceback=None)
+        pause(is_clean)
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -104,39 +115,28 @@ def pytest_fixture_setup(fixturedef: Any) -> Generator[None, Any, None]:
     client.__init__ = original
 
 
-def errors_of_threads() -> list[str]:
-    """Returns a list that receives the errors with which threads end. pytest keeps them for its summary."""
-    errors: list[str] = []
-    collect = getattr(threading, "excepthook", print)
-
-    def report(error: threading.ExceptHookArgs) -> None:
-        errors.append("".join(traceback.format_exception(error.exc_type, error.exc_value, None)))
-        collect(error)
-
-    threading.excepthook = report
-    return errors
-
-
 @pytest.hookimpl(hookwrapper=True, trylast=True)
 def pytest_runtest_call() -> Generator[None, Any, None]:
-    errors = errors_of_threads()
+    global is_in_call
     mark("begin")
+    is_in_call = True
     yield
+    is_in_call = False
     mark("end")
-    # They are logged only now, so that a dead thread for which the test waits for ever is still a finding.
-    for error in errors:
-        log(error)
 
 
 @pytest.hookimpl(hookwrapper=True, tryfirst=True)
 def pytest_runtest_makereport(call: pytest.CallInfo[None]) -> Generator[None, Any, None]:
-    report = (yield).get_result()
-    if report.skipped:
-        finish("Skipped")
-    if report.failed or report.when == "teardown":
-        for _, text in report.sections:
+    result = (yield).get_result()
+    # The results within the call are those of subtests.
+    if result.skipped and not is_in_call:
+        report("Skipped")
+    if result.failed or result.when == "teardown":
+        for _, text in result.sections:
             log(text)
-        if report.passed:
-            finish("Passed")
-        error = call.excinfo.value if call.excinfo else AssertionError(report.longreprtext)
-        finish("Failed" if isinstance(error, (AssertionError, pytest.fail.Exception)) else "Raised", error)
+    if result.failed:
+        failed_phases.add(result.when)
+        error = call.excinfo.value if call.excinfo else AssertionError(result.longreprtext)
+        report("Failed" if isinstance(error, (AssertionError, pytest.fail.Exception)) else "Raised", error)
+    elif result.when == "teardown":
+        report("Passed")

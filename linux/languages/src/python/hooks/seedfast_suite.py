@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import copy
+import errno
 import gc
 import json
 import linecache
+import opcode
 import os
+import socket
 import sys
 import traceback
 import unittest
@@ -17,10 +21,14 @@ from typing import Any
 HOOKS = os.path.dirname(__file__)
 LIBRARY = os.path.dirname(os.__file__)
 LONGEST_ERROR = 4000
+MAX_FRAMES = 200
+MAX_CAUSES = 10
 RUNNER = getpid()
 GATE = os.open(os.environ["SEEDFAST_SUITE"] + "/8", os.O_RDONLY)
 DRIVER = os.open(os.environ["SEEDFAST_SUITE"] + "/9", os.O_WRONLY)
 encode = json.JSONEncoder(ensure_ascii=False).encode
+# The seconds before the next run of the test, once this one has its verdict.
+next_pause: float | None = None
 
 
 def log(text: str) -> None:
@@ -33,6 +41,13 @@ def log(text: str) -> None:
 
 def send(word: str, value: Any = None) -> None:
     log(f"[suite] {word} {encode(value)}")
+
+
+def receive() -> Any:
+    line = b""
+    while not line.endswith(b"\n"):
+        line += read(GATE, 4096)
+    return json.loads(line)
 
 
 def mark(word: str) -> None:
@@ -78,15 +93,19 @@ def select(names: Iterable[str]) -> str:
     gc.collect()
     gc.freeze()
     send("ready")
-    line = b""
-    while not line.endswith(b"\n"):
-        line += read(GATE, 4096)
-    return by_listed_name[json.loads(line)]
+    selected = receive()
+    if selected is None:
+        os._exit(0)
+    return by_listed_name[selected]
+
+
+def class_of(error: BaseException) -> str:
+    kind = type(error)
+    return kind.__name__ if kind.__module__ == "builtins" else f"{kind.__module__}.{kind.__name__}"
 
 
 def describe(error: BaseException) -> str:
-    kind = type(error)
-    name = kind.__name__ if kind.__module__ == "builtins" else f"{kind.__module__}.{kind.__name__}"
+    name = class_of(error)
     try:
         return f"{name}: {error}" if str(error) else name
     except Exception:  # noqa: BLE001 (a test defines `__str__`)
@@ -106,37 +125,112 @@ def is_own(path: str) -> bool:
     return not path.startswith((LIBRARY, "<")) and "-packages/" not in path
 
 
-def finish(ending: str, error: BaseException | None = None) -> None:
-    """Reports the verdict, and never returns."""
-    verdict = {"ending": ending}
-    if error is not None:
-        log_chain(error, set())
-        verdict["error"] = describe(error)[:LONGEST_ERROR]
-        for frame, line in traceback.walk_tb(error.__traceback__):
-            path = frame.f_code.co_filename
-            if is_own(path):
-                verdict.update(line=f"{path}:{line}", statement=linecache.getline(path, line))
+def frames_of(error: BaseException) -> list[tuple[str, str, int]]:
+    """Returns the function, the path and the line of each frame, the innermost first."""
+    frames = [(frame.f_code, line) for frame, line in traceback.walk_tb(error.__traceback__)]
+    return [(code.co_name, code.co_filename, line or 0) for code, line in frames[::-1][:MAX_FRAMES]]
+
+
+def chain_of(error: BaseException) -> list[BaseException]:
+    """Returns an error and its causes. What the project raises in a handler has none, unless it says `from`."""
+    chain = [error]
+    for link in chain:
+        is_of_library = not any(is_own(path) for _, path, _ in frames_of(link)[:1])
+        keeps_context = is_of_library and not isinstance(link, AssertionError)
+        members = getattr(link, "exceptions", ())
+        cause = link.__cause__ or (link.__context__ if keeps_context else None)
+        causes = [cause, *(members if isinstance(members, tuple) else ())]
+        chain += [one for one in causes if isinstance(one, BaseException)][: MAX_CAUSES - len(chain)]
+    return chain
+
+
+def is_of_socket(error: BaseException) -> bool:
+    if isinstance(error, (ConnectionError, socket.gaierror)):
+        return True
+    if not isinstance(error, OSError):
+        return False
+    if error.errno in (errno.EHOSTUNREACH, errno.ENETUNREACH, errno.ETIMEDOUT):
+        return True
+    last = error.__traceback__
+    while last and last.tb_next:
+        last = last.tb_next
+    # A deadline of the test has the class of a socket's timeout, but comes from a statement `raise`.
+    is_raised = not last or opcode.opname[last.tb_frame.f_code.co_code[last.tb_lasti]] == "RAISE_VARARGS"
+    return isinstance(error, socket.timeout) and not is_raised
+
+
+def holds_server_error(error: BaseException) -> bool:
+    """Whether the test has a response with a status 5xx. The test clients of frameworks use no socket."""
+    for frame, _ in traceback.walk_tb(error.__traceback__):
+        for value in list(frame.f_locals.values()):
+            # The attributes of other objects may run queries.
+            status = getattr(value, "status_code", 0) if "Response" in type(value).__name__ else 0
+            if isinstance(status, int) and status >= 500:
+                return True
+    return False
+
+
+def report(ending: str, error: BaseException | None = None) -> None:
+    """Sends the first verdict of a run. It returns only if the test is to run again."""
+    global next_pause
     if getpid() != RUNNER:
         os._exit(1)
+    if next_pause is not None:
+        return
+    verdict: dict[str, Any] = {"ending": ending}
+    if error is not None:
+        log_chain(error, set())
+        chain = chain_of(error)
+        verdict["error"] = describe(error)[:LONGEST_ERROR]
+        verdict["chain"] = [(class_of(link), frames_of(link)) for link in chain]
+        if ending == "Raised" and any(map(is_of_socket, chain)):
+            verdict["origin"] = "Network"
+        else:
+            verdict["origin"] = "ServerError" if holds_server_error(error) else "Code"
+        for _, path, line in reversed(frames_of(error)):
+            if is_own(path):
+                verdict.update(line=f"{path}:{line}", statement=linecache.getline(path, line))
     send("verdict", verdict)
-    while True:
-        read(GATE, 1)
+    next_pause = receive()
+
+
+def pause(is_clean: bool) -> None:
+    """Waits for the next run of the test. `is_clean` is false if a fixture of the last one has failed."""
+    global next_pause
+    # The frames of an error keep connections and locks, which a program would have released.
+    gc.collect()
+    send("pause", is_clean)
+    sleep(next_pause or 0)
+    next_pause = None
 
 
 class FirstVerdict(unittest.TestResult):
-    """Ends the run at the first result, before the fixtures of its class and module are torn down."""
+    """Reports the first result at once, because the fixtures may hang after it."""
 
-    def addSuccess(self, test: unittest.TestCase) -> None:
-        finish("Passed")
+    # A suite tears down the fixtures of classes and modules only if it is the outermost one.
+    _testRunEntered = True
+    is_clean = True
 
     def addError(self, test: unittest.TestCase, err: Any) -> None:
-        finish("Failed" if isinstance(err[1], AssertionError) else "Raised", err[1])
+        functions = [function for function, _, _ in frames_of(err[1])]
+        self.is_clean &= getattr(test, "_testMethodName", None) in functions
+        self.addSubTest(test, test, err)
 
     addFailure = addError
 
-    def addSubTest(self, test: unittest.TestCase, subtest: unittest.TestCase, error: Any) -> None:
-        if error:
-            self.addError(test, error)
+    def addSubTest(self, test: unittest.TestCase, subtest: unittest.TestCase, err: Any) -> None:
+        if err:
+            report("Failed" if isinstance(err[1], AssertionError) else "Raised", err[1])
+
+    def addSkip(self, test: unittest.TestCase, *_: Any) -> None:  # type: ignore[override]
+        # A subtest has the test that it is part of.
+        if not isinstance(getattr(test, "test_case", None), unittest.TestCase):
+            report("Skipped")
+
+    addExpectedFailure = addUnexpectedSuccess = addSkip  # type: ignore[assignment]
+
+    def addSuccess(self, test: unittest.TestCase) -> None:
+        report("Passed")
 
 
 def cases(suite: Any) -> Iterator[unittest.TestCase]:
@@ -153,5 +247,15 @@ def run_unittest(suite: unittest.BaseTestSuite, *arguments: Any) -> Any:
     if "seedfast_pytest" in sys.modules or all(name.startswith("unittest.loader.") for name in tests):
         # If nothing could be loaded, the runner prints why.
         return suite(*arguments)
-    unittest.TestSuite([tests[select(tests)]]).run(FirstVerdict())
-    finish("Skipped")
+    test = tests[select(tests)]
+    result = FirstVerdict()
+    while True:
+        unittest.TestSuite([copy.copy(test)]).run(result)
+        report("Passed")
+        is_clean = result.is_clean
+        if not is_clean:
+            # The fixtures of its class and its module may be broken too.
+            result._testRunEntered = False
+            unittest.TestSuite().run(result)
+            result = FirstVerdict()
+        pause(is_clean)

@@ -5,7 +5,7 @@ use crate::kernel::ProgramRole;
 use crate::kernel::progress::TestKind;
 use crate::platform::{in_kernel, leave_nodes};
 use seedfast_harness::__private::{add_final_failures, history_failures};
-use seedfast_sim::__private::{FailureClass, FailureRecord, NOTICE};
+use seedfast_sim::__private::{FailureClass, FailureRecord, KernelNotice, NOTICE};
 use seedfast_sim::{Progress, Seen, Violation};
 use std::time::Duration;
 
@@ -35,6 +35,15 @@ impl ProgramScene {
 
     pub(super) fn judge_line(&mut self, seen: Seen<'_>) -> Vec<FailureRecord> {
         let mut failures = self.watch.line(seen, &self.kernels[usize::from(seen.node.0)]);
+        if self.drivers.suites.iter().any(|suite| suite.is_running())
+            && self.kernel(seen.node).borrow().role() == ProgramRole::Server
+            && matches!(
+                KernelNotice::decode(&String::from_utf8_lossy(seen.bytes)),
+                Some(KernelNotice::Exited(_))
+            )
+        {
+            self.progress.activity.borrow_mut().exits.push(seen.node.0);
+        }
         // A driver ends its turn with a notice, so the lines of the test are in the trace by then.
         if let Some(suite) = self.drivers.suites.iter().find(|suite| suite.node == seen.node.0)
             && seen.bytes.starts_with(NOTICE.as_bytes())

@@ -1,0 +1,292 @@
+//! The conditions of the [decision table](super::judge), and the further runs that they compare.
+
+use super::call_site::{RequestSender, is_test_frame, package};
+use super::survey::BaselineRun;
+use super::symptoms::{RunSymptoms, are_alike, library_error};
+use super::traffic::SeenRequest;
+use super::{RequestSchedule, RequestSpace};
+use crate::base::user_error::UserError;
+use crate::run::execute::execute;
+use crate::run::trial::Trial;
+use crate::wire::WireProtocol;
+use crate::wire::shape::DataAccess;
+use seedfast_sim::__private::RequestFault::{
+    self, CallerKilled, HeldReply, LostReply, LostRequest, ServerKilled,
+};
+use seedfast_sim::__private::{ErrorOrigin, RepeatMode, TEST_REPEATS, TestEnding};
+use seedfast_sim::explanation::SourceFrame;
+use seedfast_sim::{Nanos, NoTrace, Outcome, World};
+use std::ops::Range;
+use std::sync::Arc;
+
+/// The pauses after a reset that may be a backoff. After a longer one, the caller has more likely given up.
+const BACKOFFS: Range<Nanos> = 5_000_000..30_000_000_000;
+
+/// Makes runs for one worker.
+pub(super) struct ControlRunner<'a> {
+    pub(super) space: &'a RequestSpace,
+    pub(super) world: &'a mut World,
+    pub(super) before_run: &'a dyn Fn(),
+}
+
+impl ControlRunner<'_> {
+    pub(super) fn execute(&mut self, trial: &Trial) -> Result<Outcome, UserError> {
+        (self.before_run)();
+        execute(self.world, self.space.scenario, trial.seed, &trial.plan, &mut NoTrace)
+    }
+
+    pub(super) fn symptoms(&mut self, schedule: RequestSchedule) -> Result<Arc<RunSymptoms>, UserError> {
+        let space = self.space;
+        space.symptoms.get(schedule, || {
+            let outcome = self.execute(&space.trial_of(schedule))?;
+            Ok(Arc::new(RunSymptoms::of(&space.baselines[schedule.baseline], schedule.request, &outcome)))
+        })
+    }
+}
+
+/// One run that is being judged.
+pub(super) struct RunComparison<'a> {
+    pub(super) runner: ControlRunner<'a>,
+    pub(super) schedule: RequestSchedule,
+    pub(super) run: Arc<RunSymptoms>,
+}
+
+impl<'a> RunComparison<'a> {
+    pub(super) fn baseline(&self) -> &'a BaselineRun {
+        &self.runner.space.baselines[self.schedule.baseline]
+    }
+
+    pub(super) fn request(&self) -> &'a SeenRequest {
+        &self.baseline().requests[self.schedule.request]
+    }
+
+    /// Returns what the same test does after another fault, or one at another request.
+    pub(super) fn control(
+        &mut self,
+        request: usize,
+        fault: RequestFault,
+    ) -> Result<Arc<RunSymptoms>, UserError> {
+        self.runner.symptoms(RequestSchedule { request, fault, ..self.schedule })
+    }
+
+    /// Returns the stack that writes at this offset of a request's connection. It is empty if it is unknown.
+    fn stack_at(&self, request: usize, offset: u64) -> Vec<SourceFrame> {
+        let space = self.runner.space;
+        let schedule = RequestSchedule { request, fault: LostRequest, ..self.schedule };
+        let mut deviation = space.deviation(schedule);
+        deviation.place.request = offset;
+        deviation.place.reply = 0;
+        let found = space.stacks.get((schedule.baseline, deviation.place), || {
+            (self.runner.before_run)();
+            let Trial { seed, plan } = space.trial_with(schedule, deviation);
+            let frames =
+                space.scenario.executor().and_then(|executor| executor.locate_request(seed, &plan).ok());
+            Ok(frames.unwrap_or_default())
+        });
+        found.unwrap_or_default()
+    }
+
+    fn stack(&self) -> Vec<SourceFrame> {
+        self.stack_at(self.schedule.request, self.request().place.request)
+    }
+
+    pub(super) fn sender(&self, request: usize) -> RequestSender {
+        RequestSender::of(&self.stack_at(request, self.baseline().requests[request].place.request))
+    }
+
+    /// Whether the test has called the driver of a database itself, so that no code of the project takes part.
+    pub(super) fn is_sent_by_test(&self) -> bool {
+        self.request().protocol == WireProtocol::Database && self.sender(self.schedule.request).is_direct
+    }
+
+    pub(super) fn is_client_of_test(&self) -> bool {
+        let SeenRequest { place, protocol, .. } = self.request();
+        let sender = self.sender(self.schedule.request);
+        // A client such as supertest calls an app in the test's own node, and leaves no frame of the test.
+        let calls_own_app =
+            [place.caller, place.server] == [self.run.test.node; 2] && *protocol == WireProtocol::Http;
+        sender.is_in_tests || (sender.line.is_empty() && calls_own_app)
+    }
+
+    /// Whether the test has failed in the statement that has sent the request. `None` if the stacks do not show that.
+    fn fails_in_call(&self) -> Option<bool> {
+        let failed = self.run.test.exception.frames.iter().rfind(|frame| frame.is_own)?;
+        let stack = self.stack();
+        let sent = stack.iter().rfind(|frame| frame.is_own && frame.function == failed.function)?;
+        // Leaving a block adds a second frame of its function to an error.
+        Some(self.run.test.exception.frames.iter().any(|frame| frame.place == sent.place))
+    }
+
+    /// Whether the error has come out of the call that met the fault, or a service has answered with a server error.
+    pub(super) fn is_reported(&self) -> bool {
+        let test = &self.run.test;
+        match (test.origin, self.run.answer) {
+            _ if self.run.lacks_tests => return false,
+            (ErrorOrigin::Uncaught, _) => return false,
+            (ErrorOrigin::Network | ErrorOrigin::ServerError, _) => return true,
+            (_, Some(answer)) if answer.is_error || answer.status.is_some() => return answer.is_error,
+            _ => {}
+        }
+        let Some(frames) = library_error(test) else {
+            // A project that reads the socket itself has to raise an error of its own at the end of the stream.
+            return self.schedule.fault == ServerKilled
+                && test.ending == TestEnding::Raised
+                && test
+                    .exception
+                    .own_frame()
+                    .zip(self.stack().first())
+                    .is_some_and(|(raised, sent)| raised.function == sent.function);
+        };
+        if self.request().place.caller != test.node || !frames.iter().any(|frame| frame.is_own) {
+            return true;
+        }
+        // An error of another library, such as a parser that was given `None`, follows the return of the call.
+        let stack = self.stack();
+        let drivers: Vec<_> = stack.iter().take_while(|frame| !frame.is_own).map(package).collect();
+        !stack.iter().any(|frame| frame.is_own)
+            || frames.iter().take_while(|frame| !frame.is_own).any(|frame| drivers.contains(&package(frame)))
+            || frames.iter().find(|frame| frame.is_own).map(|frame| &frame.place)
+                == stack.get(drivers.len()).map(|frame| &frame.place)
+    }
+
+    pub(super) fn ignores_status(&self) -> bool {
+        self.run.answer.is_some_and(|answer| answer.is_error && !answer.is_last)
+    }
+
+    /// Whether the twin passes or fails elsewhere.
+    pub(super) fn differs_from_twin(&mut self) -> Result<bool, UserError> {
+        if !self.request().has_reply {
+            return Ok(false);
+        }
+        let twin = self.control(self.schedule.request, self.schedule.fault.twin())?;
+        Ok(match twin.test.ending {
+            _ if twin.injected.is_none() => false,
+            TestEnding::Passed => true,
+            // An opaque runner may name a later failure, and a driver has several errors for one broken connection.
+            TestEnding::Failed | TestEnding::Raised => {
+                self.run.lacks_tests && !twin.lacks_tests
+                    || !(are_alike(&self.run.test, &twin.test) || self.run.is_opaque() || self.is_reported())
+            }
+            _ => false,
+        })
+    }
+
+    pub(super) fn has_wrong_result(&mut self) -> Result<bool, UserError> {
+        let test = &self.run.test;
+        if !matches!(test.ending, TestEnding::Failed | TestEnding::Raised) || self.run.has_waited {
+            return Ok(false);
+        }
+        let is_of_network = test.origin == ErrorOrigin::Network;
+        let has_status = self.run.answer.is_some_and(|answer| answer.is_error);
+        if !self.differs_from_twin()? {
+            // Code that retries claims to have recovered. It may have repeated other requests too, in both twins.
+            let is_reset = matches!(self.schedule.fault, LostRequest | LostReply);
+            return Ok(is_reset && self.run.is_retried && !self.is_reported());
+        }
+        // It is right to report a broken connection, and any error if the request has had no effect.
+        let is_right = match self.fails_in_call() {
+            Some(true) | None if is_of_network => true,
+            Some(true) => self.schedule.fault == LostRequest && self.is_reported(),
+            _ => has_status && (self.schedule.fault == LostRequest || self.ignores_status()),
+        };
+        Ok(!is_right)
+    }
+
+    pub(super) fn repeats_own_write(&self) -> bool {
+        self.schedule.fault == LostReply
+            && self.run.is_retried
+            && self.request().shape.access == DataAccess::Cumulative
+            && !self.request().traits.is_in_transaction
+            && !self.is_sent_by_test()
+    }
+
+    /// Whether the test fails alike without a reset, if the reply is only as late as the caller's backoff.
+    pub(super) fn fails_when_slow(&mut self) -> Result<bool, UserError> {
+        let pause = self.run.pause;
+        if matches!(self.schedule.fault, HeldReply(_))
+            || !self.request().has_reply
+            || !BACKOFFS.contains(&pause)
+        {
+            return Ok(false);
+        }
+        let slow = self.control(self.schedule.request, HeldReply(pause))?;
+        // A caller that times out has lost the reply in the control too.
+        let arrival = slow.injected.unwrap_or_default() + pause;
+        let has_given_up = slow.closed.is_some_and(|closed| closed < arrival.min(slow.test.time.end));
+        Ok(are_alike(&self.run.test, &slow.test) && !has_given_up && !slow.is_retried)
+    }
+
+    /// Whether the test fails on what survived, although it passes as often and as late without the fault.
+    pub(super) fn fails_again(&mut self) -> Result<bool, UserError> {
+        if self.run.relapse.is_none() {
+            return Ok(false);
+        }
+        let space = self.runner.space;
+        let mut plan = self.baseline().plan.clone();
+        plan.workload.insert(TEST_REPEATS.to_owned(), RepeatMode::Always as u64);
+        space.repeatable.get(self.schedule.baseline, || {
+            Ok(self.runner.execute(&Trial { seed: space.seed, plan })?.activity.has_passed_again())
+        })
+    }
+
+    /// Whether the repeat may fail for what the test, and not the project, has left behind.
+    pub(super) fn may_be_leftover(&mut self) -> Result<bool, UserError> {
+        let run = self.run.clone();
+        let Some((repeat, is_answered)) = &run.relapse else { return Ok(false) };
+        if repeat.has_failed_fixture || repeat.last.ending == TestEnding::Busy || self.is_sent_by_test() {
+            return Ok(true);
+        }
+        if !is_answered {
+            // No data is involved. But a test may keep a connection, a port or a mock, wherever it is interrupted.
+            let own = self.request().place;
+            let frames = library_error(&repeat.last).filter(|_| own.caller == run.test.node);
+            let Some(frames) = frames else { return Ok(false) };
+            let is_of_project =
+                |frames: &[SourceFrame]| frames.iter().any(|frame| frame.is_own && !is_test_frame(frame));
+            let last = self
+                .baseline()
+                .requests
+                .iter()
+                .rposition(|other| (other.place.caller, other.place.stream) == (own.caller, own.stream));
+            return Ok(!(is_of_project(frames) && is_of_project(&self.stack_at(self.schedule.request, 0)))
+                && self.control(last.unwrap_or_default(), LostRequest)?.relapse.is_some());
+        }
+        // A killed program may have had the data of the fixtures only in its memory.
+        if matches!(self.schedule.fault, ServerKilled | CallerKilled) {
+            return Ok(true);
+        }
+        if run.test.ending == TestEnding::Passed {
+            return Ok(run.answer.is_some_and(|answer| answer.is_error));
+        }
+        // A failure skips the rest of a test, which may be its cleanup. It then also fails again if the call that met
+        // the fault has none of its effects, or all of them.
+        let requests = &self.baseline().requests;
+        let writes = |some: &[SeenRequest]| some.iter().any(|one| one.shape.access >= DataAccess::Write);
+        let first = self.end_of_call((0..self.schedule.request).rev())?;
+        if writes(&requests[..first]) && self.control(first, LostRequest)?.relapse.is_some() {
+            return Ok(true);
+        }
+        let last = self.end_of_call(self.schedule.request + 1..requests.len())?;
+        Ok(writes(&requests[last + 1..]) && self.control(last, LostReply)?.relapse.is_some())
+    }
+
+    /// Returns the farthest of these neighbours whose loss ends the test in the same statement.
+    fn end_of_call(&mut self, neighbours: impl Iterator<Item = usize>) -> Result<usize, UserError> {
+        let statement = |run: &RunSymptoms| {
+            let outermost = run.test.exception.frames.iter().rfind(|frame| frame.is_own);
+            outermost.map_or(&run.test.line, |frame| &frame.place).clone()
+        };
+        let own = statement(&self.run);
+        let mut end = self.schedule.request;
+        for request in neighbours {
+            let other = self.control(request, LostRequest)?;
+            if other.test.ending.is_failure() {
+                if statement(&other) != own {
+                    break;
+                }
+                end = request;
+            }
+        }
+        Ok(end)
+    }
+}

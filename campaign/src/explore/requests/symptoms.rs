@@ -1,0 +1,161 @@
+//! Reduces one run to the facts that the [judge](super::judge) compares. None of them is a message.
+
+use super::call_site::is_test_frame;
+use super::survey::BaselineRun;
+use super::traffic::{self, SeenRequest};
+use crate::wire::WireProtocol;
+use crate::wire::shape::DataAccess;
+use seedfast_sim::__private::{
+    Conversation, ErrorOrigin, FAULT_AT_REQUEST, FailureRecord, NO_RECOVERY, NO_TIMEOUT, RequestPlace,
+    RunActivity, SERVER_EXIT, TestEnding, TestExecution, TestRepeat,
+};
+use seedfast_sim::explanation::SourceFrame;
+use seedfast_sim::{Nanos, Outcome};
+
+/// What one run shows by itself.
+pub(super) struct RunSymptoms {
+    pub(super) injected: Option<Nanos>,
+    /// The first test that has failed, or else any.
+    pub(super) test: TestExecution,
+    /// Whether a report of several tests lacks some.
+    pub(super) lacks_tests: bool,
+    pub(super) breaks_cluster: bool,
+    pub(super) has_exit: bool,
+    /// Whether the caller has waited for a held reply until it came.
+    pub(super) has_waited: bool,
+    pub(super) answer: Option<ServiceAnswer>,
+    /// Whether the request was sent once more than without the fault, and not refused.
+    pub(super) is_retried: bool,
+    /// The last repeat of the test, if that has failed, and whether the server has replied in it.
+    pub(super) relapse: Option<(TestRepeat, bool)>,
+    /// The time from the fault to the caller's next connection to that server, or else to the end of the test.
+    pub(super) pause: Nanos,
+    /// When the caller has closed the connection with the fault.
+    pub(super) closed: Option<Nanos>,
+}
+
+/// What became of the HTTP request of the test, during which a service has met the fault.
+#[derive(Clone, Copy)]
+pub(super) struct ServiceAnswer {
+    pub(super) status: Option<u16>,
+    /// Whether it is a server error that was not retried.
+    pub(super) is_error: bool,
+    pub(super) is_last: bool,
+}
+
+pub(super) fn is_of_test(failure: &FailureRecord) -> bool {
+    [FAULT_AT_REQUEST, NO_RECOVERY, NO_TIMEOUT, SERVER_EXIT].contains(&failure.identity.rule.as_str())
+}
+
+/// Whether two tests have failed with the same class of error at the same place.
+pub(super) fn are_alike(one: &TestExecution, other: &TestExecution) -> bool {
+    (&one.test, &one.line, &one.exception.class) == (&other.test, &other.line, &other.exception.class)
+        && one.ending.is_failure() == other.ending.is_failure()
+}
+
+/// Returns the frames of the error of a test, or of a cause of it, that a library has raised.
+pub(super) fn library_error(test: &TestExecution) -> Option<&[SourceFrame]> {
+    let chain = [&test.exception].into_iter().chain(&test.exception.causes);
+    let mut stacks = chain.map(|error| &error.frames[..]).filter(|_| test.ending == TestEnding::Raised);
+    stacks.find(|frames| frames.first().is_some_and(|frame| !frame.is_own))
+}
+
+fn without_words(test: &TestExecution) -> TestExecution {
+    let mut test = TestExecution { error: String::new(), output: String::new(), ..test.clone() };
+    test.exception.message.clear();
+    test.exception.causes.iter_mut().for_each(|cause| cause.message.clear());
+    test
+}
+
+impl RunSymptoms {
+    pub(super) fn of(baseline: &BaselineRun, request: usize, outcome: &Outcome) -> Self {
+        let activity = &outcome.activity;
+        let place = baseline.requests[request].place;
+        let compared = activity
+            .tests
+            .iter()
+            .filter(|test| baseline.failures.iter().all(|(name, _)| *name != test.test.name));
+        let test = compared.min_by_key(|test| (!test.ending.is_failure(), test.ending != TestEnding::Passed));
+        let ending = if baseline.test.is_some() { TestEnding::Skipped } else { TestEnding::Passed };
+        let test = test.map_or_else(|| TestExecution { ending, ..TestExecution::default() }, without_words);
+
+        let injected = activity.injected.unwrap_or(Nanos::MAX);
+        let mut requests = traffic::requests(&activity.conversations);
+        let is_on_route = |other: RequestPlace| (other.caller, other.server) == (place.caller, place.server);
+        let relapse = activity.repeats.iter().find(|repeat| repeat.last.ending.is_failure()).map(|repeat| {
+            let mut own = requests.iter().filter(|one| repeat.last.time.contains(&one.at));
+            let is_answered = own.any(|one| one.has_reply && is_on_route(one.place));
+            (TestRepeat { last: without_words(&repeat.last), ..*repeat }, is_answered)
+        });
+        requests.retain(|one| one.at <= test.time.end);
+        let connections = activity.conversations.iter().filter(|one| is_on_route(one.end));
+        let starts =
+            connections.filter_map(|one| Some(one.writes[0].first()?.at)).filter(|at| *at > injected);
+        let has_rule = |rule| outcome.failures.iter().any(|failure| failure.identity.rule == rule);
+        RunSymptoms {
+            injected: activity.injected,
+            lacks_tests: activity.tests.len() < baseline.reported_tests,
+            breaks_cluster: !outcome.failures.iter().all(is_of_test),
+            has_exit: has_rule(SERVER_EXIT)
+                && activity.exits.iter().any(|node| !baseline.exits.contains(node)),
+            has_waited: has_rule(NO_TIMEOUT),
+            answer: service_answer(activity, &requests, test.node, &baseline.requests[request]),
+            is_retried: is_retried(&baseline.requests, &baseline.requests[request], &requests),
+            relapse,
+            pause: starts.fold(test.time.end, Nanos::min).saturating_sub(injected),
+            closed: activity.conversation(place).and_then(|own| own.closed),
+            test,
+        }
+    }
+
+    /// Whether the runner has given no data by which an error could be distinguished from a wrong result.
+    pub(super) fn is_opaque(&self) -> bool {
+        self.test.origin == ErrorOrigin::Unknown
+            && (self.test.ending != TestEnding::Raised || self.test.exception.frames.is_empty())
+    }
+
+    /// Returns the function of the project that has raised the test's error.
+    pub(super) fn raiser(&self) -> Option<&SourceFrame> {
+        self.test.exception.own_frame().filter(|frame| !is_test_frame(frame))
+    }
+
+    pub(super) fn status(&self) -> Option<u16> {
+        self.answer?.status
+    }
+}
+
+fn service_answer(
+    activity: &RunActivity,
+    requests: &[SeenRequest],
+    node: u8,
+    own: &SeenRequest,
+) -> Option<ServiceAnswer> {
+    let is_open = |call: &SeenRequest| {
+        let has_replied = |connection: &Conversation| {
+            connection.writes[1].iter().any(|write| write.written >= call.place.reply && write.at < own.at)
+        };
+        let is_own = (call.place.caller, call.place.stream) == (own.place.caller, own.place.stream);
+        call.at <= own.at && !is_own && !activity.conversation(call.place).is_some_and(has_replied)
+    };
+    let calls = requests.iter().filter(|one| one.place.caller == node && one.protocol == WireProtocol::Http);
+    let calls = calls.filter(|call| call.shape.access != DataAccess::Routine);
+    // Of concurrent calls, the one with an error has met the fault.
+    let call = calls.clone().filter(|call| is_open(call)).min_by_key(|call| !call.traits.is_error)?;
+    let next = calls.filter(|next| next.place.server == call.place.server).find(|next| next.at > own.at);
+    Some(ServiceAnswer {
+        status: call.traits.status,
+        is_error: call.traits.is_error && next.is_none_or(|next| next.digest != call.digest),
+        is_last: next.is_none(),
+    })
+}
+
+fn is_retried(baseline: &[SeenRequest], own: &SeenRequest, requests: &[SeenRequest]) -> bool {
+    let later = |requests: &[SeenRequest]| {
+        let alike = requests.iter().filter(|other| {
+            other.digest == own.digest && other.at >= own.at && other.place.caller == own.place.caller
+        });
+        alike.filter(|other| other.at == own.at || (other.has_reply && !other.traits.is_error)).count()
+    };
+    // Any new connection logs in, and a request that recurs more often is polling.
+    own.shape.access != DataAccess::Routine && later(requests) == later(baseline) + 1
+}

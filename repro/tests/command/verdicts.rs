@@ -1,0 +1,201 @@
+//! The judge of suites: each row of its table, whatever the wording, and the passes that check too little.
+
+use crate::cluster_file::in_directory;
+use crate::fakes::{Scratch, read_text};
+use crate::requests::strings;
+use seedfast_core::random::Random;
+use serde_json::Value;
+
+const STORE: &str = "server.store = { command = 'python3 -S store.py', files = 'store.py' }";
+const UNITTEST: &str = "command = 'python3 -m unittest'";
+const EXPLORE: &str = "explore c.toml -j1 --rerun 0";
+/// Words that name faults, mistakes and the results of runners.
+const PHRASES: [&str; 12] = [
+    "connection error",
+    "ConnectionResetError",
+    "ECONNRESET",
+    "timed out",
+    "UNAVAILABLE",
+    "EOF",
+    "HTTP status 500",
+    "TypeError",
+    "AssertionError",
+    "Traceback",
+    "skipped",
+    "OK",
+];
+
+fn project(name: &str, suite: &str, mut words: impl FnMut() -> String) -> Scratch {
+    let scratch = Scratch::new(name);
+    scratch.put("c.toml", format!("{STORE}\n[suite.tests]\nfiles = ['app.py', 'test_app.py']\n{suite}\n"));
+    scratch.put("store.py", include_str!("requests/store.py"));
+    for (file, text) in
+        [("app.py", include_str!("verdicts/app.py")), ("test_app.py", include_str!("verdicts/test_app.py"))]
+    {
+        let lines = text
+            .lines()
+            .map(|line| line.replace("WORDS", &words()).replace("words", &words().replace(' ', "_")) + "\n");
+        scratch.put(file, lines.collect::<String>());
+    }
+    scratch
+}
+
+fn plain(name: &str, suite: &str) -> Scratch {
+    project(name, suite, || "connection error".to_owned())
+}
+
+fn put_tests(scratch: &Scratch, bodies: &[&str]) {
+    let mut text = "import app, unittest\nclass App(unittest.TestCase):\n".to_owned();
+    text.extend(
+        bodies.iter().zip(0..).map(|(body, number)| format!("    def test_{number}(self): {body}\n")),
+    );
+    scratch.put("test_app.py", text);
+}
+
+fn make_known(scratch: &Scratch, list: &Value) {
+    scratch.put(
+        "c.toml",
+        read_text(scratch.file("c.toml")) + "[known]\n" + &strings(list, "known_line").join("\n"),
+    );
+}
+
+#[test]
+fn no_verdict_depends_on_messages_log_lines_or_names() {
+    for seed in 0..3 {
+        let mut random = Random::from_seed(seed);
+        let words = || {
+            let phrases = (0..2 * seed).map(|_| PHRASES[random.below(PHRASES.len() as u64) as usize]);
+            phrases.collect::<Vec<_>>().join(" ")
+        };
+        let scratch = project("verdicts-reworded", UNITTEST, words);
+        let found = in_directory(&scratch, &format!("{EXPLORE} --json")).exits(1).json();
+        let findings = [
+            "tests (fault at a request): INCR at charge_patiently in app.py, on key late",
+            "tests (fault at a request): SELECT charge at charge in app.py",
+            "tests (fault at a request): SET at attempt in app.py, on key die",
+            "tests (fault at a request): SET at attempt in app.py, on key hang",
+            "tests (no recovery): DEL at migrate in app.py, on key lock",
+            "tests (no recovery): GET at leak in app.py, on key leak",
+            "tests (no recovery): INCR at migrate in app.py, on key lock",
+        ];
+        assert_eq!(strings(&found["signatures"], "kind"), findings, "seed {seed}");
+        let mut items = strings(&found["review"], "kind");
+        items.sort_unstable();
+        let expected = [
+            "tests (leftover): tests to store",
+            "tests (no timeout): tests to store",
+            "tests (replaced error): _queue.Empty at take in app.py",
+            "tests (swallowed error): attempt in app.py",
+            "tests (timing): tests to store",
+        ];
+        assert_eq!(items, expected, "seed {seed}");
+        let outcomes = serde_json::json!({ "handled": 29, "review": 14, "finding": 17 });
+        assert_eq!(found["exploration"]["requests"]["outcomes"], outcomes, "seed {seed}");
+    }
+}
+
+#[test]
+fn an_item_is_in_every_report_and_fails_only_strictly_until_it_is_known() {
+    let scratch = plain("verdicts-items", UNITTEST);
+    let explore = |flags: &str| in_directory(&scratch, &format!("{EXPLORE} --test take {flags}"));
+    explore("--html r.html")
+        .exits(0)
+        .prints("TO REVIEW")
+        .prints("1 item to review; tried 4 of 4 faults in 1 of 1 test")
+        .prints("nothing-decided");
+    assert!(read_text(scratch.file("r.html")).contains("TO REVIEW"));
+    let found = explore("--test wrap --strict --json --junit j.xml").exits(1).json();
+    assert!(read_text(scratch.file("j.xml")).contains("type=\"review\""));
+    make_known(&scratch, &found["review"]);
+    let ran = explore("--test wrap --strict").exits(0);
+    assert!(!ran.out.contains("TO REVIEW") && !ran.out.contains("not seen"), "{}", ran.out);
+}
+
+#[test]
+fn drawn_faults_find_a_logged_retry_and_a_leak_and_accept_a_lease() {
+    let scratch =
+        plain("verdicts-drawn", "command = 'python3 -m unittest -k charge -k leak -k lease -k none'");
+    let found =
+        in_directory(&scratch, "run c.toml --seeds 0..120 -j1 --rerun 0 --keep-going --no-shrink --json")
+            .exits(1)
+            .json();
+    let kinds = strings(&found["signatures"], "kind");
+    assert!(
+        matches!(kinds[..], [leak, charge] if leak.contains("(no recovery)") && leak.contains("leak") && charge.contains("charge")),
+        "{kinds:?}"
+    );
+    assert_eq!(strings(&found["review"], "kind"), ["tests (swallowed error): attempt in app.py"]);
+    for bundle in strings(&found["signatures"], "bundle") {
+        in_directory(&scratch, &format!("fixed {bundle} -j1")).exits(1).prints("NOT FIXED");
+    }
+}
+
+#[test]
+fn a_known_failure_covers_one_key_unless_its_pattern_has_none() {
+    let scratch = plain("verdicts-known", UNITTEST);
+    let [views, balance] = ["views", "balance"].map(|key| format!("assert app.retry('INCR {key}') == 1"));
+    put_tests(&scratch, &[&views]);
+    make_known(&scratch, &in_directory(&scratch, &format!("{EXPLORE} --json")).json()["signatures"]);
+    put_tests(&scratch, &[&views, &balance]);
+    in_directory(&scratch, EXPLORE).exits(1).prints("on key balance$").prints(": 1 finding");
+    scratch.put("c.toml", read_text(scratch.file("c.toml")).replace(", on key views", ""));
+    in_directory(&scratch, EXPLORE).exits(0);
+}
+
+#[test]
+fn a_pass_that_checks_little_has_a_warning() {
+    let scratch = plain("verdicts-empty", "command = 'python3 -m unittest && python3 -m unittest'");
+    put_tests(&scratch, &["app.wrap()", "assert False", "self.skipTest('')"]);
+    let warnings = |line: &str| {
+        let found = in_directory(&scratch, &format!("{line} --strict --json")).exits(1).json();
+        strings(&found["warnings"], "kind").join(" ")
+    };
+    assert_eq!(warnings(EXPLORE), "left-out second-runner");
+    scratch.put("c.toml", "allow_warnings = ['left-out']\n".to_owned() + &read_text(scratch.file("c.toml")));
+    assert_eq!(warnings(EXPLORE), "second-runner");
+    put_tests(&scratch, &["pass"]);
+    assert!(warnings("run c.toml --seeds 0..2 -j1").contains("no-requests second-runner"));
+}
+
+#[test]
+fn a_runner_with_reports_is_run_again_and_may_not_lose_a_test() {
+    let scratch = plain("verdicts-junit", "command = 'python3 -S test_app.py'\njunit = '*.xml'");
+    let runner = "import app
+def run(name, test):
+    try: test(); result = ''
+    except Exception: result = '<error/>'
+    with open(name + '.xml', 'w') as report: report.write(f'<testcase name=\"{name}\">{result}</testcase>')
+run('migrates', app.migrate)
+run('dies', app.die)";
+    scratch.put("test_app.py", runner);
+    in_directory(&scratch, EXPLORE)
+        .exits(1)
+        .prints("*.xml lacks 1 of its tests")
+        .prints("(no recovery): DEL at migrate");
+}
+
+#[test]
+fn a_service_may_answer_with_a_server_error_but_not_exit() {
+    let service =
+        "[server.api]\ncommand = 'python3 -S api.py'\nfiles = ['api.py', 'app.py']\nready.port = 80";
+    let scratch = plain("verdicts-service", &format!("{UNITTEST}\n{service}"));
+    let api = r"import app, contextlib, socket
+listener = socket.create_server(('', 80))
+while True:
+    with listener.accept()[0] as peer, contextlib.suppress(OSError, IndexError):
+        status = int(peer.recv(999).split()[1][1:])
+        if app.attempt('SET a'): status = 200
+        if not status: raise SystemExit(1)
+        peer.sendall(b'HTTP/1.1 %d X\r\nContent-Length: 0\r\n\r\n' % status)";
+    scratch.put("api.py", api);
+    let [reports, hides, exits] = [503, 401, 0].map(|status| {
+        format!(r"c = app.socket.create_connection(('api', 80), 9); c.send(b'GET /{status} HTTP/1.1\r\n\r\n'); assert c.recv(99)[9:12] in (b'200', b'')")
+    });
+    put_tests(&scratch, &[&reports, &hides, &exits]);
+    let found = in_directory(&scratch, &format!("{EXPLORE} --json")).exits(1).json();
+    assert_eq!(strings(&found["signatures"], "kind"), ["tests (exit): SET at attempt in app.py, on key a"]);
+    assert_eq!(
+        strings(&found["review"], "kind"),
+        ["tests (swallowed error): status 401 after a call from api to store"]
+    );
+}
