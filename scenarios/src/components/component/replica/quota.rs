@@ -332,7 +332,15 @@ pub(super) fn single_removals(random: &mut Random) -> CaseVerdict {
     leader.expect("a first command", &resize(0, options.area as i64 + 8_000), true)?;
     while leader.len() > options.area - 4_000 {
         leader.expect("a single removal", &resize(0, -100), true)?;
-        if random.one_in(40) {
+        // Another leader decides the next slot, so that the log has a learned value beside this replica's vote.
+        if random.one_in(20) {
+            leader.send(&resize(0, -1));
+            leader.lone.settle();
+            let status = leader.lone.status();
+            leader.lone.heartbeat(Ballot::new(status.promised.round() + 1, PEER), 1);
+            leader.lone.decide(&entry(status.decided, &batch(1, &[resize(0, -7)], None)));
+            leader.lone.elect(&[]);
+        } else if random.one_in(40) {
             let len = leader.len();
             leader.restart();
             leader.commit();
