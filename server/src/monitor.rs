@@ -77,9 +77,10 @@ impl Monitor {
         service.set_precondition(move || monitor.check_member());
         let monitor = self.clone();
         service.set_ready(move || {
-            monitor.replicas.iter().try_for_each(|replica| replica.check_lag(monitor.runtime.now()))?;
-            monitor.replicas.iter().try_for_each(SharedReplica::check_peers)
+            monitor.replicas.iter().try_for_each(|replica| replica.check_lag(monitor.runtime.now()))
         });
+        let monitor = self.clone();
+        service.set_spare_check(move || monitor.replicas.iter().try_for_each(SharedReplica::check_peers));
         let monitor = self.clone();
         service.add_operation(
             "JSON",

@@ -5,6 +5,7 @@
 //! | `N-groupG.backup` | a backup from before a repair of group `G`, or from when its logs were found to differ |
 //! | `logs-differ-groupG` | none |
 
+use crate::identity::journal;
 use crate::offline::back_up_live;
 use seedfast_core::GroupId;
 use std::fs::{self, File};
@@ -12,8 +13,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-/// Maximum number of backups. It bounds the space, and the repairs of a cause that lasts.
-const MAX_BACKUPS: usize = 8;
+/// A group with this many backups gets more only while all of them are smaller than the journal. That bounds the space, and
+/// the repairs of a cause that lasts.
+const MANY_BACKUPS: usize = 8;
 /// The name of a backup while it is written.
 const UNFINISHED: &str = "unfinished";
 
@@ -80,11 +82,13 @@ impl PreservedFiles {
         let _writing = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
         let failed =
             |why: String| format!("the state cannot be preserved in {} ({why})", self.folder.display());
-        let backups = self.backups();
-        let number = backups.last().map_or(Some(1), |(last, ..)| last.checked_add(1));
-        let Some(number) = number.filter(|_| backups.len() < MAX_BACKUPS) else {
-            return Err(failed(format!("it holds at most {MAX_BACKUPS} states")));
-        };
+        let length = |path: &PathBuf| fs::metadata(path).map_or(0, |file| file.len());
+        let own = self.of_group(group);
+        if own.len() >= MANY_BACKUPS && own.iter().map(length).sum::<u64>() >= length(&journal(&self.data)) {
+            return Err(failed(format!("its {} states are as large as the journal", own.len())));
+        }
+        let number = self.backups().last().map_or(1, |(last, ..)| u64::from(*last) + 1);
+        let number = u32::try_from(number).map_err(|_| failed("no higher number is left".into()))?;
         let unfinished = self.folder.join(UNFINISHED);
         let path = self.folder.join(format!("{number}-group{}.backup", group.0));
         fs::create_dir_all(&self.folder).map_err(|why| failed(why.to_string()))?;
@@ -107,6 +111,8 @@ pub(crate) struct RepairReport {
     pub(crate) backups: Vec<PathBuf>,
     /// The marker, if the logs have differed.
     pub(crate) conflict: Option<PathBuf>,
+    /// Why the last attempt to preserve the state has failed, if it has.
+    pub(crate) failure: Option<String>,
     /// Why the quarantined replica is not repaired automatically.
     pub(crate) obstacle: Option<String>,
 }
@@ -125,7 +131,7 @@ mod tests {
         let path = |number: u32| data.path().join(format!("preserved/{number}-group2.backup"));
         (5..13).for_each(|number| fs::write(path(number), "").expect("it is writable"));
         assert_eq!((files.find(None), files.find(Some(10))), (Ok(path(5)), Ok(path(10))));
-        assert!(files.add(GroupId(1), 4).is_err_and(|why| why.contains("at most 8")));
+        assert!(files.add(GroupId(2), 4).is_err_and(|why| why.contains("8 states")));
         assert_eq!([1, 2].map(|group| files.of_group(GroupId(group)).len()), [0, 8]);
     }
 }

@@ -102,13 +102,13 @@ pub(crate) fn check_member(
 ///
 /// # Errors
 /// A sentence that names them.
-pub(crate) fn check_peers(voters: PeerSet, stateless: PeerSet) -> Result<(), String> {
-    if stateless.is_empty() || voters.len() - stateless.len() > voters.majority() {
+pub(crate) fn check_peers(voters: PeerSet, running: PeerSet, stateless: PeerSet) -> Result<(), String> {
+    if stateless.is_empty() || voters.and(running).len() - stateless.len() > voters.majority() {
         return Ok(());
     }
     let ids: Vec<_> = stateless.iter().map(|peer| peer.0.to_string()).collect();
     Err(format!(
-        "replica {} has no state, so stopping another one would stall writes: repair it first",
+        "replica {} waits for the state of a peer, so stopping another one could stall writes",
         ids.join(" and ")
     ))
 }

@@ -167,7 +167,9 @@ impl SharedReplica {
         if replica.leader().and_then(|leader| replica.version_of(leader)).is_some_and(|version| version < 4) {
             return Ok(());
         }
-        readiness::check_peers(members.voters, replica.stateless_peers()).map_err(|why| self.labelled(&why))
+        let running = self.0.roster.mesh.connected_peers().with(self.0.service.settings().node);
+        readiness::check_peers(members.voters, running, replica.stateless_peers().and(running))
+            .map_err(|why| self.labelled(&why))
     }
 
     /// Checks that the replica is not quarantined.

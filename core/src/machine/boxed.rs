@@ -125,6 +125,10 @@ impl ChunkedMachine for BoxedMachine {
         self.0.found_damage()
     }
 
+    fn check_memory(&self) -> Option<bool> {
+        self.0.check_memory()
+    }
+
     fn thaw(&mut self) {
         self.0.thaw();
     }

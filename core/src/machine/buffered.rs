@@ -114,6 +114,10 @@ impl<M: StateMachine> ChunkedMachine for Buffered<M> {
         self.found_damage
     }
 
+    fn check_memory(&self) -> Option<bool> {
+        Some(self.machine.is_damaged())
+    }
+
     fn thaw(&mut self) {
         self.frozen = None;
     }
@@ -172,6 +176,7 @@ mod tests {
     fn damage_is_found_by_a_snapshot() {
         for (byte, is_damaged) in [(b'a', false), (0xff, true)] {
             let mut machine = crate::machine::BoxedMachine::new(Buffered::new(Text([byte].into())));
+            assert_eq!(machine.check_memory(), Some(is_damaged));
             machine.snapshot(&mut Vec::new());
             assert_eq!(machine.found_damage(), is_damaged);
             machine.restore_begin();

@@ -157,6 +157,12 @@ pub trait ChunkedMachine {
         false
     }
 
+    /// Returns whether the state is damaged, if one turn can find that out. Otherwise an idle replica scrubs it: it slowly
+    /// encodes a snapshot, and asks [`found_damage`](Self::found_damage). `Some(false)` switches that off.
+    fn check_memory(&self) -> Option<bool> {
+        None
+    }
+
     /// Ends a freeze, if there is one.
     fn thaw(&mut self);
 

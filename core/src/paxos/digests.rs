@@ -105,11 +105,17 @@ impl DigestCheck {
             }
             DigestPurpose::Doubt if acceptor.has_state => {
                 let window = self.witnesses(acceptor.me, frame.slot).0;
-                DigestFrame { window, ..plain_frame(acceptor, DigestPurpose::Witnesses, frame.slot, 0) }
-                    .send(PeerSet::one(from), out);
+                let area = (acceptor.me, self.stateless.without(from).0);
+                DigestFrame {
+                    area,
+                    window,
+                    ..plain_frame(acceptor, DigestPurpose::Witnesses, frame.slot, 0)
+                }
+                .send(PeerSet::one(from), out);
             }
             DigestPurpose::Witnesses => {
                 self.suppliers = self.suppliers.with(from);
+                self.stateless.0 |= frame.area.1;
                 self.standing.note_witnesses(from, frame.slot, PeerSet(frame.window));
             }
             _ => {}

@@ -7,7 +7,9 @@
 use super::acceptor::Acceptor;
 use super::digests::plain_frame;
 use super::protocol::{Paxos, Role};
-use super::wire::{DigestFrame, DigestPurpose};
+use super::turn::Turn;
+use super::versions::WITH_CLOCKS;
+use super::wire::{CatchUp, DigestFrame, DigestPurpose};
 use super::{Ballot, Slot};
 use crate::id::{NodeId, PeerSet};
 use crate::outbox::Outbox;
@@ -22,6 +24,8 @@ pub(crate) struct LogCheck {
     pub(crate) conflict: Option<(NodeId, Instant)>,
     /// A follower with slots that this leader has not proposed, and the round that would show that no successor has.
     ahead: Option<(NodeId, Ballot, u64)>,
+    /// The slot that the log has to reach before a peer with a longer history can be repaired, and vote again.
+    pub(crate) fill_to: Option<Slot>,
 }
 
 /// Hashes the timestamp and the length of each value. Unlike its id, they are the same in a redacted recording.
@@ -70,6 +74,41 @@ impl Paxos {
         frame.purpose == DigestPurpose::Forked && is_from_leader && acceptor.has_state
     }
 
+    /// Whether `node` was outvoted after logs had differed. Its decided values must not spread then.
+    pub(crate) fn has_other_history(&self, node: NodeId) -> bool {
+        let standing = &self.digests.standing;
+        let is_rejected = if node == self.acceptor.me {
+            standing.is_rejected()
+        } else {
+            standing.quarantined.contains(node)
+        };
+        is_rejected && self.digests.logs.conflict.is_some()
+    }
+
+    /// Records what a peer's request shows about its state.
+    pub(crate) fn note_request(&mut self, from: NodeId, request: CatchUp) {
+        // An older release reports no digest that would end this.
+        let is_stateless = request.stateless && self.versions.of(from) >= Some(WITH_CLOCKS);
+        let others = self.digests.stateless.without(from);
+        self.digests.stateless = if is_stateless { others.with(from) } else { others };
+        if self.has_other_history(from) {
+            self.digests.logs.fill_to = Some(request.from);
+        }
+    }
+
+    /// Proposes the next empty batch towards [`fill_to`](LogCheck::fill_to). No snapshot moves a replica back (I22).
+    #[cold]
+    pub(crate) fn fill_log(&mut self, turn: &mut Turn<'_>) {
+        match &mut self.role {
+            Role::Leader(leader)
+                if Some(leader.next()) < self.digests.logs.fill_to && !leader.is_finishing() =>
+            {
+                leader.advance_time(&self.acceptor, turn);
+            }
+            _ => self.digests.logs.fill_to = None,
+        }
+    }
+
     /// Outvotes a follower that is ahead, if a quorum has confirmed this leader since.
     pub(crate) fn refute_follower(&mut self, now: Now, out: &mut Outbox) {
         let (acceptor, logs) = (&self.acceptor, &mut self.digests.logs);
@@ -77,7 +116,8 @@ impl Paxos {
             && leader.ballot == ballot
             && leader.confirmed(acceptor) >= round
         {
-            *logs = LogCheck { conflict: Some((peer, now.monotonic)), ahead: None };
+            logs.conflict = Some((peer, now.monotonic));
+            logs.ahead = None;
             plain_frame(acceptor, DigestPurpose::Forked, leader.next(), 0).send(PeerSet::one(peer), out);
         }
     }

@@ -278,6 +278,9 @@ impl Paxos {
     pub(crate) fn on_catch_up(&mut self, turn: &mut Turn<'_>, from: NodeId, request: CatchUp) {
         let CatchUp { from: slot, stateless, messages } = request;
         let acceptor = &self.acceptor;
+        if self.has_other_history(acceptor.me) {
+            return;
+        }
         if stateless || slot < acceptor.log.first() {
             // The snapshot has to cover the first missing slot. A peer without a state can use any snapshot that its
             // log continues.

@@ -276,6 +276,9 @@ impl Paxos {
         if self.region.is_some() {
             self.advance_region(turn);
         }
+        if self.digests.logs.fill_to.is_some() {
+            self.fill_log(turn);
+        }
         if let Role::Leader(leader) = &mut self.role {
             leader.end_burst(&mut self.acceptor, turn);
             if leader.is_transferring() {

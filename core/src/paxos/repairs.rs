@@ -71,10 +71,10 @@ impl Running {
             }
             RepairCommand::Adopt(source) => {
                 // The peers count this replica as stateless from now on, so that two commands at once cannot both rely on
-                // the other's state. A source of any release replies with an offer, or in a dispute with its witnesses.
+                // the other's state. A source of any release replies: with its witnesses, or with an offer.
+                plain_frame(acceptor, DigestPurpose::Doubt, Slot::END, 0).send(PeerSet::one(source), out);
                 let request = Message::CatchUp(CatchUp { from: Slot(0), stateless: true, messages: 1 });
                 acceptor.send(acceptor.members.voters, &request, out);
-                plain_frame(acceptor, DigestPurpose::Doubt, Slot::END, 0).send(PeerSet::one(source), out);
                 digests.suppliers = PeerSet::EMPTY;
                 self.repairs.adoption = Some((waiter, source, now.monotonic + acceptor.config.election_max));
                 return;

@@ -14,7 +14,6 @@ use super::snapshots::Snapshots;
 use super::storage::Storage;
 use super::timer::Timer;
 use super::turn::{Effects, StorageTurn, Turn};
-use super::versions::WITH_CLOCKS;
 use super::wire::{ClockFrame, DigestFrame, FrameError, Message, epoch_of};
 use crate::buffer::Buffer;
 use crate::client::Status;
@@ -245,14 +244,12 @@ fn receive(
         }
         Ok(&Message::Fetch(fetch)) => snapshots.on_fetch(paxos, turn, from, fetch),
         Ok(Message::Piece(piece)) => snapshots.on_piece(turn.now, from, piece.clone()),
+        Ok(Message::Learn(_)) if paxos.has_other_history(from) => {}
         Ok(message) => {
             // A peer that fetched this node's snapshot now needs the slots after it, so they must not be trimmed yet.
             if let Message::CatchUp(request) = *message {
                 snapshots.note_catch_up(paxos, turn.now, from, request);
-                // An older release reports no digest that would end this.
-                let is_stateless = request.stateless && paxos.versions.of(from) >= Some(WITH_CLOCKS);
-                let others = paxos.digests.stateless.without(from);
-                paxos.digests.stateless = if is_stateless { others.with(from) } else { others };
+                paxos.note_request(from, request);
             }
             turn.step(|turn| paxos.on_message(turn, from, message));
             paxos.limits.report(&paxos.acceptor, from, turn.out);

@@ -5,6 +5,7 @@
 
 use super::info;
 use super::service::RespService;
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt::Write;
@@ -104,10 +105,12 @@ fn answer(head: &[u8], service: &RespService) -> HttpResponse {
     let path = target.split('?').next().unwrap_or_default();
     let reply = match path {
         "/live" | "/livez" => HttpResponse::plain("200 OK", "live"),
-        "/ready" | "/readyz" => match service.ready() {
-            Ok(()) => HttpResponse::plain("200 OK", "ready"),
-            Err(why) => HttpResponse::plain("503 Service Unavailable", &["not ready: ", &why].concat()),
-        },
+        "/ready" | "/readyz" => {
+            match if path == "/ready" { service.ready() } else { service.may_stop_another() } {
+                Ok(()) => HttpResponse::plain("200 OK", "ready"),
+                Err(why) => HttpResponse::plain("503 Service Unavailable", &["not ready: ", &why].concat()),
+            }
+        }
         "/metrics" => HttpResponse {
             status: "200 OK",
             kind: "text/plain; version=0.0.4; charset=utf-8",
@@ -117,4 +120,17 @@ fn answer(head: &[u8], service: &RespService) -> HttpResponse {
         _ => HttpResponse::plain("404 Not Found", "there are /live, /ready and /metrics"),
     };
     HttpResponse { head_only: method == "HEAD", ..reply }
+}
+
+impl RespService {
+    /// Sets the condition under which the cluster can spare a node. Only `/readyz` checks it, because this node serves
+    /// its clients either way.
+    pub fn set_spare_check(&self, check: impl Fn() -> Result<(), String> + 'static) {
+        *self.0.spare.borrow_mut() = Some(Box::new(check));
+    }
+
+    fn may_stop_another(&self) -> Result<(), String> {
+        self.ready()?;
+        self.0.spare.borrow().as_ref().map_or(Ok(()), |check| check())
+    }
 }

@@ -152,7 +152,7 @@ impl ClientInfo {
 
 /// State shared by the tasks of one node. Clones refer to the same state.
 #[derive(Clone)]
-pub struct RespService(Rc<ServiceState>);
+pub struct RespService(pub(super) Rc<ServiceState>);
 
 /// This node's view of one group.
 #[derive(Default)]
@@ -164,7 +164,7 @@ struct GroupView {
     keys: Cell<usize>,
 }
 
-struct ServiceState {
+pub(super) struct ServiceState {
     settings: Settings,
     clock: Box<dyn Fn() -> Now>,
     started: Now,
@@ -179,6 +179,7 @@ struct ServiceState {
     operations: RefCell<Vec<AdminCommand>>,
     precondition: RefCell<Option<ReadinessCheck>>,
     ready: RefCell<Option<ReadinessCheck>>,
+    pub(super) spare: RefCell<Option<ReadinessCheck>>,
     password: RefCell<Option<PasswordCheck>>,
     has_store: Cell<bool>,
 }
@@ -206,6 +207,7 @@ impl RespService {
             operations: RefCell::default(),
             precondition: RefCell::default(),
             ready: RefCell::default(),
+            spare: RefCell::default(),
             password: RefCell::default(),
             has_store: Cell::new(true),
         }))

@@ -4,7 +4,7 @@
 use super::group::{GroupAdmin, STARTING};
 use crate::cli::RepairMode;
 use seedfast_core::runtime::Runtime;
-use seedfast_core::{Duration, Instant, NodeId};
+use seedfast_core::{Duration, NodeId};
 use std::path::PathBuf;
 use std::{fs, thread};
 use tracing::{info, warn};
@@ -24,38 +24,51 @@ impl GroupAdmin {
         if mode == RepairMode::Manual {
             self.exchange("repair manually").await;
         }
-        let (mut recorded, mut next_attempt) = (None, Instant::ZERO);
+        let mut marked = None;
+        // The last run may have ended between the marker and its backup.
+        let mut owes_backup = self.has_conflict() && !self.has_backups();
         loop {
             self.pause().await;
-            let has_files = !self.replica.repairs().backups.is_empty() || self.has_conflict();
-            if has_files {
+            if self.has_conflict() || self.has_backups() {
                 self.list_preserved();
             }
             let conflict = self.replica.get().log_conflict();
-            if let Some((peer, _)) = conflict.filter(|_| conflict != recorded)
-                && self.record_conflict(peer).await
-            {
-                recorded = conflict;
+            if let Some((peer, _)) = conflict.filter(|_| conflict != marked && !self.has_conflict()) {
+                owes_backup = true;
+                if let Err(why) = self.mark_conflict(peer) {
+                    self.report(mode, Err(why)).await;
+                    continue;
+                }
             }
-            let obstacle = if !self.replica.get().awaits_repair() {
-                None
-            } else if mode == RepairMode::Manual {
-                Some("it runs with --repair manual".to_owned())
-            } else if self.has_conflict() {
-                Some("the logs differ, and its own may be the right one".to_owned())
-            } else if next_attempt <= self.runtime.now().monotonic {
-                let failure = self.repair().await.err();
-                failure.inspect(|_| next_attempt = self.runtime.now().monotonic + RETRY_INTERVAL)
-            } else {
-                continue;
-            };
-            let before = std::mem::replace(&mut self.replica.repairs().obstacle, obstacle.clone());
-            if obstacle.is_some()
-                && obstacle != before
-                && let Err(why) = self.replica.check_state()
-            {
-                warn!(group = self.replica.label(), "{why}");
+            marked = conflict;
+            let mut result = Ok(());
+            // Either side of a conflict may go on to learn commands of the other, which can overwrite its own.
+            if owes_backup {
+                result = self.preserve().await.map(drop);
+                owes_backup = result.is_err();
+            } else if mode == RepairMode::Automatic && self.awaits_repair() && !self.has_conflict() {
+                result = self.repair().await;
             }
+            self.report(mode, result).await;
+        }
+    }
+
+    /// Reports what keeps the replica from a repair, and waits after a failure.
+    async fn report(&self, mode: RepairMode, result: Result<(), String>) {
+        let failure = result.err();
+        let obstacle = match mode {
+            _ if !self.awaits_repair() => None,
+            RepairMode::Manual => Some("it runs with --repair manual".to_owned()),
+            _ if self.has_conflict() => Some("the logs differ, and its own may be the right one".to_owned()),
+            RepairMode::Automatic => failure.clone(),
+        };
+        if let Some(why) = obstacle.as_ref().filter(|_| obstacle != self.replica.repairs().obstacle) {
+            warn!(group = self.replica.label(), "the repair waits for SEEDFAST ADOPT, because {why}");
+        }
+        self.replica.repairs().obstacle = obstacle;
+        self.replica.repairs().failure.clone_from(&failure);
+        if failure.is_some() {
+            self.runtime.sleep(self.runtime.now().monotonic + RETRY_INTERVAL).await;
         }
     }
 
@@ -70,22 +83,12 @@ impl GroupAdmin {
         Ok(())
     }
 
-    /// Raises the alarm for logs that differ, and returns whether it outlasts a restart.
-    async fn record_conflict(&self, peer: NodeId) -> bool {
-        if self.has_conflict() {
-            return true;
-        }
+    /// Raises the alarm for logs that differ, and makes it outlast a restart.
+    fn mark_conflict(&self, peer: NodeId) -> Result<(), String> {
+        warn!(group = self.replica.label(), peer = peer.0, "the log of a peer differs at a decided slot");
         let group = self.replica.group();
         self.replica.repairs().conflict = Some(self.files.conflict_marker(group));
-        if self.files.mark_conflict(group).is_err() {
-            return false;
-        }
-        warn!(group = self.replica.label(), peer = peer.0, "the log of a peer differs at a decided slot");
-        // Either side may go on to learn commands of the other, which can overwrite its own.
-        if let Err(why) = self.preserve().await {
-            warn!(group = self.replica.label(), "{why}: stop this replica, and back it up");
-        }
-        true
+        self.files.mark_conflict(group).map_err(|why| format!("that file cannot be created ({why})"))
     }
 
     /// Makes the replica take the state of `source`. Unless it `is_forced`, its own is preserved first.
@@ -131,6 +134,14 @@ impl GroupAdmin {
         let (mut report, group) = (self.replica.repairs(), self.replica.group());
         report.backups = self.files.of_group(group);
         report.conflict = Some(self.files.conflict_marker(group)).filter(|marker| marker.exists());
+    }
+
+    fn awaits_repair(&self) -> bool {
+        self.replica.get().awaits_repair()
+    }
+
+    fn has_backups(&self) -> bool {
+        !self.replica.repairs().backups.is_empty()
     }
 
     fn has_conflict(&self) -> bool {

@@ -43,17 +43,20 @@ fn state_damaged(replica: &SharedReplica) -> Option<String> {
 }
 
 fn state_preserved(replica: &SharedReplica) -> Option<String> {
-    let files: Vec<_> = replica.repairs().backups.iter().map(|path| path.display().to_string()).collect();
-    (!files.is_empty()).then(|| format!(
+    let backups = &replica.repairs().backups;
+    let (oldest, count) = (backups.first()?.display(), backups.len());
+    Some(format!(
         "an earlier state of this replica may have writes that the group lacks: examine it with `backup --preserved` and \
-         `restore`, then delete {} (docs/operating/operations.md)", files.join(" and ")))
+         `restore`, then delete {oldest}, file 1 of {count} (docs/operating/operations.md)"
+    ))
 }
 
 fn logs_differ(replica: &SharedReplica) -> Option<String> {
     let marker = replica.repairs().conflict.clone()?;
+    let failure = replica.repairs().failure.as_ref().map_or(String::new(), |why| format!("; {why}"));
     Some(format!(
         "this replica and a peer have decided different commands in one slot, so a replica has lost votes and acknowledged \
-         writes may be missing: back up all replicas, choose a state, then delete {} (docs/operating/operations.md)",
+         writes may be missing: back up all replicas, choose a state, then delete {} (docs/operating/operations.md){failure}",
         marker.display()
     ))
 }

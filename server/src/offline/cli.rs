@@ -86,6 +86,12 @@ pub(crate) struct Restore {
     /// Create a new cluster with this name
     #[arg(long, value_name = "NAME", value_parser = name)]
     pub(crate) found: Option<String>,
+    /// Leave out this slot and all later ones, to examine an earlier state in a cluster of one replica
+    #[arg(long, value_name = "SLOT", conflicts_with = "replace")]
+    pub(crate) until: Option<u64>,
+    /// The group to which --until applies [default: 1]
+    #[arg(long, value_name = "N", requires = "until")]
+    pub(crate) group: Option<u32>,
     /// Replace a lost replica of the cluster that was backed up
     #[arg(long)]
     pub(crate) replace: bool,

@@ -62,6 +62,21 @@ impl MergedBackups {
         self.members.iter().rfind(|members| members.first.0 <= slot)
     }
 
+    /// Drops the values from `slot` on.
+    ///
+    /// # Errors
+    /// The log does not have that slot.
+    pub(crate) fn until(mut self, slot: u64) -> Result<Self, String> {
+        let (first, end) = (self.first(), self.end);
+        if !(first..=end).contains(&slot) {
+            return Err(format!(
+                "--until: the log in the backups lacks slot {slot}: name one from {first} to {end}"
+            ));
+        }
+        self.values.truncate((slot - first) as usize);
+        Ok(MergedBackups { end: slot, decided: self.decided.min(slot), ..self })
+    }
+
     /// Drops all values that are not known to be decided.
     pub(crate) fn decided_only(mut self) -> Self {
         self.values.truncate((self.decided - self.first()) as usize);

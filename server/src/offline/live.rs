@@ -66,13 +66,19 @@ pub(crate) fn back_up_live(data: &Path, version: u8, to: &Path) -> Result<(), St
 /// Returns the parts of a journal that are in use, if recovery accepts them.
 fn read_group(journal: &GroupJournal<'_>, owner: ExpectedOwner) -> Option<JournalParts> {
     let before = read_metadata(journal)?;
-    let whole = read_parts(journal, &counts(&before, before.layout.lap()))?;
+    let mut whole = read_parts(journal, &counts(&before, before.layout.lap()))?;
     if read_metadata(journal)?.generation != before.generation {
         return None;
     }
     let report = examine("", &whole, Some(owner), None, &mut |_| ()).report;
     let used = report.journal.filter(|_| report.recovery.recovers)?.log.used;
-    read_parts(&whole, &counts(&before, used))
+    let in_use = counts(&before, used);
+    whole.parts.truncate(in_use.len());
+    for ((_, bytes), range) in whole.parts.iter_mut().zip(in_use) {
+        bytes.truncate(range.length as usize);
+        bytes.shrink_to_fit();
+    }
+    Some(whole)
 }
 
 fn read_metadata(journal: &GroupJournal<'_>) -> Option<Metadata> {

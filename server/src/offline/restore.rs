@@ -62,7 +62,7 @@ pub(crate) fn run(options: &cli::Restore, machine: &ServedMachine) -> Result<(),
             "the state machine does not implement `rewind`: add that, or omit --rewind-time",
         ));
     }
-    let read = |index| history::read(&archives, index).map_err(ExitError::wrong);
+    let read = |index| read_history(options, &archives, index);
     // The identity depends on all groups. Only the first history is kept, because all of them may not fit in memory.
     let (mut rewinds, mut first) = (vec![None; source.journals().count()], None);
     for (index, seconds) in rewinds.iter_mut().enumerate().rev().filter(|_| options.rewind_time) {
@@ -121,12 +121,35 @@ pub(crate) fn run(options: &cli::Restore, machine: &ServedMachine) -> Result<(),
                 summaries
                     .push(format!("{label}the time stays {seconds} s ahead of this machine's clock: {why}"));
             }
-            summaries.extend(founding.then(|| label + &completeness(&source, &history)));
+            summaries.extend(
+                (founding && options.until.is_none()).then(|| label + &completeness(&source, &history)),
+            );
         }
         Ok(())
     })?;
     print_summary(options, &identity, &summaries);
     Ok(())
+}
+
+/// Reads the history of the group with this index, as far as `--until` allows.
+fn read_history(
+    options: &cli::Restore,
+    archives: &[Archive],
+    index: usize,
+) -> Result<MergedBackups, ExitError> {
+    let history = history::read(archives, index).map_err(ExitError::wrong)?;
+    let Some(slot) = options.until else { return Ok(history) };
+    // The slot is no part of the identity, so replicas with different ones would join each other.
+    if options.who.cluster.voters().len() > 1 {
+        return Err(ExitError::usage(
+            "--until needs a --cluster of one replica: restore one, and back that up",
+        ));
+    }
+    match archives[0].identity.journals().position(|(owner, _)| owner.group.0 == options.group.unwrap_or(1)) {
+        Some(chosen) if chosen == index => history.until(slot).map_err(ExitError::usage),
+        Some(_) => Ok(history),
+        None => Err(ExitError::usage("--group: the backups have no such group: `inspect` shows theirs")),
+    }
 }
 
 /// Checks that no earlier release may have executed a refused command of a backup. The new journal would not show that.

@@ -1,7 +1,7 @@
 //! Damaged memory in the table (I52). Its digest covers only its history, so sessions and replies have checksums, which a
 //! snapshot verifies. They are simple because each command pays for them, and show any single flipped bit.
 
-use super::{Session, StoredReply};
+use super::{Session, Sessions, StoredReply};
 use crate::paxos::Replica;
 
 impl StoredReply {
@@ -27,6 +27,13 @@ impl Session {
         let mut needed =
             self.replies.iter().filter(|reply| reply.kept || reply.sequence >= self.acknowledged_below);
         self.checksum != self.fresh_checksum() || needed.any(|reply| reply.checksum != reply.fresh_checksum())
+    }
+}
+
+impl Sessions {
+    /// Verifies the checksums of all sessions at once.
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.places.iter().any(Session::is_damaged)
     }
 }
 

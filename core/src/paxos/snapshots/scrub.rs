@@ -50,17 +50,25 @@ impl Snapshots {
         if !acceptor.has_state || is_disputed || !matches!(self.work, SnapshotTask::Idle) {
             return self.scrub.pause(service, now);
         }
+        let at_once =
+            service.machine.check_memory().map(|is_damaged| is_damaged || service.sessions.is_damaged());
+        self.scrub.due = now.monotonic + PIECE_INTERVAL;
+        if let Some(is_damaged) = at_once.or_else(|| self.encode_piece(service, acceptor.config.piece_bytes))
+        {
+            self.scrub = MemoryScrub::new(now);
+            self.found_damage = is_damaged;
+            self.is_settled &= !is_damaged;
+        }
+    }
+
+    /// Continues the pass. After its last piece, returns whether it has found damage.
+    fn encode_piece<M: ChunkedMachine>(&mut self, service: &mut Service<M>, bytes: u32) -> Option<bool> {
         let piece = &mut self.staged;
         let pass = self.scrub.pass.get_or_insert_with(|| {
             SnapshotWriter::begin(service.head(), &mut service.machine, &mut service.sessions, piece)
         });
-        pass.fill(&mut service.machine, &mut service.sessions, acceptor.config.piece_bytes as usize, piece);
+        pass.fill(&mut service.machine, &mut service.sessions, bytes as usize, piece);
         piece.clear();
-        self.scrub.due = now.monotonic + PIECE_INTERVAL;
-        if pass.is_done() {
-            self.scrub = MemoryScrub::new(now);
-            self.found_damage = service.machine.found_damage() || service.sessions.found_damage;
-            self.is_settled &= !self.found_damage;
-        }
+        pass.is_done().then(|| service.machine.found_damage() || service.sessions.found_damage)
     }
 }

@@ -32,7 +32,8 @@ pub enum DigestPurpose {
     Majority = 7,
     /// A replica distrusts the offered snapshot of this slot. The digest is 0.
     Doubt = 8,
-    /// The reply. The window is the set of peers that have had the sender's digest at that slot or a later one.
+    /// The reply. The window is the set of peers that have had the sender's digest at that slot or a later one, and the
+    /// capacity the set of those without a state.
     Witnesses = 9,
     /// The capacity is the fingerprint of the decided values from the slot in the window up to this one. The digest is 0,
     /// as in the following ones.

@@ -131,7 +131,10 @@ fn an_operator_ends_a_dispute_with_a_source_that_replies() {
 fn logs_that_differ_wait_for_an_operator_and_their_alarm_outlasts_a_restart() {
     let mut cluster = with_owners(&["the only copy", "other", "other"]);
     wait_until_unready(&cluster, 0, "the logs differ");
-    wait_until_unready(&cluster, 1, "replica 1 has no state");
+    wait_until_unready(&cluster, 1, "replica 1 waits for the state");
+    wait_until("a probe for clients", || {
+        get(cluster.nodes[1].metrics, "/ready").is_ok_and(|(status, _)| status.contains("200"))
+    });
     wait_for_flag(&cluster.nodes[0].data, OUTVOTED);
     cluster.kill(0);
     assert_eq!(saved_owner(&cluster, ""), "the only copy");
@@ -157,6 +160,39 @@ fn a_repair_waits_if_it_is_manual_or_cannot_preserve_the_state() {
         adopt(&cluster, &["2", "FORCE"]);
         assert_eq!(repaired_owner(&cluster, 0), "majority");
     }
+}
+
+#[test]
+fn a_restore_can_end_before_the_commands_that_overwrote_a_write() {
+    let cluster = Cluster::formatted(1);
+    log(&cluster, 0, &[(Command::set(b"owner", b"lost"), Some(3)), (Command::Flush, None)]);
+    let (file, new) = (cluster.directory.path("backup"), cluster.directory.path("new"));
+    command("backup {} --to {}", &[&cluster.nodes[0].data, &file]).ended(0).with(" 0 keys");
+    for (rest, code, sentence) in [
+        (" --until 3", 2, "from 0 to 2"),
+        (" --until 1 --group 2", 2, "no such group"),
+        (",2=127.0.0.1:2 --until 1", 2, "one replica"),
+        (" --until 1", 0, " 1 keys"),
+    ] {
+        let restore = format!("restore {{}} --data {{}} --found again --id 1 --cluster 1=127.0.0.1:1{rest}");
+        command(&restore, &[&file, &new]).ended(code).with(sentence);
+    }
+}
+
+#[test]
+fn a_marker_without_its_backup_gets_one_of_all_groups() {
+    let mut cluster = Cluster::formatted_with(1, &["--groups", "2"]);
+    cluster.serve(0);
+    cluster.ask(&["SET", "owner", "kept"]);
+    cluster.kill(0);
+    let folder = format!("{}/preserved", cluster.nodes[0].data);
+    fs::create_dir(&folder).expect("it is writable");
+    for name in ["logs-differ-group2", "unfinished"] {
+        fs::write(format!("{folder}/{name}"), "").expect("it is writable");
+    }
+    cluster.serve(0);
+    cluster.wait_for_log(0, "1-group2.backup");
+    assert_eq!(saved_owner(&cluster, " --preserved"), "kept");
 }
 
 /// The value whose first digit is damaged.

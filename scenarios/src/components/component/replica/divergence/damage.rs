@@ -27,7 +27,7 @@ pub(super) fn flip(group: &mut DivergingGroup<'_>) -> CaseVerdict {
         (0..group.members.len()).try_for_each(|node| group.snapshot(node))?;
     }
     // This snapshot is newer than any that a peer could offer at once.
-    if group.random.one_in(3) {
+    if group.random.one_in(2) {
         group.set(b"newer", b"")?;
         group.snapshot(0)?;
     }

@@ -43,9 +43,13 @@ pub(in super::super) fn reverted_disk(random: &mut Random) -> CaseVerdict {
     group.run(2 * MOMENT)?;
     group.restart_some(&[0])?;
     group.run(2 * MOMENT)?;
+    group.set(b"afterwards", b"")?;
     group.expect(!group.members[leader].is_wrong(), "the majority keeps its history")?;
-    group.members[0].record.response = None;
-    group.control(0, "adopt 0")?;
+    if group.random.one_in(2) {
+        group.adopt(0, leader)?;
+        return group.heal();
+    }
+    group.members[0].record.response = group.control(0, "adopt 0")?;
     group.until("a choice is stored", |group| group.members[0].record.response == Some(Status::Done))?;
     group.members[0].record.has_announced = false;
     group.start(0)?;

@@ -238,6 +238,7 @@ impl<'a> DivergingGroup<'a> {
     /// Sends an operator's command, and returns the status of its response.
     pub(super) fn control(&mut self, node: usize, text: &str) -> Result<Option<Status>, Violation> {
         let (member, bytes) = (&mut self.members[node], Buffer::copy_from(text.as_bytes()));
+        member.record.response = None;
         member.turn(self.now, Input::Control(ControlCommand { connection: AWAITED, bytes }))?;
         member.turn(self.now, Input::EndOfBurst)?;
         Ok(member.record.response.take())
@@ -247,7 +248,6 @@ impl<'a> DivergingGroup<'a> {
     pub(super) fn try_to_adopt(&mut self, choices: &[(usize, usize)]) -> Result<usize, Violation> {
         for &(node, source) in choices {
             self.members[node].record.causes.push(QuarantineCause::Discarded);
-            self.members[node].record.response = None;
             self.members[node].record.response = self.control(node, &format!("adopt {source}"))?;
         }
         self.until("a choice gets a response", |group| {

@@ -177,9 +177,12 @@ pub(in super::super) fn interrupted(random: &mut Random) -> CaseVerdict {
     let stored = group.members[source].snapshot();
     group.control(source, "snapshot")?;
     group.run(1)?;
+    // The piece is still being read when the choice takes effect.
+    group.members[source].is_stalled = true;
     // The judge of its turns objects if this is accepted.
     group.control(lagging, &format!("adopt {other}"))?;
     group.adopt(source, other)?;
+    group.members[source].is_stalled = false;
     group.run(8 * MOMENT)?;
     group.expect(group.members[source].snapshot() == stored, "a state that was given up is not stored")?;
     group.heal()

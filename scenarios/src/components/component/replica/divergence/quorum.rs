@@ -23,13 +23,17 @@ pub(super) fn lose_state(group: &mut DivergingGroup<'_>) -> CaseVerdict {
 pub(in super::super) fn adoptions(random: &mut Random) -> CaseVerdict {
     let group = &mut DivergingGroup::new(random, 3)?;
     group.invariant = QUORUM;
-    let (choices, most, what) = match group.random.below(4) {
+    let (choices, most, what) = match group.random.below(5) {
         0 => {
             group.members[2].is_up = false;
             (&[(0, 2)][..], 0, "a source that is down is refused")
         }
         1 => (&[(0, 1), (1, 0)][..], 1, "two replicas do not adopt each other"),
         2 => (&[(0, 2), (1, 2)][..], 1, "two commands at once leave a majority"),
+        3 => {
+            group.lose(|from, to, _| from != 2 && to != 2);
+            (&[(0, 2), (1, 2)][..], 1, "two replicas that reach only their source leave a majority")
+        }
         _ => {
             lose_state(group)?;
             (&[(1, 2)][..], 0, "a command leaves a majority beside a damaged replica")

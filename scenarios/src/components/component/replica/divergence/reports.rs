@@ -29,6 +29,7 @@ fn isolated(random: &mut Random) -> Result<DivergingGroup<'_>, Violation> {
 fn report(group: &mut DivergingGroup<'_>, from: u8, purpose: DigestPurpose, agrees: bool) -> CaseVerdict {
     let mut frame = group.compared.expect("there was a comparison");
     (frame.sender, frame.purpose) = (NodeId(from), purpose);
+    frame.area.1 = 0;
     frame.digest ^= u64::from(!agrees);
     group.deliver(from.into(), 0, DigestFrame::KIND, frame.encode(&mut Outbox::new(false)));
     group.run(1)
