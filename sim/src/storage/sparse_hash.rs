@@ -66,10 +66,13 @@ fn add(left: Lanes, right: Lanes) -> Lanes {
 fn sum_of_stripes(block: &[u8], secret: &[u8]) -> Lanes {
     let (mut words, mut products) = ([0; 8], [0; 8]);
     for (stripe, key) in block.as_chunks::<STRIPE>().0.iter().zip(secret.windows(STRIPE).step_by(8)) {
-        let (data, key) = (lanes(stripe), lanes(key));
-        let keyed: Lanes = array::from_fn(|lane| data[lane] ^ key[lane]);
-        words = add(words, data);
-        products = add(products, keyed.map(|value| (value & 0xffff_ffff).wrapping_mul(value >> 32)));
+        // Without LTO, the closures of `array::from_fn` would not be inlined here.
+        for lane in 0..8 {
+            let data = u64::from_le_bytes(stripe.as_chunks().0[lane]);
+            let keyed = data ^ u64::from_le_bytes(key.as_chunks().0[lane]);
+            words[lane] = data.wrapping_add(words[lane]);
+            products[lane] = (keyed & 0xffff_ffff).wrapping_mul(keyed >> 32).wrapping_add(products[lane]);
+        }
     }
     add(products, array::from_fn(|lane| words[lane ^ 1]))
 }
