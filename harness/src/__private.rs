@@ -15,6 +15,7 @@ pub use crate::checkers::jepsen::syntax::history_value;
 pub use crate::printed::verdict::check_history;
 pub use crate::rules::failovers::{add_rolling_outage, replica_cut};
 pub use crate::rules::programs::{SEED_CYCLE, default_strike, default_targets, is_quiet};
+pub use crate::rules::triggers::triggered_schedule;
 pub use crate::workloads::ending::{EndingProgress, WorkloadEnding};
 pub use crate::workloads::source::WorkloadSource;
 

@@ -16,8 +16,8 @@ pub use crate::requests::{
 };
 pub use crate::strike::sentence::{reset_sentence, strike_sentence, with_reasons};
 pub use crate::strike::triggers::{
-    LateSelection, PlannedTriggers, RelativeTime, TriggerAction, TriggerRule, TriggerTimes, fired_strikes,
-    list_fired_strikes, planned_triggers, remove_triggers,
+    FollowUp, LateSelection, PlannedTriggers, RelativeTime, TriggerAction, TriggerRule, TriggerTimes,
+    fired_strikes, list_fired_strikes, planned_triggers, remove_triggers,
 };
 pub use crate::suite::{
     ErrorOrigin, RepeatMode, RunActivity, SuiteTest, TEST_REPEATS, TEST_TURNS, TestEnding, TestExecution,

@@ -131,6 +131,7 @@ impl Schedule {
             }
             StrikeEffect::Triggers(rule) => {
                 check_probability("armed", rule.armed)?;
+                check_probability("chance", rule.follow_up.map_or(0, |follow_up| follow_up.chance))?;
                 check_probability("share", rule.late.map_or(0, |late| late.share))?;
             }
             _ => {}

@@ -111,6 +111,10 @@ impl FaultTable {
         self.active.push(Active { number, target: node.into(), since: cx.now(), fault, is_stall: true });
     }
 
+    pub(crate) fn is_stalled(&self, n: usize) -> bool {
+        self.active.iter().any(|active| active.is_stall && active.target == n)
+    }
+
     /// Ends a fault and returns it with its target, unless it is no longer active.
     pub(crate) fn end(&mut self, number: u32, cx: &mut WorldContext) -> Option<(usize, Fault)> {
         // The faults of a strike share its number.

@@ -12,6 +12,7 @@ mod effects;
 use crate::class::EventClass;
 use crate::draw::KeyedDraws;
 use crate::schedule::{Disk, Fault, Nanos, Network, Schedule};
+use crate::strike::PlannedStrike;
 use crate::strike::triggers::{RelativeTime, TriggerAction, TriggerRule, planned_triggers};
 
 /// The most strikes of one rule, so that their list can be shrunk.
@@ -46,14 +47,29 @@ pub(crate) struct AwaitedClass {
     pub(crate) delay: Nanos,
 }
 
+/// A strike that a rule has fired, until it takes effect.
+pub(crate) struct FiredStrike {
+    pub(crate) number: u32,
+    pub(crate) strike: PlannedStrike,
+    pub(crate) is_outage: bool,
+}
+
+/// What a rule has seen of one node.
+#[derive(Clone, Default)]
+struct WatchedNode {
+    /// The armed classes that it has had, each with the time of its latest event.
+    classes: Vec<(u64, Nanos)>,
+    /// The end of its latest outage, until a follow-up has struck it.
+    returns_at: Option<Nanos>,
+}
+
 /// The triggers of a run.
 #[derive(Default)]
 pub(crate) struct TriggerTable {
     /// The rules that have not ended.
     pub(crate) rules: Vec<ArmedRule>,
     pub(crate) awaited: Vec<AwaitedClass>,
-    /// The numbers of the strikes that rules have fired, each with whether it is an outage.
-    pub(crate) fired: Vec<(u32, bool)>,
+    pub(crate) fired: Vec<FiredStrike>,
     /// The number of the latest outage.
     pub(crate) outage: Option<u32>,
 }
@@ -76,7 +92,7 @@ impl TriggerTable {
                 rule: planned.rule,
                 network: schedule.network,
                 disk: schedule.disk,
-                classes: vec![Vec::new(); schedule.nodes.into()],
+                nodes: vec![WatchedNode::default(); schedule.nodes.into()],
                 ..ArmedRule::default()
             });
             entries.extend(planned.entries);
@@ -88,6 +104,11 @@ impl TriggerTable {
     #[inline(always)]
     pub(crate) fn is_watching(&self) -> bool {
         !self.rules.is_empty() || !self.awaited.is_empty()
+    }
+
+    pub(crate) fn take_fired(&mut self, number: u32) -> Option<FiredStrike> {
+        let index = self.fired.iter().position(|fired| fired.number == number)?;
+        Some(self.fired.remove(index))
     }
 
     /// Ends the rules that have begun, and drops the strikes that wait.
@@ -112,8 +133,7 @@ pub(crate) struct ArmedRule {
     longest_timer: Nanos,
     /// The timeout to which the links and the disks were last scaled.
     scaled_to: Nanos,
-    /// For each node, the armed classes that it has had, each with the time of its latest event.
-    classes: Vec<Vec<(u64, Nanos)>>,
+    nodes: Vec<WatchedNode>,
     strikes: usize,
     /// The time at which the latest strike takes effect. Until then no other is drawn, which would undo it at once.
     pending_until: Nanos,
@@ -152,28 +172,54 @@ impl ArmedRule {
         now: Nanos,
         draws: KeyedDraws,
     ) -> Option<TriggerAction> {
-        let is_armed = KeyedDraws::of(self.rule.salt.into(), event.class.key()).chance(0, self.rule.armed);
-        if !is_armed || self.strikes >= MAX_STRIKES {
+        let silence = self.record(n, event, now);
+        if now < self.pending_until || self.strikes >= MAX_STRIKES {
             return None;
         }
-        let classes = &mut self.classes[n];
-        let silence = match classes.iter().position(|(key, _)| *key == event.key()) {
-            Some(index) => now - std::mem::replace(&mut classes[index].1, now),
-            None if classes.len() < MAX_CLASSES => {
-                classes.push((event.key(), now));
-                now - self.start + self.timeout() / 2
-            }
-            None => return None,
-        };
-        let known: usize = self.classes.iter().map(Vec::len).sum();
+        if let Some(follow_up) = self.rule.follow_up
+            && self.is_catching_up(n, now)
+            && event.class == EventClass::Write
+            && draws.chance(2, follow_up.chance)
+        {
+            self.nodes[n].returns_at = None;
+            return Some(follow_up.action);
+        }
+        let silence = silence?;
+        let known: usize = self.nodes.iter().map(|node| node.classes.len()).sum();
         let period = self.nanos(self.rule.interval).saturating_mul(known as u64);
         // A procedure that is interrupted every time never reaches its later steps.
-        if now < self.pending_until || draws.below(0, period) >= silence.min(period / 2) {
+        if draws.below(0, period) >= silence.min(period / 2) {
             return None;
         }
-        let mut actions =
-            self.rule.actions.iter().chain(self.rule.busy_actions.iter().filter(|_| event.is_disk_busy));
-        let count = actions.clone().count();
-        actions.nth(draws.below(1, count as u64) as usize).copied()
+        let actions = &self.rule.actions;
+        actions.get(draws.below(1, actions.len() as u64) as usize).copied()
+    }
+
+    /// Returns the time for which the node has had no event of this class, if the class is armed.
+    fn record(&mut self, n: usize, event: WatchedEvent, now: Nanos) -> Option<Nanos> {
+        if !KeyedDraws::of(self.rule.salt.into(), event.class.key()).chance(0, self.rule.armed) {
+            return None;
+        }
+        let classes = &mut self.nodes[n].classes;
+        match classes.iter().position(|(key, _)| *key == event.key()) {
+            Some(index) => Some(now - std::mem::replace(&mut classes[index].1, now)),
+            None if classes.len() < MAX_CLASSES => {
+                classes.push((event.key(), now));
+                Some(now - self.start + self.timeout() / 2)
+            }
+            None => None,
+        }
+    }
+
+    fn is_catching_up(&self, n: usize, now: Nanos) -> bool {
+        self.nodes[n].returns_at.is_some_and(|at| (at..at + self.timeout()).contains(&now))
+    }
+
+    /// Records an outage, which ends those of the other nodes.
+    fn record_outage(&mut self, node: u8, begins: Nanos, lasts: Option<Nanos>) {
+        for returns_at in self.nodes.iter_mut().filter_map(|node| node.returns_at.as_mut()) {
+            *returns_at = begins.min(*returns_at);
+        }
+        self.nodes[usize::from(node)].returns_at = lasts.map(|lasts| begins + lasts);
     }
 }

@@ -8,10 +8,45 @@ use seedfast_sim::__private::{list_fired_strikes, planned_triggers};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::PlannedStrike;
 use seedfast_sim::trace::EventKind;
-use seedfast_sim::{Scenario, Timed, World};
+use seedfast_sim::{Nanos, Scenario, Schedule, Timed, World};
 
 fn trace_of(scenario: &'static dyn Scenario, case: &Trial) -> Result<Vec<u8>, UserError> {
     Ok(Subject { scenario, seed: case.seed, plan: &case.plan }.record(&mut World::new())?.1)
+}
+
+fn triggered(timed: &Timed) -> Option<PlannedStrike> {
+    PlannedStrike::of(&timed.fault).filter(PlannedStrike::is_triggered)
+}
+
+fn change_deadline(timed: &mut Timed, change: &dyn Fn(Option<Nanos>) -> Option<Nanos>) {
+    if let Some(mut strike) = triggered(timed)
+        && let Some(moment) = &mut strike.moment
+    {
+        moment.deadline = change(moment.deadline);
+        timed.fault = strike.fault();
+    }
+}
+
+/// Lets no fault wait for its event longer than it did in this trace. The run stays the same, and keeps its faults
+/// after an edit of the protocol that rewords a line or renumbers its messages.
+pub(crate) fn add_deadlines(schedule: &mut Schedule, trace: &[u8]) {
+    for event in events::read(trace) {
+        if let EventKind::Fault { number, .. } = event.what
+            && let Some(timed) = schedule.faults.get_mut(number as usize)
+        {
+            change_deadline(timed, &|_| Some(event.at.as_nanos()));
+        }
+    }
+}
+
+/// Moves the deadlines of a schedule whose other times have moved.
+pub(crate) fn move_deadlines(schedule: &mut Schedule, moved: &dyn Fn(Nanos) -> Nanos) {
+    schedule.faults.iter_mut().for_each(|timed| change_deadline(timed, &|deadline| deadline.map(moved)));
+}
+
+/// Lets faults wait for their events, which occur at other times in a variation of the run.
+pub(crate) fn remove_deadlines(schedule: &mut Schedule) {
+    schedule.faults.iter_mut().for_each(|timed| change_deadline(timed, &|_| None));
 }
 
 /// Returns the same run with one entry for each trigger that fires, which waits for its event; `None` without triggers.
@@ -27,7 +62,6 @@ pub(crate) fn listed(scenario: &'static dyn Scenario, case: &Trial) -> Result<Op
 /// Returns the same run with plain faults at fixed times instead, which a player can foresee and repair.
 pub(crate) fn at_fixed_times(scenario: &'static dyn Scenario, case: Trial) -> Result<Trial, UserError> {
     let mut case = listed(scenario, &case)?.unwrap_or(case);
-    let triggered = |timed: &Timed| PlannedStrike::of(&timed.fault).filter(PlannedStrike::is_triggered);
     if case.plan.schedule.faults.iter().all(|timed| triggered(timed).is_none()) {
         return Ok(case);
     }

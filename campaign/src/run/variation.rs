@@ -6,6 +6,7 @@
 use crate::run::execute;
 use crate::run::pool::PooledRun;
 use crate::run::trial::Trial;
+use crate::run::triggers::remove_deadlines;
 use seedfast_sim::__private::DecodedFault;
 use seedfast_sim::__private::{SuiteTest, planned_triggers, remove_triggers};
 use seedfast_sim::draw::{Branch, KeyedDraws};
@@ -171,7 +172,9 @@ pub(crate) fn nearby(scenario: &dyn Scenario, case: &Trial, number: u64) -> Tria
             draws.part(timed.at).between(0, timed.at - reach, timed.at + reach).clamp(earliest, end - 1);
         earliest = timed.at;
     }
-    Trial { seed: if keeps_draws && plan != case.plan { case.seed } else { draws.bits(1) }, plan }
+    let seed = if keeps_draws && plan != case.plan { case.seed } else { draws.bits(1) };
+    remove_deadlines(&mut plan.schedule);
+    Trial { seed, plan }
 }
 
 /// Returns the time at which the faults of a cluster of programs begin, unless a rule or a script prescribes times.
@@ -181,7 +184,9 @@ pub(crate) fn warm_up(scenario: &dyn Scenario) -> Option<Nanos> {
 
 /// Returns the same plan with other draws.
 pub(crate) fn redrawn(case: &Trial, number: u64) -> Trial {
-    Trial { seed: KeyedDraws::of(case.seed, REDRAWS).bits(number) >> 32, plan: case.plan.clone() }
+    let mut plan = case.plan.clone();
+    remove_deadlines(&mut plan.schedule);
+    Trial { seed: KeyedDraws::of(case.seed, REDRAWS).bits(number) >> 32, plan }
 }
 
 /// Returns variation `number` of a case of programs: it has other draws, and its faults keep their distances but begin
@@ -192,6 +197,10 @@ pub(crate) fn redrawn(case: &Trial, number: u64) -> Trial {
 pub(crate) fn shifted(scenario: &dyn Scenario, case: &Trial, number: u64) -> Option<Trial> {
     let start = warm_up(scenario)?;
     let Trial { seed, mut plan } = redrawn(case, number);
+    if !planned_triggers(&plan.schedule).is_empty() {
+        // Other draws already move their faults.
+        return Some(Trial { seed, plan });
+    }
     let mut drawn = execute::plan(scenario, seed).ok()?;
     if !SuiteTest::selected_by(&plan).is_empty() {
         // The time of the faults is that of the test, and the new seed draws another.
@@ -255,7 +264,8 @@ fn stretch(scenario: &dyn Scenario, faults: &mut [Timed], factor: u64, heal: Nan
     if factor == 1 || faults.iter_mut().all(|timed| outage(&mut timed.fault).is_none()) {
         return;
     }
-    let plans = sampled_plans(scenario);
+    // The limits of triggers are longer than their faults.
+    let plans = sampled_plans(scenario).filter(|plan| planned_triggers(&plan.schedule).is_empty());
     let mut drawn = Vec::from_iter(plans.flat_map(|plan| plan.schedule.faults).map(|timed| timed.fault));
     let class = |fault: &Fault| (std::mem::discriminant(fault), fault.target());
     for Timed { at, fault } in faults {

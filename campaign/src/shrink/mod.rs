@@ -168,6 +168,7 @@ pub(crate) fn shrink_case(
     if outcome.trace_hash != seen.hash {
         return Err(ShrinkError::Differs);
     }
+    triggers::add_deadlines(&mut case.plan.schedule, &trace);
     let mut bundle = Bundle::of(scenario, case.seed, case.plan.clone(), &outcome)?
         .with_events(&trace)
         .with_machine(scenario, reads.as_ref());

@@ -18,7 +18,7 @@ mod shares;
 #[cfg(test)]
 mod tests;
 mod tracker;
-mod triggers;
+pub(crate) mod triggers;
 
 #[doc(hidden)]
 pub use drawing::{FaultHost, FaultSurface, HostKind, RuleBook};

@@ -12,7 +12,7 @@ pub(super) enum SeedKind {
     TriggeredCuts,
     /// A node crashes right after a rare event.
     TriggeredCrashes,
-    /// Disks are slow and stall after rare events, and nodes crash while they write.
+    /// Disks are slow and stall after rare events, and all nodes crash while one catches up.
     TriggeredStalls,
     /// Some messages are very late, beside triggers.
     LateMessages,
@@ -25,11 +25,11 @@ pub(super) enum SeedKind {
 /// The percentage of the seeds of each kind, by what it finds in `examples/deep-bugs`. `docs/protocols/search.md` has the
 /// same table.
 pub(super) const SHARES: [(SeedKind, u64); 6] = [
-    (SeedKind::RollingOutage, 5),
-    (SeedKind::Rounds, 25),
-    (SeedKind::TriggeredCuts, 33),
-    (SeedKind::TriggeredCrashes, 12),
-    (SeedKind::TriggeredStalls, 10),
+    (SeedKind::RollingOutage, 6),
+    (SeedKind::Rounds, 24),
+    (SeedKind::TriggeredCuts, 30),
+    (SeedKind::TriggeredCrashes, 10),
+    (SeedKind::TriggeredStalls, 15),
     (SeedKind::LateMessages, 15),
 ];
 

@@ -1,8 +1,7 @@
-//! Draws the triggers of a seed, which strike a node right after it has done something rare.
-//!
-//! Each value is drawn from a list, because different bugs need different ones. Times are in thousandths of the protocol's
-//! timeout, which the world learns during the run.
+//! Adds triggers to a schedule, within the faults that its scenario allows. They strike a node right after it has done
+//! something rare.
 
+mod distributions;
 #[cfg(test)]
 mod tests;
 
@@ -11,13 +10,15 @@ use super::programs::default_targets;
 use super::shares::SeedKind;
 use super::{FaultShape, FaultSurface, HostKind};
 use crate::sampler::generic::FaultFamily;
-use crate::sampler::{Draw, MILLI, environment};
+use crate::sampler::{Draw, Draws, MILLI, environment};
+use distributions::{draw_rule, of_programs};
 use seedfast_sim::__private::TriggerAction::{
-    self, Crash, CrashAll, CrashAndDelay, Delay, Hold, Isolate, IsolateAndStall, Mute, Pause, Stall,
+    self, Crash, CrashAll, CrashAndDelay, CrashInWrite, Delay, Hold, Isolate, IsolateAndStall, Mute, Pause,
+    Stall,
 };
-use seedfast_sim::__private::{LateSelection, RelativeTime, TriggerRule, TriggerTimes};
+use seedfast_sim::__private::{TriggerRule, planned_triggers};
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Target, Timed};
+use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Schedule, Target, Timed};
 
 /// The greatest latency, whatever the timeout is.
 const LONGEST_LATENCY: Nanos = 100 * MILLI;
@@ -31,75 +32,6 @@ const MARGIN: Nanos = 137;
 const ENVIRONMENTS: [(FaultShape, u64); 2] = [(FaultShape::ClockDrift, 45), (FaultShape::LossyNetwork, 10)];
 /// A power loss destroys more, but only a kill lets old writes land during a recovery.
 const POWER_LOSS_PERCENT: u64 = 80;
-
-/// The sets of actions of each kind of seed. They are small, because a deep bug needs the same action several times, and
-/// any other one tends to undo what those have prepared.
-const CUT_ACTIONS: &[&[TriggerAction]] =
-    &[&[Isolate], &[Isolate], &[Hold], &[Isolate, Hold], &[Isolate, Hold], &[Isolate, Mute], &[Hold, Pause]];
-const CRASH_ACTIONS: &[&[TriggerAction]] = &[
-    &[Crash],
-    &[Crash, Isolate],
-    &[Crash, Hold],
-    &[Crash, Crash, Delay],
-    &[Crash, CrashAll, Isolate],
-    &[CrashAndDelay, Isolate],
-];
-const DISK_ACTIONS: &[&[TriggerAction]] =
-    &[&[IsolateAndStall], &[IsolateAndStall, Isolate], &[Isolate], &[Stall, Hold]];
-const BUSY_ACTIONS: &[&[TriggerAction]] = &[&[CrashAll], &[Crash], &[Crash, Crash]];
-const LATE_ACTIONS: &[&[TriggerAction]] =
-    &[&[Isolate], &[Isolate], &[Isolate, Hold], &[Crash, Isolate], &[CrashAndDelay]];
-
-/// Draws a rule without its duration and its limits, unless this kind of seed has no triggers.
-fn draw_rule(kind: SeedKind, nodes: u8, draw: &mut Draw) -> Option<TriggerRule> {
-    let (actions, syncs): (_, &[RelativeTime]) = match kind {
-        SeedKind::TriggeredCuts => (CUT_ACTIONS, &[0, 30]),
-        SeedKind::TriggeredCrashes => (CRASH_ACTIONS, &[0, 30, 150]),
-        SeedKind::TriggeredStalls => (DISK_ACTIONS, &[150, 300]),
-        SeedKind::LateMessages => (LATE_ACTIONS, &[0, 30]),
-        _ => return None,
-    };
-    // Several elections have to fit into a run with cuts, whereas a crash has to fall between two messages.
-    let latency =
-        draw.one_of(if kind == SeedKind::TriggeredCuts { &[10, 10, 30, 60] } else { &[10, 30, 60, 120] });
-    let mut rule = TriggerRule {
-        ticks: draw.one_of(&[1, 4, 10, 20]),
-        salt: draw.between(0, u32::MAX.into()) as u32,
-        armed: draw.one_of(&[300_000, 300_000, 500_000, 500_000, 1_000_000]),
-        actions: draw.one_of(actions).to_vec(),
-        interval: draw.one_of(&[300, 500, 700, 700, 1_000, 2_000]),
-        times: TriggerTimes {
-            // With a delay, some of the node's last messages still arrive.
-            delay: draw.one_of(&[0, 0, 0, 0, 2 * latency]),
-            outage: draw.one_of(if kind == SeedKind::TriggeredStalls {
-                &[1_200, 2_500, 8_000]
-            } else {
-                &[2_500, 8_000, 8_000]
-            }),
-            downtime: draw.one_of(&[20, 20, 200, 1_000]),
-            lateness: draw.one_of(&[1_000, 4_000, 8_000, 8_000]),
-        },
-        latency,
-        syncs: vec![draw.one_of(syncs); nodes.into()],
-        ..TriggerRule::default()
-    };
-    if kind == SeedKind::TriggeredStalls {
-        rule.busy_actions = draw.one_of(BUSY_ACTIONS).to_vec();
-        // One disk may be slower than the others.
-        *rule.syncs.get_mut(usize::from(draw.node(nodes)))? *= draw.one_of(&[1, 3]);
-    } else if kind == SeedKind::LateMessages {
-        // A protocol makes no progress if most of its messages are missing, but any number may arrive twice.
-        let (share, is_copy) = draw.one_of(&[
-            (50_000, false),
-            (250_000, false),
-            (300_000, true),
-            (1_000_000, true),
-            (1_000_000, true),
-        ]);
-        rule.late = Some(LateSelection { share, is_copy });
-    }
-    Some(rule)
-}
 
 impl FaultSurface<'_> {
     /// Returns the nodes that the default rules may strike with a shape.
@@ -129,7 +61,7 @@ impl FaultSurface<'_> {
 
     fn allows(&self, action: TriggerAction, crash: FaultShape) -> bool {
         match action {
-            Crash | CrashAll => self.has_target(crash),
+            Crash | CrashInWrite | CrashAll => self.has_target(crash),
             CrashAndDelay => self.has_target(crash) && self.allows_late_messages(),
             Delay => self.allows_late_messages(),
             Isolate | Hold | Mute => self.has_target(FaultShape::Isolation),
@@ -142,8 +74,9 @@ impl FaultSurface<'_> {
     /// Returns the worst faults that a rule may inject. Of a probability, only whether it is 0 matters.
     fn limits(&self, rule: &TriggerRule, crash: FaultShape) -> Vec<Fault> {
         let lasts = rule.lasts;
+        let follow_up = rule.follow_up.map(|follow_up| follow_up.action);
         let has = |actions: &[TriggerAction]| {
-            rule.actions.iter().chain(&rule.busy_actions).any(|own| actions.contains(own))
+            rule.actions.iter().chain(&follow_up).any(|own| actions.contains(own))
         };
         let has_late_messages = rule.late.is_some() || has(&[Delay, CrashAndDelay]);
         let next = |node: u8| (node + 1) % self.mix.nodes;
@@ -154,11 +87,13 @@ impl FaultSurface<'_> {
             }
         };
         let loss = if crash == FaultShape::Kill { Loss::Process } else { Loss::Power };
-        add(has(&[Crash, CrashAll, CrashAndDelay]), crash, &|node| Fault::Crash {
+        // A kernel outlasts its program and restarts it, so the world must not keep it down.
+        let downtime = if self.kernel_command.is_some() && loss == Loss::Process { 0 } else { lasts };
+        add(has(&[Crash, CrashInWrite, CrashAll, CrashAndDelay]), crash, &|node| Fault::Crash {
             target: Target::Node(node),
             loss,
             cut: Cut::Now,
-            restart_after: Some(lasts),
+            restart_after: Some(downtime),
         });
         add(has(&[Isolate, IsolateAndStall]), FaultShape::Isolation, &|node| Fault::Isolate {
             target: Target::Node(node),
@@ -196,13 +131,16 @@ impl FaultSurface<'_> {
 impl ScheduleDraft<'_> {
     /// Adds the triggers of a kind of seed to each phase. Returns false if it has none that the scenario allows.
     pub(super) fn add_triggers(&mut self, kind: SeedKind, draw: &mut Draw) -> bool {
+        draw_rule(kind, self.surface.mix.nodes, draw).is_some_and(|rule| self.add_trigger_rule(rule, draw))
+    }
+
+    fn add_trigger_rule(&mut self, mut rule: TriggerRule, draw: &mut Draw) -> bool {
         let surface = self.surface;
-        let Some(mut rule) = draw_rule(kind, surface.mix.nodes, draw) else { return false };
         let prefers_power_loss = draw.percent(POWER_LOSS_PERCENT) || !surface.has_target(FaultShape::Kill);
         let is_power_loss = prefers_power_loss && surface.has_target(FaultShape::PowerLoss);
         let crash = if is_power_loss { FaultShape::PowerLoss } else { FaultShape::Kill };
         rule.actions.retain(|action| surface.allows(*action, crash));
-        rule.busy_actions.retain(|action| surface.allows(*action, crash));
+        rule.follow_up = rule.follow_up.filter(|follow_up| surface.allows(follow_up.action, crash));
         rule.late = rule.late.filter(|_| surface.allows_late_messages());
         if rule.actions.is_empty() {
             return false;
@@ -224,4 +162,13 @@ impl ScheduleDraft<'_> {
         }
         true
     }
+}
+
+/// Draws a schedule for programs with triggers as its default faults, if the cluster allows any.
+pub fn triggered_schedule(surface: &FaultSurface<'_>, draws: &Draws, has_crashes: bool) -> Option<Schedule> {
+    let schedule = surface.schedule_with(draws, &|draft| {
+        let mut draw = draws.of("triggers");
+        draft.add_trigger_rule(of_programs(has_crashes, &mut draw), &mut draw);
+    });
+    (!planned_triggers(&schedule).is_empty()).then_some(schedule)
 }

@@ -63,11 +63,15 @@ fn counting(has_bug: bool) -> ProcessCluster {
     .unique("once", |line| line.after("announces "))
 }
 
-#[test]
-fn a_fired_trigger_is_shrunk_explained_and_replayed() {
+fn triggered_failure() -> u64 {
     let cluster = counting(true);
     let has_triggers = |seed: &u64| !planned_triggers(&cluster.plan(*seed).schedule).is_empty();
-    let seed = (0..200).filter(has_triggers).find(|seed| run(&cluster, *seed).broken.is_some()).unwrap();
+    (0..200).filter(has_triggers).find(|seed| run(&cluster, *seed).broken.is_some()).unwrap()
+}
+
+#[test]
+fn a_fired_trigger_is_shrunk_explained_and_replayed() {
+    let seed = triggered_failure();
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).display().to_string();
 
@@ -85,4 +89,17 @@ fn stored_triggers_fire_as_they_did() {
     let replay = command(counting(false), "replay --verbose --kind fault", path, 0);
     assert!(replay.contains("n0 with n1 is held back for 0.100s right after n0 sends Count"), "{replay}");
     assert!(replay.contains("7bcbb6ecbefb3e6fb7ae9b59f1aa6b7e"), "the trace has changed:\n{replay}");
+}
+
+#[test]
+fn a_shrunk_fault_is_injected_although_its_event_was_renamed() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("small.repro").display().to_string();
+    command(counting(true), &format!("shrink counting {} --out", triggered_failure()), &path, 0);
+
+    let text = std::fs::read_to_string(&path).unwrap();
+    let renamed = text.replace("class = ", "class = 77");
+    assert_ne!(renamed, text);
+    std::fs::write(&path, renamed).unwrap();
+    command(counting(true), "replay", &path, 1);
 }

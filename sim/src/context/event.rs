@@ -60,5 +60,6 @@ pub(crate) enum QueuedEvent {
     Fault(u32),
     FaultEnd(u32),
     DelayedStrike { node: u8, number: u32, heals: u32 },
+    StrikeDeadline(u32),
     ClocksSettled,
 }

@@ -55,6 +55,9 @@ pub struct StrikeMoment {
     /// has no subject: `sends Vote`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub class: Option<u64>,
+    /// The time at which a strike with a `class` takes effect if its event has not occurred by then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deadline: Option<Nanos>,
 }
 
 /// What a strike does. The world executes the first five and the last four, and sends any other to the process of the node.

@@ -35,8 +35,9 @@ pub struct TriggerRule {
     pub armed: Ppm,
     /// The actions, each as often as it is to be drawn.
     pub actions: Vec<TriggerAction>,
-    /// Further actions for a node whose disk is busy.
-    pub busy_actions: Vec<TriggerAction>,
+    /// What may strike a node while it catches up after an outage.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub follow_up: Option<FollowUp>,
     /// The mean time between two strikes if all armed classes keep occurring.
     pub interval: RelativeTime,
     /// The times of its strikes.
@@ -50,12 +51,26 @@ pub struct TriggerRule {
     pub late: Option<LateSelection>,
 }
 
+/// A second fault for a node that has returned from an outage less than a timeout ago. The node then replaces outdated
+/// data, whereas a crash at any other time would undo what the outages have prepared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct FollowUp {
+    /// What happens to the node.
+    pub action: TriggerAction,
+    /// The probability for each write that the node begins.
+    pub chance: Ppm,
+}
+
 /// The times of the strikes of a [`TriggerRule`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TriggerTimes {
     /// The longest time from an event to its strike.
     pub delay: RelativeTime,
+    /// If not 0, it replaces `delay` for crashes, and the disk of the event's node stalls meanwhile. Other nodes thus get
+    /// the time to rely on what the node has acknowledged too early.
+    pub stall_before_crash: RelativeTime,
     /// The mean duration of a cut, a pause or a stall, unless the next one ends it.
     pub outage: RelativeTime,
     /// The mean time until a crashed node restarts.
@@ -70,6 +85,8 @@ pub struct TriggerTimes {
 pub enum TriggerAction {
     /// It crashes.
     Crash,
+    /// Its program crashes at one of its next calls that change a file.
+    CrashInWrite,
     /// All nodes crash.
     CrashAll,
     /// It crashes, and its last messages arrive late.

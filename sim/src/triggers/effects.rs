@@ -1,16 +1,20 @@
 //! The faults of a rule: scaled to the protocol's timeout, and within the limits of the plan.
 
 use super::ArmedRule;
+use crate::decoded::{AimedCrash, DecodedFault};
 use crate::deviation::Deviation;
 use crate::draw::KeyedDraws;
 use crate::schedule::{Disk, Fault, Nanos, Network, Target};
 use crate::strike::triggers::{JITTER, LateSelection, REACTION, RelativeTime, TriggerAction};
 use crate::strike::{PlannedStrike, StrikeEffect, StrikeMoment};
 
+/// The most changes of files between an event and its crash. Replacing a file safely takes about as many.
+const MAX_CHANGES: u64 = 5;
+
 impl TriggerAction {
     /// Whether it is an outage. It then ends the previous one, so that a majority can work afterwards.
     pub(crate) fn is_outage(self) -> bool {
-        !matches!(self, Self::Crash | Self::CrashAndDelay | Self::Delay)
+        !matches!(self, Self::Crash | Self::CrashInWrite | Self::CrashAndDelay | Self::Delay)
     }
 
     fn is_limited_by(self, fault: &Fault, node: u8) -> bool {
@@ -27,7 +31,7 @@ impl TriggerAction {
 
 impl ArmedRule {
     fn nodes(&self) -> std::ops::Range<u8> {
-        0..self.classes.len() as u8
+        0..self.nodes.len() as u8
     }
 
     /// Returns the limit of an action on a node, shortened to a duration.
@@ -110,13 +114,47 @@ impl ArmedRule {
         now: Nanos,
         draws: KeyedDraws,
     ) -> Option<PlannedStrike> {
-        let delay = draws.below(1, self.nanos(self.rule.times.delay).max(JITTER));
+        let times = self.rule.times;
+        let max_delay = if self.stalls_before(action) { times.stall_before_crash } else { times.delay };
+        let delay = draws.below(1, self.nanos(max_delay).max(JITTER));
         let left = self.end.checked_sub(now + delay + REACTION).filter(|left| *left > 0)?;
         let mut strike = PlannedStrike::new(node, self.effect(action, node, left, draws)?);
         strike.moment = Some(StrikeMoment { delay, ..StrikeMoment::default() });
         self.strikes += 1;
         self.pending_until = self.end - left;
+        if action == TriggerAction::CrashAll {
+            // Only an undisturbed recovery shows what the crash has lost.
+            self.nodes.iter_mut().for_each(|node| node.returns_at = None);
+        } else if action.is_outage() && self.rule.follow_up.is_some() {
+            self.record_outage(node, self.pending_until, strike.lasts());
+        }
         Some(strike)
+    }
+
+    fn stalls_before(&self, action: TriggerAction) -> bool {
+        self.rule.times.stall_before_crash > 0
+            && matches!(action, TriggerAction::Crash | TriggerAction::CrashAll)
+    }
+
+    /// Returns the stall that lasts from the event of a strike until just after it, if its action has one.
+    pub(crate) fn stall_before(
+        &mut self,
+        action: TriggerAction,
+        crash: &PlannedStrike,
+    ) -> Option<PlannedStrike> {
+        let moment = crash.moment.as_ref().filter(|_| self.stalls_before(action))?;
+        let lasts = self.limited_stall(crash.node, moment.delay + REACTION)?;
+        let mut stall = PlannedStrike::new(crash.node, StrikeEffect::Stall { lasts, is_isolated: false });
+        stall.moment = Some(StrikeMoment { delay: 0, ..moment.clone() });
+        Some(stall)
+    }
+
+    /// Shortens the stall of a disk to its limit.
+    fn limited_stall(&mut self, node: u8, duration: Nanos) -> Option<Nanos> {
+        match self.limited(TriggerAction::Stall, node, duration)? {
+            Fault::DiskDegrade { disk, lasts, .. } if disk.stall > 0 => Some(lasts.min(disk.stall_max)),
+            _ => None,
+        }
     }
 
     fn effect(
@@ -136,6 +174,15 @@ impl ArmedRule {
         let some_peers = peers.iter().copied().filter(|peer| draws.part((*peer).into()).below(0, 3) > 0);
         let faults: Vec<Fault> = match action {
             TriggerAction::Crash => vec![self.limited(action, node, downtime)?],
+            TriggerAction::CrashInWrite => {
+                let Fault::Crash { target, loss, .. } = self.limited(TriggerAction::Crash, node, downtime)?
+                else {
+                    return None;
+                };
+                let changes = draws.between(3, 0, MAX_CHANGES) as u8;
+                let crash = AimedCrash { loss, changes, is_for_next_start: false };
+                vec![DecodedFault::CrashInWrite(crash).encode(target)]
+            }
             TriggerAction::CrashAll => {
                 self.nodes().filter_map(|node| self.limited(TriggerAction::Crash, node, downtime)).collect()
             }
@@ -159,17 +206,12 @@ impl ArmedRule {
                 some_peers.map(|to| Fault::Sever { from: node, to, lasts }).collect()
             }
             TriggerAction::Stall | TriggerAction::IsolateAndStall => {
-                let Fault::DiskDegrade { disk, mut lasts, .. } =
-                    self.limited(TriggerAction::Stall, node, outage)?
-                else {
-                    return None;
-                };
+                let mut lasts = self.limited_stall(node, outage)?;
                 let is_isolated = action == TriggerAction::IsolateAndStall;
                 if is_isolated {
                     lasts = self.limited(TriggerAction::Isolate, node, lasts)?.lasts()?;
                 }
-                return (disk.stall > 0)
-                    .then_some(StrikeEffect::Stall { lasts: lasts.min(disk.stall_max), is_isolated });
+                return Some(StrikeEffect::Stall { lasts, is_isolated });
             }
         };
         (!faults.is_empty()).then_some(StrikeEffect::Faults(faults))

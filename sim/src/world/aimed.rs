@@ -3,7 +3,7 @@
 //! A strike is one event of the trace, with its number in the schedule, at the time at which it takes effect.
 
 use super::World;
-use crate::decoded::DecodedFault;
+use crate::context::QueuedEvent;
 use crate::network::LateDelivery;
 use crate::scene::Scene;
 use crate::schedule::{Fault, Loss, Target};
@@ -14,7 +14,10 @@ use seedfast_boundary::NodeId;
 impl World {
     /// Offers a strike whose time has come to the scene.
     pub(super) fn aim(&mut self, number: u32, strike: &PlannedStrike, scene: &mut dyn Scene) {
-        if let Some(StrikeMoment { class: Some(class), delay, .. }) = strike.moment {
+        if let Some(StrikeMoment { class: Some(class), delay, deadline, .. }) = strike.moment {
+            if let Some(deadline) = deadline {
+                self.cx.timeline.push(deadline.max(self.cx.now()), QueuedEvent::StrikeDeadline(number));
+            }
             return self.triggers.awaited.push(AwaitedClass {
                 number,
                 node: strike.node.into(),
@@ -50,18 +53,24 @@ impl World {
 
     #[cold]
     pub(super) fn execute_strike(&mut self, number: u32, node: NodeId, scene: &mut dyn Scene) {
-        let Some(strike) = PlannedStrike::of(self.faults.get(number)) else { return };
+        let fired = self.triggers.take_fired(number);
+        let is_fired = fired.is_some();
+        let is_outage = fired.as_ref().is_some_and(|fired| fired.is_outage);
+        let strike = fired.map(|fired| fired.strike).or_else(|| PlannedStrike::of(self.faults.get(number)));
+        let Some(strike) = strike else { return };
         let strike = strike.aimed_at(node.0);
         let is_fault = !matches!(strike.effect, StrikeEffect::Action { .. } | StrikeEffect::Quiet { .. });
         if (is_fault && !scene.begin_fault(self.cx.instant())) || !scene.admits(&strike) {
             return;
         }
         let has_target = !matches!(strike.effect, StrikeEffect::Quiet { .. } | StrikeEffect::Late { .. });
-        let text = if self.begin_fired(number, scene) {
+        if is_outage {
+            self.replace_outage(number, scene);
+        }
+        let text = match self.faults.get(number) {
             // No plan has this strike, so the trace needs all of it.
-            DecodedFault::Strike(strike.clone()).command()
-        } else {
-            strike.sentence(&[], &Fault::to_string)
+            Fault::Control { command, .. } if is_fired => command.clone(),
+            _ => strike.sentence(&[], &Fault::to_string),
         };
         self.cx.trace.fault(self.cx.now(), number, if has_target { node.0 } else { 255 }, &text);
         scene.struck(self.cx.instant(), &strike);

@@ -30,6 +30,7 @@ impl World {
             QueuedEvent::Restart { node, incarnation } => self.restart(usize::from(node), incarnation, scene),
             QueuedEvent::Fault(number) => self.inject_fault(number, scene),
             QueuedEvent::FaultEnd(number) => self.fault_ends(number, scene),
+            QueuedEvent::StrikeDeadline(number) => self.execute_overdue(number, scene),
             QueuedEvent::ClocksSettled => scene.clocks_settled(self.cx.instant()),
             QueuedEvent::DelayedStrike { node, number, heals } => {
                 if heals == self.faults.heals() {

@@ -238,9 +238,12 @@ impl World {
         }
         self.redraw(seed, scene);
         self.cx.timeline.set_end(schedule.end);
-        for timed in &schedule.faults {
+        let of_triggers = self.triggers.configure(schedule);
+        for (index, timed) in schedule.faults.iter().enumerate() {
             let number = self.faults.add(timed.fault.clone());
-            self.cx.timeline.push(timed.at.max(self.cx.now()), QueuedEvent::Fault(number));
+            if !of_triggers.contains(&index) {
+                self.cx.timeline.push(timed.at.max(self.cx.now()), QueuedEvent::Fault(number));
+            }
         }
     }
 

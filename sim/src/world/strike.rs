@@ -3,7 +3,7 @@
 use super::World;
 use crate::context::QueuedEvent;
 use crate::decoded::DecodedFault;
-use crate::deviation::Deviation;
+use crate::deviation::{CrashSeverity, Deviation};
 use crate::nodes::{CrashPosition, PendingCrash};
 use crate::scene::Scene;
 use crate::schedule::{Cut, Fault, Impairment, Loss, Target};
@@ -203,6 +203,10 @@ impl World {
             Loss::Process if was_up => self.storage.lose_process(n, cx),
             Loss::Process => {}
             Loss::Power => {
+                if self.faults.is_stalled(n) {
+                    // A stalled device has written nothing back.
+                    self.storage.prepare_crash(n, CrashSeverity::Power);
+                }
                 self.storage.lose_power(n, incarnation, cx);
                 scene.power_lost(NodeId(n as u8));
             }

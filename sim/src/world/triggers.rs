@@ -10,8 +10,8 @@ use crate::scene::Scene;
 use crate::schedule::Nanos;
 use crate::strike::PlannedStrike;
 use crate::strike::triggers::REACTION;
-use crate::triggers::WatchedEvent;
-use seedfast_boundary::{ObservationKind, Output};
+use crate::triggers::{FiredStrike, WatchedEvent};
+use seedfast_boundary::{NodeId, ObservationKind, Output};
 
 /// Triggers share the purpose of their draws with cuts, whose entities are the nodes below this number.
 const FIRST_ENTITY: u64 = 256;
@@ -34,7 +34,7 @@ impl World {
         }
         if let Some(rule) = self.triggers.rules.iter_mut().find(|rule| rule.is_active(now)) {
             for strike in rule.conditions(now) {
-                self.fire(&strike, false);
+                self.fire(strike, false);
             }
         }
     }
@@ -54,23 +54,36 @@ impl World {
         let Some(rule) = self.triggers.rules.iter_mut().find(|rule| rule.is_active(now)) else { return };
         let draws = KeyedDraws::of(self.cx.keys.key(Purpose::Cut, FIRST_ENTITY + n as u64), now).part(class);
         let Some(action) = rule.action_after(n, event, now, draws) else { return };
-        let Some(mut strike) = rule.strike(action, n as u8, now, draws.part(0)) else { return };
-        if let Some(moment) = &mut strike.moment {
-            moment.class = Some(class);
-            moment.event =
-                self.event_in_words(n, output) + if is_disk_busy { " while its disk is busy" } else { "" };
+        let Some(strike) = rule.strike(action, n as u8, now, draws.part(0)) else { return };
+        let stall = rule.stall_before(action, &strike).map(|stall| (stall, false));
+        let words =
+            self.event_in_words(n, output) + if is_disk_busy { " while its disk is busy" } else { "" };
+        for (mut strike, is_outage) in stall.into_iter().chain([(strike, action.is_outage())]) {
+            if let Some(moment) = &mut strike.moment {
+                moment.class = Some(class);
+                moment.event.clone_from(&words);
+            }
+            self.fire(strike, is_outage);
         }
-        self.fire(&strike, action.is_outage());
     }
 
-    fn fire(&mut self, strike: &PlannedStrike, is_outage: bool) {
+    /// Executes a listed strike if it still waits for its event.
+    #[cold]
+    pub(super) fn execute_overdue(&mut self, number: u32, scene: &mut dyn Scene) {
+        if let Some(index) = self.triggers.awaited.iter().position(|own| own.number == number) {
+            let awaited = self.triggers.awaited.remove(index);
+            self.execute_strike(number, NodeId(awaited.node as u8), scene);
+        }
+    }
+
+    fn fire(&mut self, strike: PlannedStrike, is_outage: bool) {
         let number = self.faults.add(strike.fault());
-        self.triggers.fired.push((number, is_outage));
         self.queue_strike(
             number,
             strike.node,
             strike.moment.as_ref().map_or(0, |moment| moment.delay) + REACTION,
         );
+        self.triggers.fired.push(FiredStrike { number, strike, is_outage });
     }
 
     /// Queues a strike, which the end of all faults cancels.
@@ -79,17 +92,13 @@ impl World {
         self.cx.timeline.push(self.cx.now().saturating_add(delay), event);
     }
 
-    /// Returns whether a rule has fired a strike. If that is an outage, the previous one ends.
-    pub(super) fn begin_fired(&mut self, number: u32, scene: &mut dyn Scene) -> bool {
-        let Some(&(_, is_outage)) = self.triggers.fired.iter().rfind(|(own, _)| *own == number) else {
-            return false;
-        };
-        if is_outage && let Some(previous) = self.triggers.outage.replace(number) {
+    /// Ends the previous outage of the triggers.
+    pub(super) fn replace_outage(&mut self, number: u32, scene: &mut dyn Scene) {
+        if let Some(previous) = self.triggers.outage.replace(number) {
             for _ in 0..self.faults.expire(previous) {
                 self.fault_ends(previous, scene);
             }
         }
-        true
     }
 
     /// Describes an event without its subject, and without the values that shrinking may change.

@@ -239,3 +239,24 @@ fn the_manual_has_the_table_of_shares() {
     assert_eq!(shares, SHARES.map(|(_, share)| share));
     assert_eq!(shares.iter().sum::<u64>(), 100);
 }
+
+#[test]
+fn a_node_that_has_returned_crashes_while_its_write_is_stalled() {
+    let cluster = with_tick(10 * MILLI);
+    let mut follow_ups = 0;
+    for (seed, plan) in plans_with_triggers(&cluster) {
+        if planned_triggers(&plan.schedule)[0].rule.follow_up.is_none() {
+            continue;
+        }
+        let fired = fired_in(&cluster, seed, &plan);
+        for pair in fired.windows(2).filter(|pair| parts(&pair[1]).iter().any(is_crash)) {
+            let [stall, crash] = [0, 1].map(|index| PlannedStrike::of(&pair[index].fault).unwrap());
+            let moment = crash.moment.unwrap();
+            assert!(moment.event.starts_with("begins a write"), "{moment:?}");
+            assert_eq!((pair[0].at, stall.node), (pair[1].at, crash.node));
+            assert_eq!(stall.effect, StrikeEffect::Stall { lasts: moment.delay + 1, is_isolated: false });
+            follow_ups += 1;
+        }
+    }
+    assert!(follow_ups > 0);
+}
