@@ -64,3 +64,20 @@ fn an_outage_is_shorter_if_the_wait_is_costly_or_no_program_notices_it() {
     assert!((120.0..220.0).contains(&busy), "{busy}");
     assert!(seconds(seed, "", "after_heal.check.command = 'true'\nclient.c.command = 'true'") < 30.0);
 }
+
+#[test]
+fn triggers_cut_replicas_off_and_crash_only_servers_that_start_cheaply() {
+    let scratch = Scratch::new("triggered-seeds");
+    let has_triggers = |start, instances: u8, seed: u64| {
+        let server = server("db", start, "print qq(works$/)");
+        scratch.put("c.toml", format!("settle = '1s'\nserver.db.instances = {instances}\n{server}"));
+        (0..3).any(|cycles| {
+            let line = format!("replay c.toml {} --verbose --kind fault", seed + 14 * cycles);
+            in_directory(&scratch, &line).exits(0).out.contains("right after")
+        })
+    };
+    assert!(has_triggers("", 1, 9));
+    assert!(!has_triggers("getppid for 1..3000", 1, 9));
+    assert!(has_triggers("", 3, 11));
+    assert!(!has_triggers("", 1, 11));
+}

@@ -3,7 +3,7 @@
 use crate::cluster::Cluster;
 use crate::cluster::plan::nanos;
 use seedfast_harness::printed::PrintedHistory;
-use seedfast_sim::__private::{BTreeMap, BTreeSet, DecodedFault};
+use seedfast_sim::__private::{BTreeMap, BTreeSet, DecodedFault, remove_triggers};
 use seedfast_sim::{Fault, Nanos, Schedule};
 
 pub(super) struct FaultTimes {
@@ -23,10 +23,13 @@ impl FaultTimes {
     pub(super) fn new(cluster: &Cluster, schedule: &Schedule) -> Self {
         let warm_up = nanos(cluster.times.warm_up);
         let faults = schedule.faults.iter().filter(|timed| timed.fault != Fault::Heal);
+        let mut timed_faults = schedule.clone();
+        remove_triggers(&mut timed_faults);
         // What begins exactly with the clients is the environment of the whole run. Commands accompany crashes, or are
         // the deviations of an exploration.
-        let drawn = faults.clone().filter(|timed| {
+        let drawn = timed_faults.faults.iter().filter(|timed| {
             timed.at > warm_up
+                && timed.fault != Fault::Heal
                 && matches!(DecodedFault::of(&timed.fault), DecodedFault::Plain(_) | DecodedFault::Strike(_))
         });
         FaultTimes {

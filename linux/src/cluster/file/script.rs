@@ -23,8 +23,20 @@ const BOOT: &str = "boot+";
 const HOST_FIELDS: [&str; 6] = ["node", "from", "to", "groups", "sides", "order"];
 const TIME_FIELDS: [&str; 6] = ["lasts", "restart_after", "turn", "period", "delay", "by"];
 /// The kinds that are the effects of a strike, and the fields of the strike itself.
-const EFFECTS: [&str; 10] =
-    ["faults", "split", "ring", "quiet", "kill", "file", "action", "wipe", "reset", "slow-threads"];
+const EFFECTS: [&str; 12] = [
+    "faults",
+    "split",
+    "ring",
+    "hold",
+    "triggers",
+    "quiet",
+    "kill",
+    "file",
+    "action",
+    "wipe",
+    "reset",
+    "slow-threads",
+];
 const STRIKE_FIELDS: [&str; 5] = ["rule", "role", "moment", "is_last", "delays_heal"];
 
 fn is_time(field: &str) -> bool {

@@ -6,6 +6,7 @@ use crate::kernel::file_system::{CrashRules, FileSystem};
 use crate::platform::ProgramMain;
 use seedfast_harness::rules::FaultShape;
 use seedfast_harness::sampler::{Draw, Draws};
+use seedfast_sim::__private::planned_triggers;
 use seedfast_sim::__private::{AimedCrash, BTreeMap, DecodedFault};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::StrikeEffect;
@@ -144,6 +145,10 @@ impl Cluster {
 
     /// Draws the time from the end of a program to its restart, short enough for it to work between its crashes.
     pub(crate) fn draw_restart_millis(&self, schedule: &Schedule, draw: &mut Draw) -> u64 {
+        // Triggers may crash it many times.
+        if self.outer.is_none() && !planned_triggers(schedule).is_empty() {
+            return 10;
+        }
         let crashes = schedule.faults.iter().filter(|timed| loss_of(&timed.fault).is_some()).count() as u64;
         let fits = |millis: &u64| {
             self.outer.is_some() || u128::from(millis * crashes) <= self.times.faults.as_millis() / 2

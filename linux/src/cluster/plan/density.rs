@@ -125,7 +125,7 @@ fn thin(
 
 impl Cluster {
     /// Whether seeds differ in density. A seed of functions takes milliseconds, however many faults it has.
-    fn varies_density(&self) -> bool {
+    pub(super) fn varies_density(&self) -> bool {
         self.outer.is_none()
             && !self.times.faults.is_zero()
             && self.programs.iter().any(|program| matches!(program.main, ProgramMain::Executable(_)))

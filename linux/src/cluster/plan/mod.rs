@@ -9,6 +9,7 @@ pub(super) mod replicas;
 pub(super) mod rules;
 pub(super) mod switches;
 pub(super) mod test_templates;
+mod triggers;
 
 use crate::INSTANCE;
 use crate::cluster::plan::test_templates::OPENING;
@@ -394,7 +395,8 @@ impl Cluster {
         let mut draw = draws.of("programs");
         self.add_kills(&mut schedule, &mut draw);
         let has_unsynced_boot = self.draw_unsynced_boot(&draws);
-        let is_light = self.lighten(&mut schedule, &surface, seed, &draws);
+        let has_triggers = self.replace_by_triggers(&mut schedule, &surface, seed, &draws);
+        let is_light = has_triggers || self.lighten(&mut schedule, &surface, seed, &draws);
         if !is_light {
             self.add_crashes_in_starts(&mut schedule, has_unsynced_boot, &draws);
         }
@@ -402,7 +404,9 @@ impl Cluster {
         if self.times.boots_once {
             self.spare_boot(&mut schedule);
         }
-        self.limit_restarts(&mut schedule, seed, &draws);
+        if !has_triggers {
+            self.limit_restarts(&mut schedule, seed, &draws);
+        }
         if !is_light {
             self.add_default_faults(&mut schedule, surface, seed, &draws);
         }

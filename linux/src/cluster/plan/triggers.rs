@@ -1,0 +1,40 @@
+//! Selects the seeds of executables whose default faults are triggers (`docs/protocols/search.md`).
+
+use crate::cluster::Cluster;
+use seedfast_harness::__private::{SEED_CYCLE, triggered_schedule};
+use seedfast_harness::rules::FaultSurface;
+use seedfast_harness::sampler::Draws;
+use seedfast_sim::Schedule;
+
+/// The places of these seeds within two cycles. The first cycle has none, so that it has all other kinds of plans.
+const CRASH_PLACES: [u64; 2] = [SEED_CYCLE + 2, SEED_CYCLE + 3];
+const CUT_PLACES: [u64; 2] = [SEED_CYCLE + 3, SEED_CYCLE + 4];
+/// The highest cost of a start, in system calls, at which a seed can afford dozens of restarts.
+const MAX_START_COST: u64 = 2_000;
+
+impl Cluster {
+    /// Replaces the default faults by triggers if the seed is due for them, and returns whether it did.
+    pub(super) fn replace_by_triggers(
+        &self,
+        schedule: &mut Schedule,
+        surface: &FaultSurface<'_>,
+        seed: u64,
+        draws: &Draws,
+    ) -> bool {
+        // A test is too short for triggers, and the steps of an operator are planned around known faults.
+        if !self.varies_density() || !self.suites.is_empty() || self.has_operators() {
+            return false;
+        }
+        let place = seed % (2 * SEED_CYCLE);
+        let are_starts_cheap = self.crashes.start_costs.values().all(|cost| *cost <= MAX_START_COST);
+        let has_cuts = CUT_PLACES.contains(&place) && !self.replica_groups().is_empty();
+        let has_crashes = CRASH_PLACES.contains(&place) && are_starts_cheap && !has_cuts;
+        if (has_crashes || has_cuts)
+            && let Some(triggered) = triggered_schedule(surface, draws, has_crashes)
+        {
+            *schedule = triggered;
+            return true;
+        }
+        false
+    }
+}
