@@ -11,7 +11,7 @@ mod effects;
 
 use crate::class::EventClass;
 use crate::draw::KeyedDraws;
-use crate::schedule::{Disk, Fault, Nanos, Network, Schedule};
+use crate::schedule::{Disk, Fault, Nanos, Network, Schedule, Target};
 use crate::strike::PlannedStrike;
 use crate::strike::triggers::{RelativeTime, TriggerAction, TriggerRule, planned_triggers};
 
@@ -57,10 +57,20 @@ pub(crate) struct FiredStrike {
 /// What a rule has seen of one node.
 #[derive(Clone, Default)]
 struct WatchedNode {
+    /// Whether any limit names it. The many classes of a client must not make the faults of servers rarer.
+    is_exposed: bool,
     /// The armed classes that it has had, each with the time of its latest event.
     classes: Vec<(u64, Nanos)>,
     /// The end of its latest outage, until a follow-up has struck it.
     returns_at: Option<Nanos>,
+}
+
+fn limited_node(limit: &Fault) -> Option<u8> {
+    match (limit, limit.target()) {
+        (&(Fault::Clog { from: node, .. } | Fault::Sever { from: node, .. }), _)
+        | (_, Some(Target::Node(node))) => Some(node),
+        _ => None,
+    }
 }
 
 /// The triggers of a run.
@@ -81,6 +91,12 @@ impl TriggerTable {
         for planned in planned_triggers(schedule) {
             let limits: Vec<Fault> =
                 planned.entries[1..].iter().map(|index| schedule.faults[*index].fault.clone()).collect();
+            let mut nodes = vec![WatchedNode::default(); schedule.nodes.into()];
+            for node in limits.iter().filter_map(limited_node) {
+                if let Some(node) = nodes.get_mut(usize::from(node)) {
+                    node.is_exposed = true;
+                }
+            }
             // A scenario may have moved the heal.
             let heals = schedule.faults.iter().filter(|timed| timed.fault == Fault::Heal);
             self.rules.push(ArmedRule {
@@ -92,7 +108,7 @@ impl TriggerTable {
                 rule: planned.rule,
                 network: schedule.network,
                 disk: schedule.disk,
-                nodes: vec![WatchedNode::default(); schedule.nodes.into()],
+                nodes,
                 ..ArmedRule::default()
             });
             entries.extend(planned.entries);
@@ -197,7 +213,8 @@ impl ArmedRule {
 
     /// Returns the time for which the node has had no event of this class, if the class is armed.
     fn record(&mut self, n: usize, event: WatchedEvent, now: Nanos) -> Option<Nanos> {
-        if !KeyedDraws::of(self.rule.salt.into(), event.class.key()).chance(0, self.rule.armed) {
+        let is_armed = KeyedDraws::of(self.rule.salt.into(), event.class.key()).chance(0, self.rule.armed);
+        if !is_armed || !self.nodes[n].is_exposed {
             return None;
         }
         let classes = &mut self.nodes[n].classes;

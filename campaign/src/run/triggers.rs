@@ -10,6 +10,9 @@ use seedfast_sim::strike::PlannedStrike;
 use seedfast_sim::trace::EventKind;
 use seedfast_sim::{Nanos, Scenario, Schedule, Timed, World};
 
+/// This is enough for a few elections, and leaves the fault within a run of a few seconds.
+const EXTRA_WAIT: Nanos = 1_000_000_000;
+
 fn trace_of(scenario: &'static dyn Scenario, case: &Trial) -> Result<Vec<u8>, UserError> {
     Ok(Subject { scenario, seed: case.seed, plan: &case.plan }.record(&mut World::new())?.1)
 }
@@ -18,11 +21,11 @@ fn triggered(timed: &Timed) -> Option<PlannedStrike> {
     PlannedStrike::of(&timed.fault).filter(PlannedStrike::is_triggered)
 }
 
-fn change_deadline(timed: &mut Timed, change: &dyn Fn(Option<Nanos>) -> Option<Nanos>) {
+fn change_wait(timed: &mut Timed, change: &dyn Fn(Option<Nanos>) -> Option<Nanos>) {
     if let Some(mut strike) = triggered(timed)
         && let Some(moment) = &mut strike.moment
     {
-        moment.deadline = change(moment.deadline);
+        moment.wait_max = change(moment.wait_max);
         timed.fault = strike.fault();
     }
 }
@@ -34,19 +37,17 @@ pub(crate) fn add_deadlines(schedule: &mut Schedule, trace: &[u8]) {
         if let EventKind::Fault { number, .. } = event.what
             && let Some(timed) = schedule.faults.get_mut(number as usize)
         {
-            change_deadline(timed, &|_| Some(event.at.as_nanos()));
+            let wait = event.at.as_nanos().saturating_sub(timed.at);
+            change_wait(timed, &|_| Some(wait));
         }
     }
 }
 
-/// Moves the deadlines of a schedule whose other times have moved.
-pub(crate) fn move_deadlines(schedule: &mut Schedule, moved: &dyn Fn(Nanos) -> Nanos) {
-    schedule.faults.iter_mut().for_each(|timed| change_deadline(timed, &|deadline| deadline.map(moved)));
-}
-
-/// Lets faults wait for their events, which occur at other times in a variation of the run.
-pub(crate) fn remove_deadlines(schedule: &mut Schedule) {
-    schedule.faults.iter_mut().for_each(|timed| change_deadline(timed, &|_| None));
+/// Lets faults wait longer for their events, which occur at other times in a variation of the run.
+pub(crate) fn extend_deadlines(schedule: &mut Schedule) {
+    for timed in &mut schedule.faults {
+        change_wait(timed, &|wait| wait.map(|wait| wait.saturating_add(EXTRA_WAIT)));
+    }
 }
 
 /// Returns the same run with one entry for each trigger that fires, which waits for its event; `None` without triggers.

@@ -6,7 +6,7 @@
 use crate::run::execute;
 use crate::run::pool::PooledRun;
 use crate::run::trial::Trial;
-use crate::run::triggers::remove_deadlines;
+use crate::run::triggers::extend_deadlines;
 use seedfast_sim::__private::DecodedFault;
 use seedfast_sim::__private::{SuiteTest, planned_triggers, remove_triggers};
 use seedfast_sim::draw::{Branch, KeyedDraws};
@@ -173,7 +173,7 @@ pub(crate) fn nearby(scenario: &dyn Scenario, case: &Trial, number: u64) -> Tria
         earliest = timed.at;
     }
     let seed = if keeps_draws && plan != case.plan { case.seed } else { draws.bits(1) };
-    remove_deadlines(&mut plan.schedule);
+    extend_deadlines(&mut plan.schedule);
     Trial { seed, plan }
 }
 
@@ -185,7 +185,7 @@ pub(crate) fn warm_up(scenario: &dyn Scenario) -> Option<Nanos> {
 /// Returns the same plan with other draws.
 pub(crate) fn redrawn(case: &Trial, number: u64) -> Trial {
     let mut plan = case.plan.clone();
-    remove_deadlines(&mut plan.schedule);
+    extend_deadlines(&mut plan.schedule);
     Trial { seed: KeyedDraws::of(case.seed, REDRAWS).bits(number) >> 32, plan }
 }
 

@@ -4,7 +4,6 @@ use crate::base::user_error::UserError;
 use crate::base::{files, layout, parameters, secrets};
 use crate::run::known::short_id;
 use crate::run::trial::Trial;
-use crate::run::triggers::move_deadlines;
 use crate::run::{execute, variation};
 use crate::store::bundle::{located, unwritable};
 use crate::store::scenario_files;
@@ -200,11 +199,11 @@ impl Regression {
         case.plan.workload.extend(self.plan.workload.clone().into_iter().filter(|(name, _)| is_test(name)));
         let (former, warm_up) = former.zip(variation::warm_up(scenario)).unwrap_or_default();
         let schedule = &mut case.plan.schedule;
-        let moved = |at| if at > 0 && at >= former { at - former + warm_up } else { at };
         for at in schedule.faults.iter_mut().map(|timed| &mut timed.at).chain([&mut schedule.end]) {
-            *at = moved(*at);
+            if *at > 0 && *at >= former {
+                *at = *at - former + warm_up;
+            }
         }
-        move_deadlines(schedule, &moved);
         Ok(variation::completed(scenario, &case))
     }
 }

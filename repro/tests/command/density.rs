@@ -69,7 +69,7 @@ fn an_outage_is_shorter_if_the_wait_is_costly_or_no_program_notices_it() {
 fn triggers_cut_replicas_off_and_crash_only_servers_that_start_cheaply() {
     let scratch = Scratch::new("triggered-seeds");
     let has_triggers = |start, instances: u8, seed: u64| {
-        let server = server("db", start, "print qq(works$/)");
+        let server = server("db", start, "open F, q(>f); print F 1; close F; print qq(works$/)");
         scratch.put("c.toml", format!("settle = '1s'\nserver.db.instances = {instances}\n{server}"));
         (0..3).any(|cycles| {
             let line = format!("replay c.toml {} --verbose --kind fault", seed + 14 * cycles);
@@ -77,6 +77,8 @@ fn triggers_cut_replicas_off_and_crash_only_servers_that_start_cheaply() {
         })
     };
     assert!(has_triggers("", 1, 9));
+    let crashed = in_directory(&scratch, "run c.toml --seeds 9..11 --rerun 0 --json --out o").exits(0).json();
+    assert!(["crash", "power-loss"].iter().any(|name| crashed["faults"][name].is_u64()), "{crashed}");
     assert!(!has_triggers("getppid for 1..3000", 1, 9));
     assert!(has_triggers("", 3, 11));
     assert!(!has_triggers("", 1, 11));

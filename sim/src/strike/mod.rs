@@ -55,9 +55,9 @@ pub struct StrikeMoment {
     /// has no subject: `sends Vote`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub class: Option<u64>,
-    /// The time at which a strike with a `class` takes effect if its event has not occurred by then.
+    /// The time after which a strike with a `class` takes effect although its event has not occurred.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub deadline: Option<Nanos>,
+    pub wait_max: Option<Nanos>,
 }
 
 /// What a strike does. The world executes the first five and the last four, and sends any other to the process of the node.

@@ -14,9 +14,11 @@ use seedfast_boundary::NodeId;
 impl World {
     /// Offers a strike whose time has come to the scene.
     pub(super) fn aim(&mut self, number: u32, strike: &PlannedStrike, scene: &mut dyn Scene) {
-        if let Some(StrikeMoment { class: Some(class), delay, deadline, .. }) = strike.moment {
-            if let Some(deadline) = deadline {
-                self.cx.timeline.push(deadline.max(self.cx.now()), QueuedEvent::StrikeDeadline(number));
+        if let Some(StrikeMoment { class: Some(class), delay, wait_max, .. }) = strike.moment {
+            if let Some(wait) = wait_max {
+                self.cx
+                    .timeline
+                    .push(self.cx.now().saturating_add(wait), QueuedEvent::StrikeDeadline(number));
             }
             return self.triggers.awaited.push(AwaitedClass {
                 number,

@@ -35,7 +35,7 @@ const CRASH_ACTIONS: ActionSets = &[
 const LATE_ACTIONS: ActionSets =
     &[&[Isolate], &[Isolate], &[Isolate, Hold], &[Crash, Isolate], &[CrashAndDelay]];
 const PROGRAM_CRASH_ACTIONS: ActionSets =
-    &[&[CrashInWrite], &[CrashInWrite], &[Crash, CrashInWrite, Isolate]];
+    &[&[CrashInWrite], &[Crash, CrashInWrite, CrashInWrite], &[Crash, CrashInWrite, Isolate]];
 /// The share of the seeds whose strikes are delayed, so that some of the node's last messages still arrive.
 const DELAYED_PERCENT: u64 = 12;
 /// The share of the seeds with stalls in which the node is also cut off.

@@ -60,6 +60,16 @@ impl DefaultFaults {
     }
 }
 
+impl ProgramSpec {
+    pub(super) fn has_few_restarts(&self) -> bool {
+        self.role != ProgramRole::OneShot
+            && matches!(
+                self.lifecycle.policy.restart,
+                Some(RestartPolicy::Never | RestartPolicy::OnFailureAtMost(_))
+            )
+    }
+}
+
 impl Cluster {
     /// Sets whether seeds reset single connections to servers. They do, unless [`faults`](Self::faults) has replaced the
     /// families, or [`without`](Self::without) has removed messages, partitions or crashes.
@@ -164,12 +174,8 @@ impl Cluster {
             let has_one_attempt = program.runs_once
                 || (matches!(program.main, ProgramMain::Function(_))
                     && !self.workloads.contains_key(program.name));
-            let has_few_restarts = program.role != ProgramRole::OneShot
-                && matches!(
-                    program.lifecycle.policy.restart,
-                    Some(RestartPolicy::Never | RestartPolicy::OnFailureAtMost(_))
-                );
-            has_few_restarts || (program.role == ProgramRole::Client && (has_one_attempt || needs_clients))
+            program.has_few_restarts()
+                || (program.role == ProgramRole::Client && (has_one_attempt || needs_clients))
         };
         // Requests pile up during an outage.
         let limits = [self.growth.descriptors, self.growth.threads, self.growth.memory, self.growth.output];

@@ -1,6 +1,6 @@
 //! Selects the seeds of executables whose default faults are triggers (`docs/protocols/search.md`).
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, ProgramSpec};
 use seedfast_harness::__private::{SEED_CYCLE, triggered_schedule};
 use seedfast_harness::rules::FaultSurface;
 use seedfast_harness::sampler::Draws;
@@ -26,9 +26,10 @@ impl Cluster {
             return false;
         }
         let place = seed % (2 * SEED_CYCLE);
-        let are_starts_cheap = self.crashes.start_costs.values().all(|cost| *cost <= MAX_START_COST);
+        let affords_restarts = self.crashes.start_costs.values().all(|cost| *cost <= MAX_START_COST)
+            && !self.programs.iter().any(ProgramSpec::has_few_restarts);
         let has_cuts = CUT_PLACES.contains(&place) && !self.replica_groups().is_empty();
-        let has_crashes = CRASH_PLACES.contains(&place) && are_starts_cheap && !has_cuts;
+        let has_crashes = CRASH_PLACES.contains(&place) && affords_restarts && !has_cuts;
         if (has_crashes || has_cuts)
             && let Some(triggered) = triggered_schedule(surface, draws, has_crashes)
         {
