@@ -25,8 +25,14 @@ pub const RESPONSE_HEADER: usize = 28;
 pub const OVER_QUOTA: &[u8] = b"over quota";
 /// The payload of such a response while the leader cannot tell yet whether the command fits.
 pub const NEAR_QUOTA: &[u8] = b"near quota";
-/// The payload of such a response while the leader waits for a reading of its peers' clocks.
+/// The payload of such a response while the leader waits for a reading of its peers' clocks, or for their
+/// [agreement](crate::machine::StateMachine::needs_agreed_time).
 pub const TIME_UNKNOWN: &[u8] = b"time unknown";
+/// The payload of such a response to a request that would [take too long](crate::machine::StateMachine::is_too_costly).
+/// The client has to split it.
+pub const TOO_COSTLY: &[u8] = b"too costly";
+/// The payload of such a response while the commands in flight could make the request take too long.
+pub const WORK_UNKNOWN: &[u8] = b"work unknown";
 
 /// The kind of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

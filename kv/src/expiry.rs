@@ -1,7 +1,4 @@
 //! When a key expires, as commands state it.
-//!
-//! A deadline is a number of milliseconds since the Unix epoch. It is compared with the timestamps in the log and with
-//! no replica's own clock, so a key expires in the same slot on all replicas.
 
 use alloc::vec::Vec;
 use seedfast_core::codec::{Malformed, Reader, Write};
@@ -16,23 +13,13 @@ pub enum Expiry {
     Never,
     /// The key keeps its deadline, if it has one.
     Keep,
-    /// The key expires this many milliseconds after the command's timestamp.
+    /// The key expires this many milliseconds after the command.
     After(i64),
-    /// The key expires at this deadline.
+    /// The key expires at this time, in milliseconds since the Unix epoch.
     At(i64),
 }
 
 impl Expiry {
-    /// Returns the deadline of a key whose deadline was `old`, for a command at `now`.
-    pub(crate) fn deadline(self, now: i64, old: i64) -> i64 {
-        match self {
-            Expiry::Never => NEVER,
-            Expiry::Keep => old,
-            Expiry::After(millis) => now.saturating_add(millis).min(NEVER - 1),
-            Expiry::At(deadline) => deadline.min(NEVER - 1),
-        }
-    }
-
     /// The two bits for a command's flags.
     pub(crate) fn code(self) -> u8 {
         match self {

@@ -22,6 +22,7 @@
 extern crate alloc;
 
 pub mod blocks;
+mod clocks;
 pub mod command;
 mod compat;
 mod condition;

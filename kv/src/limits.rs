@@ -11,6 +11,10 @@ pub const PATTERN_STEPS: usize = 1 << 26;
 pub const PAGE_KEYS: usize = 1 << 16;
 /// A `SCAN` examines no further position once its reply has this number of bytes.
 pub const PAGE_BYTES: usize = 1 << 20;
+/// The maximum number of stored bytes that a transaction or an `MSET` hashes or may have to copy.
+pub const WORK_BYTES: usize = 256 << 20;
+/// The number of such bytes that a flush counts for, because it frees thousands of entries.
+pub const FLUSH_BYTES: usize = 4 << 20;
 
 /// Limits in bytes. They are the settings of the state machine: those of the first leader apply to all replicas. Keys,
 /// values, lists and replies never exceed [`Limits::CEILING`], whatever is configured, because their lengths are stored

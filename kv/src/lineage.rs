@@ -5,7 +5,10 @@
 //! it loses no capacity. It starts to count revisions at one slot of the log, and not when it is read: replicas read
 //! snapshots of different slots, and would disagree on whether a watched key has changed.
 
-use crate::snapshot::{COMPACT, COMPACT_WITH_CLOCK, LEGACY, VERSION, VERSION_WITH_CLOCK};
+use crate::snapshot::{
+    COMPACT, COMPACT_WITH_CLOCK, COMPACT_WITH_TWO_CLOCKS, LEGACY, VERSION, VERSION_WITH_CLOCK,
+    WITH_TWO_CLOCKS,
+};
 
 /// Which rules a store follows. It is part of the state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,21 +29,19 @@ impl Lineage {
         u64::from(self != Lineage::Legacy)
     }
 
-    /// Returns the first byte of a snapshot.
-    pub(crate) fn version(self, has_clock: bool) -> u8 {
-        match (self, has_clock) {
-            (Lineage::Legacy, _) => LEGACY,
-            (Lineage::Current, false) => VERSION,
-            (Lineage::Current, true) => VERSION_WITH_CLOCK,
-            (Lineage::Migrated, false) => COMPACT,
-            (Lineage::Migrated, true) => COMPACT_WITH_CLOCK,
+    /// Returns the first byte of a snapshot with this number of clocks.
+    pub(crate) fn version(self, clocks: usize) -> u8 {
+        match self {
+            Lineage::Legacy => LEGACY,
+            Lineage::Current => [VERSION, VERSION_WITH_CLOCK, WITH_TWO_CLOCKS][clocks],
+            Lineage::Migrated => [COMPACT, COMPACT_WITH_CLOCK, COMPACT_WITH_TWO_CLOCKS][clocks],
         }
     }
 
-    /// Returns the lineage of a snapshot with this first byte and whether it has a clock, or `None` if it is unknown.
-    pub(crate) fn of_version(version: u8) -> Option<(Lineage, bool)> {
+    /// Returns the lineage of a snapshot with this first byte and the number of its clocks, or `None` if it is unknown.
+    pub(crate) fn of_version(version: u8) -> Option<(Lineage, usize)> {
         let all = [Lineage::Legacy, Lineage::Current, Lineage::Migrated];
-        let mut pairs = all.into_iter().flat_map(|lineage| [(lineage, false), (lineage, true)]);
-        pairs.find(|(lineage, has_clock)| lineage.version(*has_clock) == version)
+        let mut pairs = all.into_iter().flat_map(|lineage| [0, 1, 2].map(|clocks| (lineage, clocks)));
+        pairs.find(|(lineage, clocks)| lineage.version(*clocks) == version)
     }
 }

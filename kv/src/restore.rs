@@ -23,8 +23,8 @@ pub(crate) struct Restoring {
     revision: u64,
     /// The received bytes of an incomplete item, whose size is bounded by the limits.
     bytes: Vec<u8>,
-    /// Whether the snapshot has a clock, so that it must have a key that expires.
-    has_clock: bool,
+    /// The number of clocks in the snapshot. With any, it must have a key that expires.
+    clocks: usize,
     /// The entries so far. They are moved into the table after the last one.
     entries: BulkLoad,
     /// Whether the bytes have a known version and contradict themselves.
@@ -108,9 +108,9 @@ impl Restoring {
     /// Parses the item at the front of `rest` and returns its length, or `None` if it is incomplete.
     fn head(&mut self, rest: &[u8]) -> Result<Option<usize>, Malformed> {
         let Some(version) = rest.first() else { return Ok(None) };
-        let (lineage, has_clock) = Lineage::of_version(*version).ok_or(Malformed)?;
+        let (lineage, clocks) = Lineage::of_version(*version).ok_or(Malformed)?;
         self.table.set_lineage(lineage);
-        self.has_clock = has_clock;
+        self.clocks = clocks;
         if lineage == Lineage::Legacy {
             let Ok(entries) = Reader::new(&rest[1..]).u64() else { return Ok(None) };
             self.left = entries;
@@ -125,9 +125,13 @@ impl Restoring {
         let end = HEAD + REMOVAL * removals;
         let Some(removals) = rest.get(HEAD..end) else { return Ok(None) };
         let mut after = Reader::new(&rest[end..]);
-        if self.has_clock {
+        if self.clocks > 0 {
             let Ok(clock) = after.u64() else { return Ok(None) };
             self.table.advance(WallTime(clock.cast_signed()));
+        }
+        if self.clocks > 1 {
+            let Ok(wall) = after.u64() else { return Ok(None) };
+            self.table.clocks.wall = Some(WallTime(wall.cast_signed()));
         }
         let (mut fields, mut last) = (Reader::new(removals), None);
         while fields.remaining() > 0 {
@@ -222,7 +226,7 @@ impl Restoring {
         core::mem::take(&mut self.entries).finish(&mut self.table);
         self.table.set_revision(self.revision);
         self.require_intact(Reader::new(digest).u64()? == self.table.digest())?;
-        require(self.has_clock == self.table.saved_clock().is_some())?;
+        require(self.clocks == self.table.saved_clocks().count())?;
         self.expected = NextItem::Nothing;
         Ok(Some(8))
     }

@@ -9,12 +9,13 @@
 //! ```
 //! A state with keys that expire has version 4 and its `clock i64` after the removals. The first byte of such a key's
 //! entry is higher by 2, and a `deadline i64` follows the length of its string or the number of its elements.
+//! If the group counts elapsed time, the version is 7 and `wall i64` follows the clock (`clocks.rs`).
 //!
 //! A [legacy](crate::Store::legacy) store has version 2 until its migration: there are no revisions and no removals.
-//! After it, versions 5 and 6 are 3 and 4 with the revision and the two lengths of each entry in LEB128. The limit of
+//! After it, versions 5, 6 and 8 are 3, 4 and 7 with the revision and the two lengths of each entry in LEB128. The limit of
 //! such a store does not count these fields, so they must not outgrow those of version 2 in the snapshot area.
 //!
-//! In versions 3 and 4, [`Store::bytes`](crate::Store::bytes) is the length of all entries.
+//! In versions 3, 4 and 7, [`Store::bytes`](crate::Store::bytes) is the length of all entries.
 //! [`BESIDE`] is the maximum length of the rest.
 //! Integers are little-endian; a block is a length in four bytes, followed by that number of bytes. Entries are in
 //! strictly ascending order of the XXH3-64 of their key, then of the key itself; removals are in ascending order of
@@ -48,8 +49,11 @@ pub(crate) const LEGACY: u8 = 2;
 /// The versions of a migrated store, without and with keys that expire.
 pub(crate) const COMPACT: u8 = 5;
 pub(crate) const COMPACT_WITH_CLOCK: u8 = 6;
+/// The versions with keys that expire in a group that counts elapsed time.
+pub(crate) const WITH_TWO_CLOCKS: u8 = 7;
+pub(crate) const COMPACT_WITH_TWO_CLOCKS: u8 = 8;
 /// The maximum length of a snapshot without its entries, in bytes.
-pub const BESIDE: usize = HEAD + REMOVAL * GROUPS as usize + 16;
+pub const BESIDE: usize = HEAD + REMOVAL * GROUPS as usize + 24;
 
 /// The length of the fields before the first removal, and of a removal.
 pub(crate) const HEAD: usize = 21;
@@ -250,7 +254,7 @@ pub(crate) fn freeze(table: &mut Table) {
     let removals = table.removals();
     // The buffer is used for the head of each entry afterwards, and should not have to grow for a usual key.
     let mut head = Vec::with_capacity((HEAD + REMOVAL * removals.len()).max(256));
-    head.u8(table.lineage().version(table.saved_clock().is_some()));
+    head.u8(table.lineage().version(table.saved_clocks().count()));
     head.u64(table.len() as u64);
     head.u64(table.revision());
     head.u32(removals.len() as u32);
@@ -258,7 +262,7 @@ pub(crate) fn freeze(table: &mut Table) {
         head.u16(*group);
         head.u64(*revision);
     }
-    if let Some(clock) = table.saved_clock() {
+    for clock in table.saved_clocks() {
         head.u64(clock.0.cast_unsigned());
     }
     if table.lineage() == Lineage::Legacy {

@@ -10,6 +10,7 @@ pub(crate) mod machine;
 mod scan;
 mod size;
 mod transaction;
+mod work;
 
 use crate::blocks::Blocks;
 use crate::command::{Command, Condition};
@@ -246,10 +247,10 @@ impl Store {
         let (limits, overhead) = (self.limits, self.table.overhead());
         fits(key.len(), limits.key)?;
         fits(bytes.len(), limits.value)?;
-        let (hash, used, now) = (hash_of(key), self.table.bytes(), self.table.now());
+        let (hash, used, clocks) = (hash_of(key), self.table.bytes(), self.table.clocks);
         let found = self.table.find(hash, key);
         let before = found.as_ref().map_or(NEVER, |found| found.deadline());
-        let deadline = expiry.deadline(now, before);
+        let deadline = clocks.deadline(expiry, before);
         let old = match found.as_ref().map(|found| found.value()) {
             None => None,
             Some(StoredValue::String(text)) => Some(text.as_bytes()),

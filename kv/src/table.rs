@@ -22,8 +22,8 @@ mod flush;
 
 pub(crate) use bulk::BulkLoad;
 pub(crate) use damage::fresh_share;
-pub(crate) use deadlines::millis;
 
+use crate::clocks::StoreClocks;
 use crate::expiry::NEVER;
 use crate::lineage::Lineage;
 use crate::snapshot::FrozenStore;
@@ -35,7 +35,6 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::ops::Bound;
 use hashbrown::HashTable;
-use seedfast_core::WallTime;
 use seedfast_core::checksum::xxh3_64;
 use seedfast_core::random::mix;
 
@@ -46,10 +45,10 @@ pub(crate) struct Table {
     totals: Totals,
     /// The revision of the last removal from each group of keys that had one.
     removals: BTreeMap<u16, u64>,
-    /// The entries that expire, in the order in which they do.
+    /// The entries that expire, in the order in which they do on each clock.
     deadlines: BTreeSet<(i64, KeyPosition)>,
-    /// The timestamp of the last slot.
-    clock: WallTime,
+    /// The time of the last slot.
+    pub(crate) clocks: StoreClocks,
     /// The snapshot that is being written, if there is one.
     pub(crate) frozen: Option<Box<FrozenStore>>,
     /// The entries of earlier flushes that are not freed yet.
@@ -295,13 +294,13 @@ impl Table {
     #[inline]
     pub(crate) fn get(&self, key: &[u8]) -> Option<&StoredValue> {
         let content = &self.entries.find(hash_of(key), key)?.content;
-        (content.deadline > self.now()).then_some(&content.value)
+        (!self.clocks.has_passed(content.deadline)).then_some(&content.value)
     }
 
     #[inline]
     pub(crate) fn find(&mut self, hash: u64, key: &[u8]) -> Option<OccupiedEntry<'_>> {
         // An expired entry has to make way for the one that the caller may insert.
-        if self.first_deadline() <= self.now() && self.get(key).is_none() {
+        if self.first_expired(self.clocks).is_some() && self.get(key).is_none() {
             self.remove(key);
         }
         let entry = self.entries.find_mut(hash, key)?;
@@ -374,7 +373,7 @@ impl Table {
         if let Some(frozen) = &mut self.frozen {
             frozen.keep(&entry.place, || Some(entry.content));
         }
-        deadline > self.now()
+        !self.clocks.has_passed(deadline)
     }
 
     /// Records the revision of the last removal from a group of keys.
@@ -418,7 +417,7 @@ impl Table {
         }
         let hash = hash_of(key);
         let found = self.entries.find(hash, key);
-        if found.is_some_and(|entry| entry.content.deadline <= self.now()) {
+        if found.is_some_and(|entry| self.clocks.has_passed(entry.content.deadline)) {
             return true;
         }
         let removed = || self.removals.get(&group_of(hash)).copied().unwrap_or_default();
@@ -433,7 +432,7 @@ impl Table {
             Lineage::Legacy => return mix(sum.wrapping_add(mix(self.len() as u64 + 1))),
             Lineage::Migrated => sum.wrapping_add(MIGRATED),
         };
-        let sum = sum.wrapping_add(self.saved_clock().map_or(0, |clock| mix(clock.0.cast_unsigned())));
+        let sum = sum.wrapping_add(self.share_of_clocks());
         mix(sum.wrapping_add(mix(self.len() as u64 + 1)).wrapping_add(mix(revision ^ REVISION)))
     }
 

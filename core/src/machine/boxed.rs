@@ -1,6 +1,6 @@
 //! A machine behind a pointer, so that scenes and servers are compiled once and not for each machine.
 
-use super::{Chunk, ChunkedMachine, CommandSupport};
+use super::{Chunk, ChunkedMachine, CommandSupport, TimeStep};
 use crate::codec::Malformed;
 use crate::time::{Duration, WallTime};
 use alloc::boxed::Box;
@@ -43,6 +43,26 @@ impl ChunkedMachine for BoxedMachine {
 
     fn is_outdated(&self, now: WallTime, query: Option<&[u8]>) -> bool {
         self.0.is_outdated(now, query)
+    }
+
+    fn counts_elapsed_time(&self) -> bool {
+        self.0.counts_elapsed_time()
+    }
+
+    fn advance_by(&mut self, time: WallTime, step: TimeStep) {
+        self.0.advance_by(time, step);
+    }
+
+    fn is_outdated_after(&self, step: TimeStep, query: Option<&[u8]>) -> bool {
+        self.0.is_outdated_after(step, query)
+    }
+
+    fn needs_agreed_time(&self, command: &[u8]) -> bool {
+        self.0.needs_agreed_time(command)
+    }
+
+    fn is_too_costly(&self, command: &[u8], pending: usize) -> bool {
+        self.0.is_too_costly(command, pending)
     }
 
     fn reply_size(&self, command: &[u8]) -> usize {

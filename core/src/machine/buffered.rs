@@ -52,6 +52,14 @@ impl<M: StateMachine> ChunkedMachine for Buffered<M> {
         self.machine.digest()
     }
 
+    fn needs_agreed_time(&self, command: &[u8]) -> bool {
+        self.machine.needs_agreed_time(command)
+    }
+
+    fn is_too_costly(&self, command: &[u8], pending: usize) -> bool {
+        self.machine.is_too_costly(command, pending)
+    }
+
     fn can_decode(&self, command: &[u8]) -> bool {
         self.machine.can_decode(command)
     }

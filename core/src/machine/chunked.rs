@@ -14,6 +14,24 @@ pub enum Chunk {
     Last,
 }
 
+/// The time of a slot, for a machine that [counts elapsed time](ChunkedMachine::counts_elapsed_time).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TimeStep {
+    /// The time since the previous slot, by monotonic clocks. The sum over the slots after a command is never more than
+    /// has passed since that command was sent. It is less after an outage.
+    pub elapsed: Duration,
+    /// The wall time, if the clocks of the voters agreed on one. Unlike a timestamp, it decreases if they are set back.
+    pub wall: Option<WallTime>,
+}
+
+impl TimeStep {
+    /// Creates a step.
+    pub fn new(elapsed: Duration, wall: Option<WallTime>) -> Self {
+        TimeStep { elapsed, wall }
+    }
+}
+
 /// A replicated state machine with chunked snapshots. Everything it does must follow from its state and its arguments
 /// alone. A state that can be encoded in one turn needs only [`StateMachine`](super::StateMachine).
 ///
@@ -47,6 +65,35 @@ pub trait ChunkedMachine {
     /// slot, and the query waits for it. A reply that depended on the leader's clock directly could be contradicted by
     /// the next leader, whose clock may be behind.
     fn is_outdated(&self, _now: WallTime, _query: Option<&[u8]>) -> bool {
+        false
+    }
+
+    /// Returns whether leaders log the elapsed time, which they can from version 5 on. From the first such slot on,
+    /// [`advance_by`](Self::advance_by) and [`is_outdated_after`](Self::is_outdated_after) replace the two methods above, so
+    /// all replicas must implement them before one returns true. Commands are then also admitted while the wall time is
+    /// unknown, unless they [need it](Self::needs_agreed_time).
+    fn counts_elapsed_time(&self) -> bool {
+        false
+    }
+
+    /// Receives the timestamp and the elapsed time of a slot before its commands.
+    fn advance_by(&mut self, time: WallTime, _step: TimeStep) {
+        self.advance(time);
+    }
+
+    /// Is [`is_outdated`](Self::is_outdated) for [`advance_by`](Self::advance_by). While it is true for a step of
+    /// `u64::MAX` nanoseconds, an idle leader logs the time once a second.
+    fn is_outdated_after(&self, step: TimeStep, query: Option<&[u8]>) -> bool {
+        self.is_outdated(step.wall.unwrap_or_default(), query)
+    }
+
+    /// See [`StateMachine::needs_agreed_time`](super::StateMachine::needs_agreed_time).
+    fn needs_agreed_time(&self, _command: &[u8]) -> bool {
+        false
+    }
+
+    /// See [`StateMachine::is_too_costly`](super::StateMachine::is_too_costly).
+    fn is_too_costly(&self, _command: &[u8], _pending: usize) -> bool {
         false
     }
 
@@ -97,8 +144,8 @@ pub trait ChunkedMachine {
     fn configure(&mut self, _settings: &[u8]) {}
 
     /// Returns the first [version](crate::paxos::Config::newest_version) whose builds can apply this command. The
-    /// leader of a group with a lower version refuses it, and in a slot of such a version it has no effect. Version 3
-    /// is the exception: all commands in its slots are applied. Return a fixed number, and not `NEWEST_VERSION`.
+    /// leader of a group with a lower version refuses it, and in a slot of such a version it has no effect. From version 3
+    /// on, all commands in the log are applied. Return a fixed number, and not `NEWEST_VERSION`.
     fn version_of(&self, _command: &[u8]) -> u8 {
         crate::paxos::FIRST_VERSION
     }

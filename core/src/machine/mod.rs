@@ -11,7 +11,7 @@ mod chunked;
 
 pub use boxed::BoxedMachine;
 pub use buffered::Buffered;
-pub use chunked::{Chunk, ChunkedMachine};
+pub use chunked::{Chunk, ChunkedMachine, TimeStep};
 
 use crate::codec::Malformed;
 use crate::time::{Duration, WallTime};
@@ -77,6 +77,19 @@ pub trait StateMachine: Sized {
     /// Appends the reply to a command that is not applied. It has to equal what [`apply`](Self::apply) replies to an
     /// invalid command, because that is what a build without the command stores in the client's session.
     fn refusal(&self, _reply: &mut Vec<u8>) {}
+
+    /// Returns whether a command must not get an estimated time. The leader refuses it with
+    /// [`TIME_UNKNOWN`](crate::client::TIME_UNKNOWN) while the clocks of the voters do not agree.
+    fn needs_agreed_time(&self, _command: &[u8]) -> bool {
+        false
+    }
+
+    /// Returns whether a command could hold up a replica for a noticeable part of an election timeout, if commands of
+    /// `pending` bytes are applied first; that may be `usize::MAX`. The leader refuses it with
+    /// [`TOO_COSTLY`](crate::client::TOO_COSTLY). Only admission depends on it, so builds may differ in it.
+    fn is_too_costly(&self, _command: &[u8], _pending: usize) -> bool {
+        false
+    }
 
     /// Subtracts a duration from every time in the state, and returns true. `restore` calls it to found a new cluster
     /// from one whose time has run ahead. A machine that returns false keeps that time.

@@ -11,6 +11,7 @@
 use super::batch;
 use super::clocks::GroupClock;
 use super::config::Config;
+use super::elapsed::Stopwatch;
 use super::leader::FRAME_BYTES;
 use super::log::{Log, Value};
 use super::members::Members;
@@ -68,6 +69,8 @@ pub(crate) struct Acceptor {
     /// after a restart, a ballot that is too low is rejected, and the reject reports the higher one.
     pub(crate) highest_seen: Ballot,
     pub(crate) clock: GroupClock,
+    /// The time since the applied slots.
+    pub(crate) stopwatch: Stopwatch,
     /// Whether the device replaced a lost one. What this node has promised is then unknown, so it only learns (I20).
     pub(crate) amnesiac: bool,
     /// Whether the state machine has a state: the initial one, or that of a snapshot that was read. Without one, this
@@ -90,6 +93,7 @@ impl Acceptor {
             promised,
             highest_seen: promised,
             clock: GroupClock::new(&start.entropy),
+            stopwatch: Stopwatch::default(),
             amnesiac: false,
             has_state: true,
             reported: None,

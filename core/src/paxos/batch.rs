@@ -1,7 +1,8 @@
 //! A value: the batch of commands that one slot decides, encoded once by the leader.
 //!
 //! ```text
-//! batch:   time i64 | count u32 | command ... | [settings]
+//! batch:   time i64 | count u32 | command ... | [settings or stamp]
+//! stamp:   prefix u64 | elapsed u64 | agreed time i64, or 0       (if bit 30 of `count` is set)
 //! command: session u64 | sequence u64 | acknowledged_below u64 | verb u8 | length u32 | payload
 //! stop-sign: time i64 | u32::MAX | members
 //! ```
@@ -11,11 +12,12 @@
 use super::ValueId;
 use super::members::Members;
 use super::versions::{GroupSettings, NEWEST_VERSION};
-use crate::checksum::xxh3_64;
+use crate::checksum::{xxh3_64, xxh3_64_with_seed};
 use crate::client::Verb;
 use crate::codec::{Malformed, Reader, Write};
 use crate::id::SessionId;
-use crate::time::WallTime;
+use crate::machine::TimeStep;
+use crate::time::{Duration, WallTime};
 use alloc::vec::Vec;
 
 /// Length in bytes of a batch without commands.
@@ -26,6 +28,42 @@ const COUNT_AT: usize = 8;
 const STOP_SIGN: u32 = u32::MAX;
 /// Length in bytes of a command's fields before its payload.
 pub(crate) const COMMAND_HEADER: usize = 29;
+/// The bit beside the number of commands that announces a stamp.
+const STAMPED: u32 = 1 << 30;
+/// Length in bytes of a stamp.
+pub(crate) const STAMP: usize = 24;
+
+/// The [time that has passed](super::elapsed) before a batch.
+#[derive(Clone, Copy)]
+pub(crate) struct BatchStamp {
+    /// The [hash](prefix_after) of the slots before the batch, as its leader had them.
+    pub(crate) prefix: u64,
+    pub(crate) step: TimeStep,
+}
+
+/// Splits a value into the bytes before its stamp and those of the stamp, which may be none.
+#[inline]
+fn split_stamp(value: &[u8]) -> (&[u8], &[u8]) {
+    let has_stamp = value.len() >= HEADER + STAMP && value[HEADER - 1] == STAMPED.to_le_bytes()[3];
+    value.split_at(value.len() - if has_stamp { STAMP } else { 0 })
+}
+
+/// Returns the hash of a prefix of the log after another value. It is 0 until the first stamp. A value without commands
+/// and stamp leaves it as it is. It depends on no data of clients, which redacted recordings lack.
+pub(crate) fn prefix_after(prefix: u64, value: &[u8]) -> u64 {
+    match split_stamp(value) {
+        (_, []) if prefix == 0 || value.len() <= HEADER || stop_sign(value).is_some() => prefix,
+        (batch, stamp) => xxh3_64_with_seed(stamp, xxh3_64_with_seed(&batch[..HEADER], prefix)) | 1,
+    }
+}
+
+/// Returns the time that a value lets pass if it is decided behind `prefix`.
+pub(crate) fn step_of(value: &[u8], prefix: u64) -> TimeStep {
+    let [expected, elapsed, wall] = split_stamp(value).1.as_chunks().0 else { return TimeStep::default() };
+    let elapsed = if u64::from_le_bytes(*expected) == prefix { u64::from_le_bytes(*elapsed) } else { 0 };
+    let wall = Some(i64::from_le_bytes(*wall)).filter(|wall| *wall != 0);
+    TimeStep::new(Duration::from_nanos(elapsed), wall.map(WallTime))
+}
 
 /// Maximum length in bytes of a command's payload, so that a batch of at most `batch_bytes` bytes can hold the command.
 /// A longer command is rejected as malformed and not as a temporary overload: no later batch would have room for it.
@@ -81,6 +119,14 @@ impl BatchBuilder {
     /// Appends the [settings](super::versions) of the group. No command may follow.
     pub(crate) fn end_with(&mut self, settings: &[u8]) {
         self.bytes.bytes(settings);
+    }
+
+    /// Appends a stamp instead of settings. The batch has to be sealed next.
+    pub(crate) fn end_with_stamp(&mut self, BatchStamp { prefix, step }: BatchStamp) {
+        self.bytes.u64(prefix);
+        self.bytes.u64(step.elapsed.as_nanos());
+        self.bytes.u64(step.wall.map_or(0, |wall| wall.0.cast_unsigned()));
+        self.count |= STAMPED;
     }
 
     /// Completes the batch with its timestamp, passes the encoded bytes to `keep`, and starts an empty batch. Returns
@@ -145,9 +191,10 @@ impl<'a> BatchCommands<'a> {
     /// Reads the header of a batch. The commands are checked one by one as they are returned, so a batch is well-formed
     /// only if all of them are.
     pub(crate) fn of(batch: &'a [u8]) -> Result<Self, Malformed> {
+        let (batch, stamp) = split_stamp(batch);
         let mut fields = Reader::new(batch);
         fields.u64()?;
-        let count = fields.u32()?;
+        let count = fields.u32()? - if stamp.is_empty() { 0 } else { STAMPED };
         let (fields, left) = if count == STOP_SIGN { (Reader::new(&[]), 0) } else { (fields, count) };
         Ok(BatchCommands { fields, left })
     }
@@ -220,6 +267,30 @@ mod tests {
         assert_eq!(commands.next(), Some(Ok(command)));
         assert_eq!(commands.next(), Some(Ok(BatchCommand { sequence: 3, payload: b"", ..command })));
         assert_eq!(commands.next(), None);
+    }
+
+    /// I57. A deposed leader has proposed three batches, of which a later one replaces the first.
+    #[test]
+    fn stamps_count_only_behind_the_prefix_that_their_leader_had() {
+        let stamped = |prefix, seconds| {
+            let mut builder = BatchBuilder::new();
+            let step = TimeStep::new(Duration::from_secs(seconds), None);
+            builder.end_with_stamp(BatchStamp { prefix, step });
+            builder.seal(WallTime(7), <[u8]>::to_vec).1
+        };
+        let first = stamped(1, 1);
+        let second = stamped(prefix_after(1, &first), 2);
+        let third = stamped(prefix_after(prefix_after(1, &first), &second), 4);
+        let no_op = BatchBuilder::new().seal(WallTime(8), <[u8]>::to_vec).1;
+        let elapsed = |log: &[&Vec<u8>]| {
+            let add = |(prefix, sum), value: &&Vec<u8>| {
+                (prefix_after(prefix, value), sum + step_of(value, prefix).elapsed)
+            };
+            log.iter().fold((1, Duration::ZERO), add).1
+        };
+        assert_eq!(elapsed(&[&first, &no_op, &second, &third]), Duration::from_secs(7));
+        assert_eq!(elapsed(&[&stamped(1, 8), &second, &third]), Duration::from_secs(8));
+        assert_eq!(commands_of(&first), Ok(Vec::new()));
     }
 
     #[test]

@@ -1,34 +1,25 @@
-//! The time with which a leader stamps its batches. One wrong clock cannot move it (I50).
+//! The wall time of a group. Any clock can be wrong, and a minority of them must not move the time (I50).
 //!
-//! Each voter reads the wall clocks of the others by a request and a reply, and carries the readings forward on its
-//! monotonic clock. A step of its own wall clock therefore shows in the very next turn. A replica with a wrong clock
-//! may lead like any other, so elections depend on no wall clock.
-//!
-//! | of the clocks that a replica has read, with its own | its time is |
-//! |---|---|
-//! | more than half agree with its own | its own clock |
-//! | otherwise | their [median](Acceptor::median) |
-//! | it has read none, and is the only voter or its peers may be older builds | its own clock |
-//! | it has read none otherwise | unknown: it [refuses commands](Acceptor::admit_time) |
+//! Each voter reads the clocks of the others by a request and a reply, and carries the readings forward on its monotonic
+//! clock. It then discards as many of the highest and of the lowest as may be wrong, as in Lundelius and Lynch, "A new
+//! fault-tolerant algorithm for clock synchronization" (1984). An unread clock counts as both, so the rest bounds the
+//! median of all. The time is *agreed* if these bounds are close. Durations do not depend on it (`elapsed.rs`).
 
 use super::acceptor::Acceptor;
-use super::versions::{FIRST_VERSION, WITH_CLOCKS};
+use super::versions::WITH_CLOCKS;
 use super::wire::ClockFrame;
 use crate::checksum::xxh3_64;
 use crate::id::{NodeId, PeerSet};
 use crate::outbox::Outbox;
 use crate::time::{Duration, Instant, Now, WallTime};
 use alloc::vec::Vec;
-use core::iter::once;
 
-/// Clocks agree unless they certainly differ by more than this.
+/// The largest difference between clocks that agree.
 const TOLERANCE: Duration = Duration::from_secs(1);
-/// A clock that is this far behind the group's time contradicts it. The tolerance and the delay of a reply are less.
-const FAR_BEHIND: Duration = Duration::from_secs(10);
-/// The age at which a reading is renewed, in multiples of `election_max`.
+/// The lead of the timestamps over a clock from which on one of them is wrong.
+const FAR_AHEAD: Duration = Duration::from_secs(10);
+/// The ages at which a reading is renewed and at which it no longer counts, in multiples of `election_max`.
 const RENEWAL: u64 = 2;
-/// The age at which a reading no longer counts, in the same unit. It also limits what a monotonic clock that runs fast
-/// or jumps can add to one.
 const MAX_AGE: u64 = 8;
 
 /// What a replica has found by comparing the clocks of the voters.
@@ -39,30 +30,29 @@ pub struct ClockStatus {
     pub compared: PeerSet,
     /// Those of them and itself whose clocks are within a second of no majority of these clocks.
     pub outliers: PeerSet,
-    /// How far the group's time is ahead of the clocks that agree, if that is more than ten seconds.
+    /// How far the timestamps are ahead of the clocks that agree, if that is over ten seconds and deadlines follow them.
     pub time_ahead: Option<Duration>,
 }
 
-/// A peer's wall clock at some moment between a request and its reply.
+/// A wall clock at some moment between a request and its reply.
+#[derive(Clone, Copy)]
 struct ClockReading {
-    peer: NodeId,
+    node: NodeId,
     wall: WallTime,
     asked: Instant,
     received: Now,
 }
 
 impl ClockReading {
-    fn estimate(&self, now: Now) -> ClockEstimate {
-        let if_read_at = |monotonic| carried_forward(Now { monotonic, wall: self.wall }, now);
-        ClockEstimate {
-            node: self.peer,
-            earliest: if_read_at(self.received.monotonic),
-            latest: if_read_at(self.asked),
-        }
+    fn earliest(&self, now: Now) -> WallTime {
+        carried_forward(Now { wall: self.wall, ..self.received }, now)
     }
 
-    /// Whether the own wall clock has jumped ahead since. Either it is wrong, or the machine was suspended and the
-    /// reading is older than it seems. Only a new one can tell.
+    fn latest(&self, now: Now) -> WallTime {
+        carried_forward(Now { wall: self.wall, monotonic: self.asked }, now)
+    }
+
+    /// Whether the own wall clock has jumped ahead since. After a suspension, the reading is older than it seems.
     fn precedes_jump(&self, now: Now) -> bool {
         lead(now.wall, carried_forward(self.received, now)) > TOLERANCE
     }
@@ -73,32 +63,19 @@ fn carried_forward(then: Now, now: Now) -> WallTime {
     WallTime(then.wall.0.saturating_add_unsigned(now.monotonic.since(then.monotonic).as_nanos()))
 }
 
-/// The bounds of what a replica's wall clock shows now.
-#[derive(Clone, Copy)]
-struct ClockEstimate {
-    node: NodeId,
-    earliest: WallTime,
-    latest: WallTime,
-}
-
-impl ClockEstimate {
-    fn agrees_with(&self, other: &ClockEstimate) -> bool {
-        lead(self.earliest, other.latest) <= TOLERANCE && lead(other.earliest, self.latest) <= TOLERANCE
-    }
-}
-
 /// Returns how far `time` is ahead of `other`, or zero.
 fn lead(time: WallTime, other: WallTime) -> Duration {
     Duration::from_nanos(time.max(other).0.abs_diff(other.0))
 }
 
-/// A replica's view of the group's time.
+/// A replica's view of the group's wall time.
+#[derive(Default)]
 pub(crate) struct GroupClock {
     /// The highest hybrid timestamp of all batches known, including the open one.
     pub(crate) last: WallTime,
     readings: Vec<ClockReading>,
-    /// The last time on which most of the clocks agreed, here or at a peer. It decides between two halves.
-    confirmed: Option<Now>,
+    /// The last agreed time, here or at a peer.
+    agreed: Option<Now>,
     /// A token is the time of its request plus this number, so that replies to other incarnations seem too old.
     token_offset: u64,
     /// The version of the group as of the applied slots, which shows whether all peers can reply.
@@ -107,29 +84,17 @@ pub(crate) struct GroupClock {
 
 impl GroupClock {
     pub(crate) fn new(entropy: &[u8; 32]) -> Self {
-        GroupClock {
-            last: WallTime(0),
-            readings: Vec::new(),
-            confirmed: None,
-            token_offset: xxh3_64(entropy),
-            version: FIRST_VERSION,
-        }
+        GroupClock { token_offset: xxh3_64(entropy), ..GroupClock::default() }
     }
 }
 
-/// Reading the clocks.
 impl Acceptor {
     /// Asks the voters of which there is no recent reading.
     pub(crate) fn request_clocks(&mut self, now: Now, out: &mut Outbox) {
-        if self.config.newest_version < WITH_CLOCKS || !self.config.voters.contains(self.me) {
-            return;
-        }
-
-        let due = self
-            .readings(now, RENEWAL)
-            .filter(|reading| !reading.precedes_jump(now))
-            .fold(self.config.peers(self.me), |due, reading| due.without(reading.peer));
-        if !due.is_empty() {
+        let recent = self.clocks(now, RENEWAL).filter(|clock| !clock.precedes_jump(now));
+        let due = recent.fold(self.config.voters, |due, clock| due.without(clock.node));
+        let is_voter = self.config.voters.contains(self.me);
+        if !due.is_empty() && is_voter && self.config.newest_version >= WITH_CLOCKS {
             let token = now.monotonic.as_nanos().wrapping_add(self.clock.token_offset);
             ClockFrame { address: self.address(), sender: self.me, token, wall: None, confirmed: None }
                 .send(due, out);
@@ -146,107 +111,86 @@ impl Acceptor {
             return;
         }
         let Some(wall) = frame.wall else {
-            let is_disputed = self.clocks(now).any(|clock| self.is_outlier(&clock, now));
-            let confirmed =
-                self.clock.confirmed.filter(|_| is_disputed).map(|then| carried_forward(then, now));
+            let confirmed = self.clock.agreed.map(|then| carried_forward(then, now));
             // This is the replica's own clock and not its estimate, or one wrong clock could count twice.
-            return ClockFrame { sender: self.me, wall: Some(now.wall), confirmed, ..frame }
-                .send(PeerSet::one(from), out);
+            let reply = ClockFrame { sender: self.me, wall: Some(now.wall), confirmed, ..frame };
+            return reply.send(PeerSet::one(from), out);
         };
         let asked = Instant::from_nanos(frame.token.wrapping_sub(self.clock.token_offset));
-        let reading = ClockReading { peer: from, wall, asked, received: now };
-        let is_continued =
-            |old: &ClockReading| old.peer == from && lead(old.estimate(now).earliest, wall) <= TOLERANCE;
-        if self.readings(now, MAX_AGE).next().is_none() && !self.clock.readings.iter().any(is_continued) {
-            // The peer's clock has not advanced as far, so the gap may be a jump of the monotonic clock, which would carry
-            // that time too far.
-            self.clock.confirmed = None;
-        }
         let readings = &mut self.clock.readings;
-        let is_overtaken = readings.iter().any(|reading| reading.peer == from && reading.asked >= asked);
+        let is_overtaken = readings.iter().any(|reading| reading.node == from && reading.asked >= asked);
         if asked <= now.monotonic && !is_overtaken {
-            readings.retain(|reading| reading.peer != from);
-            readings.push(reading);
-            // After a restart, only a peer can show which of two clocks is right.
-            self.clock.confirmed = self.clock.confirmed.or(frame.confirmed.map(|wall| Now { wall, ..now }));
-            if self.clocks(now).filter(|clock| !self.is_outlier(clock, now)).count() > 1 {
-                self.clock.confirmed = Some(Now { wall: self.time(now), ..now });
-            }
+            readings.retain(|reading| reading.node != from);
+            readings.push(ClockReading { node: from, wall, asked, received: now });
+            let at = |wall| Now { wall, ..now };
+            let agreed = self.agreed_time(now).map(at);
+            self.clock.agreed = agreed.or(self.clock.agreed).or(frame.confirmed.map(at));
         }
     }
 
-    /// The readings of voters that are younger than `timeouts` times `election_max`.
-    fn readings(&self, now: Now, timeouts: u64) -> impl Iterator<Item = &ClockReading> {
+    /// This replica's clock, and the readings of voters that are younger than `timeouts` times `election_max`.
+    fn clocks(&self, now: Now, timeouts: u64) -> impl Iterator<Item = ClockReading> + Clone {
         let (voters, max_age) = (self.config.voters, self.config.election_max.times(timeouts));
-        self.clock.readings.iter().filter(move |reading| {
-            voters.contains(reading.peer) && now.monotonic.since(reading.asked) < max_age
-        })
-    }
-}
-
-/// Comparing the clocks.
-impl Acceptor {
-    /// Returns the time for timestamps and deadlines. An unknown one is 0, which advances nothing.
-    pub(crate) fn time(&self, now: Now) -> WallTime {
-        if self.readings(now, MAX_AGE).next().is_none() {
-            return if self.needs_reading() { WallTime(0) } else { now.wall };
-        }
-        if self.is_outlier(&self.own_clock(now), now) { self.median(now) } else { now.wall }
+        let own = ClockReading { node: self.me, wall: now.wall, asked: now.monotonic, received: now };
+        let all = self.clock.readings.iter().copied().chain([own]);
+        all.filter(move |clock| voters.contains(clock.node) && now.monotonic.since(clock.asked) < max_age)
     }
 
-    fn needs_reading(&self) -> bool {
-        let version = self.clock.version.max(self.config.least_version);
-        version >= WITH_CLOCKS && self.config.voters.len() > 1
-    }
-
-    /// Makes sure that a command which arrives now gets no earlier time, however late its batch is closed. Returns false
-    /// if the time is unknown: a deadline that is counted from a stale one would pass as soon as a peer replies.
-    pub(crate) fn admit_time(&mut self, now: Now) -> bool {
-        let doubtful = self.readings(now, MAX_AGE).filter(|reading| reading.precedes_jump(now)).count();
-        let is_known = match self.readings(now, MAX_AGE).count() {
-            0 => !self.needs_reading(),
-            all => 2 * doubtful <= all,
+    /// Returns the wall time and whether it is agreed, unless too few clocks are read.
+    pub(crate) fn estimate(&self, now: Now) -> Option<(WallTime, bool)> {
+        let clocks = || self.clocks(now, MAX_AGE).filter(|clock| !clock.precedes_jump(now));
+        let majority = self.config.voters.majority();
+        // A delayed reply moves both bounds outwards, so it can prevent an agreement but never cause one.
+        let lower = clocks().map(|clock| clock.earliest(now));
+        let upper = clocks().map(|clock| clock.latest(now));
+        let is_reached = |time: &WallTime| lower.clone().filter(|other| other >= time).count() >= majority;
+        let is_ahead = |time: &WallTime| upper.clone().filter(|other| other <= time).count() >= majority;
+        let Some(earliest) = lower.clone().filter(is_reached).max() else {
+            // Older builds report no clocks.
+            let is_old = self.clock.version.max(self.config.least_version) < WITH_CLOCKS;
+            return (is_old && self.clocks(now, MAX_AGE).count() < majority).then_some((now.wall, true));
         };
-        if is_known {
-            self.clock.last = self.clock.last.max(WallTime(self.time(now).0.saturating_sub(1)));
+        let latest = upper.clone().filter(is_ahead).min()?;
+        if lead(latest.max(now.wall), earliest.min(now.wall)) <= TOLERANCE {
+            return Some((now.wall, true));
         }
-        is_known
+        // Without an earlier agreement the lower bound counts, because a time that is behind can still be corrected.
+        // The exception is one that the log contradicts, which would stop the time.
+        let is_set_back = lead(self.clock.last, earliest) > lead(latest, self.clock.last).max(FAR_AHEAD);
+        let guess = if is_set_back { latest } else { earliest };
+        let expected = self.clock.agreed.map_or(guess, |then| carried_forward(then, now));
+        Some((expected.clamp(earliest, latest), lead(latest, earliest) <= TOLERANCE))
+    }
+
+    /// Returns the time for timestamps. An unknown one is 0, which advances nothing.
+    pub(crate) fn time(&self, now: Now) -> WallTime {
+        self.estimate(now).map_or(WallTime(0), |(time, _)| time)
+    }
+
+    pub(crate) fn agreed_time(&self, now: Now) -> Option<WallTime> {
+        self.estimate(now).and_then(|(time, is_agreed)| is_agreed.then_some(time))
+    }
+
+    /// Returns whether a command can be dated. It then gets no earlier time, however late its batch is closed.
+    pub(crate) fn admit_time(&mut self, now: Now, needs_agreement: bool) -> bool {
+        let Some((time, is_agreed)) = self.estimate(now) else { return false };
+        self.clock.last = self.clock.last.max(WallTime(time.0.saturating_sub(1)));
+        is_agreed || !needs_agreement
     }
 
     pub(crate) fn clock_status(&self, now: Now) -> ClockStatus {
-        let compared: PeerSet = self.readings(now, MAX_AGE).map(|reading| reading.peer).collect();
-        let outliers: PeerSet =
-            self.clocks(now).filter(|clock| self.is_outlier(clock, now)).map(|clock| clock.node).collect();
+        let clocks = || self.clocks(now, MAX_AGE);
+        let gap = |one: &ClockReading, other: &ClockReading| lead(one.earliest(now), other.latest(now));
+        let is_outlier = |clock: &ClockReading| {
+            let agreeing = clocks().filter(|other| gap(clock, other).max(gap(other, clock)) <= TOLERANCE);
+            2 * agreeing.count() <= clocks().count()
+        };
+        let read: PeerSet = clocks().map(|clock| clock.node).collect();
+        let outliers: PeerSet = clocks().filter(is_outlier).map(|clock| clock.node).collect();
         // The remedy is a restore, which a replica must not advise on the evidence of its own clock alone.
-        let is_agreed = compared.len() + 1 - outliers.len() >= self.config.voters.majority();
-        let ahead = lead(self.clock.last, self.time(now));
-        ClockStatus { compared, outliers, time_ahead: (is_agreed && ahead > FAR_BEHIND).then_some(ahead) }
-    }
-
-    fn own_clock(&self, now: Now) -> ClockEstimate {
-        ClockEstimate { node: self.me, earliest: now.wall, latest: now.wall }
-    }
-
-    /// This replica's clock, and those that it has read.
-    fn clocks(&self, now: Now) -> impl Iterator<Item = ClockEstimate> {
-        once(self.own_clock(now)).chain(self.readings(now, MAX_AGE).map(move |reading| reading.estimate(now)))
-    }
-
-    fn is_outlier(&self, clock: &ClockEstimate, now: Now) -> bool {
-        self.clocks(now).map(|other| if clock.agrees_with(&other) { 1 } else { -1 }).sum::<i32>() <= 0
-    }
-
-    /// Returns the middle one of the clocks. Of two in the middle it is the earlier one, because a time that is behind
-    /// can still be corrected. But a clock that was set back would then stop all expiry and shorten new deadlines, so the
-    /// later one is taken if it is nearer to the confirmed time, or if the log clearly supports it.
-    #[cold]
-    fn median(&self, now: Now) -> WallTime {
-        let mut times: Vec<WallTime> = self.clocks(now).map(|clock| clock.earliest).collect();
-        times.sort_unstable();
-        let (earlier, later) = (times[(times.len() - 1) / 2], times[times.len() / 2]);
-        let last = self.clock.last;
-        let expected = self.clock.confirmed.map(|then| carried_forward(then, now));
-        let is_confirmed = expected.is_some_and(|time| lead(time, earlier) > lead(later, time));
-        if is_confirmed || lead(last, earlier) > lead(later, last).max(FAR_BEHIND) { later } else { earlier }
+        let is_certain = read.len() - outliers.len() >= self.config.voters.majority();
+        let ahead = self.agreed_time(now).map(|time| lead(self.clock.last, time));
+        let time_ahead = ahead.filter(|ahead| *ahead > FAR_AHEAD && is_certain && !self.stopwatch.is_running);
+        ClockStatus { compared: read.without(self.me), outliers, time_ahead }
     }
 }

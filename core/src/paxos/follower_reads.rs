@@ -62,7 +62,7 @@ impl<M: ChunkedMachine> Service<M> {
         {
             match current.filter(|current| read.needs < *current) {
                 // Only the leader can advance the time of the log, which a key with a deadline may need.
-                Some(current) if !self.machine.is_outdated(paxos.acceptor.time(now), Some(&read.query)) => {
+                Some(current) if !paxos.acceptor.is_outdated(&self.machine, now, Some(&read.query)) => {
                     out.sometimes(true, "read-at-follower");
                     // The response states an upper bound, so here the drift is added.
                     let staleness = config.at_most(read.arrived.since(current));

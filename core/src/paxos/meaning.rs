@@ -31,7 +31,7 @@ use crate::time::WallTime;
 use alloc::vec::Vec;
 
 /// The newest version of releases 0.1.2 and 0.1.3. Under it they passed every logged command to the machine, whatever
-/// version it needed, so all later builds have to.
+/// version it needed, so all later builds have to. Release 0.1.4 did the same under version 4.
 const LAST_AMBIGUOUS_VERSION: usize = 3;
 
 /// Returns the incarnation with which a replica writes, if it needs at least `lowest`. Releases up to 0.1.2 count in
@@ -114,7 +114,7 @@ impl CommandGate {
         command: &[u8],
         reply: &mut Vec<u8>,
     ) {
-        if usize::from(self.version) != LAST_AMBIGUOUS_VERSION
+        if usize::from(self.version) < LAST_AMBIGUOUS_VERSION
             && let Some(needed) = missing_version(machine, command, self.version)
         {
             if let Some(first) = self.refused.get_mut(usize::from(needed)) {

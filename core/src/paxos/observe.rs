@@ -9,12 +9,24 @@ mod encoding;
 use super::{Ballot, Members, Slot, ValueId};
 use crate::codec::{Malformed, Reader};
 use crate::id::{NodeId, ObservationKind, PeerSet, SessionId};
+use crate::machine::TimeStep;
 use crate::outbox::Outbox;
 use crate::time::WallTime;
 use alloc::vec::Vec;
 
 /// The kind of the observation that precedes the `Apply` of a slot with settings: `value id u64 | version u8`.
 pub const VERSION_DECIDED: ObservationKind = ObservationKind(64);
+/// The kind of the observation that precedes each `Apply` from the first stamp of elapsed time on:
+/// `elapsed u64 | [agreed time i64]`.
+pub const TIME_STEP: ObservationKind = ObservationKind(65);
+
+pub(crate) fn observe_step(out: &mut Outbox, step: TimeStep) {
+    if out.observing() {
+        let wall = step.wall.map(|wall| wall.0.cast_unsigned());
+        let fields = [step.elapsed.as_nanos()].into_iter().chain(wall);
+        out.observe(TIME_STEP, |bytes| fields.for_each(|field| bytes.extend(field.to_le_bytes())));
+    }
+}
 
 /// A vote: slot, ballot and value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -22,7 +22,7 @@ use super::{Ballot, Members, QuarantineCause, Slot, control, wire};
 use crate::client::{REQUEST_HEADER, RESPONSE_HEADER, Status};
 use crate::id::{GroupId, Kind, NodeId, PeerSet};
 use crate::input::Input;
-use crate::machine::ChunkedMachine;
+use crate::machine::{ChunkedMachine, TimeStep};
 use crate::outbox::Outbox;
 use crate::process::{Process, Room};
 use crate::time::{Duration, Instant, Now, WallTime};
@@ -375,4 +375,15 @@ impl<M: ChunkedMachine> Process for Replica<M> {
     fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
         wire::describe(kind, frame)
     }
+}
+
+/// Returns the wall time on which a replica finds the clocks of the voters to agree.
+pub fn agreed_time(replica: &Replica<impl ChunkedMachine>, now: Now) -> Option<WallTime> {
+    replica.paxos()?.acceptor.agreed_time(now)
+}
+
+/// Returns the time that a replica has measured since its applied slots, if its group counts elapsed time.
+pub fn time_step(replica: &Replica<impl ChunkedMachine>, now: Now) -> Option<TimeStep> {
+    let acceptor = &replica.paxos()?.acceptor;
+    Some(acceptor.stamp(acceptor.stopwatch, now)?.step)
 }

@@ -1,15 +1,17 @@
 //! A client's request: it gets a response at once, waits as a read, or is proposed.
 
+use super::acceptor::Acceptor;
 use super::batch::{BatchCommand, largest_payload};
+use super::leader::Leader;
 use super::meaning;
 use super::protocol::{Paxos, Role};
 use super::service::{PendingRead, Service, Waiter};
 use super::snapshots::Snapshots;
 use super::turn::Turn;
 use crate::buffer::Buffer;
-use crate::client::{REQUEST_HEADER, Request, Status, TIME_UNKNOWN, Verb};
+use crate::client::{REQUEST_HEADER, Request, Status, TIME_UNKNOWN, TOO_COSTLY, Verb, WORK_UNKNOWN};
 use crate::machine::ChunkedMachine;
-use crate::time::Duration;
+use crate::time::{Duration, Now};
 
 /// Processes a client's request.
 ///
@@ -53,7 +55,7 @@ pub(super) fn request<M: ChunkedMachine>(
             let mut point = leader.read_point(acceptor, turn);
             // A new leader's state may lack slots of its predecessor, whose deadlines only its barrier covers.
             if (leader.lacks_barrier(acceptor)
-                || service.machine.is_outdated(acceptor.time(turn.now), Some(&query)))
+                || acceptor.is_outdated(&service.machine, turn.now, Some(&query)))
                 && let Some(slot) = leader.advance_time(acceptor, turn)
             {
                 turn.out.sometimes(true, "read-waited-for-time");
@@ -77,8 +79,8 @@ pub(super) fn request<M: ChunkedMachine>(
                 waiter.respond(status, Some(acceptor.me), &reply, turn.out);
                 return Ok(());
             }
-            if matches!(request.verb, Verb::Command | Verb::Once) && !acceptor.admit_time(turn.now) {
-                waiter.respond(Status::Overloaded, Some(acceptor.me), TIME_UNKNOWN, turn.out);
+            if let Err(why) = admit_time_and_work(&service.machine, leader, acceptor, turn.now, &request) {
+                waiter.respond(Status::Overloaded, Some(acceptor.me), why, turn.out);
                 return Ok(());
             }
             let admitted = snapshots.admit(leader, acceptor, service, turn, &request, waiter.connection);
@@ -96,6 +98,33 @@ pub(super) fn request<M: ChunkedMachine>(
             let slot = leader.submit(acceptor, turn, &command)?;
             snapshots.quota.reserve(slot, growth);
             service.wait(slot, waiter);
+        }
+    }
+    Ok(())
+}
+
+/// Checks that a request can be dated (I50), and that its work is bounded (I58).
+///
+/// # Errors
+/// The payload of the refusal.
+#[inline(always)]
+fn admit_time_and_work(
+    machine: &impl ChunkedMachine,
+    leader: &mut Leader,
+    acceptor: &mut Acceptor,
+    now: Now,
+    request: &Request<'_>,
+) -> Result<(), &'static [u8]> {
+    let is_too_costly = |pending| machine.is_too_costly(request.payload, pending);
+    // The first check saves nearly all requests the sum over the open slots.
+    if is_too_costly(usize::MAX) && is_too_costly(leader.pending_bytes(acceptor)) {
+        return Err(if is_too_costly(0) { TOO_COSTLY } else { WORK_UNKNOWN });
+    }
+    if matches!(request.verb, Verb::Command | Verb::Once) {
+        let needs_agreement = machine.needs_agreed_time(request.payload);
+        if (needs_agreement || !acceptor.stopwatch.is_running) && !acceptor.admit_time(now, needs_agreement) {
+            leader.lacked_time = true;
+            return Err(TIME_UNKNOWN);
         }
     }
     Ok(())

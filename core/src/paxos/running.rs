@@ -3,6 +3,7 @@
 
 use super::Slot;
 use super::control::{self, RepairCommand};
+use super::elapsed::Stopwatch;
 use super::ended::HaltReason;
 use super::observe::{Observation, observe};
 use super::protocol::{Paxos, Role};
@@ -14,6 +15,7 @@ use super::snapshots::Snapshots;
 use super::storage::Storage;
 use super::timer::Timer;
 use super::turn::{Effects, StorageTurn, Turn};
+use super::versions::WITH_STAMPS;
 use super::wire::{ClockFrame, DigestFrame, FrameError, Message, epoch_of};
 use crate::buffer::Buffer;
 use crate::client::Status;
@@ -168,9 +170,15 @@ fn on_timer(paxos: &mut Paxos, service: &Service<impl ChunkedMachine>, turn: &mu
     paxos.on_timer(turn, timer);
     if let (Timer::Heartbeat, Role::Leader(leader)) = (timer, &mut paxos.role)
         && leader.next() <= paxos.acceptor.log.decided()
-        && machine.is_outdated(paxos.acceptor.time(turn.now), None)
     {
-        leader.advance_time(&paxos.acceptor, turn);
+        let acceptor = &paxos.acceptor;
+        // If no snapshot frees the log, the rest of it is for the commands that shrink the state (I53).
+        let is_scarce = turn.storage.is_filled(3, acceptor.log.bytes(), &acceptor.config);
+        if acceptor.is_outdated(machine, turn.now, None)
+            || acceptor.needs_checkpoint(machine, turn.now, is_scarce)
+        {
+            leader.advance_time(acceptor, turn);
+        }
     }
 }
 
@@ -373,6 +381,13 @@ impl Running {
                 service.applied() <= acceptor.log.decided(),
                 "slot {slot} was applied before it was decided"
             );
+            let own = self.paxos.leads();
+            self.paxos.acceptor.stopwatch = acceptor.stopwatch_at(service.applied(), own, now);
+            invariant!(
+                "I57",
+                self.paxos.acceptor.stopwatch.prefix == service.prefix,
+                "stamps would not count"
+            );
             if let Some(slot) = compared {
                 self.judge_state(service, now, slot, out);
             }
@@ -383,6 +398,9 @@ impl Running {
             }
         }
         self.paxos.acceptor.clock.version = service.version();
+        let stopwatch = &mut self.paxos.acceptor.stopwatch;
+        stopwatch.is_running = stopwatch.prefix != 0
+            || (service.version() >= WITH_STAMPS && service.machine.counts_elapsed_time());
         service.definition.gate.check_history()
     }
 
@@ -430,6 +448,8 @@ impl Running {
              `digest` must be the same in every process and build"
         );
         observe(out, || Observation::Install { slot, digest });
+        self.paxos.acceptor.stopwatch =
+            Stopwatch { is_running: false, next: slot, prefix: head.prefix, since: now.monotonic };
         self.apply(service, now, out)
     }
 

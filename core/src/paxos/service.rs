@@ -1,14 +1,16 @@
 //! The service that a replica provides to clients: the state machine, the sessions, and the requests that wait for a
 //! response. Every replica executes the same commands; they wait only at the leader.
 
+mod reads;
+
 use super::Slot;
-use super::batch::{BatchCommand, BatchCommands, time_of};
+use super::batch::{BatchCommand, BatchCommands, prefix_after, step_of, time_of};
 use super::follower_reads::FollowerRead;
 use super::leader::ReadPoint;
 use super::log::Value;
 use super::meaning::CommandGate;
 use super::members::Members;
-use super::observe::{CommandSeen, Observation, VERSION_DECIDED};
+use super::observe::{CommandSeen, Observation, VERSION_DECIDED, observe_step};
 use super::sessions::{NotExecuted, Sessions};
 use super::snapshot::SnapshotHeader;
 use super::versions::{FIRST_VERSION, GroupSettings};
@@ -95,6 +97,8 @@ pub(crate) struct Service<M> {
     applied: Slot,
     /// The highest timestamp of all applied batches. The time that the state machine receives never decreases (I25).
     time: WallTime,
+    /// The [hash](prefix_after) of the applied slots.
+    pub(crate) prefix: u64,
     /// The requests that wait for each slot, in ascending order of slots. The last slot may not be proposed yet.
     waiting: VecDeque<(Slot, Vec<Waiter>)>,
     /// The reads that wait, in order of arrival. They are served in this order, so only the first one is checked.
@@ -117,6 +121,7 @@ impl<M: ChunkedMachine> Service<M> {
             sessions,
             applied: Slot(0),
             time: WallTime(0),
+            prefix: 0,
             waiting: VecDeque::new(),
             reads: VecDeque::new(),
             follower_reads: VecDeque::new(),
@@ -143,7 +148,7 @@ impl<M: ChunkedMachine> Service<M> {
     /// The digest of the whole state. The time is a part of it, because it is a lower bound of the times that the state
     /// machine receives later.
     pub(crate) fn digest(&self) -> u64 {
-        self.machine.digest() ^ self.sessions.digest() ^ mix(self.time.0 as u64)
+        self.machine.digest() ^ self.sessions.digest() ^ mix(self.time.0 as u64) ^ self.prefix
     }
 
     /// The header of a snapshot of the current state.
@@ -151,6 +156,7 @@ impl<M: ChunkedMachine> Service<M> {
         SnapshotHeader {
             slot: self.applied,
             time: self.time,
+            prefix: self.prefix,
             digest: self.digest(),
             members: self.definition.members.clone(),
             settings: self.definition.settings.clone(),
@@ -164,6 +170,7 @@ impl<M: ChunkedMachine> Service<M> {
     /// state machine than its peers (I15).
     pub(crate) fn installed(&mut self, head: &SnapshotHeader) {
         (self.applied, self.time) = (head.slot, head.time);
+        self.prefix = head.prefix;
         self.definition.members.clone_from(&head.members);
         self.definition.settings.clone_from(&head.settings);
         self.definition.inherited.clone_from(&head.inherited);
@@ -280,7 +287,14 @@ impl<M: ChunkedMachine> Service<M> {
         let Ok(time) = time_of(batch) else { malformed(slot) };
         // A new leader may have a slower clock than the one before it.
         self.time = self.time.max(time);
-        self.machine.advance(self.time);
+        let step = step_of(batch, self.prefix);
+        self.prefix = prefix_after(self.prefix, batch);
+        if self.prefix == 0 {
+            self.machine.advance(self.time);
+        } else {
+            self.machine.advance_by(self.time, step);
+            observe_step(out, step);
+        }
         if let Some(members) = Members::of_value(batch) {
             self.definition.members = Some(members);
         }
@@ -443,48 +457,5 @@ impl<M: ChunkedMachine> Service<M> {
             }
             (verb, _) => unreachable!("a batch with a request of the kind {verb:?} is malformed"),
         }
-    }
-}
-
-/// Reads.
-impl<M: ChunkedMachine> Service<M> {
-    /// Removes and returns the next read that may be served, if the heartbeat round `confirmed` shows that this node
-    /// still leads. There is a limit for each burst, because responses are sent only after the burst: until then no
-    /// heartbeat is sent, and a client that does not read its responses is not noticed.
-    pub(crate) fn next_read(&mut self, confirmed: u64) -> Option<PendingRead> {
-        let is_ready = |read: &PendingRead| read.point.index <= self.applied && read.point.round <= confirmed;
-        if self.is_busy() || !self.reads.front().is_some_and(is_ready) {
-            return None;
-        }
-        self.reads.pop_front()
-    }
-
-    /// Serves a read from the current state. Its response counts towards the limit of this burst.
-    pub(crate) fn read(
-        &mut self,
-        waiter: Waiter,
-        query: Buffer,
-        staleness: Option<Duration>,
-        leader: Option<NodeId>,
-        out: &mut Outbox,
-    ) {
-        self.reply.clear();
-        self.machine.query(&query, &mut self.reply);
-        if let Some(staleness) = staleness {
-            self.reply.splice(..0, staleness.as_nanos().to_le_bytes());
-        }
-        waiter.respond(Status::Done, leader, &self.reply, out);
-        out.pool().recycle(query);
-        self.answered += self.reply.len();
-    }
-
-    /// Whether the limit of responses in one burst is reached.
-    pub(crate) fn is_busy(&self) -> bool {
-        self.answered >= ANSWERED
-    }
-
-    /// Ends a burst. Its responses are sent now, so the next burst may produce as many.
-    pub(crate) fn end_burst(&mut self) {
-        self.answered = 0;
     }
 }

@@ -4,6 +4,7 @@
 //! snapshot: version u8 = 1 | slot u64 | time i64 | digest u64 | sessions | machine
 //!           version u8 = 2 | slot u64 | time i64 | digest u64 | length u32 | members | sessions | machine
 //!           version u8 = 3 | the same, with a block of settings before the members, which may be empty
+//!           version u8 = 4 | the same, with `prefix u64` before the settings
 //! ```
 //! `slot` is the first slot that is not in the snapshot, `time` the timestamp of the last batch in it, and `digest` the
 //! digest of the whole state. The end of the session table follows from its encoding, and the remaining bytes are the
@@ -27,8 +28,10 @@ use twox_hash::XxHash3_64;
 const VERSION: u8 = 1;
 /// The encoding with members and without settings.
 const WITH_MEMBERS: u8 = 2;
-/// The encoding in later versions. A snapshot with any other first byte is refused.
+/// The encoding in later versions.
 const WITH_SETTINGS: u8 = 3;
+/// The encoding after a stamp of elapsed time. A snapshot with any other first byte is refused.
+const WITH_PREFIX: u8 = 4;
 const HEAD: usize = 25;
 
 /// The header of a snapshot.
@@ -38,6 +41,8 @@ pub(crate) struct SnapshotHeader {
     pub(crate) slot: Slot,
     /// The timestamp of the last batch in it.
     pub(crate) time: WallTime,
+    /// The [hash](super::batch::prefix_after) of its slots.
+    pub(crate) prefix: u64,
     /// The digest of machine, sessions and time, which the restored state must have too (I21).
     pub(crate) digest: u64,
     /// The configuration at `slot`, unless it is the first one.
@@ -54,10 +59,14 @@ impl SnapshotHeader {
         let mut fields = Reader::new(bytes);
         let encoding = fields.u8()?;
         let (slot, time, digest) = (Slot(fields.u64()?), WallTime(fields.u64()? as i64), fields.u64()?);
-        let mut head = SnapshotHeader { slot, time, digest, members: None, settings: None, inherited: None };
+        let mut head =
+            SnapshotHeader { slot, time, prefix: 0, digest, members: None, settings: None, inherited: None };
         if encoding != VERSION {
             let mut fields = Reader::new(fields.block()?);
-            if encoding == WITH_SETTINGS {
+            if encoding == WITH_PREFIX {
+                head.prefix = fields.u64()?;
+            }
+            if encoding >= WITH_SETTINGS {
                 head.settings = Some(GroupSettings::decode(fields.block()?)?);
                 head.inherited = head.settings.take_if(|found| found.cluster != cluster);
             }
@@ -87,8 +96,8 @@ fn header_length(front: &[u8]) -> Result<usize, Malformed> {
         front.get(HEAD..).and_then(<[u8]>::first_chunk).map_or(0, |bytes| u32::from_le_bytes(*bytes));
     match front.first() {
         None | Some(&VERSION) => Ok(HEAD),
-        Some(&(WITH_MEMBERS | WITH_SETTINGS))
-            if length as usize <= 4 + LONGEST_SETTINGS + MAX_MEMBERS_LEN =>
+        Some(&(WITH_MEMBERS | WITH_SETTINGS | WITH_PREFIX))
+            if length as usize <= 8 + 4 + LONGEST_SETTINGS + MAX_MEMBERS_LEN =>
         {
             Ok(HEAD + 4 + length as usize)
         }
@@ -129,6 +138,7 @@ impl SnapshotWriter {
         piece.clear();
         let settings = head.settings.as_ref().or(head.inherited.as_ref());
         let encoding = match head {
+            _ if head.prefix != 0 => WITH_PREFIX,
             _ if settings.is_some() => WITH_SETTINGS,
             SnapshotHeader { members: Some(_), .. } => WITH_MEMBERS,
             // A cluster that was restored from a migrated one has no settings of its own at first.
@@ -141,6 +151,9 @@ impl SnapshotWriter {
         piece.u64(head.digest);
         if encoding != VERSION {
             block_of(piece, |piece| {
+                if encoding == WITH_PREFIX {
+                    piece.u64(head.prefix);
+                }
                 if let Some(settings) = settings {
                     block_of(piece, |piece| settings.append_to(piece));
                 }
@@ -422,7 +435,7 @@ mod tests {
             let settings =
                 GroupSettings { cluster: ClusterId(0), version: 2, sessions: [8, 4, 1 << 10], machine: during.clone().into(), is_strict: false };
             let (slot, settings) = (Slot(before.len() as u64), (during.len() % 2 == 1).then_some(settings));
-            let head = SnapshotHeader { slot, time: WallTime(-7), digest, members, settings, inherited: None };
+            let head = SnapshotHeader { slot, time: WallTime(-7), prefix: 0, digest, members, settings, inherited: None };
             let (bytes, name) = written(&mut Buffered::new(machine.get().clone()), &mut sessions, head.clone(), most);
             prop_assert_eq!(name.checksum, crate::checksum::xxh3_64(&bytes));
             prop_assert_eq!((name.slot, name.bytes), (head.slot, bytes.len() as u64));

@@ -10,6 +10,7 @@
 //! | 2 | settings in the log and in snapshots; stop-signs; commands that [need it](ChunkedMachine::version_of) |
 //! | 3 | commands that need it |
 //! | 4 | commands that need it, and [other rules](ChunkedMachine::set_version) for earlier ones; all voters report their clocks |
+//! | 5 | stamps of [elapsed time](ChunkedMachine::counts_elapsed_time) in batches; snapshots with the header 4 |
 //!
 //! ```text
 //! settings: cluster u128 | version u8 | sessions u32 | session_window u32 | session_bytes u32 | machine block | [strict u8 = 1]
@@ -26,7 +27,7 @@ use alloc::vec::Vec;
 /// The version of a group whose log states none.
 pub const FIRST_VERSION: u8 = 1;
 /// The newest version that this library supports.
-pub const NEWEST_VERSION: u8 = 4;
+pub const NEWEST_VERSION: u8 = 5;
 /// The default of [`Config::least_version`]. It never changes: a program that is rebuilt with a newer library would
 /// otherwise upgrade its group as soon as it leads, and stop the replicas that still run the older build.
 pub(crate) const DEFAULT_VERSION: u8 = 2;
@@ -34,6 +35,8 @@ pub(crate) const DEFAULT_VERSION: u8 = 2;
 pub(crate) const WITH_STOP_SIGNS: u8 = 2;
 /// The first version whose builds compare their clocks.
 pub(crate) const WITH_CLOCKS: u8 = 4;
+/// The first version in which batches can have stamps.
+pub(crate) const WITH_STAMPS: u8 = 5;
 /// Maximum length of the encoded settings in bytes.
 pub(crate) const LONGEST_SETTINGS: usize = 4 << 10;
 

@@ -1,8 +1,8 @@
-//! The time of a leader whose clock is wrong. The nodes of a test cluster share one clock, so these tests ask a replica
-//! what it would do if its own showed another time.
+//! The time of a leader whose clock is wrong.
 
 use crate::common::elected;
 use seedfast_core::client::{Request, Response, Status, TIME_UNKNOWN, Verb};
+use seedfast_core::paxos::__private::agreed_time;
 use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::ClockFrame;
 use seedfast_core::{
@@ -21,14 +21,18 @@ fn stepped(cluster: &TestCluster, by: i64) -> Now {
 #[test]
 fn a_leader_whose_clock_jumps_keeps_the_time_of_the_others() {
     for voters in 2..=5 {
-        let (cluster, leader) = elected(voters, |_| ());
-        let replica = &cluster.nodes[leader].replica;
-        for now in [AHEAD, -AHEAD, 1_100_000_000].map(|by| stepped(&cluster, by)) {
+        let (mut cluster, leader) = elected(voters, |_| ());
+        for by in [AHEAD, -AHEAD, 1_100_000_000] {
+            cluster.nodes[leader].wall_offset = by;
+            let at_once = cluster.nodes[leader].replica.time(stepped(&cluster, by));
+            assert!([WallTime(0), cluster.now().wall].contains(&at_once));
+            cluster.run(Duration::from_millis(100));
+            let (replica, now) = (&cluster.nodes[leader].replica, stepped(&cluster, by));
             assert_eq!(replica.time(now), cluster.now().wall);
             let suspects = if voters == 2 { PeerSet::first(2) } else { PeerSet::one(NodeId(leader as u8)) };
             assert_eq!(replica.clocks(now).unwrap().outliers, suspects);
         }
-        let near = stepped(&cluster, 900_000_000);
+        let (replica, near) = (&cluster.nodes[leader].replica, stepped(&cluster, 900_000_000));
         assert_eq!((replica.time(near), replica.clocks(near).unwrap().outliers), (near.wall, PeerSet::EMPTY));
     }
 }
@@ -73,10 +77,11 @@ fn of_two_clocks_one_that_is_set_back_does_not_date_commands_after_an_idle_time(
 
 #[test]
 fn a_leader_refuses_commands_until_it_has_read_a_clock() {
-    let (mut cluster, leader) = elected(3, |config| config.least_version = 4);
+    let (mut cluster, _) = elected(3, |config| config.least_version = 4);
     for (lost, status) in [(Some(ClockFrame::KIND), Status::Overloaded), (None, Status::Done)] {
         cluster.lost = lost;
         cluster.run(Duration::from_secs(10));
+        let leader = cluster.elect();
         cluster.request(leader, Verb::Once, SessionId::NONE, 1, &[1; 8]);
         cluster.run(Duration::from_millis(10));
         assert_eq!(cluster.statuses(), [status]);
@@ -102,8 +107,8 @@ fn a_command_gets_the_time_of_its_arrival_and_none_from_before_a_suspension() {
     }
 }
 
-/// Lets `asker` read the clock of `peer`. That of node 1 is half a minute behind.
-fn read_clock(cluster: &mut TestCluster, asker: usize, peer: usize) {
+/// Lets `asker` read the clock of `peer`, whose reply takes `delay`. That of node 1 is half a minute behind.
+fn read_clock(cluster: &mut TestCluster, asker: usize, peer: usize, delay: Duration) {
     let mut input = Some(Input::Timer { id: Timer::Election.id() });
     for node in [asker, peer, asker] {
         let (now, mut out) =
@@ -115,6 +120,7 @@ fn read_clock(cluster: &mut TestCluster, asker: usize, peer: usize) {
             }
             _ => None,
         });
+        cluster.now += if node == peer { delay.as_nanos() } else { 0 };
     }
 }
 
@@ -125,7 +131,18 @@ fn the_last_agreement_outlasts_an_isolation_and_the_restart_of_one_of_two_replic
     cluster.nodes.iter_mut().for_each(|node| node.cut = true);
     cluster.restart_with(0, |_| ());
     cluster.run(Duration::from_secs(60));
-    read_clock(&mut cluster, 1, 0);
-    read_clock(&mut cluster, 0, 1);
+    read_clock(&mut cluster, 1, 0, Duration::ZERO);
+    read_clock(&mut cluster, 0, 1, Duration::ZERO);
     assert_eq!(cluster.nodes[0].replica.time(cluster.now()), cluster.now().wall);
+}
+
+#[test]
+fn a_delayed_reply_confirms_no_clock() {
+    for (delay, error, is_agreed) in [(0, 0, true), (4, -4_500_000_000, false)] {
+        let (mut cluster, _) = elected(3, |config| config.least_version = 4);
+        cluster.nodes.iter_mut().for_each(|node| node.cut = true);
+        cluster.run(Duration::from_secs(10));
+        read_clock(&mut cluster, 0, 2, Duration::from_secs(delay));
+        assert_eq!(agreed_time(&cluster.nodes[0].replica, stepped(&cluster, error)).is_some(), is_agreed);
+    }
 }

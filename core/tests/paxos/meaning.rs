@@ -167,15 +167,18 @@ impl ChunkedMachine for RebuiltCounter {
 
 /// I38.
 #[test]
-fn a_log_of_version_3_keeps_its_commands_if_a_later_build_says_that_they_need_version_4() {
-    let mut cluster = TestCluster::<RebuiltCounter>::of(1, &OPTIONS, |config| config.least_version = 3);
-    cluster.run(SECONDS);
-    cluster.request(0, Verb::Once, SessionId::NONE, 1, b"add");
-    cluster.run(SECONDS);
-    cluster.crash(0);
-    let machine = RebuiltCounter { needed: 4, count: 0 };
-    cluster.nodes[0].replica = Replica::new(Config::new(GROUP, PeerSet::first(1)), machine).unwrap();
-    cluster.start(0);
-    cluster.run(SECONDS);
-    assert_eq!(cluster.nodes[0].replica.machine().count, 1);
+fn a_log_keeps_its_commands_if_a_later_build_says_that_they_need_the_next_version() {
+    for version in [3, 4] {
+        let mut cluster =
+            TestCluster::<RebuiltCounter>::of(1, &OPTIONS, |config| config.least_version = version);
+        cluster.run(SECONDS);
+        cluster.request(0, Verb::Once, SessionId::NONE, 1, b"add");
+        cluster.run(SECONDS);
+        cluster.crash(0);
+        let machine = RebuiltCounter { needed: version + 1, count: 0 };
+        cluster.nodes[0].replica = Replica::new(Config::new(GROUP, PeerSet::first(1)), machine).unwrap();
+        cluster.start(0);
+        cluster.run(SECONDS);
+        assert_eq!(cluster.nodes[0].replica.machine().count, 1);
+    }
 }

@@ -43,7 +43,7 @@ fn the_version_is_raised_only_on_request_and_when_every_voter_supports_it() {
     cluster.settle();
     assert_eq!(cluster.nodes[leader].replica.version(), 1, "it is not decided");
     cluster.lost = None;
-    assert_eq!(versions(&mut cluster), [4; 3]);
+    assert_eq!(versions(&mut cluster), [5; 3]);
 }
 
 /// I38.
@@ -57,7 +57,7 @@ fn a_program_with_the_default_configuration_runs_beside_builds_of_version_2_unti
     cluster.restart_with(follower, |_| ());
     assert_eq!(versions(&mut cluster), [2; 3]);
     assert_eq!(ask(&mut cluster, leader, "upgrade"), Ok(()));
-    assert_eq!(versions(&mut cluster), [4; 3]);
+    assert_eq!(versions(&mut cluster), [5; 3]);
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn an_old_build_stops_at_an_upgrade_in_the_log_or_in_a_snapshot() {
         }
         cluster.restart_with(follower, old_build);
         cluster.run(SECOND);
-        assert!(cluster.nodes[follower].halted.as_ref().is_some_and(|why| why.contains("version 4")));
+        assert!(cluster.nodes[follower].halted.as_ref().is_some_and(|why| why.contains("version 5")));
     }
 }
 

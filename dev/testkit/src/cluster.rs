@@ -47,6 +47,8 @@ pub struct TestNode<M> {
     pub completions: VecDeque<Completion>,
     /// The reason of the halt, if the replica has halted.
     pub halted: Option<String>,
+    /// How far its wall clock is ahead, in nanoseconds.
+    pub wall_offset: i64,
 }
 
 /// A group of replicas.
@@ -128,6 +130,7 @@ impl<M: ChunkedMachine + Default> TestCluster<M> {
             crash_after: None,
             completions: VecDeque::new(),
             halted: None,
+            wall_offset: 0,
         };
         let nodes = (0..count).map(node).collect();
         TestCluster {
@@ -196,14 +199,15 @@ impl<M: ChunkedMachine + Default> TestCluster<M> {
         }
     }
 
-    /// The clock readings that all nodes share.
+    /// The clock readings of a node without an offset.
     pub fn now(&self) -> Now {
         Now { monotonic: Instant::from_nanos(self.now), wall: WallTime(self.now as i64) }
     }
 
     /// Runs one turn of node `id` and executes its outputs.
     pub fn turn(&mut self, id: usize, input: Input) {
-        let (now, bytes) = (self.now(), input.bytes());
+        let (mut now, bytes) = (self.now(), input.bytes());
+        now.wall.0 += self.nodes[id].wall_offset;
         self.nodes[id].replica.turn(now, input, &mut self.out);
         self.out.pool().recycle(bytes);
         if !self.out.outputs().is_empty() {

@@ -10,7 +10,7 @@
 use super::frame::{InvalidFrame, put_request, take_answer};
 use alloc::string::String;
 use alloc::vec::Vec;
-use seedfast_core::client::{OVER_QUOTA, Request, Response, Status, Verb};
+use seedfast_core::client::{OVER_QUOTA, Request, Response, Status, TOO_COSTLY, Verb};
 use seedfast_core::random::Random;
 use seedfast_core::transport::Backoff;
 use seedfast_core::{Duration, Instant, NodeId, SessionId};
@@ -319,6 +319,7 @@ impl ClientState {
                 self.redirect(&mut call, response.leader);
             }
             Status::Overloaded if response.payload == OVER_QUOTA => call.end(FailureReason::Overloaded),
+            Status::Overloaded if response.payload == TOO_COSTLY => call.end(FailureReason::Malformed),
             Status::Overloaded => {
                 call.last = Some(FailureReason::Overloaded);
                 call.pauses = true;

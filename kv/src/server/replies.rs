@@ -10,7 +10,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::fmt;
 use core::task::{Context, Poll};
-use seedfast_core::client::{OVER_QUOTA, RESPONSE_HEADER, Response, Status};
+use seedfast_core::client::{OVER_QUOTA, RESPONSE_HEADER, Response, Status, TIME_UNKNOWN, TOO_COSTLY};
 use seedfast_core::codec::{Malformed, Reader};
 use seedfast_core::{Buffer, NodeId};
 
@@ -341,6 +341,17 @@ fn write(
             None => out.error(reply::words(crate::Error::Full)),
             Some(_) => reply::write_refused_transaction(crate::Error::Full, out),
         },
+        Status::Overloaded if answer.frame[answer.start..] == *TOO_COSTLY => {
+            let code =
+                if parts.is_some() { "EXECABORT Transaction discarded because of: ERR" } else { "ERR" };
+            out.error(format_args!(
+                "{code} this request would process too much stored data at once: split it"
+            ));
+        }
+        Status::Overloaded if answer.frame[answer.start..] == *TIME_UNKNOWN => {
+            service.add(Counter::Busy, 1);
+            out.error("BUSY the replicas do not agree on the time; this request was not carried out: check their clocks, and try again");
+        }
         Status::Overloaded => {
             service.add(Counter::Busy, 1);
             out.error("BUSY too many requests are under way; this one was not carried out, try again");

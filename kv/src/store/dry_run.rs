@@ -76,7 +76,7 @@ struct DryRun<'a> {
 
 impl<'a> DryRun<'a> {
     fn execute(&mut self, command: Command<'a>) -> Result<(), Error> {
-        let (limits, now) = (self.store.limits, self.store.table.now());
+        let (limits, clocks) = (self.store.limits, self.store.table.clocks);
         match command {
             Command::Set { key, value, condition, return_old, expiry } => {
                 fits(key.len(), limits.key)?;
@@ -85,7 +85,7 @@ impl<'a> DryRun<'a> {
                     self.reply_with(key)?;
                 }
                 if self.holds(key, condition)? {
-                    let deadline = expiry.deadline(now, self.deadline(key).unwrap_or(NEVER));
+                    let deadline = clocks.deadline(expiry, self.deadline(key).unwrap_or(NEVER));
                     self.put(key, DryEntry::string(value, deadline))?;
                 }
             }
@@ -126,10 +126,10 @@ impl<'a> DryRun<'a> {
             }
             Command::Expire { key, expiry, condition } => {
                 let Some(old) = self.deadline(key) else { return Ok(()) };
-                let deadline = expiry.deadline(now, old);
-                if condition.holds(old, deadline)
+                let deadline = clocks.deadline(expiry, old);
+                if condition.holds(clocks.remaining(old), clocks.remaining(deadline))
                     && let Some(entry) = self.remove(key)
-                    && deadline > now
+                    && !clocks.has_passed(deadline)
                 {
                     self.put(key, DryEntry { deadline, ..entry })?;
                 }
@@ -195,7 +195,7 @@ impl<'a> DryRun<'a> {
         self.remove(key);
         let used = self.used + self.size_of(key, &entry);
         room(used, self.store.limits.total)?;
-        if entry.deadline > self.store.table.now() {
+        if !self.store.table.clocks.has_passed(entry.deadline) {
             self.used = used;
             self.entries.insert(key, Some(entry));
         }

@@ -1,17 +1,18 @@
 //! The store as the state machine of a replica.
 
 use super::Store;
+use crate::clocks::StoreClocks;
 use crate::command::{Command, is_plain_set, lists_keys};
 use crate::condition::Condition::{IfDigestEqual, IfDigestNotEqual, IfNotEqual};
+use crate::expiry::Expiry;
 use crate::limits::Limits;
 use crate::lineage::Lineage;
 use crate::reply::{Error, Reply};
 use crate::snapshot;
-use crate::table::millis;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use seedfast_core::codec::Malformed;
-use seedfast_core::machine::{Chunk, ChunkedMachine};
+use seedfast_core::machine::{Chunk, ChunkedMachine, TimeStep};
 use seedfast_core::paxos::FIRST_VERSION;
 use seedfast_core::{Duration, WallTime};
 
@@ -25,6 +26,8 @@ const WITH_KEYSPACE: u8 = 3;
 const WITH_COMPARISONS: u8 = 4;
 /// The first version in which a limit never splits a transaction.
 const WITH_WHOLE_TRANSACTIONS: u8 = 4;
+/// The first version in which relative deadlines count elapsed time.
+const WITH_ELAPSED_TIME: u8 = 5;
 
 impl Store {
     /// Returns the empty store of a cluster that release 0.1.0 created. It applies that release's log with the same
@@ -80,7 +83,9 @@ impl ChunkedMachine for Store {
         if self.table.lineage() == Lineage::Legacy && needed_version(command, FIRST_VERSION) > FIRST_VERSION {
             self.migrate();
         }
-        self.advance(time);
+        if self.table.clocks.wall.is_none() {
+            self.advance(time);
+        }
         match Command::decode(command) {
             Ok(command) => self.execute(&command, reply),
             Err(Malformed) => Reply::Error(Error::Malformed).encode(reply),
@@ -89,6 +94,9 @@ impl ChunkedMachine for Store {
 
     fn query(&self, query: &[u8], reply: &mut Vec<u8>) {
         match Command::decode(query) {
+            Ok(Command::Transaction { .. }) if self.is_too_costly(query, 0) => {
+                Reply::Error(Error::TooLarge).encode(reply)
+            }
             Ok(question) => self.answer(&question, reply),
             Err(Malformed) => Reply::Error(Error::Malformed).encode(reply),
         }
@@ -100,14 +108,39 @@ impl ChunkedMachine for Store {
 
     fn is_outdated(&self, now: WallTime, query: Option<&[u8]>) -> bool {
         // The leader's clock may be behind that of its predecessor, and expired entries are still to be removed then.
-        let now = millis(now).max(self.table.now());
-        match query {
-            // An idle replica would otherwise keep the memory of flushed entries.
-            None if self.table.has_detached() => true,
-            _ if self.table.volatile() == 0 => false,
-            Some(query) => Command::decode(query).is_ok_and(|query| self.changes_by(now, &query)),
-            None => self.table.first_deadline() <= now,
-        }
+        self.is_outdated_at(StoreClocks::at(now.max(self.table.clocks.steady)), query)
+    }
+
+    fn counts_elapsed_time(&self) -> bool {
+        true
+    }
+
+    fn advance_by(&mut self, time: WallTime, step: TimeStep) {
+        self.table.advance_by(time, step);
+    }
+
+    fn is_outdated_after(&self, step: TimeStep, query: Option<&[u8]>) -> bool {
+        self.is_outdated_at(self.table.clocks_after(step), query)
+    }
+
+    fn needs_agreed_time(&self, command: &[u8]) -> bool {
+        !is_plain_set(command)
+            && match Command::decode(command) {
+                Ok(Command::Set { expiry, .. } | Command::Expire { expiry, .. }) => match expiry {
+                    Expiry::Never | Expiry::Keep => false,
+                    Expiry::After(_) => self.version < WITH_ELAPSED_TIME,
+                    Expiry::At(_) => true,
+                },
+                Ok(Command::Transaction { commands, .. }) => {
+                    commands.iter().any(|part| self.needs_agreed_time(part))
+                }
+                _ => false,
+            }
+    }
+
+    fn is_too_costly(&self, command: &[u8], pending: usize) -> bool {
+        !is_plain_set(command)
+            && Command::decode(command).is_ok_and(|command| self.exceeds_work(&command, pending))
     }
 
     fn reply_size(&self, command: &[u8]) -> usize {

@@ -46,7 +46,7 @@ impl Store {
         reply: &mut Vec<u8>,
     ) {
         let room = self.limits.reply.saturating_sub(replied);
-        let has_expired = self.table.first_deadline() <= self.table.now();
+        let has_expired = self.table.first_expired(self.table.clocks).is_some();
         let result = match *command {
             Command::Scan { cursor, count, pattern, kind } => {
                 let filter = KeyFilter { pattern, kind, has_expired };
@@ -144,7 +144,7 @@ impl Store {
         if !is_match || !filter.has_expired && filter.kind.is_none() {
             return Some(is_match);
         }
-        let content = self.table.at(place).filter(|content| content.deadline > self.table.now());
+        let content = self.table.at(place).filter(|content| !self.table.clocks.has_passed(content.deadline));
         Some(content.is_some_and(|content| {
             filter.kind.is_none_or(|kind| kind.eq_ignore_ascii_case(super::type_name(&content.value)))
         }))

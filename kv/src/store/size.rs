@@ -7,7 +7,7 @@ use crate::lineage::Lineage;
 use crate::snapshot::{HEAD, REMOVAL};
 use crate::table::{OVERHEAD, deadline_size};
 
-/// The length of a deadline, of the clock and of the digest.
+/// The length of a deadline, of a clock and of the digest.
 const WORD: usize = 8;
 /// The length of the longest integer in decimal form.
 pub(super) const DIGITS: usize = 20;
@@ -30,7 +30,11 @@ impl Store {
                 1 + numbers.into_iter().map(leb128_len).sum::<usize>()
             }
         };
-        HEAD + REMOVAL * table.removals().len() + table.bytes() + uncounted * table.len() + 2 * WORD
+        let clocks = table.saved_clocks().count().max(1);
+        HEAD + REMOVAL * table.removals().len()
+            + table.bytes()
+            + uncounted * table.len()
+            + (clocks + 1) * WORD
     }
 
     /// Returns an upper bound of what a command adds to the entries now.

@@ -1,50 +1,84 @@
-//! The table's clock, and the keys that expire.
+//! The table's clocks, and the keys that expire.
 //!
 //! A key whose deadline has come is absent for every command, although its entry may remain for a while: each advance
 //! of the clock removes a limited number, so that a million keys with the same deadline do not hold up a replica.
 
-use super::{OccupiedEntry, Table, hash_of};
+use super::{KeyPosition, OccupiedEntry, Table, hash_of};
+use crate::clocks::{FIRST_STEADY, StoreClocks, millis};
 use crate::expiry::NEVER;
+use alloc::sync::Arc;
+use seedfast_core::machine::TimeStep;
+use seedfast_core::random::mix;
 use seedfast_core::{Duration, WallTime};
 
 /// Maximum number of expired entries that one advance of the clock removes.
 const SWEEP: usize = 1024;
 
-/// Returns a time in the unit of deadlines.
-#[inline]
-pub(crate) fn millis(time: WallTime) -> i64 {
-    time.0.div_euclid(1_000_000)
-}
-
 impl Table {
-    /// The timestamp of the last slot, in milliseconds.
-    #[inline]
-    pub(crate) fn now(&self) -> i64 {
-        millis(self.clock)
+    /// The clocks, if they are a part of the state. Without deadlines nothing depends on them, because they are set before
+    /// every command. Such a state has the digest and the snapshot that it had before keys could expire.
+    pub(crate) fn saved_clocks(&self) -> impl Iterator<Item = WallTime> {
+        [self.clocks.steady].into_iter().chain(self.clocks.wall).filter(|_| !self.deadlines.is_empty())
     }
 
-    /// The clock, if it is a part of the state. Without deadlines nothing depends on it, because it is set before every
-    /// command. Such a state has the digest and the snapshot that it had before keys could expire.
-    pub(crate) fn saved_clock(&self) -> Option<WallTime> {
-        (!self.deadlines.is_empty()).then_some(self.clock)
+    /// The share of the clocks in the digest's sum.
+    pub(super) fn share_of_clocks(&self) -> u64 {
+        self.saved_clocks().fold(0, |share, clock| mix(share ^ clock.0.cast_unsigned()))
     }
 
-    /// Sets the clock, removes expired entries, and frees those of a flush.
+    /// Begins a slot that states no elapsed time.
     #[inline]
     pub(crate) fn advance(&mut self, time: WallTime) {
-        if core::mem::replace(&mut self.clock, time) != time {
-            self.remove_expired(SWEEP);
-            if self.has_detached() {
-                self.free_detached();
-            }
+        if core::mem::replace(&mut self.clocks, StoreClocks::at(time)).steady != time {
+            self.sweep();
         }
     }
 
-    /// Sets the clock and all deadlines back, so that each key keeps its time to live.
+    /// Begins a slot of a group that counts elapsed time.
+    pub(crate) fn advance_by(&mut self, time: WallTime, step: TimeStep) {
+        self.clocks = if self.deadlines.is_empty() {
+            // A replica that has restored a snapshot does not have the earlier clocks. The timestamp may be far ahead,
+            // so an unknown wall time starts where it lets nothing expire.
+            StoreClocks {
+                wall: Some(step.wall.unwrap_or_default()),
+                ..StoreClocks::at(step.wall.unwrap_or(time))
+            }
+        } else {
+            self.clocks_after(step)
+        };
+        self.sweep();
+    }
+
+    /// Returns the clocks after a step. The wall clock is not set back while that would revive an expired entry.
+    pub(crate) fn clocks_after(&self, step: TimeStep) -> StoreClocks {
+        let mut next = self.clocks.after(step);
+        if self
+            .deadlines
+            .first()
+            .is_some_and(|(first, _)| *first < FIRST_STEADY && self.clocks.has_passed(*first))
+        {
+            next.set_back_to = next.wall.filter(|_| next.wall < self.clocks.wall);
+            next.wall = next.wall.max(self.clocks.wall);
+        }
+        next
+    }
+
+    /// Removes expired entries, and frees those of a flush.
+    fn sweep(&mut self) {
+        self.remove_expired(SWEEP);
+        if self.has_detached() {
+            self.free_detached();
+        }
+    }
+
+    /// Sets a clock that shows timestamps back with all deadlines, so that each key keeps its time to live.
     pub(crate) fn rewind(&mut self, by: Duration) {
-        let before = self.now();
-        self.clock.0 = self.clock.0.saturating_sub_unsigned(by.as_nanos());
-        let shift = before - self.now();
+        if self.clocks.wall.is_some() {
+            return;
+        }
+        let before = millis(self.clocks.steady);
+        self.clocks.steady.0 = self.clocks.steady.0.saturating_sub_unsigned(by.as_nanos());
+        let shift = before - millis(self.clocks.steady);
         for (old, place) in core::mem::take(&mut self.deadlines) {
             let deadline = old.saturating_sub(shift);
             let entry = self.entries.find_mut(place.hash, &place.key).expect("a deadline has its entry");
@@ -58,16 +92,20 @@ impl Table {
     /// Removes up to `most` entries, those that have been expired for longest.
     fn remove_expired(&mut self, most: usize) {
         for _ in 0..most {
-            let first = self.deadlines.first().filter(|(deadline, _)| *deadline <= self.now());
-            let Some((_, place)) = first.cloned() else { return };
+            let Some(place) = self.first_expired(self.clocks).cloned() else { return };
             self.remove(&place.key);
         }
     }
 
-    /// The earliest deadline of any entry.
+    /// Returns the first entry that has expired by one of these clocks.
     #[inline]
-    pub(crate) fn first_deadline(&self) -> i64 {
-        self.deadlines.first().map_or(NEVER, |(deadline, _)| *deadline)
+    pub(crate) fn first_expired(&self, clocks: StoreClocks) -> Option<&KeyPosition> {
+        let mut first = self.deadlines.first()?;
+        if first.0 < FIRST_STEADY && !clocks.has_passed(first.0) {
+            let start = (FIRST_STEADY, KeyPosition { hash: 0, key: Arc::default() });
+            first = self.deadlines.range(start..).next()?;
+        }
+        clocks.has_passed(first.0).then_some(&first.1)
     }
 
     /// Number of entries with a deadline.
@@ -80,12 +118,12 @@ impl Table {
         self.entries
             .find(hash_of(key), key)
             .map(|entry| entry.content.deadline)
-            .filter(|deadline| *deadline > self.now())
+            .filter(|deadline| !self.clocks.has_passed(*deadline))
     }
 
     /// Changes the deadline of a key, if it exists. A deadline that has come removes the key.
     pub(crate) fn set_deadline(&mut self, key: &[u8], deadline: i64) {
-        if deadline <= self.now() {
+        if self.clocks.has_passed(deadline) {
             self.remove(key);
         } else if let Some(mut found) = self.find(hash_of(key), key) {
             let place = found.entry.place.clone();

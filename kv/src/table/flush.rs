@@ -17,8 +17,8 @@ impl Table {
             return;
         }
         let old = core::mem::take(self);
-        let Table { entries, order, deadlines, removals, totals, clock, frozen, detached } = old;
-        (self.clock, self.frozen, self.detached) = (clock, frozen, detached);
+        let Table { entries, order, deadlines, removals, totals, clocks, frozen, detached } = old;
+        (self.clocks, self.frozen, self.detached) = (clocks, frozen, detached);
         self.set_lineage(totals.lineage);
         self.set_revision(totals.revision + 1);
         removals.into_iter().for_each(|(group, revision)| self.note_removal(group, revision));

@@ -89,6 +89,13 @@ fn every_limit_is_listed_with_its_default() {
             line("the reply to `SCAN`; the page ends at this size", bytes(limits::PAGE_BYTES)),
         ],
     );
+    is_listed(
+        "work |",
+        &[
+            line("stored bytes that a transaction or an `MSET` processes", bytes(limits::WORK_BYTES)),
+            line("what a flush counts for", bytes(limits::FLUSH_BYTES)),
+        ],
+    );
     let server::Limits { requests, waiting, output, transaction, read } = server::Limits::DEFAULT;
     let resp::Limits { argument, arguments, line: typed, request } = requests;
     is_listed(

@@ -6,6 +6,7 @@ mod common;
 mod digest;
 mod documented;
 mod expiry;
+mod locks;
 mod malformed;
 mod memory;
 mod quota;

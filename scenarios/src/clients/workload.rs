@@ -126,8 +126,8 @@ settings! {
     staleness_millis = 0, "staleness-millis", 0..=60_000, before 0, "The staleness that such reads of lists allow.";
 
     groups = 1, "groups", 1..=4, before 1, "The number of groups in the scenarios `groups` and `everything`.";
-    version = NEWEST_VERSION as u64, "version", 2..=4, before 2, "The newest version that the current build supports.";
-    old_version = 1, "old-version", 1..=3, before 1, "The version of old builds, and of a group that is founded with them.";
+    version = NEWEST_VERSION as u64, "version", 2..=5, before 2, "The newest version that the current build supports.";
+    old_version = 1, "old-version", 1..=4, before 1, "The version of old builds, and of a group that is founded with them.";
     old_builds_millis = 0, "old-builds-millis", 0..=60_000, before 0, "Until this time, voters may start with an old build; 0: the group is founded with the newest version.";
     legacy = 0, "legacy", 0..=1, before 0, "1: release 0.1.0 created the store, and the first leader with the current build migrates it.";
     flush_percent = 0, "flush-percent", 0..=100, before 0, "The percentage of the commands on all keys that may be a flush.";

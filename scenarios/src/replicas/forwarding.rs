@@ -37,6 +37,26 @@ macro_rules! forward_state_to {
             self.$inner.is_outdated(now, query)
         }
 
+        fn counts_elapsed_time(&self) -> bool {
+            self.$inner.counts_elapsed_time()
+        }
+
+        fn advance_by(&mut self, time: seedfast_core::WallTime, step: seedfast_core::machine::TimeStep) {
+            self.$inner.advance_by(time, step);
+        }
+
+        fn is_outdated_after(&self, step: seedfast_core::machine::TimeStep, query: Option<&[u8]>) -> bool {
+            self.$inner.is_outdated_after(step, query)
+        }
+
+        fn needs_agreed_time(&self, command: &[u8]) -> bool {
+            self.$inner.needs_agreed_time(command)
+        }
+
+        fn is_too_costly(&self, command: &[u8], pending: usize) -> bool {
+            self.$inner.is_too_costly(command, pending)
+        }
+
         fn reply_size(&self, command: &[u8]) -> usize {
             self.$inner.reply_size(command)
         }

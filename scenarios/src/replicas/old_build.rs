@@ -9,7 +9,7 @@ use crate::workload::Workload;
 use seedfast_core::client::{Request, Response, Status, Verb};
 use seedfast_core::machine::{BoxedMachine, ChunkedMachine};
 use seedfast_core::paxos::observe::{HaltCause, Observation};
-use seedfast_core::paxos::wire::{Address, DigestFrame, Message, kind};
+use seedfast_core::paxos::wire::{Address, ClockFrame, DigestFrame, Message, kind};
 use seedfast_core::paxos::{Config, FIRST_VERSION};
 use seedfast_core::{
     Buffer, GroupId, Input, Kind, NodeId, Now, ObservationKind, Outbox, Output, Process, WallTime,
@@ -100,7 +100,8 @@ impl Process for OldBuild {
         let last = match version {
             FIRST_VERSION => kind::PIECE,
             2 => kind::REGION_BROKEN,
-            _ => DigestFrame::KIND,
+            3 => DigestFrame::KIND,
+            _ => ClockFrame::KIND,
         };
         match input {
             Input::Control(_) if version == FIRST_VERSION => return,

@@ -9,7 +9,7 @@ use seedfast_core::client::{Response, Status};
 use seedfast_core::journal::{DeviceOrigin, Identity, Options};
 use seedfast_core::machine::BoxedMachine;
 use seedfast_core::paxos::observe::CommandSeen;
-use seedfast_core::paxos::observe::VERSION_DECIDED;
+use seedfast_core::paxos::observe::{TIME_STEP, VERSION_DECIDED};
 use seedfast_core::paxos::{Ballot, Config, Replica, Slot, format, founding};
 use seedfast_core::{Duration, Geometry, GroupId, Incarnation, Instant, NodeId, PeerSet, Process, SessionId};
 use seedfast_kv::{Reply, Store};
@@ -338,7 +338,7 @@ impl Scene for StoryScene {
             return Err(broken);
         }
         let by = By { at: seen.at, node: seen.node, incarnation: seen.incarnation };
-        if matches!(seen.kind, VERSION_DECIDED | seedfast_core::ObservationKind::LOG) {
+        if matches!(seen.kind, VERSION_DECIDED | TIME_STEP | seedfast_core::ObservationKind::LOG) {
             return Ok(());
         }
         let Ok(Some(step)) = ProtocolStep::decode(seen.kind, seen.bytes) else {

@@ -21,12 +21,15 @@ use seedfast_core::checksum::xxh3_64;
 use seedfast_core::journal::{
     Checkpoint, DeviceOrigin, ExpectedOwner, Journal, JournalEvent, Metadata, NotNow, RecordKind,
 };
-use seedfast_core::paxos::{Ballot, NEWEST_VERSION, commands_of};
+use seedfast_core::paxos::{Ballot, commands_of};
 use seedfast_core::storage::Failure;
 use seedfast_core::{GroupId, Range, Step};
 use std::fs::OpenOptions;
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
+
+/// The newest version of the releases that logged commands which they could not decode.
+const LAST_AMBIGUOUS_VERSION: u8 = 3;
 
 /// Number of bytes at which a group of records is committed.
 const GROUP: usize = 256 << 10;
@@ -54,7 +57,7 @@ pub(crate) fn run(options: &cli::Restore, machine: &ServedMachine) -> Result<(),
             source.cluster.0, other.identity.cluster.0
         )));
     }
-    if source.version < NEWEST_VERSION {
+    if source.version <= LAST_AMBIGUOUS_VERSION {
         options.backups.iter().try_for_each(|path| check_meaning(path, &machine.for_cluster(&source)))?;
     }
     if options.rewind_time && !rewind::is_supported(machine, &source) {

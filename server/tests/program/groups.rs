@@ -112,7 +112,7 @@ fn new_features_wait_for_the_upgrade_which_waits_for_every_replica() {
     cluster.succeed(&["upgrade", "--force"]);
     assert_eq!(cluster.ask(&["EXPIRE", "color", "600"]), "1");
     cluster.serve(2);
-    wait_until("the new format", || fs::read_to_string(&identity).unwrap().contains("format: 4"));
+    wait_until("the new format", || fs::read_to_string(&identity).unwrap().contains("format: 5"));
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn keys_are_listed_in_version_2_and_flushed_after_the_upgrade() {
     cluster.succeed(&["upgrade"]);
     assert_eq!(cluster.ask(&["FLUSHALL"]), "OK");
     let identity = format!("{data}/identity");
-    wait_until("the new format", || fs::read_to_string(&identity).unwrap().contains("format: 4"));
+    wait_until("the new format", || fs::read_to_string(&identity).unwrap().contains("format: 5"));
     cluster.kill(0);
     cluster.serve(0);
     assert_eq!(KEYS.map(|key| cluster.anywhere(&["EXISTS", key])), [":0"; 3]);

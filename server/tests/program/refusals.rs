@@ -109,7 +109,7 @@ fn an_identity_that_is_damaged_or_newer_is_refused() {
     };
     serve(&good.replace("node: 1", "node: 2"), &["identity", "damaged"]);
     serve(&good[..good.len() / 2], &["identity", "damaged"]);
-    serve(&good.replace("format: 4", "format: 5"), &["format 5", "newer program"]);
+    serve(&good.replace("format: 5", "format: 6"), &["format 6", "newer program"]);
     serve("", &["identity", "not an identity file"]);
     serve("precious\n", &["identity", "not an identity file"]);
     fs::remove_file(&path).expect("it is there");

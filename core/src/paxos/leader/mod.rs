@@ -59,6 +59,8 @@ pub(crate) struct Leader {
     open: BatchBuilder,
     /// Whether the open batch is proposed even without commands, because its timestamp is needed.
     needs_timestamp: bool,
+    /// Whether a command could not be dated since the last heartbeat.
+    pub(crate) lacked_time: bool,
     /// The slots that were proposed in this burst and not sent yet.
     unsent: Vec<Slot>,
     /// The decided prefix when the timer for retransmissions last fired.
@@ -162,6 +164,7 @@ impl Leader {
             inherited: VecDeque::new(),
             open: BatchBuilder::new(),
             needs_timestamp: false,
+            lacked_time: false,
             unsent: Vec::new(),
             decided_at_retransmit: Slot(0),
             round: FIRST_ROUND,
@@ -233,7 +236,8 @@ impl Leader {
 
     /// Whether slots of earlier leaders are open, and no barrier with a recent timestamp follows them.
     pub(crate) fn lacks_barrier(&self, acceptor: &Acceptor) -> bool {
-        !self.has_barrier && !self.has_caught_up(acceptor)
+        // A barrier has no stamp of elapsed time.
+        (!self.has_barrier || acceptor.stopwatch.is_running) && !self.has_caught_up(acceptor)
     }
 
     /// The peers that have not replied recently. One that has not replied in this term has the time of the election as

@@ -93,6 +93,22 @@ impl Leader {
         self.next.max(self.first_free)
     }
 
+    /// The length in bytes up to which commands join the open batch.
+    #[inline(always)]
+    fn batch_limit(&self, acceptor: &Acceptor) -> usize {
+        (self.pace.limit() as usize)
+            .min((acceptor.config.batch_bytes as usize).saturating_sub(stamp_len(acceptor)))
+    }
+
+    /// The length in bytes of the batches that are applied before a command that is submitted now.
+    pub(crate) fn pending_bytes(&self, acceptor: &Acceptor) -> usize {
+        let cells = acceptor.log.range(acceptor.log.decided(), self.open_slot());
+        let values = cells.map(|cell| cell.chosen.as_ref().unwrap_or(&cell.vote));
+        let values = values.chain(self.inherited().map(|(_, value)| value));
+        let open = if self.open.count() > 0 { self.open.len() } else { 0 };
+        open + values.map(|value| value.bytes.len()).sum::<usize>()
+    }
+
     /// Adds a command to the open batch. Returns the slot in which it will be proposed. A command that is rejected here
     /// is in no log, so its client may send it again without a session.
     ///
@@ -116,7 +132,7 @@ impl Leader {
         if command.payload.len() > batch::largest_payload(batch_bytes) {
             return Err(Status::Malformed);
         }
-        let max_bytes = self.pace.limit().min(batch_bytes.into()) as usize;
+        let max_bytes = self.batch_limit(acceptor);
         let full = self.open.count() >= batch_commands || self.open.len() + size > max_bytes;
         if full {
             self.close_batch(acceptor, turn);
@@ -137,7 +153,7 @@ impl Leader {
     /// Makes sure that another slot is proposed, whose timestamp is at least the current time, and returns it. Without
     /// room there is none: reads then continue with the time of the last slot.
     pub(crate) fn advance_time(&mut self, acceptor: &Acceptor, turn: &Turn<'_>) -> Option<Slot> {
-        let bytes = self.open.len();
+        let bytes = self.open.len() + stamp_len(acceptor);
         let fits = acceptor.log.bytes() + bytes as u64 <= acceptor.config.log_bytes
             && turn.storage.admits_batch(turn.staged(), &acceptor.log, bytes)
             && !matches!(self.closing, ChangePhase::Stopped);
@@ -151,7 +167,7 @@ impl Leader {
         let config = &acceptor.config;
         let (count, held) = (self.open.count() as usize, self.open.len());
         let most = config.batch_commands as usize;
-        let max_bytes = self.pace.limit().min(u64::from(config.batch_bytes)) as usize;
+        let max_bytes = self.batch_limit(acceptor);
         let largest = REQUEST_HEADER + batch::largest_payload(config.batch_bytes);
         let one_batch = REQUEST_HEADER + batch::largest_payload(max_bytes as u32) + Room::EACH;
         let ahead =
@@ -210,10 +226,18 @@ impl Leader {
             return;
         }
         // The batch waits until earlier slots are decided, or until a snapshot frees space.
-        let (slot, decided, bytes) = (self.next, acceptor.log.decided(), Some(self.open.len()));
-        let fits_peers =
-            slot <= decided || vote_of(bytes) <= turn.storage.reservation.left_to_propose(&acceptor.log);
-        if !fits_peers || !turn.has_room(&acceptor.log, slot, bytes) {
+        let (slot, decided, len) = (self.next, acceptor.log.decided(), self.open.len());
+        let has_room = |bytes| {
+            let fits_peers =
+                slot <= decided || vote_of(bytes) <= turn.storage.reservation.left_to_propose(&acceptor.log);
+            fits_peers && turn.has_room(&acceptor.log, slot, bytes)
+        };
+        // No command is refused for the sake of a stamp. Without one, deadlines only pass later.
+        let fits_stamp = acceptor.stopwatch.is_running
+            && len + batch::STAMP <= acceptor.config.batch_bytes as usize
+            && acceptor.log.bytes() + (len + batch::STAMP) as u64 <= acceptor.config.log_bytes
+            && has_room(Some(len + batch::STAMP));
+        if !fits_stamp && !has_room(Some(len)) {
             return;
         }
         turn.out.sometimes(slot > decided, "proposals-pipelined");
@@ -225,6 +249,14 @@ impl Leader {
         );
         self.needs_timestamp = false;
         self.attach_upgrade(acceptor, turn);
+        let has_settings = self.open.len() > len;
+        if fits_stamp
+            && !has_settings
+            && let Some(stamp) =
+                acceptor.stamp(acceptor.stopwatch_at(slot, Some(self.ballot), turn.now), turn.now)
+        {
+            self.open.end_with_stamp(stamp);
+        }
         let time = acceptor.tick(turn.now);
         let (id, bytes) = self.open.seal(time, |bytes| acceptor.log.keep(bytes));
         self.propose(acceptor, turn, slot, Value { id, bytes }, self.quorum);
@@ -256,7 +288,8 @@ impl Leader {
         let config = &acceptor.config;
         let eager = self.next.0.saturating_sub(acceptor.log.decided().0) < u64::from(config.eager);
         // A batch without room for even an empty command is full.
-        let (held, bytes) = (self.open.count(), self.open.len() + batch::COMMAND_HEADER);
+        let (held, bytes) =
+            (self.open.count(), self.open.len() + batch::COMMAND_HEADER + stamp_len(acceptor));
         let full = held >= config.batch_commands || bytes > config.batch_bytes as usize;
         let until = if eager && !full {
             self.gather.wait_until(turn.now.monotonic, held, config.gather)
@@ -383,6 +416,11 @@ impl Leader {
             self.send_accepts(acceptor, turn, PeerSet::one(peer), &slots);
         }
     }
+}
+
+#[inline(always)]
+fn stamp_len(acceptor: &Acceptor) -> usize {
+    if acceptor.stopwatch.is_running { batch::STAMP } else { 0 }
 }
 
 fn commands_seen(batch: &[u8]) -> Vec<CommandSeen> {

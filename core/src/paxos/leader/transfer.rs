@@ -121,8 +121,8 @@ impl Leader {
         }
     }
 
-    /// Repeats the last message of a transfer, gives the transfer up, or starts one because this node is drained or
-    /// keeps clients waiting for a snapshot. This is called with every heartbeat.
+    /// Repeats the last message of a transfer, gives the transfer up, or starts one because this node is drained, cannot
+    /// date commands or keeps clients waiting for a snapshot. This is called with every heartbeat.
     pub(crate) fn continue_transfer(
         &mut self,
         acceptor: &Acceptor,
@@ -130,9 +130,15 @@ impl Leader {
         steering: &Steering,
     ) {
         let (now, config) = (turn.now.monotonic, &acceptor.config);
+        // A successor would see the same disagreement of clocks, but may not lack readings. In case it does, each term
+        // lasts for a while.
+        let lacks_time = core::mem::take(&mut self.lacked_time)
+            && acceptor.estimate(turn.now).is_none()
+            && self.begun + config.election_max.times(2) <= now
+            && !self.is_transferring();
         match self.transfer {
             LeaderTransfer::None { not_before } => {
-                if steering.drained_since.is_some() && not_before <= now {
+                if (steering.drained_since.is_some() || lacks_time) && not_before <= now {
                     self.seek_successor(acceptor, turn, config.peers(acceptor.me));
                 } else if let Some(taken) = slow_snapshot(acceptor, turn) {
                     // This is no transfer yet, so that an operator can still start one, or change the members.

@@ -21,7 +21,7 @@ pub struct ClockFrame {
     pub token: u64,
     /// The sender's wall clock in a reply, and `None` in a request.
     pub wall: Option<WallTime>,
-    /// In a reply while clocks differ, the present time according to their last agreement, if the sender has one.
+    /// In a reply, the present time according to the last agreement of the clocks, if the sender has one.
     pub confirmed: Option<WallTime>,
 }
 

@@ -173,13 +173,14 @@ impl Learned<'_> {
         let mut redacted = fields.bytes(8)?.to_vec();
         let count = fields.u32()?;
         redacted.extend_from_slice(&count.to_le_bytes());
-        for _ in 0..count {
+        // Bit 30 announces a stamp.
+        for _ in 0..count & !(1 << 30) {
             redacted.extend_from_slice(fields.bytes(25)?);
             let payload = fields.block()?;
             redacted.extend_from_slice(&(payload.len() as u32).to_le_bytes());
             redacted.extend(self.secret.payload(payload));
         }
-        // The settings of the group may follow, which are no data of clients either.
+        // The settings of the group or a stamp may follow, which are no data of clients either.
         redacted.extend_from_slice(&value[fields.position()..]);
         Ok(redacted)
     }

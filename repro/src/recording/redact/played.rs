@@ -6,7 +6,7 @@
 
 use seedfast_core::WallTime;
 use seedfast_core::codec::{Malformed, Reader, Write};
-use seedfast_core::machine::{Chunk, ChunkedMachine};
+use seedfast_core::machine::{Chunk, ChunkedMachine, TimeStep};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
@@ -27,6 +27,8 @@ const FLAG: u64 = 3;
 const DAMAGE: u64 = (1 << 60) + 2;
 /// The bit beside the number of digests that marks a legacy machine.
 const LEGACY: u64 = 1 << 63;
+/// The bit there that marks a machine which counts elapsed time.
+const ELAPSED_TIME: u64 = 1 << 62;
 
 /// The results of a machine's calls, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -36,6 +38,7 @@ pub(super) struct CallResults {
     calls: u64,
     /// Whether the machine is a legacy one.
     is_legacy: bool,
+    counts_elapsed_time: bool,
     /// Number of calls, and the digest of the machine's state after them, for each time that the replica read it.
     digests: Vec<(u64, u64)>,
 }
@@ -54,7 +57,8 @@ impl CallResults {
     /// Encodes the results as the settings of the machine that replays them; digests are changed by `mask`.
     pub(super) fn encode(&self, mask: u64) -> Vec<u8> {
         let mut bytes = Vec::new();
-        bytes.u64(self.digests.len() as u64 | if self.is_legacy { LEGACY } else { 0 });
+        let elapsed_time = if self.counts_elapsed_time { ELAPSED_TIME } else { 0 };
+        bytes.u64(self.digests.len() as u64 | elapsed_time | if self.is_legacy { LEGACY } else { 0 });
         for (calls, digest) in &self.digests {
             bytes.u64(*calls);
             bytes.u64(digest ^ mask);
@@ -66,8 +70,12 @@ impl CallResults {
     fn decode(settings: &[u8]) -> Result<Self, Malformed> {
         let mut fields = Reader::new(settings);
         let count = fields.u64()?;
-        let mut answers = CallResults { is_legacy: count & LEGACY != 0, ..CallResults::default() };
-        for _ in 0..count & !LEGACY {
+        let mut answers = CallResults {
+            is_legacy: count & LEGACY != 0,
+            counts_elapsed_time: count & ELAPSED_TIME != 0,
+            ..CallResults::default()
+        };
+        for _ in 0..count & !(LEGACY | ELAPSED_TIME) {
             answers.digests.push((fields.u64()?, fields.u64()?));
         }
         answers.bytes = fields.bytes(fields.remaining())?.to_vec();
@@ -110,6 +118,11 @@ impl<M> ResultRecorder<M> {
         self.answers.borrow_mut().push(kind, value);
     }
 
+    fn flag(&self, flag: bool) -> bool {
+        self.note(FLAG, flag.into());
+        flag
+    }
+
     fn size(&self, size: Option<u64>) -> Option<u64> {
         self.note(FLAG, size.map_or(0, |size| size.min(1 << 60) + 1));
         size
@@ -144,6 +157,29 @@ impl<M: ChunkedMachine> ChunkedMachine for ResultRecorder<M> {
         let is_outdated = self.machine.is_outdated(now, query);
         self.note(FLAG, is_outdated.into());
         is_outdated
+    }
+
+    fn counts_elapsed_time(&self) -> bool {
+        let counts = self.machine.counts_elapsed_time();
+        self.answers.borrow_mut().counts_elapsed_time = counts;
+        counts
+    }
+
+    fn advance_by(&mut self, time: WallTime, step: TimeStep) {
+        self.machine.advance_by(time, step);
+        self.note(FLAG, 0);
+    }
+
+    fn is_outdated_after(&self, step: TimeStep, query: Option<&[u8]>) -> bool {
+        self.flag(self.machine.is_outdated_after(step, query))
+    }
+
+    fn needs_agreed_time(&self, command: &[u8]) -> bool {
+        self.flag(self.machine.needs_agreed_time(command))
+    }
+
+    fn is_too_costly(&self, command: &[u8], pending: usize) -> bool {
+        self.flag(self.machine.is_too_costly(command, pending))
     }
 
     fn settings(&self) -> Vec<u8> {
@@ -322,6 +358,18 @@ impl ChunkedMachine for ReplayedMachine {
     }
 
     fn is_outdated(&self, _: WallTime, _: Option<&[u8]>) -> bool {
+        self.next(&[FLAG]).1 == 1
+    }
+
+    fn counts_elapsed_time(&self) -> bool {
+        self.answers.counts_elapsed_time
+    }
+
+    fn needs_agreed_time(&self, _: &[u8]) -> bool {
+        self.next(&[FLAG]).1 == 1
+    }
+
+    fn is_too_costly(&self, _: &[u8], _: usize) -> bool {
         self.next(&[FLAG]).1 == 1
     }
 

@@ -88,7 +88,7 @@ fn front(bytes: &[u8], mask: u64, redacted: &mut Vec<u8>) -> Result<(), Malforme
     let digest = Reader::new(&head[DIGEST..]).u64()?;
     redacted.extend_from_slice(&(digest ^ mask).to_le_bytes());
     // From version 2 on, the settings and the members follow, which are no data of clients.
-    if matches!(head[0], 2 | 3) {
+    if matches!(head[0], 2..=4) {
         fields.block()?;
         redacted.extend_from_slice(&bytes[HEAD..fields.position()]);
     }

@@ -6,6 +6,7 @@ use crate::history::{Key, OperationIndex};
 use crate::replicas::old_build::{UNKNOWN_COMMAND, lacks_command};
 use crate::workload::Workload;
 use seedfast_core::client::{NEAR_QUOTA, Request, Response, Status, TIME_UNKNOWN, Verb};
+use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::observe::CommandSeen;
 use seedfast_core::{Instant, NodeId, SessionId};
 use seedfast_kv::Command;
@@ -130,6 +131,11 @@ impl Call {
     /// Whether the request may change the store.
     pub(super) fn is_command(&self) -> bool {
         matches!(self.verb, Verb::Command | Verb::Once)
+    }
+
+    /// Whether the command gives a key a deadline, for which a store of the first versions needs an agreed time.
+    pub(super) fn sets_deadline(&self) -> bool {
+        seedfast_kv::Store::new().needs_agreed_time(&self.payload)
     }
 
     /// Whether the quota must not give this `refusal`: it admits queries, new sessions and removals.

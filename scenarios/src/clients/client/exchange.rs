@@ -6,7 +6,7 @@ use super::operations::PlannedOperation;
 use super::{Answered, ClientRole, ClientTurn, MILLI, SentRequest, WINDOW_TESTS, WorkloadClient};
 use crate::history::{Cause, Key, OperationEnd};
 use crate::oracles::staleness;
-use seedfast_core::client::{OVER_QUOTA, Response, Status, Verb};
+use seedfast_core::client::{OVER_QUOTA, Response, Status, TIME_UNKNOWN, Verb};
 use seedfast_core::{Instant, NodeId, SessionId};
 use seedfast_sim::ClientOutput;
 
@@ -195,6 +195,13 @@ impl WorkloadClient {
                     turn.ledger,
                     "a request that adds nothing was refused for the quota".into(),
                 );
+            }
+            // The clocks may never agree again. The audit judges each of these refusals.
+            Status::Overloaded if response.payload == TIME_UNKNOWN && call.sets_deadline() => {
+                call.refusals += 1;
+                let end = if call.certainly_refused() { OperationEnd::Fail } else { OperationEnd::Info };
+                turn.ledger.served += 1;
+                self.finish(index, end, cause, turn);
             }
             Status::Overloaded if response.payload == OVER_QUOTA => {
                 call.refusals += 1;

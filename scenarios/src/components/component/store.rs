@@ -6,6 +6,7 @@
 //! with cases that each draw a state for one rule.
 
 mod chunks;
+mod deadlines;
 mod driver;
 mod encodings;
 mod format;
@@ -15,6 +16,7 @@ mod limits;
 mod listing;
 mod relations;
 mod transactions;
+mod work;
 
 use super::{ComponentResult, EffectCounts, Numbers, broken};
 use crate::client::commands::CommandScope;
@@ -37,7 +39,7 @@ const SUFFIX: u64 = 1_500;
 const EDGE_KEY: usize = 8;
 
 /// The cases that all run if the plan has `small-cases`.
-const SMALL_CASES: [fn(&mut Random) -> Verdict; 18] = [
+const SMALL_CASES: [fn(&mut Random) -> Verdict; 20] = [
     chunks::changes_between_chunks,
     chunks::skipped_keys,
     encodings::odd_patterns,
@@ -56,15 +58,18 @@ const SMALL_CASES: [fn(&mut Random) -> Verdict; 18] = [
     listing::page_of_a_count,
     listing::shared_position,
     transactions::failing_parts,
+    deadlines::steps_of_the_wall_clock,
+    deadlines::need_of_agreement,
 ];
 /// The cases that take as long as the rest of a run. `large-case` selects one, counting from 1, so new ones go last.
-const LARGE_CASES: [fn(&mut Random) -> Verdict; 6] = [
+const LARGE_CASES: [fn(&mut Random) -> Verdict; 7] = [
     freeing::flush_of_large_values,
     freeing::flush_of_many_keys,
     listing::budget_of_a_transaction,
     listing::page_of_a_long_pattern,
     listing::page_of_long_keys,
     listing::page_of_many_keys,
+    work::limit,
 ];
 
 pub(super) fn numbers(seed: u64) -> Numbers {

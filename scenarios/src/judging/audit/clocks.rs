@@ -3,14 +3,15 @@
 use super::{AuditEvent, AuditedTurn, PATIENCE, SLACK};
 use crate::oracles::Verdict;
 use seedfast_core::checksum::xxh3_64;
-use seedfast_core::client::{Response, Status, TIME_UNKNOWN};
+use seedfast_core::client::{Request, Response, Status, TIME_UNKNOWN, Verb};
 use seedfast_core::codec::long;
 use seedfast_core::machine::ChunkedMachine;
+use seedfast_core::paxos::__private::agreed_time;
 use seedfast_core::paxos::ClockStatus;
-use seedfast_core::paxos::observe::Observation;
+use seedfast_core::paxos::observe::{Observation, TIME_STEP};
 use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::{ClockFrame, Message, kind};
-use seedfast_core::{Input, Instant, NodeId, Now, Output, PeerSet, WallTime};
+use seedfast_core::{Duration, Input, Instant, NodeId, Now, Output, PeerSet, WallTime};
 use seedfast_sim::__private::BTreeMap;
 
 /// The difference between two clocks from which on the manual promises an alarm, in nanoseconds.
@@ -52,10 +53,13 @@ pub(super) struct ClockAudit {
     asked: BTreeMap<NodeId, Instant>,
     /// The highest timestamp that the replica had stored before this turn, or has received in a promise.
     known: WallTime,
-    /// The [`offset`] of the last time on which most clocks agreed, and of those that peers have reported after a gap.
-    confirmed: Vec<i64>,
-    /// Whether replies of voters have arrived without a gap since then, so that the replica has to remember it.
-    is_confirmation_binding: bool,
+    /// The [`offset`] of the last agreed time, or else of the first one that a peer has reported.
+    agreed: Option<i64>,
+    /// When a slot or a snapshot was last applied.
+    applied_at: Instant,
+    has_applied: bool,
+    /// Whether a slot with elapsed time was applied.
+    has_stamps: bool,
     has_proposed: bool,
     has_installed: bool,
 }
@@ -75,6 +79,7 @@ impl ClockAudit {
             }
             AuditEvent::Observed(Observation::Propose { .. }) => self.has_proposed = true,
             AuditEvent::Observed(Observation::Install { .. }) => self.has_installed = true,
+            AuditEvent::Observed(Observation::Apply { .. }) => self.has_applied = true,
             _ => {}
         }
     }
@@ -87,6 +92,10 @@ impl ClockAudit {
         outputs: &[Output],
     ) -> Verdict {
         let has_proposed = std::mem::take(&mut self.has_proposed);
+        if std::mem::take(&mut self.has_applied) || self.has_installed {
+            self.applied_at = turn.now.monotonic;
+        }
+        judge_admission(turn, outputs)?;
         if !std::mem::take(&mut self.has_installed)
             && (has_proposed || matches!(turn.input, Input::Request { .. }))
         {
@@ -107,19 +116,7 @@ impl ClockAudit {
                 Output::Send { to, kind: ClockFrame::KIND, frame, .. } => {
                     self.judge_sent(turn, wall, *to, frame)?
                 }
-                Output::Respond { bytes, .. } if is_refusal(bytes) => {
-                    let compared =
-                        turn.replica.clocks(Now { wall, ..turn.now }).expect("the replica runs").compared;
-                    let has_jumped =
-                        |peer| self.samples.get(&peer).is_some_and(|sample| sample.precedes_jump(turn, wall));
-                    let is_unknown = turn.now.wall == WallTime(0) || compared.iter().any(has_jumped);
-                    require!(
-                        "I50",
-                        "time-known",
-                        is_unknown,
-                        "a command is refused although the time is known"
-                    );
-                }
+                Output::Observe { kind: TIME_STEP, .. } => self.has_stamps = true,
                 // A request for the next part of a promise follows an earlier prepare.
                 Output::Send { to, kind: kind::PREPARE, .. }
                     if !matches!(turn.input, Input::Receive { .. }) =>
@@ -180,35 +177,32 @@ impl ClockAudit {
             }
         }
         judge_alarms(turn, &status, &clocks)?;
-        if clocks.len() == 1
-            && !peers.is_empty()
-            && turn.replica.version().max(turn.config.least_version) >= 4
-        {
+        if self.has_stamps {
+            let least = turn.now.monotonic.since(self.applied_at).min(Duration::from_secs(15));
+            let (slowest, fastest) = turn.clock_rates();
+            let least = Duration::from_nanos((u128::from(least.as_nanos()) * slowest / fastest) as u64);
+            let is_counted = turn.time_step().is_some_and(|step| step.elapsed >= least);
             require!(
-                "I50",
-                "time-unconfirmed",
-                turn.now.wall <= self.known,
-                "a replica trusts a clock that it has compared with no other"
+                "I57",
+                "time-passes",
+                is_counted,
+                "a replica does not count the {least:?} since its last slot"
             );
-        } else if status.outliers.contains(turn.me) {
-            let carried = |offset: &i64| offset.wrapping_add_unsigned(turn.now.monotonic.as_nanos());
-            let expected = Vec::from_iter(self.confirmed.iter().map(carried));
-            judge_outvoted(
-                turn.now.wall.0,
-                turn.replica.last_timestamp().0,
-                &expected,
-                self.is_confirmation_binding,
-                &clocks,
-            )?;
-        } else {
+        }
+        let may_be_old = turn.replica.version().max(turn.config.least_version) < 4;
+        if may_be_old && clocks.len() < turn.members.voters.majority() {
             require!(
                 "I50",
                 "time-own",
                 turn.now.wall == wall,
-                "a replica distrusts a clock that no majority contradicts"
+                "a replica waits for the clocks of older builds"
             );
+            return Ok(());
         }
-        Ok(())
+        clocks.retain(|(node, ..)| {
+            self.samples.get(node).is_none_or(|sample| !sample.precedes_jump(turn, wall))
+        });
+        judge_time(turn, &clocks, self.agreed)
     }
 
     fn judge_sent(
@@ -226,15 +220,7 @@ impl ClockAudit {
             "a frame about clocks is sent that its receiver has to refuse"
         );
         if let Some(ClockFrame { wall: Some(_), confirmed, .. }) = frame {
-            let is_disputed = || {
-                turn.replica
-                    .clocks(Now { wall, ..turn.now })
-                    .is_some_and(|status| !status.outliers.is_empty())
-            };
-            let is_right = match confirmed {
-                Some(time) => self.confirmed.contains(&offset(turn, time)),
-                None => !self.is_confirmation_binding || !is_disputed(),
-            };
+            let is_right = confirmed.map(|time| offset(turn, time)) == self.agreed;
             require!(
                 "I50",
                 "agreement-passed-on",
@@ -274,25 +260,51 @@ impl ClockAudit {
             .filter(|frame| frame.wall.is_none())
             .map(|request| (PeerSet::one(from), request.token, wall));
         require!("I50", "clock-reply", replies.eq(owed), "a frame of {from} does not get the reply {owed:?}");
-        self.is_confirmation_binding &= self
-            .samples
-            .iter()
-            .any(|(peer, sample)| turn.members.voters.contains(*peer) && turn.is_within(sample.asked, 4));
         let (own, own_offset) = (Now { wall, ..turn.now }, offset(turn, wall));
         if let Some(ClockFrame { token, wall: Some(wall), confirmed, .. }) = frame
             && let Some(&asked) = self.requests.get(&token)
             && self.samples.get(&from).is_none_or(|sample| sample.asked < asked)
         {
             self.samples.insert(from, ClockSample { asked, received: turn.now.monotonic, wall, own_offset });
-            if turn.replica.clocks(own).is_some_and(|status| status.compared.len() > status.outliers.len()) {
-                (self.confirmed, self.is_confirmation_binding) = (vec![offset(turn, turn.now.wall)], true);
-            } else if let Some(time) = confirmed.filter(|_| !self.is_confirmation_binding) {
-                self.is_confirmation_binding = self.confirmed.is_empty();
-                self.confirmed.push(offset(turn, time));
-            }
+            let [found, reported] =
+                [agreed_time(turn.replica, own), confirmed].map(|time| Some(offset(turn, time?)));
+            self.agreed = found.or(self.agreed).or(reported);
         }
         Ok(())
     }
+}
+
+/// A command is refused for the time exactly if it needs one that the leader lacks.
+fn judge_admission(turn: &AuditedTurn<'_, impl ChunkedMachine>, outputs: &[Output]) -> Verdict {
+    let Input::Request { bytes, .. } = turn.input else { return Ok(()) };
+    let Ok(Request { verb: Verb::Command | Verb::Once, payload, .. }) = Request::decode(bytes) else {
+        return Ok(());
+    };
+    let lacks_time = match turn.replica.machine().needs_agreed_time(payload) {
+        true => agreed(turn).is_none(),
+        false => turn.now.wall == WallTime(0) && turn.time_step().is_none(),
+    };
+    let response = outputs.iter().find_map(|output| match output {
+        Output::Respond { bytes, .. } => Some(&bytes[..]),
+        _ => None,
+    });
+    require!(
+        "I50",
+        "time-needed",
+        !lacks_time || response.is_some(),
+        "a command is admitted without the time that it needs"
+    );
+    require!(
+        "I50",
+        "time-known",
+        lacks_time || !response.is_some_and(is_refusal),
+        "a command is refused although the time is known"
+    );
+    Ok(())
+}
+
+fn agreed(turn: &AuditedTurn<'_, impl ChunkedMachine>) -> Option<WallTime> {
+    agreed_time(turn.replica, Now { wall: turn.wall, ..turn.now })
 }
 
 fn is_refusal(response: &[u8]) -> bool {
@@ -326,7 +338,10 @@ fn judge_alarms(
         status.outliers
     );
     let ahead = turn.replica.last_timestamp().0.saturating_sub(turn.now.wall.0);
-    let is_ahead = ahead > FAR && 2 * (clocks.len() - outvoted.len()) > turn.members.voters.len();
+    let is_ahead = ahead > FAR
+        && 2 * (clocks.len() - outvoted.len()) > turn.members.voters.len()
+        && agreed(turn).is_some()
+        && turn.time_step().is_none();
     let reported = status.time_ahead.map(|ahead| ahead.as_nanos().cast_signed());
     require!(
         "I50",
@@ -337,46 +352,54 @@ fn judge_alarms(
     Ok(())
 }
 
-/// Judges the `time` of a replica whose own clock is outvoted, and whose log ends with the timestamp `last`.
-/// By the last agreement of the clocks, it would be one of `expected`.
-fn judge_outvoted(
-    time: i64,
-    last: i64,
-    expected: &[i64],
-    is_binding: bool,
+/// Judges a replica's time by the clocks that count, and by the [`offset`] of their last agreement.
+fn judge_time(
+    turn: &AuditedTurn<'_, impl ChunkedMachine>,
     clocks: &[ClockBounds],
+    last_agreed: Option<i64>,
 ) -> Verdict {
-    let reached = clocks.iter().filter(|(_, least, _)| *least >= time).count();
-    let passed = clocks.iter().filter(|(_, least, _)| *least > time).count();
+    let (time, majority) = (turn.now.wall.0, turn.members.voters.majority());
+    if clocks.len() < majority {
+        require!("I50", "time-unconfirmed", time == 0, "a replica trusts a minority of the clocks");
+        return Ok(());
+    }
+    let most_have_reached = |time| clocks.iter().filter(|(_, least, _)| *least >= time).count() >= majority;
+    let most_are_before = |time| clocks.iter().filter(|(_, _, most)| *most <= time).count() >= majority;
+    let is_median = |time: i64, error| {
+        most_have_reached(time.saturating_sub(error)) && most_are_before(time.saturating_add(error))
+    };
+    let is_own_right = is_median(turn.wall.0, TOLERANCE / 2);
     require!(
         "I50",
-        "time-not-ahead",
-        2 * reached >= clocks.len(),
-        "a replica's time is ahead of most clocks"
+        "time-own",
+        !is_own_right || time == turn.wall.0,
+        "a replica distrusts a clock that a majority confirms"
     );
-    require!("I50", "time-not-behind", 2 * passed <= clocks.len(), "a replica's time is behind most clocks");
-    // Between two halves of the clocks, the earlier one counts unless the log or that agreement contradicts it.
-    let is_nearer = |one: i64, other: i64| expected.iter().any(|at| at.abs_diff(one) < at.abs_diff(other));
-    let times = || clocks.iter().map(|(_, least, _)| *least);
-    let slack = SLACK as i64;
-    if let Some(earlier) = times().filter(|other| *other < time && 2 * reached == clocks.len()).max() {
-        let is_contradicted = last.saturating_sub(earlier) > time.saturating_sub(last).max(FAR / slack);
+    if agreed(turn).is_some() {
         require!(
             "I50",
-            "time-tie",
-            is_contradicted || is_nearer(time, earlier),
-            "the later half of the clocks moves the time"
+            "time-certain",
+            is_median(time, TOLERANCE),
+            "an agreed time may be more than a second from the median of the clocks"
         );
+        return Ok(());
     }
-    if let Some(later) = times().filter(|other| *other > time && 2 * passed == clocks.len()).min() {
-        let is_contradicted = last.saturating_sub(time) / slack > later.saturating_sub(last).max(FAR);
-        require!("I50", "time-stopped", !is_contradicted, "clocks that are far behind the log stop the time");
-        require!(
-            "I50",
-            "time-held-back",
-            !(is_binding && is_nearer(later, time)),
-            "the earlier half of the clocks overrules a confirmed time"
-        );
-    }
+    let could_agree = clocks.iter().any(|(_, least, _)| is_median(*least, TOLERANCE / 2));
+    require!("I50", "time-agreed", !could_agree, "a replica finds no agreement among clocks that agree");
+    let carried = last_agreed.map(|offset| offset.wrapping_add_unsigned(turn.now.monotonic.as_nanos()));
+    // Without an earlier agreement, the later clocks count only if the log contradicts the earlier ones.
+    let earlier =
+        clocks.iter().map(|clock| clock.1).filter(|least| most_have_reached(*least)).max().unwrap_or(time);
+    let later =
+        clocks.iter().map(|clock| clock.2).filter(|most| most_are_before(*most)).min().unwrap_or(time);
+    let (last, slack) = (turn.replica.last_timestamp().0, SLACK as i64);
+    let is_stopped = carried.is_none() && time < later && (last - earlier) / slack > (later - last).max(FAR);
+    require!("I50", "time-stopped", !is_stopped, "clocks that are far behind the log stop the time");
+    let expected =
+        carried.unwrap_or(if last - earlier > (later - last).max(FAR / slack) { time } else { earlier });
+    let is_ahead = most_are_before(time - 1) || (time > expected && !most_have_reached(time));
+    require!("I50", "time-not-ahead", !is_ahead, "a minority of the clocks moves the time ahead");
+    let is_behind = most_have_reached(time + 1) || (time < expected && !most_are_before(time));
+    require!("I50", "time-not-behind", !is_behind, "a minority of the clocks holds the time back");
     Ok(())
 }

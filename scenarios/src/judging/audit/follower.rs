@@ -157,7 +157,7 @@ impl FollowerAudit {
                     && turn.config.clock_drift > 0
                     && turn.config.waiting >= AMPLE_READS
                     && turn.is_recent(*arrived);
-                let needs_leader = turn.replica.machine().is_outdated(turn.now.wall, Some(query));
+                let needs_leader = turn.is_outdated(Some(query));
                 require!(
                     "I42",
                     "follower-read-waits",
@@ -187,7 +187,7 @@ impl FollowerAudit {
             is_justified,
             "no read index shows that slot {applied} is at most {stated} ns stale"
         );
-        let is_outdated = turn.replica.machine().is_outdated(turn.now.wall, Some(query));
+        let is_outdated = turn.is_outdated(Some(query));
         require!(
             "I35",
             "follower-expiry",
@@ -216,6 +216,7 @@ mod tests {
         );
         let turn = AuditedTurn {
             now,
+            wall: now.wall,
             me: NodeId(0),
             input: &Input::EndOfBurst,
             config,

@@ -58,7 +58,8 @@ use excuses::ExcuseAudit;
 use follower::FollowerAudit;
 use room::RoomAudit;
 use seedfast_core::client::{Request, Response};
-use seedfast_core::machine::{ChunkedMachine, CommandSupport};
+use seedfast_core::machine::{ChunkedMachine, CommandSupport, TimeStep};
+use seedfast_core::paxos::__private::time_step;
 use seedfast_core::paxos::observe::Observation;
 use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::DigestPurpose::{Conflict, Different, Forked, Quarantined};
@@ -66,7 +67,8 @@ use seedfast_core::paxos::wire::{Address, ClockFrame, DigestFrame, HEADER, Messa
 use seedfast_core::paxos::{Config, Members, Replica, ReplicaStatus, Slot};
 use seedfast_core::process::Room;
 use seedfast_core::{
-    Buffer, GroupId, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Output, PeerSet, Process,
+    Buffer, Duration, GroupId, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Output, PeerSet,
+    Process, WallTime,
 };
 use stored::StorageAudit;
 use term::TermAudit;
@@ -108,6 +110,8 @@ enum AuditEvent<'a> {
 struct AuditedTurn<'a, M> {
     /// Its wall clock is the replica's time, which [`clocks`] judges.
     now: Now,
+    /// What its own wall clock shows.
+    wall: WallTime,
     me: NodeId,
     input: &'a Input,
     config: &'a Config,
@@ -119,6 +123,28 @@ struct AuditedTurn<'a, M> {
 }
 
 impl<M: ChunkedMachine> AuditedTurn<'_, M> {
+    /// The time that the replica has measured since its applied slots, if the group counts elapsed time.
+    fn time_step(&self) -> Option<TimeStep> {
+        time_step(self.replica, Now { wall: self.wall, ..self.now })
+    }
+
+    /// Whether the state machine needs a slot with the present time, for a query or for itself.
+    fn is_outdated(&self, query: Option<&[u8]>) -> bool {
+        match self.time_step() {
+            Some(step) => self.replica.machine().is_outdated_after(step, query),
+            None => self.replica.machine().is_outdated(self.now.wall, query),
+        }
+    }
+
+    /// Whether a deadline depends on elapsed time, of which `millis` are not logged, or none is yet.
+    fn has_unlogged_time(&self, millis: u64) -> bool {
+        self.time_step().is_some_and(|step| {
+            let forever = TimeStep::new(Duration::from_nanos(u64::MAX), step.wall);
+            (step.elapsed == Duration::ZERO || step.elapsed >= Duration::from_millis(millis))
+                && self.replica.machine().is_outdated_after(forever, None)
+        })
+    }
+
     fn status(&self) -> ReplicaStatus {
         self.replica.status().expect("only running replicas are audited")
     }
@@ -376,8 +402,16 @@ impl<M: ChunkedMachine> Audited<M> {
             return audits.excuses.judge_halt(input, outputs);
         };
         let (wall, now) = (now.wall, Now { wall: replica.time(now), ..now });
-        let turn =
-            AuditedTurn { now, me: *me, input, config, frame_limit: self.frame_limit, members, replica };
+        let turn = AuditedTurn {
+            now,
+            wall,
+            me: *me,
+            input,
+            config,
+            frame_limit: self.frame_limit,
+            members,
+            replica,
+        };
         exchanges.timers.update(input, outputs);
         let mut verdict =
             audits.judge(&turn, outputs, messages).and_then(|()| exchanges.judge(&turn, messages, audits));

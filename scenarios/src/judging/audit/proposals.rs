@@ -52,7 +52,8 @@ impl ProposalAudit {
         match *event {
             AuditEvent::Input(Input::Request { .. }) => self.causes += 1,
             AuditEvent::Input(_) if turn.is_timer(Timer::Heartbeat) => {
-                self.causes += u64::from(turn.replica.machine().is_outdated(turn.now.wall, None));
+                self.causes +=
+                    u64::from(turn.is_outdated(None) || turn.has_unlogged_time(1_000 / super::SLACK));
             }
             AuditEvent::Input(Input::EndOfBurst) => self.sent_below = term.next,
             AuditEvent::Input(Input::Control(_)) => self.is_steered = true,

@@ -477,7 +477,7 @@ impl TermAudit {
             has_room && !is_device_full && !status.steering.is_transferring
         };
         let is_idle = self.applied >= self.record.next;
-        let is_due = is_idle && turn.replica.machine().is_outdated(turn.now.wall, None) && may_propose();
+        let is_due = is_idle && turn.is_outdated(None) && may_propose();
         let is_first = !std::mem::replace(&mut self.record.has_found_expired, is_due);
         self.idle_heartbeats = if is_due { self.idle_heartbeats + u32::from(is_first) } else { 0 };
         require!(

@@ -23,6 +23,7 @@ mod clocks;
 pub mod configurations;
 pub mod digests;
 pub mod durability;
+mod elapsed;
 pub mod elections;
 pub mod events;
 pub mod exactly_once;

@@ -4,12 +4,15 @@
 //! of a command. This model shares only the decoder of commands. It has no limits: a command that a store refuses
 //! because of its size changes nothing here either. Every change of a key counts as one revision.
 
+mod clocks;
 mod scan;
 #[cfg(test)]
 mod tests;
 
+use clocks::{ModelClocks, ModelDeadline};
 use seedfast_core::WallTime;
 use seedfast_core::checksum::xxh3_64;
+use seedfast_core::machine::TimeStep;
 use seedfast_kv::command::{Command, Condition};
 use seedfast_kv::{ExpireIf, Expiry};
 use seedfast_sim::__private::{BTreeMap, BTreeSet};
@@ -29,9 +32,8 @@ pub(crate) struct StoreModel {
     changed: BTreeMap<Vec<u8>, u64>,
     /// The number of the last change that removed a key.
     last_removal: u64,
-    /// The time, and when keys expire, in milliseconds.
-    now: i64,
-    deadlines: BTreeMap<Vec<u8>, i64>,
+    pub(super) clocks: ModelClocks,
+    deadlines: BTreeMap<Vec<u8>, ModelDeadline>,
     /// The timestamp of the last slot.
     time: Option<WallTime>,
     /// The most expired keys that a store may not have freed yet. They count for its size, and not yet for its revision.
@@ -170,12 +172,26 @@ impl StoreModel {
         was_there
     }
 
+    /// Begins a slot that states no elapsed time.
+    pub(crate) fn advance(&mut self, time: WallTime) {
+        self.expire(time, ModelClocks { steady: time.0, wall: None });
+    }
+
+    /// Begins a slot with elapsed time. The clocks of a store without deadlines start anew, which affects their rounding.
+    pub(super) fn advance_by(&mut self, time: WallTime, step: TimeStep, has_deadlines: bool) {
+        let anew = ModelClocks {
+            steady: step.wall.unwrap_or(time).0,
+            wall: Some(step.wall.map_or(0, |wall| wall.0)),
+        };
+        self.expire(time, if has_deadlines { self.clocks.after(step) } else { anew });
+    }
+
     /// Sets the time and removes the keys that have expired. The store may remove them in another order, so each counts
     /// as changed by the first of these revisions.
-    pub(crate) fn advance(&mut self, time: WallTime) {
-        self.now = time.0.div_euclid(1_000_000);
+    fn expire(&mut self, time: WallTime, clocks: ModelClocks) {
+        self.clocks = clocks;
         let first = self.revision + 1;
-        for (key, _) in self.deadlines.extract_if(.., |_, deadline| *deadline <= self.now) {
+        for (key, _) in self.deadlines.extract_if(.., |_, deadline| clocks.has_passed(*deadline)) {
             self.values.remove(&key);
             self.changed.insert(key, first);
             self.revision += 1;
@@ -195,10 +211,14 @@ impl StoreModel {
     /// Whether a read that was sent at `time` must not be served from this state, because it would show a key that has
     /// expired by then, or more time to live than is left.
     pub(crate) fn is_stale(&self, time: WallTime, read: &[u8]) -> bool {
-        let now = time.0.div_euclid(1_000_000);
-        let has_expired = |key: &[u8]| self.deadlines.get(key).is_some_and(|deadline| *deadline <= now);
+        let now = self.clocks.at(time);
+        let has_expired =
+            |key: &[u8]| self.deadlines.get(key).is_some_and(|deadline| now.has_passed(*deadline));
         match Command::decode(read) {
-            Ok(Command::TimeToLive { key, .. }) => self.now < now && self.deadlines.contains_key(key),
+            Ok(Command::TimeToLive { key, .. }) => {
+                let is_shorter = |deadline| now.time_to_live(deadline) < self.clocks.time_to_live(deadline);
+                has_expired(key) || self.deadlines.get(key).copied().is_some_and(is_shorter)
+            }
             Ok(
                 Command::Get { key }
                 | Command::StringLength { key }
@@ -208,7 +228,7 @@ impl StoreModel {
             Ok(Command::ListLength { key } | Command::ListRange { key, .. }) => has_expired(key),
             Ok(Command::Exists { keys } | Command::MultiGet { keys }) => keys.iter().any(has_expired),
             Ok(Command::Count | Command::Revision | Command::Keys { .. } | Command::Scan { .. }) => {
-                self.deadlines.values().any(|deadline| *deadline <= now)
+                self.deadlines.values().any(|deadline| now.has_passed(*deadline))
             }
             Ok(Command::Transaction { watched, commands }) => {
                 watched.iter().filter_map(watched_key).any(|(_, key)| has_expired(key))
@@ -220,24 +240,24 @@ impl StoreModel {
 
     /// The times at which keys expire.
     pub(crate) fn expiries(&self) -> impl Iterator<Item = WallTime> {
-        let distinct: BTreeSet<i64> = self.deadlines.values().copied().collect();
-        distinct.into_iter().filter_map(|millis| millis.checked_mul(1_000_000)).map(WallTime)
+        let expiries = self.deadlines.values().filter_map(|deadline| self.clocks.expiry(*deadline));
+        expiries.collect::<BTreeSet<_>>().into_iter()
     }
 
     /// The deadline of a key before and after `expiry`.
-    fn deadlines_of(&self, key: &[u8], expiry: Expiry) -> (Option<i64>, Option<i64>) {
+    fn deadlines_of(&self, key: &[u8], expiry: Expiry) -> (Option<ModelDeadline>, Option<ModelDeadline>) {
         let old = self.deadlines.get(key).copied();
         match expiry {
             Expiry::Never => (old, None),
             Expiry::Keep => (old, old),
-            Expiry::After(millis) => (old, Some(self.now + millis)),
-            Expiry::At(deadline) => (old, Some(deadline)),
+            Expiry::After(millis) => (old, Some(self.clocks.relative(millis))),
+            Expiry::At(millis) => (old, Some(self.clocks.absolute(millis))),
         }
     }
 
-    fn set_deadline(&mut self, key: &[u8], deadline: Option<i64>) {
+    fn set_deadline(&mut self, key: &[u8], deadline: Option<ModelDeadline>) {
         match deadline {
-            Some(deadline) if deadline <= self.now => {
+            Some(deadline) if self.clocks.has_passed(deadline) => {
                 self.remove(key);
                 return;
             }
@@ -369,7 +389,8 @@ impl StoreModel {
             }
             Command::Expire { key, expiry, condition } => {
                 let (old, new) = self.deadlines_of(key, expiry);
-                let order = new.unwrap_or(i64::MAX).cmp(&old.unwrap_or(i64::MAX));
+                let left = |deadline: Option<_>| deadline.map_or(i64::MAX, |at| self.clocks.time_to_live(at));
+                let order = left(new).cmp(&left(old));
                 let holds = match condition {
                     ExpireIf::Always => true,
                     ExpireIf::Persistent => old.is_none(),
@@ -385,8 +406,8 @@ impl StoreModel {
                 integer(is_set.into())
             }
             Command::TimeToLive { key, in_seconds } => integer(match self.deadlines.get(key) {
-                Some(deadline) if in_seconds => (deadline - self.now + 500) / 1_000,
-                Some(deadline) => deadline - self.now,
+                Some(deadline) if in_seconds => (self.clocks.time_to_live(*deadline) + 500) / 1_000,
+                Some(deadline) => self.clocks.time_to_live(*deadline),
                 None if self.values.contains_key(key) => -1,
                 None => -2,
             }),

@@ -6,7 +6,7 @@ use super::{Verdict, broken};
 use crate::replicas::old_build::{UNKNOWN_COMMAND, lacks_command};
 use crate::words::Notation;
 use seedfast_core::WallTime;
-use seedfast_core::machine::ChunkedMachine;
+use seedfast_core::machine::{ChunkedMachine, TimeStep};
 use seedfast_core::paxos::{FIRST_VERSION, NEWEST_VERSION};
 use seedfast_kv::{Command, Limits, Store};
 
@@ -17,6 +17,9 @@ pub(crate) trait ReferenceMachine {
 
     /// Receives the timestamp of a slot before its commands.
     fn advance(&mut self, time: WallTime);
+
+    /// Replaces [`advance`](Self::advance) in a group that counts elapsed time.
+    fn advance_by(&mut self, time: WallTime, step: TimeStep);
 
     /// Applies a command, writes its reply to the empty `reply`, and checks the reply and the new state.
     fn apply(&mut self, time: WallTime, command: &[u8], reply: &mut Vec<u8>) -> Verdict;
@@ -68,6 +71,8 @@ pub(super) struct ModelledStore {
     flushed: u64,
     /// Number of keys that a legacy store had at its migration.
     migrated: u64,
+    /// Whether the last slot had no agreed time, so that the clocks may be behind the true time.
+    is_undated: bool,
 }
 
 impl ModelledStore {
@@ -84,9 +89,25 @@ impl ModelledStore {
             too_new: 0,
             flushed: 0,
             migrated: 0,
+            is_undated: false,
             expired: 0,
             backlogs: 0,
             transactions: 0,
+        }
+    }
+
+    fn advance_model(&mut self, advance: impl FnOnce(&mut StoreModel)) {
+        let revision = self.model.revision;
+        advance(&mut self.model);
+        self.expired += self.model.revision - revision;
+        self.backlogs += u64::from(self.model.backlog > 0);
+    }
+
+    /// Asks the store as a leader would whose clocks have run steadily until `time`.
+    fn is_outdated(&self, time: WallTime, query: Option<&[u8]>) -> bool {
+        match self.model.clocks.step_until(time) {
+            Some(step) => self.store.is_outdated_after(step, query),
+            None => self.store.is_outdated(time, query),
         }
     }
 
@@ -130,10 +151,14 @@ impl ReferenceMachine for ModelledStore {
 
     fn advance(&mut self, time: WallTime) {
         self.store.advance(time);
-        let revision = self.model.revision;
-        self.model.advance(time);
-        self.expired += self.model.revision - revision;
-        self.backlogs += u64::from(self.model.backlog > 0);
+        self.advance_model(|model| model.advance(time));
+    }
+
+    fn advance_by(&mut self, time: WallTime, step: TimeStep) {
+        let has_deadlines = self.store.volatile() > 0;
+        self.store.advance_by(time, step);
+        self.advance_model(|model| model.advance_by(time, step, has_deadlines));
+        self.is_undated = step.wall.is_none();
     }
 
     fn effects(&self) -> Vec<(&'static str, u64)> {
@@ -177,7 +202,7 @@ impl ReferenceMachine for ModelledStore {
         let (counted, real, most) = (self.store.bytes(), self.model.bytes(), self.limits.total);
         let left = self.store.len().saturating_sub(self.model.len());
         if self.model.backlog > 0 && left > 0 {
-            if left > self.model.backlog || !self.store.is_outdated(time, None) {
+            if left > self.model.backlog || !self.is_outdated(self.model.clocks.wall(), None) {
                 return broken("I41", format!("the store does not free {left} expired keys in time"));
             }
         } else if counted != real || real > most {
@@ -186,7 +211,7 @@ impl ReferenceMachine for ModelledStore {
                 format!("a store of {real} bytes reports {counted} bytes; the limit is {most}"),
             );
         }
-        if self.model.expiries().min().is_some_and(|first| !self.store.is_outdated(first, None)) {
+        if self.model.expiries().min().is_some_and(|first| !self.is_outdated(first, None)) {
             return broken("I41", "the store does not report the time at which its first key expires".into());
         }
         Ok(())
@@ -198,7 +223,7 @@ impl ReferenceMachine for ModelledStore {
 
     fn check_query(&mut self, query: &[u8], reply: &[u8]) -> Verdict {
         // The query may be repeated at any later time, and hardly ever is just when a key expires.
-        let is_missed = |at| self.model.is_stale(at, query) && !self.store.is_outdated(at, Some(query));
+        let is_missed = |at| self.model.is_stale(at, query) && !self.is_outdated(at, Some(query));
         if self.model.expiries().any(is_missed) {
             return broken(
                 "I35",
@@ -209,7 +234,7 @@ impl ReferenceMachine for ModelledStore {
     }
 
     fn is_stale(&self, time: WallTime, query: &[u8]) -> bool {
-        self.model.is_stale(time, query)
+        !self.is_undated && self.model.is_stale(time, query)
     }
 }
 

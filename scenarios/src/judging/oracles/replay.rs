@@ -9,9 +9,11 @@
 //! - I24, sessions: `table`
 //! - I25, time: the time passed to the state machine never steps back, even when the leader changes
 //! - I35, expiry: without faults and with exact clocks, no read shows a key that had expired when it was sent
+//! - I57, relative deadlines: `elapsed`
 
 use super::by_slot::BySlot;
 use super::clocks::TimeBound;
+use super::elapsed::ElapsedTime;
 use super::reference::{ModelledStore, ReferenceMachine};
 use super::table::SessionTable;
 use super::{By, ProtocolStep, Verdict, broken};
@@ -23,9 +25,10 @@ use crate::paxos_scene::store_limits;
 use crate::words::short;
 use crate::workload::Workload;
 use seedfast_core::client::{Status, Verb};
-use seedfast_core::paxos::observe::{CommandSeen, VERSION_DECIDED};
+use seedfast_core::machine::TimeStep;
+use seedfast_core::paxos::observe::{CommandSeen, TIME_STEP, VERSION_DECIDED};
 use seedfast_core::paxos::{Slot, ValueId};
-use seedfast_core::{ObservationKind, SessionId, WallTime};
+use seedfast_core::{Duration, Instant, ObservationKind, SessionId, WallTime};
 use seedfast_sim::__private::BTreeMap;
 use seedfast_sim::Schedule;
 
@@ -41,6 +44,8 @@ struct TrackedRequest {
     is_invalid: bool,
     /// When the request was sent, if the leader's clock is known to be exact.
     time: Option<WallTime>,
+    /// When it was first sent, in true time.
+    sent_at: Instant,
 }
 
 /// The reference copy of the state machine and of the session table.
@@ -49,6 +54,11 @@ pub struct ReferenceStore {
     table: SessionTable,
     time: WallTime,
     time_bound: Option<TimeBound>,
+    elapsed: ElapsedTime,
+    /// The elapsed time of the last slot that a replica began to apply, if the group counts it.
+    step: Option<TimeStep>,
+    /// The true time of the requests that are recorded next.
+    pub(crate) now: Instant,
     /// The first slot that the copy has not executed.
     next: Slot,
     batches: BySlot<Vec<(ValueId, Vec<CommandSeen>)>>,
@@ -82,6 +92,9 @@ impl ReferenceStore {
             table: SessionTable::new(workload.sessions as usize, old, generation),
             time: WallTime(i64::MIN),
             time_bound: None,
+            elapsed: ElapsedTime::default(),
+            step: None,
+            now: Instant::ZERO,
             next: Slot(0),
             batches: BySlot::default(),
             decided: Vec::new(),
@@ -95,7 +108,11 @@ impl ReferenceStore {
 
     /// Also judges the time of each slot by the clocks of `schedule`.
     pub(crate) fn with_clocks(self, schedule: &Schedule) -> Self {
-        ReferenceStore { time_bound: TimeBound::of(schedule, &self.workload), ..self }
+        ReferenceStore {
+            time_bound: TimeBound::of(schedule, &self.workload),
+            elapsed: ElapsedTime::of(schedule, &self.workload),
+            ..self
+        }
     }
 
     /// Records a request that a client sends for the first time. `time` is given in runs that I35 applies to.
@@ -103,12 +120,22 @@ impl ReferenceStore {
     /// # Errors
     /// I14 if the store's reply to a read differs from the model's.
     pub fn sent(&mut self, sent: SentRequest, time: Option<WallTime>) -> Verdict {
+        // With a bound of the drift, relative deadlines pass late on purpose.
+        let time = time.filter(|_| self.workload.clock_drift == 0);
         let (command, is_read) = (sent.command, sent.verb == Verb::Query);
         let is_command = matches!(sent.verb, Verb::Command | Verb::Once);
         let replies = Vec::from_iter(is_command.then(|| self.machine.refusal_of(&sent.payload)).flatten());
         let is_invalid = !replies.is_empty();
-        let mut request =
-            TrackedRequest { sent, replies, is_invalid, opened: Vec::new(), unknown: false, time };
+        let mut request = TrackedRequest {
+            sent,
+            replies,
+            is_invalid,
+            opened: Vec::new(),
+            unknown: false,
+            time,
+            sent_at: self.now,
+        };
+        self.elapsed.is_exact = time.is_some();
         if is_read {
             request.look(&mut *self.machine)?;
             self.reads.push(command);
@@ -207,8 +234,14 @@ impl ReferenceStore {
         batches.any(|(_, commands)| commands.contains(command))
     }
 
-    /// Records the settings of a value, if the observation is of them.
+    /// Records the settings of a value or the elapsed time of a slot, if the observation is of them.
     pub(crate) fn see_version(&mut self, kind: ObservationKind, bytes: &[u8]) {
+        if kind == TIME_STEP
+            && let [elapsed, wall @ ..] = bytes.as_chunks().0
+        {
+            let wall = wall.first().map(|wall| WallTime(i64::from_le_bytes(*wall)));
+            self.step = Some(TimeStep::new(Duration::from_nanos(u64::from_le_bytes(*elapsed)), wall));
+        }
         if kind == VERSION_DECIDED
             && let Some((value, &[version])) = bytes.split_first_chunk()
         {
@@ -246,7 +279,13 @@ impl ReferenceStore {
                 }
                 self.time_bound.iter().try_for_each(|bound| bound.judge(by, time))?;
                 self.time = time;
-                self.machine.advance(time);
+                match self.step.take() {
+                    Some(step) => {
+                        self.elapsed.judge(by, slot, step)?;
+                        self.machine.advance_by(time, step);
+                    }
+                    None => self.machine.advance(time),
+                }
                 self.next = slot.next();
                 self.decided.retain(|(decided, _)| *decided != slot);
                 self.upgrade.take_if(|(with_settings, _)| *with_settings != value);
@@ -291,6 +330,7 @@ impl ReferenceStore {
                     }
                     let mut reply = Vec::new();
                     self.machine.apply(self.time, &request.sent.payload, &mut reply)?;
+                    self.elapsed.executed(request.sent_at);
                     self.bytes += reply.len() as u64;
                     request.replies.push(reply);
                 }
@@ -356,118 +396,4 @@ impl TrackedRequest {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::super::testing::*;
-    use super::*;
-    use crate::workload::EXAMPLE;
-    use seedfast_kv::{Command, Reply};
-
-    /// Sends a request that increments a key if it is a command, and otherwise reads it.
-    fn send(replay: &mut ReferenceStore, session: u64, sequence: u64, verb: Verb) {
-        let mut payload = Vec::new();
-        match verb {
-            Verb::Command => Command::IncrementBy { key: b"k", by: 1 }.encode(&mut payload),
-            _ => Command::Get { key: b"k" }.encode(&mut payload),
-        }
-        let sent = SentRequest { command: command(session, sequence), verb, payload, is_exclusive: true };
-        replay.sent(sent, None).expect("the store matches the model");
-    }
-
-    fn answered(session: u64, sequence: u64, reply: &Reply<'_>) -> Answered {
-        let mut bytes = Vec::new();
-        reply.encode(&mut bytes);
-        Answered {
-            command: command(session, sequence),
-            status: Status::Done,
-            session: SessionId(session),
-            reply: bytes,
-        }
-    }
-
-    fn opened(sequence: u64, session: u64) -> Answered {
-        Answered { session: SessionId(session), ..answered(0, sequence, &Reply::Ok) }
-    }
-
-    /// The id of the first session that is opened.
-    const FIRST: u64 = 1 << 32;
-
-    /// Opens two sessions in a table of size one, then applies a slot with a command of the first session. `executed`
-    /// lists the commands that took effect.
-    fn evicted(executed: &[(u64, u64)]) -> (ReferenceStore, Result<(), (usize, String)>) {
-        let mut replay = ReferenceStore::new(&Workload { sessions: 1, ..EXAMPLE });
-        send(&mut replay, 0, 1, Verb::OpenSession);
-        send(&mut replay, 0, 2, Verb::OpenSession);
-        send(&mut replay, FIRST, 1, Verb::Command);
-        let story = [
-            at(0).propose(b(1, 0), 0, 7, &[0, 1], &[(0, 1), (0, 2)]),
-            at(0).apply(0, 7, 1, &[]),
-            at(0).propose(b(1, 0), 1, 8, &[0, 1], &[(FIRST, 1)]),
-            at(0).apply(1, 8, 2, executed),
-        ];
-        let result = feed(&story, |by, step| replay.see(by, step));
-        (replay, result.map_err(|(index, violation)| (index, violation.invariant)))
-    }
-
-    #[test]
-    fn replies_are_those_of_one_copy_that_executes_the_log() {
-        let mut replay = ReferenceStore::new(&Workload { sessions: 1, ..EXAMPLE });
-        send(&mut replay, 0, 1, Verb::OpenSession);
-        send(&mut replay, FIRST, 1, Verb::Command);
-        send(&mut replay, FIRST, 2, Verb::Command);
-        send(&mut replay, 9, 1, Verb::Query);
-        let story = [
-            at(0).propose(b(1, 0), 0, 7, &[0, 1], &[(0, 1), (FIRST, 2), (FIRST, 1)]),
-            at(0).apply(0, 7, 1, &[(FIRST, 2), (FIRST, 1)]),
-            at(1).apply(0, 7, 1, &[(FIRST, 2), (FIRST, 1)]),
-        ];
-        assert_eq!(feed(&story, |by, step| replay.see(by, step)), Ok(()));
-        let mut judged = |answered| replay.answered(answered).map_err(|violation| violation.invariant);
-        assert_eq!(judged(opened(1, FIRST)), Ok(()));
-        assert_eq!(judged(opened(1, FIRST + 1)), Err("I24".into()));
-        assert_eq!(judged(answered(FIRST, 1, &Reply::Integer(2))), Ok(()));
-        assert_eq!(judged(answered(FIRST, 2, &Reply::Integer(2))), Err("I14".into()));
-        assert_eq!(judged(answered(9, 1, &Reply::Nil)), Ok(()), "the read may have come first");
-        assert_eq!(judged(answered(9, 1, &Reply::Bytes(b"2"))), Ok(()));
-        assert_eq!(
-            judged(answered(9, 1, &Reply::Bytes(b"1"))),
-            Err("I16".into()),
-            "the copy never had this value"
-        );
-    }
-
-    #[test]
-    fn commands_of_an_evicted_session_have_no_effect() {
-        let unknown =
-            |session| Answered { status: Status::SessionUnknown, ..answered(session, 1, &Reply::Ok) };
-        let (mut replay, result) = evicted(&[]);
-        assert_eq!(result, Ok(()));
-        assert_eq!(replay.answered(unknown(FIRST)), Ok(()));
-        assert_eq!(replay.finish(), Ok(()));
-        assert_eq!(evicted(&[(FIRST, 1)]).1, Err((3, "I24".into())));
-
-        send(&mut replay, 2 * FIRST, 1, Verb::Command);
-        assert_eq!(replay.answered(unknown(2 * FIRST)), Ok(()), "its slot may not have been observed yet");
-        assert_eq!(replay.finish().unwrap_err().invariant, "I24");
-    }
-
-    #[test]
-    fn a_slot_that_is_never_applied_explains_a_response_only_if_it_was_decided_with_the_command() {
-        for (sequence, slot, value, holds) in
-            [(1, 0, 7, true), (1, 0, 8, false), (1, 1, 7, false), (2, 0, 7, false)]
-        {
-            let mut replay = ReferenceStore::new(&EXAMPLE);
-            send(&mut replay, 0, sequence, Verb::OpenSession);
-            let story = [at(0).propose(b(1, 0), 0, 7, &[0, 1], &[(0, 1)]), at(0).decide(slot, value)];
-            assert_eq!(feed(&story, |by, step| replay.see(by, step)), Ok(()));
-            assert_eq!(replay.answered(opened(sequence, FIRST)), Ok(()));
-            assert_eq!(replay.finish().is_ok(), holds);
-        }
-    }
-
-    #[test]
-    fn time_never_steps_back() {
-        let story = [at(0).apply_in_time(0, 7, 5, 1, &[]), at(1).apply_in_time(1, 8, 4, 1, &[])];
-        let mut replay = ReferenceStore::new(&Workload { sessions: 1, ..EXAMPLE });
-        assert_last_breaks("I25", &story, |by, step| replay.see(by, step));
-    }
-}
+mod tests;

@@ -31,5 +31,10 @@ fn plan(seed: u64) -> Plan {
     if draw.percent(30) {
         clocks::outlier(&mut sketch, &mut draw);
     }
+    if nodes > 2 && draw.percent(30) {
+        clocks::dispute(&mut sketch, &mut draw);
+    }
+    // These commands set deadlines of both kinds.
+    (sketch.workload.keys, sketch.workload.any_percent) = (6, 50);
     sketch.plan()
 }

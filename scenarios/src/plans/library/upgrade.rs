@@ -1,6 +1,6 @@
 //! Replicas restart with other builds while clients are busy.
 //!
-//! Most runs begin with builds of version 1 to 3, which are exchanged for the current one and back. Later an operator asks
+//! Most runs begin with builds of version 1 to 4, which are exchanged for the current one and back. Later an operator asks
 //! for the upgrade, whether or not old builds still run (I38). The other runs begin in the newest one, and continue with
 //! builds whose own limits are useless, so that they have to apply those of the group (I15).
 
@@ -33,7 +33,7 @@ fn plan(seed: u64) -> Plan {
     }
     let mut versions = draws.of("versions");
     (workload.old_version, workload.scan_percent) =
-        (versions.one_of(&[1, 1, 2, 3]), versions.one_of(&[0, 10, 30]));
+        (versions.one_of(&[1, 1, 1, 2, 3, 4]), versions.one_of(&[0, 10, 30]));
     if versions.percent(50) {
         features::flushes(&mut sketch, &mut versions);
     }

@@ -87,9 +87,9 @@ fn upgrade(sketch: &mut Sketch, draw: &mut Draw) {
     sketch.workload.old_builds_millis = last_downgrade / MILLI;
     // A build of version 1 has neither regions nor several groups.
     sketch.workload.old_version = if sketch.workload.regions == 0 && sketch.workload.groups == 1 {
-        draw.one_of(&[1, 1, 2, 3])
+        draw.one_of(&[1, 1, 1, 2, 3, 4])
     } else {
-        draw.between(2, 3)
+        draw.between(2, 4)
     };
     let replaced = draw.one_of(&[last_downgrade + SECOND, end]);
     for target in (0..sketch.nodes).map(Target::Node) {

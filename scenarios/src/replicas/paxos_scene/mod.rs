@@ -218,6 +218,7 @@ impl PaxosScene {
     /// Passes the ledger entries of a client's turn to the oracles.
     fn settle(&mut self, client: usize, now: Instant) {
         let probe = client + 1 == self.clients.len();
+        self.replay.now = now;
         for sent in self.ledger.sent.drain(..) {
             if sent.verb != Verb::Query {
                 self.judge.sent(sent.command);

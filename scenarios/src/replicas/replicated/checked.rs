@@ -7,14 +7,16 @@ use super::{LONGEST_SNAPSHOT, TestedMachine};
 use crate::oracles::reference::ReferenceMachine;
 use crate::oracles::{Verdict, broken};
 use crate::words::{Notation, short};
-use seedfast_core::WallTime;
-use seedfast_core::machine::{BoxedMachine, ChunkedMachine, CommandSupport};
+use seedfast_core::machine::{BoxedMachine, ChunkedMachine, CommandSupport, TimeStep};
+use seedfast_core::{Duration, WallTime};
 
 /// A machine that has applied every command, and one that was restored from its latest snapshot.
 pub(crate) struct CheckedMachine {
     tested: TestedMachine,
     machine: BoxedMachine,
     restored: BoxedMachine,
+    /// The time of the last slot, if the group counts elapsed time.
+    step: Option<TimeStep>,
 }
 
 fn shown(bytes: &[u8]) -> String {
@@ -32,7 +34,12 @@ fn diverged(request: &[u8], what: &str) -> Verdict {
 
 impl CheckedMachine {
     pub(crate) fn new(tested: &TestedMachine) -> Self {
-        CheckedMachine { machine: tested.initial(), restored: tested.initial(), tested: tested.clone() }
+        CheckedMachine {
+            machine: tested.initial(),
+            restored: tested.initial(),
+            tested: tested.clone(),
+            step: None,
+        }
     }
 
     /// Replaces the restored copy by that of the state after `command`, whose length `growth` has `predicted`.
@@ -64,7 +71,10 @@ impl CheckedMachine {
         if self.restored.restore(&bytes).is_err() {
             return wrong("I21", "is refused by `restore`");
         }
-        self.restored.advance(time);
+        match self.step {
+            Some(step) => self.restored.advance_by(time, TimeStep::new(Duration::ZERO, step.wall)),
+            None => self.restored.advance(time),
+        }
         if self.restored.digest() != self.machine.digest() {
             return wrong("I21", "is restored to a state with another digest");
         }
@@ -85,6 +95,12 @@ impl CheckedMachine {
 impl ReferenceMachine for CheckedMachine {
     fn notation(&self) -> Notation {
         Notation::Bytes
+    }
+
+    fn advance_by(&mut self, time: WallTime, step: TimeStep) {
+        self.machine.advance_by(time, step);
+        self.restored.advance_by(time, step);
+        self.step = Some(step);
     }
 
     fn advance(&mut self, time: WallTime) {

@@ -36,6 +36,24 @@ fn a_restore_sets_back_a_time_that_has_run_ahead_only_on_request() {
     assert!(!new.ask(&["SEEDFAST", "JSON"]).contains("time_ahead"));
 }
 
+/// Each directory has a snapshot with a deadline of each kind, and a third key in the stamped batches after it.
+#[test]
+fn a_stored_relative_deadline_keeps_its_time_and_an_absolute_one_its_date() {
+    const YEAR_2100: u64 = 4_102_444_800;
+    for name in ["version-5", "version-5-legacy"] {
+        let mut cluster = stored(name);
+        let backups = [cluster.directory.path("saved")];
+        command("backup {} --to {}", &[&cluster.nodes[0].data, &backups[0]]).ended(0);
+        cluster.serve_all();
+        for cluster in [cluster, found(&backups, "")] {
+            let left = |key| cluster.ask(&["TTL", key]).parse::<u64>().expect("the key exists");
+            assert!(["relative", "logged"].iter().all(|key| (80_000..86_400).contains(&left(key))));
+            let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
+            assert!((now + left("absolute")).abs_diff(YEAR_2100) < 3_600);
+        }
+    }
+}
+
 /// These replicas have version 2 of the standing. The third had larger sectors, and so a smaller area.
 #[test]
 fn the_stored_area_of_an_absent_member_is_kept() {

@@ -112,6 +112,7 @@ const CASES: &[(&str, u64, CaseTest)] = &[
     ("filled-states", 40, quota::fill),
     ("inherited-commands", 5, quota::inherited),
     ("own-limits", 3, quota::own_limit),
+    ("unknown-times", 2, terms::unknown_time),
     ("steady-states", 3, quota::steady),
     ("allowances", 5, quota::allowance),
     ("oversized-states", 20, quota::oversized),

@@ -55,6 +55,19 @@ pub(super) fn upgrade(random: &mut Random) -> CaseVerdict {
     same("whether the group is upgraded", lone.replica.version() == NEWEST_VERSION, *is_confirmed)
 }
 
+/// A leader that refuses commands because it can read no clock looks for a successor (I50).
+pub(super) fn unknown_time(random: &mut Random) -> CaseVerdict {
+    let least_version = random.pick(&[4, NEWEST_VERSION]);
+    let (mut lone, _) = LoneReplica::elected(Config { least_version, ..three_voters() });
+    lone.follow(random.below(40), BOTH, BOTH);
+    same("the nominations of an idle leader", sent!(lone, Nominate).len(), 0)?;
+    takes("the intervals until a leader without a time hands over", 1..=80, || {
+        lone.write(50);
+        lone.follow(1, BOTH, BOTH);
+        lone.status().steering.is_transferring
+    })
+}
+
 /// A leader resigns after a long time without a decision, but only if some voter is silent.
 pub(super) fn missing_votes(random: &mut Random) -> CaseVerdict {
     let ((mut lone, _), responsive) = (LoneReplica::elected(three_voters()), random.pick(&[BOTH, &[PEER]]));

@@ -53,7 +53,7 @@ impl DutyAudit {
             after: &after,
             timers,
             roles,
-            replica: &(replica, now),
+            replica: turn,
         };
         self.device.judge(turn)?;
         self.requests.judge(turn)?;

@@ -4,15 +4,16 @@ use super::super::RoleAudits;
 use super::super::exchange::TurnMessages;
 use super::super::term::TermRecord;
 use super::super::timers::TimerAudit;
+use crate::judging::audit::AuditedTurn;
 use seedfast_core::client::{Request, Response, Status};
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::control::Control;
 use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::Message;
-use seedfast_core::paxos::{Config, Members, Replica, ReplicaProgress, ReplicaStatus};
+use seedfast_core::paxos::{Config, Members, ReplicaProgress, ReplicaStatus};
 use seedfast_core::process::Room;
 use seedfast_core::{
-    Duration, GroupId, Input, Instant, Kind, NodeId, Now, ObservationKind, Output, PeerSet, Process,
+    Duration, GroupId, Input, Instant, Kind, NodeId, ObservationKind, Output, PeerSet, Process,
 };
 
 /// What a driver or an operator can ask a running replica after the turn.
@@ -24,25 +25,25 @@ pub(super) trait ReplicaQueries {
     fn is_outdated(&self, query: Option<&[u8]>) -> bool;
 }
 
-impl<M: ChunkedMachine> ReplicaQueries for (&Replica<M>, Now) {
+impl<M: ChunkedMachine> ReplicaQueries for AuditedTurn<'_, M> {
     fn progress(&self) -> ReplicaProgress {
-        self.0.progress(self.1.monotonic).expect("only running replicas are audited")
+        self.replica.progress(self.now.monotonic).expect("only running replicas are audited")
     }
 
     fn room(&self, group: GroupId) -> Room {
-        self.0.room(group)
+        self.replica.room(group)
     }
 
     fn version_of(&self, peer: NodeId) -> Option<u8> {
-        self.0.version_of(peer)
+        self.replica.version_of(peer)
     }
 
     fn is_stalled(&self, time: Duration) -> bool {
-        self.0.is_stalled(self.1, time)
+        self.replica.is_stalled(self.now, time)
     }
 
     fn is_outdated(&self, query: Option<&[u8]>) -> bool {
-        self.0.machine().is_outdated(self.1.wall, query)
+        AuditedTurn::is_outdated(self, query)
     }
 }
 

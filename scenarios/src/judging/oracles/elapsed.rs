@@ -1,0 +1,79 @@
+//! I57: no relative deadline passes early, in true time and whatever the wall clocks do.
+//!
+//! Any command could have set a deadline of any length. So the slots after a command must never add up to more time than
+//! has truly passed since its client first sent it. Only drift beyond the configured bound is excused. The model of
+//! the store checks that keys expire by this sum (I14).
+
+use super::{By, Verdict, broken};
+use crate::workload::Workload;
+use seedfast_core::machine::TimeStep;
+use seedfast_core::paxos::Slot;
+use seedfast_core::{Duration, Instant, WallTime};
+use seedfast_sim::{Fault, Schedule};
+
+/// What the rounding of simulated clocks can add.
+const ROUNDING: Duration = Duration::from_micros(1);
+
+/// The elapsed time of the log, beside true time.
+#[derive(Default)]
+pub(super) struct ElapsedTime {
+    /// The drift of the fastest clock in parts per billion, if it exceeds the configured bound.
+    drift: u64,
+    /// The command whose deadlines are closest to passing early: when it was sent, and the time of the slots since.
+    tightest: Option<(Instant, Duration)>,
+    /// Whether all clocks show the true time, and the leader does not change.
+    pub(super) is_exact: bool,
+    last_wall: Option<WallTime>,
+}
+
+impl ElapsedTime {
+    pub(super) fn of(schedule: &Schedule, workload: &Workload) -> Self {
+        let changed = schedule.faults.iter().filter_map(|timed| match timed.fault {
+            Fault::Drift { drift, .. } => Some(drift),
+            _ => None,
+        });
+        let drift = schedule.clocks.iter().map(|clock| clock.drift).chain(changed).fold(0, i64::max);
+        let is_compensated =
+            workload.unleased_percent == 0 && drift.cast_unsigned() <= workload.clock_drift * 1_000;
+        ElapsedTime {
+            drift: if is_compensated { 0 } else { drift.cast_unsigned() },
+            ..ElapsedTime::default()
+        }
+    }
+
+    fn on_fastest_clock(&self, time: Duration) -> Duration {
+        time + Duration::from_nanos(
+            (u128::from(time.as_nanos()) * u128::from(self.drift) / 1_000_000_000) as u64,
+        )
+    }
+
+    /// Records that the last slot has a command that was first `sent` then.
+    pub(super) fn executed(&mut self, sent: Instant) {
+        if self.tightest.is_none_or(|(earlier, counted)| self.on_fastest_clock(sent.since(earlier)) > counted)
+        {
+            self.tightest = Some((sent, Duration::ZERO));
+        }
+    }
+
+    /// Judges the time of a slot when the first replica applies it.
+    pub(super) fn judge(&mut self, by: By, slot: Slot, step: TimeStep) -> Verdict {
+        if let Some((sent, counted)) = self.tightest {
+            let (counted, passed) = (counted + step.elapsed, by.at.since(sent));
+            self.tightest = Some((sent, counted));
+            if counted > self.on_fastest_clock(passed) + ROUNDING {
+                return broken(
+                    "I57",
+                    format!("slot {slot} would end a lock of {counted:?} after {passed:?}"),
+                );
+            }
+        }
+        let last_wall = std::mem::replace(&mut self.last_wall, step.wall);
+        match last_wall.zip(step.wall).map(|(last, wall)| Duration::from_nanos(wall.0.abs_diff(last.0))) {
+            Some(passed) if self.is_exact && step.elapsed < passed => broken(
+                "I57",
+                format!("slot {slot} counts only {:?} of {passed:?}, without a fault", step.elapsed),
+            ),
+            _ => Ok(()),
+        }
+    }
+}
