@@ -1,7 +1,8 @@
 //! Reads the panics of Rust.
 
+use crate::errors::stack::headline_above;
 use crate::errors::watch::{ErrorSeverity, ErrorSign};
-use crate::errors::{ErrorFormat, ErrorReport};
+use crate::errors::{ErrorFormat, ErrorReport, class_and_message};
 use crate::frames::source_frame;
 use crate::text::{is_indented, path_and_line};
 use seedfast_sim::__private::{FailureIdentity, ProgramError};
@@ -28,7 +29,30 @@ fn frame(call: &str, place: &str) -> Option<SourceFrame> {
     Some(source_frame(call.split_once(": ")?.1, path_and_line(without_column)).1)
 }
 
+/// Returns the frames below the heading in the line `at`, and the index of the line after them.
+fn backtrace(lines: &[&str], at: usize) -> (Vec<SourceFrame>, usize) {
+    let end = at + 1 + lines[at + 1..].iter().take_while(|line| is_indented(line)).count();
+    (lines[at..end].windows(2).filter_map(|pair| frame(pair[0], pair[1])).collect(), end)
+}
+
 fn read(lines: &[&str], at: usize) -> Option<ErrorReport> {
+    if !lines[at].eq_ignore_ascii_case(BACKTRACE) {
+        return read_panic(lines, at);
+    }
+    // An error that `main` returns may have a backtrace too. Its kind must not depend on `RUST_BACKTRACE`.
+    let headline = headline_above(lines, at);
+    let (frames, end) = backtrace(lines, at);
+    Some(ErrorReport {
+        lines: headline..end,
+        headline,
+        error: ProgramError { frames, ..class_and_message(lines[headline]) },
+        summary: lines[headline].to_owned(),
+        identity: Some(Vec::new()),
+        ..ErrorReport::default()
+    })
+}
+
+fn read_panic(lines: &[&str], at: usize) -> Option<ErrorReport> {
     let (_, rest) = lines[at].split_once(PANIC)?;
     let headline = at + usize::from(rest.ends_with(':') && at + 1 < lines.len());
     let (place, message) = match rest.strip_prefix('\'') {
@@ -43,14 +67,11 @@ fn read(lines: &[&str], at: usize) -> Option<ErrorReport> {
     let mut identity = FailureIdentity::default();
     identity.set_panic(message, path, parts.next().and_then(|column| column.parse().ok()));
 
-    let mut end = headline + 1;
-    let mut frames = Vec::new();
-    let mut below = lines[end..].iter().take(MAX_MESSAGE_LINES).take_while(|line| !line.contains(PANIC));
-    if let Some(distance) = below.position(|line| *line == BACKTRACE) {
-        let start = end + distance + 1;
-        end = start + lines[start..].iter().take_while(|line| is_indented(line)).count();
-        frames.extend(lines[start..end].windows(2).filter_map(|pair| frame(pair[0], pair[1])));
-    }
+    let mut below = (headline + 1..lines.len())
+        .take(MAX_MESSAGE_LINES)
+        .take_while(|index| !lines[*index].contains(PANIC));
+    let heading = below.find(|index| lines[*index] == BACKTRACE);
+    let (mut frames, end) = heading.map_or((Vec::new(), headline + 1), |heading| backtrace(lines, heading));
     if !frames.iter().any(|frame| frame.is_own) {
         frames.extend(number.map(|number| source_frame("", Some((path, number))).1));
     }
