@@ -114,6 +114,7 @@ pub mod __private {
     pub use crate::base::status::{StatusEntry, pause_status};
     pub use crate::explain::faults::FaultWording;
 
+    pub use crate::run::extra_runs::extra_run;
     pub use crate::run::monitor::{
         ProgramUsage, ProgressPhase, ProgressPosition, RunMonitor, RunUsage, is_repetition,
     };

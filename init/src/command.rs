@@ -5,6 +5,7 @@ use seedfast_campaign::cli::Console;
 use seedfast_campaign::files;
 use seedfast_campaign::text::shell_path;
 use seedfast_campaign::user_error::UserError;
+use seedfast_languages::__private::projects::ProjectKind;
 use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::path::Path;
@@ -57,9 +58,8 @@ pub fn run_with(
     let draft = ClusterDraft::of(directory, steps.uses_suite);
     let text = draft.as_ref().map_or_else(|| include_str!("sample.toml").to_owned(), ClusterDraft::text);
     let mut draft = draft.unwrap_or_else(|| {
-        ClusterDraft::new(
-            "no project of Compose, Cargo, Go, Maven, Node, Python or Ruby, so this is a sample",
-        )
+        let kinds: Vec<&str> = ProjectKind::all().map(|kind| kind.name).collect();
+        ClusterDraft::new(format!("no project of {} or Compose, so this is a sample", kinds.join(", ")))
     });
     let next = if draft.has_suite {
         format!("seedfast explore {typed} --for 2m")

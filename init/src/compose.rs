@@ -6,6 +6,7 @@ use super::{CLUSTER_FILE, ClusterDraft, machine, quoted_array};
 use seedfast_containers::compose::{
     ComposeFiles, ComposeRequest, ComposeService, examine, join_path, omissions,
 };
+use seedfast_languages::__private::projects::ProjectKind;
 use std::path::Path;
 
 /// The names of the file, in the order in which Compose prefers them.
@@ -85,7 +86,8 @@ fn http_request(service: &ComposeService, project: &Path) -> Option<(u16, String
         return checked
             .or(usual.filter(|port| is_web_server || *port == 80).map(|port| (port, "/".to_owned())));
     };
-    let sources = collect(&project.join(context), &[".py", ".js", ".ts", ".go", ".rs"]);
+    let endings: Vec<&str> = ProjectKind::all().flat_map(|kind| kind.endings).copied().collect();
+    let sources = collect(&project.join(context), &endings);
     let source =
         String::from_iter(sources.iter().filter(|file| !file.is_test()).map(|file| file.text.as_str()));
     // Services may share their sources, so the port has to fit too.

@@ -16,6 +16,7 @@ use crate::engine::tally::Tally;
 use crate::engine::worker::{CampaignWork, FailedSeed};
 use crate::explore::NumberedSchedules;
 use crate::explore::requests::tally::RequestGroup;
+use crate::run::extra_runs::watched_since;
 use crate::run::known::short_id;
 use crate::run::rerun::Mismatch;
 use crate::store::bundle::{FailureRate, FindingExtent};
@@ -477,7 +478,7 @@ impl Campaign {
         let lowest =
             (0..self.jobs.max(1)).filter_map(|worker| board.doing(worker)).min_by_key(|(item, _)| item.index);
         let (SeedItem { scenario, seed, index, .. }, since) = lowest?;
-        let after = since.max(resumed).elapsed();
+        let after = watched_since(since.max(resumed)).elapsed();
         // A plain replay, with a new boot, follows a diagnostic one that has timed out.
         let factor = if collector.is_confirming(index) { DIAGNOSIS_SLOWDOWN + 2 } else { 1 };
         is_overdue(after, self.watchdog.saturating_mul(factor)).then_some(Stuck { scenario, seed, after })

@@ -108,6 +108,11 @@ pub(crate) fn before<T>(deadline: Option<Instant>, run: impl FnOnce() -> T) -> O
     result
 }
 
+/// Moves the deadline of this thread.
+pub(super) fn postpone_deadline(time: std::time::Duration) {
+    DEADLINE.set(DEADLINE.get().map(|deadline| deadline + time));
+}
+
 /// Calls `run`, whose runs become [overdue](is_overdue) once they are cancelled.
 pub(crate) fn cancellable<T>(is_cancelled: Cancellation, run: impl FnOnce() -> T) -> T {
     CANCELLATION.set(Some(is_cancelled));

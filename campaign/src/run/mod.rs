@@ -4,6 +4,7 @@ mod descriptions;
 pub(crate) mod events;
 pub mod execute;
 pub mod executor;
+pub(crate) mod extra_runs;
 pub(crate) mod failure_kind;
 pub(crate) mod known;
 pub(crate) mod monitor;

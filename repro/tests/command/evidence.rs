@@ -23,7 +23,7 @@ fn a_first_failure_is_judged_by_its_role_and_its_last_lines() {
         ("server", &*format!("panic: out of range{STACK}"), 2, "crash"),
         ("server", &format!("panic: connection refused{STACK}"), 2, "exception"),
         ("server", "fatal error: no configuration", 2, "failed-exit"),
-        ("server", r"thread 'main' panicked at connection.rs:1:2:\nno entry", 101, "crash"),
+        ("server", r"thread 'main' panicked at connection.rs:1:2:\nEOF mark lost", 101, "crash"),
         ("server", &format!("{TRACE}OSError: odd"), 1, "exception"),
         ("server", &format!("{TRACE}KeyError: 1"), 0, "exception"),
         ("server", &format!(r"{TRACE}KeyError: 1\nDuring handling of the above exception"), 0, ""),

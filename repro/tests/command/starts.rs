@@ -192,7 +192,7 @@ fn a_failure_is_reported_only_if_a_cold_start_can_have_it() {
         project("starts-controls", "python3 p.py", &libraries, &[("first.py", ""), ("p.py", &program)])
     };
     let campaign = |scratch: Scratch| run(&scratch, "run c.toml --seeds 0..8 --jobs 1 --strict --no-shrink");
-    campaign(with("assert order.IS_LATE")).exits(0).prints("cold repetitions");
+    campaign(with("assert order.IS_LATE or os.urandom(1)[0] < 64")).exits(0).prints("cold repetitions");
     campaign(with("assert os.urandom(1)[0] < 99, 'unlucky'")).exits(1).prints("unlucky");
     let both = campaign(with("assert order.IS_LATE\nassert False, 'a real bug'")).exits(1);
     both.prints("a real bug");

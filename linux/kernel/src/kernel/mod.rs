@@ -59,10 +59,10 @@ pub use driven::{DrivenProgram, ProgramDriver};
 pub use files::{
     ExportedFile, ExportedKind, PowerDamage, SharedVolumes, USUAL_GROUPS, USUAL_USERS, WORKING_DIRECTORY,
 };
-pub use seedfast_languages::__private::ProgramStart;
 pub(crate) use network::NetworkInterface;
 pub use network::{NetworkUse, describe, node_address};
 pub use progress::ClusterProgress;
+pub use seedfast_languages::__private::ProgramStart;
 pub use seedfast_sim::__private::VIOLATION;
 pub use settings::{
     ClusterSettings, FileSettings, NetworkSettings, NodeLifecycle, NodeSetup, ProgramRole, ReadySign,

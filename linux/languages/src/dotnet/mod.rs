@@ -3,10 +3,13 @@
 use crate::Language;
 use crate::errors::stack::read_stack;
 use crate::errors::watch::{ErrorSeverity, ErrorSign};
-use crate::errors::{ErrorFormat, ErrorReport};
+use crate::errors::{ErrorFormat, ErrorReport, class_and_message};
 use crate::frames::{LibraryPaths, OwnedFrame, source_frame};
 use crate::runtimes::{CodeKind, RuntimeHooks};
 use crate::text::begins_with_any;
+use seedfast_sim::__private::ProgramError;
+
+const UNHANDLED: &str = "Unhandled exception.";
 
 pub(crate) const LANGUAGE: Language = Language {
     errors: ErrorFormat { read, sign, mistakes: "NullReferenceException", ..ErrorFormat::NONE },
@@ -19,7 +22,7 @@ pub(crate) const LANGUAGE: Language = Language {
 };
 
 fn sign(line: &str) -> Option<ErrorSign> {
-    line.starts_with("Unhandled exception.").then_some(ErrorSign::Message(ErrorSeverity::Exception))
+    line.starts_with(UNHANDLED).then_some(ErrorSign::Message(ErrorSeverity::Exception))
 }
 
 /// Reads `at Shop.Pay(Int32 order) in /src/Shop.cs:line 12`.
@@ -33,6 +36,11 @@ fn frame(line: &str) -> Option<OwnedFrame> {
 }
 
 fn read(lines: &[&str], at: usize) -> Option<ErrorReport> {
+    let report = read_stack(lines, at, frame, &[])?;
+    let error = ProgramError {
+        frames: report.error.frames,
+        ..class_and_message(report.summary.trim_start_matches(UNHANDLED))
+    };
     // The released kinds of these failures have no functions.
-    Some(ErrorReport { identity: Some(Vec::new()), ..read_stack(lines, at, frame, &[])? })
+    Some(ErrorReport { error, identity: Some(Vec::new()), ..report })
 }

@@ -5,7 +5,7 @@ use super::{ErrorReport, class_and_message};
 use crate::frames::OwnedFrame;
 use crate::text::is_indented;
 
-/// Maximum number of lines of a message, and of one that begins with a class. An assertion may print a whole diff.
+/// Maximum number of lines of a message, and of that of an assertion, which may print a whole diff.
 const MAX_MESSAGE_LINES: usize = 4;
 const MAX_DIFF_LINES: usize = 40;
 
@@ -19,11 +19,19 @@ fn is_filler(line: &str) -> bool {
 /// Returns the index of the first line of the message above the stack that begins in the line `at`.
 pub(crate) fn headline_above(lines: &[&str], at: usize) -> usize {
     let above = |count| (0..at).rev().filter(|index| !is_filler(lines[*index])).take(count);
-    let has_class = |index: &usize| exception_class(lines[*index].trim_start()).is_some();
-    let has_mark = |index: &usize| is_marked(&lines[*index].to_ascii_lowercase());
+    let class = |index: usize| class_and_message(lines[index]).class;
+    let has_class = |index: &usize| {
+        let is_qualified =
+            class(*index).rsplit_once('.').is_some_and(|(_, name)| name.starts_with(char::is_uppercase));
+        is_qualified
+            || exception_class(lines[*index].trim_start()).is_some()
+            || ["error", "panic"].contains(&lines[*index].split(':').next().unwrap_or_default())
+    };
+    // The later lines of a message may have any words, so those count last.
     above(MAX_MESSAGE_LINES)
-        .find(|index| has_class(index) || has_mark(index))
-        .or_else(|| above(MAX_DIFF_LINES).find(has_class))
+        .find(has_class)
+        .or_else(|| above(MAX_DIFF_LINES).find(has_class).filter(|index| class(*index).contains("Assertion")))
+        .or_else(|| above(MAX_MESSAGE_LINES).find(|index| is_marked(&lines[*index].to_ascii_lowercase())))
         .or_else(|| above(1).next())
         .unwrap_or(at)
 }

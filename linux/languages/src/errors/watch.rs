@@ -198,7 +198,7 @@ impl RuntimeErrors {
 /// Ignores a place in the line, whose file may be `connection.rs`.
 fn reports_io_error(line: &str) -> bool {
     match read_errors(&[line]).pop() {
-        Some(report) => is_io_error(&format!("{}: {}", report.error.class, report.error.message)),
+        Some(report) => is_io_error(&format!("{} {}", report.error.class, report.error.message)),
         None => is_io_error(line),
     }
 }

@@ -53,15 +53,17 @@ fn read(lines: &[&str], at: usize) -> Option<ErrorReport> {
     let mut error = class_and_message(before(lines[headline], " [recovered"));
     let mut end = at + 1;
     let mut is_relevant = true;
+    // All goroutines are parts of a deadlock or another fatal error.
+    let is_fatal = error.class != "panic";
     loop {
         match lines[end..] {
             [call, place, ..] if place.starts_with('\t') => {
                 error.frames.extend(frame(call, place).filter(|_| is_relevant).map(|(_, frame)| frame));
                 end += 2;
             }
-            // A fatal error also lists the goroutines that have not failed. The first may be the runtime's own.
+            // The first goroutine may be the runtime's own.
             ["", next, ..] | [next, ..] if next.starts_with("goroutine ") && next.ends_with("]:") => {
-                is_relevant = error.own_frame().is_none();
+                is_relevant = is_fatal || error.own_frame().is_none();
                 end += 1;
             }
             _ => break,

@@ -45,7 +45,7 @@ pub(super) fn frame(line: &str) -> Option<OwnedFrame> {
     let source = path_and_line(place);
     // .NET has the parameters in these parentheses.
     let has_place = source.is_some() || line.starts_with('\t');
-    if !has_place || function.contains(' ') || function.contains("$$Lambda") {
+    if !has_place || function.ends_with(' ') || function.contains("$$Lambda") {
         return None;
     }
     Some(source_frame(function.rsplit('/').next()?, source))

@@ -1,32 +1,39 @@
 //! Checks that a failure is not caused by a cached start (`docs/internals/starts.md`, "Failures").
 //!
 //! A cold start also shifts times and draws, so one cold run that passes proves nothing: a real race would often
-//! disappear too. A failure is the cache's if it follows the kind of start alone, whatever the draws and the delays.
+//! disappear too. A failure is the cache's if it stays frequent under other draws and delays, and no cold run has it.
 
 use crate::cluster::Cluster;
 use crate::job::messages::{JobQuery, JobRequest, JobResponse, RunControl};
 use crate::kernel::settings::StartMode;
+use crate::platform::ProgramMain;
+use seedfast_campaign::__private::extra_run;
 use seedfast_campaign::executor::is_overdue;
-use seedfast_sim::__private::{FailureIdentity, FailureRecord};
+use seedfast_sim::__private::{FailureClass, FailureIdentity, FailureRecord};
 use seedfast_sim::trace::{NoTrace, TraceSink};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::{Mutex, PoisonError};
 
-/// The number of pairs of a cold and a cached run. A failure that depends on the draws alone separates all of them with
-/// a probability of at most 4 to the power of minus this.
-const ROUNDS: u8 = 8;
+/// The number of cached controls that have to fail. As many cold ones as that took then all miss a real failure with a
+/// probability below 2 to the power of minus this.
+const NEEDED_FAILURES: u8 = 8;
+/// A failure counts as rare after this many cached controls without it, and as many more for each that had it.
+const MAX_PASSES: u8 = 4;
 /// Maximum length of a trace that a cold run can still replace.
 const MAX_HELD_BYTES: usize = 8 << 20;
 
 /// Whether each failure that has been decided is the cache's.
 pub(crate) type StartVerdicts = Mutex<BTreeMap<FailureIdentity, bool>>;
 
-/// Returns what stays the same with other draws. A control does not examine its stacks.
+/// Returns what stays the same with other draws.
 fn essence(failure: &FailureRecord) -> FailureIdentity {
     let words = failure.identity.error.split_inclusive(' ');
     let error = words.filter(|word| !word.contains(|letter: char| letter.is_ascii_digit())).collect();
-    FailureIdentity { error, frames: Vec::new(), ..failure.identity.clone() }
+    // A control does not examine where its threads wait.
+    let frames =
+        if failure.class == FailureClass::Hang { Vec::new() } else { failure.identity.frames.clone() };
+    FailureIdentity { error, frames, ..failure.identity.clone() }
 }
 
 /// Holds a trace back until its run is accepted, or until it is too long.
@@ -57,6 +64,9 @@ impl Cluster {
         request: &JobRequest,
         sink: &mut dyn TraceSink,
     ) -> Result<JobResponse, String> {
+        if !self.programs.iter().any(|program| matches!(program.main, ProgramMain::Executable(_))) {
+            return self.run_in_job(request, sink);
+        }
         let mut trace = HeldTrace { sink, pieces: Vec::new(), length: 0 };
         let result = self.run_in_job(request, if request.wants_trace { &mut trace } else { trace.sink });
         let needs_cold_starts = result.as_ref().is_ok_and(|response| {
@@ -87,28 +97,39 @@ impl Cluster {
         *verdicts().entry(failure.clone()).or_insert(verdict)
     }
 
-    /// Returns whether a failure is the cache's, or `None` if it depends on the schedule and no cold run has had it yet.
+    /// Returns whether a failure is the cache's, or `None` if a control has no result.
     fn compare_starts(&self, request: &JobRequest, failure: &FailureIdentity) -> Option<bool> {
-        for round in 0..ROUNDS {
-            let fails = |mode| {
-                let control = JobRequest {
-                    seed: request.seed.wrapping_add(round.into()),
-                    plan: request.plan.clone(),
-                    control: Some(RunControl::Starts(mode)),
-                    query: Some(JobQuery::Trace),
-                    ..JobRequest::default()
-                };
-                let response = self.run_in_job(&control, &mut NoTrace).ok().filter(|_| !is_overdue())?;
-                Some(response.failures.iter().any(|other| essence(other) == *failure))
+        let fails = |round: u8, mode| {
+            let control = JobRequest {
+                seed: request.seed.wrapping_add(round.into()),
+                plan: request.plan.clone(),
+                branch: request.branch.filter(|_| round == 0),
+                control: Some(RunControl::Starts(mode)),
+                query: Some(JobQuery::Trace),
+                ..JobRequest::default()
             };
-            if is_overdue() {
-                return None;
-            }
-            if fails(StartMode::Cold)? {
+            let response = extra_run(|| self.run_in_job(&control, &mut NoTrace))?.ok()?;
+            Some(response.failures.iter().any(|other| essence(other) == *failure))
+        };
+        if is_overdue() {
+            return None;
+        }
+        if fails(0, StartMode::Cold)? {
+            return Some(false);
+        }
+        let mut rounds = 0;
+        let mut failures = 0;
+        while failures < NEEDED_FAILURES {
+            // Cold runs would miss a rare failure whatever its cause.
+            if rounds - failures == MAX_PASSES * (failures + 1) {
                 return Some(false);
             }
-            if !fails(StartMode::Delayed(round))? {
-                return None;
+            failures += u8::from(fails(rounds, StartMode::Delayed(rounds))?);
+            rounds += 1;
+        }
+        for round in 1..=rounds {
+            if fails(round, StartMode::Cold)? {
+                return Some(false);
             }
         }
         Some(true)

@@ -8,7 +8,8 @@ use super::loops::ContinuedTrace;
 use crate::cluster::Cluster;
 use crate::cluster::plan::nanos;
 use crate::cluster::run::boot::BOOT_SEED;
-use crate::job::messages::{JobQuery, JobRequest, JobResponse};
+use crate::job::messages::{JobQuery, JobRequest, JobResponse, RunControl};
+use crate::kernel::settings::StartMode;
 use seedfast_campaign::duration::human;
 use seedfast_campaign::executor::is_overdue;
 use seedfast_harness::sampler::SECOND;
@@ -90,7 +91,16 @@ impl Cluster {
             query: Some(JobQuery::Trace),
             ..JobRequest::default()
         };
-        let length = match self.run_holding_loops(&request, &mut NoTrace) {
+        let mut calm = self.run_holding_loops(&request, &mut NoTrace);
+        // A cached start may be what has ended it early.
+        if calm
+            .as_ref()
+            .is_ok_and(|run| run.has_cached_start && !run.has_late_clients && !run.failures.is_empty())
+        {
+            let cold = JobRequest { control: Some(RunControl::Starts(StartMode::Cold)), ..request };
+            calm = self.run_holding_loops(&cold, &mut NoTrace);
+        }
+        let length = match calm {
             Ok(response) if response.has_late_clients => CalmLength::Endless,
             Ok(JobResponse { counts: [.., end], .. }) => {
                 CalmLength::Finite(end.saturating_sub(nanos(self.times.warm_up)))

@@ -115,7 +115,7 @@ pub enum StartMode {
     #[default]
     Drawn,
     Cold,
-    /// All, after a delay that grows with this number.
+    /// All, after a delay that this number selects.
     Delayed(u8),
 }
 

@@ -29,8 +29,8 @@ const COLD_ODDS: u64 = 32;
 const CLIENT_VARIANTS: [u8; 8] = [0, 0, 0, 0, 0, 0, 1, 2];
 /// Each start on a node in a run needs a template of its own. Those of later starts would only evict the others.
 const MOST_STARTS: u64 = 16;
-/// The delay of a start in the first round of controls, in nanoseconds. It doubles with each round.
-const SHORTEST_DELAY: u64 = 1_000_000;
+/// The least delay of a start in a control, in nanoseconds. A failure that survives it needs no exact moment.
+const SHORTEST_DELAY: u64 = 20_000_000;
 
 /// How often a node has started each command in this run, by the hash of its arguments.
 pub(super) type StartCounts = BTreeMap<u64, u64>;
@@ -146,7 +146,7 @@ impl Kernel {
         match self.cluster.starts {
             // The delays differ between nodes, as the lengths of cold starts do.
             StartMode::Delayed(round) if self.planner_of(executable).is_some() => {
-                (SHORTEST_DELAY << round) >> (hash_of(&(self.setup.node, round)) % 3)
+                SHORTEST_DELAY + hash_of(&(self.setup.node, round)) % (4 * SHORTEST_DELAY)
             }
             _ => 0,
         }
