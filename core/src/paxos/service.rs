@@ -24,8 +24,6 @@ use crate::time::{Duration, WallTime};
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
-/// Limit in bytes of the responses to queries in one burst. The remaining queries continue in the next burst.
-const ANSWERED: usize = 1 << 20;
 /// Limit in bytes of the responses to requests in the log in one burst. Queries above it are refused, and commands get
 /// no reply.
 const MAX_REPLY_BYTES: usize = 64 << 20;

@@ -1,12 +1,15 @@
 //! Serves the reads that wait, within the limit of one burst.
 
-use super::{ANSWERED, PendingRead, Service, Waiter};
+use super::{PendingRead, Service, Waiter};
 use crate::buffer::Buffer;
 use crate::client::Status;
 use crate::id::NodeId;
 use crate::machine::ChunkedMachine;
 use crate::outbox::Outbox;
 use crate::time::Duration;
+
+/// Limit in bytes of the responses to queries in one burst. The remaining queries continue in the next burst.
+const ANSWERED: usize = 1 << 20;
 
 impl<M: ChunkedMachine> Service<M> {
     /// Removes and returns the next read that may be served, if the heartbeat round `confirmed` shows that this node
