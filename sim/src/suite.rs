@@ -84,7 +84,7 @@ pub enum ErrorOrigin {
     Code,
     /// It is, or has as its cause, a failed system call on a socket.
     Network,
-    /// The test holds a response with a status 5xx.
+    /// An application within the test has answered with a status 5xx.
     ServerError,
     /// No code has caught it, so it would have ended a process without a runner.
     Uncaught,

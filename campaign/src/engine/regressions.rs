@@ -16,7 +16,7 @@ use crate::run::{events, execute};
 use crate::store::bundle::{Bundle, file_stem};
 use crate::store::other_failures::{RepeatedFailure, repeat_failure, write_bundle};
 use crate::store::regression::Regression;
-use seedfast_sim::__private::{RequestDeviation, SuiteTest};
+use seedfast_sim::__private::{RequestDeviation, SuiteTest, TEST_REPEATS};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{Outcome, Scenario, Violation};
 use serde::{Deserialize, Serialize};
@@ -270,7 +270,12 @@ impl Campaign {
         let known = KnownTally::of(scenario);
         let mut seen = Vec::new();
         let mut failed = None;
+        let lacks_repeats = stored.plan.workload.contains_key(TEST_REPEATS) && !again.checks_recovery();
+        let mut doubt = lacks_repeats.then(|| "its test no longer passes twice".to_owned());
         again.run(again.nearest(), &mut |run| {
+            if let Some(item) = &run.remainder {
+                doubt = Some(format!("its result is to review: {item}"));
+            }
             let kinds = FailureKind::all(&run.outcome);
             failed = known.first_new(&kinds).map(|kind| (kind.clone(), run));
             seen.extend(kinds.into_iter().map(|kind| kind.name));
@@ -284,7 +289,8 @@ impl Campaign {
             Some((kind, run)) => {
                 self.confirm(scenario, &run.trial, &kind, run.outcome, bundle).map(RegressionResult::Failed)
             }
-            None => Ok(RegressionResult::with_known(seen)),
+            None => Ok(doubt
+                .map_or_else(|| RegressionResult::with_known(seen), |why| RegressionResult::Stale { why })),
         }
     }
 

@@ -133,7 +133,7 @@ fn a_sample_leaves_out_a_benchmark_and_a_backoff_is_no_finding() {
         in_directory(&scratch, &line).json()["exploration"]["requests"].take()
     };
     let sample = explore("--out o");
-    assert_eq!(sample["verdicts"]["fails_when_slow"], 2, "{sample}");
+    assert_eq!(sample["verdicts"]["fails_when_slow"], 3, "{sample}");
     assert!(sample["left_out"]["test_shop.Timing.test_benchmark"].as_str().unwrap().contains("--test"));
     assert_eq!(explore("--out o --resume"), sample);
     assert_eq!(explore("--bound 0 --test Timing")["tests_passed"], 2);
@@ -205,7 +205,7 @@ class Shop(unittest.TestCase):
     def test_count(self): assert shop.count() == [1, 2]";
     scratch.put("test_shop.py", tests);
     let found = in_directory(&scratch, "explore c.toml -j 1 --rerun 0 --json").exits(1).json();
-    let kinds = ["tests (fault at a request): EVALSHA at count in shop.py, on key a"];
+    let kinds = ["tests (fault at a request): EVALSHA at count in shop.py"];
     assert_eq!(strings(&found["signatures"], "kind"), kinds);
     assert_eq!(found["signatures"][0]["seeds"], 2);
 }

@@ -165,7 +165,7 @@ fn under_run_a_test_that_measures_time_or_has_its_own_error_is_to_review() {
         self.assertTrue(result)";
     let Some(scratch) = project("suite-controls", tests) else { return };
     let ran = in_directory(&scratch, "run c.toml --seeds 0..40 -j1 --no-shrink --json").exits(0);
-    ran.prints("(no timeout): tests to counter").prints("test test_counter.Counter.test_value");
+    ran.prints("(timing): tests to counter").prints("test test_counter.Counter.test_value");
 }
 
 #[test]

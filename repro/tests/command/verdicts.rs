@@ -1,4 +1,4 @@
-//! The judge of suites: each row of its table, whatever the wording, and the passes that check too little.
+//! The judge of suites: its outcomes, whatever the wording, and the passes that check too little.
 
 use crate::cluster_file::in_directory;
 use crate::fakes::{Scratch, read_text};
@@ -131,6 +131,16 @@ fn drawn_faults_find_a_logged_retry_and_a_leak_and_accept_a_lease() {
 }
 
 #[test]
+fn giving_up_after_several_faults_is_to_review() {
+    let scratch = plain("verdicts-outage", UNITTEST);
+    let body = "assert any(app.attempt('SET a') or app.time.sleep(2) for _ in range(2))";
+    put_tests(&scratch, &[body]);
+    scratch.put("app.py", include_str!("verdicts/app.py").replace("None = 5", "None = 0.1"));
+    scratch.put("c.toml", read_text(scratch.file("c.toml")) + "[client.idle]\ncommand = 'true'");
+    in_directory(&scratch, "run c.toml --seeds 0..60 -j1 --rerun 0").exits(0).prints("(outage)");
+}
+
+#[test]
 fn a_known_failure_covers_one_key_unless_its_pattern_has_none() {
     let scratch = plain("verdicts-known", UNITTEST);
     let [views, balance] = ["views", "balance"].map(|key| format!("assert app.retry('INCR {key}') == 1"));
@@ -198,4 +208,8 @@ while True:
         strings(&found["review"], "kind"),
         ["tests (swallowed error): status 401 after a call from api to store"]
     );
+    put_tests(&scratch, &[&exits]);
+    in_directory(&scratch, "run c.toml --seeds 0..100 -j1 --no-shrink --keep-going")
+        .exits(1)
+        .prints("api-0 exited during the test");
 }

@@ -233,9 +233,20 @@ impl FixCheck<'_> {
         let warnings = ScenarioWarning::all_of(self.scenario.name(), &examined);
         let known = KnownTally::of(self.scenario);
         let items: Vec<_> = ReviewItem::all_of(self.scenario.name(), &examined, &known).collect();
+        // The evidence of a test quotes the kind of a failure that has become an item.
+        let remains = examined
+            .subjects()
+            .values()
+            .filter_map(|subject| subject.example())
+            .any(|(_, quoted)| quoted == kind.name);
         let (verdict, reason) = match evidence.verdict() {
-            (FixVerdict::Fixed, reason) if items.iter().any(|item| item.is_strict) => {
-                (FixVerdict::Undecided, reason + "; a strict test needs the items to review made known")
+            (FixVerdict::Fixed, _)
+                if items.iter().any(|item| item.is_strict || (remains && item.known.is_none())) =>
+            {
+                (
+                    FixVerdict::Undecided,
+                    "what faults do now is to review; make it known if it is intended".to_owned(),
+                )
             }
             (FixVerdict::Fixed, reason) if warnings.iter().any(|warning| warning.is_strict) => {
                 let remedy = "; a strict test needs it corrected, or named in `allow_warnings`";

@@ -12,10 +12,10 @@ use crate::options::commands::DEFAULT_DIRECTORY;
 use crate::report::requests::outcomes;
 use crate::report::review::ReviewItem;
 use crate::run::failure_kind::FailureKind;
-use crate::run::known::{KnownTally, review_items, short_id};
+use crate::run::known::{KnownTally, short_id};
 use crate::run::trial::Trial;
 use crate::store::other_failures::{OtherFailures, SavedFailure, save_failure};
-use seedfast_sim::__private::{BTreeSet, RequestDeviation, SuiteTest};
+use seedfast_sim::__private::{BTreeSet, NO_RECOVERY, RequestDeviation, SuiteTest};
 use seedfast_sim::evidence::Evidence;
 use serde_json::json;
 use std::ops::ControlFlow;
@@ -42,7 +42,7 @@ impl RequestEvidence {
         self.tally.verdicts.values().sum()
     }
 
-    fn verdict(&self, again: &RepeatedExploration) -> (FixVerdict, String) {
+    fn verdict(&self, again: &RepeatedExploration, needs_repeats: bool) -> (FixVerdict, String) {
         let census = &again.census;
         let all = count(again.schedules, "schedule");
         if self.same.is_some() {
@@ -60,6 +60,11 @@ impl RequestEvidence {
             (FixVerdict::Undecided, format!("the test {test} no longer exists; explore the suite again"))
         } else if census.tests_with_requests < census.tests || again.schedules == 0 {
             (FixVerdict::Undecided, "an affected test is skipped now, or sends no request".to_owned())
+        } else if needs_repeats && !again.checks_recovery() {
+            (
+                FixVerdict::Undecided,
+                "an affected test no longer passes twice, so its recovery is not checked".to_owned(),
+            )
         } else if self.schedules() < again.schedules {
             (
                 FixVerdict::Undecided,
@@ -100,10 +105,12 @@ impl FixCheck<'_> {
                         scenario.name()
                     ))
                 })?;
-        let evidence = self.run_schedules(&again, former, kind, console)?;
+        let evidence = self.run_schedules(&again, kind, console)?;
         let known = KnownTally::of(scenario);
         let items = ReviewItem::all_of(scenario.name(), &evidence.nearest, &known);
-        let (verdict, reason) = evidence.verdict(&again);
+        let identity = bundle.verdict.as_ref().and_then(|verdict| verdict.failure.as_ref());
+        let (verdict, reason) =
+            evidence.verdict(&again, identity.is_some_and(|identity| identity.rule == NO_RECOVERY));
         let (code, verdict) = verdict.code_and_word();
 
         let directory = options.out.as_deref().unwrap_or(Path::new(DEFAULT_DIRECTORY));
@@ -145,7 +152,6 @@ impl FixCheck<'_> {
     fn run_schedules(
         &self,
         again: &RepeatedExploration,
-        former: &RequestDeviation,
         kind: &FailureKind,
         console: &mut Console<'_>,
     ) -> Result<RequestEvidence, UserError> {
@@ -155,15 +161,10 @@ impl FixCheck<'_> {
             RequestEvidence { others: OtherFailures::new(self.scenario), ..Default::default() };
         let earlier =
             self.bundle.finding.as_ref().map(|finding| &finding.other_kinds[..]).unwrap_or_default();
-        let known = KnownTally::of(self.scenario);
-        let ended = again.run(again.schedules, &mut |JudgedSchedule { trial, outcome, tally, symptom }| {
+        let ended = again.run(again.schedules, &mut |JudgedSchedule { trial, outcome, tally, remainder }| {
             evidence.tally.merge(&tally);
             if evidence.schedules() <= again.nearest() {
-                // If the test still fails as it did, only the proof that this is a bug has gone.
-                let may_remain = symptom.is_none_or(|symptom| symptom == former.label.symptom)
-                    || former.label.predates_keys();
-                evidence.is_undecided |= may_remain
-                    && review_items(&outcome.evidence).any(|(kind, _)| known.reason(&kind).is_none());
+                evidence.is_undecided |= remainder.is_some();
                 evidence.nearest.merge(&outcome.evidence);
             }
             if kind.is_in(&outcome) {

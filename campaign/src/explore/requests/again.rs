@@ -11,9 +11,10 @@ use crate::base::user_error::UserError;
 use crate::explore::NumberedSchedules;
 use crate::explore::options::ExplorationBounds;
 use crate::run::execute::execute;
+use crate::run::known::{KnownTally, review_items};
 use crate::run::pool::RunPool;
 use crate::run::trial::Trial;
-use seedfast_sim::__private::{RequestDeviation, RequestFault, SuiteTest, TestEnding};
+use seedfast_sim::__private::{RequestDeviation, RequestFault, SuiteTest, TEST_REPEATS, TestEnding};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{NoTrace, Outcome, Scenario, World};
 use std::ops::ControlFlow;
@@ -28,8 +29,8 @@ pub(crate) struct JudgedSchedule {
     pub(crate) trial: Trial,
     pub(crate) outcome: Outcome,
     pub(crate) tally: RequestTally,
-    /// How its test has ended, as in the label of a finding; `None` if that has no verdict.
-    pub(crate) symptom: Option<String>,
+    /// A new item to review that may be the finding, of which only the proof has gone.
+    pub(crate) remainder: Option<String>,
 }
 
 /// The schedules that could show a finding again. Those with its fault at its shape come first.
@@ -103,6 +104,11 @@ impl RepeatedExploration {
         if self.alike > 0 { self.alike } else { self.of_fault }
     }
 
+    /// Whether all tests still pass twice, so that their recovery is checked.
+    pub(crate) fn checks_recovery(&self) -> bool {
+        self.space.baselines.iter().all(|baseline| baseline.plan.workload.contains_key(TEST_REPEATS))
+    }
+
     /// Whether a failure of another kind may be the finding, after its request or its function was changed.
     pub(crate) fn may_have_moved_to(&self, trial: &Trial) -> bool {
         let (Some(former), Some(new)) = (&self.space.former, RequestDeviation::of_plan(&trial.plan)) else {
@@ -133,7 +139,14 @@ impl RepeatedExploration {
             });
             let symptom = decided.min_by_key(|test| !test.ending.is_failure()).map(symptom);
             let tally = space.judge(world, *number, &mut trial, &mut outcome, &|| {})?;
-            Ok(JudgedSchedule { trial, outcome, tally, symptom })
+            let may_remain = space.former.as_ref().is_some_and(|former| {
+                former.label.predates_keys() || symptom.is_none_or(|symptom| symptom == former.label.symptom)
+            });
+            let known = KnownTally::of(space.scenario);
+            let new =
+                review_items(&outcome.evidence).find(|(kind, _)| may_remain && known.reason(kind).is_none());
+            let remainder = new.map(|(_, item)| item.doubt.what.clone());
+            Ok(JudgedSchedule { trial, outcome, tally, remainder })
         };
         let jobs = self.survey.jobs.min(last as usize).max(1);
         let pool = RunPool::on(

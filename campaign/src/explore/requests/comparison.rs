@@ -13,7 +13,7 @@ use crate::wire::shape::DataAccess;
 use seedfast_sim::__private::RequestFault::{
     self, CallerKilled, HeldReply, LostReply, LostRequest, ServerKilled,
 };
-use seedfast_sim::__private::{ErrorOrigin, RepeatMode, TEST_REPEATS, TestEnding};
+use seedfast_sim::__private::{ErrorOrigin, RepeatMode, TEST_REPEATS, TestEnding, TestExecution};
 use seedfast_sim::explanation::SourceFrame;
 use seedfast_sim::{Nanos, NoTrace, Outcome, World};
 use std::ops::Range;
@@ -33,6 +33,16 @@ impl ControlRunner<'_> {
     pub(super) fn execute(&mut self, trial: &Trial) -> Result<Outcome, UserError> {
         (self.before_run)();
         execute(self.world, self.space.scenario, trial.seed, &trial.plan, &mut NoTrace)
+    }
+
+    /// Whether the test of a baseline passes all of its repeats without a fault.
+    pub(super) fn is_repeatable(&mut self, baseline: usize) -> Result<bool, UserError> {
+        let space = self.space;
+        space.repeatable.get(baseline, || {
+            let mut plan = space.baselines[baseline].plan.clone();
+            plan.workload.insert(TEST_REPEATS.to_owned(), RepeatMode::Always as u64);
+            Ok(self.execute(&Trial { seed: space.seed, plan })?.activity.has_passed_again())
+        })
     }
 
     pub(super) fn symptoms(&mut self, schedule: RequestSchedule) -> Result<Arc<RunSymptoms>, UserError> {
@@ -112,9 +122,12 @@ impl<'a> RunComparison<'a> {
     fn fails_in_call(&self) -> Option<bool> {
         let failed = self.run.test.exception.frames.iter().rfind(|frame| frame.is_own)?;
         let stack = self.stack();
-        let sent = stack.iter().rfind(|frame| frame.is_own && frame.function == failed.function)?;
-        // Leaving a block adds a second frame of its function to an error.
-        Some(self.run.test.exception.frames.iter().any(|frame| frame.place == sent.place))
+        let file = |frame: &SourceFrame| frame.place.split(':').next().map(str::to_owned);
+        let sent =
+            stack.iter().rfind(|frame| frame.function == failed.function && file(frame) == file(failed))?;
+        // Leaving a block may raise the error again, or another that has it as its cause.
+        let chain = [&self.run.test.exception].into_iter().chain(&self.run.test.exception.causes);
+        Some(chain.flat_map(|error| &error.frames).any(|frame| frame.place == sent.place))
     }
 
     /// Whether the error has come out of the call that met the fault, or a service has answered with a server error.
@@ -137,9 +150,16 @@ impl<'a> RunComparison<'a> {
                     .zip(self.stack().first())
                     .is_some_and(|(raised, sent)| raised.function == sent.function);
         };
-        if self.request().place.caller != test.node || !frames.iter().any(|frame| frame.is_own) {
-            return true;
+        if self.request().place.caller != test.node {
+            // The only error that another program can pass on without a status is a dropped connection.
+            return self.run.answer.is_some();
         }
+        !frames.iter().any(|frame| frame.is_own)
+            || (self.fails_in_call() != Some(false) && self.is_of_driver(frames))
+    }
+
+    /// Whether these frames of an error are in the library that has sent the request, as far as its stack shows.
+    fn is_of_driver(&self, frames: &[SourceFrame]) -> bool {
         // An error of another library, such as a parser that was given `None`, follows the return of the call.
         let stack = self.stack();
         let drivers: Vec<_> = stack.iter().take_while(|frame| !frame.is_own).map(package).collect();
@@ -150,7 +170,14 @@ impl<'a> RunComparison<'a> {
     }
 
     pub(super) fn ignores_status(&self) -> bool {
-        self.run.answer.is_some_and(|answer| answer.is_error && !answer.is_last)
+        match self.run.answer {
+            Some(answer) => answer.is_error && !answer.is_last,
+            None => {
+                self.run.test.origin == ErrorOrigin::ServerError
+                    && self.schedule.fault == LostRequest
+                    && !self.run.is_retried
+            }
+        }
     }
 
     /// Whether the twin passes or fails elsewhere.
@@ -187,7 +214,7 @@ impl<'a> RunComparison<'a> {
         let is_right = match self.fails_in_call() {
             Some(true) | None if is_of_network => true,
             Some(true) => self.schedule.fault == LostRequest && self.is_reported(),
-            _ => has_status && (self.schedule.fault == LostRequest || self.ignores_status()),
+            _ => self.ignores_status() || (has_status && self.schedule.fault == LostRequest),
         };
         Ok(!is_right)
     }
@@ -218,48 +245,51 @@ impl<'a> RunComparison<'a> {
 
     /// Whether the test fails on what survived, although it passes as often and as late without the fault.
     pub(super) fn fails_again(&mut self) -> Result<bool, UserError> {
-        if self.run.relapse.is_none() {
-            return Ok(false);
-        }
-        let space = self.runner.space;
-        let mut plan = self.baseline().plan.clone();
-        plan.workload.insert(TEST_REPEATS.to_owned(), RepeatMode::Always as u64);
-        space.repeatable.get(self.schedule.baseline, || {
-            Ok(self.runner.execute(&Trial { seed: space.seed, plan })?.activity.has_passed_again())
-        })
+        Ok(self.run.relapse.is_some() && self.runner.is_repeatable(self.schedule.baseline)?)
     }
 
     /// Whether the repeat may fail for what the test, and not the project, has left behind.
     pub(super) fn may_be_leftover(&mut self) -> Result<bool, UserError> {
         let run = self.run.clone();
         let Some((repeat, is_answered)) = &run.relapse else { return Ok(false) };
-        if repeat.has_failed_fixture || repeat.last.ending == TestEnding::Busy || self.is_sent_by_test() {
-            return Ok(true);
+        match self.schedule.fault {
+            _ if repeat.has_failed_fixture
+                || repeat.last.ending == TestEnding::Busy
+                || self.is_sent_by_test() =>
+            {
+                Ok(true)
+            }
+            _ if !is_answered => self.may_hold_resource(&repeat.last),
+            // A killed program may have had the data of the fixtures only in its memory.
+            ServerKilled => Ok(true),
+            CallerKilled if repeat.last.ending != TestEnding::Hung => Ok(true),
+            // The test may not have checked the status of its cleanup.
+            _ if run.test.ending == TestEnding::Passed => {
+                Ok(run.answer.is_some_and(|answer| answer.is_error))
+            }
+            _ => self.may_skip_cleanup(),
         }
-        if !is_answered {
-            // No data is involved. But a test may keep a connection, a port or a mock, wherever it is interrupted.
-            let own = self.request().place;
-            let frames = library_error(&repeat.last).filter(|_| own.caller == run.test.node);
-            let Some(frames) = frames else { return Ok(false) };
-            let is_of_project =
-                |frames: &[SourceFrame]| frames.iter().any(|frame| frame.is_own && !is_test_frame(frame));
-            let last = self
-                .baseline()
-                .requests
-                .iter()
-                .rposition(|other| (other.place.caller, other.place.stream) == (own.caller, own.stream));
-            return Ok(!(is_of_project(frames) && is_of_project(&self.stack_at(self.schedule.request, 0)))
-                && self.control(last.unwrap_or_default(), LostRequest)?.relapse.is_some());
+    }
+
+    /// A test may keep a connection, a port or a mock. A library then refuses its repeat, wherever it was interrupted.
+    fn may_hold_resource(&mut self, repeat: &TestExecution) -> Result<bool, UserError> {
+        let own = self.request().place;
+        let Some(frames) = library_error(repeat).filter(|_| own.caller == repeat.node) else {
+            return Ok(false);
+        };
+        let is_of_project =
+            |frames: &[SourceFrame]| frames.iter().any(|frame| frame.is_own && !is_test_frame(frame));
+        if is_of_project(frames) && is_of_project(&self.stack_at(self.schedule.request, 0)) {
+            return Ok(false);
         }
-        // A killed program may have had the data of the fixtures only in its memory.
-        if matches!(self.schedule.fault, ServerKilled | CallerKilled) {
-            return Ok(true);
-        }
-        if run.test.ending == TestEnding::Passed {
-            return Ok(run.answer.is_some_and(|answer| answer.is_error));
-        }
-        // A failure skips the rest of a test, which may be its cleanup. It then also fails again if the call that met
-        // the fault has none of its effects, or all of them.
+        let mut places = self.baseline().requests.iter().map(|other| other.place);
+        let last = places.rposition(|other| (other.caller, other.stream) == (own.caller, own.stream));
+        Ok(self.control(last.unwrap_or_default(), LostRequest)?.relapse.is_some())
+    }
+
+    /// A failure skips the rest of a test, which may be its cleanup. It then also fails again if the call that met the
+    /// fault has none of its effects, or all of them.
+    fn may_skip_cleanup(&mut self) -> Result<bool, UserError> {
         let requests = &self.baseline().requests;
         let writes = |some: &[SeenRequest]| some.iter().any(|one| one.shape.access >= DataAccess::Write);
         let first = self.end_of_call((0..self.schedule.request).rev())?;

@@ -12,10 +12,11 @@ use super::{RequestSchedule, RequestSpace, RunCache};
 use crate::base::user_error::UserError;
 use crate::explore::options::ExplorationBounds;
 use crate::run::executor;
+use crate::run::failure_kind::FailureKind;
 use crate::run::pool::{PooledRun, RunPool, run_one};
 use crate::run::trial::Trial;
 use seedfast_sim::__private::{
-    ErrorOrigin, NO_RECOVERY, RequestFault, RunActivity, SuiteTest, TEST_REPEATS, TestEnding, TestExecution,
+    NO_RECOVERY, RequestFault, RunActivity, SERVER_EXIT, SuiteTest, TEST_REPEATS, TestEnding, TestExecution,
 };
 use seedfast_sim::draw::Branch;
 use seedfast_sim::evidence::Doubt;
@@ -100,13 +101,22 @@ pub(crate) fn apply_controls(
     before_run: &dyn Fn(),
 ) {
     for selected in SuiteTest::selected_by(&trial.plan) {
-        for is_relapse in [false, true] {
+        let mut tests = outcome.activity.tests.iter().filter(|one| {
+            one.test == selected || (selected.name.is_empty() && one.test.suite == selected.suite)
+        });
+        if let Some(stopped) = tests.find(|one| matches!(one.ending, TestEnding::Busy | TestEnding::TimedOut))
+            && let RequestVerdict::Review(reason) = judge::UNDECIDED
+        {
+            let sentence = format!("{}: {}", test_name(&stopped.test), stopped.error);
+            reason.raise(&selected.suite, String::new(), &sentence, outcome);
+        }
+        for rule in [SERVER_EXIT, NO_RECOVERY, ""] {
             let failures = std::mem::take(&mut outcome.failures).into_iter();
             let (own, others): (Vec<_>, Vec<_>) = failures.partition(|failure| {
                 let identity = &failure.identity;
                 identity.invariant == selected.suite
-                    && !identity.test.is_empty()
-                    && (identity.rule == NO_RECOVERY) == is_relapse
+                    && identity.rule == rule
+                    && (rule == SERVER_EXIT || !identity.test.is_empty())
             });
             outcome.failures = others;
             // In a suite that runs as a whole, later failures may follow from the first.
@@ -114,17 +124,20 @@ pub(crate) fn apply_controls(
             let test = SuiteTest { name: failure.identity.test.clone(), ..selected.clone() };
             let run = (trial.clone(), branch);
             let controls = || {
-                let failed = outcome.activity.tests.iter().find(|one| one.test == test)?;
-                if matches!(failed.ending, TestEnding::Hung | TestEnding::Crashed) {
+                let failed = outcome.activity.tests.iter().find(|one| one.test == test);
+                if failed
+                    .is_some_and(|failed| matches!(failed.ending, TestEnding::Hung | TestEnding::Crashed))
+                {
                     return None;
                 }
                 // A control that cannot be run excuses nothing.
                 before_run();
                 let space = explored(world, scenario, &selected).ok()?;
                 let mut runner = ControlRunner { space: &space, world, before_run };
-                match is_relapse {
-                    true => runner.judge_relapse(&outcome.activity),
-                    false => runner.judge_failure(run, failed, &outcome.activity),
+                match rule {
+                    SERVER_EXIT => runner.judge_exit(trial),
+                    NO_RECOVERY => runner.judge_relapse(&outcome.activity),
+                    _ => runner.judge_failure(run, failed?),
                 }
                 .ok()?
             };
@@ -134,7 +147,11 @@ pub(crate) fn apply_controls(
             match executor::before(deadline, controls) {
                 Some(Some((RequestVerdict::Review(reason), place))) => {
                     reason.raise(&test.suite, place, sentence, outcome);
-                    outcome.evidence.of(&subject).count("failures set aside", 1);
+                    outcome
+                        .evidence
+                        .of(&subject)
+                        .count("failures set aside", 1)
+                        .quote(&FailureKind::of_identity(&failure.identity).name);
                 }
                 Some(Some(_)) => _ = outcome.evidence.of(&suite).count("expected errors", 1),
                 Some(None) => {
@@ -196,35 +213,56 @@ impl<'a> ControlRunner<'a> {
         Ok((verdict, comparison.subject(verdict)))
     }
 
+    fn judge_exit(&mut self, trial: &Trial) -> Result<Option<DrawnVerdict>, UserError> {
+        for schedule in self.schedules() {
+            if self.symptoms(schedule)?.has_exit {
+                return Ok(None);
+            }
+        }
+        // Other faults, such as a signal or a failed disk, are a reason to exit.
+        let mut faults = trial.plan.schedule.faults.iter().map(|timed| &timed.fault);
+        let is_unasked =
+            faults.all(|fault| *fault == Fault::Heal || disturbs_requests(fault) || slows_threads(fault));
+        let verdict = if is_unasked && self.space.baselines[0].exits.is_empty() {
+            judge::OUTAGE
+        } else {
+            judge::REPORTED
+        };
+        Ok(Some((verdict, SERVER_EXIT.to_owned())))
+    }
+
     fn judge_relapse(&mut self, activity: &RunActivity) -> Result<Option<DrawnVerdict>, UserError> {
-        let is_decidable = activity.repeats.iter().any(|repeat| !repeat.has_failed_fixture);
-        let mut item = (judge::LEFTOVER, String::new());
+        let repeat = activity
+            .repeats
+            .iter()
+            .find(|repeat| repeat.last.ending.is_failure() && !repeat.has_failed_fixture);
+        let is_decidable = repeat.is_some() && self.is_repeatable(0)?;
+        // A pool may survive one leak, and not several.
+        let is_stuck =
+            repeat.is_some_and(|repeat| matches!(repeat.last.ending, TestEnding::Hung | TestEnding::Crashed));
+        let mut item = (!is_decidable || !is_stuck).then_some((judge::LEFTOVER, String::new()));
         for schedule in self.schedules().filter(|_| is_decidable) {
             let run = self.symptoms(schedule)?;
             match run.relapse.is_some().then(|| self.verdict(schedule, run)).transpose()? {
                 Some((judge::UNRECOVERED, _)) => return Ok(None),
-                Some(found @ (judge::LEFTOVER, _)) => item = found,
+                Some(found @ (judge::LEFTOVER, _)) => item = Some(found),
                 _ => {}
             }
         }
-        Ok(Some(item))
+        Ok(item)
     }
 
     fn judge_failure(
         &mut self,
         mut drawn: PooledRun,
         failed: &TestExecution,
-        activity: &RunActivity,
     ) -> Result<Option<DrawnVerdict>, UserError> {
         let is_of_library = library_error(failed).is_some();
-        let mut follows_kill = is_of_library || failed.origin == ErrorOrigin::Network;
+        let mut follows_kill = is_of_library;
         let mut follows_delay = false;
-        let mut found = (failed.origin == ErrorOrigin::Network).then_some((judge::REPORTED, String::new()));
+        let mut found = None;
         for schedule in self.schedules() {
             let run = self.symptoms(schedule)?;
-            if run.has_exit && !activity.exits.is_empty() {
-                return Ok(None);
-            }
             // The error by which a driver reports one broken connection means the same at any other request.
             let is_of_driver = is_of_library && run.answer.is_none() && have_same_classes(&run.test, failed);
             let is_alike = are_alike(&run.test, failed);
@@ -235,11 +273,11 @@ impl<'a> ControlRunner<'a> {
             follows_kill |= matches!(schedule.fault, RequestFault::ServerKilled | RequestFault::CallerKilled);
             match self.verdict(schedule, run)? {
                 (judge::WRONG_RESULT, _) if is_alike => return Ok(None),
-                (judge::REPORTED | judge::LEFTOVER, _) if is_of_driver && activity.exits.is_empty() => {
+                (judge::REPORTED | judge::LEFTOVER, _) if is_of_driver => {
                     return Ok(Some((judge::REPORTED, String::new())));
                 }
-                // The repeat of the drawn run has a verdict of its own.
-                (judge::LEFTOVER | judge::UNRECOVERED | RequestVerdict::Handled(_), _) => {
+                // The repeat and the exits of the drawn run have verdicts of their own.
+                (judge::LEFTOVER | judge::UNRECOVERED | judge::EXITED | RequestVerdict::Handled(_), _) => {
                     found.get_or_insert((judge::REPORTED, String::new()));
                 }
                 item @ (RequestVerdict::Review(_), _)
@@ -276,20 +314,17 @@ impl<'a> ControlRunner<'a> {
         let baseline = &space.baselines[0];
         for schedule in self.schedules().filter(|schedule| schedule.fault == RequestFault::LostRequest) {
             let request = &baseline.requests[schedule.request];
-            let run = space.symptoms.get(
-                RequestSchedule { fault: RequestFault::HeldRequest(Nanos::MAX), ..schedule },
-                || {
-                    let mut trial = space
-                        .trial_of(RequestSchedule { fault: RequestFault::HeldRequest(OUTAGE), ..schedule });
-                    let fault = Fault::Isolate {
-                        target: Target::Node(request.place.server),
-                        clients_too: true,
-                        lasts: OUTAGE,
-                    };
-                    trial.plan.schedule.faults.push(Timed { at: request.at, fault });
-                    Ok(Arc::new(RunSymptoms::of(baseline, schedule.request, &self.execute(&trial)?)))
-                },
-            )?;
+            let run = space.outages.get(schedule, || {
+                let mut trial =
+                    space.trial_of(RequestSchedule { fault: RequestFault::HeldRequest(OUTAGE), ..schedule });
+                let fault = Fault::Isolate {
+                    target: Target::Node(request.place.server),
+                    clients_too: true,
+                    lasts: OUTAGE,
+                };
+                trial.plan.schedule.faults.push(Timed { at: request.at, fault });
+                Ok(Arc::new(RunSymptoms::of(baseline, schedule.request, &self.execute(&trial)?)))
+            })?;
             if are_alike(&run.test, failed) && run.test.time.end < request.at + OUTAGE {
                 return Ok(true);
             }

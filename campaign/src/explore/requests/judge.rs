@@ -43,7 +43,7 @@ pub(super) const REPEATED: RequestVerdict = RequestVerdict::Handled("repeated");
 pub(super) const REPORTED: RequestVerdict = RequestVerdict::Handled("reported");
 
 const MISSED: RequestVerdict = review("missed", "missed", "check why the run ends before this fault");
-const UNDECIDED: RequestVerdict = review(
+pub(super) const UNDECIDED: RequestVerdict = review(
     "no verdict",
     "undecided",
     "the test skips itself, times out or polls too often to wait for a lease",
@@ -119,11 +119,14 @@ const TABLE: [(RowCondition, RequestVerdict); 20] = [
     (|it| Ok(it.has_wrong_result()? && !it.is_sent_by_test() && !it.fails_when_slow()?), WRONG_RESULT),
     (|it| Ok(it.fails_again()? && !it.may_be_leftover()?), UNRECOVERED),
     // A test that has waited so long may fail for the time alone.
-    (|it| Ok(it.run.has_waited && it.is_client_of_test()), TOLERATED),
-    (|it| Ok(it.run.has_waited), WAITED),
+    (|it| Ok(it.run.has_waited && !it.is_client_of_test()), WAITED),
+    (|it| Ok(it.run.has_waited && it.run.test.ending != Passed), TIMING),
     (|it| Ok(matches!(it.run.test.ending, Skipped | TimedOut | Busy)), UNDECIDED),
     // The test has passed, or has received the error.
-    (|it| Ok((it.run.test.ending == Passed || it.is_reported()) && it.fails_again()?), LEFTOVER),
+    (
+        |it| Ok((it.run.test.ending == Passed || it.is_reported() || it.run.is_opaque()) && it.fails_again()?),
+        LEFTOVER,
+    ),
     (|it| Ok(it.run.test.ending == Passed && it.repeats_own_write()), REPEATED),
     (|it| Ok(it.run.test.ending == Passed), TOLERATED),
     (|it| Ok(it.ignores_status() && it.differs_from_twin()?), IGNORED),

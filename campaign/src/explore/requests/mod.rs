@@ -78,6 +78,8 @@ pub(crate) struct RequestSpace {
     /// The fault of the finding for which the tests are explored again.
     former: Option<RequestDeviation>,
     symptoms: RunCache<RequestSchedule, Arc<RunSymptoms>>,
+    /// The runs in which the server is unreachable from a request on.
+    outages: RunCache<RequestSchedule, Arc<RunSymptoms>>,
     /// The stacks that send requests, by baseline and place.
     stacks: RunCache<(usize, RequestPlace), Vec<SourceFrame>>,
     /// Whether the test of a baseline passes all of its repeats.

@@ -268,6 +268,7 @@ impl RequestSurvey {
             schedules,
             former: None,
             symptoms: RunCache::new(),
+            outages: RunCache::new(),
             stacks: RunCache::new(),
             repeatable: RunCache::new(),
         };

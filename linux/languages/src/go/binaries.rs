@@ -62,9 +62,18 @@ impl ProgramRunner for GoBinary {
 
     fn failure(&self, lines: &[&str]) -> Option<RunnerVerdict> {
         let error = testify_error(lines).or_else(|| first_failure(lines))?;
-        let has_panicked = lines.iter().any(|line| line.starts_with("panic: "));
-        let ending = if has_panicked { TestEnding::Raised } else { TestEnding::Failed };
-        Some(RunnerVerdict { ending, error, line: last_place(lines, "_test.go"), ..RunnerVerdict::default() })
+        let panic = lines.iter().position(|line| line.starts_with("panic: "));
+        // Testify marks its failures. Without it, they look like the lines of `t.Log`.
+        let marked = lines.iter().position(|line| line.trim_start().starts_with("Error Trace:"));
+        // A test that continues after a failure may pass `nil` to correct code.
+        let first_panic =
+            panic.filter(|_| marked.is_none()).and_then(|at| crate::errors::last_error(&lines[at..]));
+        let ending = match first_panic.as_ref().and_then(|panic| panic.own_frame()) {
+            Some(frame) if !frame.place.contains("_test.go") => TestEnding::Crashed,
+            _ => TestEnding::Failed,
+        };
+        let line = last_place(marked.map_or(lines, |at| &lines[..=at]), "_test.go");
+        Some(RunnerVerdict { ending, error, line, ..RunnerVerdict::default() })
     }
 }
 

@@ -47,10 +47,12 @@ impl ProgramRunner for RustBinary {
 
     fn failure(&self, lines: &[&str]) -> Option<RunnerVerdict> {
         let error = first_failure(lines)?;
+        let panic =
+            lines.iter().rposition(|line| line.starts_with("thread ") && line.contains(" panicked at "));
         Some(RunnerVerdict {
             ending: TestEnding::Failed,
             error,
-            line: last_place(lines, ".rs"),
+            line: last_place(panic.map_or(lines, |at| &lines[..=at]), ".rs"),
             ..RunnerVerdict::default()
         })
     }

@@ -437,8 +437,9 @@ impl SuiteDriver {
         // A runner may stop at a failure, which then has to be judged. Without one, it has died.
         let missing = state.selection.reported_tests.saturating_sub(tests.len());
         let mut failed = tests.iter().map(|test| &test.execution).filter(|test| test.ending.is_failure());
-        let has_died =
-            missing > 0 && failed.all(|failed| state.selection.left_out.contains(&failed.test.name));
+        let is_killed = state.status.is_some_and(|status| (129..=192).contains(&status));
+        let has_died = missing > 0
+            && (is_killed || failed.all(|failed| state.selection.left_out.contains(&failed.test.name)));
         match tests[..] {
             [] if state.test.reports.is_empty() => Err(format!("{path} was not written")),
             [] if name.is_empty() => Err(format!("{path} has no test")),

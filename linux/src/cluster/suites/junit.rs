@@ -152,7 +152,6 @@ fn case(test: roxmltree::Node<'_, '_>) -> ReportedCase {
     } else if let Some((result, ending)) = result {
         let message = message(result, test.attribute("name").unwrap_or_default());
         let class = result.attribute("type").unwrap_or_default();
-        verdict.ending = if ending != Skipped && is_timeout(class, message) { TimedOut } else { ending };
         verdict.error =
             joined([Some(class).filter(|class| !message.starts_with(class)), Some(message)], ": ");
         let stack: Vec<_> = result.text().unwrap_or_default().lines().collect();
@@ -162,6 +161,8 @@ fn case(test: roxmltree::Node<'_, '_>) -> ReportedCase {
             Some(frame) => frame.place.clone(),
             None => joined([test.attribute("file"), test.attribute("line")], ":"),
         };
+        let is_of_runner = ending != Skipped && (class.contains('.') || exception.own_frame().is_none());
+        verdict.ending = if is_of_runner && is_timeout(class, message) { TimedOut } else { ending };
         verdict.exception = Some(exception);
     }
     let texts = test.descendants().filter(roxmltree::Node::is_text).filter_map(|text| text.text());

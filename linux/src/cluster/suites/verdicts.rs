@@ -6,7 +6,7 @@ use super::driver::SuiteDriver;
 use crate::kernel::ClusterProgress;
 use seedfast_languages::__private::PrintedError;
 use seedfast_sim::__private::{
-    ErrorOrigin, FailureClass, FailureRecord, NO_RECOVERY, RunActivity, TestEnding, TestExecution,
+    ErrorOrigin, FailureClass, FailureRecord, NO_RECOVERY, SERVER_EXIT, TestEnding, TestExecution,
 };
 use seedfast_sim::evidence::{Doubt, Evidence};
 
@@ -41,11 +41,6 @@ pub(super) fn last_lines(execution: &TestExecution) -> Vec<String> {
     lines[lines.len().saturating_sub(QUOTED_LINES)..].to_vec()
 }
 
-/// Whether a test has only passed on the error of a socket, which the judge would accept without further runs.
-fn is_expected(execution: &TestExecution, activity: &RunActivity) -> bool {
-    execution.origin == ErrorOrigin::Network && activity.exits.is_empty()
-}
-
 impl EndedTest {
     pub(super) fn sentence(&self) -> String {
         let name = &self.execution.test.name;
@@ -78,6 +73,7 @@ impl SuiteDriver {
         progress: &ClusterProgress,
         has_faults: bool,
         has_recovered: bool,
+        hosts: &[String],
     ) -> Vec<FailureRecord> {
         let state = &mut *self.state.borrow_mut();
         let Some(tests) = state.ended.take() else { return Vec::new() };
@@ -89,7 +85,8 @@ impl SuiteDriver {
             TestEnding::Passed | TestEnding::Skipped | TestEnding::Busy => false,
             TestEnding::Hung => has_recovered || is_injected,
             _ if is_injected || !has_faults => true,
-            ending => ending != TestEnding::TimedOut && !is_expected(execution, activity),
+            // The judge would accept the error of a socket without further runs.
+            ending => ending != TestEnding::TimedOut && execution.origin != ErrorOrigin::Network,
         });
         let mut failures: Vec<_> = failed.map(EndedTest::failure).collect();
         if let Some(repeat) = state.attempts.repeat.take() {
@@ -102,6 +99,13 @@ impl SuiteDriver {
                 failures.push(failure);
             }
             activity.repeats.push(repeat);
+        }
+        if let Some(&node) = activity.exits.last().filter(|_| has_faults && !is_injected) {
+            let host = &hosts[usize::from(node)];
+            let failure =
+                failures.push_mut(FailureRecord::new(self.name, format!("{host} exited during the test")));
+            failure.identity.rule = SERVER_EXIT.to_owned();
+            failure.identity.error.clone_from(host);
         }
         activity.tests.extend(tests.into_iter().map(|test| test.execution));
         failures
@@ -116,9 +120,7 @@ impl SuiteDriver {
                 TestEnding::Passed => _ = subject.count("passed tests", 1),
                 TestEnding::Skipped => _ = subject.count("skipped tests", 1),
                 TestEnding::Busy | TestEnding::TimedOut => _ = subject.count("undecided tests", 1),
-                _ if is_expected(execution, &progress.activity.borrow()) => {
-                    _ = subject.count("expected errors", 1)
-                }
+                _ if execution.origin == ErrorOrigin::Network => _ = subject.count("expected errors", 1),
                 _ => {}
             }
             let is_undecided = match execution.ending {

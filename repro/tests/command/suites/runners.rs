@@ -256,7 +256,7 @@ fn each_hook_runs_its_test_again_in_the_same_process() {
             isTaken = true;
             await new Promise((resolve, reject) => {
                 const socket = require('net').connect(7000, 'store').on('data', resolve).on('error', reject);
-                socket.on('end', resolve).setTimeout(1000, resolve).write('GET a');
+                socket.on('end', resolve).setTimeout(1000, resolve).write('GET a\\n');
             });
             isTaken = false;
             context[0]?.pass?.();

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import errno
+import functools
 import gc
 import json
 import linecache
@@ -23,12 +24,19 @@ LIBRARY = os.path.dirname(os.__file__)
 LONGEST_ERROR = 4000
 MAX_FRAMES = 200
 MAX_CAUSES = 10
+# The responses of frameworks whose test clients use no socket.
+RESPONSES = {
+    "django.http.response": "HttpResponseBase",
+    "starlette.responses": "Response",
+    "werkzeug.test": "TestResponse",
+}
 RUNNER = getpid()
 GATE = os.open(os.environ["SEEDFAST_SUITE"] + "/8", os.O_RDONLY)
 DRIVER = os.open(os.environ["SEEDFAST_SUITE"] + "/9", os.O_WRONLY)
 encode = json.JSONEncoder(ensure_ascii=False).encode
 # The seconds before the next run of the test, once this one has its verdict.
 next_pause: float | None = None
+statuses: list[int] = []
 
 
 def log(text: str) -> None:
@@ -69,6 +77,17 @@ def marked(method: Callable[..., Any]) -> Callable[..., Any]:
     return call
 
 
+def record_statuses(response: Any) -> None:
+    original = response.__init__
+
+    @functools.wraps(original)
+    def initialise(self: Any, *values: Any, **options: Any) -> None:
+        original(self, *values, **options)
+        statuses.append(getattr(self, "status_code", None) or 0)
+
+    response.__init__ = initialise
+
+
 def uninstall() -> None:
     """Hides the hooks from the tests, which may start runners of their own."""
     del os.environ["SEEDFAST_SUITE"]
@@ -86,6 +105,9 @@ def select(names: Iterable[str]) -> str:
     for case in (unittest.TestCase, getattr(unittest, "IsolatedAsyncioTestCase", None)):
         if case and hasattr(case, "_callTestMethod"):
             case._callTestMethod = marked(case._callTestMethod)
+    for module, name in RESPONSES.items():
+        if response := getattr(sys.modules.get(module), name, None):
+            record_statuses(response)
     by_listed_name = {name.encode(errors="backslashreplace").decode(): name for name in names}
     for name in by_listed_name:
         send("test", {"name": name})
@@ -135,8 +157,9 @@ def chain_of(error: BaseException) -> list[BaseException]:
     """Returns an error and its causes. What the project raises in a handler has none, unless it says `from`."""
     chain = [error]
     for link in chain:
-        is_of_library = not any(is_own(path) for _, path, _ in frames_of(link)[:1])
-        keeps_context = is_of_library and not isinstance(link, AssertionError)
+        # The outermost frame of an error is the one that has caught it.
+        handlers = frames_of(link)[:1] + frames_of(link.__context__ or link)[-1:]
+        keeps_context = not any(is_own(path) for _, path, _ in handlers)
         members = getattr(link, "exceptions", ())
         cause = link.__cause__ or (link.__context__ if keeps_context else None)
         causes = [cause, *(members if isinstance(members, tuple) else ())]
@@ -159,17 +182,6 @@ def is_of_socket(error: BaseException) -> bool:
     return isinstance(error, socket.timeout) and not is_raised
 
 
-def holds_server_error(error: BaseException) -> bool:
-    """Whether the test has a response with a status 5xx. The test clients of frameworks use no socket."""
-    for frame, _ in traceback.walk_tb(error.__traceback__):
-        for value in list(frame.f_locals.values()):
-            # The attributes of other objects may run queries.
-            status = getattr(value, "status_code", 0) if "Response" in type(value).__name__ else 0
-            if isinstance(status, int) and status >= 500:
-                return True
-    return False
-
-
 def report(ending: str, error: BaseException | None = None) -> None:
     """Sends the first verdict of a run. It returns only if the test is to run again."""
     global next_pause
@@ -186,7 +198,7 @@ def report(ending: str, error: BaseException | None = None) -> None:
         if ending == "Raised" and any(map(is_of_socket, chain)):
             verdict["origin"] = "Network"
         else:
-            verdict["origin"] = "ServerError" if holds_server_error(error) else "Code"
+            verdict["origin"] = "ServerError" if max(statuses, default=0) >= 500 else "Code"
         for _, path, line in reversed(frames_of(error)):
             if is_own(path):
                 verdict.update(line=f"{path}:{line}", statement=linecache.getline(path, line))
@@ -202,6 +214,7 @@ def pause(is_clean: bool) -> None:
     send("pause", is_clean)
     sleep(next_pause or 0)
     next_pause = None
+    statuses.clear()
 
 
 class FirstVerdict(unittest.TestResult):

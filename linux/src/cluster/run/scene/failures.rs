@@ -48,7 +48,12 @@ impl ProgramScene {
         if let Some(suite) = self.drivers.suites.iter().find(|suite| suite.node == seen.node.0)
             && seen.bytes.starts_with(NOTICE.as_bytes())
         {
-            failures.extend(suite.judge(&self.progress, self.healing.has_faults, self.had_time()));
+            failures.extend(suite.judge(
+                &self.progress,
+                self.healing.has_faults,
+                self.had_time(),
+                &self.settings.names,
+            ));
         }
         if failures.is_empty() {
             return self.lines.line(seen, &self.settings.names, &self.progress);
