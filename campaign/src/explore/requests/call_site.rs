@@ -15,7 +15,7 @@ const WRAPPERS: &str = "call callscript cmd command do eval evalscript evalsha e
     executescript executesql inner invoke lambda post query request retry retrying roundtrip rpc runscript send \
     sendcommand sendrequest withretries withretry wrapped wrapper";
 /// The files that a runner compiles in memory. A stack has the lines of the compiled text, which would mislead.
-const TRANSPILED: [&str; 4] = [".ts", ".tsx", ".mts", ".cts"];
+const TRANSPILED: [&str; 5] = [".coffee", ".ts", ".tsx", ".mts", ".cts"];
 
 /// The line that sends a request.
 #[derive(Debug, Default, PartialEq, Eq)]

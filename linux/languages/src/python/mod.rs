@@ -77,7 +77,9 @@ fn of_script<'a>(function: &str, path: &'a str) -> Option<LibraryFile<'a>> {
     // pip writes such a script for each command of a package.
     let is_launcher = function == "<module>"
         && path.rsplit_once("bin/").is_some_and(|(_, name)| !name.contains(['.', '/']));
-    (is_launcher || path.starts_with("<frozen")).then(|| (FrameOwner::Runtime, portable(path)))
+    // Frozen modules, and the wrappers that libraries generate, have such a name in place of a path.
+    let is_generated = path.starts_with('<') && !["<string>", "<stdin>"].contains(&path);
+    (is_launcher || is_generated).then(|| (FrameOwner::Runtime, portable(path)))
 }
 
 fn of_object(name: &str) -> Option<FrameOwner> {

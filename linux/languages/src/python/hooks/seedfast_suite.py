@@ -235,7 +235,7 @@ class FirstVerdict(unittest.TestResult):
         if err:
             report("Failed" if isinstance(err[1], AssertionError) else "Raised", err[1])
 
-    def addSkip(self, test: unittest.TestCase, *_: Any) -> None:  # type: ignore[override]
+    def addSkip(self, test: unittest.TestCase, *_: Any) -> None:
         # A subtest has the test that it is part of.
         if not isinstance(getattr(test, "test_case", None), unittest.TestCase):
             report("Skipped")
