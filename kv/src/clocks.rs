@@ -2,15 +2,18 @@
 //!
 //! A deadline is a number of milliseconds on one of two clocks. The *steady* clock adds up the elapsed time of the slots,
 //! and has the relative deadlines. The *wall* clock is the time on which the voters agree, and has the absolute ones.
-//! Until the log states elapsed time there is only the first, and it shows the timestamps. It continues from there, so
-//! that the keys of an earlier version keep their time to live.
+//! Until the log states elapsed time there is only the first, and it shows the timestamps. A deadline of that time
+//! may be of either kind, so it passes when both clocks have reached it.
 
-use crate::expiry::{Expiry, NEVER};
+use crate::expiry::{ExpireIf, Expiry, NEVER};
 use seedfast_core::WallTime;
 use seedfast_core::machine::TimeStep;
 
-/// Deadlines below this number, which no clock can show, are on the wall clock and count from `i64::MIN`.
-pub(crate) const FIRST_STEADY: i64 = -(1 << 45);
+/// The numbers from which deadlines on the wall clock and on the steady clock count.
+pub(crate) const WALL: i64 = i64::MIN;
+pub(crate) const STEADY: i64 = i64::MIN / 2;
+/// The lowest deadline that is a timestamp, and counts from 0. No clock can show it.
+pub(crate) const TIMESTAMP: i64 = -(1 << 45);
 const NANOS_PER_MILLI: i64 = 1_000_000;
 
 /// Returns a time in the unit of deadlines.
@@ -54,33 +57,49 @@ impl StoreClocks {
             (Expiry::At(time), Some(agreed)) => Expiry::After(time.saturating_sub(millis(agreed))),
             _ => expiry,
         };
-        let steady = match expiry {
+        let time = match expiry {
             Expiry::Never => return NEVER,
             Expiry::Keep => return old,
-            Expiry::At(time) if self.wall.is_some() => return (i64::MIN + time.max(0)).min(FIRST_STEADY - 1),
             Expiry::At(time) => time,
             Expiry::After(duration @ ..=0) => millis(self.steady).saturating_add(duration),
             Expiry::After(duration) => self.start().saturating_add(duration),
         };
-        steady.clamp(FIRST_STEADY, NEVER - 1)
+        match expiry {
+            _ if self.wall.is_none() => time.clamp(TIMESTAMP, NEVER - 1),
+            Expiry::At(_) => (WALL + time.max(0)).min(STEADY - 1),
+            _ => (STEADY + time.max(0)).min(TIMESTAMP - 1),
+        }
     }
 
-    /// Returns the milliseconds until a deadline, by which those of both clocks can be compared.
+    fn wall_millis(self) -> i64 {
+        millis(self.wall.unwrap_or(self.steady))
+    }
+
+    /// Returns the milliseconds until a deadline.
     pub(crate) fn remaining(self, deadline: i64) -> i64 {
-        let remaining = match self.wall {
-            _ if deadline == NEVER => return NEVER,
-            Some(wall) if deadline < FIRST_STEADY => (deadline - i64::MIN).saturating_sub(millis(wall)),
-            _ => deadline.saturating_sub(self.start()),
-        };
-        remaining.min(NEVER - 1)
+        match deadline {
+            NEVER => NEVER,
+            WALL..STEADY => deadline - WALL - self.wall_millis(),
+            STEADY..TIMESTAMP => deadline - STEADY - self.start(),
+            _ => deadline.saturating_sub(self.start().min(self.wall_millis())).min(NEVER - 1),
+        }
     }
 
     #[inline]
     pub(crate) fn has_passed(self, deadline: i64) -> bool {
         match deadline {
             NEVER => false,
-            ..FIRST_STEADY => self.remaining(deadline) <= 0,
-            _ => deadline <= millis(self.steady),
+            WALL..STEADY => deadline - WALL <= self.wall_millis(),
+            STEADY..TIMESTAMP => deadline - STEADY <= millis(self.steady),
+            _ => deadline <= millis(self.steady).min(self.wall_millis()),
+        }
+    }
+
+    /// Whether a key may get a `new` deadline. Two dates are compared as such.
+    pub(crate) fn allows(self, condition: ExpireIf, old: i64, new: i64) -> bool {
+        match (old, new) {
+            (TIMESTAMP.., WALL..STEADY) => condition.holds(old, new - WALL),
+            _ => condition.holds(self.remaining(old), self.remaining(new)),
         }
     }
 }

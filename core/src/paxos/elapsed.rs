@@ -61,6 +61,6 @@ impl Acceptor {
         self.stopwatch.is_running
             && now.monotonic.since(self.stopwatch.since)
                 >= if is_scarce { MAX_STEP.over(2) } else { CHECKPOINT }
-            && machine.is_outdated_after(TimeStep::new(forever, self.agreed_time(now)), None)
+            && machine.is_outdated_after(TimeStep::new(forever, None), None)
     }
 }

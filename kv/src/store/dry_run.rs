@@ -127,7 +127,7 @@ impl<'a> DryRun<'a> {
             Command::Expire { key, expiry, condition } => {
                 let Some(old) = self.deadline(key) else { return Ok(()) };
                 let deadline = clocks.deadline(expiry, old);
-                if condition.holds(clocks.remaining(old), clocks.remaining(deadline))
+                if clocks.allows(condition, old, deadline)
                     && let Some(entry) = self.remove(key)
                     && !clocks.has_passed(deadline)
                 {

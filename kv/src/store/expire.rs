@@ -19,7 +19,7 @@ impl Store {
         let Some(old) = self.table.deadline(key) else { return integer(0, reply) };
         let (clocks, used) = (self.table.clocks, self.table.bytes());
         let new = clocks.deadline(expiry, old);
-        if !condition.holds(clocks.remaining(old), clocks.remaining(new)) {
+        if !clocks.allows(condition, old, new) {
             return integer(0, reply);
         }
         if !clocks.has_passed(new) {

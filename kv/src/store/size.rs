@@ -30,7 +30,7 @@ impl Store {
                 1 + numbers.into_iter().map(leb128_len).sum::<usize>()
             }
         };
-        let clocks = table.saved_clocks().count().max(1);
+        let clocks = 1 + usize::from(table.clocks.wall.is_some());
         HEAD + REMOVAL * table.removals().len()
             + table.bytes()
             + uncounted * table.len()

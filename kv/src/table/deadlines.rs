@@ -4,7 +4,7 @@
 //! of the clock removes a limited number, so that a million keys with the same deadline do not hold up a replica.
 
 use super::{KeyPosition, OccupiedEntry, Table, hash_of};
-use crate::clocks::{FIRST_STEADY, StoreClocks, millis};
+use crate::clocks::{STEADY, StoreClocks, TIMESTAMP, WALL, millis};
 use crate::expiry::NEVER;
 use alloc::sync::Arc;
 use seedfast_core::machine::TimeStep;
@@ -51,16 +51,17 @@ impl Table {
 
     /// Returns the clocks after a step. The wall clock is not set back while that would revive an expired entry.
     pub(crate) fn clocks_after(&self, step: TimeStep) -> StoreClocks {
-        let mut next = self.clocks.after(step);
-        if self
-            .deadlines
-            .first()
-            .is_some_and(|(first, _)| *first < FIRST_STEADY && self.clocks.has_passed(*first))
-        {
-            next.set_back_to = next.wall.filter(|_| next.wall < self.clocks.wall);
-            next.wall = next.wall.max(self.clocks.wall);
-        }
-        next
+        let next = self.clocks.after(step);
+        let Some(earlier) = next.wall.filter(|_| next.wall < self.clocks.wall) else { return next };
+        let mut upcoming =
+            [WALL, 0].into_iter().filter_map(|origin| self.first_from(origin + millis(earlier).max(0) + 1));
+        let revives =
+            upcoming.any(|(deadline, _)| self.clocks.has_passed(*deadline) && !next.has_passed(*deadline));
+        if revives { StoreClocks { wall: self.clocks.wall, set_back_to: next.wall, ..next } } else { next }
+    }
+
+    fn first_from(&self, deadline: i64) -> Option<&(i64, KeyPosition)> {
+        self.deadlines.range((deadline, KeyPosition { hash: 0, key: Arc::default() })..).next()
     }
 
     /// Removes expired entries, and frees those of a flush.
@@ -101,9 +102,12 @@ impl Table {
     #[inline]
     pub(crate) fn first_expired(&self, clocks: StoreClocks) -> Option<&KeyPosition> {
         let mut first = self.deadlines.first()?;
-        if first.0 < FIRST_STEADY && !clocks.has_passed(first.0) {
-            let start = (FIRST_STEADY, KeyPosition { hash: 0, key: Arc::default() });
-            first = self.deadlines.range(start..).next()?;
+        for kind in [STEADY, TIMESTAMP] {
+            if first.0 < kind && !clocks.has_passed(first.0) {
+                // Most stores have one kind of deadline, and need no search.
+                self.deadlines.last().filter(|last| last.0 >= kind)?;
+                first = self.first_from(kind)?;
+            }
         }
         clocks.has_passed(first.0).then_some(&first.1)
     }

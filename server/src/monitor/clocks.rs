@@ -18,7 +18,7 @@ pub(super) fn time_ahead(replica: &SharedReplica) -> Option<String> {
     let seconds = replica.clocks()?.time_ahead?.as_nanos() / 1_000_000_000;
     Some(format!(
         "the group's time is {seconds} s ahead of the clocks, and nothing expires until they reach it: if they are \
-         right, wait, upgrade a key-value store to version 5, or back up and restore into a new cluster, for which a state \
-         machine of your own needs `rewind` ({ADVICE})"
+         right, wait, or back up and restore into a new cluster, for which a state machine of your own needs `rewind` \
+         ({ADVICE})"
     ))
 }

@@ -139,7 +139,7 @@ impl<M: ChunkedMachine> AuditedTurn<'_, M> {
     /// Whether a deadline depends on elapsed time, of which `millis` are not logged, or none is yet.
     fn has_unlogged_time(&self, millis: u64) -> bool {
         self.time_step().is_some_and(|step| {
-            let forever = TimeStep::new(Duration::from_nanos(u64::MAX), step.wall);
+            let forever = TimeStep::new(Duration::from_nanos(u64::MAX), None);
             (step.elapsed == Duration::ZERO || step.elapsed >= Duration::from_millis(millis))
                 && self.replica.machine().is_outdated_after(forever, None)
         })

@@ -390,7 +390,10 @@ impl StoreModel {
             Command::Expire { key, expiry, condition } => {
                 let (old, new) = self.deadlines_of(key, expiry);
                 let left = |deadline: Option<_>| deadline.map_or(i64::MAX, |at| self.clocks.time_to_live(at));
-                let order = left(new).cmp(&left(old));
+                let order = match (new, old) {
+                    (Some(ModelDeadline::Wall(new)), Some(ModelDeadline::Both(old))) => new.cmp(&old),
+                    _ => left(new).cmp(&left(old)),
+                };
                 let holds = match condition {
                     ExpireIf::Always => true,
                     ExpireIf::Persistent => old.is_none(),

@@ -63,6 +63,8 @@ pub(super) fn steps_of_the_wall_clock(random: &mut Random) -> Verdict {
     require(driver.store.len() == 3, "a relative deadline passes early")?;
     step(driver, MILLISECOND + 1, start);
     require_ttl(driver, "relative", -2)?;
+    require_ttl(driver, "before the upgrade", 20)?;
+    step(driver, 0, start + HOUR);
     require_ttl(driver, "before the upgrade", 8)
 }
 

@@ -10,6 +10,8 @@ const MILLI: i64 = 1_000_000;
 pub(super) enum ModelDeadline {
     Steady(i64),
     Wall(i64),
+    /// The deadline is from before the group counted elapsed time, and waits for both clocks.
+    Both(i64),
 }
 
 /// The clocks of a slot, in nanoseconds. Until the group counts elapsed time, `steady` is the timestamp and the only one.
@@ -42,11 +44,12 @@ impl ModelClocks {
 
     pub(super) fn relative(self, millis: i64) -> ModelDeadline {
         let rounding = if self.wall.is_some() && millis > 0 { MILLI - 1 } else { 0 };
-        ModelDeadline::Steady((self.steady + rounding).div_euclid(MILLI) + millis)
+        let kind = if self.wall.is_some() { ModelDeadline::Steady } else { ModelDeadline::Both };
+        kind((self.steady + rounding).div_euclid(MILLI) + millis)
     }
 
     pub(super) fn absolute(self, millis: i64) -> ModelDeadline {
-        if self.wall.is_some() { ModelDeadline::Wall(millis) } else { ModelDeadline::Steady(millis) }
+        if self.wall.is_some() { ModelDeadline::Wall(millis) } else { ModelDeadline::Both(millis) }
     }
 
     /// The wall time at which a deadline passes if the clocks run steadily, unless no clock can show it.
@@ -54,6 +57,7 @@ impl ModelClocks {
         let (millis, offset) = match deadline {
             ModelDeadline::Steady(millis) => (millis, self.wall().0 - self.steady),
             ModelDeadline::Wall(millis) => (millis, 0),
+            ModelDeadline::Both(millis) => (millis, (self.wall().0 - self.steady).max(0)),
         };
         millis.max(0).checked_mul(MILLI)?.checked_add(offset).map(WallTime)
     }
@@ -65,6 +69,9 @@ impl ModelClocks {
     /// The reply to `PTTL`.
     pub(super) fn time_to_live(self, deadline: ModelDeadline) -> i64 {
         match deadline {
+            ModelDeadline::Both(millis) => self
+                .time_to_live(ModelDeadline::Steady(millis))
+                .max(self.time_to_live(ModelDeadline::Wall(millis))),
             ModelDeadline::Steady(millis) if self.wall.is_some() => millis + (-self.steady).div_euclid(MILLI),
             ModelDeadline::Steady(millis) | ModelDeadline::Wall(millis) => {
                 millis - self.wall().0.div_euclid(MILLI)
