@@ -167,6 +167,30 @@ fn a_harmless_write_is_not_blamed_for_another_of_its_pipeline() {
 }
 
 #[test]
+fn a_driver_that_retries_a_pipeline_only_before_its_first_reply_is_correct() {
+    let suite = "suite.tests = { command = 'python3 -S test_shop.py', files = '.', junit = 'r.xml' }";
+    let scratch = shop("requests-half-read", suite);
+    scratch.put("store.py", include_str!("requests/pipeline.py"));
+    let runner = r#"import socket, store, time
+def run():
+    for _ in range(2):
+        first = None
+        try:
+            peer = socket.create_connection(('store', 6379))
+            peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            peer.send(store.SET); time.sleep(0.001); peer.send(store.INCR)
+            first = peer.recv(4)
+            return peer.recv(4)
+        except OSError:
+            if first: return None
+with open('r.xml', 'w') as report: report.write('<testcase name="a">%s</testcase>' % ('' if run() else '<error/>'))"#;
+    scratch.put("test_shop.py", runner);
+    in_directory(&scratch, "explore c.toml -j 1 --rerun 0")
+        .exits(0)
+        .prints("TO REVIEW  if the reply to `INCR`");
+}
+
+#[test]
 fn an_error_of_an_installed_driver_that_the_project_hides_is_to_review() {
     let suite = r#"[suite.tests]
         command = "python3 -m unittest check_test"

@@ -203,6 +203,13 @@ impl<'a> RunComparison<'a> {
         if !matches!(test.ending, TestEnding::Failed | TestEnding::Raised) || self.run.has_waited {
             return Ok(false);
         }
+        // A caller that gives up at once has seen nothing of the server's state. Its twin may still pass, because a
+        // driver can retry a pipeline only until it has read a reply.
+        let is_broken = !matches!(self.schedule.fault, HeldReply(_));
+        let gives_up = is_broken && !self.run.has_later_reply && self.request().place.server != test.node;
+        if gives_up && !self.run.lacks_tests && (self.run.is_opaque() || self.is_reported()) {
+            return Ok(false);
+        }
         let is_of_network = test.origin == ErrorOrigin::Network;
         let has_status = self.run.answer.is_some_and(|answer| answer.is_error);
         if !self.differs_from_twin()? {

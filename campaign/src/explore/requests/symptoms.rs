@@ -26,6 +26,8 @@ pub(super) struct RunSymptoms {
     pub(super) answer: Option<ServiceAnswer>,
     /// Whether the request was sent once more than without the fault, and not refused.
     pub(super) is_retried: bool,
+    /// Whether any other connection had a reply between the fault and the end of the test.
+    pub(super) has_later_reply: bool,
     /// The last repeat of the test, if that has failed, and whether the server has replied in it.
     pub(super) relapse: Option<(TestRepeat, bool)>,
     /// The time from the fault to the caller's next connection to that server, or else to the end of the test.
@@ -91,6 +93,12 @@ impl RunSymptoms {
         let connections = activity.conversations.iter().filter(|one| is_on_route(one.end));
         let starts =
             connections.filter_map(|one| Some(one.writes[0].first()?.at)).filter(|at| *at > injected);
+        let others = activity
+            .conversations
+            .iter()
+            .filter(|one| (one.end.caller, one.end.stream) != (place.caller, place.stream));
+        let has_later_reply =
+            others.flat_map(|one| &one.writes[1]).any(|write| (injected..=test.time.end).contains(&write.at));
         let has_rule = |rule| outcome.failures.iter().any(|failure| failure.identity.rule == rule);
         RunSymptoms {
             injected: activity.injected,
@@ -101,6 +109,7 @@ impl RunSymptoms {
             has_waited: has_rule(NO_TIMEOUT),
             answer: service_answer(activity, &requests, test.node, &baseline.requests[request]),
             is_retried: is_retried(&baseline.requests, &baseline.requests[request], &requests),
+            has_later_reply,
             relapse,
             pause: starts.fold(test.time.end, Nanos::min).saturating_sub(injected),
             closed: activity.conversation(place).and_then(|own| own.closed),
