@@ -30,7 +30,7 @@ pub struct ClockStatus {
     pub compared: PeerSet,
     /// Those of them and itself whose clocks are within a second of no majority of these clocks.
     pub outliers: PeerSet,
-    /// How far the timestamps are ahead of the clocks that agree, if that is over ten seconds and deadlines follow them.
+    /// How far the timestamps are ahead of the clocks that agree, if that is more than ten seconds.
     pub time_ahead: Option<Duration>,
 }
 
@@ -190,7 +190,7 @@ impl Acceptor {
         // The remedy is a restore, which a replica must not advise on the evidence of its own clock alone.
         let is_certain = read.len() - outliers.len() >= self.config.voters.majority();
         let ahead = self.agreed_time(now).map(|time| lead(self.clock.last, time));
-        let time_ahead = ahead.filter(|ahead| *ahead > FAR_AHEAD && is_certain && !self.stopwatch.is_running);
+        let time_ahead = ahead.filter(|ahead| *ahead > FAR_AHEAD && is_certain);
         ClockStatus { compared: read.without(self.me), outliers, time_ahead }
     }
 }

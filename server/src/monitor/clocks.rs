@@ -17,8 +17,8 @@ pub(super) fn clock_differs(replica: &SharedReplica) -> Option<String> {
 pub(super) fn time_ahead(replica: &SharedReplica) -> Option<String> {
     let seconds = replica.clocks()?.time_ahead?.as_nanos() / 1_000_000_000;
     Some(format!(
-        "the group's time is {seconds} s ahead of the clocks, and nothing expires until they reach it: if they are \
-         right, wait, or back up and restore into a new cluster, for which a state machine of your own needs `rewind` \
-         ({ADVICE})"
+        "the group's time is {seconds} s ahead of the clocks, and stands still until they reach it, which delays all \
+         deadlines but those that a store has set under version 5: if the clocks are right, wait, or back up and restore \
+         into a new cluster, for which a state machine of your own needs `rewind` ({ADVICE})"
     ))
 }

@@ -340,8 +340,7 @@ fn judge_alarms(
     let ahead = turn.replica.last_timestamp().0.saturating_sub(turn.now.wall.0);
     let is_ahead = ahead > FAR
         && 2 * (clocks.len() - outvoted.len()) > turn.members.voters.len()
-        && agreed(turn).is_some()
-        && turn.time_step().is_none();
+        && agreed(turn).is_some();
     let reported = status.time_ahead.map(|ahead| ahead.as_nanos().cast_signed());
     require!(
         "I50",
