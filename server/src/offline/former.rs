@@ -172,10 +172,12 @@ mod tests {
             format::make(&DirectoryIdentity { cluster: CLUSTER, ..founder }, &data)?;
             fs::write(journal(&data), bytes).expect("it is written");
             backups.push(to.clone());
-            backup(&cli::Backup { data, to }, &machine)?;
+            backup(&cli::Backup { data, to, preserved: None }, &machine)?;
         }
         let options = cli::Restore {
             backups,
+            until: None,
+            group: None,
             data: directory.path().join("new"),
             who: MemberArgs { id: NodeId(0), cluster },
             found: Some("larger".into()),
