@@ -168,7 +168,7 @@ fn a_harmless_write_is_not_blamed_for_another_of_its_pipeline() {
 
 #[test]
 fn a_driver_that_retries_a_pipeline_only_before_its_first_reply_is_correct() {
-    let suite = "suite.tests = { command = 'python3 -S test_shop.py', files = '.', junit = 'r.xml' }";
+    let suite = "suite.tests = { command = 'python3 -S test_shop.py', files = '.', junit = 'r.xml', env.FIX = '{fix}' }";
     let scratch = shop("requests-half-read", suite);
     scratch.put("store.py", include_str!("requests/pipeline.py"));
     let runner = r#"import socket, store, time
