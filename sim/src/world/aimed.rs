@@ -4,6 +4,7 @@
 
 use super::World;
 use crate::context::QueuedEvent;
+use crate::decoded::DecodedFault;
 use crate::network::LateDelivery;
 use crate::scene::Scene;
 use crate::schedule::{Fault, Loss, Target};
@@ -69,10 +70,11 @@ impl World {
         if is_outage {
             self.replace_outage(number, scene);
         }
-        let text = match self.faults.get(number) {
+        let text = if is_fired {
             // No plan has this strike, so the trace needs all of it.
-            Fault::Control { command, .. } if is_fired => command.clone(),
-            _ => strike.sentence(&[], &Fault::to_string),
+            DecodedFault::Strike(strike.clone()).command()
+        } else {
+            strike.sentence(&[], &Fault::to_string)
         };
         self.cx.trace.fault(self.cx.now(), number, if has_target { node.0 } else { 255 }, &text);
         scene.struck(self.cx.instant(), &strike);
