@@ -21,6 +21,8 @@ use std::sync::Arc;
 
 /// The pauses after a reset that may be a backoff. After a longer one, the caller has more likely given up.
 const BACKOFFS: Range<Nanos> = 5_000_000..30_000_000_000;
+/// The longest pause that counts as a backoff if the test ends before the caller connects again.
+const MAX_OPEN_BACKOFF: Nanos = 3_000_000_000;
 
 /// Makes runs for one worker.
 pub(super) struct ControlRunner<'a> {
@@ -237,9 +239,11 @@ impl<'a> RunComparison<'a> {
     /// Whether the test fails alike without a reset, if the reply is only as late as the caller's backoff.
     pub(super) fn fails_when_slow(&mut self) -> Result<bool, UserError> {
         let pause = self.run.pause;
+        let is_open = self.run.injected.is_some_and(|at| at + pause >= self.run.test.time.end);
         if matches!(self.schedule.fault, HeldReply(_))
             || !self.request().has_reply
             || !BACKOFFS.contains(&pause)
+            || (is_open && pause >= MAX_OPEN_BACKOFF)
         {
             return Ok(false);
         }
