@@ -427,7 +427,7 @@ const LARGE_TYPES: [(&str, &str); 6] = [
         "owns parts that have their own types and methods",
     ),
     (
-        "Journal Leader Snapshots Fetching ConnectionState Pipe Link Node SmallRaft Submission",
+        "Acceptor Service Journal Leader Snapshots Fetching ConnectionState Pipe Link Node SmallRaft Submission",
         "one state machine, whose invariants span its fields",
     ),
     (
