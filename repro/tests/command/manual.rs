@@ -9,7 +9,7 @@ const TEST: &str = r#"import socket, unittest
 class Store(unittest.TestCase):
     def test_read(self):
         connection = socket.create_connection(("store", 7000), timeout=1)
-        connection.sendall(b"GET a")
+        connection.sendall(b"GET a\n")
         connection.recv(9)
 "#;
 const WITH_SUITE: &str = r#"server.store = { command = "python3 -S store.py", files = ["store.py"] }
