@@ -379,10 +379,10 @@ Succeeds(b) == ballots[b].elected > 0 /\ (EpochOf(b) > me.epoch \/ (EpochOf(b) =
 BeganAfter(k) == \E m \in k..line : Events[m]["n"] = node /\ Events[m]["t"] # event.t
 
 \* A leader that was succeeded may still take a read, so most rules wait until it is served.  Round 0 means a lease.
+\* Its index may lie above the proposals so far, while the inherited slots fill the window and the barrier has to wait.
 Ask ==
     /\ Leads
-    /\ Rule("I16: a read waits for all that its leader has applied", me.applied <= slot /\ slot <= ballots[ballot].next)
-    /\ Rule("I16: a read waits for a slot of its leader", \E p \in ProposalsAt(slot - 1) : BallotOf(p) = ballot)
+    /\ Rule("I16: a read waits for all that its leader has applied", me.applied <= slot)
     /\ Rule("I36: no successor is elected during a lease",
             event.r = 0 => \A b \in DOMAIN ballots : Succeeds(b) => ~BeganAfter(ballots[b].elected))
     /\ process' = [process EXCEPT ![node].reads = @ \cup {[
@@ -399,6 +399,7 @@ Read == \E R \in {{ r \in me.reads : r["index"] <= slot /\ Events[r["ask"]]["r"]
     /\ Rule("I16: a read is served once, after it has arrived", R # {})
     /\ Rule("I16: a read is served when its index is applied", slot <= me.applied)
     /\ \E read \in {CHOOSE r \in R : \A other \in R : r["index"] >= other["index"]} :
+        /\ Rule("I16: a read waits for a slot of its leader", \E p \in ProposalsAt(read.index - 1) : BallotOf(p) = ballot)
         /\ Rule("I16: a quorum confirms the leader after the read has arrived",
                 event.r > 0 => IsQuorum(event.q, me.epoch) /\ event.q \subseteq read.followers)
         /\ Rule("I16: a read sees all that was applied when it arrived", read.current)
