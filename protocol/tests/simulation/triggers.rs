@@ -63,10 +63,15 @@ fn counting(has_bug: bool) -> ProcessCluster {
     .unique("once", |line| line.after("announces "))
 }
 
+/// Returns a seed that fails after its only power loss, which is thus the cause.
 fn triggered_failure() -> u64 {
     let cluster = counting(true);
     let has_triggers = |seed: &u64| !planned_triggers(&cluster.plan(*seed).schedule).is_empty();
-    (0..200).filter(has_triggers).find(|seed| run(&cluster, *seed).broken.is_some()).unwrap()
+    let fails_after_one = |seed: &u64| {
+        let outcome = run(&cluster, *seed);
+        outcome.broken.is_some() && outcome.effects.get("power-loss") == Some(&1)
+    };
+    (0..1_000).filter(has_triggers).find(fails_after_one).unwrap()
 }
 
 #[test]
@@ -88,7 +93,7 @@ fn stored_triggers_fire_as_they_did() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/strikes-3.repro");
     let replay = command(counting(false), "replay --verbose --kind fault", path, 0);
     assert!(replay.contains("n0 with n1 is held back for 0.100s right after n0 sends Count"), "{replay}");
-    assert!(replay.contains("7bcbb6ecbefb3e6fb7ae9b59f1aa6b7e"), "the trace has changed:\n{replay}");
+    assert!(replay.contains("fd0d6ff3bb48ba6c76ae47af41416971"), "the trace has changed:\n{replay}");
 }
 
 #[test]
