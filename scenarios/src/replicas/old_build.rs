@@ -1,8 +1,16 @@
 //! A replica that stands for an older build: release 0.1.0 for version 1, 0.1.1 for version 2, and 0.1.2 and
 //! 0.1.3 for version 3.
 //!
-//! It runs the current code without the messages, requests and settings that the release lacks. The table of these is in
-//! `docs/internals/paxos.md`, "Features in campaigns".
+//! It runs the current code without the messages, requests and settings that the release lacks.
+//!
+//! | lacks | version 2 (0.1.1) | version 1 (0.1.0), in addition |
+//! |---|---|---|
+//! | messages | `slow-snapshot`, `digest` | kinds 15 to 22; the sender's version in a frame; several messages for one `catch-up` |
+//! | commands, which it logs and answers as malformed | `SCAN`, `KEYS`, `FLUSHALL` | deadlines; with a legacy store also transactions, `GETDEL`, `TYPE` and revisions |
+//! | requests | | reads at followers, operators' commands |
+//! | settings | | leases, regions, several groups |
+//!
+//! Version 3 and both of these lack the message `clock` and the commands of version 4. Version 4 (0.1.4) lacks stamps.
 
 use crate::judging::audit::Audited;
 use crate::workload::Workload;
