@@ -3,6 +3,11 @@
 //! `protocol.rs` passes each message and timer to the file of its role: `follower.rs`, `election.rs` and `candidate.rs`
 //! (phase 1), `leader/` (phase 2), or `learner.rs`. The rules of voting are in `acceptor.rs`, because they hold in
 //! every role. `running.rs` connects the protocol with the journal, the snapshots and the clients.
+//!
+//! - Admission: `requests.rs` asks `meaning.rs` (the version), `quota/` (the state's size) and `space.rs` (the log).
+//! - Divergence: `digests.rs` and `forks.rs` detect it, and `standing.rs`, `quarantine.rs` and `repairs.rs` repair it.
+//! - Time: `clocks.rs` has the wall time, `elapsed.rs` that of relative deadlines, and `grantor.rs` the leases.
+//! - Operators: `steering.rs` moves the leader, `reconfigure.rs` changes the members, and `versions.rs` upgrades.
 
 use crate::id::NodeId;
 use core::fmt;

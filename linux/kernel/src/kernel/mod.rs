@@ -9,6 +9,14 @@
 //!
 //! The kernel outlasts the incarnations of its node, like the page cache outlasts a process. A crash may drop the last
 //! outputs of a turn, so it changes files only at the beginning of a later turn (`FileCall::commit_point`).
+//!
+//! - `calls`, `dispatch`, `base`: the tables of calls, their handlers, and the types of their arguments
+//! - `threads`, `waits`, `processes`, `signals`, `terminals`: scheduling, wait queues, processes and job control
+//! - `descriptors`, `poll`, `ring`, `aio`: open objects, their readiness, and asynchronous requests
+//! - `sockets`, `network`, `unix`, `netlink`: the calls of all sockets, and each family
+//! - `files`, `memory`, `volumes`: names, the page cache and power losses; mappings; what nodes share
+//! - `starts`, `compiler`: cached starts and bytecode
+//! - `operator`: health checks, restarts and actions; `diagnosis`: deadlocks, limits and stacks
 
 mod aio;
 pub mod antithesis;

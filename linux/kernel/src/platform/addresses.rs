@@ -1,6 +1,23 @@
 //! The fixed addresses of a job. A program sees the same ones in every run, so changing them changes traces.
 //!
-//! `ARCHITECTURE.md` draws them. Linux, glibc, jemalloc and mimalloc place nothing in the named ranges.
+//! Linux, glibc, jemalloc and mimalloc place nothing in the named ranges.
+//!
+//! ```text
+//! 0x0000_0001_0000  LOW         an executable's code and break, and what it maps by address
+//! 0x0100_0000_0000
+//! 0x2400_0000_0000  ARENA       the simulator's heap, once the processes of the job share it
+//! 0x2800_0000_0000  LOCAL       the page for traps and the stacks that each real process has for itself
+//!                   CHECKPOINT  the copy of shared memory after a boot, without FILE_PAGES
+//!                   FILE_PAGES  the contents of simulated files; those of the boot are copied on write
+//! 0x3000_0000_0000  SIMULATED   64 nodes of 256 GiB ───►    0 GiB  HEAP          `malloc` of a function
+//!                                                          16 GiB  LONG_STACKS   stacks that fit in no slot
+//!                                                          64 GiB  WIDE_SLOTS    its first 1,024 threads
+//!                                                         128 GiB  RINGS         the queues of io_uring
+//!                                                         172 GiB  NARROW_SLOTS  its further threads
+//! 0x4000_0000_0000  MAPPED      what `mmap` returns: all of it for an executable, a share for a function
+//! 0x5500_0000_0000              the test, its libraries and its stack, where Linux has put them
+//! 0x8000_0000_0000  USER_END
+//! ```
 
 use std::ops::Range;
 
