@@ -47,7 +47,7 @@
 //! }
 //! ```
 //!
-//! `docs/simulating/protocols.md` builds a protocol with storage step by step.
+//! `docs/protocols/tutorial.md` builds a protocol with storage step by step.
 //!
 //! - [`prelude`]: what a protocol and its scenario need
 //! - [`testing`]: scenarios under `cargo test`, and the variables that replay a seed

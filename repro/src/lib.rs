@@ -69,7 +69,7 @@
 //! ```
 //!
 //! The fix stores the term in a [`Wal`](prelude::Wal) before a message reveals it. `docs/simulating/protocols.md`
-//! builds it step by step.
+//! links to it.
 //!
 //! # A failure and its replay
 //!
