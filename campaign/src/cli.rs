@@ -59,6 +59,7 @@ const EXAMPLES: &[&str] = &[
     "replay cluster.toml 7 --verbose --kind log",
     "run cluster.toml --for 10m --keep-going --html report.html",
     "replay seedfast-failures/cluster-7.repro --at 1.5s",
+    "explore cluster.toml --for 5m",
     "explore cluster.toml -k 2 --deviations crash,power",
     "merge shard-1 shard-2 --junit results.xml",
     "shrink seedfast-failures/cluster-7.repro --script",
@@ -71,7 +72,7 @@ const EXAMPLES: &[&str] = &[
     "scenarios --json",
 ];
 
-/// Runs replicated services under seeded schedules of faults, checks every run, and replays any of them byte for byte.
+/// Deterministic simulation testing: runs a cluster under seeded faults, and replays any failure byte for byte.
 #[derive(Parser)]
 #[command(name = "seedfast", version)]
 #[command(after_help = EXIT_CODES)]
@@ -91,25 +92,25 @@ enum AnyCommand<E: Extension> {
 // It is not generic, so that its large parser is compiled once, and not in each binary.
 #[derive(Subcommand)]
 enum CliCommand {
-    /// Run and judge many seeds, by default for 20 seconds
+    /// Search for bugs under random faults, one run for each seed; by default for 20 seconds
     Run(WithParameters<RunArgs>),
-    /// Run every schedule with up to K deviations from a run without faults
+    /// Inject one fault at each request of your tests; without a suite, try every schedule with up to K faults
     Explore(WithParameters<ExploreArgs>),
-    /// Merge the results of the parts of a campaign (`run --shard I/N --out DIR`)
+    /// Merge the shards of a campaign into one report (`run --shard I/N --out DIR`)
     Merge(WithParameters<Merge>),
-    /// Replay one seed, or the bundle of a failed one, in detail
+    /// Repeat a seed, a failure's bundle or a recording, byte for byte
     Replay(WithParameters<ReplayArgs>),
-    /// Find the simplest run with the same kind of failure as a seed or bundle
+    /// Reduce a failure to a minimal reproduction
     Shrink(WithParameters<Shrink>),
-    /// Draw one run, or the bundle of a failed one, as a picture in one HTML file
+    /// Draw a run as a space-time diagram in one HTML file
     Show(WithParameters<Show>),
     /// Inject faults by hand, in a browser: as a game, into a scenario, or into the run of a bundle
     Play(WithParameters<PlayArgs>),
-    /// Find the moment at which a failure was decided
+    /// Find the moment and the events that made a failure likely
     Why(WithParameters<WhyArgs>),
     /// Check that a failure is gone: by its bundle, variations of it, and fresh seeds
     Fixed(WithParameters<FixedArgs>),
-    /// Keep failures as small files to commit, which `run` tries before its seeds
+    /// Keep failures as regression tests to commit, which `run` tries before its seeds
     Keep(WithParameters<KeepArgs>),
     /// Check a history of client operations, from Seedfast or from Jepsen, against a model
     Check(CheckArgs),

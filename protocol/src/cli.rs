@@ -136,6 +136,7 @@ fn simulate(
         let parser = parser.mut_subcommands(|command| command.mut_args(without_cluster_files));
         let parser = parser.mut_subcommand("explore", |explore| {
             explore
+                .about("Try every schedule with up to K faults, such as lost messages and crashes")
                 .mut_arg("scenario", |scenario| scenario.required(false).default_value(scenarios[0].name()))
         });
         #[cfg(feature = "serve")]
@@ -150,7 +151,7 @@ fn simulate(
 /// Rewords or hides an argument whose help refers to cluster files, which only `seedfast` itself loads.
 #[cfg(feature = "sim")]
 fn without_cluster_files(argument: clap::Arg) -> clap::Arg {
-    const REWORDED: [(&str, &str); 7] = [
+    const REWORDED: [(&str, &str); 10] = [
         ("Cluster files, or names", "Names"),
         ("all built-in ones", "all"),
         ("cluster file or ", ""),
@@ -158,8 +159,13 @@ fn without_cluster_files(argument: clap::Arg) -> clap::Arg {
         ("; after a cluster file, also a bundle", ""),
         ("the levels of the game, or ", ""),
         ("a replica's", "a node's"),
+        ("; or requests [default: requests with a suite, or else", " [default:"),
+        ("; 65s for requests", ""),
+        ("; not for programs", ""),
     ];
     let Some(help) = argument.get_help().map(ToString::to_string) else { return argument };
     let help = REWORDED.iter().fold(help, |help, (old, new)| help.replace(old, new));
-    if help.contains("cluster file") { argument.hide(true) } else { argument.help(help) }
+    let is_for_programs =
+        ["cluster file", "of a suite", "faults at requests"].iter().any(|part| help.contains(*part));
+    if is_for_programs { argument.hide(true) } else { argument.help(help) }
 }

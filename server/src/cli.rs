@@ -50,13 +50,13 @@ pub(crate) struct CommandLine {
 
 #[derive(Subcommand)]
 pub(crate) enum ServerCommand {
-    /// Create the data directory of a replica
+    /// Create the data directory of a replica, once before its first `serve`
     Format(FormatArgs),
-    /// Run a replica on its data directory
+    /// Run a replica on its data directory, and serve clients
     Serve(Box<Serve>),
-    /// Format and run a complete cluster on this machine, for tests
+    /// Start a whole cluster on this machine, to try it out or for tests
     Local(Local),
-    /// Steer the leadership of a running cluster
+    /// Move the leadership to another replica, as before maintenance
     #[command(subcommand)]
     Leader(LeaderCommand),
     /// Add, remove, replace or list the members of a running cluster

@@ -30,10 +30,10 @@ const LONGEST_HOLD: Nanos = 3_600_000_000_000;
 pub(crate) struct ExploreArgs {
     /// A cluster file or scenario
     pub(crate) scenario: String,
-    /// Maximum number of deviations in one schedule, up to 16
+    /// Maximum number of faults in one schedule, up to 16
     #[arg(long, short = 'k', value_name = "K", default_value_t = BOUND, value_parser = bound)]
     pub(crate) bound: u8,
-    /// The kinds of deviations, among loss,delay,timer,crash,power,tear; or requests [default: requests with a suite, or else the scenario's]
+    /// The kinds of faults, among loss,delay,timer,crash,power,tear; or requests [default: requests with a suite, or else the scenario's]
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     pub(crate) deviations: Vec<DeviationKind>,
     /// Explore only the tests of a suite whose names contain this; may be repeated
@@ -42,10 +42,10 @@ pub(crate) struct ExploreArgs {
     /// The seed of the workload, the latencies and all other draws
     #[arg(long, default_value_t = SEED, value_parser = seeds::seed)]
     pub(crate) seed: u64,
-    /// Simulated time from which deviations are injected [default: the start]
+    /// Simulated time from which faults are injected [default: the start]
     #[arg(long, value_name = "TIME", value_parser = moment)]
     pub(crate) from: Option<Duration>,
-    /// Simulated time before which deviations are injected [default: the heal]
+    /// Simulated time before which faults are injected [default: the heal]
     #[arg(long, value_name = "TIME", value_parser = nanoseconds)]
     pub(crate) until: Option<Duration>,
     /// How much later a delayed message arrives [default: 20 maximum latencies, unless the scenario sets it; 65s for requests]
