@@ -133,9 +133,11 @@ impl RunAccount<'_> {
         rows.extend(self.lasting_conditions(struck, names));
         if let Some(Shrunk { seen, .. }) = self.shrunk {
             let what = self.failure().and_then(|failure| failure.headline.as_ref()).unwrap_or(&seen.what);
-            let how =
-                if seen.what == self.what { " in the same way".to_owned() } else { format!(": {what}") };
-            rows.extend(folded(&format!("{:>10}  it breaks{how}", seconds(seen.at)), SHRUNK_VIOLATION_LINES));
+            let what = if seen.what == self.what { "as above" } else { what.as_str() };
+            rows.extend(folded(
+                &format!("{:>10}  violation: {what}", seconds(seen.at)),
+                SHRUNK_VIOLATION_LINES,
+            ));
         }
         let heading = self.heading(number);
         if rows.is_empty() { vec![String::new(), format!("  {heading}")] } else { section(&heading, rows) }
@@ -196,7 +198,7 @@ impl RunAccount<'_> {
         let mut acting = faults::wrong_clocks(&plan.schedule, struck, names);
         let lasting = struck.iter().filter(|fault| fault.acts_at(end));
         acting.extend(lasting.map(|fault| clipped(&fault.sentence, WIDTH)));
-        for (line, label) in wrapped(&acting, CONDITION_LINES).iter().zip(["still acts", ""]) {
+        for (line, label) in wrapped(&acting, CONDITION_LINES).iter().zip(["ongoing", ""]) {
             rows.push(format!("{label:10}  {line}"));
         }
         rows
@@ -208,12 +210,12 @@ impl RunAccount<'_> {
         let Some(shrunk) = self.shrunk else { return format!("{faults} injected") };
         let before =
             shrunk.before.faults.iter().filter(|timed| timed.fault != seedfast_sim::Fault::Heal).count();
-        let from = if before > number { format!(" from {before}") } else { String::new() };
+        let kept =
+            if number > 0 && before > number { format!("{number} of {before} faults") } else { faults };
         if shrunk.is_whole || number == 0 {
-            format!("it takes {faults} (shrunk{from}; all that follows is of the shrunk run)")
+            format!("minimal reproduction: {kept} (the shrunk run follows)")
         } else {
-            let doubt = if number > 1 { ", perhaps not minimal" } else { "" };
-            format!("{faults} injected{doubt} (shrinking{from} timed out; all that follows is of that run)")
+            format!("{kept} injected (perhaps not minimal: shrinking timed out; the shrunk run follows)")
         }
     }
 

@@ -53,7 +53,7 @@ pub(crate) fn report(conclusion: &Conclusion, signature: &Signature, paint: Pain
         signature.examples.iter().map(|other| other.seed).filter(|seed| *seed != failure.seed),
     );
     if !others.is_empty() {
-        when += &format!("; it also broke in {}", with_more(&others, signature.seeds - 1, noun));
+        when += &format!("; it also failed in {}", with_more(&others, signature.seeds - 1, noun));
     }
     let mut lines = match conclusion.investigation(signature) {
         Some(found) => found.lines.clone(),
@@ -104,7 +104,7 @@ fn next_steps(conclusion: &Conclusion, signature: &Signature, paint: Paint) -> V
         let after = count(quickest.event, "event");
         steps.push((
             "soonest",
-            format!("{} {} broke after {after}{}", hint.noun(), quickest.seed, path.unwrap_or_default()),
+            format!("{} {} failed after {after}{}", hint.noun(), quickest.seed, path.unwrap_or_default()),
         ));
     }
     steps.extend(BuildIdentity::current().checkout().map(|checkout| ("built from", checkout)));

@@ -90,7 +90,7 @@ impl MachineRecord {
         let mut lines = Vec::from_iter(by_path.into_values());
         let here = processor();
         if self.processor != here {
-            lines.push(format!("the processor {} there, {here} here", self.processor));
+            lines.push(format!("the CPU {} there, {here} here", self.processor));
         }
         lines
     }

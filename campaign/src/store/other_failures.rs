@@ -37,9 +37,9 @@ pub(crate) struct SavedFailure {
 impl SavedFailure {
     pub(crate) fn line(&self) -> String {
         match &self.bundle {
-            Some(path) => format!("  also met     {}  {}\n", self.kind, path.display()),
+            Some(path) => format!("  also violated: {}  {}\n", self.kind, path.display()),
             None => format!(
-                "  also met     {}  (no bundle repeats it; `run --keep-going` searches for one)\n",
+                "  also violated: {}  (no bundle repeats it; `run --keep-going` searches for one)\n",
                 self.kind
             ),
         }

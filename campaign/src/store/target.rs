@@ -83,7 +83,7 @@ pub(crate) fn warn(scenario: &dyn Scenario, bundle: &Bundle, console: &mut Conso
     for (cause, parts) in [
         ("this bundle ran with other parameters", &of_values),
         ("another build wrote this bundle", &of_build),
-        ("this bundle ran with other files or on another processor", &of_files),
+        ("this bundle ran with other files or on another CPU", &of_files),
     ] {
         if !parts.is_empty() {
             console

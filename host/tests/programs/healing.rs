@@ -147,7 +147,7 @@ fn the_report_names_a_clock_and_a_pause_that_still_act() {
         panic!("at nine seconds");
     });
     let (_, report) = command_line(Box::leak(Box::new(cluster)), &["replay", "cluster", "1"]);
-    let acting = report.split_once("still acts").unwrap_or_else(|| panic!("{report}")).1;
+    let acting = report.split_once("  ongoing  ").unwrap_or_else(|| panic!("{report}")).1;
     let acting = acting.split("\n\n").next().unwrap();
     assert!(acting.contains("idle-0 is paused for 2") && acting.contains("the wall clock of"), "{report}");
 }

@@ -62,7 +62,7 @@ fn a_lost_file_is_shown_with_its_rename_and_the_backtrace() {
     assert_lines(
         &report(seedfast::check(stores()).shrink_for(std::time::Duration::from_secs(600))),
         &[
-            &["all that follows is of"],
+            &["the shrunk run follows"],
             &["store-0 loses power"],
             &["rename /data/new to /data/state", &line_of("renames without a sync")],
             &["power loss: /data/state"],

@@ -169,7 +169,7 @@ pub(super) fn figure(drawing: &Drawing) -> String {
     if let Some(at) = broke {
         let x = chart.x(at);
         chart.path("violation", &format!("M{x:.1} {}V{axis}", TOP - 4.0), &seconds(at));
-        chart.label(x, TOP - 9.0, "broken middle", "it breaks");
+        chart.label(x, TOP - 9.0, "broken middle", "violation");
     }
     let mut legend = String::from(match operations.is_empty() {
         true => "The faults over time. The run has no operations of clients to plot.",

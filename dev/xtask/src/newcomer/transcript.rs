@@ -7,9 +7,9 @@ const OMISSION: &str = "...";
 const OF_THE_BUILD: &str = ", contracts o";
 /// Parts of the lines whose wording or presence depends on the seeds that failed, or on the speed of the machine.
 const OF_THE_SEED: [&str; 10] = [
-    "  it takes ",
+    "  minimal reproduction: ",
     " injected",
-    "it also broke in",
+    "it also failed in",
     "what the programs did (",
     "  soonest ",
     "  shrunk ",
