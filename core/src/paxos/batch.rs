@@ -57,6 +57,13 @@ pub(crate) fn prefix_after(prefix: u64, value: &[u8]) -> u64 {
     }
 }
 
+/// Returns the number of commands in a value, or `None` for a stop-sign and for a no-op without a stamp.
+#[inline]
+pub(crate) fn command_count(value: &[u8]) -> Option<u32> {
+    let count = u32::from_le_bytes(*value.get(COUNT_AT..)?.first_chunk()?);
+    (count != 0 && count != STOP_SIGN).then_some(count & !STAMPED)
+}
+
 /// Returns the time that a value lets pass if it is decided behind `prefix`.
 pub(crate) fn step_of(value: &[u8], prefix: u64) -> TimeStep {
     let [expected, elapsed, wall] = split_stamp(value).1.as_chunks().0 else { return TimeStep::default() };

@@ -3,6 +3,7 @@
 //! With each comparison of digests, the leader sends a fingerprint of its decided slots. A replica that lacks some of them
 //! replies with that of the common ones. Logs that do not overlap can still contradict each other: a leader has proposed
 //! every slot that was decided before a quorum confirmed it (I16), so a follower with further slots has another history.
+//! A replica behind a trimmed log compares [the terms](super::terms) in the snapshot that it has fetched.
 
 use super::acceptor::Acceptor;
 use super::digests::plain_frame;
@@ -26,6 +27,21 @@ pub(crate) struct LogCheck {
     ahead: Option<(NodeId, Ballot, u64)>,
     /// The slot that the log has to reach before a peer with a longer history can be repaired, and vote again.
     pub(crate) fill_to: Option<Slot>,
+}
+
+impl LogCheck {
+    /// Raises the alarm here and at `peer`, whose log differs below `slot`.
+    pub(crate) fn report(
+        &mut self,
+        acceptor: &Acceptor,
+        now: Now,
+        peer: NodeId,
+        slot: Slot,
+        out: &mut Outbox,
+    ) {
+        self.conflict = Some((peer, now.monotonic));
+        plain_frame(acceptor, DigestPurpose::Conflict, slot, 0).send(PeerSet::one(peer), out);
+    }
 }
 
 /// Hashes the timestamp and the length of each value. Unlike its id, they are the same in a redacted recording.
@@ -54,8 +70,7 @@ impl Paxos {
                 let theirs = Slot(frame.window)..frame.slot;
                 let common = theirs.start.max(acceptor.log.base())..theirs.end.min(decided);
                 if common == theirs && fingerprint(acceptor, &common) != frame.area.1 {
-                    logs.conflict = Some((from, now.monotonic));
-                    plain_frame(acceptor, DigestPurpose::Conflict, frame.slot, 0).send(sender, out);
+                    logs.report(acceptor, now, from, frame.slot, out);
                 } else if common != theirs && !common.is_empty() {
                     send_log(acceptor, common, sender, out);
                 }

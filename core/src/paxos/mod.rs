@@ -60,6 +60,7 @@ mod space;
 mod standing;
 mod steering;
 mod storage;
+mod terms;
 #[doc(hidden)]
 pub mod timer;
 mod turn;

@@ -7,7 +7,6 @@ use super::elapsed::Stopwatch;
 use super::ended::HaltReason;
 use super::observe::{Observation, observe};
 use super::protocol::{Paxos, Role};
-use super::quarantine::QuarantineCause;
 use super::repairs::RepairRequests;
 use super::requests::request;
 use super::service::{Service, Waiter};
@@ -428,11 +427,11 @@ impl Running {
         self.take_snapshot(service, now, out);
         let Running { paxos, storage, snapshots, effects, .. } = self;
         let installed = snapshots.step(paxos, service, &mut StorageTurn { now, storage, effects, out });
-        if core::mem::take(&mut snapshots.found_damage) {
+        if let Some(cause) = snapshots.found_fault.take() {
             if paxos.acceptor.config.peers(paxos.acceptor.me).is_empty() {
                 return Err(HaltReason::DamagedMemory);
             }
-            self.quarantine(service, now, QuarantineCause::DamagedMemory, out);
+            self.quarantine(service, now, cause, out);
         }
         // Installing a fetched snapshot ends this node's leadership. As in `follow_up`, its clients get their responses
         // before later slots are applied.

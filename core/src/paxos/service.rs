@@ -4,7 +4,7 @@
 mod reads;
 
 use super::Slot;
-use super::batch::{BatchCommand, BatchCommands, prefix_after, step_of, time_of};
+use super::batch::{BatchCommand, BatchCommands, command_count, prefix_after, step_of, time_of};
 use super::follower_reads::FollowerRead;
 use super::leader::ReadPoint;
 use super::log::Value;
@@ -13,7 +13,8 @@ use super::members::Members;
 use super::observe::{CommandSeen, Observation, VERSION_DECIDED, observe_step};
 use super::sessions::{NotExecuted, Sessions};
 use super::snapshot::SnapshotHeader;
-use super::versions::{FIRST_VERSION, GroupSettings};
+use super::terms::TermHistory;
+use super::versions::{FIRST_VERSION, GroupSettings, WITH_STAMPS};
 use crate::buffer::Buffer;
 use crate::client::{Response, Status, Verb};
 use crate::id::{ClusterId, ConnectionId, NodeId, SessionId};
@@ -81,6 +82,7 @@ pub(crate) struct GroupDefinition {
     settings: Option<GroupSettings>,
     /// See [`SnapshotHeader::inherited`].
     inherited: Option<GroupSettings>,
+    pub(crate) terms: TermHistory,
     pub(crate) gate: CommandGate,
     /// Whether the journal began with the history of another cluster.
     pub(crate) is_restored: bool,
@@ -127,6 +129,7 @@ impl<M: ChunkedMachine> Service<M> {
                 members: None,
                 settings: None,
                 inherited: None,
+                terms: TermHistory::default(),
                 gate: CommandGate::new(None),
                 is_restored: false,
                 replayed: Slot(0),
@@ -155,6 +158,7 @@ impl<M: ChunkedMachine> Service<M> {
             slot: self.applied,
             time: self.time,
             prefix: self.prefix,
+            terms: self.definition.terms.clone(),
             digest: self.digest(),
             members: self.definition.members.clone(),
             settings: self.definition.settings.clone(),
@@ -169,6 +173,7 @@ impl<M: ChunkedMachine> Service<M> {
     pub(crate) fn installed(&mut self, head: &SnapshotHeader) {
         (self.applied, self.time) = (head.slot, head.time);
         self.prefix = head.prefix;
+        self.definition.terms.clone_from(&head.terms);
         self.definition.members.clone_from(&head.members);
         self.definition.settings.clone_from(&head.settings);
         self.definition.inherited.clone_from(&head.inherited);
@@ -292,6 +297,11 @@ impl<M: ChunkedMachine> Service<M> {
         } else {
             self.machine.advance_by(self.time, step);
             observe_step(out, step);
+        }
+        if self.definition.gate.version >= WITH_STAMPS
+            && let Some(count) = command_count(batch)
+        {
+            self.definition.terms.record(slot, time, count > 0);
         }
         if let Some(members) = Members::of_value(batch) {
             self.definition.members = Some(members);

@@ -4,7 +4,7 @@
 //! snapshot: version u8 = 1 | slot u64 | time i64 | digest u64 | sessions | machine
 //!           version u8 = 2 | slot u64 | time i64 | digest u64 | length u32 | members | sessions | machine
 //!           version u8 = 3 | the same, with a block of settings before the members, which may be empty
-//!           version u8 = 4 | the same, with `prefix u64` before the settings
+//!           version u8 = 4 | the same, with `prefix u64 | terms` before the settings
 //! ```
 //! `slot` is the first slot that is not in the snapshot, `time` the timestamp of the last batch in it, and `digest` the
 //! digest of the whole state. The end of the session table follows from its encoding, and the remaining bytes are the
@@ -14,6 +14,7 @@
 use super::Slot;
 use super::members::{MAX_MEMBERS_LEN, Members};
 use super::sessions::{Sessions, SessionsDecoder};
+use super::terms::{MAX_TERMS_LEN, TermHistory};
 use super::versions::{GroupSettings, LONGEST_SETTINGS};
 use super::wire::SnapshotName;
 use crate::codec::{Malformed, Reader, Write};
@@ -30,12 +31,12 @@ const VERSION: u8 = 1;
 const WITH_MEMBERS: u8 = 2;
 /// The encoding in later versions.
 const WITH_SETTINGS: u8 = 3;
-/// The encoding after a stamp of elapsed time. A snapshot with any other first byte is refused.
+/// The encoding after a stamp of elapsed time or a term. A snapshot with any other first byte is refused.
 const WITH_PREFIX: u8 = 4;
 const HEAD: usize = 25;
 
 /// The header of a snapshot.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SnapshotHeader {
     /// The snapshot contains the effects of all slots below this one.
     pub(crate) slot: Slot,
@@ -43,6 +44,7 @@ pub(crate) struct SnapshotHeader {
     pub(crate) time: WallTime,
     /// The [hash](super::batch::prefix_after) of its slots.
     pub(crate) prefix: u64,
+    pub(crate) terms: TermHistory,
     /// The digest of machine, sessions and time, which the restored state must have too (I21).
     pub(crate) digest: u64,
     /// The configuration at `slot`, unless it is the first one.
@@ -59,12 +61,12 @@ impl SnapshotHeader {
         let mut fields = Reader::new(bytes);
         let encoding = fields.u8()?;
         let (slot, time, digest) = (Slot(fields.u64()?), WallTime(fields.u64()? as i64), fields.u64()?);
-        let mut head =
-            SnapshotHeader { slot, time, prefix: 0, digest, members: None, settings: None, inherited: None };
+        let mut head = SnapshotHeader { slot, time, digest, ..SnapshotHeader::default() };
         if encoding != VERSION {
             let mut fields = Reader::new(fields.block()?);
             if encoding == WITH_PREFIX {
                 head.prefix = fields.u64()?;
+                head.terms = TermHistory::read(&mut fields)?;
             }
             if encoding >= WITH_SETTINGS {
                 head.settings = Some(GroupSettings::decode(fields.block()?)?);
@@ -97,7 +99,7 @@ fn header_length(front: &[u8]) -> Result<usize, Malformed> {
     match front.first() {
         None | Some(&VERSION) => Ok(HEAD),
         Some(&(WITH_MEMBERS | WITH_SETTINGS | WITH_PREFIX))
-            if length as usize <= 8 + 4 + LONGEST_SETTINGS + MAX_MEMBERS_LEN =>
+            if length as usize <= 8 + MAX_TERMS_LEN + 4 + LONGEST_SETTINGS + MAX_MEMBERS_LEN =>
         {
             Ok(HEAD + 4 + length as usize)
         }
@@ -138,7 +140,7 @@ impl SnapshotWriter {
         piece.clear();
         let settings = head.settings.as_ref().or(head.inherited.as_ref());
         let encoding = match head {
-            _ if head.prefix != 0 => WITH_PREFIX,
+            _ if head.prefix != 0 || !head.terms.is_empty() => WITH_PREFIX,
             _ if settings.is_some() => WITH_SETTINGS,
             SnapshotHeader { members: Some(_), .. } => WITH_MEMBERS,
             // A cluster that was restored from a migrated one has no settings of its own at first.
@@ -153,6 +155,7 @@ impl SnapshotWriter {
             block_of(piece, |piece| {
                 if encoding == WITH_PREFIX {
                     piece.u64(head.prefix);
+                    head.terms.append_to(piece);
                 }
                 if let Some(settings) = settings {
                     block_of(piece, |piece| settings.append_to(piece));
@@ -435,7 +438,7 @@ mod tests {
             let settings =
                 GroupSettings { cluster: ClusterId(0), version: 2, sessions: [8, 4, 1 << 10], machine: during.clone().into(), is_strict: false };
             let (slot, settings) = (Slot(before.len() as u64), (during.len() % 2 == 1).then_some(settings));
-            let head = SnapshotHeader { slot, time: WallTime(-7), prefix: 0, digest, members, settings, inherited: None };
+            let head = SnapshotHeader { slot, time: WallTime(-7), digest, members, settings, ..SnapshotHeader::default() };
             let (bytes, name) = written(&mut Buffered::new(machine.get().clone()), &mut sessions, head.clone(), most);
             prop_assert_eq!(name.checksum, crate::checksum::xxh3_64(&bytes));
             prop_assert_eq!((name.slot, name.bytes), (head.slot, bytes.len() as u64));

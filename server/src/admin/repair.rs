@@ -46,7 +46,7 @@ impl GroupAdmin {
             if owes_backup {
                 result = self.preserve().await.map(drop);
                 owes_backup = result.is_err();
-            } else if mode == RepairMode::Automatic && self.awaits_repair() && !self.has_conflict() {
+            } else if mode == RepairMode::Automatic && self.awaits_repair() && !self.needs_choice() {
                 result = self.repair().await;
             }
             self.report(mode, result).await;
@@ -59,7 +59,7 @@ impl GroupAdmin {
         let obstacle = match mode {
             _ if !self.awaits_repair() => None,
             RepairMode::Manual => Some("it runs with --repair manual".to_owned()),
-            _ if self.has_conflict() => Some("the logs differ, and its own may be the right one".to_owned()),
+            _ if self.needs_choice() => Some("the logs differ, and its own may be the right one".to_owned()),
             RepairMode::Automatic => failure.clone(),
         };
         if let Some(why) = obstacle.as_ref().filter(|_| obstacle != self.replica.repairs().obstacle) {
@@ -138,6 +138,17 @@ impl GroupAdmin {
 
     fn awaits_repair(&self) -> bool {
         self.replica.get().awaits_repair()
+    }
+
+    /// Whether the repair waits until an operator has chosen a history. It does not if too few voters with a state remain
+    /// for a majority, because writes would stop (I55). The preserved state and the alarm then keep the evidence.
+    fn needs_choice(&self) -> bool {
+        let stateless = self.replica.get().stateless_peers().with(self.me);
+        let has_majority = self.replica.members().is_none_or(|members| {
+            let voters = members.voters;
+            voters.len() - voters.and(stateless).len() >= voters.majority()
+        });
+        self.has_conflict() && has_majority
     }
 
     fn has_backups(&self) -> bool {

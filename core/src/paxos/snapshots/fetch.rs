@@ -29,7 +29,7 @@ const BROADCAST_AFTER: u32 = 3;
 const ABORT_AFTER: u32 = 64;
 /// How long offers of a peer are ignored after a transfer from it was given up. This replica can take a snapshot of its
 /// own in that time, even if a faulty peer repeats an offer for ever.
-const IGNORE_PERIOD: Duration = Duration::from_secs(10);
+pub(super) const IGNORE_PERIOD: Duration = Duration::from_secs(10);
 /// Maximum number of bytes that are in flight to this replica or wait for its device: 50 MB/s over a link with a
 /// round-trip time of 20 ms. A transfer has to be faster than the log fills, or it starts over with each new snapshot
 /// and never ends. A transfer begins with less, because a slow link would take seconds for this much, and requests for
@@ -52,9 +52,9 @@ const MIN_WINDOW: u64 = 4 << 10;
 /// A snapshot that a peer holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Offer {
-    from: NodeId,
-    name: SnapshotName,
-    digest: u64,
+    pub(super) from: NodeId,
+    pub(super) name: SnapshotName,
+    pub(super) digest: u64,
 }
 
 /// A snapshot that this replica is fetching.
@@ -372,7 +372,7 @@ impl Snapshots {
             // The bytes were not compared with the snapshot's name so far. That is done with what the device returns,
             // which also detects its own errors.
             let pieces = turn.storage.journal.draft().map_or(0, |draft| draft.pieces);
-            let fetched = (name, fetching.digest);
+            let fetched = Offer { from: fetching.source, name, digest: fetching.digest };
             return SnapshotTask::ReadingBack(ReadingBack::fetched(fetched, pieces, paxos, service));
         }
         if let Some(Range { start: offset, end: until }) = fetching.next_range() {

@@ -1,8 +1,9 @@
 //! Reading snapshots back, making them durable, and installing their state.
 
+use super::fetch::{IGNORE_PERIOD, Offer};
 use super::{SnapshotTask, Snapshots, StoredSnapshot};
 use crate::buffer::Buffer;
-use crate::id::ClusterId;
+use crate::id::{ClusterId, PeerSet};
 use crate::journal::metadata::FIXED;
 use crate::journal::{Checkpoint, NotNow, Snapshot};
 use crate::machine::ChunkedMachine;
@@ -11,8 +12,7 @@ use crate::paxos::protocol::Paxos;
 use crate::paxos::service::Service;
 use crate::paxos::snapshot::{SnapshotHeader, SnapshotReader};
 use crate::paxos::turn::StorageTurn;
-use crate::paxos::wire::SnapshotName;
-use crate::paxos::{Members, Slot};
+use crate::paxos::{Members, QuarantineCause, Slot};
 use crate::requires;
 use alloc::vec::Vec;
 
@@ -31,9 +31,9 @@ pub(crate) struct DecodedPieces {
 /// not discard its log for a snapshot that the device did not store correctly. The current one was read by recovery,
 /// and only has to be checked.
 pub(super) struct ReadingBack {
-    /// The name and digest of a fetched snapshot that the metadata does not refer to yet. `None` for the current
+    /// The offer of a fetched snapshot that the metadata does not refer to yet. `None` for the current
     /// snapshot, whose state this run starts with.
-    fetched: Option<(SnapshotName, u64)>,
+    fetched: Option<Offer>,
     decoded: DecodedPieces,
     pieces: u32,
     waiting: bool,
@@ -82,9 +82,9 @@ impl DecodedPieces {
 }
 
 impl ReadingBack {
-    /// Starts to read the `pieces` pieces of a fetched snapshot with this name and digest.
+    /// Starts to read the `pieces` pieces of a fetched snapshot.
     pub(super) fn fetched<M: ChunkedMachine>(
-        fetched: (SnapshotName, u64),
+        fetched: Offer,
         pieces: u32,
         paxos: &Paxos,
         service: &mut Service<M>,
@@ -202,7 +202,7 @@ impl Snapshots {
         // The metadata does not contain the name of the current snapshot. Recovery has verified its pieces instead,
         // each with its own checksum and that of the piece before.
         let expected = match (&back.fetched, turn.storage.journal.snapshot()) {
-            (Some((name, digest)), _) => Some((name.slot, *digest, Some(*name))),
+            (Some(Offer { name, digest, .. }), _) => Some((name.slot, *digest, Some(*name))),
             (None, Some(counts)) => Some((Slot(counts.slot), counts.digest, None)),
             (None, None) => None,
         };
@@ -214,6 +214,23 @@ impl Snapshots {
         // If a wrong one were accepted here, the next restart would lose the state.
         if (head.slot, head.digest) != (slot, digest) || named.is_some_and(|named| named != name) {
             return (self.cannot_read(turn, &back), None);
+        }
+        // The own history may be the only copy of acknowledged writes, so another one replaces it only in a repair (I54).
+        if let Some(Offer { from, .. }) = back.fetched
+            && !paxos.digests.standing.is_rejected()
+            && slot >= service.applied()
+            && service.definition.terms.is_contradicted_by(&head.terms)
+        {
+            turn.storage.journal.abandon_snapshot();
+            paxos.digests.logs.report(&paxos.acceptor, turn.now, from, slot, turn.out);
+            // Only a leader shows which history goes on. Any other peer may be alone with its own.
+            if paxos.leader == Some(from) {
+                paxos.digests.standing.concede(PeerSet::one(from));
+                self.found_fault = Some(QuarantineCause::Outvoted);
+            } else {
+                self.ignored_peer = Some((from, turn.now.monotonic + IGNORE_PERIOD));
+            }
+            return (SnapshotTask::Idle, None);
         }
         let DecodedPieces { reading, ends, .. } = back.decoded;
         let held = StoredSnapshot { name, digest, ends };

@@ -22,6 +22,7 @@ pub(crate) use install::DecodedPieces;
 use super::Slot;
 use super::observe::{Observation, observe};
 use super::protocol::Paxos;
+use super::quarantine::QuarantineCause;
 use super::quota::Quota;
 use super::service::{Service, Waiter};
 use super::snapshot::SnapshotHeader;
@@ -106,8 +107,8 @@ pub(crate) struct Snapshots {
     is_settled: bool,
     /// Whether the current snapshot matches its checksums and cannot be decoded, so that the replica has to stop.
     pub(crate) has_unknown_format: bool,
-    /// Whether a scrub, or a snapshot that was cancelled for it, has just found the state damaged.
-    pub(crate) found_damage: bool,
+    /// Why the state has to be given up, if a scrub or a snapshot has just shown that.
+    pub(crate) found_fault: Option<QuarantineCause>,
     /// The command that gets its response once the standing is durable.
     pub(crate) operator: Option<Waiter>,
 }

@@ -4,6 +4,7 @@
 use super::{SnapshotTask, Snapshots};
 use crate::machine::ChunkedMachine;
 use crate::paxos::protocol::Paxos;
+use crate::paxos::quarantine::QuarantineCause;
 use crate::paxos::service::Service;
 use crate::paxos::snapshot::SnapshotWriter;
 use crate::time::{Duration, Instant, Now};
@@ -56,7 +57,7 @@ impl Snapshots {
         if let Some(is_damaged) = at_once.or_else(|| self.encode_piece(service, acceptor.config.piece_bytes))
         {
             self.scrub = MemoryScrub::new(now);
-            self.found_damage = is_damaged;
+            self.found_fault = is_damaged.then_some(QuarantineCause::DamagedMemory);
             self.is_settled &= !is_damaged;
         }
     }

@@ -10,6 +10,7 @@ use crate::journal::NotNow;
 use crate::machine::ChunkedMachine;
 use crate::paxos::Slot;
 use crate::paxos::protocol::Paxos;
+use crate::paxos::quarantine::QuarantineCause;
 use crate::paxos::service::Service;
 use crate::paxos::sessions::Sessions;
 use crate::paxos::snapshot::{SnapshotHeader, SnapshotWriter};
@@ -216,7 +217,7 @@ impl Snapshots {
         // The previous snapshot and the log after it are intact, and must not be replaced (I52).
         if done && (service.machine.found_damage() || service.sessions.found_damage) {
             turn.storage.journal.abandon_snapshot();
-            self.found_damage = true;
+            self.found_fault = Some(QuarantineCause::DamagedMemory);
             return SnapshotTask::Idle;
         }
         // The work for one chunk is bounded, so it may be short. It is extended in the next turns, because each piece

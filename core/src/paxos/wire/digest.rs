@@ -38,7 +38,7 @@ pub enum DigestPurpose {
     /// The capacity is the fingerprint of the decided values from the slot in the window up to this one. The digest is 0,
     /// as in the following ones.
     Log = 10,
-    /// The reply of a replica that has another fingerprint.
+    /// The reply of a replica that has another fingerprint, or whose terms a snapshot contradicts.
     Conflict = 11,
     /// The reply of a follower that has decided more slots than its leader: those below this one.
     Ahead = 12,

@@ -151,6 +151,7 @@ const CASES: &[(&str, u64, CaseTest)] = &[
     ("repeated-repairs", 2, divergence::quorum::repeated_repairs),
     ("idle-damage", 3, divergence::damage::while_idle),
     ("single-removals", 2, quota::single_removals),
+    ("trimmed-forks", 4, divergence::evidence::trimmed_fork),
 ];
 
 /// The kinds of case whose probes a campaign counts, because whole clusters seldom reach them.

@@ -6,6 +6,8 @@ use super::group::{DivergingGroup, MOMENT};
 use super::quorum::lose_state;
 use super::store::WRONG;
 use seedfast_core::client::Status;
+use seedfast_core::paxos::NEWEST_VERSION;
+use seedfast_core::paxos::wire::kind;
 use seedfast_core::random::Random;
 
 /// The disk of replica 1 goes back in time while replica 0 is down, which then has the only copy of a write.
@@ -54,6 +56,53 @@ pub(in super::super) fn reverted_disk(random: &mut Random) -> CaseVerdict {
     group.members[0].record.has_announced = false;
     group.start(0)?;
     group.expect(group.members[0].is_wrong(), "the only copy of a write is still stored")
+}
+
+/// The same, but the history that goes on is trimmed beyond the end of the other. The majority may have either.
+pub(in super::super) fn trimmed_fork(random: &mut Random) -> CaseVerdict {
+    let group = &mut DivergingGroup::new(random, 3)?;
+    group.invariant = EVIDENCE;
+    group.is_busy = false;
+    for member in &mut group.members {
+        member.record.may_conflict = true;
+        member.record.withholds_repair = true;
+    }
+    group.lead(0)?;
+    group.compare()?;
+    group.control(0, "upgrade")?;
+    group.until("the group is upgraded", |group| group.members[0].replica.version() == NEWEST_VERSION)?;
+    group.set(b"common", b"")?;
+
+    let is_majority_behind = group.random.one_in(2);
+    let behind: &[usize] = if is_majority_behind { &[1, 2] } else { &[0] };
+    let image = group.members[1].device.clone();
+    group.members[2].is_up = false;
+    write_history(group, [0, 1], is_majority_behind)?;
+    group.members[0].is_up = false;
+    group.run(1)?;
+    group.members[1].device = image;
+    group.start(1)?;
+    group.start(2)?;
+    write_history(group, [1, 2], !is_majority_behind)?;
+
+    group.lose(move |from, _, kind| behind.contains(&from) && kind == kind::PRE_VOTE);
+    (0..3).try_for_each(|node| group.start(node))?;
+    group.until("a snapshot of another history is reported, and not installed", |group| {
+        let mut replicas = behind.iter().map(|node| &group.members[*node].replica);
+        replicas.all(|replica| replica.awaits_repair() && replica.log_conflict().is_some())
+    })?;
+    group.run(2 * MOMENT)?;
+    group.members.iter_mut().for_each(|member| member.record.withholds_repair = false);
+    group.heal()
+}
+
+/// Lets two replicas acknowledge a few writes, or many, which they then trim.
+fn write_history(group: &mut DivergingGroup<'_>, nodes: [usize; 2], is_long: bool) -> CaseVerdict {
+    if !is_long {
+        return (0..2).try_for_each(|_| group.set(WRONG, b"acknowledged"));
+    }
+    (0..4 * group.config.tail_slots).try_for_each(|_| group.set(b"other", b""))?;
+    nodes.into_iter().try_for_each(|node| group.snapshot(node))
 }
 
 /// With automatic repairs switched off, damaged memory waits for a command too.
