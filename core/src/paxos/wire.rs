@@ -5,7 +5,7 @@
 //! ```
 //! The checksum is XXH3-64 of everything after it. No transport is required to protect the bytes of a frame. `epoch` is
 //! the configuration's number, and `newest` the newest version of a group that the sender supports (0 stands for 1).
-//! `docs/internals/paxos.md` has the table of messages.
+//! `wire/messages.rs` defines the messages.
 
 mod clock;
 mod describe;
