@@ -74,7 +74,7 @@ class Painter extends Ground {
 
   arrows() {
     const { run, context: c, colours, view } = this, { messages } = run, { scale, filter, past } = view;
-    const seen = new Set(), batches = new Map(), marked = [], labelled = [];
+    const seen = new Set(), batches = new Map(), marked = [], labelled = [], ofClients = [];
     const heads = [];
     const add = (i, copy) => {
       const path = this.path(i, copy);
@@ -95,7 +95,10 @@ class Painter extends Ground {
       batches.get(style).push(path);
       if (path.end === 'arrow') heads.push([path, messages.kind[i], faded]);
       if (troubled || messages.fate(i).includes('held')) marked.push([path, i, copy, faded]);
-      if (!faded && !this.kinds[messages.kind[i]].back && Math.hypot(path.x2 - path.x1, path.y2 - path.y1) > 70 && this.hasLabel(path, i)) labelled.push([path, i]);
+      if (!faded && Math.hypot(path.x2 - path.x1, path.y2 - path.y1) > 70 && this.hasLabel(path, i)) {
+        if (!this.kinds[messages.kind[i]].back) labelled.push([path, i]);
+        else if (this.isClientValue(i)) ofClients.push([path, i]);
+      }
     };
     const far = this.room < 1.2;
     for (let i = 0; i < messages.count; i++) {
@@ -119,6 +122,7 @@ class Painter extends Ground {
     if (heads.length < DENSE && this.room > 2) for (const [path, kind, faded] of heads) this.head(path, this.kinds[kind].colour, faded ? 0.15 : 1);
     c.globalAlpha = 1;
     if (this.room > 0.8 || marked.length < 400) for (const [path, i, copy, faded] of marked) this.mark(path, i, copy, faded);
+    if (labelled.length + ofClients.length < 90) labelled.push(...ofClients);
     if (labelled.length < 90 && this.room > 5) for (const [path, i] of labelled) this.label(path, i);
     c.globalAlpha = 1;
   }
@@ -162,16 +166,26 @@ class Painter extends Ground {
     }
   }
 
-  /** Steep arrows are too close together for labels, but the data of programs is worth it. */
+  /** Steep arrows are too close together for labels, but the data of programs and clients is worth it. */
   hasLabel(path, i) {
-    return this.room > 5 && Boolean(packetLabel(this.run.messages.words(i)) ?? Math.abs(path.x2 - path.x1) > 22);
+    return this.room > 5 && (this.isClientValue(i) || Boolean(packetLabel(this.run.messages.words(i)) ?? Math.abs(path.x2 - path.x1) > 22));
+  }
+
+  /**
+   * Whether a message is a request or a response that is described as a value, such as `Put(1, 5)`.
+   * @param {number} i
+   * @returns {boolean}
+   */
+  isClientValue(i) {
+    const { messages, kinds } = this.run;
+    return ['request', 'response'].includes(kinds[messages.kind[i]]) && /^[A-Z]/.test(messages.words(i));
   }
 
   label(path, i) {
     const c = this.context, { messages, kinds } = this.run, kind = kinds[messages.kind[i]], content = messages.words(i);
     const first = messages.slot[i], last = messages.slotEnd[i];
     const slots = first < 0 ? '' : first === last ? ` s${first}` : ` s${first}–${last}`;
-    const short = packetLabel(content) ?? (content.length <= 18 && !content.startsWith('"') ? content : kind + slots);
+    const short = packetLabel(content) ?? (this.isClientValue(i) || (content.length <= 18 && !content.startsWith('"')) ? content : kind + slots);
     const length = Math.hypot(path.x2 - path.x1, path.y2 - path.y1);
     const words = this.fitted(short, length - 30);
     if (!words) return;
@@ -185,7 +199,7 @@ class Painter extends Ground {
     c.lineWidth = 3; c.strokeStyle = this.colours.paper; c.globalAlpha = 0.85;
     c.strokeText(words, 0, -3);
     c.globalAlpha = 1;
-    c.fillStyle = this.kinds[this.run.messages.kind[i]].colour;
+    c.fillStyle = this.isClientValue(i) ? this.colours.ink : this.kinds[messages.kind[i]].colour;
     c.fillText(words, 0, -3);
     c.restore();
   }

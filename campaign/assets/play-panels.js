@@ -16,7 +16,7 @@ const MOVES = {
   'hold': { label: 'Hold', key: 'h', about: 'The message waits until you release it' },
   'release': { label: 'Release', key: 'h', about: 'The message arrives', repairs: true },
   'drop': { label: 'Drop', key: 'd', about: 'The message is lost' },
-  'cancel-scheduled': { label: 'Cancel scheduled faults', key: 'x', about: 'The later faults of the seed or bundle do not strike' },
+  'cancel-scheduled': { label: 'Cancel scheduled faults', key: 'x', about: 'The later faults of the seed or bundle are not injected' },
 };
 
 const GAME_KEYS = [
