@@ -5,7 +5,7 @@ use super::markdown::samples;
 use crate::{TaskResult, failed};
 
 /// The README's command that runs the main job.
-pub(crate) const MAIN_JOB: &str = "cargo run --release -- run";
+pub(crate) const MAIN_JOB: &str = "cargo sim run";
 /// The README's command that runs the tests.
 pub(crate) const TESTS: &str = "cargo test --workspace";
 
@@ -17,12 +17,6 @@ const PROGRAMS: [&str; 6] = ["cargo", "git", "redis-cli", "rustup", "seedfast", 
 pub(super) enum CommandCheck {
     /// It runs in the checkout, and must reach this verdict.
     Campaign(ExpectedVerdict),
-    /// It starts a cluster, which must respond and then stop.
-    Local,
-    /// It must be the command that this cluster prints for its clients.
-    Connect,
-    /// The check of the manual's example in Rust runs it.
-    Service,
     /// This task runs it.
     CoveredBy(&'static str),
 }
@@ -68,28 +62,18 @@ pub(super) fn lines(page: &str) -> Vec<String> {
 }
 
 fn check(line: &str) -> Option<CommandCheck> {
-    // Commands are run without a shell.
-    if line.contains(['"', '\'', '\\', '$', '&', '|', ';', '<', '>']) {
-        return None;
-    }
+    // Installations are run without a shell.
+    let needs_shell = line.contains(['"', '\'', '\\', '$', '&', '|', ';', '<', '>']);
     Some(match line {
         MAIN_JOB => CommandCheck::Campaign(ExpectedVerdict::HELD),
-        "cargo run --release -- run toy-double-vote" => CommandCheck::Campaign(ExpectedVerdict::BROKEN),
-        "cargo run --release -p seedfast-server -- local" => CommandCheck::Local,
-        "cargo test" => CommandCheck::Service,
+        "cargo sim run toy-double-vote" => CommandCheck::Campaign(ExpectedVerdict::BROKEN),
         TESTS | "cargo xtask book" => CommandCheck::CoveredBy("cargo xtask ci"),
-        "seedfast explore steady -k 2" => CommandCheck::CoveredBy("cargo xtask explore"),
-        "seedfast init"
-        | "seedfast play"
-        | "seedfast run cluster.toml --seeds 0..200"
-        | "seedfast replay cluster.toml 7"
-        | "seedfast-kv serve" => CommandCheck::CoveredBy(TESTS),
-        // A test finds these lines in the tutorial.
-        _ if line.starts_with("seedfast explore cluster.toml") => {
-            CommandCheck::CoveredBy("cargo xtask tutorial")
+        "seedfast init" | "seedfast explore cluster.toml" => CommandCheck::CoveredBy("cargo xtask tutorial"),
+        // A test finds these lines in that tutorial.
+        _ if line.starts_with("cargo run -q --release -- ") => {
+            CommandCheck::CoveredBy("cargo xtask raft-tutorial")
         }
-        _ if line.starts_with("cargo install ") => INSTALLATION,
-        _ if line.starts_with("redis-cli ") => CommandCheck::Connect,
+        _ if line.starts_with("cargo install ") && !needs_shell => INSTALLATION,
         _ => return None,
     })
 }

@@ -130,7 +130,7 @@ pub(crate) fn check(installed: &dyn Fn(&str) -> Command, directory: &Path) -> Ta
         return failed("`seedfast show` wrote no complete page");
     }
     compare_traces(seedfast, directory)?;
-    local::check(&mut program("seedfast-kv", "local")).map(drop)
+    local::check(&mut program("seedfast-kv", "local"))
 }
 
 /// Compares the trace of each scenario's first seed with its golden hash. A package is built with the newest versions of

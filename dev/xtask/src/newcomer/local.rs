@@ -26,9 +26,8 @@ impl Drop for LocalProcess {
     }
 }
 
-/// Runs `command`, which ends in `local`, sends PING, SET and GET to the cluster, and stops it with SIGTERM. Returns the
-/// command that it recommends to clients, as it reads with the default port.
-pub(super) fn check(command: &mut Command) -> TaskResult<String> {
+/// Runs `command`, which ends in `local`, sends PING, SET and GET to the cluster, and stops it with SIGTERM.
+pub(super) fn check(command: &mut Command) -> TaskResult {
     // A developer's machine may well run Redis, which must not receive these requests.
     let Some(port) = std::iter::once(DEFAULT_PORT).chain((16_000..17_000).step_by(10)).find(are_free) else {
         return cannot("no ports are free for a local cluster");
@@ -53,7 +52,6 @@ pub(super) fn check(command: &mut Command) -> TaskResult<String> {
     request(port, "PING", &RespValue::Line("PONG".into()))?;
     request(port, "SET greeting hello", &RespValue::Line("OK".into()))?;
     request(port, "GET greeting", &RespValue::Bytes(b"hello".into()))?;
-    // `cargo run` has replaced itself with the server.
     shell::text(shell::command("sh").args(["-c", &format!("kill -TERM {}", process.0.id())]))?;
     match poll(|| process.0.try_wait().ok().flatten()) {
         Some(status) if status.success() => {
@@ -62,7 +60,7 @@ pub(super) fn check(command: &mut Command) -> TaskResult<String> {
         Some(status) => return failed(format!("`{line}` ended with {status} on SIGTERM")),
         None => return failed(format!("`{line}` still runs {TIMEOUT:?} after SIGTERM")),
     }
-    Ok(advice.replace(&port.to_string(), &DEFAULT_PORT.to_string()))
+    Ok(())
 }
 
 /// Whether no process listens on any port of a cluster whose first one is `first`.

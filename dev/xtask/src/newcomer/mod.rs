@@ -7,6 +7,7 @@ mod local;
 pub(crate) mod markdown;
 pub(crate) mod raft;
 pub(crate) mod readme;
+mod replicas;
 pub(crate) mod service;
 mod transcript;
 pub(crate) mod tutorial;

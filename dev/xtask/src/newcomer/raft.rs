@@ -1,16 +1,22 @@
 //! `cargo xtask raft-tutorial`: follows the tutorial for protocols in a new crate beside a link to this checkout.
 //!
 //! Every block is run, applied, or compared with the sources. Seeds and process ids differ from those on the page, so
-//! they are taken from the output, as a reader does.
+//! they are taken from the output, as a reader does. The crate then runs the commands of the manual's workflow for CI.
 
 use super::tutorial::changed;
-use super::{empty_directory, labelled, transcript};
+use super::{ExpectedVerdict, empty_directory, labelled, markdown, transcript};
 use crate::{TaskError, TaskResult, failed, shell};
 use seedfast_server::launcher::{ChildProcess, PATIENCE, POLL_INTERVAL, poll, signal};
 use std::path::PathBuf;
 use std::process::Command;
 
-const PAGE: &str = "docs/protocols/tutorial.md";
+pub(super) const PAGE: &str = "docs/protocols/tutorial.md";
+/// The page whose first workflow is for this crate.
+const CI_PAGE: &str = "docs/simulating/ci.md";
+/// The sizes in that workflow, and the smaller ones with which it runs here.
+const SMALL_SCALE: [(&str, &str); 3] =
+    [("0..2000", "0..2"), ("1000000", "4"), ("${{ strategy.job-total }}", "2")];
+const SHARD: &str = "${{ matrix.shard }}";
 
 /// The terminal of a reader.
 struct ReaderShell {
@@ -42,8 +48,7 @@ pub(crate) fn run() -> TaskResult {
             "console" => {
                 let phrases: Vec<&str> =
                     between(prose, "<!-- prints: ", " -->").unwrap_or_default().split("; ").collect();
-                for step in block.trim_start_matches("$ ").split("\n$ ") {
-                    let (line, shown) = step.split_once('\n').unwrap_or((step, ""));
+                for (line, shown) in transcript::commands(block) {
                     reader.follow(line, shown, &phrases)?;
                 }
             }
@@ -54,7 +59,11 @@ pub(crate) fn run() -> TaskResult {
             }
         }
     }
-    Ok(())
+    reader.run_workflow()
+}
+
+fn target() -> PathBuf {
+    shell::target().join("raft-tutorial")
 }
 
 impl ReaderShell {
@@ -84,10 +93,41 @@ impl ReaderShell {
         Ok(())
     }
 
+    /// Runs the steps of all jobs in the crate's directory, which takes the place of their artefacts.
+    fn run_workflow(&self) -> TaskResult {
+        let page = shell::read(&shell::root().join(CI_PAGE))?;
+        let mut workflow = markdown::blocks(&page, "yaml").into_iter().next().unwrap_or_default();
+        for (shown, small) in SMALL_SCALE {
+            if !workflow.contains(shown) {
+                return failed(format!("{CI_PAGE} lacks `{shown}`: correct SMALL_SCALE in {}", file!()));
+            }
+            workflow = workflow.replace(shown, small);
+        }
+        shell::run(shell::command("ln").arg("-s").arg(target()).arg(self.directory.join("target")))?;
+        let variables = [("PROGRAM", labelled(&workflow, "PROGRAM:")?), ("GITHUB_RUN_ID", "7")];
+        let mut last_report = String::new();
+        for step in workflow.lines().filter_map(|line| line.trim().strip_prefix("- run: ")) {
+            let shards = if step.contains(SHARD) { 2 } else { 1 };
+            for shard in 1..=shards {
+                let mut command = self.command(&step.replace(SHARD, &shard.to_string()));
+                command.envs(variables);
+                if step.starts_with("$PROGRAM ") {
+                    last_report = ExpectedVerdict::HELD.of(&mut command)?;
+                } else {
+                    shell::run(&mut command)?;
+                }
+            }
+        }
+        if !last_report.contains("4 seeds in 2 parts") || !self.directory.join("report.html").is_file() {
+            return failed(format!("{CI_PAGE} should merge all shards into report.html:\n{last_report}"));
+        }
+        Ok(())
+    }
+
     fn command(&self, line: &str) -> Command {
         let mut command = shell::command("sh");
         command.args(["-c", line]).current_dir(&self.directory);
-        command.env("CARGO_TARGET_DIR", shell::target().join("raft-tutorial"));
+        command.env("CARGO_TARGET_DIR", target());
         // The few seeds of the tutorial do not repay an optimised build.
         command.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0");
         command

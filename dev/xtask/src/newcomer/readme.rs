@@ -2,20 +2,20 @@
 
 use super::commands::{self, CommandCheck};
 use super::service::ServiceRecipe;
-use super::{empty_directory, local, typed};
+use super::{ExpectedVerdict, empty_directory, replicas, typed};
 use crate::campaign::{Binary, Flavour, build};
-use crate::{TaskResult, failed, shell};
-use std::path::PathBuf;
+use crate::{TaskResult, ci, shell};
+use std::path::{Path, PathBuf};
 
 #[derive(clap::Args)]
 pub(crate) struct ReadmeArgs {
     /// The parts to check [default: all]
     #[arg(value_name = "PART")]
     parts: Vec<ReadmePart>,
-    /// Start this `seedfast-kv` for `local`, instead of building one for release
+    /// Start this `seedfast-kv` for `local`, instead of building one
     #[arg(long, value_name = "FILE")]
     server: Option<PathBuf>,
-    /// Run this `seedfast` for the campaigns, instead of building one for release
+    /// Run this `seedfast` instead of building one
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
 }
@@ -26,7 +26,7 @@ enum ReadmePart {
     Service,
     /// The commands that run the simulator
     Campaigns,
-    /// The commands that start a real cluster and connect to it
+    /// The three real replicas of docs/operating/tutorial.md
     Local,
 }
 
@@ -38,8 +38,13 @@ pub(crate) fn text() -> TaskResult<String> {
 /// Checks the README as a step of CI, which has built this flavour of the simulator, and the server only for tests.
 pub(crate) fn in_ci(flavour: Flavour) -> TaskResult {
     let for_tests = build(Flavour::DEBUG)?.path;
+    let mut parts = vec![ReadmePart::Service, ReadmePart::Campaigns];
+    match replicas::prepare() {
+        Ok(()) => parts.push(ReadmePart::Local),
+        Err(why) => ci::leave_out(format!("the tutorial of the replicated core: {why}")),
+    }
     run(&ReadmeArgs {
-        parts: Vec::new(),
+        parts,
         server: Some(shell::target().join("debug/seedfast-kv")),
         binary: (flavour == Flavour::DEBUG).then_some(for_tests),
     })
@@ -50,36 +55,19 @@ pub(crate) fn run(args: &ReadmeArgs) -> TaskResult {
     let commands = commands::of(&text()?)?;
     let recipe = ServiceRecipe::read()?;
     let is_wanted = |part| args.parts.is_empty() || args.parts.contains(&part);
-    let mut advice = None;
     for (line, check) in &commands {
         match check {
             CommandCheck::Campaign(verdict) if is_wanted(ReadmePart::Campaigns) => {
-                match (&args.binary, line.split_once(" -- ")) {
-                    (Some(binary), Some((_, arguments))) => {
-                        println!("`{line}` runs with {} instead of a release build", shell::name(binary));
-                        verdict.of(Binary::at(binary).command().args(arguments.split(' ')))?
-                    }
-                    _ => verdict.of(&mut typed(line, shell::root()))?,
-                };
+                check_campaign(line, *verdict, args.binary.as_deref())?;
             }
-            CommandCheck::Local if is_wanted(ReadmePart::Local) => {
-                advice = Some(match &args.server {
-                    Some(server) => {
-                        println!("`{line}` runs with {} instead of a release build", shell::name(server));
-                        local::check(shell::command(shell::root().join(server)).arg("local"))?
-                    }
-                    None => local::check(&mut typed(line, shell::root()))?,
-                });
-            }
-            CommandCheck::Connect if is_wanted(ReadmePart::Local) && advice.as_ref() != Some(line) => {
-                return failed(match advice {
-                    Some(advice) => format!("README.md shows `{line}`, but `local` recommends `{advice}`"),
-                    None => format!("README.md shows `{line}` before it starts a cluster"),
-                });
-            }
+            CommandCheck::Campaign(_) => {}
             CommandCheck::CoveredBy(task) => println!("`{line}` is left to `{task}`"),
-            _ => {}
         }
+    }
+    if is_wanted(ReadmePart::Local) {
+        let simulator = given_or_built(args.binary.as_deref(), "seedfast")?;
+        let server = given_or_built(args.server.as_deref(), "seedfast-kv")?;
+        replicas::check(&simulator, &server)?;
     }
     if is_wanted(ReadmePart::Service) {
         // The examples have many of the same macros and build scripts.
@@ -87,4 +75,41 @@ pub(crate) fn run(args: &ReadmeArgs) -> TaskResult {
         recipe.check(&recipe.create(place.path(), shell::root(), &target)?)?;
     }
     Ok(())
+}
+
+fn check_campaign(line: &str, verdict: ExpectedVerdict, binary: Option<&Path>) -> TaskResult {
+    let Some(binary) = binary else { return verdict.of(&mut typed(line, shell::root())).map(drop) };
+    println!("`{line}` runs with {} instead of a release build", shell::name(binary));
+    let mut command = Binary::at(binary).command();
+    command.args(line.trim_start_matches("cargo sim ").split(' '));
+    if line == commands::MAIN_JOB {
+        // Another step of CI runs a long campaign of the same scenarios.
+        command.args(["--seeds", "10"]);
+    }
+    verdict.of(&mut command).map(drop)
+}
+
+/// Returns the given program, or else that of the tests' build.
+fn given_or_built(given: Option<&Path>, name: &str) -> TaskResult<PathBuf> {
+    match given {
+        Some(path) => Ok(shell::root().join(path)),
+        None => shell::build_tests().map(|()| shell::target().join("debug").join(name)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{markdown, raft};
+    use super::*;
+
+    #[test]
+    fn the_example_is_an_excerpt_of_the_tutorial_for_protocols() {
+        let tutorial = shell::read(&shell::root().join(raft::PAGE)).unwrap();
+        let shown = markdown::blocks(&text().unwrap(), "console").concat();
+        assert!(shown.contains("BROKEN"), "README.md shows no failure");
+        let mut rest = tutorial.lines();
+        for line in shown.lines().filter(|line| *line != "...") {
+            assert!(rest.any(|other| other == line), "README.md shows `{line}`, and {} does not", raft::PAGE);
+        }
+    }
 }

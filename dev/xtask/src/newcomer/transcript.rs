@@ -19,6 +19,11 @@ const OF_THE_SEED: [&str; 10] = [
     "FIXED  ",
 ];
 
+/// Splits a block into its commands, each without its prompt and with the output that is shown for it.
+pub(super) fn commands(block: &str) -> impl Iterator<Item = (&str, &str)> {
+    block.trim_start_matches("$ ").split("\n$ ").map(|step| step.split_once('\n').unwrap_or((step, "")))
+}
+
 /// Returns the exit code that belongs to the verdict in the last line.
 pub(super) fn exit_code(shown: &str) -> i32 {
     i32::from(shown.lines().next_back().is_some_and(|line| line.starts_with("BROKEN")))
@@ -36,43 +41,6 @@ pub(super) fn excerpt(shown: &str, printed: &str) -> String {
         lines.push(OMISSION);
     }
     lines.join("\n").trim_start_matches('\n').to_owned() + "\n"
-}
-
-/// Renews a block that quotes `command` and some lines of its output, from the `present` output. Returns `None` for the
-/// block of another command.
-///
-/// Each line is replaced by the next one with the same words. Rows of a story have no such counterpart, so they become
-/// the beginning of the present [`story`].
-pub(super) fn requote(quoted: &str, command: &str, present: &str, phrases: &[&str]) -> Option<String> {
-    let mut lines = quoted.lines().peekable();
-    lines.next().filter(|first| words(first) == words(command))?;
-    let mut renewed = vec![command];
-    let mut rest = present.lines();
-    while let Some(line) = lines.next() {
-        if is_of_story(line) {
-            while lines.next_if(|next| is_of_story(next)).is_some() {}
-            renewed.extend(story(present, phrases));
-        } else {
-            let counterpart = || rest.find(|other| words(other) == words(line));
-            renewed.push((line.trim() != OMISSION).then(counterpart).flatten().unwrap_or(line));
-        }
-    }
-    Some(renewed.join("\n") + "\n")
-}
-
-/// Whether a line is a row of a story, which begins with a time such as `0.505 s`.
-fn is_of_story(line: &str) -> bool {
-    let time = line.trim_start_matches([' ', '.']).split_once(" s  ");
-    time.is_some_and(|(seconds, _)| seconds.parse::<f64>().is_ok())
-}
-
-/// Returns the rows of the story in `output`, up to the last one with the last of the `phrases`.
-fn story<'a>(output: &'a str, phrases: &[&str]) -> Vec<&'a str> {
-    let mut rows = Vec::from_iter(output.lines().filter(|line| is_of_story(line)));
-    if let Some(last) = phrases.last().and_then(|phrase| rows.iter().rposition(|row| row.contains(phrase))) {
-        rows.truncate(last + 1);
-    }
-    rows
 }
 
 /// Returns the first phrase or line that `printed` lacks. Lines must be in order, but their numbers may differ.
@@ -114,17 +82,6 @@ mod tests {
         for other in [with_warning, reversed] {
             assert_eq!(first_missing(SHOWN, &[], &other), Some("HELD  20 seeds"));
         }
-    }
-
-    #[test]
-    fn a_quotation_gets_the_present_numbers_and_story() {
-        let quoted =
-            "$ run a-0\n...\nBROKEN  seed 0\n  ...\n  0.1 s  one\n  0.2 s  two\n  ...\n  bundle a-0\n";
-        let present = "ran\nBROKEN  seed 7\n  0.3 s  GET\n  ..  0.4 s  SET\n  0.5 s  exit\n  bundle a-7\n";
-        let renewed =
-            "$ run a-7\n...\nBROKEN  seed 7\n  ...\n  0.3 s  GET\n  ..  0.4 s  SET\n  ...\n  bundle a-7\n";
-        assert_eq!(requote(quoted, "$ run a-7", present, &["GET", "SET"]).as_deref(), Some(renewed));
-        assert_eq!(requote(quoted, "$ fixed a-7", present, &[]), None);
     }
 
     #[test]

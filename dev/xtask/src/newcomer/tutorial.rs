@@ -3,7 +3,7 @@
 //! Each fenced block is a step, and the paragraph before it says which. A block that is no known step is an error, so
 //! the page cannot show anything that is not run.
 
-use super::{empty_directory, labelled, markdown, readme, transcript};
+use super::{empty_directory, labelled, transcript};
 use crate::campaign::{Flavour, build};
 use crate::{TaskResult, ci, executables, failed, shell};
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ pub(crate) struct TutorialArgs {
     /// Use this `seedfast` instead of building one
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
-    /// Write the present output into the page, and into its excerpts in the README
+    /// Write the present output into the page
     #[arg(long)]
     update: bool,
 }
@@ -82,7 +82,6 @@ pub(crate) fn run(args: &TutorialArgs) -> TaskResult {
     let directory = place.path().join("shop");
     let page = shell::read(&shell::root().join(PAGE))?;
     let mut updated = page.clone();
-    let mut updated_readme = readme::text()?;
     let shown_bundle = labelled(&page, BUNDLE)?;
     let mut own_bundle = shown_bundle.to_owned();
     for (step, block) in steps(&page)? {
@@ -112,18 +111,12 @@ pub(crate) fn run(args: &TutorialArgs) -> TaskResult {
                     ));
                 }
                 updated = updated.replacen(block, &format!("{line}\n{present}"), 1);
-                for quoted in markdown::blocks(&updated_readme, "console") {
-                    if let Some(renewed) = transcript::requote(&quoted, &line, &present, &phrases) {
-                        updated_readme = updated_readme.replacen(&quoted, &renewed, 1);
-                    }
-                }
             }
         }
     }
     if args.update {
         shell::write(&shell::root().join(PAGE), updated)?;
-        shell::write(&shell::root().join("README.md"), updated_readme)?;
-        println!("{PAGE} and README.md are updated: check that their text still fits the output");
+        println!("{PAGE} is updated: check that its text still fits the output");
     } else if own_bundle != shown_bundle {
         println!("{PAGE} shows {shown_bundle}, and here it is {own_bundle}; --update writes that");
     }
@@ -191,20 +184,5 @@ mod tests {
         assert_eq!(changed("a\nb\nb\n", " a\n-b\n+c\n").unwrap(), "a\nc\nb\n");
         assert!(changed("a\nb\nb\n", "-b\n+c\n").is_err());
         assert!(changed("a\n", "-b\n+c\n").is_err());
-    }
-
-    #[test]
-    fn the_example_of_the_readme_is_an_excerpt_of_the_tutorial() {
-        let tutorial = shell::read(&shell::root().join(PAGE)).unwrap();
-        for language in ["toml", "console", "diff"] {
-            let shown = markdown::blocks(&readme::text().unwrap(), language).concat();
-            assert!(!shown.is_empty(), "README.md has no block of {language}");
-            for line in shown.lines().map(|line| line.trim_start_matches(['+', '-']).trim()) {
-                assert!(
-                    line == "..." || tutorial.contains(line),
-                    "README.md shows `{line}`, and {PAGE} does not"
-                );
-            }
-        }
     }
 }

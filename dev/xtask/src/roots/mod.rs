@@ -127,8 +127,9 @@ fn follow_readme(mut root: DebianRoot) -> TaskResult {
         command
     };
     ExpectedVerdict::HELD.of(&mut typed(MAIN_JOB))?;
-    follow_manual(&root, Path::new("checkout/target/release/seedfast"))?;
-    shell::run(&mut typed(TESTS))
+    shell::run(&mut typed(TESTS))?;
+    // The build of the first command runs no cluster files.
+    follow_manual(&root, Path::new("checkout/target/debug/seedfast"))
 }
 
 /// Takes the manual's cluster, with the root's Redis, from the campaign through the report and replays to its remedy.
