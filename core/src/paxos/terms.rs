@@ -14,7 +14,7 @@ use crate::random::mix;
 use crate::time::WallTime;
 use alloc::vec::Vec;
 
-/// Number of terms that are kept. They have to fit into the reserve of the smallest snapshot area.
+/// Number of terms that are kept. More would crowd the state out of a small snapshot area.
 const MAX_TERMS: usize = 16;
 /// Maximum length of the encoded terms in bytes.
 pub(crate) const MAX_TERMS_LEN: usize = 1 + 12 * MAX_TERMS;

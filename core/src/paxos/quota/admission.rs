@@ -29,6 +29,7 @@ use crate::paxos::service::Service;
 use crate::paxos::sessions::Sessions;
 use crate::paxos::snapshots::Snapshots;
 use crate::paxos::storage::{Storage, vote_of};
+use crate::paxos::terms::MAX_TERMS_LEN;
 use crate::paxos::turn::Turn;
 use crate::paxos::{Ballot, Slot};
 use crate::time::{Duration, Instant, Now};
@@ -50,6 +51,8 @@ const TRIAL_BURST: Duration = Duration::from_millis(150);
 const MAX_WRITERS: usize = 4096;
 /// Number of short commands that may follow a tried removal untried. They fill a few sectors.
 const UNTRIED_REMOVALS: u32 = 256;
+/// The length in bytes of a snapshot's header with all terms and the usual settings.
+const HEADER_WITH_TERMS: u64 = 96 + MAX_TERMS_LEN as u64;
 
 /// The growth to [reserve](Quota::reserve) for a request, or the payload of its refusal.
 type QuotaDecision = Result<u64, &'static [u8]>;
@@ -172,6 +175,13 @@ impl LogSpace<'_> {
     }
 }
 
+/// Returns `capacity` without the reserve for the header: one of `parts` equal parts, unless the terms need more.
+#[inline(always)]
+fn after_header<M>(capacity: u64, parts: u64, service: &Service<M>) -> u64 {
+    let least = if service.definition.terms.is_empty() { 0 } else { HEADER_WITH_TERMS };
+    capacity.saturating_sub((capacity / parts).max(least))
+}
+
 impl Snapshots {
     /// Decides on a request that needs a slot.
     #[inline(always)]
@@ -207,7 +217,7 @@ impl Quota {
     /// their own that fit.
     #[inline(always)]
     fn applies<M: ChunkedMachine>(&self, service: &Service<M>) -> bool {
-        let room = (self.capacity() - self.capacity() / 16).saturating_sub(service.sessions.max_len());
+        let room = after_header(self.capacity(), 16, service).saturating_sub(service.sessions.max_len());
         let is_bounded = || match service.machine.max_snapshot_len() {
             Some(most) => most <= room,
             None => self.needs_snapshots && !self.is_watched(),
@@ -301,7 +311,7 @@ impl Quota {
             return Ok(growth);
         }
         let StateSize { len, drift } = self.size(&service.machine);
-        match (capacity - capacity / 32).checked_sub(len.saturating_add(table + growth)) {
+        match after_header(capacity, 32, service).checked_sub(len.saturating_add(table + growth)) {
             // With its weight, one long command in flight would keep sessions out of a half empty area.
             Some(room) if room >= drift.unwrap_or(0).saturating_add(self.term.pending) => Ok(growth),
             None if drift.is_none() && table > capacity / 8 => Err(OVER_QUOTA),
