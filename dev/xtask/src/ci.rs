@@ -37,7 +37,7 @@ enum CiCheck {
     Scaled { light: fn() -> TaskResult, full: fn() -> TaskResult },
 }
 
-/// The step that begins in idle time, because linking uses only one processor.
+/// The step that begins in idle time, because no step before it needs its results.
 const RELEASE_BUILDS: &str = "release builds";
 
 /// The steps: cheap checks first. Scripts name them by their numbers, so a new one goes last.
@@ -77,6 +77,7 @@ const STEPS: &[CiStep] = &[
     ),
     ("correct services", Always(crate::correct::in_ci)),
     ("tutorial for protocols", Always(crate::newcomer::raft::run)),
+    ("arm64", Heavy(|| task("arm64"))),
 ];
 
 /// Tasks that only compute. They run beside the steps, in the time in which those wait or use one processor.

@@ -1,6 +1,7 @@
 //! Development tasks of this repository. `cargo xtask ci` runs everything that CI does; the other tasks are its parts,
 //! and tools that developers run separately.
 
+mod arm64;
 mod bench;
 mod benchmark_files;
 mod book;
@@ -11,7 +12,9 @@ mod copies;
 mod correct;
 mod coverage;
 mod crates;
+mod cross;
 mod determinism;
+mod dist;
 mod edges;
 mod executables;
 mod explore;
@@ -116,6 +119,8 @@ enum DevelopmentTask {
     Determinism(determinism::DeterminismArgs),
     /// Compares the trace hashes of the scenarios and of pinned programs with dev/xtask/golden/
     Golden(golden::GoldenArgs),
+    /// Compares the golden hashes and a bundle on arm64, under QEMU (docs/simulating/install.md)
+    Arm64(arm64::Arm64Args),
     /// Runs every schedule of the replica's small scope (docs/simulating/explore.md)
     Explore(explore::ExplorationArgs),
     /// Adds what this build stores to fixtures/ (docs/operating/formats.md)
@@ -210,6 +215,7 @@ fn run(line: CommandLine) -> TaskResult {
         DevelopmentTask::Install(args) => newcomer::install::run(&args),
         DevelopmentTask::Determinism(args) => determinism::run(&args),
         DevelopmentTask::Golden(args) => golden::run(&args),
+        DevelopmentTask::Arm64(args) => arm64::run(&args),
         DevelopmentTask::Explore(args) => explore::run(&args),
         DevelopmentTask::Fixtures(args) => fixtures::run(&args),
         DevelopmentTask::Spec(args) => spec::run(&args),

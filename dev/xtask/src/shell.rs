@@ -27,7 +27,12 @@ pub(crate) fn command(program: impl AsRef<std::ffi::OsStr>) -> Command {
 /// Creates a command for the `cargo` that runs this program, without the environment variables that it set for this
 /// program only.
 pub(crate) fn cargo() -> Command {
-    let mut cargo = command(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    cargo_at(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+}
+
+/// Like [`cargo`], for the `cargo` of any toolchain.
+pub(crate) fn cargo_at(program: impl AsRef<std::ffi::OsStr>) -> Command {
+    let mut cargo = command(program);
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {

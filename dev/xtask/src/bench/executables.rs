@@ -4,10 +4,10 @@
 //! that it includes no start.
 
 use super::figures::Figures;
-use crate::campaign::{Binary, Flavour, build};
+use crate::campaign::Binary;
 use crate::newcomer::ExpectedVerdict;
 use crate::shell::time_of_descendants;
-use crate::{TaskResult, cannot, executables, shell};
+use crate::{TaskResult, cannot, dist, executables, shell};
 use std::fs::Permissions;
 use std::io;
 use std::net::TcpListener;
@@ -78,7 +78,7 @@ pub(super) fn measure(runs: u64, figures: &mut Figures) -> TaskResult {
         .iter()
         .try_for_each(|install| install())?;
     executables::package("/usr/bin/curl", "curl", None)?;
-    let binary = build(Flavour::USUAL)?;
+    let binary = dist::simulator()?;
     let ports = unused_ports().or_else(|error| cannot(format!("no port is free: {error}")))?;
     let mut add = |name: &str, value| figures.add(&format!("{FIGURES}.{name}"), value);
     for _ in 0..runs {

@@ -23,6 +23,9 @@ pub(super) const SERVICE: &str = "first-build.service";
 pub(super) const RUN: &str = "first-build.run";
 pub(super) const TEST: &str = "first-build.tests";
 
+/// The README's first command up to release 0.1.4.
+const FORMER_MAIN_JOB: &str = "cargo run --release -- run";
+
 /// The page that recommends a profile for the tests of programs, and its path in release 0.1.1.
 const MANUALS: [&str; 2] = ["docs/simulating/programs.md", "docs/host.md"];
 
@@ -56,9 +59,9 @@ pub(super) fn service(runs: u64, against: &str, figures: &mut Figures) -> TaskRe
 /// Measures the README's first command.
 pub(super) fn run(runs: u64, against: &str, figures: &mut Figures) -> TaskResult {
     in_turns(runs, against, |tree| {
-        tree.time(RUN, figures, || {
-            ExpectedVerdict::HELD.of(&mut tree.command(MAIN_JOB, tree.checkout)).map(drop)
-        })
+        let readme = shell::read(&tree.checkout.join("README.md"))?;
+        let line = if readme.contains(MAIN_JOB) { MAIN_JOB } else { FORMER_MAIN_JOB };
+        tree.time(RUN, figures, || ExpectedVerdict::HELD.of(&mut tree.command(line, tree.checkout)).map(drop))
     })?;
     compare(RUN, figures);
     Ok(())

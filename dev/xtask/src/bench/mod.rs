@@ -15,9 +15,8 @@ mod start;
 
 pub(crate) use page::origin;
 
-use crate::campaign::{Flavour, build};
 use crate::newcomer::ExpectedVerdict;
-use crate::{TaskError, TaskResult, cannot, shell};
+use crate::{TaskError, TaskResult, cannot, dist, shell};
 use figures::Figures;
 use serde_json::{Map, Value};
 use std::time::Instant;
@@ -131,18 +130,17 @@ pub(crate) fn run(args: &BenchArgs) -> TaskResult {
 
 /// Builds an example of a crate, and adds the figures that it prints.
 fn example(package: &str, example: &str, runs: u64, figures: &mut Figures) -> TaskResult {
-    let mut cargo = shell::cargo();
-    cargo.args(["build", "--quiet", "--locked", "-p", package, "--example", example]);
-    let built = if package == SERVICES {
+    let (mut cargo, built) = if package == SERVICES {
+        let mut cargo = shell::cargo();
+        cargo.args(["build", "--quiet", "--locked"]);
         let workspace = shell::root().join("examples/services");
         let target = workspace.join("target");
         cargo.current_dir(workspace).env("CARGO_TARGET_DIR", &target);
-        target.join("debug")
+        (cargo, target.join("debug"))
     } else {
-        cargo.arg("--release");
-        shell::target().join("release")
+        (dist::cargo("build"), dist::programs())
     };
-    shell::run(&mut cargo)?;
+    shell::run(cargo.args(["-p", package, "--example", example]))?;
     let program = built.join("examples").join(example);
     for round in 1..=runs {
         eprintln!("{} {round}/{runs}", example);
@@ -163,7 +161,7 @@ fn example(package: &str, example: &str, runs: u64, figures: &mut Figures) -> Ta
 /// Measures a campaign of the scenario with every fault, on all processors.
 fn everything(runs: u64, figures: &mut Figures) -> TaskResult {
     const SEEDS: u32 = 4_000;
-    let binary = build(Flavour::USUAL)?;
+    let binary = dist::simulator()?;
     for _ in 0..runs {
         let began = Instant::now();
         ExpectedVerdict::HELD.of(binary.command().args([

@@ -6,7 +6,7 @@
 //!   `members.remove_pause_ms`: the longest pause during one
 
 use super::figures::Figures;
-use crate::{TaskError, TaskResult, failed, shell};
+use crate::{TaskError, TaskResult, dist, failed, shell};
 
 /// Number of failovers for each of `--runs`. Quantiles are taken over all of them together.
 const FAILOVERS: u64 = 20;
@@ -35,7 +35,7 @@ fn torture(flags: &str) -> TaskResult<String> {
     let xtask = std::env::current_exe()
         .map_err(|error| TaskError::Cannot(format!("xtask cannot find its own file: {error}")))?;
     let mut command = shell::command(xtask);
-    command.args(["torture", "--release"]).args(flags.split(' '));
+    command.args(["torture", "--release", "--binary"]).arg(dist::server()?).args(flags.split(' '));
     eprintln!("$ {}", shell::line(&command));
     shell::text(&mut command)
 }

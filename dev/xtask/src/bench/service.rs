@@ -19,7 +19,7 @@
 use super::clusters::{Etcd, Kv};
 use super::figures::Figures;
 use super::{reads, record, security};
-use crate::{TaskResult, shell};
+use crate::{TaskResult, dist, shell};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -44,10 +44,9 @@ pub(super) struct Programs {
 
 impl Programs {
     fn build() -> TaskResult<Self> {
-        let build = ["build", "--release", "--quiet", "--locked", "-p", "seedfast-server"];
         let what = ["--bin", "seedfast-kv", "--example", "load", "--example", "floor"];
-        shell::run(shell::cargo().args(build).args(what))?;
-        let release = shell::target().join("release");
+        shell::run(dist::cargo("build").args(["-p", "seedfast-server"]).args(what))?;
+        let release = dist::programs();
         Ok(Programs {
             server: release.join("seedfast-kv"),
             load: release.join("examples/load"),

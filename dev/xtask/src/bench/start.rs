@@ -10,7 +10,7 @@
 
 use super::clusters::{cpu_us, failure};
 use super::figures::Figures;
-use crate::{TaskResult, cannot, failed, shell};
+use crate::{TaskResult, cannot, dist, failed, shell};
 use seedfast_kv::resp::answer::RespValue;
 use seedfast_server::launcher::{LoopbackCluster, PortPool, RoamingClient, http_get, loopback, poll};
 use std::path::Path;
@@ -38,10 +38,7 @@ pub(super) fn measure(runs: u64, other: Option<&str>, figures: &mut Figures) -> 
         Some((path, Err(why))) => return cannot(format!("--other-binary {path}: {why}")),
         other => other.and_then(|(_, found)| found.ok()),
     };
-    let build =
-        ["build", "--release", "--quiet", "--locked", "-p", "seedfast-server", "--bin", "seedfast-kv"];
-    shell::run(shell::cargo().args(build))?;
-    let (own, place) = (shell::target().join("release/seedfast-kv"), shell::target().join("bench-start"));
+    let (own, place) = (dist::server()?, shell::target().join("bench-start"));
     let _ = std::fs::remove_dir_all(&place);
     let measured = measure_in(&place, runs, &own, other.as_deref(), figures);
     let _ = std::fs::remove_dir_all(&place);

@@ -4,7 +4,7 @@
 
 use super::PROGRAMS;
 use crate::executables::conda_package;
-use crate::{TaskResult, cannot, failed, shell};
+use crate::{TaskResult, cannot, dist, failed, shell};
 use std::path::{Path, PathBuf};
 
 /// The minor version of that glibc. It is the first with `statx`, whose original the simulator calls.
@@ -27,7 +27,7 @@ impl OldGlibc {
         Ok(OldGlibc { sysroot: glibc.join("x86_64-conda-linux-gnu/sysroot"), libgcc: libgcc.join("lib") })
     }
 
-    /// Builds the programs with the profile of the checkout, and returns their directory.
+    /// Builds the programs with the profile `dist`, and returns their directory.
     pub(super) fn build(&self) -> TaskResult<PathBuf> {
         let sysroot = self.sysroot.display();
         let linking = [
@@ -40,13 +40,13 @@ impl OldGlibc {
         ];
         // One command for both packages would unite their features, and give the server the contracts.
         for (program, package) in PROGRAMS {
-            let mut cargo = shell::cargo();
-            cargo.args(["rustc", "--quiet", "--locked", "--release", "-p", package, "--bin", program, "--"]);
+            let mut cargo = dist::cargo("rustc");
+            cargo.args(["-p", package, "--bin", program, "--"]);
             cargo.args(linking.iter().map(|flag| format!("-Clink-arg={flag}")));
             cargo.env("CFLAGS", format!("\"--sysroot={sysroot}\"")).env("CC_SHELL_ESCAPED_FLAGS", "1");
             shell::run(&mut cargo)?;
         }
-        Ok(shell::target().join("release"))
+        Ok(dist::programs())
     }
 
     /// Starts a program with this glibc. Its loader refuses one that needs a newer symbol or another library.

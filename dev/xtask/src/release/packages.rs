@@ -1,7 +1,7 @@
 //! The workspace from which crates are packed and published.
 //!
 //! `cargo install` builds a package with the profile in the package's own manifest, and `cargo package` does not copy the
-//! workspace's there. The programs would lose their overflow checks and a third of their speed. In the checkout, their
+//! workspace's there. The programs would lose their overflow checks and some of their speed. In the checkout, their
 //! manifests cannot have a profile, because cargo would warn about it in every command.
 
 use crate::{TaskResult, shell};
