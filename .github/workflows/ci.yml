@@ -30,3 +30,19 @@ jobs:
         run: git config --system safe.directory "*"
       - run: rustup component add rustfmt clippy
       - run: .ci/run --all
+  # The job above only emulates arm64, and only type-checks for macOS.
+  platforms:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04-arm, macos-15]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - run: cargo sim run
+      - run: .ci/golden target/release/seedfast
+      - run: cargo build --locked -p seedfast-server
