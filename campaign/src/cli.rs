@@ -30,7 +30,6 @@ pub use crate::play::level::{Level, LevelGoal};
 use crate::base::parameters::WithParameters;
 use crate::base::user_error::UserError;
 use crate::base::{panics, ticker};
-use crate::commands::check::{CheckArgs, check};
 use crate::commands::{explore, merge, run, shrink};
 use crate::commands::{fixed, keep, replay};
 use crate::explore::options::ExploreArgs;
@@ -113,7 +112,8 @@ enum CliCommand {
     /// Keep failures as regression tests to commit, which `run` tries before its seeds
     Keep(WithParameters<KeepArgs>),
     /// Check a history of client operations, from Seedfast or from Jepsen, against a model
-    Check(CheckArgs),
+    #[cfg(feature = "jepsen")]
+    Check(crate::commands::check::CheckArgs),
     /// List the scenarios
     Scenarios {
         /// Print one JSON object
@@ -314,7 +314,8 @@ fn run_common<E: Extension>(
         CliCommand::Keep(command) => {
             command.run(|options| keep::keep(scenarios, &options.bundles, None, console))
         }
-        CliCommand::Check(options) => check(&options, console),
+        #[cfg(feature = "jepsen")]
+        CliCommand::Check(options) => crate::commands::check::check(&options, console),
         CliCommand::Scenarios { json } => scenarios::list(scenarios, json, console),
     }
 }

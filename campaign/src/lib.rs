@@ -59,15 +59,21 @@
 //! | feature, all on by default | adds |
 //! |---|---|
 //! | `cli` | the module `cli`: the commands `run`, `explore`, `replay`, `shrink`, `show`, `play`, `why`, `fixed`, `keep` and `merge` for your scenarios |
+//! | `commands` | the same without `check` and `completions` |
+//! | `jepsen` | the command `check`, and histories in EDN |
+//! | `programs` | the decoders, timelines and faults at requests that `seedfast-host` needs |
 //! | `typed` | `TypedProcess` and the rest of `seedfast-typed` in the prelude |
 //! | `contracts` | the evaluation of `requires!`, `ensures!` and `invariant!` of `seedfast-boundary` |
 #![forbid(unsafe_code)]
-// Only the command line uses all of the engine.
-#![cfg_attr(not(feature = "cli"), allow(dead_code, unreachable_pub, unused_imports))]
+// Only the command line for programs uses all of the engine. The compiler generates no code for what is unused.
+#![cfg_attr(
+    not(all(feature = "cli", feature = "programs")),
+    allow(dead_code, unreachable_pub, unused_imports)
+)]
 
 // `dev/xtask/tests/tidy.rs` has the order in which these rooms may use each other.
 mod base;
-#[cfg(feature = "cli")]
+#[cfg(feature = "commands")]
 pub mod cli;
 mod commands;
 mod compat;
@@ -77,7 +83,7 @@ mod explore;
 mod investigation;
 #[doc(hidden)]
 pub mod options;
-#[cfg(feature = "cli")]
+#[cfg(feature = "commands")]
 mod play;
 pub mod prelude;
 mod report;
@@ -87,6 +93,7 @@ mod shrink;
 mod store;
 pub mod testing;
 mod why;
+#[cfg(feature = "programs")]
 mod wire;
 
 pub use base::{identity, user_error};

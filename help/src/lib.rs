@@ -8,7 +8,6 @@ mod wrap;
 
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
-use clap_complete::Shell;
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -57,9 +56,10 @@ impl From<clap::Error> for UsageText {
 #[derive(Subcommand)]
 enum HelpCommand {
     /// Print a script with which a shell completes commands and flags
+    #[cfg(feature = "completions")]
     Completions {
         /// The shell
-        shell: Shell,
+        shell: clap_complete::Shell,
     },
     /// Print the help of a command
     Help {
@@ -84,13 +84,15 @@ pub fn parse(program: Command, examples: &[&str], arguments: Vec<OsString>) -> R
     let name = program.get_name().to_owned();
     let examples = Vec::from_iter(examples.iter().chain(&OWN_EXAMPLES).map(|line| format!("{name} {line}")));
     let program = HelpCommand::augment_subcommands(program).disable_help_subcommand(true);
-    let mut program = with_examples(program, &name, &examples);
+    let program = with_examples(program, &name, &examples);
     let matches = program.clone().try_get_matches_from(arguments)?;
     if !matches.subcommand_name().is_some_and(HelpCommand::has_subcommand) {
         return Ok(matches);
     }
     let text = match HelpCommand::from_arg_matches(&matches)? {
+        #[cfg(feature = "completions")]
         HelpCommand::Completions { shell } => {
+            let mut program = program;
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut program, name, &mut script);
             String::from_utf8_lossy(&script).into_owned()

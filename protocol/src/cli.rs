@@ -8,20 +8,8 @@ use std::path::Path;
 use std::process::ExitCode;
 
 const SERVE_COMMANDS: &[&str] = &["local", "format", "serve", "call"];
-const SIM_COMMANDS: &[&str] = &[
-    "run",
-    "explore",
-    "merge",
-    "replay",
-    "shrink",
-    "show",
-    "play",
-    "why",
-    "fixed",
-    "keep",
-    "check",
-    "scenarios",
-];
+const SIM_COMMANDS: &[&str] =
+    &["run", "explore", "merge", "replay", "shrink", "show", "play", "why", "fixed", "keep", "scenarios"];
 
 /// The examples of the help, without the program's name. `NAME` stands for that of the protocol.
 #[cfg(any(feature = "sim", feature = "serve"))]
@@ -93,10 +81,14 @@ impl<S: TypedService> Protocol<S> {
 
 /// Returns the feature that a command needs, if this build lacks it.
 fn missing_feature(command: &str) -> Option<&'static str> {
-    if SIM_COMMANDS.contains(&command) && !cfg!(feature = "sim") {
-        return Some("sim");
-    }
-    (SERVE_COMMANDS.contains(&command) && !cfg!(feature = "serve")).then_some("serve")
+    let (feature, is_enabled) = match command {
+        "check" => ("jepsen", cfg!(feature = "jepsen")),
+        "completions" => ("completions", cfg!(feature = "completions")),
+        _ if SIM_COMMANDS.contains(&command) => ("sim", cfg!(feature = "sim")),
+        _ if SERVE_COMMANDS.contains(&command) => ("serve", cfg!(feature = "serve")),
+        _ => return None,
+    };
+    (!is_enabled).then_some(feature)
 }
 
 fn report_missing(program: &str, feature: &str) -> ExitCode {

@@ -58,8 +58,8 @@
 //! assert!((0..100).any(|seed| schedule(seed) != schedule(seed + 1)));
 //! ```
 
-use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{Rng, SeedableRng};
+use chacha20::ChaCha8Rng;
+use chacha20::rand_core::{Rng, SeedableRng};
 use seedfast_boundary::random::mix;
 
 pub use crate::compat::names::draw::*;

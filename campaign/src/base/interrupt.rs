@@ -29,7 +29,7 @@ static IS_SAVING: AtomicBool = AtomicBool::new(false);
 static RECEIVED: OnceLock<StopSignal> = OnceLock::new();
 
 /// Takes over the signals of the process. It must be called before other threads are started, which inherit the mask.
-#[cfg(feature = "cli")]
+#[cfg(feature = "commands")]
 pub(crate) fn listen() {
     #[cfg(unix)]
     {

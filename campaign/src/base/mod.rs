@@ -15,7 +15,7 @@ pub(crate) mod secrets;
 pub mod seeds;
 pub(crate) mod status;
 pub mod text;
-#[cfg(feature = "cli")]
+#[cfg(feature = "commands")]
 pub(crate) mod ticker;
 pub mod user_error;
 pub(crate) mod watchdog;

@@ -19,7 +19,7 @@ thread_local! {
 }
 
 /// The options of a command that loads cluster files.
-#[cfg(feature = "cli")]
+#[cfg(feature = "commands")]
 #[derive(clap::Args)]
 pub(crate) struct WithParameters<T: clap::Args> {
     #[command(flatten)]
@@ -29,7 +29,7 @@ pub(crate) struct WithParameters<T: clap::Args> {
     set: Vec<(String, String)>,
 }
 
-#[cfg(feature = "cli")]
+#[cfg(feature = "commands")]
 impl<T: clap::Args> WithParameters<T> {
     /// Runs the command. The values apply to every scenario that it looks up.
     pub(crate) fn run<R>(self, command: impl FnOnce(&T) -> R) -> R {
@@ -40,7 +40,7 @@ impl<T: clap::Args> WithParameters<T> {
     }
 }
 
-#[cfg(feature = "cli")]
+#[cfg(feature = "commands")]
 fn assignment(text: &str) -> Result<(String, String), &'static str> {
     let (name, value) = text.split_once('=').ok_or("write NAME=VALUE, such as version=3.5")?;
     if format!("{text} ").contains(FLAG) || text.contains(char::is_control) {

@@ -87,7 +87,7 @@ impl Meter {
 
     fn update(&mut self, text: String, share: Option<f64>, console: &mut Console<'_>) {
         self.entry.set(Some(StatusText::Step { text: text.clone(), share }));
-        #[cfg(feature = "cli")]
+        #[cfg(feature = "commands")]
         if crate::base::ticker::is_running() {
             return;
         }

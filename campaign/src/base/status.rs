@@ -83,8 +83,8 @@ pub(crate) fn oldest_run(selects: &dyn Fn(&str) -> bool) -> Option<String> {
 
 /// Stops the display of the status until the result is dropped, so that a fork inherits none of the locks that it takes.
 pub fn pause_status() -> Option<impl Sized> {
-    #[cfg(feature = "cli")]
+    #[cfg(feature = "commands")]
     return super::ticker::pause();
-    #[cfg(not(feature = "cli"))]
+    #[cfg(not(feature = "commands"))]
     None::<()>
 }

@@ -55,7 +55,7 @@ impl Console<'_> {
 
     /// Prints results that the caller has escaped.
     pub(crate) fn print_verbatim(&mut self, text: &str) -> Result<(), UserError> {
-        #[cfg(feature = "cli")]
+        #[cfg(feature = "commands")]
         let _suspended = crate::base::ticker::suspend();
         match self.out.write_all(text.as_bytes()).and_then(|()| self.out.flush()) {
             Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
@@ -73,7 +73,7 @@ impl Console<'_> {
 
     /// Prints text beside the results that the caller has escaped.
     pub(crate) fn note_verbatim(&mut self, text: &str) {
-        #[cfg(feature = "cli")]
+        #[cfg(feature = "commands")]
         let _suspended = crate::base::ticker::suspend();
         let _ = self.err.write_all(text.as_bytes()).and_then(|()| self.err.flush());
     }

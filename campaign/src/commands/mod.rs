@@ -1,7 +1,7 @@
 //! The commands: each turns its options into runs, and passes the results to a report.
 
 mod bundles;
-#[cfg(feature = "cli")]
+#[cfg(all(feature = "commands", feature = "jepsen"))]
 pub(crate) mod check;
 mod ci;
 pub(crate) mod explore;
@@ -13,4 +13,6 @@ pub mod replay;
 pub(crate) mod run;
 pub(crate) mod shrink;
 mod state;
+#[cfg(feature = "programs")]
+mod survey;
 mod trigger;

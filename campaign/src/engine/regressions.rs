@@ -4,6 +4,7 @@ use crate::base::interrupt;
 use crate::base::status::StatusEntry;
 use crate::base::user_error::UserError;
 use crate::engine::campaign::{Campaign, CampaignError, CampaignProgress, CampaignState};
+#[cfg(feature = "programs")]
 use crate::explore::requests::again::RepeatedExploration;
 use crate::explore::requests::drawn::pool_with_controls;
 use crate::run::executor::EXHAUSTED;
@@ -182,8 +183,9 @@ impl Campaign {
         let stem = file_stem(scenario.name(), stored.seed);
         let bundle = out.join(format!("{stem}-regression-{}.repro", short_id(file)));
         let result = match RequestDeviation::of_plan(&stored.plan) {
+            #[cfg(feature = "programs")]
             Some(deviation) => self.try_requests(scenario, &stored, &deviation, &bundle)?,
-            None => self.try_timed(scenario, pool, regression, &bundle)?,
+            _ => self.try_timed(scenario, pool, regression, &bundle)?,
         };
         let is_inconclusive = matches!(result, RegressionResult::Held | RegressionResult::Stale { .. })
             && regression.lacks_parameter(scenario);
@@ -252,6 +254,7 @@ impl Campaign {
     }
 
     /// Tries the fault of a finding at each request of its test that has the same shape, or at all if none has.
+    #[cfg(feature = "programs")]
     fn try_requests(
         &self,
         scenario: &'static dyn Scenario,

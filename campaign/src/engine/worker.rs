@@ -328,6 +328,7 @@ impl CampaignWork {
         let requests = with_purpose(RunPurpose::Control, || match &self.space {
             Some(space) => space.judge(world, item.seed, trial, &mut outcome, &restart_watchdog),
             None => {
+                #[cfg(feature = "programs")]
                 drawn::apply_controls(
                     world,
                     item.scenario,

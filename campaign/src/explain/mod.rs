@@ -12,14 +12,15 @@ pub(crate) mod node_files;
 pub(crate) mod operations;
 pub(crate) mod pcap;
 pub(crate) mod replayed;
+#[cfg_attr(not(feature = "programs"), path = "story/without_programs.rs")]
 mod story;
 mod threads;
 mod timeline;
 
-pub(crate) use story::requests::client_requests;
-pub(crate) use story::{FailureStory, WindowLine};
+pub(crate) use story::{FailureStory, client_requests};
 pub(crate) use timeline::action_lines;
 
+use crate::base::duration::time;
 use crate::base::interrupt;
 use crate::base::user_error::UserError;
 use crate::base::watchdog::{DIAGNOSIS_SLOWDOWN, guarded};
@@ -27,7 +28,7 @@ use crate::run::execute::execute;
 use crate::run::trial::Trial;
 use seedfast_sim::explanation::{Explanation, ExplanationRequest};
 use seedfast_sim::trace::Memory;
-use seedfast_sim::{RunRequest, Scenario, TraceSink, World};
+use seedfast_sim::{Nanos, RunRequest, Scenario, TraceSink, World};
 use std::time::Duration;
 
 /// Maximum number of lines for the causes that were recognised.
@@ -36,6 +37,21 @@ const CAUSE_LINES: usize = 9;
 const REMEDY_LINES: usize = 4;
 /// Maximum number of lines of the backtrace of a panic.
 const BACKTRACE_LINES: usize = 6;
+
+/// A line in or around a window.
+pub(crate) struct WindowLine {
+    pub(crate) at: Nanos,
+    /// Whether it happened in the window, or was under way in it.
+    pub(crate) is_inside: bool,
+    pub(crate) text: String,
+}
+
+impl WindowLine {
+    /// Formats an event that is no step of the story as one of its rows.
+    pub(crate) fn story_text(at: Nanos, who: &str, what: &str) -> String {
+        format!("  {:>9}  {who}  {what}", time(at))
+    }
+}
 
 /// Runs the diagnostic replay. Returns `None` for a scenario whose trace contains all that there is to report.
 pub(crate) fn explain(

@@ -1,7 +1,7 @@
 //! Counts the schedules of an exploration, by running all that have fewer deviations than the bound.
 
 use super::options::{ExplorationBounds, time};
-use super::requests::survey::RequestCensus;
+use super::requests::tally::RequestCensus;
 use super::space::ScheduleSpace;
 use crate::base::progress::Meter;
 use crate::base::text::{self, Console, grouped};

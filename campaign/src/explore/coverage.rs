@@ -2,7 +2,7 @@
 
 use super::census::{Census, CensusLevel};
 use super::options::{ExplorationBounds, time};
-use super::requests::survey::RequestCensus;
+use super::requests::tally::RequestCensus;
 use crate::base::seeds::{SeedRange, Shard};
 use crate::base::text::{Paint, count, grouped};
 use seedfast_sim::scope::DeviationKind;

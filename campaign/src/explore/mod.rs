@@ -11,6 +11,7 @@ pub(crate) mod census;
 pub(crate) mod coverage;
 pub(crate) mod options;
 mod points;
+#[cfg_attr(not(feature = "programs"), path = "requests/without_programs.rs")]
 pub(crate) mod requests;
 pub(crate) mod space;
 #[cfg(test)]

@@ -25,7 +25,7 @@ const HOLD: Nanos = 65_000_000_000;
 const LONGEST_HOLD: Nanos = 3_600_000_000_000;
 
 /// The options of `explore`.
-#[cfg_attr(feature = "cli", derive(clap::Args))]
+#[cfg_attr(feature = "commands", derive(clap::Args))]
 #[derive(FromWords)]
 pub(crate) struct ExploreArgs {
     /// A cluster file or scenario

@@ -21,7 +21,7 @@ pub(crate) const RERUN_PERCENT: u8 = 10;
 pub(crate) const WATCHDOG: Duration = Duration::from_secs(60);
 
 /// The options of `run`.
-#[cfg_attr(feature = "cli", derive(clap::Args))]
+#[cfg_attr(feature = "commands", derive(clap::Args))]
 #[derive(FromWords)]
 pub(crate) struct RunArgs {
     /// Cluster files, or names of scenarios [default: all built-in ones without a planted bug]
@@ -46,7 +46,7 @@ pub(crate) struct RunArgs {
 }
 
 /// The options that `run` and `explore` share.
-#[cfg_attr(feature = "cli", derive(clap::Args))]
+#[cfg_attr(feature = "commands", derive(clap::Args))]
 #[derive(FromWords)]
 pub(crate) struct CampaignOptions {
     /// Number of runs in parallel [default: one for each CPU]
@@ -93,7 +93,7 @@ impl CampaignOptions {
 }
 
 /// The options of the reports of a campaign.
-#[cfg_attr(feature = "cli", derive(clap::Args))]
+#[cfg_attr(feature = "commands", derive(clap::Args))]
 #[derive(FromWords)]
 pub(crate) struct CiOptions {
     /// Print all counters, and the last events and the shrunk plan of each failure
@@ -114,7 +114,7 @@ pub(crate) struct CiOptions {
 }
 
 /// The options of `merge`.
-#[cfg_attr(feature = "cli", derive(clap::Args))]
+#[cfg_attr(feature = "commands", derive(clap::Args))]
 #[derive(FromWords)]
 pub(crate) struct Merge {
     /// The --out directories of the parts, or a directory that contains them
@@ -131,7 +131,7 @@ pub(crate) struct Merge {
 }
 
 /// The options of `shrink`.
-#[cfg_attr(feature = "cli", derive(clap::Args))]
+#[cfg_attr(feature = "commands", derive(clap::Args))]
 #[derive(FromWords)]
 pub(crate) struct Shrink {
     /// A cluster file or scenario, or the bundle of a failed seed
@@ -163,7 +163,7 @@ pub(crate) struct Shrink {
 }
 
 /// The options of `why`.
-#[cfg_attr(feature = "cli", derive(clap::Args))]
+#[cfg_attr(feature = "commands", derive(clap::Args))]
 #[derive(FromWords)]
 pub(crate) struct WhyArgs {
     /// A cluster file or scenario, or the bundle of a failed seed
@@ -192,7 +192,7 @@ pub(crate) struct WhyArgs {
 }
 
 /// The options of `fixed`.
-#[cfg_attr(feature = "cli", derive(clap::Args))]
+#[cfg_attr(feature = "commands", derive(clap::Args))]
 #[derive(FromWords)]
 pub(crate) struct FixedArgs {
     /// The bundle of the failure, as it was saved before the fix
@@ -224,7 +224,7 @@ pub(crate) struct FixedArgs {
 }
 
 /// The options of `keep`.
-#[cfg(feature = "cli")]
+#[cfg(feature = "commands")]
 #[derive(clap::Args)]
 pub(crate) struct KeepArgs {
     /// The bundles of failures, preferably shrunk ones

@@ -14,7 +14,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 /// The options of `replay`.
-#[cfg_attr(feature = "cli", derive(clap::Args))]
+#[cfg_attr(feature = "commands", derive(clap::Args))]
 #[derive(FromWords, Default)]
 #[non_exhaustive]
 pub struct ReplayArgs {
@@ -109,7 +109,7 @@ impl ReplayArgs {
 }
 
 /// The options of `show`.
-#[cfg_attr(feature = "cli", derive(clap::Args))]
+#[cfg_attr(feature = "commands", derive(clap::Args))]
 #[derive(FromWords)]
 pub(crate) struct Show {
     /// A cluster file or scenario, or the bundle of a failed seed

@@ -5,7 +5,7 @@ use crate::options::words::FromWords;
 use std::path::PathBuf;
 
 /// The flags of guided campaigns.
-#[cfg_attr(feature = "cli", derive(clap::Args))]
+#[cfg_attr(feature = "commands", derive(clap::Args))]
 #[derive(FromWords, Default)]
 pub(crate) struct RemovedFlags {
     #[arg(long, hide = true)]

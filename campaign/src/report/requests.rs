@@ -4,8 +4,9 @@ use super::conclusion::Conclusion;
 use crate::base::text::{Paint, clipped, count, grouped};
 use crate::engine::campaign::Signature;
 use crate::explain::at_most;
-use crate::explore::requests::survey::{REPEATABLE, RequestCensus, test_name};
-use crate::explore::requests::tally::{FINDING, OUTCOMES, RequestGroup, RequestTally, outcome_of};
+use crate::explore::requests::tally::{
+    FINDING, OUTCOMES, REPEATABLE, RequestCensus, RequestGroup, RequestTally, outcome_of, test_name,
+};
 use seedfast_sim::__private::SuiteTest;
 use seedfast_sim::sorting::SharedSort;
 use serde_json::{Value, json};

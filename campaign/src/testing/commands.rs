@@ -209,7 +209,7 @@ impl Check {
         Ok(Show { what: run.what, seed: run.seed, out, ..options })
     }
 
-    #[cfg(feature = "cli")]
+    #[cfg(feature = "commands")]
     fn play(&self, mut words: CommandWords, console: &mut Console<'_>) -> Result<u8, UserError> {
         let options: crate::play::PlayArgs = self.flags(&mut words)?;
         let out = Some(self.own_directory(options.out));
@@ -223,7 +223,7 @@ impl Check {
         crate::play::play(&[self.scenario], Vec::new(), &options, console)
     }
 
-    #[cfg(not(feature = "cli"))]
+    #[cfg(not(feature = "commands"))]
     fn play(&self, _: CommandWords, _: &mut Console<'_>) -> Result<u8, UserError> {
         Err(UserError::new(
             "`play` needs the feature `cli`; add it to the dependency on Seedfast in Cargo.toml",

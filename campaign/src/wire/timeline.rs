@@ -1,5 +1,6 @@
 //! The rows of a timeline. The report of a run and the finding of an exploration each select what these show.
 
+pub(crate) use crate::base::duration::time;
 use crate::base::secrets::mask_data;
 use seedfast_sim::explanation::ProgramAction;
 
@@ -95,9 +96,4 @@ pub(crate) fn excerpt(text: &str, values: &[String], width: usize) -> String {
     let gap = if part.start > head { " .. " } else { "" };
     let rest = if part.end < text.len() { " .." } else { "" };
     [&text[..head], gap, &text[part], rest].concat()
-}
-
-/// Formats a time or a duration to the millisecond.
-pub(crate) fn time(nanos: u64) -> String {
-    format!("{}.{:03} s", nanos / 1_000_000_000, nanos % 1_000_000_000 / 1_000_000)
 }

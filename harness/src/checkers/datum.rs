@@ -24,6 +24,11 @@ pub enum Datum {
     Map(Box<[(Datum, Datum)]>),
 }
 
+/// Returns the name of a keyword. Some converters from EDN to JSON keep its colon.
+pub(super) fn keyword(value: &Datum) -> Option<&str> {
+    value.as_text().map(|text| text.strip_prefix(':').unwrap_or(text))
+}
+
 impl Datum {
     /// Makes a list.
     pub fn list<T: Into<Datum>>(elements: impl IntoIterator<Item = T>) -> Datum {

@@ -1,7 +1,7 @@
 //! The Kafka workload of Jepsen and Maelstrom, without transactions. Unlike in a stream, one poll covers several logs,
 //! assignments move a consumer, and only the sends of one process are ordered.
 
-use super::jepsen::keyword;
+use super::datum::keyword;
 use super::object::KeyHistory;
 use super::{Analysis, Datum, MalformedHistory};
 use seedfast_sim::__private::{BTreeMap, BTreeSet};

@@ -11,7 +11,9 @@
 
 mod analysis;
 mod datum;
+mod export;
 pub(crate) mod history;
+#[cfg(feature = "formats")]
 pub(crate) mod jepsen;
 mod kafka;
 mod maelstrom;
@@ -27,6 +29,7 @@ mod streams;
 #[cfg(test)]
 mod tests;
 mod transactions;
+pub(crate) mod verdict;
 mod visibility;
 
 pub use analysis::{Analysis, Anomaly};
@@ -34,6 +37,7 @@ pub use datum::Datum;
 pub use history::{
     ClientHistory, ClientOperation, CompletionType, EntrySource, EntryStamp, MalformedHistory, OTHER_VALUE,
 };
+#[cfg(feature = "formats")]
 pub use jepsen::{HistoryFile, JepsenEntry, json_lines_to_edn};
 pub use model::{ConsistencyModel, HistoryKind};
 pub use transactions::generate_transactions;

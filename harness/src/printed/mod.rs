@@ -7,10 +7,12 @@ mod assemble;
 mod envelope;
 #[cfg(test)]
 mod tests;
-pub(crate) mod verdict;
+mod verdict;
 mod words;
 
-use crate::checkers::{CheckSettings, ConsistencyModel, EntrySource};
+pub use crate::checkers::verdict::ModelJudge;
+
+use crate::checkers::{ConsistencyModel, EntrySource};
 use assemble::AssembledHistory;
 use envelope::Marking;
 use seedfast_boundary::{Instant, NodeId};
@@ -21,27 +23,6 @@ use std::ops::Range;
 
 /// The beginning of a plain entry.
 pub const MARKER: &str = "[history] ";
-
-/// A judge that checks the history against a model.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct ModelJudge {
-    /// The name of the invariant.
-    pub name: &'static str,
-    /// The model.
-    pub model: ConsistencyModel,
-    /// What the model needs beside the history.
-    pub settings: CheckSettings,
-    /// The programs whose operations it judges; all if there is none.
-    pub programs: Vec<&'static str>,
-}
-
-impl ModelJudge {
-    /// Creates a judge of all programs.
-    pub fn new(name: &'static str, model: ConsistencyModel) -> Self {
-        ModelJudge { name, model, settings: CheckSettings::default(), programs: Vec::new() }
-    }
-}
 
 /// A line that may be an entry.
 struct HistoryLine {

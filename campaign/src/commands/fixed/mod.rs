@@ -5,6 +5,7 @@
 //! of failure does not depend on the program's timing: fresh seeds, and [shifted](variation::shifted) variations.
 
 mod baseline;
+#[cfg(feature = "programs")]
 mod requests;
 mod trials;
 mod verdict;
@@ -61,6 +62,7 @@ pub(crate) fn fixed(
     }
     let check =
         FixCheck { scenario, bundle, options, jobs: options.jobs.map_or_else(processors, usize::from) };
+    #[cfg(feature = "programs")]
     if let Some(deviation) = RequestDeviation::of_plan(&check.bundle.plan) {
         return check.explore_again(&deviation, &kind, console);
     }

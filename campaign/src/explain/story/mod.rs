@@ -11,7 +11,7 @@ mod errors;
 mod exchanges;
 mod oddities;
 mod relevance;
-pub(super) mod requests;
+mod requests;
 mod rows;
 mod steps;
 #[cfg(test)]
@@ -21,7 +21,7 @@ mod values;
 mod window;
 mod words;
 
-pub(crate) use window::WindowLine;
+pub(crate) use requests::client_requests;
 
 use super::{HEADING_LINES, at_most, section};
 use relevance::Relevance;

@@ -4,8 +4,9 @@ use super::FailureStory;
 use super::relevance::{LEAST, NAMED};
 use super::rows::StoryRows;
 use super::steps::StoryStep;
+use crate::explain::WindowLine;
 use crate::explain::faults::FailureClue;
-use crate::wire::timeline::{StoryRow, aligned, time};
+use crate::wire::timeline::{StoryRow, aligned};
 use seedfast_sim::__private::BTreeSet;
 use seedfast_sim::Nanos;
 use seedfast_sim::sorting::SharedSort;
@@ -13,21 +14,6 @@ use std::ops::RangeInclusive;
 
 /// Number of steps that the story of a report has room for, approximately.
 const STORY_STEPS: usize = 24;
-
-/// A line in or around a window.
-pub(crate) struct WindowLine {
-    pub(crate) at: Nanos,
-    /// Whether it happened in the window, or was under way in it.
-    pub(crate) is_inside: bool,
-    pub(crate) text: String,
-}
-
-impl WindowLine {
-    /// Formats an event that is no step of the story as one of its rows.
-    pub(crate) fn story_text(at: Nanos, who: &str, what: &str) -> String {
-        format!("  {:>9}  {who}  {what}", time(at))
-    }
-}
 
 impl FailureStory<'_> {
     fn main_steps(&self) -> BTreeSet<usize> {

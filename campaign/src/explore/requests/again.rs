@@ -5,8 +5,8 @@
 
 use super::RequestSpace;
 use super::blame::{has_shape, symptom};
-use super::survey::{RequestCensus, RequestSurvey, test_name};
-use super::tally::RequestTally;
+use super::survey::RequestSurvey;
+use super::tally::{RequestCensus, RequestTally, test_name};
 use crate::base::user_error::UserError;
 use crate::explore::NumberedSchedules;
 use crate::explore::options::ExplorationBounds;

@@ -6,8 +6,9 @@
 use super::blame::restate;
 use super::comparison::{ControlRunner, RunComparison};
 use super::judge::{self, RequestVerdict};
-use super::survey::{RequestSurvey, test_name};
+use super::survey::RequestSurvey;
 use super::symptoms::{RunSymptoms, are_alike, library_error};
+use super::tally::test_name;
 use super::{RequestSchedule, RequestSpace, RunCache};
 use crate::base::user_error::UserError;
 use crate::explore::options::ExplorationBounds;

@@ -1,5 +1,6 @@
 //! Runs each test by itself without faults, which gives its verdict and its requests.
 
+use super::tally::{REPEATABLE, RequestCensus, test_name};
 use super::traffic::{self, SeenRequest};
 use super::{RequestSpace, RunCache, order};
 use crate::base::secrets::mask;
@@ -20,7 +21,6 @@ use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{Fault, NoTrace, Plan, Scenario, World};
-use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::mpsc;
@@ -33,8 +33,6 @@ const TURN_FACTOR: u64 = 4;
 const SPARE_TURNS: u64 = 3_000;
 /// The reason for which a sample leaves out a test.
 pub(crate) const TOO_LONG: &str = "it is too long for this --for; select it with --test";
-/// The label of the count of tests whose recovery is checked.
-pub(crate) const REPEATABLE: &str = "repeatable tests";
 /// Maximum number of characters of the reason for which a test is left out.
 const REASON_WIDTH: usize = 200;
 
@@ -56,30 +54,6 @@ pub(super) struct BaselineRun {
     breaks_cluster: bool,
     /// The tests that have failed, with the reasons. A runner that cannot select a test runs several.
     pub(super) failures: Vec<(String, String)>,
-}
-
-/// What the runs without faults have shown.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct RequestCensus {
-    /// Number of selected tests; 0 without a suite.
-    pub(crate) tests: u64,
-    /// Number of those that were run, that passed, and that also sent a request.
-    pub(crate) tests_run: u64,
-    pub(crate) tests_passed: u64,
-    pub(crate) tests_with_requests: u64,
-    /// The tests that fail without faults, with the reasons.
-    pub(crate) left_out: BTreeMap<String, String>,
-    pub(crate) requests: u64,
-    pub(crate) shapes: u64,
-    /// That of the [survey](RequestSurvey::max_turns), which a resumption needs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) max_turns: Option<u64>,
-}
-
-/// Returns what reports call a test.
-pub(crate) fn test_name(test: &SuiteTest) -> &str {
-    if test.name.is_empty() { &test.suite } else { &test.name }
 }
 
 /// The settings of the runs without faults.

@@ -1,8 +1,11 @@
 //! What became of the faults at requests. It adds up over schedules and shards, in any order.
 
+use seedfast_sim::__private::SuiteTest;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The label of the count of tests whose recovery is checked.
+pub(crate) const REPEATABLE: &str = "repeatable tests";
 /// The verdict of a finding, as JSON and saved campaigns name it.
 pub(crate) const FINDING: &str = "finding";
 /// The names of the outcomes in JSON, and in a summary.
@@ -16,6 +19,30 @@ pub(crate) fn outcome_of(verdict: &str) -> &'static str {
         "tolerated" | "repeated" | "reported" => "handled",
         _ => "review",
     }
+}
+
+/// What the runs without faults have shown.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RequestCensus {
+    /// Number of selected tests; 0 without a suite.
+    pub(crate) tests: u64,
+    /// Number of those that were run, that passed, and that also sent a request.
+    pub(crate) tests_run: u64,
+    pub(crate) tests_passed: u64,
+    pub(crate) tests_with_requests: u64,
+    /// The tests that fail without faults, with the reasons.
+    pub(crate) left_out: BTreeMap<String, String>,
+    pub(crate) requests: u64,
+    pub(crate) shapes: u64,
+    /// That of the [survey](RequestSurvey::max_turns), which a resumption needs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) max_turns: Option<u64>,
+}
+
+/// Returns what reports call a test.
+pub(crate) fn test_name(test: &SuiteTest) -> &str {
+    if test.name.is_empty() { &test.suite } else { &test.name }
 }
 
 /// The schedules with one verdict and one cause.

@@ -9,6 +9,7 @@ mod write;
 pub use read::HistoryFile;
 pub use write::json_lines_to_edn;
 
+use super::datum::keyword;
 use super::{CompletionType, Datum};
 
 /// One invocation or completion. A field that is absent is null.
@@ -33,11 +34,6 @@ pub struct JepsenEntry {
     pub index: Option<i64>,
     /// Maelstrom's `final?`, which marks a read after the replicas had time to converge.
     pub is_final: bool,
-}
-
-/// Returns the name of a keyword. Some converters from EDN to JSON keep its colon.
-pub(super) fn keyword(value: &Datum) -> Option<&str> {
-    value.as_text().map(|text| text.strip_prefix(':').unwrap_or(text))
 }
 
 /// Takes the known fields of a map, and ignores the others.

@@ -1,40 +1,7 @@
-//! Writes a history as lines of JSON, and converts those into the EDN that Elle reads.
+//! Converts the lines of an exported history into the EDN that Elle reads.
 
-use crate::checkers::{ClientHistory, Datum};
+use crate::checkers::Datum;
 use std::fmt::Write as _;
-
-impl ClientHistory {
-    /// Exports one JSON object for each entry, with the fields of
-    /// [`History::json_lines`](crate::history::History::json_lines). A null key is left out.
-    pub fn json_lines(&self) -> String {
-        let mut lines = String::new();
-        for (operation, is_completion) in self.entries() {
-            let stamp = operation.completed.filter(|_| is_completion).unwrap_or(operation.invoked);
-            let kind = if is_completion { operation.outcome.name() } else { "invoke" };
-            let f = Datum::from(&*operation.f);
-            let _ = write!(
-                lines,
-                "{{\"index\":{},\"time\":{},\"process\":{},\"type\":\"{kind}\",\"f\":{f}",
-                stamp.index, stamp.time, operation.process
-            );
-            if !operation.key.is_null() {
-                let _ = write!(lines, ",\"key\":{}", operation.key);
-            }
-            // Jepsen's checkers take the argument of a mutation from its completion.
-            let is_mutation =
-                matches!(&*operation.f, "write" | "put" | "cas" | "append" | "add" | "enqueue" | "transfer");
-            let repeats_argument = operation.result.is_null() && (is_mutation || !operation.is_ok());
-            let value =
-                if is_completion && !repeats_argument { &operation.result } else { &operation.argument };
-            let _ = write!(lines, ",\"value\":{value}");
-            if let Some(error) = operation.error.as_deref().filter(|_| is_completion) {
-                let _ = write!(lines, ",\"why\":{}", Datum::from(error));
-            }
-            lines.push_str("}\n");
-        }
-        lines
-    }
-}
 
 /// Converts an exported history into EDN, one map on each line. If it has only reads, writes and appends of keys, each
 /// value becomes a transaction of one step, because Elle has no other notion of a key.

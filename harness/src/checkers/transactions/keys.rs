@@ -1,7 +1,7 @@
 //! Decodes the steps of transactions, and sorts them by key.
 
 use super::registers::Precedence;
-use crate::checkers::jepsen::keyword;
+use crate::checkers::datum::keyword;
 use crate::checkers::{ClientHistory, ClientOperation, Datum, MalformedHistory};
 use seedfast_sim::__private::BTreeMap;
 use std::fmt;
