@@ -105,7 +105,6 @@ mod tests {
 
     #[test]
     fn a_lookup_that_takes_longer_than_its_caller_waits_is_joined_by_the_next_one() {
-        seedfast_testkit::needs_io_uring!();
         let (name_server, responses) = channel();
         let found: Resolved = Ok(vec![SocketAddr::from(([10, 0, 0, 1], 80))]);
         let expected = found.clone();

@@ -49,7 +49,7 @@ async fn connect_to_first(
 }
 
 async fn connect_to(machine: &Rc<Machine>, place: SocketAddr) -> io::Result<Rc<OpenFile<TcpStream>>> {
-    let tcp = Rc::new(machine.add_file(sys_socket::unconnected(&place)?));
+    let tcp = machine.add_socket(sys_socket::unconnected(&place)?)?;
     sys_socket::prepare(&tcp, machine.options.network.outgoing_dead_after)?;
     let request = RingRequest::Connect { socket: tcp.clone(), address: Box::new(place.into()) };
     match OneShot::new(machine, request).result().await {
@@ -136,8 +136,8 @@ mod tests {
     use std::net::TcpListener;
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "relies on how Linux treats a full backlog")]
     fn an_address_that_drops_packets_leaves_time_for_the_next_one() {
-        seedfast_testkit::needs_io_uring!();
         let listen = || TcpListener::bind("127.0.0.1:0").expect("loopback");
         let place = |listener: &TcpListener| listener.local_addr().expect("it is bound");
         let (full, free) = (listen(), listen());
@@ -151,7 +151,7 @@ mod tests {
                 connect_to_first(&runtime.machine, "both", &places).await.expect("the second accepts");
             (stream.ends().map(|ends| ends.peer), runtime.machine.monotonic().since(began))
         })
-        .expect("io_uring");
+        .expect("a runtime");
         assert_eq!(peer, Some(place(&free).to_string()));
         assert!(took >= NEXT_ADDRESS && took < Duration::from_secs(2), "{took:?}");
     }

@@ -4,6 +4,7 @@
 //! An index is released when its file is dropped. That is after the last request on the file, because a request owns
 //! its file. The kernel keeps the file open until the release is submitted, before the next submission of requests.
 
+#[cfg(target_os = "linux")]
 use io_uring::Submitter;
 use std::cell::RefCell;
 use std::ops::Deref;
@@ -16,7 +17,8 @@ pub(crate) struct OpenFile<F> {
     place: Option<FileSlot>,
 }
 
-struct FileSlot {
+/// An index in the kernel's table.
+pub(crate) struct FileSlot {
     number: u32,
     leaving: Rc<RefCell<Vec<u32>>>,
 }
@@ -44,6 +46,10 @@ pub(crate) enum FileReference {
 }
 
 impl<F: AsRawFd> OpenFile<F> {
+    pub(crate) fn new(file: F, place: Option<FileSlot>) -> Self {
+        OpenFile { file, place }
+    }
+
     /// How requests refer to the file.
     pub(crate) fn name(&self) -> FileReference {
         match &self.place {
@@ -64,6 +70,7 @@ pub(crate) struct Files {
 /// Minimum size of a table that is worth having.
 const FEWEST: u32 = 8;
 
+#[cfg(target_os = "linux")]
 impl Files {
     /// Registers a table with `most` entries, or fewer if this process may not open that many files. Returns `None`
     /// if the kernel allows no table.
@@ -75,18 +82,10 @@ impl Files {
     }
 
     /// Registers a file, if there is room.
-    pub(crate) fn add_file<F: AsRawFd>(&mut self, submitter: &Submitter<'_>, file: F) -> OpenFile<F> {
+    pub(crate) fn add_file(&mut self, submitter: &Submitter<'_>, file: RawFd) -> Option<FileSlot> {
         self.close_dropped(submitter);
-        let place = self.free.pop().and_then(|number| {
-            match submitter.register_files_update(number, &[file.as_raw_fd()]) {
-                Ok(_) => Some(FileSlot { number, leaving: self.leaving.clone() }),
-                Err(_) => {
-                    self.free.push(number);
-                    None
-                }
-            }
-        });
-        OpenFile { file, place }
+        let number = self.free.pop_if(|number| submitter.register_files_update(*number, &[file]).is_ok())?;
+        Some(FileSlot { number, leaving: self.leaving.clone() })
     }
 
     /// Makes the kernel close the files that were dropped.

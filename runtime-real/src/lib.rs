@@ -1,6 +1,7 @@
-//! The `Runtime` trait on a real machine: one thread, one `io_uring`.
+//! The `Runtime` trait on a real machine: one thread with one `io_uring`, or with a [portable back end](IoBackend)
+//! where that is refused or missing, as in containers and on macOS.
 //!
-//! [`run`] creates a runtime and drives one future on it. All operations that tasks request while they run (sends,
+//! [`run`] creates a runtime and drives one future on it. With `io_uring`, all operations that tasks request (sends,
 //! receives, writes, syncs) are submitted to the kernel together, in one system call that also waits for the next
 //! completion. The numbers of calls and requests are counted ([`RealRuntime::counts`]) and tested.
 //!
@@ -13,6 +14,7 @@
 //! - [`Options`]: the options of a runtime; [`Abilities`]: the features that this kernel supports
 //!
 //! Unsafe code is in the files named `sys_*.rs`, each block with its reason.
+#![cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "shared types have parts for io_uring"))]
 
 mod address;
 mod alarms;
@@ -28,22 +30,35 @@ mod options;
 mod rdma;
 mod runtime;
 mod stream;
+#[cfg(target_os = "linux")]
+mod sys_linux;
+#[cfg(target_os = "macos")]
+mod sys_macos;
 mod sys_memory;
 mod sys_nvm;
 mod sys_os;
+#[cfg(target_os = "linux")]
 mod sys_provided;
 mod sys_rdma;
 mod sys_region;
 mod sys_ring;
 mod sys_signal;
 mod sys_socket;
+#[cfg(target_os = "linux")]
 mod sys_uring;
 mod sys_verbs;
 mod transports;
 
+#[cfg(target_os = "linux")]
+use sys_linux as platform;
+#[cfg(target_os = "macos")]
+use sys_macos as platform;
+#[cfg(not(any(target_os = "linux", target_os = "macos")))]
+compile_error!("the real runtime needs Linux or macOS");
+
 pub use crate::compat::names::root::*;
 pub use device::RealDevice;
-pub use options::Options;
+pub use options::{IoBackend, Options};
 pub use rdma::{RDMA_PREFIX, RdmaCounters, check_rdma};
 pub use runtime::{RealAlarm, RealRuntime, RealTask, run};
 pub use sys_os::entropy;

@@ -3,12 +3,12 @@
 use crate::machine::{Machine, Owner};
 use crate::stream::SocketStream;
 use crate::sys_ring::{RingCompletion, RingRequest, Token};
-use crate::sys_socket;
+use crate::{platform, sys_socket};
 use seedfast_runtime::runtime::{Error, Listener, remember};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::io;
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::net::{TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
@@ -113,8 +113,9 @@ impl Listener for SocketListener {
                 let tcp = TcpStream::from(accepted);
                 let dead_after = self.machine.options.network.dead_after;
                 // A stream that has broken meanwhile cannot be prepared, and is dropped.
-                if sys_socket::prepare(&tcp, dead_after).is_ok() {
-                    let tcp = Rc::new(self.machine.add_file(tcp));
+                if sys_socket::prepare(&tcp, dead_after).is_ok()
+                    && let Ok(tcp) = self.machine.add_socket(tcp)
+                {
                     let unread_after = Some(dead_after.times(UNREAD));
                     return Poll::Ready(Ok(SocketStream::new(self.machine.clone(), tcp, unread_after)));
                 }
@@ -137,10 +138,8 @@ impl Drop for SocketListener {
             self.machine.cancel(request);
         }
         // The request holds the socket until it has ended. Meanwhile no stream may be accepted, and the address must
-        // be free for the next listener: a listener that is shut down has released its address.
-        if let Ok(socket) = self.port.tcp.try_clone() {
-            let _ = TcpStream::from(OwnedFd::from(socket)).shutdown(Shutdown::Both);
-        }
+        // be free for the next listener.
+        platform::stop_listening(&self.port.tcp);
     }
 }
 
@@ -153,8 +152,8 @@ mod tests {
     use std::time::Duration;
 
     #[test]
+    #[cfg_attr(target_os = "macos", ignore = "kern.ipc.somaxconn is 128")]
     fn many_streams_can_be_opened_before_the_first_is_accepted() {
-        seedfast_testkit::needs_io_uring!();
         run(Options::new(), |runtime| async move {
             let listener = runtime.listen("127.0.0.1:0").await.expect("loopback");
             let address: SocketAddr = listener.address().parse().expect("it is bound");
@@ -163,6 +162,6 @@ mod tests {
             let streams: Result<Vec<TcpStream>, _> = (0..200).map(open).collect();
             streams.expect("there is room for all of them");
         })
-        .expect("io_uring");
+        .expect("a runtime");
     }
 }

@@ -6,8 +6,9 @@ use crate::alarms::AlarmHeap;
 use crate::contention::CpuContention;
 use crate::executor::{ReadyQueue, TaskBody, TaskId, TaskTable};
 use crate::files::OpenFile;
-use crate::options::Options;
+use crate::options::{IoBackend, Options};
 use crate::rdma::{OpenGrant, RdmaCounters};
+use crate::sys_os;
 use crate::sys_ring::{Abilities, Ring, RingCompletion, RingRequest, Token, Wait};
 use seedfast_boundary::time::{Duration, Instant, Now, WallTime};
 use seedfast_runtime::runtime::Error;
@@ -15,6 +16,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::future::Future;
+use std::net::TcpStream;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
@@ -42,7 +44,7 @@ pub(crate) struct Machine {
     pub(crate) grants: RefCell<BTreeMap<u32, OpenGrant>>,
     tasks: RefCell<TaskTable>,
     ready: Arc<ReadyQueue>,
-    origin: std::time::Instant,
+    origin: std::time::Duration,
     over: Cell<bool>,
     contention: RefCell<CpuContention>,
     turn: Cell<usize>,
@@ -83,7 +85,7 @@ impl Machine {
             grants: RefCell::default(),
             tasks: RefCell::default(),
             ready: Arc::new(ReadyQueue::new(writer)),
-            origin: std::time::Instant::now(),
+            origin: sys_os::monotonic(),
             over: Cell::new(false),
             contention: RefCell::default(),
             turn: Cell::new(0),
@@ -101,7 +103,7 @@ impl Machine {
     }
 
     pub(crate) fn monotonic(&self) -> Instant {
-        let passed = self.origin.elapsed().as_nanos();
+        let passed = sys_os::monotonic().saturating_sub(self.origin).as_nanos();
         Instant::from_nanos(u64::try_from(passed).unwrap_or(u64::MAX))
     }
 
@@ -135,7 +137,20 @@ impl Machine {
 
     /// Registers a file with the kernel, if that is possible.
     pub(crate) fn add_file<F: AsRawFd>(&self, file: F) -> OpenFile<F> {
-        self.ring.borrow_mut().add_file(file)
+        let place = self.ring.borrow_mut().driver.register_file(file.as_raw_fd());
+        OpenFile::new(file, place)
+    }
+
+    /// Prepares a socket for requests.
+    pub(crate) fn add_socket(&self, socket: TcpStream) -> std::io::Result<Rc<OpenFile<TcpStream>>> {
+        if self.backend() == IoBackend::Portable {
+            socket.set_nonblocking(true)?;
+        }
+        Ok(Rc::new(self.add_file(socket)))
+    }
+
+    pub(crate) fn backend(&self) -> IoBackend {
+        self.ring.borrow().driver.backend()
     }
 
     pub(crate) fn cancel(&self, token: Token) {
@@ -227,7 +242,7 @@ impl Machine {
     /// Submits the queued requests, and waits if no task is ready.
     fn wait(&self, has_deferred: bool) {
         if has_deferred || self.ready.some() {
-            return self.ring.borrow_mut().enter(Wait::No, 1);
+            return self.ring.borrow_mut().driver.enter(Wait::No, 1);
         }
         if self.options.busy && self.spin() {
             return;
@@ -240,7 +255,7 @@ impl Machine {
             },
         };
         if self.ready.fall_asleep() {
-            self.ring.borrow_mut().enter(wait, self.gather());
+            self.ring.borrow_mut().driver.enter(wait, self.gather());
             self.ready.wake_up();
         }
     }
@@ -259,9 +274,9 @@ impl Machine {
             return false;
         }
         let mut ring = self.ring.borrow_mut();
-        ring.enter(Wait::No, 1);
+        ring.driver.enter(Wait::No, 1);
         let until = self.alarms.borrow().earliest();
-        while !ring.ready() && !self.ready.some() {
+        while !ring.driver.ready() && !self.ready.some() {
             for _ in 0..16 {
                 std::hint::spin_loop();
             }
@@ -277,7 +292,7 @@ impl Machine {
             before = now;
         }
         contention.undisturbed();
-        ring.enter(Wait::No, 1);
+        ring.driver.enter(Wait::No, 1);
         true
     }
 
@@ -298,7 +313,7 @@ impl Machine {
         let lease = event.lease;
         owner.completed(self, event);
         if let Some(lease) = lease {
-            self.ring.borrow_mut().give_back(lease);
+            self.ring.borrow_mut().driver.give_back(lease);
         }
     }
 
@@ -331,7 +346,7 @@ impl Machine {
         }
         let settled = self.settle();
         // One more call, which closes the files released by the last notifications.
-        self.ring.borrow_mut().enter(Wait::No, 1);
+        self.ring.borrow_mut().driver.enter(Wait::No, 1);
         settled
     }
 
@@ -351,7 +366,7 @@ impl Machine {
                 cancelled = Some(std::time::Instant::now());
                 in_flight.into_iter().for_each(|token| self.cancel(token));
             }
-            self.ring.borrow_mut().enter(Wait::For(CANCEL_AGAIN), 1);
+            self.ring.borrow_mut().driver.enter(Wait::For(CANCEL_AGAIN), 1);
             // Owners are notified during the wait, because a completed request holds its file until then: otherwise
             // the streams of all clients would stay open for as long as one device does not respond. Owners must not
             // start anything again: they check `is_over`.

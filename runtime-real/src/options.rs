@@ -1,7 +1,10 @@
 //! Options of a runtime.
 
 use seedfast_boundary::time::Duration;
+use seedfast_runtime::runtime::Error;
 use seedfast_runtime::transport::Limits;
+use std::str::FromStr;
+use std::{env, fmt};
 
 /// Time without a response from the other end's kernel after which an accepted stream counts as broken. While a send
 /// waits for the other end to read, it is twenty times as long.
@@ -14,6 +17,37 @@ const OUTGOING_DEAD_AFTER: Duration = Duration::from_secs(3);
 /// How long a dropped stream may continue to send the bytes that were written to it.
 const LINGER: Duration = Duration::from_secs(5);
 
+/// How a runtime performs I/O. Stored data and the bytes on the network do not depend on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum IoBackend {
+    /// One `io_uring` for sockets and files, on Linux 5.11 or newer.
+    IoUring,
+    /// `epoll` or `kqueue` for sockets, and a few threads for files.
+    Portable,
+}
+
+impl fmt::Display for IoBackend {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            IoBackend::IoUring => "io_uring",
+            IoBackend::Portable => "portable",
+        })
+    }
+}
+
+impl FromStr for IoBackend {
+    type Err = Error;
+
+    fn from_str(name: &str) -> Result<Self, Error> {
+        match name {
+            "io_uring" | "io-uring" => Ok(IoBackend::IoUring),
+            "portable" => Ok(IoBackend::Portable),
+            _ => Err(Error::Invalid("write io_uring or portable".into())),
+        }
+    }
+}
+
 /// How a single write is made durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Durably {
@@ -25,6 +59,7 @@ pub(crate) enum Durably {
 /// Options of a runtime. Every combination works; values out of bounds are replaced by the nearest valid one.
 #[derive(Clone, Debug)]
 pub struct Options {
+    backend: Option<IoBackend>,
     pub(crate) entries: u32,
     pub(crate) deferred: bool,
     pub(crate) multishot: bool,
@@ -50,6 +85,7 @@ pub(crate) struct NetworkOptions {
 impl Default for Options {
     fn default() -> Self {
         Options {
+            backend: None,
             entries: 1024,
             deferred: true,
             multishot: true,
@@ -74,6 +110,26 @@ impl Options {
     /// Returns the default options.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// Insists on a back end. Without this, the variable `SEEDFAST_RUNTIME` may name one; otherwise the runtime uses
+    /// `io_uring`, and the portable back end where that is refused. The portable one ignores the options that tune the
+    /// ring: `entries`, `deferred`, `multishot`, `receive_buffers` and `files`.
+    #[must_use]
+    pub fn backend(mut self, backend: IoBackend) -> Self {
+        self.backend = Some(backend);
+        self
+    }
+
+    /// Returns the back end on which the program or its environment insists.
+    pub(crate) fn required_backend(&self) -> Result<Option<IoBackend>, Error> {
+        let name = env::var_os("SEEDFAST_RUNTIME").unwrap_or_default();
+        if self.backend.is_some() || name.is_empty() {
+            return Ok(self.backend);
+        }
+        let name = name.to_string_lossy();
+        let explain = |why| Error::Invalid(format!("SEEDFAST_RUNTIME is {name:?}: {why}, or unset it"));
+        name.parse().map(Some).map_err(explain)
     }
 
     /// Sets the maximum number of requests per submission, 8 to 32768; more requests are submitted in several.

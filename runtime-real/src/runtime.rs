@@ -5,7 +5,7 @@ use crate::device::RealDevice;
 use crate::executor::TaskId;
 use crate::listener::SocketListener;
 use crate::machine::Machine;
-use crate::options::Options;
+use crate::options::{IoBackend, Options};
 use crate::rdma::{self, RDMA_PREFIX, RdmaCounters, RdmaListener};
 use crate::sys_ring::{Abilities, RingCounters, RingRequest};
 use crate::transports::{RealListener, RealStream, TcpOrRdma};
@@ -18,7 +18,7 @@ use std::net::TcpListener;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
-/// A runtime on one thread with one `io_uring`. A clone is another handle of the same runtime.
+/// A runtime on one thread. A clone is another handle of the same runtime.
 #[derive(Clone)]
 pub struct RealRuntime {
     pub(crate) machine: Rc<Machine>,
@@ -32,7 +32,8 @@ const RELEASE: Duration = Duration::from_millis(250);
 /// others.
 ///
 /// # Errors
-/// `io_uring` is forbidden or missing on this machine: [`Error::Unsupported`] names the cause and the remedy.
+/// The [back end](Options::backend) that was asked for is unknown, or not available on this machine. The error names the
+/// cause and the remedy.
 pub fn run<T, F>(options: Options, main: impl FnOnce(RealRuntime) -> F) -> Result<T, Error>
 where
     T: 'static,
@@ -72,7 +73,7 @@ impl RealRuntime {
 
     /// The counters of system calls, requests and completions so far.
     pub fn counts(&self) -> RingCounters {
-        self.machine.ring.borrow().counts
+        self.machine.ring.borrow().driver.counts()
     }
 
     /// The counters of the RDMA streams.
@@ -104,9 +105,22 @@ impl RealRuntime {
         }
     }
 
-    /// The features that this kernel supports and this runtime uses.
+    /// The features of `io_uring` that this kernel supports and this runtime uses.
     pub fn abilities(&self) -> Abilities {
-        self.machine.abilities()
+        match self.backend() {
+            IoBackend::IoUring => self.machine.abilities(),
+            IoBackend::Portable => Abilities::NONE,
+        }
+    }
+
+    /// The back end in use.
+    pub fn backend(&self) -> IoBackend {
+        self.machine.backend()
+    }
+
+    /// Why `io_uring` could not be used, if this runtime tried it and fell back to the portable back end.
+    pub fn fallback_reason(&self) -> Option<Error> {
+        self.machine.ring.borrow().refusal.clone()
     }
 }
 

@@ -154,7 +154,7 @@ impl Socket {
         sending.at_once = at_once;
         self.extend_limit(sending, !at_once);
         if at_once && (sending.closing || self.dropped.get()) {
-            machine.ring.borrow_mut().hurry();
+            machine.ring.borrow_mut().driver.hurry();
         }
         let request = RingRequest::Send { socket: self.tcp.clone(), bytes, from, at_once };
         sending.request = Some(machine.submit(request, self.clone(), SENT));
@@ -195,7 +195,7 @@ impl Socket {
             receiving.spare = into;
         }
         if let Some(lease) = event.lease {
-            receiving.bytes.extend_from_slice(machine.ring.borrow().leased(lease));
+            receiving.bytes.extend_from_slice(machine.ring.borrow().driver.leased(lease));
         }
         let is_full = receiving.bytes.len() - receiving.read >= MOST_RECEIVED;
         match event.result {
@@ -352,7 +352,7 @@ impl Stream for SocketStream {
             sending.next.append(bytes);
         }
         // These bytes are sent once the previous request is known to be complete.
-        self.machine.ring.borrow_mut().hurry();
+        self.machine.ring.borrow_mut().driver.hurry();
     }
 
     fn backlog(&self) -> usize {
@@ -380,7 +380,7 @@ impl Stream for SocketStream {
         if sending.request.is_none() && sending.next.is_empty() {
             self.socket.shut(&mut sending);
         } else {
-            self.machine.ring.borrow_mut().hurry();
+            self.machine.ring.borrow_mut().driver.hurry();
         }
     }
 
@@ -404,7 +404,7 @@ impl Drop for SocketStream {
         if !waits || self.machine.is_over() {
             return;
         }
-        self.machine.ring.borrow_mut().hurry();
+        self.machine.ring.borrow_mut().driver.hurry();
         // The remaining bytes are sent in the background; if the other end does not accept them in time, the stream
         // is cut off.
         let until = self.machine.monotonic() + self.machine.options.network.linger;

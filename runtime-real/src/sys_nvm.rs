@@ -7,6 +7,7 @@
 #![expect(unsafe_code, reason = "the only files of this crate where it belongs")]
 
 use crate::device::WriteStrategy;
+use crate::{platform, sys_os};
 use seedfast_boundary::nvm::{LINE, PersistentMemory, WORD};
 use seedfast_boundary::storage::Range;
 use seedfast_runtime::runtime::Error;
@@ -14,8 +15,6 @@ use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
 use std::ptr::NonNull;
-
-const PAGE: u64 = 4096;
 
 /// How stores are made durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,14 +53,14 @@ impl Instruction {
     }
 
     /// The best instruction that this processor supports.
-    #[cfg(target_arch = "aarch64")]
+    #[cfg(all(target_arch = "aarch64", target_os = "linux"))]
     fn of_this_processor() -> Option<Self> {
         // SAFETY: the call reads a table that the kernel gave this process.
         let capabilities = unsafe { libc::getauxval(libc::AT_HWCAP) };
         (capabilities & libc::HWCAP_DCPOP != 0).then_some(Instruction::Cvap)
     }
 
-    #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
+    #[cfg(not(any(target_arch = "x86_64", all(target_arch = "aarch64", target_os = "linux"))))]
     fn of_this_processor() -> Option<Self> {
         None
     }
@@ -98,6 +97,8 @@ pub(crate) struct Mapping {
     write_back: WriteBack,
     /// The pages to sync at the next fence, `first..last` in bytes; disjoint.
     pending: Vec<(u64, u64)>,
+    /// The file, on a platform where it has to be synced after its pages.
+    file: Option<File>,
     failed: bool,
     operations: Operations,
 }
@@ -108,7 +109,11 @@ impl Mapping {
     /// # Errors
     /// The file cannot be mapped; or it is on persistent memory, and this processor has no instruction for it.
     pub(crate) fn new(file: &File, length: u64, name: &str) -> Result<Self, Error> {
-        match map(file.as_raw_fd(), length, libc::MAP_SHARED_VALIDATE | libc::MAP_SYNC) {
+        let explain = |why| Error::Other(format!("{name} cannot be mapped: {why}"));
+        let Some(flags) = platform::MAP_PERSISTENT else {
+            return Self::cached(file, length).map_err(explain);
+        };
+        match map(file.as_raw_fd(), length, flags) {
             Ok(start) => {
                 let mapping = Mapping::from(start, length, WriteBack::Pages);
                 let Some(instruction) = Instruction::of_this_processor() else {
@@ -121,13 +126,20 @@ impl Mapping {
             }
             // The file is not on DAX (EOPNOTSUPP), or the kernel does not support the flags (EINVAL).
             Err(why) if [Some(libc::EOPNOTSUPP), Some(libc::EINVAL)].contains(&why.raw_os_error()) => {
-                match map(file.as_raw_fd(), length, libc::MAP_SHARED) {
-                    Ok(start) => Ok(Mapping::from(start, length, WriteBack::Pages)),
-                    Err(why) => Err(Error::Other(format!("{name} cannot be mapped: {why}"))),
-                }
+                Self::cached(file, length).map_err(explain)
             }
-            Err(why) => Err(Error::Other(format!("{name} cannot be mapped: {why}"))),
+            Err(why) => Err(explain(why)),
         }
+    }
+
+    /// Maps a file through the page cache.
+    fn cached(file: &File, length: u64) -> io::Result<Self> {
+        let start = map(file.as_raw_fd(), length, libc::MAP_SHARED)?;
+        let mut mapping = Mapping::from(start, length, WriteBack::Pages);
+        if !platform::MSYNC_IS_DURABLE {
+            mapping.file = Some(file.try_clone()?);
+        }
+        Ok(mapping)
     }
 
     /// Maps `length` zero bytes of ordinary memory.
@@ -150,7 +162,7 @@ impl Mapping {
 
     fn from(start: NonNull<u8>, length: u64, write_back: WriteBack) -> Self {
         let operations = Operations::default();
-        Mapping { start, length, write_back, pending: Vec::new(), failed: false, operations }
+        Mapping { start, length, write_back, pending: Vec::new(), file: None, failed: false, operations }
     }
 
     /// How stores are made durable.
@@ -186,6 +198,9 @@ impl Mapping {
             let result = unsafe { libc::msync(start.cast(), (last - first) as usize, libc::MS_SYNC) };
             self.failed |= result != 0;
         }
+        if let Some(file) = &self.file {
+            self.failed |= platform::sync_data(file.as_raw_fd()).is_err();
+        }
     }
 }
 
@@ -218,8 +233,9 @@ impl PersistentMemory for Mapping {
         self.operations.lines += length.div_ceil(LINE);
         match self.write_back {
             WriteBack::Pages => {
+                let page = sys_os::page_size();
                 let (mut first, mut last) =
-                    (at / PAGE * PAGE, (at + length).next_multiple_of(PAGE).min(self.length));
+                    (at / page * page, (at + length).next_multiple_of(page).min(self.length));
                 self.pending.retain(|(other_first, other_last)| {
                     let apart = *other_last < first || last < *other_first;
                     if !apart {
@@ -314,6 +330,8 @@ mod tests {
     use seedfast_boundary::nvm::{DirtyLines, run};
     use seedfast_boundary::storage::{Durability, Step};
     use std::io::Read;
+
+    const PAGE: u64 = 4096;
 
     fn mapped() -> (File, Mapping) {
         let file = tempfile::tempfile().expect("a temporary file");

@@ -2,7 +2,7 @@
 #![expect(unsafe_code, reason = "the only files of this crate where it belongs")]
 
 use crate::sys_memory::{AlignedMemory, PAGE};
-use crate::sys_ring::{GROUP, Lease};
+use crate::sys_ring::Lease;
 use io_uring::Submitter;
 use io_uring::types::BufRingEntry;
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -16,6 +16,8 @@ pub(crate) struct Provided {
     pub(crate) tail: u16,
 }
 
+/// The number by which requests select these buffers.
+pub(crate) const GROUP: u16 = 0;
 /// Size of each buffer, in bytes.
 const BUFFER: usize = 8 << 10;
 
@@ -40,7 +42,7 @@ impl Provided {
     }
 
     pub(crate) fn bytes(&self, lease: Lease) -> &[u8] {
-        let start = usize::from(lease.index) * BUFFER;
+        let start = lease.index as usize * BUFFER;
         self.buffers.part(start..start + lease.length.min(BUFFER))
     }
 

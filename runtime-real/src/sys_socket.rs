@@ -2,10 +2,11 @@
 //! number of streams that wait to be accepted.
 #![expect(unsafe_code, reason = "the only files of this crate where it belongs")]
 
+use crate::platform;
 use seedfast_boundary::time::Duration;
 use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::os::fd::AsRawFd;
 
 /// An address in the kernel's format.
 pub(crate) enum RawAddress {
@@ -17,12 +18,16 @@ impl From<SocketAddr> for RawAddress {
     fn from(address: SocketAddr) -> Self {
         match address {
             SocketAddr::V4(address) => RawAddress::V4(libc::sockaddr_in {
+                #[cfg(target_os = "macos")]
+                sin_len: size_of::<libc::sockaddr_in>() as u8,
                 sin_family: libc::AF_INET as libc::sa_family_t,
                 sin_port: address.port().to_be(),
                 sin_addr: libc::in_addr { s_addr: u32::from_ne_bytes(address.ip().octets()) },
                 sin_zero: [0; 8],
             }),
             SocketAddr::V6(address) => RawAddress::V6(libc::sockaddr_in6 {
+                #[cfg(target_os = "macos")]
+                sin6_len: size_of::<libc::sockaddr_in6>() as u8,
                 sin6_family: libc::AF_INET6 as libc::sa_family_t,
                 sin6_port: address.port().to_be(),
                 sin6_flowinfo: address.flowinfo(),
@@ -45,14 +50,7 @@ impl RawAddress {
 
 /// Creates a socket for a stream to `address`, not connected yet.
 pub(crate) fn unconnected(address: &SocketAddr) -> io::Result<TcpStream> {
-    let family = if address.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
-    // SAFETY: the call accesses no memory of this process.
-    let fd = unsafe { libc::socket(family, libc::SOCK_STREAM | libc::SOCK_CLOEXEC, 0) };
-    if fd < 0 {
-        return Err(io::Error::last_os_error());
-    }
-    // SAFETY: the descriptor has just been created, and nothing else owns it.
-    Ok(TcpStream::from(unsafe { OwnedFd::from_raw_fd(fd) }))
+    platform::socket(if address.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 })
 }
 
 /// Disables Nagle's algorithm, and makes the socket detect within `dead_after` that the other end's kernel no longer
@@ -62,7 +60,7 @@ pub(crate) fn prepare(socket: &TcpStream, dead_after: Duration) -> io::Result<()
     let seconds = millis(dead_after) / 1000;
     set_user_timeout(socket, dead_after)?;
     set(socket, libc::SOL_SOCKET, libc::SO_KEEPALIVE, 1)?;
-    set(socket, libc::IPPROTO_TCP, libc::TCP_KEEPIDLE, (seconds / 2).max(1))?;
+    set(socket, libc::IPPROTO_TCP, platform::TCP_KEEPIDLE, (seconds / 2).max(1))?;
     set(socket, libc::IPPROTO_TCP, libc::TCP_KEEPINTVL, (seconds / 6).max(1))?;
     set(socket, libc::IPPROTO_TCP, libc::TCP_KEEPCNT, 3)
 }
@@ -70,7 +68,7 @@ pub(crate) fn prepare(socket: &TcpStream, dead_after: Duration) -> io::Result<()
 /// Sets how long the other end may acknowledge nothing, because its kernel does not respond or it does not read
 /// (`TCP_USER_TIMEOUT`). On an idle stream, this limit replaces the one of the keep-alives: `tcp(7)`.
 pub(crate) fn set_user_timeout(socket: &TcpStream, after: Duration) -> io::Result<()> {
-    set(socket, libc::IPPROTO_TCP, libc::TCP_USER_TIMEOUT, millis(after))
+    platform::set_user_timeout(socket, millis(after))
 }
 
 /// A time in milliseconds, at least a second.

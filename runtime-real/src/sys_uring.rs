@@ -113,10 +113,10 @@ fn probe(uring: &IoUring) -> Result<Probed, Error> {
     if !uring.params().is_feature_nodrop() {
         return old("keep completions that find no room");
     }
+    // A filter may allow `io_uring_setup`, and refuse one of the other two calls.
+    uring.submit().map_err(|why| forbidden(&why))?;
     let mut probe = Probe::new();
-    if uring.submitter().register_probe(&mut probe).is_err() {
-        return old("report its features");
-    }
+    uring.submitter().register_probe(&mut probe).map_err(|why| forbidden(&why))?;
     let needed = [
         (opcode::Accept::CODE, "accept a stream"),
         (opcode::Connect::CODE, "connect a stream"),

@@ -9,7 +9,7 @@ use seedfast_core::id::{ClusterId, NodeId};
 use seedfast_core::runtime::Runtime;
 use seedfast_core::time::Duration;
 use seedfast_runtime_real::device::create;
-use seedfast_runtime_real::{Options, RealRuntime, run};
+use seedfast_runtime_real::{IoBackend, Options, RealRuntime, run};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, channel};
@@ -147,12 +147,16 @@ fn conform_on(mut host: Loopback) {
 #[test]
 fn every_case_holds_with_the_default_options() {
     seedfast_testkit::needs_io_uring!();
-    conform("usual", Options::new(), "");
+    conform("usual", Options::new().backend(IoBackend::IoUring), "");
+}
+
+#[test]
+fn every_case_holds_on_the_portable_back_end() {
+    conform("portable", Options::new().backend(IoBackend::Portable), "");
 }
 
 #[test]
 fn every_case_holds_with_the_features_of_an_older_kernel_and_a_small_ring() {
-    seedfast_testkit::needs_io_uring!();
     let options = Options::new()
         .deferred(false)
         .multishot(false)
@@ -166,13 +170,11 @@ fn every_case_holds_with_the_features_of_an_older_kernel_and_a_small_ring() {
 
 #[test]
 fn every_case_holds_with_busy_polling_and_synchronous_writes() {
-    seedfast_testkit::needs_io_uring!();
     conform("spinning", Options::new().busy_poll(true).write_through(true).files(8), "");
 }
 
 #[test]
 fn every_case_holds_on_mapped_memory() {
-    seedfast_testkit::needs_io_uring!();
     conform("mapped", Options::new(), "nvm:");
 }
 

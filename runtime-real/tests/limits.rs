@@ -7,7 +7,7 @@ use common::{Temporary, carry_out, read, write};
 use seedfast_core::outbox::Outbox;
 use seedfast_core::runtime::Runtime;
 use seedfast_core::storage::{Completion, Failure};
-use seedfast_runtime_real::{Options, run};
+use seedfast_runtime_real::{IoBackend, Options, run};
 use std::process::Command;
 
 /// Set in the process that runs under the limit.
@@ -15,7 +15,6 @@ const LIMITED: &str = "SEEDFAST_TEST_LIMITED_DEVICE";
 
 #[test]
 fn a_short_write_is_continued_and_a_full_device_is_reported() {
-    seedfast_testkit::needs_io_uring!();
     if let Ok(device) = std::env::var(LIMITED) {
         return limited(device);
     }
@@ -35,7 +34,10 @@ fn a_short_write_is_continued_and_a_full_device_is_reported() {
 }
 
 fn limited(device: String) {
-    for options in [Options::new(), Options::new().direct(false), Options::new().write_through(true)] {
+    let variants = |base: Options| [base.clone(), base.clone().direct(false), base.write_through(true)];
+    for options in
+        [Options::new(), Options::new().backend(IoBackend::Portable)].into_iter().flat_map(variants)
+    {
         let device = device.clone();
         run(options, move |runtime| async move {
             let mut device = runtime.device(&device).await.expect("it was made");
@@ -53,6 +55,6 @@ fn limited(device: String) {
             assert_eq!(result, Completion::Done);
             assert!(read(&mut device, at, 8192).await.iter().all(|byte| *byte == 9));
         })
-        .expect("io_uring");
+        .expect("a runtime");
     }
 }

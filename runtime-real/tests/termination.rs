@@ -7,7 +7,6 @@ use std::process::Command;
 
 #[test]
 fn the_first_signal_is_reported_and_does_not_end_the_process() {
-    seedfast_testkit::needs_io_uring!();
     let result = run(Options::new(), |runtime| async move {
         let waiting = runtime.clone();
         let task = runtime.spawn(async move {

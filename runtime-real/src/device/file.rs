@@ -11,8 +11,8 @@ use super::{WriteStrategy, empty_cache, failure, forced, open_alone};
 use crate::files::OpenFile;
 use crate::machine::{Machine, Owner};
 use crate::options::Durably;
+use crate::platform;
 use crate::sys_memory::{Block, PAGE};
-use crate::sys_os;
 use crate::sys_ring::{RingCompletion, RingRequest, Synced};
 use seedfast_boundary::buffer::Buffer;
 use seedfast_boundary::id::OperationId;
@@ -90,7 +90,7 @@ enum Job {
 impl FileDevice {
     pub(super) fn open(machine: &Rc<Machine>, name: &str) -> Result<Self, Error> {
         let (file, length, direct) = open_alone(name, machine.options.direct)?;
-        let reported = if direct { sys_os::direct_alignment(&file) } else { None };
+        let reported = if direct { platform::direct_alignment(&file) } else { None };
         if !direct {
             empty_cache(&file, name)?;
         }

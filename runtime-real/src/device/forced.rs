@@ -33,7 +33,7 @@ pub(super) fn logical_block(file: &File) -> Option<u32> {
 }
 
 fn place(all: &Path, about: &Metadata) -> PathBuf {
-    let disk = if about.file_type().is_block_device() { about.rdev() } else { about.dev() };
+    let disk = if about.file_type().is_block_device() { about.rdev() } else { about.dev() } as libc::dev_t;
     all.join(format!("{}:{}", libc::major(disk), libc::minor(disk)))
 }
 
@@ -95,7 +95,11 @@ mod tests {
     #[test]
     fn a_disk_is_identified_by_its_device_numbers() {
         let about = File::open("/").and_then(|root| root.metadata()).expect("every machine has a root");
-        let numbers = format!("{}:{}", libc::major(about.dev()), libc::minor(about.dev()));
+        let numbers = format!(
+            "{}:{}",
+            libc::major(about.dev() as libc::dev_t),
+            libc::minor(about.dev() as libc::dev_t)
+        );
         assert_eq!(place(Path::new("/sys"), &about), Path::new("/sys").join(numbers));
     }
 }

@@ -17,7 +17,7 @@ mod region;
 pub use region::{REGION_BYTES, REGION_PREFIX};
 
 use crate::machine::Machine;
-use crate::sys_os;
+use crate::platform;
 use file::FileDevice;
 use nvm::NvmDevice;
 use region::RegionDevice;
@@ -94,7 +94,7 @@ pub fn create(path: impl AsRef<Path>, capacity: u64) -> Result<(), Error> {
         _ => explain(&name, &why),
     })?;
     let fill = |file: &mut File| {
-        sys_os::allocate(file, capacity)?;
+        platform::allocate(file, capacity)?;
         // Every byte is written once: otherwise the first write to each place would change metadata and make its sync
         // slower.
         let zeros = vec![0; 1 << 20];
@@ -129,13 +129,15 @@ fn explain(name: &str, why: &io::Error) -> Error {
 /// Writes the cached pages of a file and removes them from the cache. After a failed sync, Linux keeps them there but
 /// does not write them again, and recovery has to read what is on the medium.
 fn empty_cache(file: &File, name: &str) -> Result<(), Error> {
-    file.sync_all().and_then(|()| sys_os::discard_cache(file)).map_err(|why| explain(name, &why))
+    file.sync_all().and_then(|()| platform::discard_cache(file)).map_err(|why| explain(name, &why))
 }
 
 /// Opens a path exclusively. Returns the file, its length in bytes, and whether writes bypass the page cache.
 fn open_alone(name: &str, direct: bool) -> Result<(File, u64, bool), Error> {
     let open = |flags| OpenOptions::new().read(true).write(true).custom_flags(flags).open(name);
-    let (mut file, direct) = match open(if direct { libc::O_DIRECT } else { 0 }) {
+    let flag = platform::DIRECT.filter(|_| direct);
+    let direct = flag.is_some();
+    let (mut file, direct) = match open(flag.unwrap_or(0)) {
         // The file system does not support direct I/O.
         Err(why) if direct && why.raw_os_error() == Some(libc::EINVAL) => {
             (open(0).map_err(|why| explain(name, &why))?, false)
@@ -154,7 +156,7 @@ fn open_alone(name: &str, direct: bool) -> Result<(File, u64, bool), Error> {
 /// Opens an existing file for direct writes of whole pages, which bypass the page cache. Returns `None` if its file
 /// system does not support that, or if it cannot be opened at all.
 pub fn open_uncached(path: &Path) -> Option<File> {
-    OpenOptions::new().write(true).custom_flags(libc::O_DIRECT).open(path).ok()
+    OpenOptions::new().write(true).custom_flags(platform::DIRECT?).open(path).ok()
 }
 
 /// Converts an error of a read or a write to a [`Failure`]; `None` if the operation can simply be repeated.

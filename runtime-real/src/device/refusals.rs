@@ -6,7 +6,7 @@
 use super::file::SharedFile;
 use super::{Backend, RealDevice, create};
 use crate::sys_ring::{RingCompletion, RingRequest, Synced};
-use crate::{Options, run};
+use crate::{IoBackend, Options, run};
 use seedfast_boundary::buffer::Buffer;
 use seedfast_boundary::id::{Incarnation, OperationId};
 use seedfast_boundary::input::Input;
@@ -97,9 +97,10 @@ impl Failing {
     }
 }
 
-/// Runs `story` on a new device, once with direct writes and once through the page cache.
+/// Runs `story` on a new device, with direct writes and through the page cache, on each back end.
 fn play(options: &Options, story: impl AsyncFn(Failing) + Copy + 'static) {
-    for direct in [true, false] {
+    let portable = &options.clone().backend(IoBackend::Portable);
+    for (options, direct) in [(options, true), (options, false), (portable, true), (portable, false)] {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let file = directory.path().join("device");
         create(&file, 1 << 20).expect("room for a device");
@@ -107,13 +108,12 @@ fn play(options: &Options, story: impl AsyncFn(Failing) + Copy + 'static) {
         run(options.clone().direct(direct), move |runtime| async move {
             story(Failing(runtime.device(&device).await.expect("it was just made"))).await;
         })
-        .expect("io_uring");
+        .expect("a runtime");
     }
 }
 
 #[test]
 fn a_write_error_of_the_medium_is_reported_and_leaves_the_device_usable() {
-    seedfast_testkit::needs_io_uring!();
     play(&Options::new().write_through(false), async |mut device| {
         for writes in [1, 2] {
             device.refuse(FailingRequest::Write, libc::EIO);
@@ -127,7 +127,6 @@ fn a_write_error_of_the_medium_is_reported_and_leaves_the_device_usable() {
 
 #[test]
 fn after_a_failed_sync_every_later_durable_write_fails() {
-    seedfast_testkit::needs_io_uring!();
     for writes in [1, 2] {
         for error in [libc::EIO, libc::ENOSPC, libc::EDQUOT] {
             play(&Options::new().write_through(false), async move |mut device| {
@@ -148,7 +147,6 @@ fn after_a_failed_sync_every_later_durable_write_fails() {
 
 #[test]
 fn after_a_failed_synchronous_write_every_later_durable_write_fails() {
-    seedfast_testkit::needs_io_uring!();
     play(&Options::new().write_through(true), async |mut device| {
         device.refuse(FailingRequest::Write, libc::EIO);
         for writes in [1, 1, 2] {
@@ -159,7 +157,6 @@ fn after_a_failed_synchronous_write_every_later_durable_write_fails() {
 
 #[test]
 fn a_write_is_synchronous_only_if_no_other_write_has_to_become_durable() {
-    seedfast_testkit::needs_io_uring!();
     for options in [Options::new().write_through(true), Options::new().write_quicker()] {
         play(&options, async |mut device| {
             assert_eq!(device.append(1).await, Completion::Done);
@@ -178,7 +175,6 @@ fn a_write_is_synchronous_only_if_no_other_write_has_to_become_durable() {
 
 #[test]
 fn both_methods_are_used_when_they_are_measured() {
-    seedfast_testkit::needs_io_uring!();
     play(&Options::new().write_quicker(), async |mut device| {
         for _ in 0..50 {
             assert_eq!(device.append(1).await, Completion::Done);
@@ -190,7 +186,6 @@ fn both_methods_are_used_when_they_are_measured() {
 
 #[test]
 fn interrupted_requests_are_repeated_without_an_error() {
-    seedfast_testkit::needs_io_uring!();
     play(&Options::new(), async |mut device| {
         for error in [libc::EINTR, libc::EAGAIN, libc::ECANCELED] {
             device.refuse(FailingRequest::Write, error);
@@ -203,7 +198,6 @@ fn interrupted_requests_are_repeated_without_an_error() {
 
 #[test]
 fn a_read_error_of_the_medium_is_reported_and_the_next_read_may_succeed() {
-    seedfast_testkit::needs_io_uring!();
     play(&Options::new(), async |mut device| {
         for (error, failure) in [(libc::EIO, Failure::Media), (libc::EBADF, Failure::Device)] {
             device.refuse(FailingRequest::Read, error);

@@ -36,7 +36,11 @@ pub(super) struct RegionDevice {
 /// Opens a DAX device, and maps its beginning.
 fn open_dax(path: &str) -> Result<(File, Mapping), Error> {
     let found = fs::metadata(path).map_err(|why| explain(path, &why))?;
-    let entry = format!("/sys/dev/char/{}:{}", libc::major(found.rdev()), libc::minor(found.rdev()));
+    let entry = format!(
+        "/sys/dev/char/{}:{}",
+        libc::major(found.rdev() as libc::dev_t),
+        libc::minor(found.rdev() as libc::dev_t)
+    );
     let is_dax =
         fs::read_link(format!("{entry}/subsystem")).is_ok_and(|subsystem| subsystem.ends_with("dax"));
     if !(found.file_type().is_char_device() && is_dax) {

@@ -43,7 +43,6 @@ mod tests {
 
     #[test]
     fn a_listener_whose_device_was_removed_is_destroyed_and_opened_again() {
-        seedfast_testkit::needs_io_uring!();
         let attempts = run(Options::new(), |runtime| async move {
             let (device, attempts, is_listening) = (Rc::new(()), Cell::new(0), Cell::new(false));
             let listen = || {

@@ -2,14 +2,13 @@
 
 use super::*;
 use crate::{Options, run};
-use seedfast_runtime::runtime::{Listener, Runtime, accept, read};
+use seedfast_runtime::runtime::{Runtime, read};
 use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::time::Duration;
 
 #[test]
 fn bytes_that_the_socket_does_not_accept_at_once_are_sent_without_another_event() {
-    seedfast_testkit::needs_io_uring!();
     let small = 4096;
     let listener = TcpListener::bind("127.0.0.1:0").expect("loopback");
     sys_socket::set(&listener, libc::SOL_SOCKET, libc::SO_RCVBUF, small).expect("a socket");
@@ -23,26 +22,25 @@ fn bytes_that_the_socket_does_not_accept_at_once_are_sent_without_another_event(
         whole.and_then(|()| other.write_all(b"!"))
     });
     let answer = run(Options::new(), move |runtime| async move {
-        let mine = runtime.machine.add_file(mine);
-        let mut stream = SocketStream::new(runtime.machine.clone(), Rc::new(mine), None);
+        let mine = runtime.machine.add_socket(mine).expect("a socket");
+        let mut stream = SocketStream::new(runtime.machine.clone(), mine, None);
         stream.write(&mut vec![7; SMALL]);
         let mut answer = Vec::new();
         std::future::poll_fn(|cx| stream.poll_read(cx, &mut answer, 1)).await.map(|_| answer)
     });
-    assert_eq!(answer.expect("io_uring").expect("loopback"), b"!");
+    assert_eq!(answer.expect("a runtime").expect("loopback"), b"!");
     reader.join().expect("it does not panic").expect("all bytes arrived");
 }
 
 #[test]
 fn a_dropped_stream_is_counted_until_everything_is_sent() {
-    seedfast_testkit::needs_io_uring!();
     let listener = TcpListener::bind("127.0.0.1:0").expect("loopback");
     let mine = TcpStream::connect(listener.local_addr().expect("it is bound")).expect("loopback");
     let (mut other, _) = listener.accept().expect("loopback");
     // More than the buffers of both sockets hold.
     let length = 32 << 20;
     run(Options::new(), move |runtime| async move {
-        let mine = Rc::new(runtime.machine.add_file(mine));
+        let mine = runtime.machine.add_socket(mine).expect("a socket");
         let mut stream = SocketStream::new(runtime.machine.clone(), mine, None);
         stream.write(&mut vec![7; length]);
         drop(stream);
@@ -54,7 +52,7 @@ fn a_dropped_stream_is_counted_until_everything_is_sent() {
         assert_eq!(reader.join().expect("it does not panic").expect("loopback"), length);
         assert_eq!(runtime.lingering(), 0);
     })
-    .expect("io_uring");
+    .expect("a runtime");
 }
 
 /// Runs `test` with a stream whose other end sends nothing.
@@ -63,10 +61,10 @@ fn with_stream<F: Future<Output = ()> + 'static>(test: impl FnOnce(Rc<Machine>, 
     let tcp = TcpStream::connect(listener.local_addr().expect("it is bound")).expect("loopback");
     run(Options::new(), move |runtime| {
         let machine = runtime.machine;
-        let tcp = Rc::new(machine.add_file(tcp));
+        let tcp = machine.add_socket(tcp).expect("a socket");
         test(machine.clone(), SocketStream::new(machine, tcp, None))
     })
-    .expect("io_uring");
+    .expect("a runtime");
 }
 
 /// The last completion of a request that found no free buffer.
@@ -77,7 +75,6 @@ fn no_buffer() -> RingCompletion {
 
 #[test]
 fn a_dropped_stream_that_found_no_buffer_does_not_receive_again() {
-    seedfast_testkit::needs_io_uring!();
     with_stream(|machine, stream| async move {
         let socket = stream.socket.clone();
         drop(stream);
@@ -88,7 +85,6 @@ fn a_dropped_stream_that_found_no_buffer_does_not_receive_again() {
 
 #[test]
 fn a_stream_with_a_full_buffer_receives_again_only_after_a_read() {
-    seedfast_testkit::needs_io_uring!();
     with_stream(|machine, mut stream| async move {
         let socket = stream.socket.clone();
         socket.receiving.borrow_mut().bytes = vec![7; MOST_RECEIVED];
@@ -101,7 +97,6 @@ fn a_stream_with_a_full_buffer_receives_again_only_after_a_read() {
 
 #[test]
 fn received_bytes_are_counted_until_they_are_read_and_their_memory_is_released() {
-    seedfast_testkit::needs_io_uring!();
     with_stream(|_, mut stream| async move {
         stream.socket.receiving.borrow_mut().bytes = vec![7; MOST_RECEIVED];
         let mut bytes = Vec::new();
@@ -115,8 +110,9 @@ fn received_bytes_are_counted_until_they_are_read_and_their_memory_is_released()
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn a_client_may_read_nothing_for_longer_only_while_a_send_waits() {
-    seedfast_testkit::needs_io_uring!();
+    use seedfast_runtime::runtime::{Listener, accept};
     let length = 32 << 20;
     let timeouts = run(Options::new(), move |runtime| async move {
         let mut listener = runtime.listen("127.0.0.1:0").await.expect("loopback");

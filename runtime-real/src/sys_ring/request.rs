@@ -1,6 +1,5 @@
 //! Requests to the kernel, and what it reports.
 
-use super::GLANCE;
 use crate::files::{FileReference, OpenFile};
 use crate::sys_memory::Block;
 use crate::sys_socket::RawAddress;
@@ -88,14 +87,15 @@ pub(crate) struct RingCompletion {
 /// A filled buffer of the ring.
 #[derive(Clone, Copy)]
 pub(crate) struct Lease {
-    pub(crate) index: u16,
+    /// Identifies the buffer to its driver.
+    pub(crate) index: u32,
     pub(crate) length: usize,
 }
 
 /// Counters since the ring was created.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RingCounters {
-    /// Number of calls of `io_uring_enter`.
+    /// Number of calls of `io_uring_enter`, or of polls for readiness.
     pub enters: u64,
     /// Number of entries submitted; a write that is linked with its sync has two.
     pub submissions: u64,
@@ -122,6 +122,18 @@ pub struct Abilities {
     pub registered_ring: bool,
     /// A wait for several completions can accept fewer after a minimum time (Linux 6.12).
     pub patience: bool,
+}
+
+impl Abilities {
+    pub(crate) const NONE: Abilities = Abilities {
+        deferred: false,
+        multishot: false,
+        linked_sync: false,
+        registered_blocks: false,
+        registered_files: false,
+        registered_ring: false,
+        patience: false,
+    };
 }
 
 impl std::fmt::Display for Abilities {
@@ -151,15 +163,4 @@ pub(crate) enum Wait {
     For(std::time::Duration),
     /// Waits without a limit.
     Ever,
-}
-
-impl Wait {
-    /// Limits the wait so that the completions of sends are processed in time, if there are any.
-    pub(super) fn bounded(self, sends: bool) -> Wait {
-        match self {
-            Wait::For(most) if sends => Wait::For(most.min(GLANCE)),
-            Wait::Ever if sends => Wait::For(GLANCE),
-            wait => wait,
-        }
-    }
 }

@@ -19,8 +19,7 @@ impl Owner for Client {
 
 #[test]
 fn a_request_that_hangs_does_not_delay_the_completions_of_the_others() {
-    seedfast_testkit::needs_io_uring!();
-    let machine = Machine::new(Options::new()).expect("io_uring");
+    let machine = Machine::new(Options::new()).expect("a runtime");
     let (reader, _writer) = std::io::pipe().expect("a pipe");
     let pipe = Rc::new(OwnedFd::from(reader));
     let listen = || RingRequest::Listen { pipe: pipe.clone(), into: Vec::with_capacity(8) };

@@ -14,7 +14,6 @@ const POLL: Duration = Duration::from_millis(4);
 
 #[test]
 fn busy_background_tasks_take_turns_and_delay_an_alarm_by_one_slice() {
-    seedfast_testkit::needs_io_uring!();
     let counted = run(Options::new(), |runtime| async move {
         let polled = Rc::new(RefCell::new(Vec::new()));
         for task in 0..TASKS {

@@ -23,7 +23,6 @@ fn a_device_is_created_in_full_length_and_does_not_replace_an_existing_file() {
 
 #[test]
 fn long_writes_in_many_steps_are_read_back_unchanged() {
-    seedfast_testkit::needs_io_uring!();
     for (name, prefix, options) in [
         ("long-direct", "", Options::new()),
         ("long-buffered", "", Options::new().direct(false).blocks(1)),
@@ -53,13 +52,12 @@ fn long_writes_in_many_steps_are_read_back_unchanged() {
             assert_eq!((at(4 * MIB), at(4 * MIB + 512 * 300 - 1), at(8 * MIB - 1)), (3, 3, 0));
             assert!(read(&mut device, 4096, 0).await.is_empty());
         })
-        .expect("io_uring");
+        .expect("a runtime");
     }
 }
 
 #[test]
 fn many_concurrent_submissions_complete_with_their_own_identifiers() {
-    seedfast_testkit::needs_io_uring!();
     let file = Temporary::device("many", 4 * MIB);
     let device = file.name();
     run(Options::new().entries(8).queue_depth(256), move |runtime| async move {
@@ -79,12 +77,11 @@ fn many_concurrent_submissions_complete_with_their_own_identifiers() {
             assert!(bytes.iter().all(|byte| *byte == number as u8));
         }
     })
-    .expect("io_uring");
+    .expect("a runtime");
 }
 
 #[test]
 fn the_geometry_and_the_means_of_a_device_are_reported() {
-    seedfast_testkit::needs_io_uring!();
     let file = Temporary::device("shape", MIB + 100);
     let name = file.name();
     let report = async |runtime: &RealRuntime, name: &str| {
@@ -94,10 +91,10 @@ fn the_geometry_and_the_means_of_a_device_are_reported() {
     let both = run(Options::new(), move |runtime| async move {
         (report(&runtime, &name).await, report(&runtime, &format!("nvm:{name}")).await)
     });
-    let ((direct, mapped), name) = (both.expect("io_uring"), file.name());
+    let ((direct, mapped), name) = (both.expect("a runtime"), file.name());
     let buffered =
         run(Options::new().direct(false), move |runtime| async move { report(&runtime, &name).await });
-    let buffered = buffered.expect("io_uring");
+    let buffered = buffered.expect("a runtime");
     assert_eq!(direct.0.media, Media::Disk);
     assert_eq!(
         direct.0.capacity,
@@ -111,7 +108,6 @@ fn the_geometry_and_the_means_of_a_device_are_reported() {
 
 #[test]
 fn a_device_that_cannot_be_opened_is_refused_with_the_reason() {
-    seedfast_testkit::needs_io_uring!();
     let (empty, locked) = (Temporary::path("empty"), Temporary::device("locked", MIB));
     std::fs::write(&empty.0, b"").expect("room");
     // Another process locks the file with `flock` of util-linux, as an operator's script might.

@@ -6,6 +6,7 @@ mod background;
 mod common;
 mod device;
 mod files;
+mod portable;
 mod process;
 mod strangers;
 mod threads;

@@ -144,7 +144,6 @@ async fn run_node(
 
 #[test]
 fn three_nodes_replicate_all_their_words_to_each_other() {
-    seedfast_testkit::needs_io_uring!();
     let members: Vec<_> = (0..NODES).map(NodeId).zip(free_addresses(NODES.into())).collect();
     let capacity = u64::from(NODES) * u64::from(WORDS) * 4096;
     let files: Vec<_> =
@@ -159,7 +158,7 @@ fn three_nodes_replicate_all_their_words_to_each_other() {
             std::thread::spawn(move || {
                 let membership = Membership { cluster: CLUSTER, me, members };
                 run(Options::new(), move |runtime| run_node(runtime, membership, device, process))
-                    .expect("io_uring")
+                    .expect("a runtime")
             })
         })
         .collect();

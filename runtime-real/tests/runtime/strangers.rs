@@ -53,7 +53,7 @@ fn meet(stranger: &[u8]) -> (MeshCounters, Vec<Input>, Vec<u8>) {
         std::future::poll_fn(|cx| Poll::Ready(endpoint.poll_receive(cx, &mut inputs, 99).is_ready())).await;
         (endpoint.counts(), inputs, client.join().expect("no panic"))
     })
-    .expect("io_uring");
+    .expect("a runtime");
     (counts, inputs, answer)
 }
 
@@ -65,7 +65,6 @@ fn frame(seal: Seal, frame: &[u8]) -> Vec<u8> {
 
 #[test]
 fn a_peer_receives_a_hello_and_its_frames_are_delivered() {
-    seedfast_testkit::needs_io_uring!();
     let seal = Seal::new(CLUSTER, NodeId(1));
     let (counts, inputs, answer) =
         meet(&[encoded(&hello()), frame(seal, b"one"), frame(seal, b"two")].concat());
@@ -81,7 +80,6 @@ fn a_peer_receives_a_hello_and_its_frames_are_delivered() {
 
 #[test]
 fn a_connection_that_is_not_from_a_peer_is_refused_with_the_right_reason() {
-    seedfast_testkit::needs_io_uring!();
     let seal = Seal::new(CLUSTER, NodeId(1));
     let mut damaged = frame(seal, b"vote");
     damaged[35] ^= 4;
@@ -113,7 +111,6 @@ fn a_connection_that_is_not_from_a_peer_is_refused_with_the_right_reason() {
 
 #[test]
 fn a_frame_with_the_seal_of_another_sender_is_refused_and_earlier_ones_are_delivered() {
-    seedfast_testkit::needs_io_uring!();
     let bytes = [
         encoded(&hello()),
         frame(Seal::new(CLUSTER, NodeId(1)), b"mine"),

@@ -2,7 +2,7 @@
 
 use crate::common::free_addresses;
 use seedfast_core::runtime::{Runtime, accept, read, write_all};
-use seedfast_runtime_real::{Options, run};
+use seedfast_runtime_real::{IoBackend, Options, run};
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -10,8 +10,10 @@ use std::task::{Poll, Waker};
 
 #[test]
 fn a_task_is_woken_from_another_thread() {
-    seedfast_testkit::needs_io_uring!();
-    for options in [Options::new(), Options::new().busy_poll(true)] {
+    let portable = Options::new().backend(IoBackend::Portable);
+    for options in
+        [Options::new(), Options::new().busy_poll(true), portable.clone(), portable.busy_poll(true)]
+    {
         let rounds = run(options, |_| async {
             let mut rounds = 0;
             for _ in 0..200 {
@@ -39,7 +41,6 @@ fn a_task_is_woken_from_another_thread() {
 
 #[test]
 fn host_names_are_resolved_on_another_thread_and_invalid_addresses_are_refused() {
-    seedfast_testkit::needs_io_uring!();
     let address = free_addresses(1).remove(0);
     let port = address.rsplit_once(':').expect("host:port").1.to_owned();
     let received = run(Options::new(), move |runtime| async move {
