@@ -7,7 +7,7 @@ use seedfast_boundary::{Buffer, Completion, Durability, Geometry, Incarnation, I
 use seedfast_runtime::runtime::{Device, Error, Runtime};
 use seedfast_runtime::transport::{Identification, JournalId, REGISTRY};
 use seedfast_runtime_real::device::WriteStrategy;
-use seedfast_runtime_real::{Options, RealDevice, RealRuntime, device, entropy};
+use seedfast_runtime_real::{IoBackend, Options, RealDevice, RealRuntime, device, entropy};
 use std::future::poll_fn;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -191,7 +191,8 @@ pub fn create_journal(
             other => Err(ExitError::usage(format!("{name} cannot be written: {other:?}"))),
         }
     };
-    seedfast_runtime_real::run(Options::new(), write).map_err(error)?
+    // One write gains nothing from `io_uring`, so the tools need neither a flag for it nor a permission.
+    seedfast_runtime_real::run(Options::new().backend(IoBackend::Portable), write).map_err(error)?
 }
 
 /// Creates the file [`PEERS`] if it is missing: directories formatted by earlier versions have none.
@@ -245,6 +246,8 @@ pub fn check_length(data: &Path, formatted: u64, is_exact: bool, lost: &str) -> 
 pub fn log_write_strategy(bytes: u64, means: WriteStrategy) {
     info!(bytes, "the journal is written by {means}");
     match means {
+        // No file system of macOS has direct writes.
+        WriteStrategy::Buffered if cfg!(target_os = "macos") => {}
         WriteStrategy::Buffered => {
             warn!("this file system has no direct writes: each goes through the page cache")
         }

@@ -1,6 +1,6 @@
 //! What `seedfast-kv` and the servers of users' protocols share. This crate has no stable interface.
 //!
-//! - `cluster`, `size`: values of flags; `exit_error`: errors with exit codes; `shell`: commands to paste; `log`
+//! - `backend`, `cluster`, `size`: values of flags; `exit_error`: errors with exit codes; `shell`: commands to paste; `log`
 //! - `directory`: how a data directory is created and opened; `identity`: the file that names its owner
 //! - `listeners`, `security`: who may connect, over TCP or RDMA; `access`: the client's side of that
 //! - `shutdown`: the orderly end of a node; `record`: the files of its flight recorder
@@ -16,6 +16,7 @@ use __private::*;
 #[path = "."]
 pub mod __private {
     pub mod access;
+    pub mod backend;
     pub mod cluster;
     pub mod directory;
     pub mod exit_error;

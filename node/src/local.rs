@@ -1,5 +1,6 @@
 //! The core of `local`: each node of a cluster is a child process that runs `serve`.
 
+use crate::backend::{BackendOptions, log_backend};
 use crate::cluster::{Cluster, ClusterMember};
 use crate::exit_error::ExitError;
 use crate::launcher::ChildProcess;
@@ -8,7 +9,7 @@ use crate::shell::print_line;
 use seedfast_boundary::{Duration, Instant, NodeId};
 use seedfast_runtime::runtime::race::{Either, race};
 use seedfast_runtime::runtime::{Error, Runtime};
-use seedfast_runtime_real::{Options, RealRuntime};
+use seedfast_runtime_real::RealRuntime;
 use std::ffi::OsString;
 use std::fs;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
@@ -37,12 +38,18 @@ pub struct LocalCluster {
     pub data: Option<PathBuf>,
     /// Whether a node is started again after SIGKILL. One that ended otherwise was stopped, or would fail again.
     pub restarts: bool,
+    /// The back end of all processes.
+    pub backend: BackendOptions,
+    /// The log of all processes.
+    pub log: LogOptions,
 }
 
 /// The child processes, which are killed on drop.
 pub struct Children {
     noun: &'static str,
     restarts: bool,
+    /// The flags that all of them get.
+    flags: Vec<String>,
     all: Vec<LocalChild>,
 }
 
@@ -68,6 +75,9 @@ impl LocalCluster {
         start: impl FnOnce(&Path, &mut Children) -> Result<(), ExitError> + 'static,
     ) -> Result<(), ExitError> {
         let usage = |why: Error| ExitError::usage(why.to_string());
+        let level = self.log.level.unwrap_or(LogLevel::Warn);
+        LogOptions { level: Some(level), ..self.log }.begin();
+        let options = self.backend.runtime_options();
         let main = move |runtime: RealRuntime| async move {
             let mut asked = pin!(runtime.terminated());
             // From the first poll on, Ctrl-C does not end this process at once, which would leave the temporary data behind.
@@ -83,14 +93,17 @@ impl LocalCluster {
                     (temporary_data.path(), "removes")
                 }
             };
-            let mut children = Children { noun: self.noun, restarts: self.restarts, all: Vec::new() };
+            let mut flags = vec!["--log".into(), word(level), "--log-format".into(), word(self.log.format)];
+            flags.extend(self.backend.for_child(&runtime));
+            let mut children = Children { noun: self.noun, restarts: self.restarts, flags, all: Vec::new() };
             start(directory, &mut children)?;
+            log_backend(&runtime);
             print_line(format_args!("Ctrl-C ends it and {fate} its data"));
             children.watch(&runtime, asked).await?;
             children.stop(&runtime).await;
             Ok(())
         };
-        seedfast_runtime_real::run(Options::new(), main).map_err(usage)?
+        seedfast_runtime_real::run(options, main).map_err(usage)?
     }
 }
 
@@ -136,7 +149,6 @@ impl Children {
         cluster: &Cluster,
         member: &ClusterMember,
         data: &Path,
-        log: LogOptions,
         flags: Vec<OsString>,
     ) -> Result<(), ExitError> {
         let program = std::env::current_exe().map_err(|why| {
@@ -147,8 +159,9 @@ impl Children {
         // Ctrl-C signals only this process, and a node terminates at the end of its standard input. So no node
         // outlives this process, however it terminates.
         command
-            .args(["serve", "--with-parent", "--log", &word(log.level.unwrap_or(LogLevel::Warn))])
-            .args(["--log-format", &word(log.format), "--id", &id, "--cluster", &list, "--data"])
+            .args(["serve", "--with-parent"])
+            .args(&self.flags)
+            .args(["--id", &id, "--cluster", &list, "--data"])
             .arg(data)
             .args(flags)
             .stdin(Stdio::piped())

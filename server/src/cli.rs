@@ -1,5 +1,6 @@
 //! The command line.
 
+use crate::backend::BackendOptions;
 use crate::cluster::{self, Cluster, ClusterMember, HostPort, node};
 use crate::exit_error::ExitError;
 use crate::log::LogOptions;
@@ -262,6 +263,8 @@ pub(crate) struct Serve {
     #[command(flatten)]
     pub(crate) record: record::RecordOptions,
     #[command(flatten)]
+    pub(crate) backend: BackendOptions,
+    #[command(flatten)]
     pub(crate) log: LogOptions,
     #[command(flatten)]
     pub(crate) security: SecurityOptions,
@@ -293,6 +296,8 @@ pub(crate) struct Local {
     /// Number of groups among which the keys are divided, each with its own leader and SIZE bytes of the journal
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=MAX_GROUPS as i64))]
     pub(crate) groups: u8,
+    #[command(flatten)]
+    pub(crate) backend: BackendOptions,
     #[command(flatten)]
     pub(crate) log: LogOptions,
 }

@@ -114,7 +114,6 @@ mod tests {
     /// Both processes have found the directory empty.
     #[test]
     fn of_two_processes_that_format_a_directory_the_second_fails() {
-        seedfast_testkit::needs_io_uring!();
         let temporary = tempfile::tempdir().expect("a temporary directory");
         let directory = temporary.path().join("data");
         let members = "1=a:1,2=b:1".parse().expect("it is well written");

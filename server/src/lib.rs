@@ -1,5 +1,5 @@
 //! A replicated state machine on real machines: [`run`] serves yours, [`client`] connects to it, and [`main`] is the
-//! binary `seedfast-kv`. The server needs Linux with `io_uring`.
+//! binary `seedfast-kv`. The server needs Linux or macOS.
 //!
 //! # Serving a state machine
 //!
@@ -110,6 +110,6 @@ mod serve;
 mod shared_replica;
 mod unfinished;
 
-use seedfast_node::__private::{cluster, directory, exit_error, log, security, shutdown, size};
+use seedfast_node::__private::{backend, cluster, directory, exit_error, log, security, shutdown, size};
 
 pub use program::{main, run, run_chunked};

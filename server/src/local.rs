@@ -25,8 +25,14 @@ const NAME: &str = "local";
 /// The cluster cannot start, or all of its replicas have terminated.
 pub(crate) fn run(options: cli::Local, machine: ServedMachine) -> Result<(), ExitError> {
     machine.only_for_store("--groups", options.groups > 1)?;
-    let local =
-        LocalCluster { program: STORE_PROGRAM, noun: "replica", data: options.data.clone(), restarts: false };
+    let local = LocalCluster {
+        program: STORE_PROGRAM,
+        noun: "replica",
+        data: options.data.clone(),
+        restarts: false,
+        backend: options.backend,
+        log: options.log,
+    };
     local.run(move |directory, children| {
         let (options, machine) = (&options, &machine);
         let cluster = cluster(options)?;
@@ -36,13 +42,7 @@ pub(crate) fn run(options: cli::Local, machine: ServedMachine) -> Result<(), Exi
         }
         for replica in &cluster.replicas {
             let native = machine.name.iter().flat_map(|_| ["--native".into(), native(replica).into()]);
-            children.spawn(
-                &cluster,
-                replica,
-                &data(directory, replica.node),
-                options.log,
-                native.collect(),
-            )?;
+            children.spawn(&cluster, replica, &data(directory, replica.node), native.collect())?;
         }
         print_addresses(&cluster, machine);
         Ok(())

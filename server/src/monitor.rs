@@ -8,6 +8,7 @@ mod document;
 mod metrics;
 mod refusals;
 
+use crate::backend::log_backend;
 use crate::identity::{DirectoryIdentity, origin_name};
 use crate::readiness;
 use crate::roster::Roster;
@@ -26,7 +27,7 @@ use seedfast_kv::Store;
 use seedfast_kv::server::RespService;
 use seedfast_node::__private::directory::log_write_strategy;
 use seedfast_runtime_real::device::WriteStrategy;
-use seedfast_runtime_real::{RealRuntime, open_more_files};
+use seedfast_runtime_real::{Abilities, IoBackend, RealRuntime, open_more_files};
 use std::fmt::{Display, Write};
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -229,6 +230,7 @@ impl Monitor {
 
     fn ring(&self, text: &mut String) {
         let counts = self.runtime.counts();
+        line(text, "runtime", self.runtime.backend());
         line(text, "ring_enters", counts.enters);
         line(text, "ring_requests", counts.submissions);
         line(text, "ring_requests_registered", counts.registered);
@@ -340,21 +342,9 @@ impl Monitor {
         if self.replicas.iter().any(capacity::lacks_sizes) {
             warn!("{}", capacity::LACKS_SIZES);
         }
-        let abilities = runtime.abilities();
-        info!("the ring has {abilities}");
-        let lacks = [
-            (abilities.deferred, "deferred task runs (Linux 6.1)"),
-            (abilities.multishot, "multishot accept and receive (Linux 6.0)"),
-            (abilities.linked_sync, "writes linked with their sync (Linux 5.17)"),
-            (
-                abilities.registered_blocks,
-                "registered buffers (they count as locked memory: see RLIMIT_MEMLOCK)",
-            ),
-            (abilities.registered_files, "registered files and sockets (Linux 6.15)"),
-            (abilities.registered_ring, "a registered ring (Linux 5.18)"),
-        ];
-        for (_, what) in lacks.into_iter().filter(|(has, _)| !has) {
-            warn!("{what} not available: using a slower method");
+        log_backend(runtime);
+        if runtime.backend() == IoBackend::IoUring {
+            log_abilities(runtime.abilities());
         }
         match open_more_files() {
             Ok(FEW_FILES..) => {}
@@ -368,6 +358,21 @@ impl Monitor {
                 warn!("the limit of open files, which limits the number of clients, cannot be raised: {why}")
             }
         }
+    }
+}
+
+fn log_abilities(abilities: Abilities) {
+    info!("the ring has {abilities}");
+    let lacks = [
+        (abilities.deferred, "deferred task runs (Linux 6.1)"),
+        (abilities.multishot, "multishot accept and receive (Linux 6.0)"),
+        (abilities.linked_sync, "writes linked with their sync (Linux 5.17)"),
+        (abilities.registered_blocks, "registered buffers (they count as locked memory: see RLIMIT_MEMLOCK)"),
+        (abilities.registered_files, "registered files and sockets (Linux 6.15)"),
+        (abilities.registered_ring, "a registered ring (Linux 5.18)"),
+    ];
+    for (_, what) in lacks.into_iter().filter(|(has, _)| !has) {
+        warn!("{what} not available: using a slower method");
     }
 }
 

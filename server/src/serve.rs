@@ -31,7 +31,7 @@ use seedfast_core::runtime::drive::{DriveEnd, Ports, Stop, drive, start};
 use seedfast_core::runtime::{Listener, Membership, Runtime};
 use seedfast_kv::server::{self, RespService, Settings};
 use seedfast_kv::slot_map::GroupSlots;
-use seedfast_runtime_real::{Options, RealRuntime};
+use seedfast_runtime_real::RealRuntime;
 use std::cell::Cell;
 use std::fs;
 use std::io::Write;
@@ -60,7 +60,7 @@ pub(crate) fn run(options: cli::Serve, machine: ServedMachine) -> Result<(), Exi
     check(&who, &options.data, &identity, &lost_journal(&options, &who.cluster, &identity))?;
     region::check(&options, &identity)?;
     seedfast_runtime_real::keep_freed_memory();
-    let runtime = Options::new().busy_poll(options.busy_poll);
+    let runtime = options.backend.runtime_options().busy_poll(options.busy_poll);
     let ended = seedfast_runtime_real::run(runtime, move |runtime| {
         node(runtime, options, who.cluster, identity, machine)
     });

@@ -16,7 +16,6 @@ const FEW: usize = 2500;
 /// This must be the only test in this file, because the allocations of another one would be counted, too.
 #[test]
 fn a_command_allocates_nothing_from_request_to_reply() {
-    seedfast_testkit::needs_io_uring!();
     for (protocol, clients, rounds) in
         [(Protocol::Resp, 64, 1000), (Protocol::Native, 64, 1000), (Protocol::Resp, 1, 6000)]
     {

@@ -1,7 +1,7 @@
 //! Tests that this machine cannot run. The test harness counts them as passed, so each is reported on standard error:
 //!
 //! ```text
-//! left out: serve: a_replica_reports_its_status: io_uring is not available: Operation not permitted (os error 1)
+//! left out: counts: a_synchronous_write_is_one_request: io_uring is not available: Operation not permitted (os error 1)
 //! ```
 //! `cargo xtask ci` repeats these lines at its end.
 #![expect(
@@ -49,7 +49,8 @@ pub fn all_without_io_uring() {
     });
 }
 
-fn report(test: &str, reason: &str) {
+/// Reports that a test is left out, for a harness whose threads are not named after their tests.
+pub fn report(test: &str, reason: &str) {
     let path = env::current_exe().unwrap_or_default();
     let file = path.file_name().unwrap_or_default().to_string_lossy();
     // Cargo appends a hash to the name.
@@ -58,7 +59,8 @@ fn report(test: &str, reason: &str) {
     let _ = io::stderr().write_all(format!("left out: {program}: {test}: {reason}\n").as_bytes());
 }
 
-fn io_uring_refusal() -> Option<&'static str> {
+/// Returns why tests cannot use `io_uring`, if they cannot.
+pub fn io_uring_refusal() -> Option<&'static str> {
     static REFUSAL: OnceLock<Option<String>> = OnceLock::new();
     // The teardown of a ring interrupts the calls of the thread that created it.
     REFUSAL.get_or_init(|| thread::spawn(probe).join().expect("the probe does not panic")).as_deref()
@@ -71,6 +73,9 @@ fn probe() -> Option<String> {
 
 #[cfg(target_os = "linux")]
 fn probe() -> Option<String> {
+    if env::var_os("SEEDFAST_RUNTIME").is_some_and(|name| name == "portable") {
+        return Some("SEEDFAST_RUNTIME rules out io_uring".into());
+    }
     match io_uring::IoUring::new(2) {
         Ok(ring) if ring.params().is_feature_ext_arg() => None,
         Ok(_) => Some("io_uring is older than that of Linux 5.11".into()),

@@ -29,7 +29,6 @@ fn assert_everywhere(nodes: &RealNodes, value: &str) {
 
 #[test]
 fn writes_survive_killed_nodes() {
-    seedfast_testkit::needs_io_uring!();
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let mut nodes = RealNodes::new(env!("CARGO_BIN_EXE_craq"), directory.path(), 6);
     put(&nodes, "red");

@@ -3,6 +3,7 @@
 use seedfast_host::prelude::*;
 use seedfast_sim::trace::{EventKind, Memory, TraceReader};
 use seedfast_sim::{Plan, RunRequest, Violation};
+use seedfast_testkit::skip;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::Mutex;
@@ -17,6 +18,16 @@ const NATIVE_ATTEMPTS: usize = 3;
 
 /// The cases whose children wait, which that of a function cannot.
 const ONLY_EXECUTABLES: &[&str] = &["children::", "jobs::", "spawns::", "tasks::", "terminals::session_"];
+
+/// The cases whose native run needs `io_uring`.
+const NEED_IO_URING: &[&str] = &[
+    "rings::",
+    "pointers::rings",
+    "spawns::a_ring_",
+    "spawns::a_message_to_the_ring_",
+    "spawns::operations_end_",
+    "spawns::other_threads_run_",
+];
 
 /// The variable with the index of the case that this executable runs in the model. One job then serves all cases.
 const CASE: &str = "DIFFERENTIAL_CASE";
@@ -104,6 +115,12 @@ fn until_first_end((logged, broken): (Vec<String>, Option<Violation>)) -> Vec<St
 }
 
 fn compare(case: &Case, ways: &[(&str, Vec<String>)]) -> Result<(), String> {
+    if NEED_IO_URING.iter().any(|start| name_of(case).starts_with(start))
+        && let Some(reason) = skip::io_uring_refusal()
+    {
+        skip::report(&name_of(case), reason);
+        return Ok(());
+    }
     let mut native = Vec::new();
     for _ in 0..NATIVE_ATTEMPTS {
         native = native_lines(case);

@@ -78,8 +78,13 @@ pub fn again() -> Result<(), ExitError> {
         return Ok(());
     }
     let mut arguments = std::env::args_os();
-    // This is the program as it was started, even if its file was replaced meanwhile.
-    let mut program = std::process::Command::new("/proc/self/exe");
+    // On Linux this is the program as it was started, even if its file was replaced meanwhile.
+    let path = if cfg!(target_os = "linux") {
+        "/proc/self/exe".into()
+    } else {
+        std::env::current_exe().unwrap_or_default()
+    };
+    let mut program = std::process::Command::new(path);
     if let Some(name) = arguments.next() {
         program.arg0(name);
     }

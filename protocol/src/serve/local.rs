@@ -16,8 +16,14 @@ use std::path::Path;
 /// Runs a cluster until this process is asked to terminate.
 pub(super) fn run(definition: ProtocolDefinition, options: LocalNodesArgs) -> Result<(), ExitError> {
     options.node.settings(&definition)?;
-    let local =
-        LocalCluster { program: definition.name, noun: "node", data: options.data.clone(), restarts: true };
+    let local = LocalCluster {
+        program: definition.name,
+        noun: "node",
+        data: options.data.clone(),
+        restarts: true,
+        backend: options.node.backend,
+        log: options.node.log,
+    };
     local.run(move |directory, children| start(&definition, &options, directory, children))
 }
 
@@ -45,7 +51,7 @@ fn start(
         })?;
     }
     for member in &cluster.replicas {
-        children.spawn(&cluster, member, &data(member.node), options.node.log, options.node.for_child())?;
+        children.spawn(&cluster, member, &data(member.node), options.node.for_child())?;
     }
     let program = quoted(&std::env::args_os().next().unwrap_or_default().to_string_lossy());
     let is_default = cluster == members::or_default(definition, None);

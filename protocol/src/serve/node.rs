@@ -6,6 +6,7 @@ use super::{greeting, members, monitor};
 use crate::definition::{NodeConfig, ProtocolDefinition};
 use crate::recording::RecordingTap;
 use seedfast_boundary::{Duration, GroupId, ObservationKind};
+use seedfast_node::__private::backend::log_backend;
 use seedfast_node::__private::cluster::{Cluster, ClusterMember};
 use seedfast_node::__private::exit_error::ExitError;
 use seedfast_node::__private::listeners::{self, RESERVED, Visit};
@@ -21,7 +22,7 @@ use seedfast_runtime::runtime::drive::{DriveEnd, Ports, Stop, drive, start};
 use seedfast_runtime::runtime::race::{Either, race};
 use seedfast_runtime::runtime::{Listener, Membership, Runtime, Stream, Task};
 use seedfast_runtime::transport::{JournalId, Mesh};
-use seedfast_runtime_real::{Options, RealRuntime, RealTask};
+use seedfast_runtime_real::{RealRuntime, RealTask};
 use std::cell::Cell;
 use std::panic::{self, AssertUnwindSafe};
 use std::path::PathBuf;
@@ -54,7 +55,7 @@ pub(super) fn run(definition: ProtocolDefinition, options: ServeNodeArgs) -> Res
 
     let _span = error_span!("node", id = node.0).entered();
     seedfast_runtime_real::keep_freed_memory();
-    let runtime = Options::new().busy_poll(options.busy_poll);
+    let runtime = options.node.backend.runtime_options().busy_poll(options.busy_poll);
     let config = NodeConfig { node, nodes: cluster.voters(), settings };
     let served = ServedNode { definition, config, options, data, identity, cluster };
     let restarts = catch_panic(|| seedfast_runtime_real::run(runtime, |runtime| served.serve(runtime)))
@@ -75,6 +76,7 @@ impl ServedNode {
             observations: (options.node.log.level == Some(LogLevel::Debug)).then(log_sink),
         };
         let devices = vec![directory::open_journal(&runtime, identity.media, data).await?];
+        log_backend(&runtime);
         directory::log_write_strategy(identity.size, devices[0].means());
         let me = self.cluster.replica(node).map_err(ExitError::usage)?;
         let listener = self.listen_for_clients(&secure, me).await?;

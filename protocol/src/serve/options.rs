@@ -4,6 +4,7 @@ use super::members::DEFAULT_PORT;
 use crate::definition::ProtocolDefinition;
 use clap::{Args, Subcommand};
 use seedfast_boundary::NodeId;
+use seedfast_node::__private::backend::BackendOptions;
 use seedfast_node::__private::cluster::{self, Cluster, HostPort};
 use seedfast_node::__private::directory::StorageKind;
 use seedfast_node::__private::exit_error::ExitError;
@@ -144,6 +145,8 @@ pub(super) struct NodeOptions {
     #[arg(long = "set", value_name = "NAME=VALUE", value_parser = setting)]
     settings: Vec<(String, u64)>,
     #[command(flatten)]
+    pub(super) backend: BackendOptions,
+    #[command(flatten)]
     pub(super) log: LogOptions,
     #[command(flatten)]
     pub(super) record: RecordOptions,
@@ -173,7 +176,7 @@ impl NodeOptions {
         Ok(values)
     }
 
-    /// Returns these flags for a child of `local`, except for those of the log.
+    /// Returns these flags for a child of `local`, except for those of the log and the back end.
     pub(super) fn for_child(&self) -> Vec<OsString> {
         let settings = self.settings.iter().map(|(name, value)| format!("--set={name}={value}").into());
         settings.chain(self.record.flags()).collect()

@@ -2,7 +2,6 @@
 
 use crate::processes::{Request, Response, Site, wait_for};
 use seedfast_node::__private::launcher::signal;
-use seedfast_testkit::needs_io_uring;
 use std::fs;
 use std::process::Command;
 
@@ -32,7 +31,6 @@ fn the_help_names_the_program_and_only_what_it_has() {
 
 #[test]
 fn a_local_cluster_restarts_a_killed_node_keeps_its_data_and_leaves_no_orphans() {
-    needs_io_uring!();
     let site = Site::new();
     let line = format!("local --port {} --data kept", site.port);
     let local = site.start(&format!("{line} --size 1MiB --nvm --set factor=10"));
@@ -46,7 +44,8 @@ fn a_local_cluster_restarts_a_killed_node_keeps_its_data_and_leaves_no_orphans()
     drop(local);
     wait_for("the end of all nodes", || children.iter().all(|child| has_ended(child)).then_some(()));
 
-    let local = site.start(&line);
+    let local = site.start(&format!("{line} --runtime portable --log info"));
+    local.prints("node{id=0}: using the portable runtime");
     local.prints("Ctrl-C");
     site.expect(&format!("{CALL} -v Add(amount:1)"), 0, "node 0 responded\nNumber(31)");
     signal(&local.process, "TERM").unwrap();
@@ -58,7 +57,6 @@ fn a_local_cluster_restarts_a_killed_node_keeps_its_data_and_leaves_no_orphans()
 
 #[test]
 fn wrong_flags_and_foreign_or_damaged_data_are_refused() {
-    needs_io_uring!();
     let site = Site::new();
     let node = site.serve(0, "");
     site.expect("serve --id 0", 2, "in use by another process");
@@ -68,6 +66,7 @@ fn wrong_flags_and_foreign_or_damaged_data_are_refused() {
         ("serve --id 1", "tally-data/node-1 does not exist"),
         ("serve --id 1 --data tally-data/node-0", "belongs to node 0"),
         ("serve --id 0 --set fator=1", "its settings are factor"),
+        ("serve --id 0 --runtime epoll", "write io_uring or portable"),
         ("format --id 0", "already a data directory"),
         ("format --id 3", "is not among"),
         ("format --id 1 --size 4KiB", "at least 1MiB"),
@@ -80,6 +79,7 @@ fn wrong_flags_and_foreign_or_damaged_data_are_refused() {
     ] {
         site.expect(line, 2, part);
     }
+    site.spawn(site.command("serve --id 0").env("SEEDFAST_RUNTIME", "epoll")).ends(2, "SEEDFAST_RUNTIME is");
     let other = Site::new();
     site.expect(&format!("serve --id 0 --cluster {}", other.cluster), 2, "belongs to another cluster");
     site.spawn(site.command("serve --data tally-data/node-0").env("PROTOCOL_NAME", "other"))
@@ -101,7 +101,6 @@ fn wrong_flags_and_foreign_or_damaged_data_are_refused() {
 
 #[test]
 fn peers_refuse_a_node_that_was_formatted_again_or_runs_another_protocol() {
-    needs_io_uring!();
     let site = Site::new();
     let (first, second) = (site.serve(0, ""), site.serve(1, ""));
     wait_for("a message", || {
@@ -121,7 +120,6 @@ fn peers_refuse_a_node_that_was_formatted_again_or_runs_another_protocol() {
 
 #[test]
 fn a_node_logs_the_lines_of_its_protocol_and_why_it_ended() {
-    needs_io_uring!();
     let site = Site::new();
     for (flags, request, cause) in
         [("--log debug", "Halt", "halted"), ("", "Panic", "panicked at protocol/tests")]
@@ -137,7 +135,6 @@ fn a_node_logs_the_lines_of_its_protocol_and_why_it_ended() {
 
 #[test]
 fn peers_need_the_secret_and_clients_the_password() {
-    needs_io_uring!();
     let site = Site::new();
     fs::write(site.path("right"), "a long and right secret\n").unwrap();
     fs::write(site.path("from-windows"), "\u{feff}a long and right secret \r\n").unwrap();
@@ -155,7 +152,6 @@ fn peers_need_the_secret_and_clients_the_password() {
 
 #[test]
 fn tls_works_or_names_its_feature() {
-    needs_io_uring!();
     let site = Site::new();
     for name in ["own", "other"] {
         let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();

@@ -8,7 +8,6 @@ use seedfast_protocol::{CallError, Client};
 use seedfast_runtime::__private::frame::{put_request, take_answer};
 use seedfast_runtime::journal::DeviceOrigin;
 use seedfast_runtime::transport::{Hello, JournalId, Journals, Seal};
-use seedfast_testkit::needs_io_uring;
 use seedfast_typed::{decode, encode};
 use std::fs;
 use std::io::{ErrorKind, Read, Write};
@@ -40,7 +39,6 @@ fn assert_closed(mut stream: TcpStream) {
 
 #[test]
 fn a_client_reuses_its_connection_and_replaces_one_that_was_closed() {
-    needs_io_uring!();
     let site = Site::new();
     let node = site.serve(0, "--log debug");
     let mut client = site.client();
@@ -58,7 +56,6 @@ fn a_client_reuses_its_connection_and_replaces_one_that_was_closed() {
 
 #[test]
 fn a_client_follows_redirects_and_does_not_repeat_a_request_in_doubt() {
-    needs_io_uring!();
     let site = Site::new();
     let _others = [1, 2].map(|node| site.serve(node, ""));
     assert!(TcpStream::connect(("127.0.0.1", site.port + 1002)).is_err(), "the witness serves no clients");
@@ -81,7 +78,6 @@ fn a_client_follows_redirects_and_does_not_repeat_a_request_in_doubt() {
 
 #[test]
 fn responses_may_come_out_of_order_twice_or_never() {
-    needs_io_uring!();
     let site = Site::new();
     let _node = site.serve(0, "--client-timeout 1s");
     let mut stream = send(site.port + 1000, &framed(&[Request::Hold, Request::Twice, Request::Release]));
@@ -109,7 +105,6 @@ fn responses_may_come_out_of_order_twice_or_never() {
 
 #[test]
 fn a_node_survives_malformed_frames_of_clients_and_peers() {
-    needs_io_uring!();
     let site = Site::new();
     let _node = site.serve(0, "--client-timeout 200ms");
     let request = framed(&[Request::Halt]);

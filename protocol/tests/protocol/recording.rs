@@ -9,7 +9,6 @@ use seedfast_boundary::{
 use seedfast_runtime::recording::__private::{ProtocolHeader, TurnReader, TurnRecorder};
 use seedfast_runtime::recording::{MAGIC, RecordingEnd, RecordingEntry, Sink, seal};
 use seedfast_runtime::runtime::drive::Tap;
-use seedfast_testkit::needs_io_uring;
 use seedfast_typed::{Typed, encode};
 use serde_json::Value;
 use std::fs;
@@ -99,7 +98,6 @@ fn assert_contains(text: &str, parts: &[&str]) {
 
 #[test]
 fn a_kill_and_a_panic_are_replayed_and_drawn_and_a_change_is_named() {
-    needs_io_uring!();
     let site = Site::new();
     let node = site.serve(0, "--record all --set factor=10");
     site.client().call(&Request::Add { amount: 2 }).unwrap();
@@ -134,7 +132,6 @@ fn a_kill_and_a_panic_are_replayed_and_drawn_and_a_change_is_named() {
 
 #[test]
 fn a_full_recording_is_renewed_within_the_limit() {
-    needs_io_uring!();
     let site = Site::new();
     let _others = [1, 2].map(|node| site.serve(node, ""));
     let node = site.serve(0, "--record all --record-limit 1MiB --record-restart=1");

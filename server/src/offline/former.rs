@@ -198,7 +198,6 @@ mod tests {
 
     #[test]
     fn a_users_machine_with_a_full_log_moves_to_a_larger_journal() {
-        seedfast_testkit::needs_io_uring!();
         let (bytes, state) = wedged();
         let journals = [(0, bytes)];
         let refusal = enlarged::<Buffered<Pile>>(&journals, 17).err().expect("it is too small").to_string();
@@ -209,7 +208,6 @@ mod tests {
 
     #[test]
     fn a_majority_of_the_journals_that_a_release_has_filled_moves_to_larger_ones() {
-        seedfast_testkit::needs_io_uring!();
         let fixture = Fixture::at(concat!(env!("CARGO_MANIFEST_DIR"), "/../kv/tests/journals"));
         let journals = |name: &str| [0, 2].map(|id| (id, fixture.read(&format!("{name}-{id}"))));
         let outgrown = enlarged::<Store>(&journals("outgrown"), 64).expect("it is restored");

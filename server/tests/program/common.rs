@@ -5,7 +5,6 @@ use seedfast_server::access::{Access, RespConnection};
 use seedfast_server::launcher::{
     ChildProcess, LoopbackCluster, PATIENCE, POLL_INTERVAL, PortPool, loopback, poll,
 };
-use seedfast_testkit::skip;
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::path::{Path, PathBuf};
@@ -17,9 +16,8 @@ pub(crate) use seedfast_server::launcher::{LoopbackReplica as Node, http_get as 
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_seedfast-kv");
 
-/// Returns the binary. Where the kernel refuses `io_uring`, it leaves out all tests of this program instead.
+/// Returns the binary.
 pub(crate) fn program() -> Command {
-    skip::all_without_io_uring();
     Command::new(PROGRAM)
 }
 
@@ -74,8 +72,6 @@ pub(crate) struct Temporary(
 
 impl Temporary {
     pub(crate) fn new() -> Self {
-        // No directory may exist yet when the program ends, because nothing would remove it.
-        skip::all_without_io_uring();
         let directory = TempDir::with_prefix_in("kv-", env!("CARGO_TARGET_TMPDIR")).expect("a directory");
         Temporary(directory.path().into(), directory)
     }

@@ -105,7 +105,6 @@ async fn connect(
 /// The test takes the place of the replica.
 #[test]
 fn a_node_that_stops_sends_pending_responses_and_accepts_no_request() {
-    seedfast_testkit::skip::all_without_io_uring();
     let streams = run(Options::new(), move |runtime| async move {
         let (clients, connections) = (Clients::new(16), Connections::default());
         let (first, _) = connect(&runtime, &clients, &connections).await;
@@ -155,7 +154,6 @@ fn a_node_that_stops_sends_pending_responses_and_accepts_no_request() {
 
 #[test]
 fn an_eviction_for_memory_discards_unsent_responses() {
-    seedfast_testkit::skip::all_without_io_uring();
     let lingering = run(Options::new(), move |runtime| async move {
         let clients = Clients::with_limits(Limits { total: 1 << 20, ..Limits::SHIPPED });
         let connections = Connections::default();
@@ -175,7 +173,6 @@ fn an_eviction_for_memory_discards_unsent_responses() {
 /// The stream is flushed only when the request handler polls it, and no other event wakes the handler.
 #[test]
 fn a_connection_continues_after_a_response_that_the_network_accepts_late() {
-    seedfast_testkit::skip::all_without_io_uring();
     let payload = vec![7; 70 << 10];
     let served = run(Options::new(), move |runtime| async move {
         let clients = Clients::new(16);

@@ -258,3 +258,21 @@ fn an_operator_moves_the_leadership() {
     cluster.serve(first);
     wait_until("the preferred leader", || cluster.leader() == first);
 }
+
+#[test]
+fn replicas_on_both_runtimes_form_a_cluster_and_recover_what_the_other_wrote() {
+    seedfast_testkit::needs_io_uring!();
+    let mut cluster = Cluster::formatted(2);
+    let value = "v".repeat(200_000);
+    for (runtimes, stored) in [(["io_uring", "portable"], "(nil)"), (["portable", "io_uring"], &value)] {
+        for (index, runtime) in runtimes.into_iter().enumerate() {
+            cluster.more = vec![format!("--runtime={runtime}")];
+            cluster.serve(index);
+            cluster.wait_for_log(index, &format!("using the {runtime} runtime"));
+        }
+        assert_eq!(cluster.ask(&["GET", "key"]), stored);
+        // A quorum needs both replicas.
+        assert_eq!(cluster.ask(&["SET", "key", &value]), "OK");
+        (0..2).for_each(|index| cluster.kill(index));
+    }
+}

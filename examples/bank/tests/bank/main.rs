@@ -75,7 +75,6 @@ fn short_torture(test: &str, rounds: u64) -> TortureSettings {
 
 #[test]
 fn real_processes_survive_kills_and_cut_links() -> TortureResult {
-    seedfast_testkit::needs_io_uring!(Ok(()));
     let settings = short_torture("torture", 3);
     seedfast_torture::machine(&settings, env!("CARGO_BIN_EXE_bank"), &bank())
 }

@@ -123,7 +123,6 @@ fn a_story_checks_the_invariants() {
 
 #[test]
 fn the_torture_detects_replies_that_differ_from_the_machine() {
-    seedfast_testkit::needs_io_uring!();
     let settings = short_torture("differs", 0);
     let richer = Replicated::new("richer", || Bank([101; 8]), transfer, balance);
     let result = seedfast_torture::machine(&settings, env!("CARGO_BIN_EXE_bank"), &richer);

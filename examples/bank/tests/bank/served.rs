@@ -74,7 +74,6 @@ fn resp(port: u16, command: &str) -> String {
 
 #[test]
 fn a_bank_is_formatted_served_backed_up_and_restored() {
-    seedfast_testkit::needs_io_uring!();
     let (here, [peers, clients, native]) = (empty("served"), ports());
     let member = format!("--id 1 --cluster 1=127.0.0.1:{peers}/{clients}");
     bank(&here, &format!("format {member} --size 16MiB --data first")).expect("it is formatted");
@@ -104,7 +103,6 @@ fn a_bank_is_formatted_served_backed_up_and_restored() {
 
 #[test]
 fn what_needs_the_store_is_refused() {
-    seedfast_testkit::needs_io_uring!();
     let here = empty("refused");
     let format = "format --id 1 --cluster 1=127.0.0.1:1 --size 16MiB --data data";
     let refused = |words: &str, why: &str| {
@@ -121,7 +119,6 @@ fn what_needs_the_store_is_refused() {
 
 #[test]
 fn a_notebook_is_filled_to_its_quota_and_restored_into_a_larger_journal() {
-    seedfast_testkit::needs_io_uring!();
     let (program, here, [peers, clients, native]) = (env!("CARGO_BIN_EXE_notebook"), empty("quota"), ports());
     let notebook = |words: &str| run(program, &here, words);
     let member = format!("--id 1 --cluster 1=127.0.0.1:{peers}/{clients}");

@@ -35,7 +35,6 @@ fn count_up(mut client: Client<Raft>, key: u64, last: u64, acknowledged: &Atomic
 
 #[test]
 fn no_acknowledged_write_is_lost_and_every_recording_replays() {
-    seedfast_testkit::needs_io_uring!();
     let writes: u64 =
         std::env::var("RAFT_WRITES").map_or(10_000, |text| text.parse().expect("RAFT_WRITES is a number"));
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();

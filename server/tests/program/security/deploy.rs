@@ -105,7 +105,9 @@ fn a_cluster_works_under_the_filter_of_the_unit_and_with_the_additions_for_conta
         (cluster.directory.path("recordings"), format!("localhost:{}", cluster.nodes[2].clients));
     under(&filter, || {
         for (index, more) in
-            [&["--record", &record][..], &["--busy-poll"], &["--listen", &named]].into_iter().enumerate()
+            [&["--record", &record][..], &["--busy-poll"], &["--listen", &named, "--runtime=portable"]]
+                .into_iter()
+                .enumerate()
         {
             cluster.format(index, "16MiB", if index == 1 { &["--nvm"] } else { &[] });
             super::serve(&mut cluster, index, &[&flags, more].concat());
@@ -119,11 +121,34 @@ fn a_cluster_works_under_the_filter_of_the_unit_and_with_the_additions_for_conta
 }
 
 #[test]
-fn without_the_additions_the_refusal_names_each_of_them() {
-    let (cluster, added) = (Cluster::formatted(1), added_for_containers());
-    // This is EPERM.
-    let refusing = filter(&added.iter().collect::<Vec<_>>(), json!({ "errno": 1 }), json!("allow"));
-    let Some(refusing) = refusing else { return skip::leave_out("no filter for this architecture") };
-    let refusal = under(&refusing, || run(&["serve", "--data", &cluster.nodes[0].data])).ended(2).error;
-    added.iter().for_each(|call| assert_contains(&refusal, &[call]));
+fn without_any_one_addition_a_replica_falls_back_unless_it_insists() {
+    seedfast_testkit::needs_io_uring!();
+    let added = added_for_containers();
+    for call in &added {
+        let mut cluster = Cluster::formatted(1);
+        // This is EPERM.
+        let refusing = filter(&[call], json!({ "errno": 1 }), json!("allow"));
+        let Some(refusing) = refusing else { return skip::leave_out("no filter for this architecture") };
+        let insist = || run(&["serve", "--runtime", "io_uring", "--data", &cluster.nodes[0].data]);
+        under(&refusing, insist).ended(2).with(call);
+        under(&refusing, || cluster.serve(0));
+        assert_eq!(cluster.ask(&["SET", "key", "value"]), "OK");
+        let log = cluster.wait_for_log(0, "using the portable runtime, because io_uring is forbidden");
+        assert_eq!(log.lines().filter(|line| line.contains("ring ")).count(), 1, "{log}");
+    }
+}
+
+#[test]
+fn the_portable_runtime_works_where_io_uring_is_fatal() {
+    let (mut cluster, added) = (Cluster::unformatted(1), added_for_containers());
+    let fatal = filter(&added.iter().collect::<Vec<_>>(), json!("kill_process"), json!("allow"));
+    let Some(fatal) = fatal else { return skip::leave_out("no filter for this architecture") };
+    cluster.more = vec!["--runtime=portable".into()];
+    under(&fatal, || {
+        cluster.format(0, "16MiB", &[]);
+        cluster.serve(0);
+    });
+    assert_eq!(cluster.ask(&["SET", "key", "value"]), "OK");
+    assert_contains(&cluster.info(0), &["runtime:portable", "ring_has:nothing"]);
+    assert_eq!(cluster.terminate(0), Some(0));
 }
