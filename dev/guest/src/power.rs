@@ -184,6 +184,7 @@ impl PowerRun {
 
     /// Checks what the last cut left, and works until the next one. Without a `moment`, it only checks.
     fn until_the_cut(&mut self, guest: &mut Guest, moment: Option<CutMoment>) -> GuestResult {
+        self.select_runtime(guest)?;
         self.mount(guest)?;
         self.check_directories(guest)?;
         let command = match moment {
@@ -219,6 +220,21 @@ impl PowerRun {
             }
             guest.eventually("the power fails", |_| Ok(None))
         })
+    }
+
+    /// Passes `SEEDFAST_RUNTIME` on. Without it each boot draws a runtime, which may recover what the other wrote.
+    fn select_runtime(&mut self, guest: &mut Guest) -> GuestResult {
+        let runtime = match std::env::var("SEEDFAST_RUNTIME").unwrap_or_default().as_str() {
+            "" if self.draw(2) == 1 => "portable",
+            "" | "io_uring" | "io-uring" => "io_uring",
+            "portable" => "portable",
+            other => {
+                return Err(GuestStop::Cannot(format!(
+                    "SEEDFAST_RUNTIME is {other:?}: write io_uring or portable"
+                )));
+            }
+        };
+        guest.run(&format!("export SEEDFAST_RUNTIME={runtime}")).map(drop)
     }
 
     fn mount(&mut self, guest: &mut Guest) -> GuestResult {

@@ -84,6 +84,8 @@ pub(crate) struct ClusterSetup {
 pub(crate) struct TortureCluster {
     /// Whether replicas record their inputs.
     pub(crate) recorded: bool,
+    /// Whether every other start of a replica insists on the portable runtime.
+    mixes_runtimes: bool,
     leases: bool,
     groups: u64,
     binary: PathBuf,
@@ -162,6 +164,7 @@ impl TortureCluster {
         let nodes = replicas.into_iter().enumerate().map(node).collect();
         let cluster = TortureCluster {
             recorded: setup.observed,
+            mixes_runtimes: setup.observed && std::env::var_os("SEEDFAST_RUNTIME").is_none(),
             leases: settings.leases,
             groups: settings.groups,
             binary: binary.into(),
@@ -251,6 +254,10 @@ impl TortureCluster {
         let (log, node) = (self.log(index), &mut self.nodes[index]);
         let mut serve = node.replica.serve_command(Command::new(&node.builds[0]), &node.list);
         node.builds.reverse();
+        // Older builds ignore the variable, and would refuse a flag.
+        if self.mixes_runtimes && (index + node.starts as usize) % 2 == 1 {
+            serve.env("SEEDFAST_RUNTIME", "portable");
+        }
         // The ports that further groups would use belong to other replicas.
         if self.groups == 1 {
             serve.args(["--native", &loopback(node.replica.native)]);

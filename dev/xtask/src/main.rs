@@ -8,6 +8,7 @@ mod book;
 mod campaign;
 mod ci;
 mod compose;
+mod confined;
 mod copies;
 mod correct;
 mod coverage;
@@ -44,7 +45,7 @@ use clap::builder::RangedU64ValueParser;
 use clap::{CommandFactory, Parser, Subcommand};
 // Tasks fail in the same two ways as a torture: a check found a violation, or it could not be made.
 use seedfast_torture::{TortureError as TaskError, TortureResult as TaskResult};
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::process::ExitCode;
 
 /// Development tasks of this repository.
@@ -76,6 +77,12 @@ enum DevelopmentTask {
         /// Omit those that are as in the last release
         #[arg(long)]
         changed: bool,
+    },
+    /// Runs a command without privileges, under a system call filter like Docker's default
+    Confined {
+        /// The program and its arguments
+        #[arg(required = true, trailing_var_arg = true)]
+        command: Vec<OsString>,
     },
     /// Runs published crates as unmodified programs (docs/simulating/found.md)
     Crates(crates::CratesArgs),
@@ -194,6 +201,7 @@ fn run(line: CommandLine) -> TaskResult {
         DevelopmentTask::Edges => edges::run(),
         DevelopmentTask::Tidy => ci::tidy(),
         DevelopmentTask::Examples { changed } => ci::examples(changed),
+        DevelopmentTask::Confined { command } => confined::run(&command),
         DevelopmentTask::Crates(args) => crates::run(&args),
         DevelopmentTask::Executables(args) => executables::run(&args),
         DevelopmentTask::KnownBugs(args) => known_bugs::run(&args),

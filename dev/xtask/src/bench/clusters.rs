@@ -89,6 +89,12 @@ impl Kv {
         self.reporting("master_link_status:up")
     }
 
+    /// Returns the name of the replicas' runtime.
+    pub(super) fn runtime(&self) -> TaskResult<String> {
+        let name = || self.0.info(0).lines().find_map(|line| Some(line.strip_prefix("runtime:")?.to_owned()));
+        self.0.wait("the name of the runtime", name).map_err(failure)
+    }
+
     /// Returns a number in the `INFO` of the replica at `address`.
     pub(super) fn counter(&self, address: &str, name: &str) -> Option<f64> {
         let info = self.0.info(self.0.nodes.iter().position(|node| loopback(node.clients) == address)?);

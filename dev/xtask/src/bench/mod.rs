@@ -9,6 +9,7 @@ mod page;
 mod pauses;
 mod reads;
 mod record;
+mod runtimes;
 mod security;
 mod service;
 mod start;

@@ -14,11 +14,12 @@
 //!   processor time
 //! - `kv.record_...`: see [`record`]; `kv.get_per_s.lease...` and its relatives: see [`reads`]
 //! - `kv.security...`: see [`security`]
+//! - `kv.runtimes...`: see [`runtimes`]
 //! - `machine.load`: the load average of the last minute; other programs on the machine affect every figure
 
 use super::clusters::{Etcd, Kv};
 use super::figures::Figures;
-use super::{reads, record, security};
+use super::{reads, record, runtimes, security};
 use crate::{TaskResult, dist, shell};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -55,7 +56,7 @@ impl Programs {
     }
 }
 
-/// Measures everything `runs` times, or only reads or the cost of recording or of security if `only` selects that.
+/// Measures everything `runs` times, or only reads, the runtimes, or the cost of recording or of security if `only` selects that.
 pub(super) fn measure(runs: u64, only: &str, figures: &mut Figures) -> TaskResult {
     let programs = Programs::build()?;
     let place = shell::target().join("bench-service");
@@ -90,6 +91,10 @@ pub(super) fn measure(runs: u64, only: &str, figures: &mut Figures) -> TaskResul
     }
     for round in 1..=runs {
         eprintln!("service {round}/{runs}");
+        runtimes::measure(&programs, &mut kv, etcd.as_ref(), figures)?;
+        if only == runtimes::FIGURES {
+            continue;
+        }
         kv.start(&[])?;
         floor(&programs, &place, figures)?;
         for (name, clients, connections) in LOADS {
@@ -128,6 +133,7 @@ pub(super) fn measure(runs: u64, only: &str, figures: &mut Figures) -> TaskResul
     drop((kv, etcd));
     let _ = std::fs::remove_dir_all(&place);
     compare(figures);
+    runtimes::compare(figures);
     record::compare(figures);
     Ok(())
 }
