@@ -8,7 +8,8 @@
 //! - [`workloads`] draws the operations of clients
 //! - [`process_cluster`] combines these into a scenario for any [`Process`](seedfast_boundary::Process)
 //!
-//! Both features are on by default. `checkers` adds that module and [`workloads`], and `formats` the files of Jepsen.
+//! All features are on by default. `checkers` adds that module and [`workloads`], `models` the checkers of transactions
+//! and of the models without a ready workload, and `formats` the files of Jepsen.
 #![forbid(unsafe_code)]
 // Only programs use all of the checkers. The compiler generates no code for what is unused.
 #![cfg_attr(not(feature = "formats"), allow(dead_code, unreachable_pub, unused_imports))]

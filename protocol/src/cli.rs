@@ -55,7 +55,13 @@ impl<S: TypedService> Protocol<S> {
         if let Some(feature) = missing_feature(command) {
             return report_missing(program, feature);
         }
-        #[cfg(feature = "sim")]
+        if !cfg!(feature = "recordings")
+            && matches!(command, "replay" | "show")
+            && names_recording(&arguments)
+        {
+            return report_missing(program, "recordings");
+        }
+        #[cfg(feature = "recordings")]
         if let Some(code) = crate::recording::command(&self.definition, &arguments) {
             return code;
         }
@@ -89,6 +95,15 @@ fn missing_feature(command: &str) -> Option<&'static str> {
         _ => return None,
     };
     (!is_enabled).then_some(feature)
+}
+
+/// Whether the argument after the command is a recording, or a directory that has one.
+fn names_recording(arguments: &[OsString]) -> bool {
+    let is_recording = |path: &Path| path.extension().is_some_and(|extension| extension == "rec");
+    arguments.get(2).map(Path::new).is_some_and(|path| {
+        let mut entries = path.read_dir().into_iter().flatten().flatten();
+        is_recording(path) || entries.any(|entry| is_recording(&entry.path()))
+    })
 }
 
 fn report_missing(program: &str, feature: &str) -> ExitCode {

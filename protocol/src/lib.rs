@@ -5,7 +5,7 @@
 //! ```toml
 //! [features]
 //! default = ["sim"]
-//! sim = ["seedfast/sim"]
+//! sim = ["seedfast/sim", "seedfast/recordings"]
 //!
 //! [dependencies]
 //! seedfast = { package = "seedfast-protocol", path = "../seedfast/protocol", default-features = false, features = ["serve"] }
@@ -80,10 +80,14 @@
 //! |---|---|
 //! | `sim` (default) | clients, judges and faults; the commands `run`, `replay`, `explore` and so on |
 //! | `serve` (default) | the commands `local`, `format`, `serve` and `call`; `Client` |
+//! | `recordings` (default) | `replay` and `show` for the recordings of real nodes |
+//! | `transactions` (default) | the workloads `list_append` and `rw_registers` |
+//! | `jepsen` | the command `check`, and histories in EDN |
+//! | `completions` | the command `completions` |
 //! | `tls` | TLS between nodes, and for clients |
 #![forbid(unsafe_code)]
 // Parts of the definition serve only one of the two worlds. The default build still finds dead code.
-#![cfg_attr(not(all(feature = "sim", feature = "serve")), allow(dead_code))]
+#![cfg_attr(not(all(feature = "recordings", feature = "serve")), allow(dead_code))]
 
 mod cli;
 #[cfg(feature = "serve")]

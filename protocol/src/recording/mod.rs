@@ -1,14 +1,14 @@
 //! Recordings of real nodes (`docs/protocols/recording.md`): `tap` writes them, `format` creates a node from one, and
 //! `command` has `replay` and `show`.
 
-#[cfg(feature = "sim")]
+#[cfg(feature = "recordings")]
 mod command;
-#[cfg(feature = "sim")]
+#[cfg(feature = "recordings")]
 mod format;
 #[cfg(feature = "serve")]
 mod tap;
 
-#[cfg(feature = "sim")]
+#[cfg(feature = "recordings")]
 pub(crate) use command::command;
 #[cfg(feature = "serve")]
 pub(crate) use tap::RecordingTap;

@@ -6,5 +6,5 @@ mod commands;
 mod connections;
 #[cfg(feature = "serve")]
 mod processes;
-#[cfg(all(feature = "serve", feature = "sim"))]
+#[cfg(all(feature = "serve", feature = "recordings"))]
 mod recording;

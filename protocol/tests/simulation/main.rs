@@ -1,5 +1,5 @@
 //! Protocols in the simulated world.
-#![cfg(feature = "sim")]
+#![cfg(feature = "transactions")]
 
 mod commands;
 mod judges;

@@ -91,6 +91,7 @@ fn key(request: &WorkloadRequest) -> u64 {
     request.key.expect("each operation on a register has a key")
 }
 
+#[cfg(feature = "transactions")]
 fn steps(request: &WorkloadRequest) -> Vec<TxnStep> {
     let steps = list(&request.value).iter().map(list);
     steps.map(|step| TxnStep { key: number(&step[1]), write: optional(&step[2]) }).collect()
@@ -135,11 +136,13 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
     }
 
     /// Serializable transactions that append to lists and read them. They return [`Lists`](Returned::Lists).
+    #[cfg(feature = "transactions")]
     pub fn list_append(transaction: fn(Vec<TxnStep>) -> Q, returned: fn(&R) -> Returned) -> Self {
         Self::ready(WorkloadKind::ListAppend, returned, move |request| transaction(steps(request)))
     }
 
     /// Serializable transactions that write and read registers. They return [`Reads`](Returned::Reads).
+    #[cfg(feature = "transactions")]
     pub fn rw_registers(transaction: fn(Vec<TxnStep>) -> Q, returned: fn(&R) -> Returned) -> Self {
         Self::ready(WorkloadKind::RwRegister, returned, move |request| transaction(steps(request)))
     }
