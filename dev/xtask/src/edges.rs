@@ -59,9 +59,16 @@ const NEVER_IN_A_PROTOCOL: &str = "core kv server linux kernel languages";
 const PROTOCOL_BUILDS: [(&str, &str); 4] = [
     ("serve", "sim harness campaign rustls"),
     ("tls", "sim harness campaign"),
-    ("sim", "node runtime-real"),
+    ("sim", "node runtime-real replay zerocopy"),
     ("sim,serve", "rustls"),
 ];
+
+/// The builds that run no unmodified program: a protocol with its default features, and the README's first command.
+const WITHOUT_PROGRAMS: [&[&str]; 2] =
+    [&["-p", "seedfast-protocol"], &["-p", "seedfast", "--no-default-features", "--features", "contracts"]];
+/// The crates, and the features of crates, that these leave out.
+const ONLY_FOR_PROGRAMS: &str = "campaign/programs campaign/jepsen harness/formats \
+    linux kernel languages containers init clap_complete compcol sha1_smol";
 
 /// All dependencies of the core: crates that are `no_std`.
 const CORE_DEPENDENCIES: [&str; 3] = ["seedfast-boundary", "seedfast-runtime", "twox-hash"];
@@ -98,6 +105,15 @@ pub(crate) fn run() -> TaskResult {
         }
         println!("`{}` builds nothing of the replicated core", selection.join(" "));
     }
+    for selection in WITHOUT_PROGRAMS {
+        if let Some(wrong) = only_for_programs(&tree(selection, "normal,build")?) {
+            return failed(format!(
+                "`{}` must not build `{wrong}`, which only programs need",
+                selection.join(" ")
+            ));
+        }
+        println!("`{}` builds nothing that only programs need", selection.join(" "));
+    }
     protocol()?;
     core()
 }
@@ -120,9 +136,9 @@ fn text(value: &Value) -> String {
     short(value.as_str().unwrap_or_default())
 }
 
-/// Returns everything that cargo builds for a selection of packages, one on each line.
+/// Returns everything that cargo builds for a selection of packages, one on each line, followed by its features.
 fn tree(selection: &[&str], kinds: &str) -> TaskResult<String> {
-    let tree = ["tree", "-e", kinds, "--prefix", "none", "--locked", "-f", "{p}"];
+    let tree = ["tree", "-e", kinds, "--prefix", "none", "--locked", "-f", "{p} {f}"];
     shell::text(shell::cargo().args(tree).args(selection))
 }
 
@@ -130,6 +146,17 @@ fn tree(selection: &[&str], kinds: &str) -> TaskResult<String> {
 fn beyond_the_simulator(built: &str) -> Option<&str> {
     let mut names = built.lines().filter_map(|line| line.split(' ').next());
     names.find(|name| OTHERS.iter().any(|(other, _)| *other == short(name)))
+}
+
+/// Returns the first entry of [`ONLY_FOR_PROGRAMS`] that such a list has.
+fn only_for_programs(built: &str) -> Option<&'static str> {
+    ONLY_FOR_PROGRAMS.split(' ').find(|entry| {
+        let (name, feature) = entry.split_once('/').unwrap_or((entry, ""));
+        built.lines().filter_map(|line| line.split_once(' ')).any(|(package, rest)| {
+            short(package) == name
+                && (feature.is_empty() || rest.split([' ', ',']).any(|word| word == feature))
+        })
+    })
 }
 
 fn check(edges: &BTreeMap<String, Vec<String>>) -> TaskResult {
@@ -197,6 +224,14 @@ mod tests {
         let mut unknown = workspace();
         unknown.insert("seedfast-new".into(), vec![]);
         assert!(check(&unknown).is_err());
+    }
+
+    #[test]
+    fn a_feature_or_a_crate_for_programs_is_found() {
+        let lean = "other v1.0.0 programs\nseedfast-campaign v0.1.5 (/programs/campaign) commands";
+        assert_eq!(only_for_programs(lean), None);
+        assert_eq!(only_for_programs(&format!("{lean},programs")), Some("campaign/programs"));
+        assert_eq!(only_for_programs(&format!("{lean}\ncompcol v0.8.0 ")), Some("compcol"));
     }
 
     #[test]
