@@ -6,7 +6,9 @@ use std::process::Command;
 
 fn main() {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let root = package.parent().unwrap_or(package);
+    // Only `cargo package` writes this file. What lies beside a package is not ours.
+    let is_packed = package.join("Cargo.toml.orig").exists();
+    let root = package.parent().filter(|_| !is_packed).unwrap_or(package);
     let mut files = Vec::new();
     // A published package has no core beside it, and cargo would rerun this in every build for a missing path.
     for directory in [root.join("runtime/src"), root.join("core/src"), package.join("src")]
@@ -31,7 +33,7 @@ fn main() {
         output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
     };
     // A copy of the sources inside the checkout of another project does not belong to that checkout.
-    let tracked = git(&["ls-files", "--error-unmatch", "Cargo.toml"]).is_some();
+    let tracked = !is_packed && git(&["ls-files", "--error-unmatch", "Cargo.toml"]).is_some();
     let commit = git(&["rev-parse", "--short=12", "HEAD"]).filter(|_| tracked);
     // A package names the commit that it was made from.
     let commit = commit.or_else(|| {

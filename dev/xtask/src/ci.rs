@@ -12,17 +12,6 @@ use std::process::{Child, Command};
 use std::sync::Mutex;
 use std::time::Instant;
 
-/// The crates that only this repository uses.
-const UNPUBLISHED: [&str; 7] = [
-    "xtask",
-    "seedfast-guest",
-    "seedfast-testkit",
-    "seedfast-conformance",
-    "example-bank",
-    "example-craq",
-    "example-raft",
-];
-
 /// A step: its name and what it runs.
 type CiStep = (&'static str, CiCheck);
 
@@ -209,7 +198,14 @@ fn clippy() -> TaskResult {
     shell::run(shell::cargo().args(arguments))?;
     // No crate of the workspace enables this feature.
     let send = ["check", "--quiet", "--locked", "-p", "seedfast-core", "--features", "send"];
-    shell::run(shell::cargo().args(send))
+    shell::run(shell::cargo().args(send))?;
+    // The workspace enables all that programs need, so only these builds have the code that takes its place.
+    for selection in ["-p seedfast-protocol --features sim", "-p seedfast-harness"] {
+        let mut cargo = shell::cargo();
+        cargo.args(["clippy", "--quiet", "--locked", "--no-default-features"]).args(selection.split(' '));
+        shell::run(cargo.args(["--", "-D", "warnings"]))?;
+    }
+    Ok(())
 }
 
 /// Runs clippy over the workspaces that the root excludes, and compiles their released forms.
@@ -252,15 +248,11 @@ fn in_example(subcommand: &str, folder: &Path) -> Command {
 /// Packs every crate that is published, and builds the documentation as docs.rs would. The other steps compile the same
 /// files, so the packages are not built again.
 fn packages() -> TaskResult {
-    let mut package = shell::cargo();
-    package.args(["package", "--quiet", "--locked", "--workspace", "--no-verify", "--allow-dirty"]);
+    crate::release::published::unpack(shell::root(), crate::newcomer::empty_directory("packages")?.path())?;
     let mut doc = shell::cargo();
     doc.args(["doc", "--quiet", "--locked", "--workspace", "--lib", "--no-deps"])
         .env("RUSTDOCFLAGS", "-D warnings");
-    for name in UNPUBLISHED {
-        package.args(["--exclude", name]);
-    }
-    shell::run(&mut package).and_then(|()| shell::run(&mut doc))
+    shell::run(&mut doc)
 }
 
 /// Runs seeds that are derived from the sources. Every change of the code gets new ones, and a rebase or a merge of the

@@ -1,9 +1,9 @@
 //! `cargo xtask install`: installs `seedfast` and `seedfast-kv` as a user would, and runs them outside the checkout.
 
-use super::{ExpectedVerdict, commands, empty_directory, labelled, local, readme, typed};
+use super::{ExpectedVerdict, commands, empty_directory, labelled, local, raft, readme, typed};
+use crate::release::{packages, published};
 use crate::{TaskResult, failed, lines, shell};
 use clap::ValueEnum;
-use serde_json::Value;
 use std::path::Path;
 use std::process::Command;
 use twox_hash::XxHash3_128;
@@ -27,7 +27,7 @@ enum InstallSource {
     Checkout,
     /// The last commit, through a `file://` URL
     Git,
-    /// The packages of the last commit, as they would be published
+    /// The packages of the last commit, as they would be published; also follows the tutorial for protocols with them
     Packages,
 }
 
@@ -55,59 +55,20 @@ pub(crate) fn run(args: &InstallArgs) -> TaskResult {
                 shell::run(install("cargo install --locked", place).args(["--git", &url]).args(PROGRAMS))?;
             }
             InstallSource::Packages => {
-                let patches = unpack(place)?;
+                let patches = published::unpack(&packages::workspace()?, place)?;
+                raft::run_from(Some(&patches))?;
                 // The lock file of a package has the checksums of the others as a registry would serve them, so
                 // `--locked` refuses the patches.
                 for name in PROGRAMS {
-                    shell::run(install("cargo install", place).args(["--path", name, "--config", &patches]))?;
+                    shell::run(
+                        install("cargo install", place).args(["--path", name, "--config"]).arg(&patches),
+                    )?;
                 }
             }
         }
         check(&|name| shell::command(place.join("bin").join(name)), empty_directory("installed")?.path())?;
     }
     Ok(())
-}
-
-/// Packs every published crate, and unpacks each into a directory of its name in `place`. Returns the path of a
-/// configuration file with which cargo takes these for the crates of the registry.
-fn unpack(place: &Path) -> TaskResult<String> {
-    let metadata =
-        shell::text(shell::cargo().args(["metadata", "--format-version=1", "--no-deps", "--locked"]))?;
-    let metadata: Value = serde_json::from_str(&metadata).expect("cargo prints JSON");
-    let packages = metadata["packages"].as_array().into_iter().flatten();
-    let published: Vec<(&str, &str)> = packages
-        .filter(|package| package["publish"].is_null())
-        .filter_map(|package| package["name"].as_str().zip(package["version"].as_str()))
-        .collect();
-    let (mut cargo, target) = (shell::cargo(), shell::target().join("install"));
-    cargo
-        .current_dir(crate::release::packages::workspace()?)
-        .args(["package", "--quiet", "--locked", "--no-verify", "--target-dir"])
-        .arg(&target);
-    shell::run(cargo.args(published.iter().flat_map(|(name, _)| ["-p", name])))?;
-    let mut patches = String::from("[patch.crates-io]\n");
-    for (name, version) in published {
-        let (archive, directory) = (target.join(format!("package/{name}-{version}.crate")), place.join(name));
-        shell::text(shell::command("mkdir").arg(&directory))?;
-        // The files of a package have a fixed date. Without `-m`, cargo would reuse the build of earlier contents.
-        shell::text(
-            shell::command("tar")
-                .args(["--strip-components=1", "-xzmf"])
-                .arg(archive)
-                .current_dir(&directory),
-        )?;
-        if let Some(file) =
-            ["LICENSE-APACHE", "LICENSE-MIT"].iter().find(|file| !directory.join(file).is_file())
-        {
-            return failed(format!(
-                "the package `{name}` lacks {file}: link to it from the crate's directory"
-            ));
-        }
-        patches += &format!("{name}.path = {}\n", toml::Value::from(directory.display().to_string()));
-    }
-    let file = place.join("patches.toml");
-    shell::write(&file, patches)?;
-    Ok(file.display().to_string())
 }
 
 /// Lets the programs do their main jobs in `directory`. `installed` creates the command for a program's name.

@@ -7,10 +7,12 @@ use super::tutorial::changed;
 use super::{ExpectedVerdict, empty_directory, labelled, markdown, transcript};
 use crate::{TaskError, TaskResult, failed, shell};
 use seedfast_server::launcher::{ChildProcess, PATIENCE, POLL_INTERVAL, poll, signal};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 pub(super) const PAGE: &str = "docs/protocols/tutorial.md";
+/// How its manifest refers to the checkout.
+const PATH_DEPENDENCY: &str = r#"path = "../seedfast/protocol""#;
 /// The page whose first workflow is for this crate.
 const CI_PAGE: &str = "docs/simulating/ci.md";
 /// The sizes in that workflow, and the smaller ones with which it runs here.
@@ -28,6 +30,11 @@ struct ReaderShell {
 }
 
 pub(crate) fn run() -> TaskResult {
+    run_from(None)
+}
+
+/// With `patches`, the crate depends on a version of Seedfast, which that configuration of cargo provides.
+pub(super) fn run_from(patches: Option<&Path>) -> TaskResult {
     let place = empty_directory("raft")?;
     shell::run(shell::command("ln").arg("-s").arg(shell::root()).arg(place.path().join("seedfast")))?;
     let mut reader = ReaderShell { directory: place.path().join("raft"), printed: String::new(), job: None };
@@ -38,6 +45,14 @@ pub(crate) fn run() -> TaskResult {
         let source = || between(prose, "`src/", "`").map(|name| place.path().join("raft/src").join(name));
         match language {
             "sh" => shell::run(shell::command("sh").args(["-c", block]).current_dir(&place))?,
+            "toml" if let Some(patches) = patches => {
+                let manifest =
+                    block.replace(PATH_DEPENDENCY, concat!("version = \"", env!("CARGO_PKG_VERSION"), "\""));
+                shell::write(&reader.directory.join("Cargo.toml"), manifest)?;
+                shell::copy(patches, &place.path().join(".cargo/config.toml"))?;
+                // The sources have been copied, and nothing else may come from the checkout.
+                shell::run(shell::command("rm").arg(place.path().join("seedfast")))?;
+            }
             "toml" => {
                 shell::write(&reader.directory.join("Cargo.toml"), block)?;
                 // With the same versions, the check does not depend on what was published since.

@@ -5,6 +5,7 @@ mod contents;
 mod glibc;
 mod pack;
 pub(crate) mod packages;
+pub(crate) mod published;
 mod trial;
 
 use crate::{TaskResult, cannot, shell};
