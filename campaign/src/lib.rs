@@ -127,4 +127,8 @@ pub mod __private {
     };
     pub use crate::show::recorded::{DescribedEvent, recorded_page};
     pub use crate::store::privacy::decode_leniently;
+    pub use crate::wire::sessions::{explain_failed_test, session_of};
+
+    pub use crate::base::user_error::FailedStart;
+    pub use crate::explore::requests::calm::{CalmCluster, CalmRun};
 }

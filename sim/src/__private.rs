@@ -1,6 +1,7 @@
 //! What only the crates of Seedfast need of this one. It may change in any release.
 
 pub use crate::behaviours::{BehaviourId, BehaviourSet, FLAT_SEEDS, MAX_BEHAVIOURS};
+pub use crate::contacts::{MissingEndpoint, MissingObject, ServerContacts, ServerSession};
 pub use crate::context::writes::DescribedWrite;
 pub use crate::decoded::notices::{KernelNotice, KillCause, NOTICE, VIOLATION};
 pub use crate::decoded::places::{SwitchPlace, SwitchPlacePart};

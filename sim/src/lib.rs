@@ -12,6 +12,7 @@ mod check;
 mod class;
 mod clients;
 mod compat;
+mod contacts;
 mod context;
 mod decoded;
 mod describe;

@@ -1,6 +1,7 @@
 //! The tests of a user's suite: how a plan selects them, and what a run reports about them.
 
 use crate::__private::ProgramError;
+use crate::contacts::ServerContacts;
 use crate::requests::{Conversation, RequestPlace};
 use crate::scene::Plan;
 use crate::schedule::Nanos;
@@ -147,6 +148,8 @@ pub struct RunActivity {
     pub exits: Vec<u8>,
     /// The connections that were used after the boot, if the plan [asks for them](crate::requests::RECORDS_TRAFFIC).
     pub conversations: Vec<Conversation>,
+    /// What programs have tried to reach.
+    pub contacts: ServerContacts,
     /// When the fault at a request was injected, if the run reached its place.
     pub injected: Option<Nanos>,
     /// Nodes with the cost of their latest start, in system calls.

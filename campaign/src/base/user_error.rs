@@ -1,6 +1,23 @@
 //! Errors that the user can correct: wrong usage, an unreadable file, a full disk.
 
+use seedfast_sim::__private::ServerContacts;
 use std::fmt;
+
+/// What a boot that has failed shows beside its message.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FailedStart {
+    /// The program that has failed, if any has run.
+    pub program: String,
+    /// What the programs have tried to reach.
+    pub contacts: ServerContacts,
+}
+
+impl FailedStart {
+    /// Attaches this to the error of the boot.
+    pub fn attach_to(self, error: UserError) -> UserError {
+        UserError { start: Some(Box::new(self)), ..error }
+    }
+}
 
 /// An error as one sentence that names the subject, the cause and the next step. The process exits with code 2 after
 /// printing it.
@@ -11,12 +28,18 @@ pub struct UserError {
     advice: Option<String>,
     /// The trace of the run that showed the error, for `replay`; otherwise empty.
     pub(crate) trace: Vec<u8>,
+    pub(crate) start: Option<Box<FailedStart>>,
 }
 
 impl UserError {
     /// Creates an error with this text.
     pub fn new(sentence: impl Into<String>) -> Self {
-        UserError { cause: crate::base::text::abbreviated(&sentence.into()), advice: None, trace: Vec::new() }
+        UserError {
+            cause: crate::base::text::abbreviated(&sentence.into()),
+            advice: None,
+            trace: Vec::new(),
+            start: None,
+        }
     }
 
     /// Attaches the trace of the run that showed the error.

@@ -15,6 +15,7 @@ mod postgres;
 mod protobuf;
 mod request;
 mod resp;
+pub(crate) mod sessions;
 pub(crate) mod shape;
 #[cfg(test)]
 mod shape_tests;

@@ -5,7 +5,7 @@ use crate::kernel::settings::switches::CountingLoop;
 use crate::platform::function::sys_coverage::CoverageCounts;
 use seedfast_campaign::CoreFiles;
 use seedfast_campaign::executor::MachineReads;
-use seedfast_sim::__private::{FailureRecord, RunActivity};
+use seedfast_sim::__private::{FailureRecord, RunActivity, ServerContacts};
 use seedfast_sim::draw::Branch;
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::explanation::{Explanation, FileCopyRequest, SourceFrame, StopPoint};
@@ -108,6 +108,23 @@ pub(crate) struct BootReport {
     pub(crate) executed: BTreeSet<PathBuf>,
 }
 
+/// Why the servers of a boot have not become ready.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct BootFailure {
+    pub(crate) failure: FailureRecord,
+    pub(crate) explanation: Explanation,
+    pub(crate) contacts: ServerContacts,
+}
+
+/// How the boot that a job has measured has ended.
+pub(crate) enum MeasuredBoot {
+    Ready(Box<BootReport>),
+    /// It has failed, with this trace.
+    Failed(Box<BootFailure>, Vec<u8>),
+    /// Only a further run can show whether the servers start.
+    Undecided,
+}
+
 /// A message of a job. A piece of the trace follows it, which ends with an event.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum JobMessage {
@@ -115,6 +132,9 @@ pub(crate) enum JobMessage {
     Progress(u64),
     /// The boot has ended, and the job awaits its first request.
     Booted(Option<Box<BootReport>>),
+    /// A program has failed in a measured boot, and gets another attempt. The sentence is for the user.
+    BootRetry(String),
+    BootFailed(Box<BootFailure>),
     Ended(Result<Box<JobResponse>, String>),
 }
 

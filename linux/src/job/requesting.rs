@@ -1,7 +1,7 @@
 //! The worker's side: starts jobs, sends them plans, and receives the results.
 
 use super::causes;
-use super::messages::{BootReport, JobMessage, JobRequest, JobResponse, JobStream, receive, send};
+use super::messages::{JobMessage, JobRequest, JobResponse, JobStream, MeasuredBoot, receive, send};
 use super::scenario::{JobScenario, JobSettings};
 use super::sys_job::JobProcess;
 use super::watch::{INTERVAL, WatchedStream};
@@ -64,12 +64,21 @@ impl TraceRelay<'_> {
 }
 
 /// Collects the pieces of a boot's trace, of which there is at least one.
-fn receive_boot(stream: &mut dyn io::Read, trace: &mut Vec<Vec<u8>>) -> io::Result<Option<Box<BootReport>>> {
+fn receive_boot(
+    stream: &mut dyn io::Read,
+    trace: &mut Vec<Vec<u8>>,
+    on_retry: &mut dyn FnMut(&str),
+) -> io::Result<MeasuredBoot> {
     loop {
         let (message, piece) = receive(&mut *stream)?;
         trace.push(piece);
-        if let JobMessage::Booted(report) = message {
-            return Ok(report);
+        match message {
+            JobMessage::Booted(report) => {
+                return Ok(report.map_or(MeasuredBoot::Undecided, MeasuredBoot::Ready));
+            }
+            JobMessage::BootFailed(failure) => return Ok(MeasuredBoot::Failed(failure, trace.concat())),
+            JobMessage::BootRetry(sentence) => on_retry(&sentence),
+            _ => {}
         }
     }
 }
@@ -97,13 +106,14 @@ impl StartedJob {
         })
     }
 
-    /// Waits for a job that measures its boot. Returns `None` if the servers have not become ready.
+    /// Waits for a job that measures its boot.
     pub(crate) fn await_boot(
         &mut self,
         scenario: &dyn JobScenario,
-    ) -> Result<Option<Box<BootReport>>, String> {
+        on_retry: &mut dyn FnMut(&str),
+    ) -> Result<MeasuredBoot, String> {
         let stream = WatchedStream::new(scenario, &self.process, None, self.resident_limit);
-        let report = receive_boot(&mut BufReader::new(stream), &mut self.boot_trace);
+        let report = receive_boot(&mut BufReader::new(stream), &mut self.boot_trace, on_retry);
         report.map_err(|error| self.cause_of(&error, &scenario.node_names()))
     }
 
@@ -132,7 +142,7 @@ impl StartedJob {
         let mut stream =
             BufReader::new(WatchedStream::new(scenario, &self.process, Some(request), self.resident_limit));
         if self.boot.is_some() && self.boot_trace.is_empty() {
-            receive_boot(&mut stream, &mut self.boot_trace)?;
+            receive_boot(&mut stream, &mut self.boot_trace, &mut |_| {})?;
         }
         let has_checkpoint = self.boot.is_some() && !self.process.status.is_overdue();
         self.process.status.set_spin_limit(spin_limit);
@@ -142,7 +152,9 @@ impl StartedJob {
         loop {
             match receive(&mut stream)? {
                 (JobMessage::Progress(offset), piece) => trace.pass(offset, &piece),
-                (JobMessage::Booted(_), _) => unreachable!("a job boots before its first request"),
+                (JobMessage::Booted(_) | JobMessage::BootRetry(_) | JobMessage::BootFailed(_), _) => {
+                    unreachable!("a job boots before its first request")
+                }
                 (JobMessage::Ended(response), piece) => {
                     // The return to the checkpoint also undoes a run that was cancelled, which saves a boot.
                     // So nothing that outlasts the checkpoint may be stored while the job is overdue.

@@ -70,6 +70,45 @@ fn a_program_that_does_not_come_up_shows_its_first_error() {
 }
 
 #[test]
+fn a_failed_boot_reports_its_first_failure_and_what_it_could_not_reach() {
+    let file = "server.s = { command = ['bash', '-c', ': </dev/tcp/127.0.0.1/70'], ready.port = 1 }";
+    let text = report(&Scratch::new("first-failure"), file);
+    assert_in_order(
+        &text,
+        &["note: s-0 has failed", "refused", "do not start", "no server listens at localhost:70"],
+    );
+}
+
+#[test]
+fn a_test_that_is_left_out_has_the_error_of_its_server() {
+    let scratch = Scratch::new("server-error");
+    let server =
+        listener("0.0.0.0:6379", r"$c = $s->accept; <$c>; print $c qq(-ERR no index\r\n); sleep 999");
+    let runner = r#"exec 3<>/dev/tcp/db/6379; printf '*1\r\n$4\r\nTIME\r\n' >&3; read <&3
+        echo '<testcase name="a"><error message="status 500"/></testcase>' >r"#;
+    let suite = "suite.s = { command = 'bash runner', files = ['runner'], junit = 'r' }";
+    scratch.put("runner", runner);
+    scratch.put("c.toml", format!("server.db = {{ command = {server}, ready.port = 6379 }}\n{suite}"));
+    for line in ["explore c.toml -j1", "run c.toml --seeds 0..1"] {
+        assert_in_order(
+            &in_directory(&scratch, line).exits(2).err,
+            &["status 500; db-0 responded", "no index"],
+        );
+    }
+}
+
+#[test]
+fn an_old_version_of_a_runner_is_named() {
+    let scratch = Scratch::new("old-runner");
+    let file = r#"[suite.s]
+        command = "node node_modules/ava/cli.js"
+        files = { "node_modules/ava/cli.js" = "", "node_modules/ava/package.json" = '{ "version": "3.15.0" }' }"#;
+    if ["/usr/bin/node", "/usr/local/bin/node"].iter().any(|path| std::path::Path::new(path).exists()) {
+        assert_in_order(&report(&scratch, file), &["AVA 3.15.0 is not supported: use AVA 4 or later"]);
+    }
+}
+
+#[test]
 fn a_refused_call_is_named_and_a_routine_probe_is_not() {
     let scratch = Scratch::new("refused-calls");
     let (keyctl, userfaultfd, work) = ("syscall(250)", "syscall(323, 0)", "getppid for 1..99");

@@ -10,6 +10,7 @@
 pub(crate) mod again;
 mod blame;
 mod call_site;
+pub(crate) mod calm;
 mod comparison;
 pub(crate) mod drawn;
 mod judge;

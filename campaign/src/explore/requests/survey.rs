@@ -14,6 +14,7 @@ use crate::run::executor::{is_overdue, set_deadline};
 use crate::run::known::short_id;
 use crate::run::pool::RunPool;
 use crate::run::threads::WorkerThreads;
+use crate::wire::sessions::explain_failed_test;
 use seedfast_sim::__private::{
     RECORDS_TRAFFIC, RepeatMode, SuiteTest, TEST_REPEATS, TEST_TURNS, TestEnding, TestExecution,
 };
@@ -34,7 +35,7 @@ const SPARE_TURNS: u64 = 3_000;
 /// The reason for which a sample leaves out a test.
 pub(crate) const TOO_LONG: &str = "it is too long for this --for; select it with --test";
 /// Maximum number of characters of the reason for which a test is left out.
-const REASON_WIDTH: usize = 200;
+const REASON_WIDTH: usize = 400;
 
 /// The run of one test without faults, or that of a cluster without a suite.
 #[derive(Default)]
@@ -156,7 +157,7 @@ impl RequestSurvey {
                 result = execute(world, self.scenario, self.bounds.seed, &plan, &mut NoTrace);
             }
         }
-        let outcome = match (result, test) {
+        let mut outcome = match (result, test) {
             (Err(problem), Some(test)) => {
                 let failures = vec![(test_name(test).to_owned(), problem.without_advice())];
                 return Ok(BaselineRun {
@@ -189,6 +190,7 @@ impl RequestSurvey {
         run.requests.iter_mut().for_each(|request| request.texts = Default::default());
         match test {
             Some(test) => {
+                explain_failed_test(&mut outcome.activity, &self.scenario.node_names());
                 let other = outcome.broken.map(|broken| broken.violation.what);
                 run.apply_verdicts(test, &outcome.activity.tests, other);
                 if self.max_turns.is_some()

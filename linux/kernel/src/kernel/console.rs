@@ -137,7 +137,9 @@ impl Kernel {
         };
         let driver =
             self.driver.as_deref().filter(|_| kind == ConsoleKind::Output && !self.supervisor.is_preparing);
+        let earlier = self.out.outputs().len();
         self.console.write(kind, &self.caller.scratch, limit, &mut self.out, driver, on_line);
+        self.record_start_output(earlier);
         // The faults have to end before a program that has asked for that goes on.
         if self.progress.strikes.awaits_line.get()
             || (kind == ConsoleKind::Antithesis && self.caller.scratch.starts_with(STOP_REQUEST.as_bytes()))

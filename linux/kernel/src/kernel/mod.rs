@@ -146,6 +146,8 @@ pub struct Kernel {
     locks: diagnosis::LockWatch,
     /// `None` outside a diagnostic replay.
     diagnosis: Option<Box<diagnosis::NodeDiagnosis>>,
+    /// Only a diagnostic replay and the first boot record it.
+    start_history: Option<Box<diagnosis::StartHistory>>,
 }
 
 impl Kernel {
@@ -176,6 +178,7 @@ impl Kernel {
             out: Outbox::new(true),
             locks: diagnosis::LockWatch::default(),
             diagnosis: None,
+            start_history: None,
         }
     }
 

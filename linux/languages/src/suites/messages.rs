@@ -58,6 +58,8 @@ pub enum HookMessage<'a> {
     /// The test binary with this number has printed this line of its list.
     Listed(usize, &'a str),
     Test(ListedTest),
+    /// The hook cannot drive this version of its runner. The sentence names it, and one that works.
+    Unsupported(String),
     /// The runner waits for the selection.
     Ready,
     /// The fixtures are set up. A second such message is more exact than the first.
@@ -85,6 +87,7 @@ impl<'a> HookMessage<'a> {
             "program" => Self::Program(number.parse().ok()?, rest),
             "listed" => Self::Listed(number.parse().ok()?, rest),
             "test" => Self::Test(serde_json::from_str(value).ok()?),
+            "unsupported" => Self::Unsupported(serde_json::from_str(value).ok()?),
             "ready" => Self::Ready,
             "begin" => Self::Begin,
             "end" => Self::End,

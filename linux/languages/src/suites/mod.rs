@@ -128,6 +128,8 @@ pub struct RunnerHooks {
     /// `None` until the command starts.
     pub descriptors: Option<String>,
     pub programs: Vec<TestProgram>,
+    /// Why a hook has refused its runner.
+    pub unsupported: Option<String>,
 }
 
 impl RunnerHooks {

@@ -176,8 +176,7 @@ impl Cluster {
         let ready = is_ready.and_then(|()| self.boot_scene(boot, RunVariant::default())).ok().and_then(
             |mut scene| {
                 sink.attempt = Some(scene.progress.clone());
-                self.start_servers(&mut world, boot, self.times.boot_limit?, &mut scene, &mut sink)
-                    .then_some(scene)
+                self.watch_first_boot(&mut world, boot, &mut scene, &mut sink, JobSink::send).then_some(scene)
             },
         );
         let Some(mut scene) = ready else {

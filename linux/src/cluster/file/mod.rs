@@ -23,15 +23,17 @@ mod workloads;
 
 use crate::Cluster;
 use crate::FileSystem;
+use crate::cluster::run::failed_boot::BootRecord;
 use crate::kernel::ProgramRole;
 use keys::keys_of;
+use seedfast_campaign::__private::{mask, pause_status};
 use seedfast_campaign::names::kept;
 use seedfast_campaign::scenario_files::{ScenarioSource, decode, scenario_words};
 use seedfast_campaign::user_error::UserError;
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::trace::Memory;
 use seedfast_sim::{KnownFailures, Scenario};
+use std::io::Write;
 use std::time::Duration;
 use toml::de::DeTable;
 use values::{Mistake, ParseResult, TomlEntry};
@@ -71,15 +73,21 @@ pub fn parse(source: &mut ScenarioSource) -> Result<&'static dyn Scenario, UserE
         UserError::new(format!("{name}, line {line}: {what}"))
     })?;
     secrets::mark_private_files(&cluster, source);
-    let mut trace = Memory::default();
-    let cluster = cluster.warm_up_with_trace(&mut trace).map_err(|mut why| {
+    let mut on_retry = |sentence: &str| {
+        source.find_private_files();
+        let _paused = pause_status();
+        _ = writeln!(std::io::stderr(), "note: {}", mask(sentence).replace(char::is_control, " "));
+    };
+    let mut record = BootRecord::new(&mut on_retry);
+    let cluster = cluster.warm_up_with_record(&mut record).map_err(|mut why| {
+        let BootRecord { trace, start, .. } = record;
         if !trace.0.is_empty() {
             why += &format!(
                 "\n  `replay {} 0 --verbose --kind log` shows the lines of all nodes",
                 scenario_words(name)
             );
         }
-        UserError::new(format!("{name}: {why}")).with_trace(trace.0)
+        start.attach_to(UserError::new(format!("{name}: {why}")).with_trace(trace.0))
     })?;
     // A worker that the watchdog gave up may use it until the process ends.
     Ok(Box::leak(Box::new(cluster)))

@@ -92,7 +92,7 @@ impl Cluster {
     }
 
     /// Gives the plan of a measured boot an end that lies after the warm-up, but does not depend on it.
-    fn with_fixed_end(&self, boot: &Plan) -> Plan {
+    pub(super) fn with_fixed_end(&self, boot: &Plan) -> Plan {
         let mut boot = boot.clone();
         boot.schedule.end = self.times.boot_limit.map_or(boot.schedule.end, |limit| 2 * limit);
         boot
@@ -118,7 +118,7 @@ impl Cluster {
     }
 
     /// Runs a boot until all servers are ready, and returns whether they are.
-    pub(crate) fn start_servers(
+    fn start_servers(
         &self,
         world: &mut World,
         boot: &Plan,
@@ -153,6 +153,7 @@ impl Cluster {
         }
         continue_boot(world, Instant::from_nanos(until.min(self.boot_end())), &|| false, scene, trace);
         leave_nodes();
+        scene.summarise_sessions();
         if let Some(log) = &scene.kernels[0].borrow().network_use().conversations {
             log.borrow_mut().end_boot();
         }

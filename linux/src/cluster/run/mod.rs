@@ -4,5 +4,6 @@ pub(super) mod boot;
 pub(super) mod copies;
 pub(super) mod ending;
 pub(super) mod explain;
+pub(super) mod failed_boot;
 pub(super) mod nodes_of;
 pub(super) mod scene;

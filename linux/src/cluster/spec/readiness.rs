@@ -3,22 +3,20 @@
 use crate::cluster::plan::nanos;
 use crate::cluster::plan::test_templates::OPENING;
 use crate::cluster::run::boot::BOOT_SEED;
+use crate::cluster::run::failed_boot::BootRecord;
 use crate::cluster::run::scene::RunVariant;
-use crate::cluster::workloads::NO_REPLY;
 use crate::cluster::{Cluster, ProgramSpec};
-use crate::job::messages::BootReport;
+use crate::job::messages::{BootFailure, BootReport, MeasuredBoot};
 use crate::job::{self, StartedJob};
 use crate::kernel::operator::composer::{NO_SETUP, SETUP_RULE};
 use crate::kernel::progress::RunReadiness;
 use crate::kernel::settings::ReadinessRules;
 use crate::kernel::{NodeSetup, ProgramRole, ReadySign};
 use crate::{HealthCheck, StartCondition};
-use seedfast_boundary::{NodeId, ObservationKind, PeerSet};
-use seedfast_sim::__private::NOTICE;
+use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_sim::explanation::{Explanation, ExplanationRequest};
-use seedfast_sim::trace::{Actor, EventKind, Memory, NoTrace, TraceReader};
+use seedfast_sim::trace::NoTrace;
 use seedfast_sim::{PlanExecutor, RunRequest, Scenario};
-use std::borrow::Cow;
 use std::sync::PoisonError;
 use std::time::Duration;
 
@@ -26,20 +24,6 @@ use std::time::Duration;
 const LONGEST_BOOT: Duration = Duration::from_secs(120);
 /// The same with a suite, whose runner may wait for each file that it lists.
 const LONGEST_SUITE_BOOT: Duration = Duration::from_secs(600);
-/// The number of lines that are shown of a server that does not.
-const LAST_LINES: usize = 15;
-/// Maximum number of remedies that are shown for it.
-const MOST_REMEDIES: usize = 4;
-
-/// Formats the causes and the remedies of a failed boot, to follow its last lines.
-fn advice(explanation: &Explanation) -> String {
-    let causes = Vec::from_iter(explanation.causes.iter().flat_map(|cause| cause.lines()).take(LAST_LINES));
-    let remedies = Vec::from_iter(explanation.remedies.iter().take(MOST_REMEDIES).map(String::as_str));
-    let sections = [("The cause", causes), ("What may help", remedies)];
-    let filled = sections.iter().filter(|(_, lines)| !lines.is_empty());
-    Vec::from_iter(filled.map(|(heading, lines)| format!("\n  {heading}:\n    {}", lines.join("\n    "))))
-        .concat()
-}
 
 /// Returns the warm-up for a boot of this length. The margin is for the seeds whose messages and disks are a little slower.
 fn with_margin(needed: Duration) -> Duration {
@@ -108,11 +92,11 @@ impl Cluster {
     /// If the cluster cannot run, or a server is not ready after two simulated minutes. The text ends with the first
     /// error and the last lines of that server, and with what may help.
     pub fn warm_up_until_ready(self) -> Result<Self, String> {
-        self.warm_up_with_trace(&mut Memory::default())
+        self.warm_up_with_record(&mut BootRecord::new(&mut |_| {}))
     }
 
-    /// Like [`Self::warm_up_until_ready`]. The trace is that of the boot, if it has failed.
-    pub(crate) fn warm_up_with_trace(mut self, trace: &mut Memory) -> Result<Self, String> {
+    /// Like [`Self::warm_up_until_ready`], with the details of a failure.
+    pub(crate) fn warm_up_with_record(mut self, record: &mut BootRecord<'_>) -> Result<Self, String> {
         // All images are loaded, so the decompressed archives can free their space.
         #[cfg(feature = "cluster-file")]
         self.executables.open_archives.close();
@@ -125,7 +109,7 @@ impl Cluster {
             if self.suites.is_empty() { LONGEST_BOOT } else { LONGEST_SUITE_BOOT },
             Duration::saturating_add,
         );
-        if self.measure_shared_boot(self.times.warm_up.max(longest))? {
+        if self.measure_shared_boot(self.times.warm_up.max(longest), record)? {
             return Ok(self);
         }
         let (least, families, preempts) = (self.times.warm_up, self.families.clone(), self.preempts);
@@ -135,7 +119,7 @@ impl Cluster {
         let has_stated_families = self.has_stated_families;
         self = self.faults([]).warm_up(least.max(longest));
         self.has_stated_families = has_stated_families;
-        let needed = self.measure_boots(trace)?;
+        let needed = self.measure_boots(record)?;
         (self.times.ends_when_ready, self.families, self.preempts) = (false, families, preempts);
         self.times.boots_once = boots_once;
         self.default_faults = default_faults;
@@ -145,8 +129,8 @@ impl Cluster {
     }
 
     /// Measures the boot that all seeds share, and keeps its job for them. Returns false if there is no such boot, or if
-    /// it fails: only a run without judges shows whether the servers start.
-    fn measure_shared_boot(&mut self, limit: Duration) -> Result<bool, String> {
+    /// only a further run, such as one without judges, shows whether the servers start.
+    fn measure_shared_boot(&mut self, limit: Duration, record: &mut BootRecord<'_>) -> Result<bool, String> {
         if !self.tests().openings.is_empty() || self.outer.is_some() {
             return Ok(false);
         }
@@ -160,9 +144,16 @@ impl Cluster {
         self.times.boot_limit = Some(nanos(limit));
         let mut job =
             StartedJob::start(&settings, |stream, is_ready| self.serve_measured(stream, is_ready, &boot))?;
-        let Some(report) = job.await_boot(self)? else {
-            self.times.boot_limit = None;
-            return Ok(false);
+        let report = match job.await_boot(self, record.on_retry)? {
+            MeasuredBoot::Ready(report) => report,
+            MeasuredBoot::Failed(failure, trace) => {
+                record.trace.0 = trace;
+                return Err(self.explain_boot(*failure, record));
+            }
+            MeasuredBoot::Undecided => {
+                self.times.boot_limit = None;
+                return Ok(false);
+            }
         };
         self.apply_boot_report(&report);
         job.with_boot(self.boot_of(&plan)).keep(self);
@@ -183,7 +174,7 @@ impl Cluster {
     }
 
     /// Returns the time of the longest boot. Each `first_` command of a test template has its own.
-    fn measure_boots(&mut self, trace: &mut Memory) -> Result<Duration, String> {
+    fn measure_boots(&mut self, record: &mut BootRecord<'_>) -> Result<Duration, String> {
         let openings = self.tests().openings.iter().zip(1..);
         let mut numbers =
             Vec::from_iter(openings.filter_map(|((_, first), number)| first.as_ref().map(|_| number)));
@@ -191,18 +182,18 @@ impl Cluster {
         self.operators.awaits_setup = !self.tests().openings.is_empty();
         let mut longest = Duration::ZERO;
         for number in numbers {
-            let mut needed = self.measure_boot(number, trace);
+            let mut needed = self.measure_boot(number, record);
             if needed.as_ref().is_err_and(|why| why == NO_SETUP) {
                 self.operators.awaits_setup = false;
                 *self = std::mem::take(self).changed();
-                needed = self.measure_boot(number, trace);
+                needed = self.measure_boot(number, record);
             }
             longest = longest.max(needed?);
         }
         Ok(longest)
     }
 
-    fn measure_boot(&mut self, opening: u64, trace: &mut Memory) -> Result<Duration, String> {
+    fn measure_boot(&mut self, opening: u64, record: &mut BootRecord<'_>) -> Result<Duration, String> {
         let mut plan = self.calm_start_of(&self.plan(BOOT_SEED));
         plan.workload.entry(OPENING.to_owned()).and_modify(|number| *number = opening);
         plan.schedule.end = self.times.warm_up.as_nanos() as u64;
@@ -215,6 +206,7 @@ impl Cluster {
             return Err(NO_SETUP.to_owned());
         }
         // The trace of a boot can be long, so it is recorded only now.
+        let trace = &mut record.trace;
         let request = RunRequest::whole(BOOT_SEED, &plan);
         let explanation = match self.explain(ExplanationRequest::of(request), trace) {
             Ok(explanation) => explanation.unwrap_or_default(),
@@ -224,43 +216,9 @@ impl Cluster {
                 self.execute(request, trace).map(|_| Explanation::default())?
             }
         };
-        let what = &failure.what;
-        let node = failure.node.map(usize::from);
-        let events = TraceReader::new(&trace.0).into_iter().flatten().map_while(Result::ok);
-        let events = events.filter(|event| node.is_none_or(|node| event.who == Actor::Node(node as u8)));
-        let lines = Vec::from_iter(events.filter_map(|event| match event.what {
-            EventKind::Observe { kind, bytes } if kind == ObservationKind::LOG.0 => {
-                Some(String::from_utf8_lossy(bytes))
-            }
-            _ => None,
-        }));
-        let last = |lines: &[Cow<'_, str>]| {
-            let shown = &lines[lines.len().saturating_sub(LAST_LINES)..];
-            let first = explanation.first_error.as_ref();
-            let first = first.filter(|error| !shown.iter().any(|line| line.starts_with(*error)));
-            let start = first.map_or(". ".to_owned(), |error| format!(". Its first error:\n    {error}\n  "));
-            format!("{start}Its last lines:\n    {}", shown.join("\n    "))
-        };
-        let advice = advice(&explanation);
-        let program = node.and_then(|node| self.nodes().nth(node));
-        if program.is_some_and(|(program, _)| self.workloads.contains_key(program.name)) {
-            // Every attempt prints the same, and the sentence has what the notices report.
-            let attempt = lines.rsplit(|line| line.starts_with(NOTICE)).find(|lines| !lines.is_empty());
-            let blame = match failure.identity.invariant.as_str() {
-                NO_REPLY => "a server does not reply",
-                _ => "an adapter does not work",
-            };
-            return Err(format!(
-                "{blame}, even without faults; {what}{}{advice}",
-                attempt.map(last).unwrap_or_default()
-            ));
-        }
-        if program.is_some_and(|(program, _)| self.suites.contains_key(program.name)) {
-            let printed = Vec::from_iter(lines.iter().filter(|line| !line.starts_with(NOTICE)).cloned());
-            let output = if printed.is_empty() { ". It printed nothing".to_owned() } else { last(&printed) };
-            return Err(format!("a suite does not start; {what}{output}{advice}"));
-        }
-        Err(format!("the servers do not start, even without faults; {what}{}{advice}", last(&lines)))
+        let failure =
+            BootFailure { failure: failure.clone(), explanation, contacts: outcome.activity.contacts };
+        Err(self.explain_boot(failure, record))
     }
 
     /// Checks that each program waits only for servers that can become ready.

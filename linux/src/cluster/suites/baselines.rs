@@ -9,6 +9,7 @@ use crate::cluster::Cluster;
 use crate::cluster::plan::nanos;
 use crate::cluster::run::boot::BOOT_SEED;
 use crate::kernel::ProgramRole;
+use seedfast_campaign::__private::explain_failed_test;
 use seedfast_campaign::executor::is_overdue;
 use seedfast_harness::rules::FaultSurface;
 use seedfast_harness::sampler::environment::calm_disk;
@@ -21,7 +22,9 @@ use seedfast_sim::evidence::Doubt;
 use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::trace::NoTrace;
-use seedfast_sim::{Fault, Nanos, Network, Outcome, Plan, PlanExecutor, RunRequest, Schedule, Timed};
+use seedfast_sim::{
+    Fault, Nanos, Network, Outcome, Plan, PlanExecutor, RunRequest, Scenario, Schedule, Timed,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -107,7 +110,8 @@ impl Cluster {
         plan.workload.extend(numbers.iter().map(|name| ((*name).to_owned(), 1)));
         plan.workload.extend([(RECORDS_TRAFFIC.to_owned(), 1), (TEST_TURNS.to_owned(), BASELINE_TURNS)]);
         let result = self.execute(RunRequest::whole(BOOT_SEED, &plan), &mut NoTrace).and_then(|output| {
-            let Outcome { activity, failures, .. } = output.outcome;
+            let Outcome { mut activity, failures, .. } = output.outcome;
+            explain_failed_test(&mut activity, &self.node_names());
             if !activity.conversations.is_empty() {
                 locked(&self.baselines.with_traffic).insert(key.to_owned());
             }
@@ -280,8 +284,13 @@ impl Cluster {
             let drawn = Vec::from_iter(request.plan.workload.keys().filter_map(|key| SuiteTest::of_key(key)));
             if let Some(name) = self.suites.keys().find(|name| drawn.iter().all(|test| test.suite != **name))
             {
+                let known = locked(&self.baselines.results);
+                let mut all = known.values().flatten().flat_map(|executions| executions.iter());
+                let first = all.find(|one| one.test.suite == **name && one.ending.is_failure());
+                let first = first.map(|one| format!("\n    {} {}", one.test.name, ending_clause(one)));
                 return Err(format!(
-                    "no test of the suite `{name}` passes without faults; `explore --bound 0` lists their errors"
+                    "no test of the suite `{name}` passes without faults; `explore --bound 0` lists their errors{}",
+                    first.unwrap_or_default()
                 ));
             }
         }

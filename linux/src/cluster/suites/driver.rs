@@ -10,7 +10,7 @@ use seedfast_languages::__private::suites::messages::{HookMessage, ListedTest, R
 use seedfast_languages::__private::suites::{
     HOOKS_DIRECTORY, RunnerHooks, binary_message, crash, is_go_suite, is_method, started_subtest,
 };
-use seedfast_sim::__private::{FailureRecord, RepeatMode, SuiteTest, TestEnding, TestExecution};
+use seedfast_sim::__private::{RepeatMode, SuiteTest, TestEnding, TestExecution};
 use seedfast_sim::Nanos;
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
@@ -203,6 +203,7 @@ impl SuiteDriver {
                 state.tests.extend(test.map(|test| ListedTest { program: Some(number), ..test }));
             }
             HookMessage::Test(test) => state.tests.push(test),
+            HookMessage::Unsupported(runner) => state.hooks.unsupported = Some(runner),
             HookMessage::Ready => state.awaits_selection = true,
             HookMessage::Begin => {
                 state.test.begin = Some(state.now);
@@ -243,15 +244,7 @@ impl SuiteDriver {
             program.become_ready();
             return Some(state.now + 1);
         }
-        let end = status.map(|status| format!(", and exited with status {status}")).unwrap_or_default();
-        let advice = if loads_nothing {
-            "none of its files can be loaded: check that its `command` works outside Seedfast, and its `files`"
-        } else {
-            "check its `command` and `files`, set `runner` for a test binary, or set `junit` if its runner is none of \
-             pytest, unittest, Jest, Vitest, Mocha, AVA 4 or later, tape, `node --test`, and a literal `go test` or `cargo test`"
-        };
-        let mut failure = FailureRecord::new(self.name, format!("found no test{end}; {advice}"));
-        failure.identity.rule = "no tests".to_owned();
+        let failure = self.without_tests(state.hooks.unsupported.as_deref(), status, loads_nothing);
         state.phase = SuitePhase::Ended;
         program.report(failure);
         None

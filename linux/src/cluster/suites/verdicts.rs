@@ -67,6 +67,29 @@ impl EndedTest {
 }
 
 impl SuiteDriver {
+    /// Returns the failure of a command that has listed no test which can run.
+    pub(super) fn without_tests(
+        &self,
+        unsupported: Option<&str>,
+        status: Option<i32>,
+        loads_nothing: bool,
+    ) -> FailureRecord {
+        let end = status.map(|status| format!(", and exited with status {status}")).unwrap_or_default();
+        let advice = if loads_nothing {
+            "none of its files can be loaded: check that its `command` works outside Seedfast, and its `files`"
+        } else {
+            "check its `command` and `files`, set `runner` for a test binary, or set `junit` if its runner is none of \
+             pytest, unittest, Jest, Vitest, Mocha, AVA, tape, `node --test`, and a literal `go test` or `cargo test`"
+        };
+        let what = match unsupported {
+            Some(sentence) => format!("{sentence}, or let it write JUnit XML and set `junit`"),
+            None => format!("found no test{end}; {advice}"),
+        };
+        let mut failure = FailureRecord::new(self.name, what);
+        failure.identity.rule = "no tests".to_owned();
+        failure
+    }
+
     /// Returns the failures of the tests that have just ended. A hang counts only if the cluster `has_recovered`.
     pub(crate) fn judge(
         &self,

@@ -28,7 +28,7 @@ pub use hangs::{EndlessWait, HangAnalysis, analyse_hang};
 pub(crate) use locks::LockWatch;
 pub use narration::error_text;
 pub(super) use runtimes::watch_line;
-pub use symptoms::{NotedSymptom, StartEnd, StartRecord, Symptom};
+pub use symptoms::{NotedSymptom, StartEnd, StartHistory, StartRecord, Symptom};
 
 use super::{CallResult, CallStop, Kernel, SystemCall, VIOLATION, pseudo};
 use crate::kernel::base::ObjectId;
@@ -128,7 +128,6 @@ pub(crate) struct NodeDiagnosis {
     /// The stack and the step of the latest panic or crash.
     failure: Option<(StackId, u64)>,
     causes: Vec<String>,
-    starts: symptoms::StartHistory,
 }
 
 /// What a node contributes to an explanation, beside its state.
@@ -155,6 +154,7 @@ impl Kernel {
                 launch.environment.push(format!("{name}={value}"));
             }
         }
+        self.record_starts(true);
         self.network.usage.tap = Some(Box::default());
         self.diagnosis = Some(Box::new(NodeDiagnosis { stop_after, core_files, ..NodeDiagnosis::default() }));
     }
@@ -317,7 +317,6 @@ impl Kernel {
         self.record_blocked(thread, call, would_block);
         self.record_expiry(thread, call, result);
         self.record_origin(thread, call, result);
-        self.record_symptoms(call, result);
         let activity = self.activity(thread);
         activity.fruitless = if result > 0 { 0 } else { activity.fruitless + 1 };
         if call.number < pseudo::FIRST {
@@ -396,8 +395,6 @@ impl Kernel {
                     ActionVerb::LosePower => action.text = LOSES_POWER.to_owned(),
                     _ => action.text = notice.sentence(),
                 }
-            } else {
-                self.diagnosis().starts.current.output.push(&action.text);
             }
             let origin = origin.get_or_insert_with(|| self.origin_of(thread)).clone();
             self.record_from(origin, action, index + 1);

@@ -1,12 +1,14 @@
-//! Records what a program tried in vain and what it printed, in a diagnostic replay. `cluster::remedies` has the words.
+//! Records what a program tried in vain and what it printed, in a diagnostic replay and in the first boot.
+//! `cluster::remedies` has the words.
 //!
 //! Programs probe for much that they can do without. So each symptom comes with the evidence that it mattered: its
 //! process failed right after it, or an error message names its path or its host.
 #![expect(non_upper_case_globals, reason = "libc names the system calls so")]
 
 use super::output::StartOutput;
-use crate::kernel::{Kernel, SystemCall, optional};
+use crate::kernel::{CallResult, CallStop, Kernel, SystemCall, optional};
 use libc::*;
+use seedfast_boundary::{ObservationKind, Output};
 use seedfast_languages::__private::starts;
 use seedfast_sim::__private::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddrV4};
@@ -81,7 +83,7 @@ impl StartRecord {
         matches!(self.end, Some(StartEnd::Failure | StartEnd::LastCommandFailed))
     }
 
-    fn call_count(&self) -> u64 {
+    pub fn call_count(&self) -> u64 {
         self.calls.values().sum()
     }
 }
@@ -129,18 +131,32 @@ fn is_probed(path: &str) -> bool {
 }
 
 impl Kernel {
-    /// Returns the record of the starts, in a diagnostic replay.
+    /// Begins or ends the record of the starts. It has no effect on the trace.
+    pub fn record_starts(&mut self, is_on: bool) {
+        self.start_history = is_on.then(Box::default);
+    }
+
     pub fn start_history(&self) -> Option<&StartHistory> {
-        self.diagnosis.as_ref().map(|diagnosis| &diagnosis.starts)
+        self.start_history.as_deref()
+    }
+
+    fn recorded_starts(&mut self) -> &mut StartHistory {
+        self.start_history.as_mut().expect("the starts are recorded")
+    }
+
+    /// Records the lines that follow the `earlier` outputs of this turn.
+    pub(in crate::kernel) fn record_start_output(&mut self, earlier: usize) {
+        let Some(starts) = &mut self.start_history else { return };
+        for output in &self.out.outputs()[earlier..] {
+            if let Output::Observe { kind: ObservationKind::LOG, bytes } = output {
+                starts.current.output.push(&String::from_utf8_lossy(bytes));
+            }
+        }
     }
 
     /// Begins the record of a start. A setup that has failed stays in it, because the server is likely to fail from that.
     pub(in crate::kernel) fn begin_start_record(&mut self, follows_failed_setup: bool) {
-        if self.diagnosis.is_none() {
-            return;
-        }
-        self.record_lines(None);
-        let starts = &mut self.diagnosis().starts;
+        let Some(starts) = &mut self.start_history else { return };
         starts.was_killed |= starts.current.end.is_none() && !starts.current.calls.is_empty();
         if follows_failed_setup {
             starts.current.end = None;
@@ -152,8 +168,8 @@ impl Kernel {
     #[cold]
     pub(in crate::kernel) fn note_symptom(&mut self, symptom: Symptom) {
         let process = self.caller.process.id();
-        let Some(diagnosis) = &mut self.diagnosis else { return };
-        let StartRecord { symptoms, calls, .. } = &mut diagnosis.starts.current;
+        let Some(starts) = &mut self.start_history else { return };
+        let StartRecord { symptoms, calls, .. } = &mut starts.current;
         let earlier = symptoms.iter().position(|noted| noted.symptom == symptom);
         let precedes_failure = earlier.is_some_and(|index| symptoms.remove(index).precedes_failure);
         if symptoms.len() == MOST_SYMPTOMS {
@@ -165,7 +181,7 @@ impl Kernel {
 
     /// Notes that the current process ends, with this status or by a signal.
     pub(in crate::kernel) fn note_process_end(&mut self, status: Option<i32>) {
-        if self.diagnosis.is_none() {
+        if self.start_history.is_none() {
             return;
         }
         let process = self.caller.process.id();
@@ -176,7 +192,7 @@ impl Kernel {
             Some(_) if self.runs_script_without_exit() => StartEnd::LastCommandFailed,
             _ => StartEnd::Failure,
         });
-        let start = &mut self.diagnosis().starts.current;
+        let start = &mut self.recorded_starts().current;
         start.end = end.or(start.end);
         let calls = start.calls.get(&process).copied().unwrap_or_default();
         if status != Some(0)
@@ -194,7 +210,14 @@ impl Kernel {
     }
 
     /// Examines a call that has returned.
-    pub(super) fn record_symptoms(&mut self, call: &SystemCall, result: i64) {
+    #[cold]
+    pub(in crate::kernel) fn record_symptoms(&mut self, call: &SystemCall, outcome: CallResult) {
+        let result = match outcome {
+            _ if !self.supervisor.is_running => return,
+            Ok(value) => value,
+            Err(CallStop::Errno(number)) => -i64::from(number),
+            Err(_) => return,
+        };
         // A result below all errors makes the thread run a handler.
         if result < -i64::from(EHWPOISON) {
             return;
@@ -203,11 +226,12 @@ impl Kernel {
         let prints = matches!(call.number, SYS_write | SYS_writev) && matches!(call.arguments[0], 1 | 2);
         // Runtimes make dozens of these when they exit.
         let tidies_up = matches!(call.number, SYS_rt_sigaction | SYS_rt_sigprocmask | SYS_munmap | SYS_close);
-        let starts = &mut self.diagnosis().starts;
+        let starts = self.recorded_starts();
         *starts.current.calls.entry(process).or_default() += u64::from(!prints && !tidies_up);
         starts.has_met_disk_error |= matches!(error, EIO | ENOSPC);
-        let names = self.network.usage.tap.as_mut().map(|tap| std::mem::take(&mut tap.unknown_names));
-        names.into_iter().flatten().for_each(|name| self.note_symptom(Symptom::UnknownName(name)));
+        if let Some(name) = self.network.usage.unknown_name.take() {
+            self.note_symptom(Symptom::UnknownName(name));
+        }
         let number = call.number;
         let symptom = match (number, error) {
             (_, EFAULT) => None,
@@ -246,14 +270,14 @@ impl Kernel {
         if is_probed(&path) {
             return None;
         }
-        let is_open = matches!(call.number, SYS_open | SYS_openat) && result >= 0;
+        let is_open = matches!(call.number, SYS_open | SYS_openat) && result >= 0 && self.diagnosis.is_some();
         // A log that is only appended to cannot be why a start fails.
         let is_readable =
             |id: &_| self.objects.peek(*id).is_some_and(|open| open.flags & O_ACCMODE != O_WRONLY);
         let object = self.caller.path_object_id(result as i32).ok().filter(|_| is_open).filter(is_readable);
         let opened =
             object.and_then(|id| self.files.inode_of_object(id)).map(|inode| self.files.path_of(inode));
-        let start = &mut self.diagnosis().starts.current;
+        let start = &mut self.recorded_starts().current;
         if start.opened.len() < MOST_OPENED {
             start.opened.extend(opened);
         }

@@ -91,6 +91,10 @@ impl ConversationLog {
         self.kept_bytes = 0;
     }
 
+    pub fn conversations(&self) -> impl Iterator<Item = &Conversation> {
+        self.connections.values().map(|logged| &logged.conversation)
+    }
+
     /// Removes the connections, and returns those that were used.
     pub fn take(&mut self) -> Vec<Conversation> {
         let all = std::mem::take(&mut self.connections).into_values();

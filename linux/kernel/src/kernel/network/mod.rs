@@ -162,6 +162,8 @@ pub struct NetworkUse {
     /// When they last connected, sent a request or received anything, by the node's monotonic clock.
     pub last_at: Option<u64>,
     requests: requests::SocketRequests,
+    /// The latest hostname that did not resolve, until it is recorded as a symptom.
+    pub(super) unknown_name: Option<String>,
     /// Only a diagnostic replay has one.
     pub(super) tap: Option<Box<TrafficTap>>,
     /// Only an exploration of requests has one.

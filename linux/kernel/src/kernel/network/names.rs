@@ -7,13 +7,13 @@ use super::connection::{ConnectionKey, ConnectionOwner};
 use super::datagrams::Datagram;
 use super::{InternetSocket, NetworkStack, SocketSlot, node_address};
 use crate::kernel::settings::HostNames;
-use crate::kernel::sockets::tap::TrafficTap;
 use crate::kernel::sockets::{SocketCall, SocketOptions};
 use crate::kernel::{CallResult, ClusterProgress};
 use crate::platform::{DnsKey, DnsMessage, DnsRecord, DomainName, dns};
 use libc::{AF_INET, IPPROTO_TCP, SOCK_STREAM};
 use seedfast_boundary::Instant;
 use seedfast_boundary::random::Random;
+use seedfast_sim::__private::MissingEndpoint;
 use seedfast_sim::stream::{Pipe, StreamChunk};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
@@ -35,8 +35,8 @@ struct ClusterZone<'a> {
     hosts: &'a [String],
     further: &'a [HostNames],
     random: &'a mut Random,
-    /// Only a diagnostic replay has one.
-    tap: Option<&'a mut TrafficTap>,
+    progress: &'a ClusterProgress,
+    unknown_name: &'a mut Option<String>,
 }
 
 impl ClusterZone<'_> {
@@ -100,9 +100,15 @@ impl ClusterZone<'_> {
             return dns::REFUSED;
         }
         let Some((kind, records)) = self.records(&question.name.to_lowercase()) else {
-            if let Some(tap) = self.tap.as_mut().filter(|_| question.kind == dns::A) {
+            if question.kind == dns::A {
                 let name = question.name.to_lowercase();
-                tap.unknown_names.push(name.strip_suffix(&format!(".{DOMAIN}")).unwrap_or(&name).to_owned());
+                let name = name.strip_suffix(&format!(".{DOMAIN}")).unwrap_or(&name);
+                *self.unknown_name = Some(name.to_owned());
+                self.progress
+                    .activity
+                    .borrow_mut()
+                    .contacts
+                    .add_unreached(MissingEndpoint::Name(name.to_owned()));
             }
             return dns::AUTHORITATIVE | dns::NXDOMAIN;
         };
@@ -171,7 +177,8 @@ impl SocketCall<'_> {
             hosts: &self.cluster.names,
             further: &self.cluster.further_names,
             random: self.random,
-            tap: self.network.usage.tap.as_deref_mut(),
+            progress: self.progress,
+            unknown_name: &mut self.network.usage.unknown_name,
         }
     }
 
@@ -210,7 +217,8 @@ impl SocketCall<'_> {
             hosts: &self.cluster.names,
             further: &self.cluster.further_names,
             random: self.random,
-            tap: self.network.usage.tap.as_deref_mut(),
+            progress: self.progress,
+            unknown_name: &mut self.network.usage.unknown_name,
         };
         let socket = &mut self.network.sockets[slot];
         let Some(connection) = &mut socket.connection else { return };

@@ -213,6 +213,7 @@ impl SocketCall<'_> {
         self.network.check_port(slot, address, now)?;
         self.network.hold_port(slot, address);
         self.progress.ports.borrow_mut().insert((address.port(), is_udp), self.network.node);
+        self.progress.activity.borrow_mut().contacts.note_bound(address.port());
         Ok(())
     }
 }

@@ -9,8 +9,8 @@ use crate::kernel::base::{FAILED, HUNG_UP, READ_ENDED, READABLE, WRITABLE, when}
 use crate::kernel::sockets::{EncodedAddress, MessageFlags, OutgoingMessage, ReceivedMessage, SocketCall};
 use crate::kernel::{Awaited, CallResult};
 use libc::*;
-use seedfast_boundary::{Instant, ObservationKind};
-use seedfast_sim::__private::KernelNotice;
+use seedfast_boundary::{Instant, NodeId, ObservationKind};
+use seedfast_sim::__private::{KernelNotice, MissingEndpoint};
 use seedfast_sim::explanation::TrafficKind;
 use seedfast_sim::stream::Pipe;
 use std::net::SocketAddr;
@@ -100,9 +100,25 @@ impl SocketCall<'_> {
         }
     }
 
+    /// Records a destination whose port its node has never bound, or that leads to no node.
+    fn note_unreached(&self, to: SocketAddr, node: Option<u8>) {
+        let port = to.port();
+        let host = match node {
+            Some(node) if self.progress.ports.borrow().owners(port).contains(NodeId(node)) => return,
+            _ if self.network.is_name_server(to, false) => return,
+            _ if to.ip().is_loopback() => "localhost".to_owned(),
+            Some(node) => self.cluster.names[usize::from(node)].clone(),
+            None => to.ip().to_string(),
+        };
+        self.progress.activity.borrow_mut().contacts.add_unreached(MissingEndpoint::Port { host, port });
+    }
+
     fn send_syn(&mut self, slot: SocketSlot, to: SocketAddr) -> CallResult<()> {
         self.network.usage.last_at = Some(self.caller.now());
-        let (route, network) = (self.route(&self.network.sockets[slot], to)?, &mut self.network);
+        let route = self.route(&self.network.sockets[slot], to);
+        self.note_unreached(to, route.as_ref().ok().map(|route| route.node));
+        let route = route?;
+        let network = &mut self.network;
         let mut local = SocketAddr::new(route.source, network.sockets[slot].local.port());
         if network.holds_port(slot) {
             let mut others = network.connections.values().map(|other| &network.sockets[*other]);

@@ -114,6 +114,11 @@ impl Kernel {
         is_looping
     }
 
+    /// Whether the program has failed although its dependencies were available, and no restart policy expects that.
+    pub fn has_failed_unexpectedly(&self) -> bool {
+        self.supervisor.failures.own > 0 && self.setup.lifecycle.policy.restart.is_none()
+    }
+
     /// Whether the program has failed again and again, and gets its next chance when the run has settled.
     pub(in crate::kernel) fn awaits_settling(&self) -> bool {
         self.supervisor.failures.awaits_settling && !self.progress.recovery.has_settled.get()

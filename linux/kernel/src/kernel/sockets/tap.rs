@@ -14,8 +14,6 @@ const LEADING_BYTES: usize = 256;
 pub(in crate::kernel) struct TrafficTap {
     /// The events that the diagnosis has not collected yet.
     pub(in crate::kernel) events: Vec<TrafficEvent>,
-    /// The same for the names that the DNS server did not know.
-    pub(in crate::kernel) unknown_names: Vec<String>,
     copied: usize,
 }
 

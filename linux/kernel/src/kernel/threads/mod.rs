@@ -138,6 +138,9 @@ impl Kernel {
         if self.diagnosis.is_some() {
             self.record_attempt(thread, call, outcome);
         }
+        if self.start_history.is_some() {
+            self.record_symptoms(call, outcome);
+        }
         if self.network.usage.conversations.is_some() {
             self.stop_at_sought_request(thread);
         }

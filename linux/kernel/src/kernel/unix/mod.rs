@@ -21,6 +21,7 @@ use bridges::{BridgeRole, UnixBridge};
 use libc::*;
 use messages::UnixMessage;
 use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::__private::MissingEndpoint;
 use seedfast_sim::explanation::{SocketChannel, TrafficKind};
 use std::collections::VecDeque;
 
@@ -297,11 +298,20 @@ impl SocketCall<'_> {
         self.publish_socket(id)
     }
 
+    fn note_missing_socket(&self, address: &[u8]) {
+        let Ok(path) = decode_path(address).map(String::from_utf8_lossy) else { return };
+        // libc tries these in every program, and does without them.
+        if !path.ends_with("/nscd/socket") && path != "/dev/log" {
+            let endpoint = MissingEndpoint::Socket(path.into_owned());
+            self.progress.activity.borrow_mut().contacts.add_unreached(endpoint);
+        }
+    }
+
     pub(super) fn connect_unix(&mut self, id: ObjectId, address: &[u8]) -> CallResult<()> {
         if !self.unix(id)?.has_connections() {
             return self.connect_unix_datagrams(id, address);
         }
-        let name = self.resolve_unix(id, address)?;
+        let name = self.resolve_unix(id, address).inspect_err(|_| self.note_missing_socket(address))?;
         if let Some((file, server)) = self.remote_socket(&name) {
             return self.connect_remote(id, file, server);
         }

@@ -80,11 +80,16 @@ async function startTransformer({ context: { config }, path }) {
   }
 }
 
-/** @param {any} Runner The class of `jest-runner`. */
-module.exports.install = (Runner) => {
+/** @param {any} Runner The class of `jest-runner`. @param {string} home The directory of that package. */
+module.exports.install = (Runner, home) => {
   const { runTests } = Runner.prototype;
   /** @param {Array<{context: any, path: string}>} files @param {...unknown} rest */
   Runner.prototype.runTests = async function (files, ...rest) {
+    // jest-jasmine2, the default before Jest 27, has no events, and would run all tests while they are listed.
+    if (!this.on) suite.refuse('Jest', home, 'Jest 27 or later');
+    if (files.every(({ context }) => context.config.testRunner.includes('jest-jasmine2'))) {
+      suite.refuse('the runner jasmine2 of Jest', home, 'jest-circus, the default from Jest 27 on');
+    }
     const settings = { ...this._globalConfig, maxWorkers: 1, collectCoverage: false, workerThreads: false };
     const hooked = files.map(({ context, path }) => {
       const config = { ...context.config, testRunner: __filename, ownTestRunner: context.config.testRunner };

@@ -22,6 +22,8 @@ if (require('worker_threads').isMainThread) {
   } else if (allows('ava') && /\/ava\/entrypoints\/cli\.m?js$/.test(main)) {
     uninstall();
     Module.runMain = () => require('./ava.cjs')(main);
+  } else if (allows('ava') && main.endsWith('/node_modules/ava/cli.js')) {
+    require('./suite.cjs').refuse('AVA', `${main}/..`, 'AVA 4 or later');
   } else if (['jest', 'mocha', 'tape'].some(allows)) {
     // Many tools call these as libraries, so their commands are no reliable sign.
     const load = require.extensions['.js'];
@@ -29,7 +31,7 @@ if (require('worker_threads').isMainThread) {
       load(module, path);
       if (allows('jest') && path.endsWith('/jest-runner/build/index.js')) {
         uninstall();
-        require('./jest.cjs').install(module.exports.default ?? module.exports);
+        require('./jest.cjs').install(module.exports.default ?? module.exports, `${path}/../..`);
       } else if (allows('mocha') && /\/mocha\/lib\/mocha\.c?js$/.test(path)) {
         require('./mocha.cjs')(module.exports, uninstall);
       } else if (allows('tape') && path.endsWith('/tape/lib/results.js')) {

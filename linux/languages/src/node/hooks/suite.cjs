@@ -2,7 +2,7 @@
 'use strict';
 // Tests may mock the members of these modules.
 const { openSync, readSync, writeSync } = require('fs');
-const { relative } = require('path');
+const { join, relative } = require('path');
 const { format, stripVTControlCharacters } = require('util');
 
 const gate = openSync(`${process.env.SEEDFAST_SUITE}/8`, 'r');
@@ -176,7 +176,16 @@ function listUnloaded(file, error, program) {
   send('test', { name: nameOf(file), program, is_unloaded: true });
 }
 
+/**
+ * Ends a runner that its hook cannot drive.
+ * @param {string} runner @param {string} home The directory of its package. @param {string} needed What works instead.
+ */
+function refuse(runner, home, needed) {
+  send('unsupported', `${runner} ${require(join(home, 'package.json')).version} is not supported: use ${needed}`);
+  exit(1);
+}
+
 module.exports = {
-  MAX_RUNS, capture, find, finish, isWithin, listUnloaded, log, logChain, markUnclean, nameOf, numbering, pause, placeOf, report,
-  select, send, watchUncaught,
+  MAX_RUNS, capture, find, finish, isWithin, listUnloaded, log, logChain, markUnclean, nameOf, numbering, pause, placeOf, refuse,
+  report, select, send, watchUncaught,
 };

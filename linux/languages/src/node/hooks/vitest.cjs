@@ -8,6 +8,7 @@ module.exports = async (main) => {
   Object.assign(process.env, { TEST: 'true', VITEST: 'true', SEEDFAST_VITEST: home });
   process.env.NODE_ENV ??= 'test';
   const { createVitest, parseCLI } = await import(`${home}/dist/node.js`);
+  if (!parseCLI) require('./suite.cjs').refuse('Vitest', home, 'Vitest 2 or later');
   const { filter, options } = parseCLI(['vitest', ...process.argv.slice(2)]);
   const { exclude: cliExclude, ...others } = options;
   const quiet = { run: true, watch: false, coverage: { enabled: false }, reporter: undefined, reporters: [{}] };

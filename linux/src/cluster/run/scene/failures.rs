@@ -195,7 +195,7 @@ impl ProgramScene {
     }
 
     /// Names the adapters that are stuck, or else the servers that have never been ready and wait for no other.
-    fn judge_readiness(&self) -> Vec<FailureRecord> {
+    pub(crate) fn judge_readiness(&self) -> Vec<FailureRecord> {
         let overdue = self.drivers.adapters.iter().filter_map(|adapter| adapter.judge_overdue());
         let mut failures = Vec::from_iter(overdue.map(|(node, failure)| self.at_node(node, failure)));
         let unready = self.kernels.iter().zip(0..).filter_map(|(kernel, node)| {
