@@ -5,23 +5,23 @@
 
 mod command;
 mod compose;
-mod databases;
+mod corrections;
 mod machine;
 mod migrations;
 mod project;
+mod servers;
 mod settings;
 mod sources;
 mod trial;
 
 use command::{InitSteps, run_with};
-use project::ProjectSurvey;
 use seedfast_campaign::cli::Console;
 use seedfast_campaign::user_error::UserError;
 use seedfast_languages::__private::projects::lack_of;
-use settings::ProjectSettings;
 use std::path::Path;
 
 const CLUSTER_FILE: &str = "cluster.toml";
+const SCHEMA_FILE: &str = "cluster.schema.json";
 const TEST_FILE: &str = "cluster-test.sh";
 
 const SETTINGS: &str = r#"
@@ -57,6 +57,8 @@ struct ClusterDraft {
     notes: Vec<String>,
     has_servers: bool,
     has_suite: bool,
+    /// Whether that suite writes JUnit XML.
+    has_report: bool,
 }
 
 impl ClusterDraft {
@@ -64,19 +66,9 @@ impl ClusterDraft {
         ClusterDraft { found: vec![found.into()], has_servers: true, ..ClusterDraft::default() }
     }
 
-    /// Prefers the project's own tests to a Compose file, unless the images of that file were saved beside it.
-    fn of(directory: &Path, wants_suite: bool) -> Option<Self> {
-        let settings = ProjectSettings::read(directory);
-        match ProjectSurvey::of(directory, &settings, wants_suite) {
-            Some(survey) if survey.tests_a_server() && compose::archives(directory).is_empty() => {
-                Some(survey.draft())
-            }
-            survey => compose::draft(directory).or_else(|| Some(survey?.draft())),
-        }
-    }
-
     fn text(&self) -> String {
         let (mut settings, judges) = match (self.has_suite, self.has_servers) {
+            _ if self.tables.is_empty() => (include_str!("sample.toml").to_owned(), ""),
             (true, _) => (String::new(), ""),
             (false, true) => (SETTINGS.to_owned(), JUDGES),
             (false, false) => (SETTINGS_WITHOUT_SERVERS.to_owned(), JUDGES),
@@ -84,7 +76,7 @@ impl ClusterDraft {
         if !self.machine_paths.is_empty() {
             settings += &format!("machine_paths = {}\n", quoted_array(&self.machine_paths));
         }
-        settings + &self.settings + &self.tables + judges
+        format!("#:schema ./{SCHEMA_FILE}\n{settings}{}{}{judges}", self.settings, self.tables)
     }
 
     /// Notes if nodes will not find a program.
@@ -119,7 +111,7 @@ fn quoted_array(texts: &[String]) -> String {
 /// # Errors
 /// If the directory has a cluster file, or cannot be written.
 pub fn run(directory: &Path, schema: &str, console: &mut Console<'_>) -> Result<u8, UserError> {
-    run_with(directory, schema, InitSteps { uses_suite: true, tries_draft: true }, console)
+    run_with(directory, schema, InitSteps { command: &[], uses_suite: true, tries_draft: true }, console)
 }
 
 #[doc(hidden)]

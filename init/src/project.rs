@@ -1,140 +1,249 @@
-//! Drafts the cluster of a project: its databases, their migrations, its service and its tests.
+//! Drafts the cluster of a project: its servers, their migrations, its service and its tests.
 
-use super::databases::{self, ProjectDatabase, is_node_name, variables_for};
-use super::settings::{ProjectSettings, repository};
+use super::servers::{self, ENGINES, ProjectServer, variables_for};
+use super::settings::ProjectSettings;
 use super::sources::{
-    CONTAINERS_PLUGIN, ProjectFile, ProjectFolder, collect, hosts_with_port, listens, mentions, names_in,
-    read, route, uses_http,
+    CONTAINERS_PLUGIN, ProjectFile, ProjectFolder, collect, mentions, names_in, pattern, route, uses_http,
 };
 use super::{CLUSTER_FILE, ClusterDraft, TEST_FILE, migrations, quoted};
-use seedfast_languages::__private::projects::{ProjectKind, ProjectNeeds, ProjectProgram, ProjectSuite};
+use seedfast_languages::__private::projects::{
+    OTHER_KINDS, ProjectKind, ProjectNeeds, ProjectProgram, ProjectSuite, ProjectView,
+};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 const PROJECT_FILES: &str = "files = [\".\"]  # the project, with its installed packages\n";
-/// The images of servers for which no table is drafted.
-const OTHER_SERVERS: &str =
-    "mongo|rabbitmq|kafka|memcached|nats|etcd|elasticsearch|clickhouse|cassandra|minio";
+const JUNIT_KEYS: &str = "# A runner that Seedfast does not know has to write JUnit XML:\n\
+    # junit = \"report.xml\"\n# select = \"--filter {test}\"  # the arguments with which it runs one test\n";
 
-/// The code of a project in one language.
+/// What is known of a project, from its files and from the trials so far.
 pub(super) struct ProjectSurvey<'a> {
-    directory: &'a Path,
-    settings: &'a ProjectSettings,
+    pub(super) directory: &'a Path,
     language: &'static ProjectKind,
-    code: Vec<ProjectFile>,
-    databases: Vec<ProjectDatabase<'a>>,
-    program: ProjectProgram,
-    suite: Option<ProjectSuite>,
+    pub(super) program: ProjectProgram,
+    /// The name of the server that runs the program, if any does.
+    pub(super) service: Option<String>,
+    pub(super) servers: Vec<ProjectServer<'a>>,
+    /// The first is drafted, and the others may take its place.
+    pub(super) suites: Vec<ProjectSuite>,
+    /// The same for the commands that create tables, once one is needed.
+    pub(super) migrations: Option<Vec<String>>,
+    variables: BTreeMap<String, String>,
+    pub(super) needs: ProjectNeeds,
+    notes: Vec<String>,
+    /// Whether the draft shows the keys for JUnit XML.
+    pub(super) may_need_junit: bool,
 }
 
 impl<'a> ProjectSurvey<'a> {
-    /// Returns the survey of the main language. Beside a service, there may be clients and tools in another one.
-    pub(super) fn of(directory: &'a Path, settings: &'a ProjectSettings, wants_suite: bool) -> Option<Self> {
+    /// Returns the survey of the language of a command, or of the main one. There may be pages and tools in others.
+    pub(super) fn of(
+        directory: &'a Path,
+        settings: &'a ProjectSettings,
+        wants_suite: bool,
+        command: Option<&str>,
+    ) -> Option<Self> {
         let names = names_in(directory);
         let has =
             |endings: &[&str]| names.iter().any(|name| endings.iter().any(|ending| name.ends_with(ending)));
-        let mut surveys = Vec::new();
-        for language in ProjectKind::all() {
-            if !has(language.manifests) && (language.needs_manifest || !has(language.endings)) {
-                continue;
-            }
-            let code = collect(directory, language.endings);
-            let suite = (language.suite)(&ProjectFolder(directory), &code).filter(|_| wants_suite);
-            let mut program = (language.program)(&ProjectFolder(directory), &code);
-            program.source.extend(code.iter().filter(|file| !file.is_test()).map(|file| file.text.as_str()));
-            let manifest =
-                String::from_iter(language.manifests.iter().map(|name| read(&directory.join(name))));
-            let manifest = String::from_iter(
-                manifest.split_inclusive('\n').filter(|line| !line.contains("// indirect")),
-            );
-            let databases = databases::find(directory, &code, &manifest, settings);
-            surveys.push(ProjectSurvey { directory, settings, language, code, databases, program, suite });
+        let of_tool = |word| ProjectKind::all().find(|kind| kind.tools.split(' ').any(|tool| tool == word));
+        let stated =
+            command.and_then(|command| command.split(' ').find_map(|word| of_tool(word.rsplit('/').next()?)));
+        let is_present =
+            |kind: &&ProjectKind| has(kind.manifests) || (!kind.needs_manifest && has(kind.endings));
+        let (node, others): (Vec<_>, Vec<_>) = ProjectKind::all().partition(|kind| kind.name == "Node");
+        // A project in any language may have a `package.json` for its pages.
+        let all = others.into_iter().chain(&OTHER_KINDS).chain(node);
+        let kinds = stated.map_or_else(|| all.filter(is_present).collect(), |kind| vec![kind]);
+        let mut surveys: Vec<_> = kinds
+            .into_iter()
+            .map(|kind| Self::new(directory, settings, kind, wants_suite, command))
+            .collect();
+        surveys.sort_by_key(|survey| {
+            let lacks_tests = survey.suites.is_empty();
+            (lacks_tests, lacks_tests && !survey.program.is_server(), !has(survey.language.manifests))
+        });
+        let mut surveys = surveys.into_iter();
+        let mut main = surveys
+            .next()
+            .or_else(|| command.map(|_| Self::new(directory, settings, &ProjectKind::NONE, true, command)))?;
+        for other in surveys.filter(|other| command.is_none() && !other.suites.is_empty()) {
+            main.note(format!(
+                "its tests of {} are not drafted: `init -- COMMAND` takes them",
+                other.language.name
+            ));
         }
-        surveys.into_iter().min_by_key(|survey| {
-            (
-                !survey.tests_a_server(),
-                !survey.program.is_server(),
-                !has(survey.language.manifests),
-                survey.suite.is_none(),
-            )
-        })
+        Some(main)
     }
 
-    /// Whether the project has tests, and a server to which they may send requests.
-    pub(super) fn tests_a_server(&self) -> bool {
-        self.suite.is_some() && (!self.databases.is_empty() || self.tests_call_the_service())
-    }
-
-    /// Whether tests, or a client that they import, have the address of the service, and do not start it themselves.
-    fn tests_call_the_service(&self) -> bool {
-        let mut tests = self.code.iter().filter(|file| file.is_test());
-        let port = self.program.port();
-        let is_imported = |file: &ProjectFile| {
-            let module = Path::new(&file.path).file_stem().unwrap_or_default().to_string_lossy();
-            let mut lines = tests.clone().flat_map(|test| test.text.lines());
-            lines.any(|line| mentions(line, "import|require") && line.contains(&*module))
-        };
-        let mut clients = self.code.iter().filter(|file| !hosts_with_port(&file.text, port).is_empty());
-        self.program.is_server()
-            && clients.any(|file| file.is_test() || (!listens(&file.text) && is_imported(file)))
-            && !tests.any(|file| {
-                listens(&file.text) || mentions(&file.text, "Popen(|spawn(|TestClient|test_client")
-            })
-    }
-
-    pub(super) fn draft(&self) -> ClusterDraft {
-        let mut draft = ClusterDraft::new(format!("a {} project", self.language.name));
-        // Tests that reach no server leave a service untested.
-        let suite = self.suite.as_ref().filter(|_| self.tests_a_server() || !self.program.is_server());
-        let mut variables = variables_for(&self.code, self.settings, &self.databases);
-        let mut needs = ProjectNeeds::default();
-        variables.extend((self.language.environment)(&ProjectFolder(self.directory), &mut needs));
-        draft.machine_paths = needs.machine_paths;
-        draft.lacks = needs.lacks;
-        let variables = String::from_iter(
-            variables.iter().map(|(name, value)| format!("env.{name} = {}\n", quoted(value))),
-        );
-        let dependencies = self.add_databases(&variables, suite.is_some(), &mut draft);
-        match suite {
-            Some(suite) => {
-                if self.tests_call_the_service() {
-                    self.add_service(&variables, &dependencies, &mut draft);
-                }
-                self.add_suite(suite, &variables, &mut draft);
-            }
-            None if self.program.is_server() => {
-                let address = self.add_service(&variables, &dependencies, &mut draft);
-                self.add_requests(&address, &mut draft);
-            }
+    fn new(
+        directory: &'a Path,
+        settings: &'a ProjectSettings,
+        language: &'static ProjectKind,
+        wants_suite: bool,
+        command: Option<&str>,
+    ) -> Self {
+        let folder = &ProjectFolder(directory);
+        let code = collect(directory, language.endings);
+        let mut program = (language.program)(folder, &code);
+        program.source.extend(code.iter().filter(|file| !file.is_test()).map(|file| file.text.as_str()));
+        let mut suites: Vec<_> = match command {
+            Some(command) => (language.suites_for)(folder, &code, command),
             None => {
-                draft.found.push("a program that listens on no port, so it runs as a test".to_owned());
-                draft.has_servers = !self.databases.is_empty();
-                let keys = self.program_keys(&variables, &mut draft);
-                draft.tables += "\n# It has to exit with status 0. If it runs until it is stopped, call it [server.app].\n";
-                draft.tables += &format!("[test.app]\n{keys}");
+                (language.suite)(folder, &code).into_iter().chain((language.other_suites)(folder)).collect()
             }
+        };
+        let mut commands = BTreeSet::new();
+        suites.retain(|suite| wants_suite && commands.insert(suite.command.clone()));
+        if let Some(command) = command.filter(|_| suites[0].keys.is_empty())
+            && let Some(report) = pattern!(r"[\w./-]+\.xml\b").find(command)
+        {
+            suites.insert(
+                1,
+                ProjectSuite {
+                    keys: format!("junit = {}\n", quoted(report.as_str())),
+                    ..ProjectSuite::new(command)
+                },
+            );
+        }
+        let manifest: String = language.manifests.iter().map(|name| folder.text(name)).collect();
+        let mut servers = servers::candidates(settings, &manifest);
+        let mut needs = ProjectNeeds::default();
+        let mut variables = variables_for(&code, settings, &mut servers);
+        variables.extend((language.environment)(folder, &mut needs));
+        needs.lacks.extend(suites.first().and_then(|suite| suite.lack.clone()));
+        let service = (suites.is_empty() && program.is_server()).then(|| "app".to_owned());
+        let may_need_junit = language.tools.is_empty();
+        let mut survey = ProjectSurvey {
+            directory,
+            language,
+            program,
+            service,
+            servers,
+            suites,
+            migrations: None,
+            variables,
+            needs,
+            notes: Vec::new(),
+            may_need_junit,
+        };
+        survey.replace_containers(&code);
+        survey
+    }
+
+    /// Gives the fixtures of pytest the addresses of servers where they ask Testcontainers for them.
+    fn replace_containers(&mut self, code: &[ProjectFile]) {
+        let Some(suite) = self.suites.first_mut().filter(|suite| suite.command.contains("pytest")) else {
+            return;
+        };
+        for engine in ENGINES.iter().filter(|engine| mentions(engine.scheme, "postgres|mysql|redis")) {
+            if code.iter().any(|file| file.text.contains(&format!("testcontainers.{}", engine.scheme))) {
+                let url =
+                    ProjectServer { engine: Some(engine), port: engine.port, ..ProjectServer::default() }
+                        .url("");
+                suite.keys +=
+                    &format!("env.CLUSTER_{}_URL = {}\n", engine.scheme.to_uppercase(), quoted(&url));
+            }
+        }
+        if suite.keys.contains("CLUSTER_") {
+            suite.command += " -p cluster_containers";
+            self.variables
+                .entry("PYTHONPATH".to_owned())
+                .and_modify(|path| *path += ":.")
+                .or_insert(".".to_owned());
+        }
+    }
+
+    pub(super) fn note(&mut self, note: String) {
+        self.notes.extend((!self.notes.contains(&note)).then_some(note));
+    }
+
+    /// Uses one server of each kind that the project suggests, where no tests can show which are needed.
+    pub(super) fn guess_servers(&mut self) {
+        let mut kinds = BTreeSet::new();
+        for server in &mut self.servers {
+            server.is_used |= server.engine.is_some()
+                && kinds.insert(if server.is_sql() { "sql" } else { server.scheme() });
+        }
+        self.migrations = Some(migrations::of_tools(self.directory)).filter(|commands| !commands.is_empty());
+    }
+
+    /// In a trial, stand-ins take the place of unknown servers, and those that are not installed are left out.
+    pub(super) fn draft(&self, is_trial: bool) -> ClusterDraft {
+        let mut draft = ClusterDraft::new(match self.language.name {
+            "" => "a project in another language".to_owned(),
+            name => format!("a {name} project"),
+        });
+        draft.machine_paths.clone_from(&self.needs.machine_paths);
+        draft.lacks.clone_from(&self.needs.lacks);
+        draft.notes.clone_from(&self.notes);
+        let used: Vec<_> = self
+            .servers
+            .iter()
+            .filter(|server| server.is_used && server.add_to(&mut draft, is_trial))
+            .collect();
+        let mut variables = self.variables.clone();
+        if let Some(server) = used.iter().find(|server| server.scheme() == "postgres") {
+            // Without these, drivers try a Unix socket, the user of the node, or TLS.
+            let port = server.port.to_string();
+            for (name, value) in [
+                ("PGHOST", &*server.name),
+                ("PGPORT", &port),
+                ("PGUSER", server.user()),
+                ("PGSSLMODE", "disable"),
+            ] {
+                variables.entry(name.to_owned()).or_insert(value.to_owned());
+            }
+        }
+        let variables: String =
+            variables.iter().map(|(name, value)| format!("env.{name} = {}\n", quoted(value))).collect();
+        let dependencies = self.add_migrations(&used, &variables, &mut draft);
+        let address =
+            self.service.as_ref().map(|name| self.add_service(name, &variables, &dependencies, &mut draft));
+        if let Some(ProjectSuite { command, keys, .. }) = self.suites.first() {
+            draft.has_suite = true;
+            draft.has_report = keys.contains("junit =");
+            draft.found.extend((!command.is_empty()).then(|| format!("tests, which `{command}` runs")));
+            if keys.contains("CLUSTER_") {
+                draft.files.push((CONTAINERS_PLUGIN, include_str!("cluster_containers.py")));
+            }
+            let hint = if self.may_need_junit && !draft.has_report { JUNIT_KEYS } else { "" };
+            draft.tables += &format!(
+                "\n[suite.tests]\ncommand = {}\n{keys}{PROJECT_FILES}{variables}{hint}",
+                quoted(command)
+            );
+        } else if let Some(address) = address {
+            self.add_requests(&address, &mut draft);
+        } else {
+            draft.found.push("a program that listens on no port, so it runs as a test".to_owned());
+            draft.has_servers = !used.is_empty();
+            let keys = self.program_keys(&variables, &mut draft);
+            draft.tables +=
+                "\n# It has to exit with status 0. If it runs until it is stopped, call it [server.app].\n";
+            draft.tables += &format!("[test.app]\n{keys}");
         }
         draft
     }
 
-    /// Returns the entries of `after` for a program that needs the databases.
-    fn add_databases(&self, variables: &str, is_for_tests: bool, draft: &mut ClusterDraft) -> Vec<String> {
-        self.databases.iter().for_each(|database| database.add_to(&self.code, draft));
-        for name in OTHER_SERVERS.split('|') {
-            if self.settings.services.iter().any(|service| repository(&service.image).contains(name)) {
-                draft.notes.push(format!(
-                    "CI or Compose also starts {name}: if it is needed, add a [server.{name}]"
-                ));
-            }
-        }
-        let mut dependencies =
-            Vec::from_iter(self.databases.iter().map(|database| format!("{} = \"ready\"", database.name)));
-        let migration = |database| migrations::command(self.directory, &self.code, database, is_for_tests);
-        if let Some(command) = self.databases.iter().find_map(migration) {
+    /// Returns the entries of `after` for a program that needs the servers.
+    fn add_migrations(
+        &self,
+        servers: &[&ProjectServer<'_>],
+        variables: &str,
+        draft: &mut ClusterDraft,
+    ) -> Vec<String> {
+        let mut dependencies: Vec<_> =
+            servers.iter().map(|server| format!("{} = \"ready\"", server.name)).collect();
+        let Some(database) = servers.iter().find(|server| server.is_sql()) else { return dependencies };
+        let initial = migrations::initial(self.directory, database);
+        let steps: Vec<_> =
+            initial.into_iter().chain(self.migrations.iter().flatten().next().cloned()).collect();
+        if !steps.is_empty() {
             draft.found.push("migrations, which [server.migrate] applies".to_owned());
             draft.tables += &format!(
                 "\n[server.migrate]\none_shot = true\nafter = {{ {} }}\ncommand = {}\nfiles = [\".\"]\n{variables}",
                 dependencies.join(", "),
-                quoted(&command)
+                quoted(&steps.join(" && "))
             );
             dependencies.push("migrate = \"completed\"".to_owned());
         }
@@ -153,13 +262,15 @@ impl<'a> ProjectSurvey<'a> {
         format!("command = {}\n{origin}{variables}", quoted(&self.program.command))
     }
 
-    /// Adds the service under the name that its clients use, and returns its address.
-    fn add_service(&self, variables: &str, dependencies: &[String], draft: &mut ClusterDraft) -> String {
+    /// Adds the service, and returns its address.
+    fn add_service(
+        &self,
+        name: &str,
+        variables: &str,
+        dependencies: &[String],
+        draft: &mut ClusterDraft,
+    ) -> String {
         let port = self.program.port();
-        let mut hosts = self.code.iter().flat_map(|file| hosts_with_port(&file.text, port));
-        let is_free = |host: &str| self.databases.iter().all(|database| database.name != host);
-        let name =
-            hosts.find(|host| is_node_name(host) && !host.contains('.') && is_free(host)).unwrap_or("app");
         draft.found.push(format!("a service at {name}:{port}"));
         let mut keys = self.program_keys(variables, draft);
         if self.program.source.contains("PORT") {
@@ -189,36 +300,5 @@ impl<'a> ProjectSurvey<'a> {
             ));
         }
         draft.test_requests(&[format!("{address}{path}")]);
-    }
-
-    fn add_suite(&self, suite: &ProjectSuite, variables: &str, draft: &mut ClusterDraft) {
-        draft.has_suite = true;
-        draft.found.push(format!("tests, which `{}` runs", suite.command));
-        draft.lacks.extend(suite.lack.clone());
-        draft.notes.extend(suite.note.map(str::to_owned));
-        if !self.tests_a_server() {
-            draft.notes.push(
-                "no database was found: add a [server.NAME] for each server that the tests use".to_owned(),
-            );
-        }
-        let mut command = suite.command.clone();
-        let mut keys = format!("{}{PROJECT_FILES}{variables}", suite.keys);
-        let tests_have =
-            |fragments| self.code.iter().any(|file| file.is_test() && mentions(&file.text, fragments));
-        if command.contains("pytest")
-            && tests_have("testcontainers.redis|testcontainers.postgres|testcontainers.mysql")
-        {
-            command += " -p cluster_containers";
-            draft.files.push((CONTAINERS_PLUGIN, include_str!("cluster_containers.py")));
-            for database in &self.databases {
-                let engine = database.engine.scheme().to_uppercase();
-                keys += &format!("env.CLUSTER_{engine}_URL = {}\n", quoted(&database.url("")));
-            }
-        } else if tests_have("testcontainers|dockertest|pytest_docker") {
-            draft.notes.push(
-                "some tests start containers, which nodes cannot: give them the addresses above".to_owned(),
-            );
-        }
-        draft.tables += &format!("\n[suite.tests]\ncommand = {}\n{keys}", quoted(&command));
     }
 }

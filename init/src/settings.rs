@@ -50,6 +50,11 @@ pub(super) struct ProjectSettings {
 impl ProjectSettings {
     pub(super) fn read(project: &Path) -> Self {
         let mut settings = ProjectSettings::default();
+        // The user's shell may have what the command needs. Of these, only addresses and modes are taken over.
+        for (name, value) in std::env::vars_os() {
+            let is_mode = ["NODE_ENV", "APP_ENV", "FLASK_ENV", "RACK_ENV"].iter().any(|mode| name == *mode);
+            settings.add_variables(name.into_string().ok().zip(value.into_string().ok()), is_mode);
+        }
         // A project may be one folder of its repository.
         let root = ["", "../", "../../"].into_iter().find(|up| project.join(up).join(".git").exists());
         let root = root.unwrap_or_default();

@@ -1,8 +1,6 @@
 //! Reads the text of a project, and guesses from it how its service is reached.
 
-pub(super) use seedfast_languages::__private::projects::{
-    ProjectFile, listens, mentions, names_in, pattern, port,
-};
+pub(super) use seedfast_languages::__private::projects::{ProjectFile, mentions, names_in, pattern, port};
 
 use seedfast_campaign::__private::is_secret_name;
 use seedfast_campaign::scenario_files::decode;
@@ -70,15 +68,6 @@ pub(super) fn uses_http(text: &str) -> bool {
     }
     let fragments = "http|.route(|flask|fastapi|starlette|django|wsgi|express|fastify|koa|axum|actix|hyper|warp|rocket|gin-gonic|fiber";
     mentions(&text.to_lowercase(), fragments)
-}
-
-/// Returns the hosts in `shop:8000` and in `"shop", 8000`.
-pub(super) fn hosts_with_port(text: &str, port: u16) -> Vec<&str> {
-    let port = port.to_string();
-    let address = pattern!(r#"(?://|["'])([a-z0-9][a-z0-9.-]*)(?::|["'], *(?:port *[=:] *)?)(\d+)"#);
-    let lines = text.lines().filter(|line| line.contains(&port));
-    let found = lines.flat_map(|line| address.captures_iter(line)).filter(|found| found[2] == port);
-    found.filter_map(|found| Some(found.get(1)?.as_str())).filter(|host| *host != "port").collect()
 }
 
 /// Returns a path that answers `GET` without parameters. A health check comes last, since it exercises the least.

@@ -1,112 +1,161 @@
-//! Runs a draft once without faults.
+//! Boots a draft in the simulator, and runs a sample of its tests without faults.
 
-use seedfast_campaign::cli::{Console, run_with};
-use serde_json::Value;
-use std::collections::BTreeSet;
+use super::ClusterDraft;
+use seedfast_campaign::__private::{CalmCluster, CalmRun};
+use seedfast_sim::__private::{SuiteTest, TestEnding, TestExecution};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-/// The real time after which no further test starts.
-const TIME_LIMIT: &str = "20s";
-/// The real time after which the whole trial is abandoned, also in a compilation or a boot.
-pub(super) const MOST_MINUTES: u64 = 3;
+/// The real time after which no further test starts: once a server was reached, and before.
+const SAMPLE_TIMES: [Duration; 2] = [Duration::from_secs(20), Duration::from_secs(60)];
+const LEAST_TESTS: usize = 5;
+/// The simulated time after which a test is first examined. Without its server, it may retry for ever.
+const FIRST_LOOK: Duration = Duration::from_secs(10);
+/// The real time after which a compilation, a boot or a run is abandoned.
+const MAX_MINUTES: u64 = 10;
 /// The stack of the trial's thread, which is as large as that of a main thread.
 const STACK_BYTES: usize = 8 << 20;
 /// The number of distinct errors of tests that are shown.
-const MOST_ERRORS: usize = 5;
+const MAX_ERRORS: usize = 5;
 
-/// Returns the report of the run, as an error if it has failed.
-pub(super) fn run(file: &Path, has_suite: bool) -> Result<String, String> {
-    let scratch = tempfile::tempdir().map_err(|why| format!("cannot create a temporary directory: {why}"))?;
-    let paths = [file, scratch.path()].map(Path::to_owned);
-    let (sender, result) = mpsc::channel();
-    let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
-    thread
-        .spawn(move || sender.send(explore(&paths[0], &paths[1], has_suite)))
-        .map_err(|why| format!("cannot start the trial: {why}"))?;
-    result.recv_timeout(Duration::from_mins(MOST_MINUTES)).map_err(|why| match why {
-        RecvTimeoutError::Timeout => format!(
-            "the trial has not ended in {MOST_MINUTES} minutes: build the project first, or name fewer tests in `command`"
-        ),
-        RecvTimeoutError::Disconnected => "the trial has panicked".to_owned(),
-    })?
+#[derive(Default)]
+pub(super) struct TrialReport {
+    listed: usize,
+    tests: BTreeMap<String, TestExecution>,
+    pub(super) requests: usize,
+    /// A failure that belongs to no test.
+    pub(super) failure: Option<String>,
+    /// The program that has not started.
+    pub(super) unstarted: String,
 }
 
-fn explore(file: &Path, scratch: &Path, has_suite: bool) -> Result<String, String> {
-    let mut out = Vec::new();
-    let mut err = Vec::new();
-    let mut console = Console { out: &mut out, err: &mut err, colour: false, live: false };
-    // At the bound 0 none is injected, but a file without faults has no default.
-    let deviations = if has_suite { "--deviations=requests" } else { "--deviations=loss" };
-    let flags = [
-        "seedfast",
-        "explore",
-        "--bound=0",
-        deviations,
-        "--jobs=1",
-        "--rerun=0",
-        "--no-shrink",
-        "--json",
-        "--for",
-        TIME_LIMIT,
-        "--out",
-    ];
-    let code =
-        run_with(&[], flags.map(Path::new).into_iter().chain([scratch, Path::new("--"), file]), &mut console);
-    let Ok(result) = serde_json::from_slice::<Value>(&out) else {
-        return Err(String::from_utf8_lossy(&err).trim().trim_start_matches("error: ").to_owned());
-    };
-    let suite = &result["exploration"]["requests"];
-    if code == 0 && suite["tests"].as_u64() > Some(0) {
-        return summary_of_suite(suite);
+/// Passes each run to `send`, with the number of tests, until that returns `None`.
+fn run_all(file: &str, has_report: bool, send: &dyn Fn(CalmRun, usize) -> Option<()>) -> Option<()> {
+    let cluster = CalmCluster::boot(file).map_err(|run| send(*run, 0)).ok()?;
+    if has_report {
+        // Only a whole run lists these tests.
+        let run = cluster.run(Some(&SuiteTest { suite: "tests".to_owned(), name: String::new() }), None);
+        return send(run, 0);
     }
-    match result["failed"][0]["what"].as_str() {
-        Some(what) => Err(format!("it fails without faults: {what}")),
-        // A warning fails a strict campaign, and one that no fault was injected is expected here.
-        None if code == 0
-            || (code == 1 && result["stuck"].is_null() && result["warnings"][0].is_object()) =>
-        {
-            Ok("it runs without faults".to_owned())
+    let tests =
+        cluster.tests().map_err(|why| send(CalmRun { failure: Some(why), ..CalmRun::default() }, 0)).ok()?;
+    // Neighbours use the same servers, so the sample is spread evenly.
+    let spread: BTreeMap<_, _> = (0..).map(usize::reverse_bits).zip(&tests).collect();
+    for test in spread.into_values() {
+        let mut run = cluster.run(Some(test), Some(FIRST_LOOK));
+        if run.tests.is_empty() && run.failure.is_none() {
+            send(run, tests.len())?;
+            run = cluster.run(Some(test), None);
         }
-        None => Err(format!("the trial gave no verdict\n{}", String::from_utf8_lossy(&err).trim())),
+        if let Some(error) = run.failure.take().filter(|_| run.tests.is_empty()) {
+            run.tests.push(TestExecution {
+                test: test.clone(),
+                ending: TestEnding::Crashed,
+                error,
+                ..TestExecution::default()
+            });
+        }
+        send(run, tests.len())?;
     }
+    send(tests.is_empty().then(|| cluster.run(None, None))?, 0)
 }
 
-fn summary_of_suite(suite: &Value) -> Result<String, String> {
-    let mut summary = format!(
-        "{} of {} tests without faults: {} passed, with {} requests",
-        suite["tests_run"], suite["tests"], suite["tests_passed"], suite["requests"]
-    );
-    let count = |key: &str| suite[key].as_u64().unwrap_or_default();
-    let failed = suite["left_out"].as_object().map_or(0, |tests| tests.len() as u64);
-    let skipped = count("tests_run").saturating_sub(count("tests_passed") + failed);
-    if skipped > 0 {
-        summary += &format!("\n{skipped} skipped: if they need a variable, add it to `env`");
-    }
-    let mut errors = BTreeSet::new();
-    let left_out = suite["left_out"].as_object().into_iter().flatten();
-    for (name, error) in left_out.filter(|(_, error)| errors.insert(error.as_str())).take(MOST_ERRORS) {
-        summary += &format!("\nleft out: {name}: {:.200}", error.as_str().unwrap_or_default());
-    }
-    if suite["requests"] == 0 && suite["tests_run"] == suite["tests"] {
-        let remedy = if super::sources::mentions(&summary, "ModuleNotFoundError|Cannot find module") {
-            "install the packages that they import"
-        } else {
-            "compare the file with the addresses and variables that the tests expect"
+/// Tries the file of a draft. It ends early at a run for which `is_outdated` returns true.
+pub(super) fn run(
+    file: &Path,
+    draft: &ClusterDraft,
+    is_outdated: &mut dyn FnMut(&CalmRun) -> bool,
+) -> TrialReport {
+    let (sender, runs) = mpsc::channel();
+    let (resume, resumed) = mpsc::channel();
+    let file = file.display().to_string();
+    let has_report = draft.has_report;
+    let work = move || {
+        run_all(&file, has_report, &|run, listed| {
+            sender.send((run, listed)).ok().and_then(|()| resumed.recv().ok())
+        })
+    };
+    let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(work);
+    let mut report = TrialReport::default();
+    let mut began = None;
+    loop {
+        let (run, listed) = match runs.recv_timeout(Duration::from_mins(MAX_MINUTES)) {
+            Ok(next) => next,
+            Err(RecvTimeoutError::Disconnected) => break,
+            Err(RecvTimeoutError::Timeout) => {
+                let why =
+                    format!("the trial takes over {MAX_MINUTES} minutes: build first, or name fewer tests");
+                return TrialReport { failure: Some(why), ..report };
+            }
         };
-        return Err(format!("no passing test reaches a server: {remedy}\n{summary}"));
+        let is_outdated = is_outdated(&run);
+        report.requests += run.requests;
+        report.unstarted = run.unstarted;
+        report.failure = run.failure.filter(|_| run.tests.iter().all(|one| one.test.name.is_empty()));
+        report.tests.extend(run.tests.into_iter().map(|one| (one.test.name.clone(), one)));
+        report.listed = listed.max(report.tests.len());
+        let is_late = began.get_or_insert_with(Instant::now).elapsed()
+            > SAMPLE_TIMES[usize::from(report.requests == 0)];
+        if is_outdated || (is_late && report.tests.len() >= LEAST_TESTS) || resume.send(()).is_err() {
+            break;
+        }
     }
-    if suite["requests"] == 0 {
-        summary += "\nno server was reached in that time, so the addresses are unchecked: `explore --bound 0` runs all tests";
+    // The processes of the boot are ended once their thread is gone.
+    drop(resume);
+    if !thread.is_ok_and(|thread| thread.join().is_ok()) {
+        report.failure = Some("the thread of the trial has failed".to_owned());
     }
-    Ok(summary)
+    report
+}
+
+impl TrialReport {
+    fn count(&self, ending: TestEnding) -> usize {
+        self.tests.values().filter(|test| test.ending == ending).count()
+    }
+
+    /// Whether every test has run and passed, so that no further server is needed.
+    pub(super) fn is_complete(&self) -> bool {
+        self.failure.is_none() && self.listed > 0 && self.count(TestEnding::Passed) == self.listed
+    }
+
+    /// Describes the result, as an error if the file cannot be explored yet.
+    pub(super) fn summary(&self) -> Result<String, String> {
+        let TrialReport { listed, tests, requests, .. } = self;
+        match &self.failure {
+            Some(failure) => return Err(failure.clone()),
+            None if *listed == 0 => return Ok("it runs without faults".to_owned()),
+            None => {}
+        }
+        let passed = self.count(TestEnding::Passed);
+        let mut summary = format!(
+            "{} of {listed} tests without faults: {passed} passed, with {requests} requests",
+            tests.len()
+        );
+        if let skipped @ 1.. = self.count(TestEnding::Skipped) {
+            summary += &format!("\n{skipped} skipped: if they need a variable, add it to `env`");
+        }
+        let mut errors = BTreeSet::new();
+        let failed = tests.values().filter(|test| test.ending.is_failure() && errors.insert(&test.error));
+        summary.extend(
+            failed.take(MAX_ERRORS).map(|one| format!("\nleft out: {}: {}", one.test.name, one.error)),
+        );
+        match requests {
+            1.. => Ok(summary),
+            _ if passed < tests.len() => Err(format!("no passing test reaches a server\n{summary}")),
+            _ => Err(format!("these tests reach no server: name others, with `init -- COMMAND`\n{summary}")),
+        }
+    }
 }
 
 /// Runs the smallest cluster, and returns why that failed. A run knows the kernel and the limits that it needs.
 pub(super) fn refusal_of_machine() -> Option<String> {
     let file = tempfile::NamedTempFile::with_suffix(".toml").ok()?;
     std::fs::write(&file, "faults = []\nclient.probe.command = 'true'\n").ok()?;
-    let why = run(file.path(), false).err()?.replace(&*file.path().to_string_lossy(), "a probe");
-    Some(format!("this machine cannot run programs: {why}"))
+    let why = run(file.path(), &ClusterDraft::default(), &mut |_| false).failure?;
+    Some(format!(
+        "this machine cannot run programs: {}",
+        why.replace(&*file.path().to_string_lossy(), "a probe")
+    ))
 }

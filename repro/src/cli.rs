@@ -35,7 +35,7 @@ enum CoreCommand {
     /// Write a first cluster file for a project's tests, try it, and report what it still needs
     #[command(
         display_order = 0,
-        after_help = "It recognises Compose, Cargo, Go, Maven, Node, Python and Ruby, and otherwise writes a sample. It overwrites nothing. Tests go before a Compose file. The trial compiles those of Go and Cargo on this machine, which runs their build scripts."
+        after_help = "It runs the tests in the simulator, and adds the servers that they connect to. Without a command, it recognises Compose, Cargo, Go, Maven, Node, PHP, Python and Ruby, and otherwise writes a sample. It overwrites nothing. The trial compiles the tests of Go and Cargo on this machine, which runs their build scripts."
     )]
     Init {
         /// The directory of the project
@@ -47,6 +47,9 @@ enum CoreCommand {
         /// Only write the files, and run nothing of the project
         #[arg(long)]
         no_trial: bool,
+        /// The command with which you run the tests, such as `pytest tests/api`
+        #[arg(last = true, value_name = "COMMAND")]
+        command: Vec<String>,
     },
     /// Print the JSON schema of cluster files, for editors
     Schema,
@@ -70,12 +73,12 @@ impl Extension for CoreCommand {
                 target_arch = "x86_64",
                 target_env = "gnu"
             ))]
-            CoreCommand::Init { directory, no_suite, no_trial } => {
+            CoreCommand::Init { directory, no_suite, no_trial, command } => {
                 use seedfast_init::__private::{InitSteps, run_with};
                 run_with(
                     &directory,
                     SCHEMA,
-                    InitSteps { uses_suite: !no_suite, tries_draft: !no_trial },
+                    InitSteps { command: &command, uses_suite: !no_suite, tries_draft: !no_trial },
                     console,
                 )
             }

@@ -17,7 +17,7 @@ const SIMULATOR: &[(&str, &str)] = &[
     ("harness", "sim boundary"),
     ("campaign", "stamp harness sim typed macros help boundary"),
     ("containers", ""),
-    ("init", "languages containers campaign"),
+    ("init", "languages containers campaign sim"),
     ("languages", "sim boundary"),
     ("kernel", "languages sim boundary"),
     ("linux", "kernel languages containers campaign harness sim boundary"),

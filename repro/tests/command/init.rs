@@ -2,6 +2,7 @@
 
 use crate::cluster_file::in_directory;
 use crate::fakes::{Scratch, read_text};
+use crate::lifecycle::assert_in_order;
 
 const RUN: &str = "run cluster.toml --jobs 1 --no-shrink --rerun 0 --seeds";
 
@@ -93,11 +94,11 @@ fn each_kind_of_project_gets_its_command_and_what_it_lacks() {
     let library = "def reserve(login): return login.name";
     finds(
         &[("stock.py", library), ("test_stock.py", "def test_it(): pass")],
-        &["[suite.tests]", "-m pytest", "no database"],
+        &["[suite.tests]", "-m pytest", "they are a guess"],
     );
     let api = "import redis\napi = FastAPI()\n@api.post('/pay')\n@api.get('/health')\n@api.get('/orders')";
     finds(
-        &[("requirements.txt", "fastapi"), ("shop/web.py", api)],
+        &[("requirements.txt", "fastapi\nredis"), ("shop/web.py", api)],
         &["uvicorn shop.web:api", "[server.redis]", "app:8000/orders", "pip install -r"],
     );
     let package = r#"{ "scripts": { "start": "node web.js" }, "dependencies": { "pg": "8" } }"#;
@@ -122,27 +123,69 @@ fn a_service_of_compose_gets_a_request_only_with_evidence_of_http() {
     );
 }
 
-#[test]
-fn servers_get_the_names_that_the_code_uses_and_tests_go_before_compose() {
-    let files = [
-        ("shop.py", "db = redis.Redis(\"db\")\nHTTPServer((\"\", 8000), Shop)"),
-        ("test_shop.py", "class T(TestCase):\n  def test_it(self): import client"),
-        ("client.py", "HTTPConnection(\"shop\", 8000)"),
-        ("tests/samples/other.py", "REDIS_PORT = 6378"),
-        ("compose.yaml", "services: { cache: { image: redis } }"),
-    ];
-    finds(
-        &files,
-        &[
-            "Redis at db:6379",
-            "[server.db]",
-            "[server.shop]",
-            "[suite.tests]",
-            "explore cluster.toml --for 2m",
-            "!compose =",
-        ],
+/// Runs `init` for a runner in an unknown language, whose one test is a script. Returns the report and the draft.
+fn tried(script: &str, files: &[(&str, &str)]) -> String {
+    let scratch = project(files);
+    let report = "<testcase name='a'>$result</testcase>";
+    scratch.put(
+        "runner",
+        format!("({script}) || result='<error message=\"status 500\"/>'\necho \"{report}\" >$1"),
     );
-    in_directory(&project(&files), "init --no-suite --no-trial").exits(0).prints("the Compose project");
+    in_directory(&scratch, "init -- bash runner r.xml").exits(0).out
+        + &read_text(scratch.file("cluster.toml"))
+}
+
+#[test]
+fn the_trial_finds_the_name_the_port_and_the_protocol_of_a_server() {
+    let script = r"exec 3<>/dev/tcp/store/7777 && printf '*1\r\n$4\r\nPING\r\n' >&3 && read <&3";
+    let compose = [("compose.yaml", "services: { db: { image: postgres } }")];
+    let text = tried(script, &compose);
+    assert_in_order(&text, &["Redis at store:7777", "--port 7777", "junit = \"r.xml\""]);
+    assert!(text.contains("1 passed") || text.contains("Redis is not installed"), "{text}");
+    assert!(!text.contains("[server.db]") && !text.contains("stand-in"), "{text}");
+}
+
+#[test]
+fn an_unknown_server_gets_a_table_to_complete_and_the_tests_stay() {
+    let compose = [("compose.yaml", "services: { bus: { image: 'nats:2', ports: ['4222:4222'] } }")];
+    let text = tried("read </dev/tcp/127.0.0.1/4222", &compose);
+    assert_in_order(
+        &text,
+        &["complete [server.bus]", "# image = \"nats:2\"", "port = 4222", "\n[suite.tests]"],
+    );
+}
+
+#[test]
+fn tests_go_before_compose_and_are_never_dropped_silently() {
+    let compose = ("compose.yaml", "services: { notes: { image: 'bitnami/mongodb' } }");
+    let package = ("package.json", r#"{ "scripts": { "test": "node --test" } }"#);
+    finds(&[compose, package], &["MongoDB at notes:27017", "[suite.tests]", "!compose ="]);
+    in_directory(&project(&[compose, package]), "init --no-suite --no-trial")
+        .exits(0)
+        .prints("the Compose project");
+    finds(&[compose, package, ("images.tar", "")], &["compose =", "the tests are not drafted"]);
+    finds(&[package, ("Shop.csproj", "")], &["a .NET project", "# junit =", "tests of Node are not drafted"]);
+    finds(
+        &[package, ("composer.json", r#"{ "require": { "predis/predis": "1" } }"#), ("tests/ATest.php", "")],
+        &["a PHP project", "phpunit tests --log-junit", "[server.redis]", "composer install"],
+    );
+    let flask = [
+        ("manage.py", "import flask"),
+        ("requirements.txt", "psycopg2"),
+        ("test_a.py", "def test_a(): pass"),
+    ];
+    finds(&flask, &["[server.postgres]", "!manage.py"]);
+}
+
+#[test]
+fn the_words_after_two_dashes_are_a_command_or_the_directory() {
+    let drafted = |line| in_directory(&project(&[("api/main.py", "")]), &format!("init --no-trial {line}"));
+    drafted("-- MODE=a;b uv run pytest --deselect=a[1]")
+        .exits(0)
+        .prints("`MODE='a;b' pytest --deselect='a[1]'`");
+    drafted("--no-suite -- api").exits(0).prints("seedfast run api/cluster.toml");
+    drafted("--no-suite -- pytest").exits(2).notes("no --no-suite");
+    drafted("-- ").exits(2).notes("needs the command");
 }
 
 #[test]
@@ -166,8 +209,8 @@ fn settings_are_taken_over_without_their_secrets() {
             ("tests/test_shop.py", "def test_it(): pass"),
         ],
         &[
-            "env.DATABASE_URL = \"postgresql+psycopg://ann@pg:5433/shop\"",
-            "env.BROKER = \"redis://cache:6380/2\"",
+            "env.DATABASE_URL = \"postgresql+psycopg://ann@127.0.0.1:5433/shop\"",
+            "env.BROKER = \"redis://127.0.0.1:6379/2\"",
             "env.MODE = \"ci\"",
             "env.API_TOKEN = \"placeholder",
             "CREATE USER",
@@ -181,20 +224,17 @@ fn settings_are_taken_over_without_their_secrets() {
 fn each_language_gets_its_runner() {
     let go = "//go:build integration\npackage a\nimport \"github.com/lib/pq\"\nvar url = os.Getenv(\"TEST_DB_URL\")";
     finds(
-        &[("go.mod", ""), ("a_test.go", go), ("db/migrations/1.up.sql", "")],
-        &["go test -tags integration ./...", "env.TEST_DB_URL = \"postgresql://", "find ./db/migrations"],
+        &[("go.mod", "require github.com/lib/pq v1"), ("a_test.go", go)],
+        &["go test -tags integration ./...", "env.TEST_DB_URL = \"postgresql://"],
     );
     finds(
-        &[("Cargo.toml", ""), ("src/lib.rs", "use redis::Client;\n#[test]")],
+        &[("Cargo.toml", "dependencies.redis = '1'"), ("src/lib.rs", "use redis::Client;\n#[test]")],
         &["\"cargo test\"", "[server.redis]"],
     );
     finds(&[("Gemfile", ""), ("spec/a_spec.rb", "Redis.new")], &["exec rspec", "junit = ", "bundle add"]);
-    let embeds = ("a.go", "//go:embed schema.sql");
-    finds(&[("go.mod", ""), ("a_test.go", go), embeds, ("schema.sql", "")], &["!migrate"]);
-    let properties = ("src/test/application.properties", "spring.datasource.url=jdbc:mysql://sql/shop");
     finds(
-        &[("pom.xml", ""), ("src/test/com/example/A.java", "@Test"), properties],
-        &["surefire:test", "[server.sql]", "`shop`"],
+        &[("pom.xml", "mysql-connector-j"), ("src/test/com/example/A.java", "@Test")],
+        &["surefire:test", "[server.mysql]"],
     );
     finds(
         &[("package.json", r#"{ "scripts": { "test": "nyc mocha -R dot --exit" } }"#)],
@@ -258,10 +298,9 @@ fn the_drafted_keys_of_maven_select_a_method_in_a_module() {
     let runner = r#"[ "${1:--Dtest=A#pays}" = '-Dtest=A#pays' ] || exit
         mkdir -p shop/target/surefire-reports
         echo '<testcase classname="A" name="pays{int}[1]"/>' >shop/target/surefire-reports/TEST-A.xml"#;
-    let test = r#"@Test getConnection("jdbc:postgresql://localhost/shop", "clerk", "")"#;
     let pom = "<module>shop</module><argLine>";
-    let files = [("pom.xml", pom), ("shop/src/test/A.java", test), ("mvn.sh", runner)];
-    finds(&files, &["compile surefire:test", "!forkCount", "clerk"]);
+    let files = [("pom.xml", pom), ("shop/src/test/A.java", "@Test"), ("mvn.sh", runner)];
+    finds(&files, &["compile surefire:test", "!forkCount"]);
     let scratch = project(&files);
     in_directory(&scratch, "init --no-trial").exits(0);
     let draft = read_text(scratch.file("cluster.toml"));
@@ -280,7 +319,12 @@ fn the_database_of_a_variable_is_created_and_the_packages_of_pdm_and_hatch_are_n
     ] {
         let test = format!("import psycopg, os\ndef test_a(): os.environ['{variable}']");
         let example = format!("{variable}=orders");
-        let files = [("pyproject.toml", manifest), ("test_a.py", &test), (".env.example", &example)];
+        let files = [
+            ("pyproject.toml", manifest),
+            ("setup.py", "psycopg"),
+            ("test_a.py", &test),
+            (".env.example", &example),
+        ];
         finds(&files, &["CREATE DATABASE \"orders\"", "-e . pytest-shop"]);
     }
 }

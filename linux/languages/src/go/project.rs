@@ -8,8 +8,13 @@ use std::collections::BTreeSet;
 pub(super) const KIND: ProjectKind = ProjectKind {
     name: "Go",
     manifests: &["go.mod"],
+    tools: "go gotestsum",
     endings: &[".go"],
     suite,
+    // Only a literal call is compiled on the machine, so one behind `make` does not start.
+    suites_for: |project, files, command| {
+        [ProjectSuite::new(command)].into_iter().chain(suite(project, files)).collect()
+    },
     program,
     ..ProjectKind::NONE
 };

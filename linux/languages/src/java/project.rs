@@ -2,7 +2,7 @@
 
 use crate::projects::{
     ProjectFile, ProjectKind, ProjectNeeds, ProjectSuite, ProjectView, any_test, interpreter, lack_of,
-    names_in,
+    names_in, pattern,
 };
 use std::collections::BTreeMap;
 use std::env;
@@ -11,10 +11,12 @@ use std::path::Path;
 pub(super) const KIND: ProjectKind = ProjectKind {
     name: "Maven",
     manifests: &["pom.xml"],
+    tools: "mvn mvnw",
     endings: &[".java", ".kt"],
     needs_manifest: true,
     environment,
     suite,
+    suites_for,
     ..ProjectKind::NONE
 };
 
@@ -56,5 +58,17 @@ fn suite(project: &dyn ProjectView, files: &[ProjectFile]) -> Option<ProjectSuit
         "junit = \"target/surefire-reports/TEST-*.xml\"\nselect = [\"-Dtest={class}#{method}\"]\n"
     };
     any_test(files, "@Test|@ParameterizedTest")
-        .then(|| ProjectSuite { keys, ..ProjectSuite::new(command + " surefire:test") })
+        .then(|| ProjectSuite { keys: keys.to_owned(), ..ProjectSuite::new(command + " surefire:test") })
+}
+
+/// Keeps the options of a call of Maven. Its phases would compile and download in each run.
+fn suites_for(project: &dyn ProjectView, files: &[ProjectFile], command: &str) -> Vec<ProjectSuite> {
+    let call = pattern!(r"^(.*?)(?:\./mvnw|\bmvn)( .*)").captures(command);
+    let Some((call, mut suite)) = call.zip(suite(project, files)) else {
+        return vec![ProjectSuite::new(command)];
+    };
+    let is_kept = |word: &&str| !["clean", "compile", "test", "package", "verify", "install"].contains(word);
+    let options: Vec<_> = call[2].split(' ').filter(is_kept).collect();
+    suite.command = format!("{}{}{}", &call[1], suite.command, options.join(" "));
+    vec![suite]
 }

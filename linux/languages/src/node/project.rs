@@ -20,15 +20,16 @@ const MIGRATIONS: &[(&str, &str)] = &[
 const MAX_SCRIPT_DEPTH: usize = 4;
 const WITHOUT_TYPE_CHECKS: &str =
     "env.TS_NODE_TRANSPILE_ONLY = \"true\"  # or the types are checked at each start\n";
-const UNKNOWN_RUNNER: &str = "unless `npm test` starts Jest, Vitest, Mocha, AVA, tape or `node --test`, let it write \
-    JUnit XML, and name that as `junit`";
 
 pub(super) const KIND: ProjectKind = ProjectKind {
     name: "Node",
     manifests: &["package.json"],
+    tools: "node npm npx yarn pnpm jest vitest mocha ava tape",
     endings: &[".js", ".mjs", ".cjs", ".ts", ".mts"],
     environment,
     suite,
+    other_suites,
+    suites_for,
     program,
     migration,
     ..ProjectKind::NONE
@@ -87,12 +88,7 @@ fn runner_in(project: &dyn ProjectView, scripts: &Value, name: &str, depth: usiz
 fn suite(project: &dyn ProjectView, files: &[ProjectFile]) -> Option<ProjectSuite> {
     let manifest = package_manifest(project);
     let scripts = &manifest["scripts"];
-    let others = scripts.as_object().into_iter().flat_map(|scripts| scripts.keys());
-    let others = others.map(String::as_str).filter(|name| name.starts_with("test:"));
-    let command = ["test:integration", "test"]
-        .into_iter()
-        .chain(others)
-        .find_map(|name| runner_in(project, scripts, name, 0));
+    let command = other_suites(project).into_iter().next().map(|suite| suite.command);
     let listed = ["vitest", "jest", "mocha", "ava"]
         .into_iter()
         .find(|name| manifest["devDependencies"][*name].is_string());
@@ -105,9 +101,35 @@ fn suite(project: &dyn ProjectView, files: &[ProjectFile]) -> Option<ProjectSuit
     let is_built = ["dist", "build", "lib", "out"].iter().any(|name| project.join(name).is_dir());
     let lack = (builds && !is_built)
         .then(|| "the tests follow a build, whose output is missing: run `npm test` once".to_owned());
+    Some(ProjectSuite { lack, ..suite_of(command) })
+}
+
+fn suite_of(command: String) -> ProjectSuite {
     let keys = if command.contains("ts-node") { WITHOUT_TYPE_CHECKS } else { "" };
-    let note = (command == "npm test").then_some(UNKNOWN_RUNNER);
-    Some(ProjectSuite { command, keys, lack, note })
+    ProjectSuite { keys: keys.to_owned(), ..ProjectSuite::new(command) }
+}
+
+/// Returns the runners of all scripts for tests.
+fn other_suites(project: &dyn ProjectView) -> Vec<ProjectSuite> {
+    let scripts = &package_manifest(project)["scripts"];
+    let others = scripts.as_object().into_iter().flat_map(|scripts| scripts.keys());
+    let others = others.map(String::as_str).filter(|name| name.starts_with("test"));
+    let names = ["test:integration", "test", "test:e2e"].into_iter().chain(others);
+    names.filter_map(|name| runner_in(project, scripts, name, 0)).map(suite_of).collect()
+}
+
+/// A script may fail on a node before its runner, as when it starts containers. That runner is then tried alone.
+fn suites_for(project: &dyn ProjectView, _: &[ProjectFile], command: &str) -> Vec<ProjectSuite> {
+    let scripts = &package_manifest(project)["scripts"];
+    let call = pattern!(r"^(.*?)\b(npm|pnpm|yarn)(?: run| exec)? ([\w:-]+)(?: --)?( .*|)$").captures(command);
+    let alone = call.and_then(|call| {
+        let name = &call[3];
+        let runner =
+            if scripts[name].is_null() { name.to_owned() } else { runner_in(project, scripts, name, 0)? };
+        let is_same = &call[2] == "npm" && scripts[name] == runner && scripts[format!("pre{name}")].is_null();
+        (!is_same).then(|| format!("{}{runner}{}", &call[1], &call[4]))
+    });
+    [command.to_owned()].into_iter().chain(alone).map(suite_of).collect()
 }
 
 fn program(project: &dyn ProjectView, files: &[ProjectFile]) -> ProjectProgram {

@@ -1,5 +1,8 @@
 //! PHP.
 
+#[cfg(feature = "projects")]
+mod project;
+
 use crate::Language;
 use crate::errors::watch::{ErrorSeverity, ErrorSign};
 use crate::errors::{ErrorFormat, class_and_message};
@@ -10,6 +13,8 @@ use seedfast_sim::__private::ProgramError;
 pub(crate) const LANGUAGE: Language = Language {
     errors: ErrorFormat { sign, read_failure, ..ErrorFormat::NONE },
     libraries: LibraryPaths { of_script, ..LibraryPaths::NONE },
+    #[cfg(feature = "projects")]
+    project: Some(project::KIND),
     ..Language::NONE
 };
 

@@ -28,25 +28,34 @@ pub trait ProjectView: Deref<Target = Path> {
 pub struct ProjectKind {
     pub name: &'static str,
     pub manifests: &'static [&'static str],
+    /// The programs by which a command for its tests is recognised, separated by spaces.
+    pub tools: &'static str,
     /// The endings of its sources, and whether those make a project only with a manifest.
     pub endings: &'static [&'static str],
     pub needs_manifest: bool,
     /// Notes what nodes need, and returns the variables of the programs.
     pub environment: fn(&dyn ProjectView, &mut ProjectNeeds) -> BTreeMap<String, String>,
     pub suite: fn(&dyn ProjectView, &[ProjectFile]) -> Option<ProjectSuite>,
+    /// Returns further suites, to try if the first reaches no server.
+    pub other_suites: fn(&dyn ProjectView) -> Vec<ProjectSuite>,
+    /// Returns the suite for a user's command, and those to try if that does not start on a node.
+    pub suites_for: fn(&dyn ProjectView, &[ProjectFile], &str) -> Vec<ProjectSuite>,
     pub program: fn(&dyn ProjectView, &[ProjectFile]) -> ProjectProgram,
     /// Returns the command of a tool that creates the project's tables.
     pub migration: fn(&dyn ProjectView) -> Option<String>,
 }
 
 impl ProjectKind {
-    pub(crate) const NONE: Self = ProjectKind {
+    pub const NONE: Self = ProjectKind {
         name: "",
         manifests: &[],
+        tools: "",
         endings: &[],
         needs_manifest: false,
         environment: |_, _| BTreeMap::new(),
         suite: |_, _| None,
+        other_suites: |_| Vec::new(),
+        suites_for: |_, _, command| vec![ProjectSuite::new(command)],
         program: |_, _| ProjectProgram::default(),
         migration: |_| None,
     };
@@ -54,7 +63,30 @@ impl ProjectKind {
     pub fn all() -> impl Iterator<Item = &'static Self> {
         LANGUAGES.iter().flat_map(|language| &language.project)
     }
+
+    /// Returns a kind of which only the manifests are known. The user has to complete the table of its tests.
+    const fn without_runner(name: &'static str, manifests: &'static [&'static str]) -> Self {
+        ProjectKind {
+            name,
+            manifests,
+            suite: |_, _| {
+                let lack = "its runner is unknown: let the `command` of [suite.tests] write JUnit XML, and set `junit`";
+                Some(ProjectSuite { lack: Some(lack.to_owned()), ..ProjectSuite::new("") })
+            },
+            ..Self::NONE
+        }
+    }
 }
+
+/// The kinds whose tests need the user's command, and JUnit XML.
+pub static OTHER_KINDS: [ProjectKind; 6] = [
+    ProjectKind::without_runner(".NET", &[".sln", ".slnx", ".csproj", ".fsproj"]),
+    ProjectKind::without_runner("Gradle", &["build.gradle", "build.gradle.kts"]),
+    ProjectKind::without_runner("Scala", &["build.sbt"]),
+    ProjectKind::without_runner("Mix", &["mix.exs"]),
+    ProjectKind::without_runner("Clojure", &["project.clj", "deps.edn"]),
+    ProjectKind::without_runner("Perl", &["cpanfile", "Makefile.PL"]),
+];
 
 /// What a project needs of the machine.
 #[derive(Default)]
@@ -67,16 +99,14 @@ pub struct ProjectNeeds {
 pub struct ProjectSuite {
     pub command: String,
     /// Further lines of its table.
-    pub keys: &'static str,
+    pub keys: String,
     /// What the user has to do before it can run.
     pub lack: Option<String>,
-    /// Advice that does not prevent a run.
-    pub note: Option<&'static str>,
 }
 
 impl ProjectSuite {
-    pub(crate) fn new(command: impl Into<String>) -> Self {
-        ProjectSuite { command: command.into(), keys: "", lack: None, note: None }
+    pub fn new(command: impl Into<String>) -> Self {
+        ProjectSuite { command: command.into(), keys: String::new(), lack: None }
     }
 
     /// Returns a suite that `tool` compiles on the machine.

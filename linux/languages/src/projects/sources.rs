@@ -38,18 +38,6 @@ impl ProjectFile {
     pub fn is_test(&self) -> bool {
         self.path.split(['/', '_', '.']).any(|word| matches!(word, "test" | "tests" | "spec" | "conftest"))
     }
-
-    /// Whether a file among the tests prepares them, unlike their cases and their sample data.
-    pub fn prepares_tests(&self) -> bool {
-        let name = self.path.rsplit('/').next().unwrap_or_default().to_lowercase();
-        let has_cases =
-            mentions(&self.text, "def test|func Test|\nit(| it(|\ntest(| test(|describe|test]|@Test");
-        let is_support = mentions(
-            &name,
-            "__init__|helper|util|setup|config|settings|common|fixture|base|env|db|application",
-        );
-        name == "conftest.py" || self.text.contains("func TestMain(") || (is_support && !has_cases)
-    }
 }
 
 /// Whether a text has one of the fragments that `|` separates.

@@ -9,19 +9,41 @@ use std::env;
 use std::path::PathBuf;
 
 /// The file by which each tool for migrations is recognised, and its command.
-const MIGRATIONS: &[(&str, &str)] =
-    &[("alembic.ini", "python3 -m alembic upgrade head"), ("manage.py", "python3 manage.py migrate")];
+const MIGRATIONS: &[(&str, &str)] = &[
+    ("alembic.ini", "python3 -m alembic upgrade head"),
+    ("migrations/alembic.ini", "python3 -m flask db upgrade"),
+];
 
 pub(super) const KIND: ProjectKind = ProjectKind {
     name: "Python",
     manifests: &["pyproject.toml", "requirements.txt", "setup.py", "Pipfile"],
+    tools: "python python3 pytest py.test django-admin manage.py uv poetry pipenv pdm hatch tox nox",
     endings: &[".py"],
     environment,
     suite,
+    suites_for,
     program,
-    migration: |project| tool_command(project, MIGRATIONS),
+    migration,
     ..ProjectKind::NONE
 };
+
+/// Projects of Flask often have a `manage.py` too.
+fn is_django(project: &dyn ProjectView) -> bool {
+    project.text("manage.py").to_lowercase().contains("django")
+}
+
+fn migration(project: &dyn ProjectView) -> Option<String> {
+    tool_command(project, MIGRATIONS).or(is_django(project).then(|| "python3 manage.py migrate".to_owned()))
+}
+
+/// Leaves out the tools that create environments, which needs the network. Nodes have the environment in their `PATH`.
+fn suites_for(project: &dyn ProjectView, files: &[ProjectFile], command: &str) -> Vec<ProjectSuite> {
+    let wrapper = pattern!(r"\b(uv|poetry|pipenv|pdm) run (--(extra|group|with|python) \S+ |--\S* )*");
+    let own = ProjectSuite::new(wrapper.replace(command, ""));
+    let detected = suite(project, files)
+        .filter(|_| pattern!(r"\b(tox|nox|hatch|make|just) ").is_match(&format!("{command} ")));
+    [own].into_iter().chain(detected).collect()
+}
 
 /// Returns the project's own environment, or else the active one, that of its workspace, or that of Poetry or Pipenv.
 fn python_environment(project: &dyn ProjectView) -> Option<PathBuf> {
@@ -151,7 +173,7 @@ fn suite(project: &dyn ProjectView, files: &[ProjectFile]) -> Option<ProjectSuit
     let needs_pytest = any_test(files, "pytest|\ndef test|\nasync def test|testcontainers")
         || !any_test(files, "TestCase")
         || configuration.contains("pytest");
-    if project.join("manage.py").is_file() && !needs_pytest {
+    if is_django(project) && !needs_pytest {
         return Some(ProjectSuite::new("python3 manage.py test --noinput"));
     }
     if !needs_pytest && let Some(settings) = django_settings(&(project.text("Makefile") + &configuration)) {
@@ -193,7 +215,7 @@ fn program(project: &dyn ProjectView, files: &[ProjectFile]) -> ProjectProgram {
     let application = entry(files, &|file| {
         mentions(&file.text, "= Flask(|= flask.Flask(|= FastAPI(|= fastapi.FastAPI(|= Starlette(")
     });
-    if project.join("manage.py").is_file() {
+    if is_django(project) {
         served("python3 manage.py runserver --noreload 0.0.0.0:8000".to_owned(), "")
     // A script that starts the application itself may also prepare its database.
     } else if let Some(file) =

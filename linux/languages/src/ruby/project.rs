@@ -11,10 +11,12 @@ const MIGRATIONS: &[(&str, &str)] = &[("db/schema.rb", "bundle exec rake db:sche
 pub(super) const KIND: ProjectKind = ProjectKind {
     name: "Ruby",
     manifests: &["Gemfile"],
+    tools: "bundle ruby rspec rake rails",
     endings: &[".rb"],
     needs_manifest: true,
     environment,
     suite,
+    suites_for,
     migration: |project| tool_command(project, MIGRATIONS),
     ..ProjectKind::NONE
 };
@@ -51,5 +53,19 @@ fn suite(project: &dyn ProjectView, files: &[ProjectFile]) -> Option<ProjectSuit
     let has_gem = ["Gemfile", "Gemfile.lock"].iter().any(|name| project.text(name).contains(gem));
     let lack = (!has_gem)
         .then(|| format!("the verdicts are read from JUnit XML: run `bundle add {gem} --group test`"));
-    Some(ProjectSuite { keys, lack, ..ProjectSuite::new(command) })
+    Some(ProjectSuite { command: command.to_owned(), keys: keys.to_owned(), lack })
+}
+
+/// Lets RSpec and Rails write JUnit XML. Rake passes no arguments on, so the runner itself takes its place.
+fn suites_for(project: &dyn ProjectView, files: &[ProjectFile], command: &str) -> Vec<ProjectSuite> {
+    let Some(mut suite) = suite(project, files) else { return vec![ProjectSuite::new(command)] };
+    match suite.command.strip_prefix("bundle exec rspec") {
+        Some(options) if command.contains("rspec") => suite.command = format!("{command}{options}"),
+        None if command.contains("rails test") || command.ends_with(".rb") => {
+            suite.command = format!("{command} --junit")
+        }
+        _ if command.contains("rake") => {}
+        _ => return vec![ProjectSuite::new(command), suite],
+    }
+    vec![suite]
 }

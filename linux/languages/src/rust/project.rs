@@ -7,9 +7,14 @@ use crate::projects::{
 pub(super) const KIND: ProjectKind = ProjectKind {
     name: "Cargo",
     manifests: &["Cargo.toml"],
+    tools: "cargo",
     endings: &[".rs"],
     needs_manifest: true,
     suite,
+    // Only a literal call is compiled on the machine, so one behind `make` does not start.
+    suites_for: |project, files, command| {
+        [ProjectSuite::new(command)].into_iter().chain(suite(project, files)).collect()
+    },
     program,
     ..ProjectKind::NONE
 };

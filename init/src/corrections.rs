@@ -1,0 +1,122 @@
+//! Corrects a draft by what its programs have tried to reach, and by what its databases lack.
+
+use super::migrations;
+use super::project::ProjectSurvey;
+use super::servers::{self, ENGINES, ProjectServer, ServerEngine, is_table_name};
+use seedfast_campaign::__private::CalmRun;
+use seedfast_sim::__private::{MissingEndpoint, MissingObject, ServerSession, TestEnding};
+
+/// A second server of a kind usually has one of this many ports from that of the first.
+const NEARBY_PORTS: u16 = 10;
+
+impl ProjectSurvey<'_> {
+    pub(super) fn correct(&mut self, run: &CalmRun) {
+        // A test that passes may provoke errors, and connect in vain on purpose.
+        let mut endings = run.tests.iter().map(|test| test.ending);
+        let has_failed =
+            endings.clone().any(TestEnding::is_failure) || endings.all(|end| end == TestEnding::Skipped);
+        for endpoint in &run.contacts.unreached {
+            match endpoint {
+                MissingEndpoint::Port { host, port } if host == "localhost" => self.use_port(*port, None, has_failed),
+                MissingEndpoint::Socket(path) if let Some((_, port)) = path.split_once("/.s.PGSQL.") => {
+                    port.parse().into_iter().for_each(|port| self.use_port(port, None, has_failed));
+                }
+                _ if !has_failed => {}
+                MissingEndpoint::Name(name) if is_table_name(name) => self.use_name(name),
+                MissingEndpoint::Port { host, port } if let Some(name) = host.strip_suffix("-0") => {
+                    let is_stand_in = |server: &mut ProjectServer<'_>| server.name == name && server.port == 0 && server.service.is_none();
+                    if self.servers.extract_if(.., is_stand_in).count() > 0 {
+                        self.use_port(*port, Some(name), has_failed);
+                    } else if let Some(server) = self.servers.iter_mut().find(|server| server.name == name && !server.is_reached) {
+                        // A published port is only that of the machine.
+                        server.port = *port;
+                        server.is_reached = true;
+                    }
+                }
+                MissingEndpoint::Name(host) | MissingEndpoint::Port { host, .. } => self.note(format!(
+                    "nodes cannot reach {host}: add it to the `aliases` of a server or a mock, or set another address in `env`"
+                )),
+                MissingEndpoint::Socket(path) if path.ends_with("docker.sock") => self.note(
+                    "tests start containers, which nodes cannot: add a [server.NAME] for each, and let the tests use it".to_owned(),
+                ),
+                MissingEndpoint::Socket(path) => self.note(format!(
+                    "no server has the Unix socket {path}: let the tests connect to 127.0.0.1, since only TCP gets faults"
+                )),
+            }
+        }
+        run.contacts.sessions.iter().filter(|_| has_failed).for_each(|session| self.correct_server(session));
+    }
+
+    /// Adds a host, so that the next trial shows its port.
+    fn use_name(&mut self, name: &str) {
+        let has_name = |server: &&mut ProjectServer<'_>| {
+            server.aliases.iter().chain([&server.name]).any(|own| own == name)
+        };
+        match self.servers.iter_mut().find(has_name) {
+            Some(server) => server.is_used = true,
+            None => self.servers.push(ProjectServer {
+                name: name.to_owned(),
+                is_used: true,
+                ..ProjectServer::default()
+            }),
+        }
+    }
+
+    fn use_port(&mut self, port: u16, name: Option<&str>, has_failed: bool) {
+        let reach = if has_failed { NEARBY_PORTS } else { 1 };
+        let engine = ENGINES.iter().find(|engine| (engine.port..engine.port + reach).contains(&port));
+        let known = self.servers.iter().position(|server| server.port == port);
+        if known.map_or(engine, |index| self.servers[index].engine).is_none() {
+            if !has_failed {
+                return;
+            }
+            if self.program.is_server() && self.program.port() == port && self.service.is_none() {
+                self.service = Some(name.unwrap_or("app").to_owned());
+                return;
+            }
+        }
+        let server = match known {
+            Some(index) => &mut self.servers[index],
+            None => {
+                servers::add(&mut self.servers, ProjectServer { engine, port, ..ProjectServer::default() })
+            }
+        };
+        match name {
+            Some(name) if server.is_used => server.aliases.push(name.to_owned()),
+            Some(name) => name.clone_into(&mut server.name),
+            None => {}
+        }
+        server.is_used = true;
+        server.is_reached = true;
+    }
+
+    fn correct_server(&mut self, session: &ServerSession) {
+        let is_host = |server: &&mut ProjectServer<'_>| session.host.strip_suffix("-0") == Some(&server.name);
+        let Some(server) = self.servers.iter_mut().find(is_host) else { return };
+        // An image that the project names may only share the protocol, as Redis Sentinel does.
+        if server.engine.is_none()
+            && server.service.is_none()
+            && let Some(scheme) = &session.scheme
+        {
+            server.engine = ServerEngine::named(scheme);
+            if server.name.starts_with("unknown") {
+                server.name = format!("{scheme}{}", server.port);
+            }
+        }
+        match &session.missing {
+            Some(MissingObject::Login { user, database }) => {
+                server.add_login(user.as_deref(), Some(database))
+            }
+            Some(MissingObject::Table) => {
+                if self
+                    .migrations
+                    .get_or_insert_with(|| migrations::candidates(self.directory, server))
+                    .is_empty()
+                {
+                    self.note("a table is missing: create it in the `setup` of [suite.tests]".to_owned());
+                }
+            }
+            None => {}
+        }
+    }
+}
