@@ -127,8 +127,10 @@ pub mod __private {
     };
     pub use crate::show::recorded::{DescribedEvent, recorded_page};
     pub use crate::store::privacy::decode_leniently;
+    #[cfg(feature = "programs")]
     pub use crate::wire::sessions::{explain_failed_test, session_of};
 
     pub use crate::base::user_error::FailedStart;
-    pub use crate::explore::requests::calm::{CalmCluster, CalmRun};
+    #[cfg(feature = "programs")]
+    pub use crate::explore::requests::calm::{CalmRun, run_calmly};
 }

@@ -15,6 +15,9 @@ impl ProjectSurvey<'_> {
         let mut endings = run.tests.iter().map(|test| test.ending);
         let has_failed =
             endings.clone().any(TestEnding::is_failure) || endings.all(|end| end == TestEnding::Skipped);
+        if let Some(test) = &run.omitted {
+            self.note(format!("only the command's first runner is drafted, and not `{test}`: give each runner a [suite.NAME]"));
+        }
         for endpoint in &run.contacts.unreached {
             match endpoint {
                 MissingEndpoint::Port { host, port } if host == "localhost" => self.use_port(*port, None, has_failed),

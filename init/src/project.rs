@@ -1,13 +1,11 @@
 //! Drafts the cluster of a project: its servers, their migrations, its service and its tests.
 
-use super::servers::{self, ENGINES, ProjectServer, variables_for};
+use super::servers::{self, ProjectServer, variables_for};
 use super::settings::ProjectSettings;
-use super::sources::{
-    CONTAINERS_PLUGIN, ProjectFile, ProjectFolder, collect, mentions, names_in, pattern, route, uses_http,
-};
+use super::sources::{ProjectFolder, collect, mentions, names_in, pattern, route, uses_http};
 use super::{CLUSTER_FILE, ClusterDraft, TEST_FILE, migrations, quoted};
 use seedfast_languages::__private::projects::{
-    OTHER_KINDS, ProjectKind, ProjectNeeds, ProjectProgram, ProjectSuite, ProjectView,
+    ProjectKind, ProjectNeeds, ProjectProgram, ProjectSuite, ProjectView,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -51,10 +49,7 @@ impl<'a> ProjectSurvey<'a> {
             command.and_then(|command| command.split(' ').find_map(|word| of_tool(word.rsplit('/').next()?)));
         let is_present =
             |kind: &&ProjectKind| has(kind.manifests) || (!kind.needs_manifest && has(kind.endings));
-        let (node, others): (Vec<_>, Vec<_>) = ProjectKind::all().partition(|kind| kind.name == "Node");
-        // A project in any language may have a `package.json` for its pages.
-        let all = others.into_iter().chain(&OTHER_KINDS).chain(node);
-        let kinds = stated.map_or_else(|| all.filter(is_present).collect(), |kind| vec![kind]);
+        let kinds = stated.map_or_else(|| ProjectKind::all().filter(is_present).collect(), |kind| vec![kind]);
         let mut surveys: Vec<_> = kinds
             .into_iter()
             .map(|kind| Self::new(directory, settings, kind, wants_suite, command))
@@ -114,7 +109,7 @@ impl<'a> ProjectSurvey<'a> {
         needs.lacks.extend(suites.first().and_then(|suite| suite.lack.clone()));
         let service = (suites.is_empty() && program.is_server()).then(|| "app".to_owned());
         let may_need_junit = language.tools.is_empty();
-        let mut survey = ProjectSurvey {
+        ProjectSurvey {
             directory,
             language,
             program,
@@ -126,31 +121,6 @@ impl<'a> ProjectSurvey<'a> {
             needs,
             notes: Vec::new(),
             may_need_junit,
-        };
-        survey.replace_containers(&code);
-        survey
-    }
-
-    /// Gives the fixtures of pytest the addresses of servers where they ask Testcontainers for them.
-    fn replace_containers(&mut self, code: &[ProjectFile]) {
-        let Some(suite) = self.suites.first_mut().filter(|suite| suite.command.contains("pytest")) else {
-            return;
-        };
-        for engine in ENGINES.iter().filter(|engine| mentions(engine.scheme, "postgres|mysql|redis")) {
-            if code.iter().any(|file| file.text.contains(&format!("testcontainers.{}", engine.scheme))) {
-                let url =
-                    ProjectServer { engine: Some(engine), port: engine.port, ..ProjectServer::default() }
-                        .url("");
-                suite.keys +=
-                    &format!("env.CLUSTER_{}_URL = {}\n", engine.scheme.to_uppercase(), quoted(&url));
-            }
-        }
-        if suite.keys.contains("CLUSTER_") {
-            suite.command += " -p cluster_containers";
-            self.variables
-                .entry("PYTHONPATH".to_owned())
-                .and_modify(|path| *path += ":.")
-                .or_insert(".".to_owned());
         }
     }
 
@@ -200,13 +170,11 @@ impl<'a> ProjectSurvey<'a> {
         let dependencies = self.add_migrations(&used, &variables, &mut draft);
         let address =
             self.service.as_ref().map(|name| self.add_service(name, &variables, &dependencies, &mut draft));
-        if let Some(ProjectSuite { command, keys, .. }) = self.suites.first() {
+        if let Some(ProjectSuite { command, keys, file, .. }) = self.suites.first() {
             draft.has_suite = true;
             draft.has_report = keys.contains("junit =");
             draft.found.extend((!command.is_empty()).then(|| format!("tests, which `{command}` runs")));
-            if keys.contains("CLUSTER_") {
-                draft.files.push((CONTAINERS_PLUGIN, include_str!("cluster_containers.py")));
-            }
+            draft.files.extend(*file);
             let hint = if self.may_need_junit && !draft.has_report { JUNIT_KEYS } else { "" };
             draft.tables += &format!(
                 "\n[suite.tests]\ncommand = {}\n{keys}{PROJECT_FILES}{variables}{hint}",

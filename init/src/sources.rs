@@ -1,17 +1,17 @@
 //! Reads the text of a project, and guesses from it how its service is reached.
 
-pub(super) use seedfast_languages::__private::projects::{ProjectFile, mentions, names_in, pattern, port};
+pub(super) use seedfast_languages::__private::projects::{
+    ProjectFile, mentions, names_in, pattern, port, route, uses_http, variables_read_by,
+};
 
 use seedfast_campaign::__private::is_secret_name;
 use seedfast_campaign::scenario_files::decode;
 use seedfast_campaign::text::shell_word;
-use seedfast_languages::__private::projects::{MOST_ENTRIES, ProjectView};
+use seedfast_languages::__private::projects::{CONTAINERS_PLUGIN, MOST_ENTRIES, ProjectView};
 use std::collections::VecDeque;
 use std::ops::Deref;
 use std::path::Path;
 
-/// The plugin that a draft may bring. It names every database, so a later draft must not read it.
-pub(super) const CONTAINERS_PLUGIN: &str = "cluster_containers.py";
 const MOST_FILES: usize = 1_000;
 const LARGEST_FILE: u64 = 256 << 10;
 const FOREIGN_DIRECTORIES: [&str; 4] = ["node_modules", "target", "vendor", "site-packages"];
@@ -56,34 +56,6 @@ pub(super) fn collect(project: &Path, endings: &[&str]) -> Vec<ProjectFile> {
         }
     }
     files
-}
-
-pub(super) fn uses_http(text: &str) -> bool {
-    // A server of HTTP/2 refuses HTTP/1, and it is not known which port is the other's.
-    if mentions(
-        text,
-        "grpc.server(|grpc.aio.server(|grpc.NewServer(|grpc.Server(|tonic::transport::Server|http2.create",
-    ) {
-        return false;
-    }
-    let fragments = "http|.route(|flask|fastapi|starlette|django|wsgi|express|fastify|koa|axum|actix|hyper|warp|rocket|gin-gonic|fiber";
-    mentions(&text.to_lowercase(), fragments)
-}
-
-/// Returns a path that answers `GET` without parameters. A health check comes last, since it exercises the least.
-pub(super) fn route(text: &str) -> Option<&str> {
-    let is_route = |line: &&str| {
-        let line = line.to_lowercase();
-        mentions(&line, "get(|\"get |route(|handlefunc(|handle(|path ==|url ==")
-            && (line.contains("get") || !mentions(&line, "post|put|delete|patch"))
-    };
-    let is_plain = |path: &&str| {
-        path.starts_with('/')
-            && path.chars().all(|letter| letter.is_ascii_alphanumeric() || "/-_".contains(letter))
-    };
-    let literals = text.lines().filter(is_route).flat_map(|line| line.split(['"', '\'']));
-    let paths = literals.map(|literal| literal.trim_start_matches("GET ")).filter(is_plain);
-    paths.min_by_key(|path| mentions(path, "health|ready|live|ping"))
 }
 
 /// A project as the languages see it.

@@ -1,8 +1,8 @@
 //! Boots a draft in the simulator, and runs a sample of its tests without faults.
 
 use super::ClusterDraft;
-use seedfast_campaign::__private::{CalmCluster, CalmRun};
-use seedfast_sim::__private::{SuiteTest, TestEnding, TestExecution};
+use seedfast_campaign::__private::{CalmRun, run_calmly};
+use seedfast_sim::__private::{TestEnding, TestExecution};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -11,8 +11,6 @@ use std::time::{Duration, Instant};
 /// The real time after which no further test starts: once a server was reached, and before.
 const SAMPLE_TIMES: [Duration; 2] = [Duration::from_secs(20), Duration::from_secs(60)];
 const LEAST_TESTS: usize = 5;
-/// The simulated time after which a test is first examined. Without its server, it may retry for ever.
-const FIRST_LOOK: Duration = Duration::from_secs(10);
 /// The real time after which a compilation, a boot or a run is abandoned.
 const MAX_MINUTES: u64 = 10;
 /// The stack of the trial's thread, which is as large as that of a main thread.
@@ -31,37 +29,6 @@ pub(super) struct TrialReport {
     pub(super) unstarted: String,
 }
 
-/// Passes each run to `send`, with the number of tests, until that returns `None`.
-fn run_all(file: &str, has_report: bool, send: &dyn Fn(CalmRun, usize) -> Option<()>) -> Option<()> {
-    let cluster = CalmCluster::boot(file).map_err(|run| send(*run, 0)).ok()?;
-    if has_report {
-        // Only a whole run lists these tests.
-        let run = cluster.run(Some(&SuiteTest { suite: "tests".to_owned(), name: String::new() }), None);
-        return send(run, 0);
-    }
-    let tests =
-        cluster.tests().map_err(|why| send(CalmRun { failure: Some(why), ..CalmRun::default() }, 0)).ok()?;
-    // Neighbours use the same servers, so the sample is spread evenly.
-    let spread: BTreeMap<_, _> = (0..).map(usize::reverse_bits).zip(&tests).collect();
-    for test in spread.into_values() {
-        let mut run = cluster.run(Some(test), Some(FIRST_LOOK));
-        if run.tests.is_empty() && run.failure.is_none() {
-            send(run, tests.len())?;
-            run = cluster.run(Some(test), None);
-        }
-        if let Some(error) = run.failure.take().filter(|_| run.tests.is_empty()) {
-            run.tests.push(TestExecution {
-                test: test.clone(),
-                ending: TestEnding::Crashed,
-                error,
-                ..TestExecution::default()
-            });
-        }
-        send(run, tests.len())?;
-    }
-    send(tests.is_empty().then(|| cluster.run(None, None))?, 0)
-}
-
 /// Tries the file of a draft. It ends early at a run for which `is_outdated` returns true.
 pub(super) fn run(
     file: &Path,
@@ -71,9 +38,9 @@ pub(super) fn run(
     let (sender, runs) = mpsc::channel();
     let (resume, resumed) = mpsc::channel();
     let file = file.display().to_string();
-    let has_report = draft.has_report;
+    let whole = draft.has_report.then_some("tests");
     let work = move || {
-        run_all(&file, has_report, &|run, listed| {
+        run_calmly(&file, whole, &|run, listed| {
             sender.send((run, listed)).ok().and_then(|()| resumed.recv().ok())
         })
     };

@@ -41,7 +41,9 @@ pub(crate) fn explore(
         }
         #[cfg(not(feature = "programs"))]
         true => {
-            return Err(UserError::new("this build has no faults at requests; enable the feature `programs`"));
+            return Err(UserError::new(
+                "this build has no faults at requests; enable the feature `programs`",
+            ));
         }
         false => {
             let space = Arc::new(ScheduleSpace::new(scenario, scope, bounds));

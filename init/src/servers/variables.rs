@@ -2,7 +2,7 @@
 
 use super::{ProjectServer, ServerEngine};
 use crate::settings::ProjectSettings;
-use crate::sources::{ProjectFile, mentions, pattern};
+use crate::sources::{ProjectFile, mentions, pattern, variables_read_by};
 use seedfast_campaign::__private::{is_secret_name, looks_generated};
 use std::collections::BTreeMap;
 
@@ -11,23 +11,9 @@ const HOST: &str = "127.0.0.1";
 /// What stands for a secret. Frameworks demand 32 characters of a key.
 const PLACEHOLDER: &str = "placeholder-that-seedfast-init-wrote";
 
-/// Returns the variables that the code reads, each with whether its line has a default.
-fn read_by(code: &[ProjectFile]) -> BTreeMap<&str, bool> {
-    let access = pattern!(
-        r#"(?i:env)\w*(?:\.get|\.fetch|::var|!)?(?:[(\[] *["']|\.)([A-Z][A-Z0-9_]+)\b["'\])]*( *(?:,|\|\||\?\?|or|\.unwrap_or\() *(?:["']\w|\d))?"#
-    );
-    let lines = code.iter().flat_map(|file| file.text.lines()).filter(|line| mentions(line, "env|Env|ENV"));
-    let mut names = BTreeMap::new();
-    for found in lines.flat_map(|line| access.captures_iter(line)) {
-        let name = found.get(1).map_or("", |name| name.as_str());
-        *names.entry(name).or_insert(true) &= found.get(2).is_some();
-    }
-    names
-}
-
 impl ProjectServer<'_> {
     /// Returns its address in the form of a `declared` one, which may be empty, and creates the login of that.
-    pub(crate) fn url(&mut self, declared: &str) -> String {
+    fn url(&mut self, declared: &str) -> String {
         let parts = pattern!(r"^([\w:+]+://)(?:([\w.-]*).*@)?([^/?]*)(?:/([\w.-]+))?").captures(declared);
         let part = |index| Some(parts.as_ref()?.get(index)?.as_str());
         // The names of production do not belong in a file that is committed.
@@ -109,7 +95,7 @@ pub(crate) fn variables_for(
     servers: &mut [ProjectServer<'_>],
 ) -> BTreeMap<String, String> {
     let mut variables = BTreeMap::new();
-    let mut read = read_by(code);
+    let mut read = variables_read_by(code);
     // Frameworks read these without a line in the project.
     for name in ["DATABASE_URL", "REDIS_URL"] {
         read.entry(name).or_insert(false);

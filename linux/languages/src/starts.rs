@@ -17,7 +17,7 @@ pub(crate) struct StartHooks {
     pub(crate) bytecode: Option<BytecodeFormat>,
     /// The beginnings of the names of the directories with its caches, which no fault damages.
     pub(crate) cache_directories: &'static str,
-    /// The beginnings of the paths that it looks up at every start, so that their absence explains no failure.
+    /// The beginnings of the paths and hosts that it looks up at every start, so that their absence explains no failure.
     pub(crate) probed_paths: &'static str,
 }
 
@@ -151,7 +151,7 @@ pub fn is_runtime_cache(path: &str) -> bool {
     is_bytecode(name) || directory.split('/').any(is_cache)
 }
 
-/// Whether a runtime looks a path up at every start.
+/// Whether a runtime looks a path or a host up at every start.
 pub fn is_probed(path: &str) -> bool {
     words_of_all(|language| language.start.probed_paths).any(|start| path.starts_with(start))
 }

@@ -98,17 +98,6 @@ fn a_test_that_is_left_out_has_the_error_of_its_server() {
 }
 
 #[test]
-fn an_old_version_of_a_runner_is_named() {
-    let scratch = Scratch::new("old-runner");
-    let file = r#"[suite.s]
-        command = "node node_modules/ava/cli.js"
-        files = { "node_modules/ava/cli.js" = "", "node_modules/ava/package.json" = '{ "version": "3.15.0" }' }"#;
-    if ["/usr/bin/node", "/usr/local/bin/node"].iter().any(|path| std::path::Path::new(path).exists()) {
-        assert_in_order(&report(&scratch, file), &["AVA 3.15.0 is not supported: use AVA 4 or later"]);
-    }
-}
-
-#[test]
 fn a_refused_call_is_named_and_a_routine_probe_is_not() {
     let scratch = Scratch::new("refused-calls");
     let (keyctl, userfaultfd, work) = ("syscall(250)", "syscall(323, 0)", "getppid for 1..99");

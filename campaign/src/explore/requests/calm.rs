@@ -4,23 +4,27 @@ use super::traffic;
 use crate::base::user_error::FailedStart;
 use crate::base::watchdog::stretched;
 use crate::run::execute::run;
-use crate::run::executor::set_deadline;
+use crate::run::executor::{is_overdue, set_deadline};
 use crate::store::scenario_files;
 use crate::wire::sessions::{contacts_of, explain_failed_test};
 use seedfast_sim::__private::{
     RECORDS_TRAFFIC, ServerContacts, SuiteTest, TEST_TURNS, TestEnding, TestExecution,
 };
 use seedfast_sim::{Fault, NoTrace, Plan, RunRequest, Scenario, World};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 const SEED: u64 = 0;
 /// The turns that one test may take. A test without its server may retry for ever.
 const MAX_TURNS: u64 = 100_000;
+/// The simulated time after which a test is first examined. Without its server, it may retry for ever.
+const FIRST_LOOK: Duration = Duration::from_secs(10);
 /// The real time that one run may take.
 const MAX_TIME: Duration = Duration::from_secs(90);
+const TOO_LONG: &str = "the run takes over 90 s: name fewer or shorter tests in `command`";
 
 /// A cluster that has booted.
-pub struct CalmCluster {
+struct CalmCluster {
     scenario: &'static dyn Scenario,
     plan: Plan,
 }
@@ -38,14 +42,49 @@ pub struct CalmRun {
     pub failure: Option<String>,
     /// The program that has not started, in a boot that has failed.
     pub unstarted: String,
+    /// A test of a further runner in the command, whose tests never run.
+    pub omitted: Option<String>,
+}
+
+/// Boots a cluster file, and passes each run to `send` with the number of tests, until that returns `None`.
+/// `whole` names a suite that writes JUnit XML.
+pub fn run_calmly(
+    file: &str,
+    whole: Option<&str>,
+    send: &dyn Fn(CalmRun, usize) -> Option<()>,
+) -> Option<()> {
+    let cluster = CalmCluster::boot(file).map_err(|run| send(*run, 0)).ok()?;
+    if let Some(suite) = whole {
+        // Only a whole run lists these tests.
+        let run = cluster.run(Some(&SuiteTest { suite: suite.to_owned(), name: String::new() }), None);
+        return send(run, 0);
+    }
+    let tests =
+        cluster.tests().map_err(|why| send(CalmRun { failure: Some(why), ..CalmRun::default() }, 0)).ok()?;
+    // Neighbours use the same servers, so the sample is spread evenly.
+    let spread: BTreeMap<_, _> = (0..).map(usize::reverse_bits).zip(&tests).collect();
+    for test in spread.into_values() {
+        let mut run = cluster.run(Some(test), Some(FIRST_LOOK));
+        if run.tests.is_empty() && run.failure.is_none() {
+            send(run, tests.len())?;
+            run = cluster.run(Some(test), None);
+        }
+        if let Some(error) = run.failure.take().filter(|_| run.tests.is_empty()) {
+            run.tests.push(TestExecution {
+                test: test.clone(),
+                ending: TestEnding::Crashed,
+                error,
+                ..TestExecution::default()
+            });
+        }
+        send(run, tests.len())?;
+    }
+    send(tests.is_empty().then(|| cluster.run(None, None))?, 0)
 }
 
 impl CalmCluster {
     /// Loads a cluster file.
-    ///
-    /// # Errors
-    /// If the file is wrong, or its boot fails.
-    pub fn boot(file: &str) -> Result<Self, Box<CalmRun>> {
+    fn boot(file: &str) -> Result<Self, Box<CalmRun>> {
         let scenario = scenario_files::load(file, None).map_err(|mut error| {
             let FailedStart { program, contacts } = *error.start.take().unwrap_or_default();
             CalmRun { contacts, failure: Some(error.to_string()), unstarted: program, ..CalmRun::default() }
@@ -57,15 +96,12 @@ impl CalmCluster {
     }
 
     /// Returns the tests of its suites.
-    ///
-    /// # Errors
-    /// If a suite reports none.
-    pub fn tests(&self) -> Result<Vec<SuiteTest>, String> {
+    fn tests(&self) -> Result<Vec<SuiteTest>, String> {
         self.scenario.executor().map_or(Ok(Vec::new()), |executor| executor.list_tests())
     }
 
     /// Runs one test, or a cluster without a suite. `limit` cuts the run at that simulated time after the boot.
-    pub fn run(&self, test: Option<&SuiteTest>, limit: Option<Duration>) -> CalmRun {
+    fn run(&self, test: Option<&SuiteTest>, limit: Option<Duration>) -> CalmRun {
         let mut plan = self.plan.clone();
         if let Some(test) = test {
             plan.workload.insert(test.key(), 1);
@@ -76,14 +112,18 @@ impl CalmCluster {
         let request = RunRequest { until, ..RunRequest::whole(SEED, &plan) };
         set_deadline(Instant::now().checked_add(stretched(MAX_TIME)));
         let result = run(&mut World::new(), self.scenario, request, &mut NoTrace);
+        let too_long = is_overdue().then(|| TOO_LONG.to_owned());
         set_deadline(None);
         let mut outcome = match result {
             Ok(output) => output.outcome,
-            Err(error) => return CalmRun { failure: Some(error.without_advice()), ..CalmRun::default() },
+            Err(error) => {
+                return CalmRun { failure: too_long.or(Some(error.without_advice())), ..CalmRun::default() };
+            }
         };
         let hosts = self.scenario.node_names();
         let activity = &mut outcome.activity;
         explain_failed_test(activity, &hosts);
+        let second = outcome.evidence.warnings().find(|warning| warning.kind == "second-runner");
         let passed = activity.tests.iter().filter(|test| test.ending == TestEnding::Passed);
         let mut requests = traffic::requests(&activity.conversations);
         requests.retain(|request| passed.clone().any(|test| test.time.contains(&request.at)));
@@ -91,8 +131,9 @@ impl CalmCluster {
             requests: requests.len(),
             contacts: contacts_of(activity, &hosts),
             tests: outcome.activity.tests,
-            failure: outcome.broken.map(|broken| broken.violation.what),
+            failure: outcome.broken.map(|broken| too_long.unwrap_or(broken.violation.what)),
             unstarted: String::new(),
+            omitted: second.and_then(|warning| warning.doubt.example.clone()),
         }
     }
 }

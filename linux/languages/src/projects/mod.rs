@@ -3,7 +3,10 @@
 mod sources;
 
 pub use regex_lite::Regex;
-pub use sources::{MOST_ENTRIES, ProjectFile, listens, mentions, names_in, pattern, port};
+pub use sources::{
+    CONTAINERS_PLUGIN, MOST_ENTRIES, ProjectFile, listens, mentions, names_in, pattern, port, route,
+    uses_http, variables_read_by,
+};
 
 use crate::LANGUAGES;
 use std::collections::BTreeMap;
@@ -61,7 +64,11 @@ impl ProjectKind {
     };
 
     pub fn all() -> impl Iterator<Item = &'static Self> {
-        LANGUAGES.iter().flat_map(|language| &language.project)
+        // The last language is that of the pages, which a project of any other kind may have.
+        let (first, last) = LANGUAGES.split_at(LANGUAGES.len() - 1);
+        let [first, last] =
+            [first, last].map(|languages| languages.iter().flat_map(|language| &language.project));
+        first.chain(&OTHER_KINDS).chain(last)
     }
 
     /// Returns a kind of which only the manifests are known. The user has to complete the table of its tests.
@@ -79,7 +86,7 @@ impl ProjectKind {
 }
 
 /// The kinds whose tests need the user's command, and JUnit XML.
-pub static OTHER_KINDS: [ProjectKind; 6] = [
+static OTHER_KINDS: [ProjectKind; 6] = [
     ProjectKind::without_runner(".NET", &[".sln", ".slnx", ".csproj", ".fsproj"]),
     ProjectKind::without_runner("Gradle", &["build.gradle", "build.gradle.kts"]),
     ProjectKind::without_runner("Scala", &["build.sbt"]),
@@ -100,13 +107,15 @@ pub struct ProjectSuite {
     pub command: String,
     /// Further lines of its table.
     pub keys: String,
+    /// The name and the contents of a file that it needs in the project.
+    pub file: Option<(&'static str, &'static str)>,
     /// What the user has to do before it can run.
     pub lack: Option<String>,
 }
 
 impl ProjectSuite {
     pub fn new(command: impl Into<String>) -> Self {
-        ProjectSuite { command: command.into(), keys: String::new(), lack: None }
+        ProjectSuite { command: command.into(), keys: String::new(), file: None, lack: None }
     }
 
     /// Returns a suite that `tool` compiles on the machine.

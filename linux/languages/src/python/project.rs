@@ -1,8 +1,9 @@
 //! What `seedfast init` detects in a project of Python.
 
 use crate::projects::{
-    ProjectFile, ProjectKind, ProjectNeeds, ProjectProgram, ProjectSuite, ProjectView, any_test, entry,
-    interpreted, lack_of, listens, mentions, names_in, pattern, port, search_path, tool_command,
+    CONTAINERS_PLUGIN, ProjectFile, ProjectKind, ProjectNeeds, ProjectProgram, ProjectSuite, ProjectView,
+    any_test, entry, interpreted, lack_of, listens, mentions, names_in, pattern, port, search_path,
+    tool_command,
 };
 use std::collections::BTreeMap;
 use std::env;
@@ -12,6 +13,12 @@ use std::path::PathBuf;
 const MIGRATIONS: &[(&str, &str)] = &[
     ("alembic.ini", "python3 -m alembic upgrade head"),
     ("migrations/alembic.ini", "python3 -m flask db upgrade"),
+];
+/// The modules of Testcontainers that a plugin replaces, and the addresses that it returns.
+const CONTAINERS: [(&str, &str); 3] = [
+    ("postgres", "postgresql://postgres@127.0.0.1:5432/postgres"),
+    ("mysql", "mysql://root@127.0.0.1:3306/test"),
+    ("redis", "redis://127.0.0.1:6379/0"),
 ];
 
 pub(super) const KIND: ProjectKind = ProjectKind {
@@ -36,10 +43,29 @@ fn migration(project: &dyn ProjectView) -> Option<String> {
     tool_command(project, MIGRATIONS).or(is_django(project).then(|| "python3 manage.py migrate".to_owned()))
 }
 
+/// Gives the fixtures of pytest the address of a server where they ask Testcontainers for one.
+fn without_containers(command: &str, files: &[ProjectFile]) -> ProjectSuite {
+    let used = CONTAINERS.iter().filter(|(module, _)| any_test(files, &format!("testcontainers.{module}")));
+    let keys: String = used
+        .map(|(module, url)| format!("env.CLUSTER_{}_URL = \"{url}\"\n", module.to_uppercase()))
+        .collect();
+    if keys.is_empty() || !command.contains("pytest") {
+        return ProjectSuite::new(command);
+    }
+    // Only as a module does pytest find a plugin in the current directory.
+    let command = pattern!(r"(\S*python\S* -m )?\S*\bpytest\b")
+        .replace(command, "python3 -m pytest -p cluster_containers");
+    ProjectSuite {
+        keys,
+        file: Some((CONTAINERS_PLUGIN, include_str!("cluster_containers.py"))),
+        ..ProjectSuite::new(command)
+    }
+}
+
 /// Leaves out the tools that create environments, which needs the network. Nodes have the environment in their `PATH`.
 fn suites_for(project: &dyn ProjectView, files: &[ProjectFile], command: &str) -> Vec<ProjectSuite> {
     let wrapper = pattern!(r"\b(uv|poetry|pipenv|pdm) run (--(extra|group|with|python) \S+ |--\S* )*");
-    let own = ProjectSuite::new(wrapper.replace(command, ""));
+    let own = without_containers(&wrapper.replace(command, ""), files);
     let detected = suite(project, files)
         .filter(|_| pattern!(r"\b(tox|nox|hatch|make|just) ").is_match(&format!("{command} ")));
     [own].into_iter().chain(detected).collect()
@@ -194,7 +220,7 @@ fn suite(project: &dyn ProjectView, files: &[ProjectFile]) -> Option<ProjectSuit
         });
         let lack = lacks_pytest
             .then(|| "the environment has no pytest: install the dependencies of the tests".to_owned());
-        return Some(ProjectSuite { lack, ..ProjectSuite::new(command) });
+        return Some(ProjectSuite { lack, ..without_containers(&command, files) });
     }
     Some(ProjectSuite::new(unittest_command(project, first)))
 }

@@ -53,7 +53,7 @@ fn suite(project: &dyn ProjectView, files: &[ProjectFile]) -> Option<ProjectSuit
     let has_gem = ["Gemfile", "Gemfile.lock"].iter().any(|name| project.text(name).contains(gem));
     let lack = (!has_gem)
         .then(|| format!("the verdicts are read from JUnit XML: run `bundle add {gem} --group test`"));
-    Some(ProjectSuite { command: command.to_owned(), keys: keys.to_owned(), lack })
+    Some(ProjectSuite { keys: keys.to_owned(), lack, ..ProjectSuite::new(command) })
 }
 
 /// Lets RSpec and Rails write JUnit XML. Rake passes no arguments on, so the runner itself takes its place.

@@ -325,3 +325,12 @@ fn go_compiles_on_the_machine_and_keeps_its_filter() {
         );
     }
 }
+
+#[test]
+fn an_old_version_of_a_runner_is_named() {
+    if is_installed("node") {
+        let command = "mkdir -p node_modules/ava; cp cli.js package.json node_modules/ava; node node_modules/ava/cli.js";
+        let files = [("cli.js", ""), ("package.json", r#"{ "version": "3.15.0" }"#)];
+        check("old", command, None, &files, &["AVA 3.15.0 is not supported: use AVA 4 or later"]);
+    }
+}

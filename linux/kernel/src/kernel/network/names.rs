@@ -13,6 +13,7 @@ use crate::platform::{DnsKey, DnsMessage, DnsRecord, DomainName, dns};
 use libc::{AF_INET, IPPROTO_TCP, SOCK_STREAM};
 use seedfast_boundary::Instant;
 use seedfast_boundary::random::Random;
+use seedfast_languages::__private::starts::is_probed;
 use seedfast_sim::__private::MissingEndpoint;
 use seedfast_sim::stream::{Pipe, StreamChunk};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -100,8 +101,8 @@ impl ClusterZone<'_> {
             return dns::REFUSED;
         }
         let Some((kind, records)) = self.records(&question.name.to_lowercase()) else {
-            if question.kind == dns::A {
-                let name = question.name.to_lowercase();
+            let name = question.name.to_lowercase();
+            if question.kind == dns::A && !is_probed(&name) {
                 let name = name.strip_suffix(&format!(".{DOMAIN}")).unwrap_or(&name);
                 *self.unknown_name = Some(name.to_owned());
                 self.progress
