@@ -98,9 +98,10 @@ impl ListedPackage {
             return Ok(Some("has a relative link in its README: write a whole URL".into()));
         }
         for file in files.iter().filter(|file| file.ends_with(".rs") && !is_unit_test(file)) {
-            let is_packed =
-                |name: &&str| resolve(file, name).is_some_and(|path| files.contains(&path.as_str()));
-            if let Some(name) = included_files(&read(file)?).find(|name| !is_packed(name)) {
+            // `#[path]` can also name a directory.
+            let exists = |path: String| files.iter().any(|packed| Path::new(packed).starts_with(&path));
+            let is_packed = |name: &&str| resolve(file, name).is_some_and(exists);
+            if let Some(name) = included_files(&compiled_code(&read(file)?)).find(|name| !is_packed(name)) {
                 return Ok(Some(format!("lacks {name}, which {file} includes: move it into the package")));
             }
         }
@@ -113,8 +114,13 @@ fn is_unit_test(file: &str) -> bool {
     file.starts_with("src/") && (file.ends_with("tests.rs") || file.contains("/tests/"))
 }
 
-fn included_files(source: &str) -> impl Iterator<Item = &str> {
+/// Returns a source without its unit tests and its lines of comment.
+fn compiled_code(source: &str) -> String {
     let code = source.split_once("#[cfg(test)]\nmod tests {").map_or(source, |(code, _)| code);
+    code.split_inclusive('\n').filter(|line| !line.trim_start().starts_with("//")).collect()
+}
+
+fn included_files(code: &str) -> impl Iterator<Item = &str> {
     let arguments = INCLUSIONS.into_iter().flat_map(move |inclusion| code.split(inclusion).skip(1));
     arguments.filter_map(|argument| argument.trim_start().strip_prefix('"')?.split('"').next())
 }
@@ -165,6 +171,8 @@ mod tests {
     fn only_a_unit_test_may_include_a_file_that_is_not_packed() {
         let of = |source: &str| defect(&complete(), &FILES, "ours", source);
         assert_eq!(of("include_str!(\"../assets/a.css\")"), "");
+        assert_eq!(of("/// include_str!(\"yours.repro\")"), "");
+        assert_eq!(of("#[path = \".\"]"), "");
         for name in ["../../assets/a.css", "../tests/a.css", "../../ours/assets/a.css"] {
             let source = format!("include_bytes!(\n    \"{name}\"\n)");
             assert!(of(&source).contains(name));
