@@ -67,6 +67,7 @@ const STEPS: &[CiStep] = &[
     ("correct services", Always(crate::correct::in_ci)),
     ("tutorial for protocols", Always(crate::newcomer::raft::run)),
     ("arm64", Heavy(|| task("arm64"))),
+    ("macOS", Heavy(crate::macos::run)),
 ];
 
 /// Tasks that only compute. They run beside the steps, in the time in which those wait or use one processor.

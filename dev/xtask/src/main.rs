@@ -26,6 +26,7 @@ mod interface;
 mod javascript;
 mod known_bugs;
 mod lines;
+mod macos;
 mod mutants;
 mod newcomer;
 mod parallel;
@@ -128,6 +129,8 @@ enum DevelopmentTask {
     Golden(golden::GoldenArgs),
     /// Compares the golden hashes and a bundle on arm64, under QEMU (docs/simulating/install.md)
     Arm64(arm64::Arm64Args),
+    /// Type-checks the simulator and the servers for macOS (docs/simulating/install.md)
+    Macos,
     /// Runs every schedule of the replica's small scope (docs/simulating/explore.md)
     Explore(explore::ExplorationArgs),
     /// Adds what this build stores to fixtures/ (docs/operating/formats.md)
@@ -224,6 +227,7 @@ fn run(line: CommandLine) -> TaskResult {
         DevelopmentTask::Determinism(args) => determinism::run(&args),
         DevelopmentTask::Golden(args) => golden::run(&args),
         DevelopmentTask::Arm64(args) => arm64::run(&args),
+        DevelopmentTask::Macos => macos::run(),
         DevelopmentTask::Explore(args) => explore::run(&args),
         DevelopmentTask::Fixtures(args) => fixtures::run(&args),
         DevelopmentTask::Spec(args) => spec::run(&args),
