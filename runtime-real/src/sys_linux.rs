@@ -135,7 +135,6 @@ mod tests {
 
     #[test]
     fn a_device_in_the_page_cache_is_read_from_its_medium_after_it_was_opened() {
-        seedfast_testkit::needs_io_uring!();
         // The directory of this program is on a disk more often than the one for temporary files.
         let path = std::env::current_exe().expect("this test").with_extension("cached");
         let _ = std::fs::remove_file(&path);

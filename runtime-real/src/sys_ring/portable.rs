@@ -71,7 +71,7 @@ enum PolledCall {
 
 /// The state of a request after its call.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum PolledState {
+enum PolledOutcome {
     Complete,
     /// An event will report when it can continue.
     Blocked,
@@ -118,8 +118,8 @@ impl PortableDriver {
             let mut all_blocked = true;
             requests.retain(|request| {
                 let state = request.resume(event, share, &mut self.results);
-                all_blocked &= state == PolledState::Blocked;
-                state != PolledState::Complete
+                all_blocked &= state == PolledOutcome::Blocked;
+                state != PolledOutcome::Complete
             });
             if !all_blocked {
                 reregister(self.poll.registry(), event.token().0 as RawFd, requests, &mut self.results);
@@ -260,20 +260,20 @@ impl PolledRequest {
     }
 
     /// Makes the request's call if the event concerns it. A stream receives at most `share` bytes.
-    fn resume(&self, event: &Event, share: usize, results: &mut PolledResults) -> PolledState {
+    fn resume(&self, event: &Event, share: usize, results: &mut PolledResults) -> PolledOutcome {
         let (is_ready, is_closed) = match self.interest().is_readable() {
             true => (event.is_readable(), event.is_read_closed() || event.is_error()),
             false => (event.is_writable(), event.is_write_closed() || event.is_error()),
         };
         if !is_ready && !is_closed {
-            return PolledState::Blocked;
+            return PolledOutcome::Blocked;
         }
         let fd = event.token().0 as RawFd;
         let result = match &self.call {
             PolledCall::Accept { listener, multishot: false } => accept(listener),
             PolledCall::Accept { listener, multishot: true } => {
                 match results.accept_many(self.name, listener) {
-                    Ok(()) => return PolledState::Yielded,
+                    Ok(()) => return PolledOutcome::Yielded,
                     Err(why) => Err(why),
                 }
             }
@@ -284,17 +284,17 @@ impl PolledRequest {
             PolledCall::Read(into) => read(fd, unsafe { &mut **into }),
             PolledCall::ReceiveMany => match results.receive(self.name, fd, share) {
                 // A short read has emptied the socket, but the end of the stream may have come with the same event.
-                Ok(count @ 1..) if count < share && !is_closed => return PolledState::Blocked,
-                Ok(1..) => return PolledState::Yielded,
+                Ok(count @ 1..) if count < share && !is_closed => return PolledOutcome::Blocked,
+                Ok(1..) => return PolledOutcome::Yielded,
                 end => end,
             },
             PolledCall::Nothing => Ok(0),
         };
         if result.as_ref().is_err_and(|why| why.kind() == ErrorKind::WouldBlock) {
-            return PolledState::Blocked;
+            return PolledOutcome::Blocked;
         }
         results.finish(self.name, result);
-        PolledState::Complete
+        PolledOutcome::Complete
     }
 }
 
