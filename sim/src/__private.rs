@@ -12,8 +12,8 @@ pub use crate::failure::{
     CycleLink, FailureClass, FailureIdentity, FailureRecord, NamedOperation, QuotedLine,
 };
 pub use crate::requests::{
-    Conversation, FAULT_AT_REQUEST, KEY_MARK, NO_RECOVERY, NO_TIMEOUT, RECORDS_TRAFFIC, RequestDeviation,
-    RequestFault, RequestLabel, RequestPlace, SERVER_EXIT, StreamWrite,
+    CHECKPOINT_TIMES, Conversation, FAULT_AT_REQUEST, HEAL_DELAY, KEY_MARK, NO_RECOVERY, NO_TIMEOUT,
+    RECORDS_TRAFFIC, RequestDeviation, RequestFault, RequestLabel, RequestPlace, SERVER_EXIT, StreamWrite,
 };
 pub use crate::strike::sentence::{reset_sentence, strike_sentence, with_reasons};
 pub use crate::strike::triggers::{
@@ -26,6 +26,7 @@ pub use crate::suite::{
 };
 pub use crate::trees::{BTreeMap, BTreeSet, TreeEntry};
 pub use crate::world::boot::{continue_boot, wake_all_nodes};
+pub use crate::world::steps::{begin_booted, run_before, run_rest};
 pub use crate::world::{with_described_writes, with_new_behaviours};
 
 /// The name of a program's first thread in a snapshot.

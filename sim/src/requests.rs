@@ -9,6 +9,12 @@ use serde::{Deserialize, Serialize};
 
 /// The number of a plan that makes its run report [`Conversation`]s, if it is 1. It has no effect on the trace.
 pub const RECORDS_TRAFFIC: &str = "record-traffic";
+/// The numbers of a plan with the times of its test's first request and of the one with the fault. A job may keep
+/// checkpoints before them, from which it continues other plans. They have no effect on the trace.
+pub const CHECKPOINT_TIMES: [&str; 2] = ["first-request-at", "request-at"];
+/// The number of a plan by which the heal and the deadline of its test are postponed once they are due. Unlike a later
+/// heal in the schedule, it leaves the run before them unchanged.
+pub const HEAL_DELAY: &str = "heal-delay";
 /// The rule of the failure of a test after a fault at a request.
 pub const FAULT_AT_REQUEST: &str = "fault at a request";
 /// The rule of the failure that a test does not pass on what has survived a fault.
@@ -205,4 +211,6 @@ pub struct Conversation {
     pub writes: [Vec<StreamWrite>; 2],
     /// When the caller closed its socket.
     pub closed: Option<Nanos>,
+    /// The number of system calls of all nodes between the boot and the caller's first write after it.
+    pub earlier_calls: u64,
 }

@@ -154,6 +154,10 @@ pub struct RunActivity {
     pub injected: Option<Nanos>,
     /// Nodes with the cost of their latest start, in system calls.
     pub start_costs: Vec<(u8, u64)>,
+    /// The nodes that run PostgreSQL, MySQL or Redis, of whose connections nothing remains but committed writes.
+    pub databases: Vec<u8>,
+    /// When all processes of a test's first run had exited, with a digest of the files that they left on their node.
+    pub runner_exit: Option<(Nanos, u64)>,
 }
 
 impl RunActivity {

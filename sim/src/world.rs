@@ -27,6 +27,7 @@ pub(crate) mod boot;
 mod events;
 mod outputs;
 mod run;
+pub(crate) mod steps;
 mod strike;
 mod triggers;
 mod turn;

@@ -103,6 +103,8 @@ pub(crate) enum WorkerReport {
 pub(crate) struct FirstRun {
     pub(crate) item: SeedItem,
     pub(crate) outcome: Outcome,
+    /// The hash of its own trace. The judge of an exploration may replace the outcome with that of a longer run.
+    first_hash: u128,
     /// Its behaviours, except those that its worker has reported for lower seeds.
     pub(crate) behaviours: Vec<BehaviourId>,
     /// One for each kind.
@@ -179,7 +181,7 @@ impl CampaignWork {
                         let first = || self.first(&mut world, worker, item, seen, &mut post);
                         match self.watched(worker, item, first) {
                             Some(Ok((ran, bytes))) => {
-                                again = ran.is_rechecked.then_some((item, bytes, ran.outcome.trace_hash));
+                                again = ran.is_rechecked.then_some((item, bytes, ran.first_hash));
                                 post.add(WorkerReport::Ran(Box::new(ran)));
                             }
                             Some(Err(problem)) => {
@@ -288,8 +290,9 @@ impl CampaignWork {
             && rank == Some(FailureRank::Explained)
             && ran.is_new_failure()
             && ran.requests.is_empty();
+        let trace = bytes.as_deref().filter(|_| ran.first_hash == ran.outcome.trace_hash);
         let confirmed = with_purpose(RunPurpose::Confirmation, || {
-            ran.confirm(world, &read, bytes.as_deref(), explains.then_some(self.campaign.watchdog))
+            ran.confirm(world, &read, trace, explains.then_some(self.campaign.watchdog))
         });
         match confirmed {
             Ok(()) if self.reruns.is_default => ran.is_rechecked = false,
@@ -324,6 +327,7 @@ impl CampaignWork {
         trial: &mut Trial,
         mut outcome: Outcome,
     ) -> Result<FirstRun, UserError> {
+        let first_hash = outcome.trace_hash;
         let restart_watchdog = || self.board.watch(worker, Some(item));
         let requests = with_purpose(RunPurpose::Control, || match &self.space {
             Some(space) => space.judge(world, item.seed, trial, &mut outcome, &restart_watchdog),
@@ -365,6 +369,7 @@ impl CampaignWork {
             });
         }
         Ok(FirstRun {
+            first_hash,
             item,
             outcome,
             behaviours: Vec::new(),

@@ -72,6 +72,7 @@ impl<'a> WatchedStream<'a> {
     fn check_memory(&self, names: &[String]) -> Result<(), String> {
         let limit = self.resident_limit;
         let mut processes = children_of(self.job.id);
+        processes.retain(|id| file_of(*id, "comm").trim() != TEMPLATE_NAME);
         processes.push(self.job.id);
         // This sum counts a page once for each process that shares it, but Linux need not walk the page tables for it.
         if processes.iter().filter_map(|id| resident_bytes(*id)).sum::<usize>() <= limit {
@@ -118,9 +119,6 @@ fn resident_bytes(process: i32) -> Option<usize> {
 /// Adds the share that a process has of the writable memory of programs to their nodes.
 fn add_memory(process: i32, by_node: &mut [usize]) {
     let name = file_of(process, "comm");
-    if name.trim() == TEMPLATE_NAME {
-        return;
-    }
     let owner: Option<usize> = name.trim().strip_prefix(NODE_PREFIX).and_then(|number| number.parse().ok());
     let mut node = None;
     for line in file_of(process, "smaps").lines() {

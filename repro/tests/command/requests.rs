@@ -1,5 +1,7 @@
 //! `explore` with one fault at each request: its verdicts, and what the other commands do with a finding.
 
+mod checkpoints;
+
 use crate::cluster_file::in_directory;
 use crate::fakes::{Scratch, read_text};
 use serde_json::{Value, json};

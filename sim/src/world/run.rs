@@ -232,7 +232,7 @@ impl World {
         RunOutput { history: if request.history { scene.history() } else { String::new() }, ..output }
     }
 
-    fn adopt(&mut self, seed: u64, schedule: &Schedule, scene: &mut dyn Scene) {
+    pub(super) fn adopt(&mut self, seed: u64, schedule: &Schedule, scene: &mut dyn Scene) {
         if let Err(what) = schedule.check() {
             return self.cx.violate(Violation { invariant: "schedule".into(), what });
         }
@@ -258,7 +258,7 @@ impl World {
     }
 
     #[expect(clippy::too_many_arguments, reason = "its callers differ in each of them")]
-    fn run_at_most(
+    pub(super) fn run_at_most(
         &mut self,
         begin: fn(&mut Self, u64, &Schedule, &mut dyn Scene),
         branch: Option<Branch>,

@@ -51,7 +51,26 @@ impl ControlRunner<'_> {
         let space = self.space;
         space.symptoms.get(schedule, || {
             let outcome = self.execute(&space.trial_of(schedule))?;
-            Ok(Arc::new(RunSymptoms::of(&space.baselines[schedule.baseline], schedule.request, &outcome)))
+            Ok(Arc::new(RunSymptoms::of(&space.baselines[schedule.baseline], schedule, &outcome)))
+        })
+    }
+
+    /// Returns the symptoms of a run of which only the test's first verdict matters.
+    pub(super) fn unrepeated(&mut self, schedule: RequestSchedule) -> Result<Arc<RunSymptoms>, UserError> {
+        let space = self.space;
+        let baseline = &space.baselines[schedule.baseline];
+        // A run with repeats has the same verdict, unless a judge ended it first. Its later traffic may hide its remains.
+        let whole = space
+            .symptoms
+            .known(&schedule)
+            .filter(|run| !run.breaks_cluster && !space.defers_repeat(schedule));
+        space.unrepeated.get(schedule, || match whole {
+            Some(run) => Ok(run),
+            None => Ok(Arc::new(RunSymptoms::of(
+                baseline,
+                schedule,
+                &self.execute(&space.unrepeated_trial(schedule))?,
+            ))),
         })
     }
 }
@@ -72,13 +91,18 @@ impl<'a> RunComparison<'a> {
         &self.baseline().requests[self.schedule.request]
     }
 
-    /// Returns what the same test does after another fault, or one at another request.
+    /// Returns what the first run of the same test does after another fault, or one at another request.
     pub(super) fn control(
         &mut self,
         request: usize,
         fault: RequestFault,
     ) -> Result<Arc<RunSymptoms>, UserError> {
-        self.runner.symptoms(RequestSchedule { request, fault, ..self.schedule })
+        self.runner.unrepeated(RequestSchedule { request, fault, ..self.schedule })
+    }
+
+    /// Whether the same test fails on what survives another fault.
+    fn relapses_after(&mut self, request: usize, fault: RequestFault) -> Result<bool, UserError> {
+        Ok(self.runner.symptoms(RequestSchedule { request, fault, ..self.schedule })?.relapse.is_some())
     }
 
     /// Returns the stack that writes at this offset of a request's connection. It is empty if it is unknown.
@@ -295,7 +319,7 @@ impl<'a> RunComparison<'a> {
         }
         let mut places = self.baseline().requests.iter().map(|other| other.place);
         let last = places.rposition(|other| (other.caller, other.stream) == (own.caller, own.stream));
-        Ok(self.control(last.unwrap_or_default(), LostRequest)?.relapse.is_some())
+        self.relapses_after(last.unwrap_or_default(), LostRequest)
     }
 
     /// A failure skips the rest of a test, which may be its cleanup. It then also fails again if the call that met the
@@ -304,11 +328,11 @@ impl<'a> RunComparison<'a> {
         let requests = &self.baseline().requests;
         let writes = |some: &[SeenRequest]| some.iter().any(|one| one.shape.access >= DataAccess::Write);
         let first = self.end_of_call((0..self.schedule.request).rev())?;
-        if writes(&requests[..first]) && self.control(first, LostRequest)?.relapse.is_some() {
+        if writes(&requests[..first]) && self.relapses_after(first, LostRequest)? {
             return Ok(true);
         }
         let last = self.end_of_call(self.schedule.request + 1..requests.len())?;
-        Ok(writes(&requests[last + 1..]) && self.control(last, LostReply)?.relapse.is_some())
+        Ok(writes(&requests[last + 1..]) && self.relapses_after(last, LostReply)?)
     }
 
     /// Returns the farthest of these neighbours whose loss ends the test in the same statement.

@@ -9,7 +9,7 @@ use super::judge::{self, RequestVerdict};
 use super::survey::RequestSurvey;
 use super::symptoms::{RunSymptoms, are_alike, library_error};
 use super::tally::test_name;
-use super::{RequestSchedule, RequestSpace, RunCache};
+use super::{RequestSchedule, RequestSpace, RunCache, forgo_checkpoints};
 use crate::base::user_error::UserError;
 use crate::explore::options::ExplorationBounds;
 use crate::run::executor;
@@ -324,7 +324,8 @@ impl<'a> ControlRunner<'a> {
                     lasts: OUTAGE,
                 };
                 trial.plan.schedule.faults.push(Timed { at: request.at, fault });
-                Ok(Arc::new(RunSymptoms::of(baseline, schedule.request, &self.execute(&trial)?)))
+                forgo_checkpoints(&mut trial);
+                Ok(Arc::new(RunSymptoms::of(baseline, schedule, &self.execute(&trial)?)))
             })?;
             if are_alike(&run.test, failed) && run.test.time.end < request.at + OUTAGE {
                 return Ok(true);

@@ -15,6 +15,7 @@ mod comparison;
 pub(crate) mod drawn;
 mod judge;
 mod order;
+mod remains;
 mod story;
 pub(crate) mod survey;
 mod symptoms;
@@ -28,7 +29,8 @@ use crate::run::threads::WorkerThreads;
 use crate::run::trial::Trial;
 use comparison::{ControlRunner, RunComparison};
 use seedfast_sim::__private::{
-    BTreeMap, DecodedFault, RequestDeviation, RequestFault, RequestLabel, RequestPlace, TEST_REPEATS,
+    BTreeMap, CHECKPOINT_TIMES, DecodedFault, HEAL_DELAY, RequestDeviation, RequestFault, RequestLabel,
+    RequestPlace, TEST_REPEATS,
 };
 use seedfast_sim::explanation::SourceFrame;
 use seedfast_sim::{Fault, Outcome, Scenario, World};
@@ -54,15 +56,18 @@ impl<K: Ord, V: Clone> RunCache<K, V> {
         RunCache(Mutex::new(BTreeMap::new()))
     }
 
+    fn known(&self, key: &K) -> Option<V> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(key).cloned()
+    }
+
     fn get(&self, key: K, compute: impl FnOnce() -> Result<V, UserError>) -> Result<V, UserError> {
-        let entries = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = entries().get(&key) {
-            return Ok(known.clone());
+        if let Some(known) = self.known(&key) {
+            return Ok(known);
         }
         let value = compute()?;
         // A deadline may have cut the run short.
         if !is_overdue() {
-            entries().insert(key, value.clone());
+            self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(key, value.clone());
         }
         Ok(value)
     }
@@ -79,6 +84,8 @@ pub(crate) struct RequestSpace {
     /// The fault of the finding for which the tests are explored again.
     former: Option<RequestDeviation>,
     symptoms: RunCache<RequestSchedule, Arc<RunSymptoms>>,
+    /// The same runs without the repeats of their tests.
+    unrepeated: RunCache<RequestSchedule, Arc<RunSymptoms>>,
     /// The runs in which the server is unreachable from a request on.
     outages: RunCache<RequestSchedule, Arc<RunSymptoms>>,
     /// The stacks that send requests, by baseline and place.
@@ -103,6 +110,17 @@ impl RequestSpace {
         self.trial_with(schedule, self.deviation(schedule))
     }
 
+    fn unrepeated_trial(&self, schedule: RequestSchedule) -> Trial {
+        let mut trial = self.trial_of(schedule);
+        trial.plan.workload.remove(TEST_REPEATS);
+        trial
+    }
+
+    /// Whether the test is repeated only after its first run has shown that it [leaves](remains) something new.
+    fn defers_repeat(&self, schedule: RequestSchedule) -> bool {
+        self.baselines[schedule.baseline].remains.is_some()
+    }
+
     fn trial_with(&self, schedule: RequestSchedule, deviation: RequestDeviation) -> Trial {
         let baseline = &self.baselines[schedule.baseline];
         let mut plan = baseline.plan.clone();
@@ -111,9 +129,16 @@ impl RequestSpace {
         }
         if let RequestFault::HeldReply(hold) | RequestFault::HeldRequest(hold) = deviation.fault {
             // Judges require progress from the heal on.
-            let heals = plan.schedule.faults.iter_mut().filter(|timed| timed.fault == Fault::Heal);
-            heals.for_each(|heal| heal.at += hold);
-            plan.schedule.end += hold;
+            if baseline.test.is_some() {
+                plan.workload.insert(HEAL_DELAY.to_owned(), hold);
+            } else {
+                let heals = plan.schedule.faults.iter_mut().filter(|timed| timed.fault == Fault::Heal);
+                heals.for_each(|heal| heal.at += hold);
+                plan.schedule.end += hold;
+            }
+        }
+        for (name, request) in CHECKPOINT_TIMES.into_iter().zip([0, schedule.request]) {
+            plan.workload.insert(name.to_owned(), baseline.requests[request].at);
         }
         let caller = deviation.place.caller;
         plan.schedule.faults.push(DecodedFault::Request(deviation).timed(0, caller));
@@ -121,9 +146,15 @@ impl RequestSpace {
     }
 }
 
+/// Makes a trial run from the end of the boot.
+fn forgo_checkpoints(trial: &mut Trial) {
+    trial.plan.workload.retain(|name, _| !CHECKPOINT_TIMES.contains(&name.as_str()));
+}
+
 impl NumberedSchedules for RequestSpace {
     fn trial(&self, _world: &mut World, number: u64) -> Result<Trial, UserError> {
         Ok(match self.schedule(number) {
+            Some(schedule) if self.defers_repeat(schedule) => self.unrepeated_trial(schedule),
             Some(schedule) => self.trial_of(schedule),
             None => Trial { seed: self.seed, plan: self.baselines[0].plan.clone() },
         })
@@ -144,11 +175,18 @@ impl NumberedSchedules for RequestSpace {
         let mut tally = RequestTally::default();
         if let Some(schedule) = self.schedule(number) {
             let baseline = &self.baselines[schedule.baseline];
-            let run = self
-                .symptoms
-                .get(schedule, || Ok(Arc::new(RunSymptoms::of(baseline, schedule.request, outcome))))?;
-            let runner = ControlRunner { space: self, world, before_run };
+            let symptoms_of = |outcome: &Outcome| Ok(Arc::new(RunSymptoms::of(baseline, schedule, outcome)));
+            let mut runner = ControlRunner { space: self, world, before_run };
+            let cache = if self.defers_repeat(schedule) { &self.unrepeated } else { &self.symptoms };
+            let mut run = cache.get(schedule, || symptoms_of(outcome))?;
+            if self.defers_repeat(schedule) && runner.needs_repeat(schedule, &run)? {
+                *trial = self.trial_of(schedule);
+                *outcome = runner.execute(trial)?;
+                run = self.symptoms.get(schedule, || symptoms_of(outcome))?;
+            }
             tally = RunComparison { runner, schedule, run }.conclude(number, trial, outcome)?;
+            // The replay that confirms a finding then also shows that no checkpoint has changed it.
+            forgo_checkpoints(trial);
         } else {
             survey::add_coverage(&self.baselines, &mut outcome.evidence);
         }

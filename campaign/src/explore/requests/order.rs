@@ -23,6 +23,32 @@ const SLOW_FAULT_DELAY: u64 = 16;
 /// The factors by which requests that change nothing are postponed.
 const READ_DELAY: u64 = 6;
 const ROUTINE_DELAY: u64 = 24;
+/// A test with this number of system calls before its first request loads an application, or starts its runner.
+const COSTLY_START: u64 = 1_500;
+/// The number of schedules of such a test that follow each other at first. Each further batch doubles its total.
+const FIRST_BATCH: usize = 16;
+
+/// Moves the schedules of each test with a costly start together, because a job has checkpoints of only a few tests.
+/// A batch takes the place of its first schedule.
+fn in_batches(
+    schedules: impl Iterator<Item = RequestSchedule>,
+    baselines: &[BaselineRun],
+) -> Vec<RequestSchedule> {
+    let mut batches: Vec<Vec<RequestSchedule>> = Vec::new();
+    // For each test, the number of its schedules so far and the index of its last batch.
+    let mut tests = vec![(0_usize, 0); baselines.len()];
+    for schedule in schedules {
+        let (count, batch) = &mut tests[schedule.baseline];
+        let is_full = *count >= FIRST_BATCH && count.is_power_of_two();
+        if *count == 0 || is_full || baselines[schedule.baseline].start_cost < COSTLY_START {
+            *batch = batches.len();
+            batches.push(Vec::new());
+        }
+        *count += 1;
+        batches[*batch].push(schedule);
+    }
+    batches.concat()
+}
 
 /// Returns the faults that a request can have, each with the factor by which it is postponed.
 fn faults(request: &SeenRequest, bounds: &ExplorationBounds) -> Vec<(RequestFault, u64)> {
@@ -82,5 +108,27 @@ pub(super) fn schedules(
         in_test.into_keys().for_each(|context| *earlier_tests.entry(context).or_default() += 1);
     }
     ranked.shared_sort();
-    (ranked.into_iter().map(|(_, schedule)| schedule).collect(), skipped)
+    (in_batches(ranked.into_iter().map(|(_, schedule)| schedule), baselines), skipped)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_tests_with_a_costly_start_get_batches() {
+        let lengths = |start_cost| {
+            let mut baselines = [BaselineRun::default(), BaselineRun::default()];
+            baselines.iter_mut().for_each(|baseline| baseline.start_cost = start_cost);
+            let schedule = |index| RequestSchedule {
+                baseline: index % 2,
+                request: index,
+                fault: RequestFault::LostReply,
+            };
+            let ordered = in_batches((0..140).map(schedule), &baselines);
+            ordered.chunk_by(|one, next| one.baseline == next.baseline).map(<[_]>::len).collect::<Vec<_>>()
+        };
+        assert_eq!(lengths(COSTLY_START), [16, 16, 16, 16, 32, 32, 6, 6]);
+        assert_eq!(lengths(0), [1; 140]);
+    }
 }

@@ -1,5 +1,6 @@
 //! Runs each test by itself without faults, which gives its verdict and its requests.
 
+use super::remains::BaselineRemains;
 use super::tally::{REPEATABLE, RequestCensus, test_name};
 use super::traffic::{self, SeenRequest};
 use super::{RequestSpace, RunCache, order};
@@ -49,6 +50,10 @@ pub(super) struct BaselineRun {
     pub(super) reported_tests: usize,
     /// The servers that exit even without faults.
     pub(super) exits: Vec<u8>,
+    /// What it leaves for its repeat, if it has one and that is known.
+    pub(super) remains: Option<BaselineRemains>,
+    /// The number of system calls before its node sends anything.
+    pub(super) start_cost: u64,
     events: u64,
     has_passed: bool,
     /// Whether a server or a judge of the cluster has failed, which is reported and not only left out.
@@ -170,8 +175,12 @@ impl RequestSurvey {
             (result, _) => result?,
         };
         let requests = traffic::requests(&outcome.activity.conversations);
+        let runner = outcome.activity.tests.first().map(|test| test.node);
+        let own = outcome.activity.conversations.iter().filter(|one| Some(one.end.caller) == runner);
         let mut run = BaselineRun {
             test: test.cloned(),
+            remains: plan.workload.get(TEST_REPEATS).and_then(|_| BaselineRemains::of(&outcome.activity)),
+            start_cost: own.map(|one| one.earlier_calls).min().unwrap_or(0),
             plan,
             reported_tests: outcome.activity.tests.len(),
             exits: outcome.activity.exits.clone(),
@@ -244,6 +253,7 @@ impl RequestSurvey {
             schedules,
             former: None,
             symptoms: RunCache::new(),
+            unrepeated: RunCache::new(),
             outages: RunCache::new(),
             stacks: RunCache::new(),
             repeatable: RunCache::new(),

@@ -1,5 +1,6 @@
 //! Reduces one run to the facts that the [judge](super::judge) compares. None of them is a message.
 
+use super::RequestSchedule;
 use super::call_site::is_test_frame;
 use super::survey::BaselineRun;
 use super::traffic::{self, SeenRequest};
@@ -34,6 +35,8 @@ pub(super) struct RunSymptoms {
     pub(super) pause: Nanos,
     /// When the caller has closed the connection with the fault.
     pub(super) closed: Option<Nanos>,
+    /// A digest of all that the first run of the test has left, if that is known.
+    pub(super) remains: Option<u64>,
 }
 
 /// What became of the HTTP request of the test, during which a service has met the fault.
@@ -70,7 +73,8 @@ fn without_words(test: &TestExecution) -> TestExecution {
 }
 
 impl RunSymptoms {
-    pub(super) fn of(baseline: &BaselineRun, request: usize, outcome: &Outcome) -> Self {
+    pub(super) fn of(baseline: &BaselineRun, schedule: RequestSchedule, outcome: &Outcome) -> Self {
+        let request = schedule.request;
         let activity = &outcome.activity;
         let place = baseline.requests[request].place;
         let compared = activity
@@ -113,6 +117,10 @@ impl RunSymptoms {
             relapse,
             pause: starts.fold(test.time.end, Nanos::min).saturating_sub(injected),
             closed: activity.conversation(place).and_then(|own| own.closed),
+            remains: baseline
+                .remains
+                .as_ref()
+                .and_then(|known| known.after_fault(activity, schedule.fault, place)),
             test,
         }
     }

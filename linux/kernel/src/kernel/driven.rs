@@ -117,6 +117,16 @@ impl DrivenProgram<'_> {
         }
     }
 
+    /// Records the files that have changed since a time, unless more than the first process is left or other nodes can
+    /// use them. The run does not depend on it.
+    pub fn record_runner_exit(&mut self, since: u64, is_ignored: &dyn Fn(&str) -> bool) {
+        if !self.0.has_other_processes() && !self.0.has_shared_volumes() {
+            let wall_time = i128::from(since) + i128::from(self.0.caller.clock().wall_offset);
+            let digest = self.0.files.digest_of_changes(wall_time, is_ignored);
+            self.0.progress.activity.borrow_mut().runner_exit = Some((self.now(), digest));
+        }
+    }
+
     pub fn become_ready(&mut self) {
         self.0.become_ready();
     }

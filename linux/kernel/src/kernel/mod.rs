@@ -191,6 +191,16 @@ impl Kernel {
         self.turn.has_stale_points = true;
     }
 
+    /// Continues with settings that differ only in what has had no effect yet.
+    pub fn replace_settings(&mut self, settings: Rc<ClusterSettings>) {
+        self.cluster = settings;
+    }
+
+    /// Whether a process has this name.
+    pub fn has_process(&self, name: &str) -> bool {
+        self.processes().any(|process| process.name() == name.as_bytes())
+    }
+
     pub fn cluster(&self) -> &ClusterSettings {
         &self.cluster
     }
@@ -330,6 +340,9 @@ impl Kernel {
         let cost = self.turn_cost();
         let costs = &self.progress.recovery.costs;
         costs.charge(self.setup.node, cost);
+        if let Some(log) = &self.network.usage.conversations {
+            log.borrow_mut().calls += cost;
+        }
         if is_timer && self.caller.now() > self.supervisor.warm_up_ends {
             costs.note_background(self.setup.node, cost);
         }

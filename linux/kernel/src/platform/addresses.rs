@@ -29,12 +29,14 @@ pub const LOW: Range<usize> = 0x1_0000..0x100_0000_0000;
 pub(crate) const RELOCATED_BASE: usize = 0x55_0000_0000;
 pub(super) const ARENA: Range<usize> = 0x2400_0000_0000..0x2800_0000_0000;
 pub(super) const LOCAL: Range<usize> = ARENA.end..ARENA.end + (512 << 10);
-pub(super) const CHECKPOINT: Range<usize> = LOCAL.end..LOCAL.end + (1 << 40);
-pub(super) const FILE_PAGES: Range<usize> = CHECKPOINT.end..CHECKPOINT.end + (1 << 40);
+pub(super) const CHECKPOINT: Range<usize> = LOCAL.end..LOCAL.end + (2 << 40);
+pub(super) const FILE_PAGES: Range<usize> = CHECKPOINT.end..CHECKPOINT.end + (2 << 40);
 pub(crate) const SIMULATED: Range<usize> = 0x3000_0000_0000..0x4000_0000_0000;
 pub(crate) const MAPPED: Range<usize> = 0x4000_0000_0000..0x5500_0000_0000;
 pub(crate) const USER_END: usize = 1 << 47;
 
+/// The number of parts of [`CHECKPOINT`] and [`FILE_PAGES`]: one for each checkpoint, and one for the current run.
+pub(super) const CHECKPOINT_SLOTS: usize = 32;
 pub(super) const NODES: usize = 64;
 pub(super) const NODE: usize = 256 * GIB;
 /// The parts of a node's addresses, as offsets.
@@ -82,6 +84,12 @@ pub(super) const fn thread_slot(thread: usize) -> Range<usize> {
         Some(further) => (NARROW_SLOTS.start + further * NARROW_SLOT, NARROW_SLOT),
     };
     start..start + length
+}
+
+/// Returns one of the [`CHECKPOINT_SLOTS`] parts of a range.
+pub(super) fn checkpoint_slot(range: Range<usize>, slot: usize) -> Range<usize> {
+    let length = range.len() / CHECKPOINT_SLOTS;
+    range.start + slot * length..range.start + (slot + 1) * length
 }
 
 /// Returns the part of [`MAPPED`] for the function of a node, in a cluster of this size.

@@ -2,6 +2,7 @@
 #![expect(unsafe_code, reason = "memory is mapped by address")]
 
 use crate::platform::addresses::{LOW, MAPPED};
+use crate::platform::executable::checkpoints::note_resized_mapping;
 use crate::platform::executable::sys_process::{RealProcess, go_home};
 use crate::platform::executable::sys_shared::{MEMORY_FILE_NAME, memory_file};
 use crate::platform::function::sys_thread::raw_call;
@@ -130,6 +131,9 @@ impl MappingArea {
         is_shared: bool,
         file: Option<(&SharedPages, u64)>,
     ) -> PlatformResult<()> {
+        if let Some((pages, _)) = file.filter(|_| !is_shared) {
+            pages.has_private_mapping.set(true);
+        }
         let (source, fd, offset) =
             file.map_or((MAP_ANONYMOUS, 0, 0), |(pages, offset)| (0, pages.file().as_raw_fd(), offset));
         let flags = source | MAP_FIXED | MAP_NORESERVE | if is_shared { MAP_SHARED } else { MAP_PRIVATE };
@@ -186,12 +190,19 @@ pub(crate) struct SharedPages {
     /// Whether the file belongs to a root that bundles name as a whole.
     pub(crate) is_of_root: bool,
     length: Cell<u64>,
+    has_private_mapping: Cell<bool>,
 }
 
 impl SharedPages {
     pub(crate) fn new() -> Self {
         let file = memory_file(MEMORY_FILE_NAME).or_exhausted("create a file in memory");
-        SharedPages { file: file.into(), machine_path: None, is_of_root: false, length: Cell::new(0) }
+        SharedPages {
+            file: file.into(),
+            machine_path: None,
+            is_of_root: false,
+            length: Cell::new(0),
+            has_private_mapping: Cell::new(false),
+        }
     }
 
     pub(crate) fn of_machine(path: PathBuf, length: u64) -> Self {
@@ -200,6 +211,7 @@ impl SharedPages {
             machine_path: Some(path),
             is_of_root: false,
             length: Cell::new(length),
+            has_private_mapping: Cell::new(false),
         }
     }
 
@@ -261,6 +273,7 @@ impl SharedPages {
         let file = File::open("/proc/self/exe").ok()?;
         Some(SharedPages {
             length: Cell::new(file.metadata().ok()?.len()),
+            has_private_mapping: Cell::new(false),
             file: file.into(),
             machine_path: None,
             is_of_root: false,
@@ -273,6 +286,9 @@ impl SharedPages {
 
     pub(crate) fn set_length(&self, length: u64) {
         if self.length.replace(length) != length {
+            if self.has_private_mapping.get() {
+                note_resized_mapping();
+            }
             self.file().set_len(length).or_exhausted("extend a file in memory");
         }
     }

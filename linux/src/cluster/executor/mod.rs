@@ -1,8 +1,9 @@
 //! Executes the plans of a cluster in [jobs](crate::job).
 //!
 //! A run may take several attempts: [`cold_starts`] calls [`overtime`], that [`loops`], and that [`spins`], which sends
-//! the request. [`serving`] is the job's side.
+//! the request. [`serving`] is the job's side, and [`checkpoints`] decides where its runs begin.
 
+mod checkpoints;
 pub(super) mod cold_starts;
 mod loops;
 pub(super) mod overtime;

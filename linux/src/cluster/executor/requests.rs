@@ -4,6 +4,7 @@
 //! plan has both, so a replay gives the same kind.
 
 use crate::cluster::Cluster;
+use crate::job::messages::{JobQuery, JobRequest};
 use crate::kernel::{Kernel, ProgramRole};
 use seedfast_sim::__private::{
     Conversation, FAULT_AT_REQUEST, FailureIdentity, FailureRecord, NO_RECOVERY, NO_TIMEOUT, RECORDS_TRAFFIC,
@@ -14,10 +15,17 @@ use seedfast_sim::{Plan, Scenario};
 use std::cell::RefCell;
 use std::rc::Rc;
 
-/// Makes a run end at the request of its plan's fault.
-pub(super) fn seek(kernels: &[Rc<RefCell<Kernel>>], plan: &Plan) {
-    if let Some(log) = &kernels[0].borrow().network_use().conversations {
-        log.borrow_mut().sought = RequestDeviation::of_plan(plan).map(|deviation| deviation.place);
+/// The names of the processes of the [databases](RunActivity::databases).
+const DATABASES: [&str; 5] = ["postgres", "mysqld", "mariadbd", "redis-server", "valkey-server"];
+
+/// Makes a run end at the request of its plan's fault, if only the sender of that is wanted.
+pub(super) fn seek(kernels: &[Rc<RefCell<Kernel>>], request: &JobRequest) {
+    if let Some(first) = kernels.first()
+        && let Some(log) = &first.borrow().network_use().conversations
+    {
+        let deviation =
+            RequestDeviation::of_plan(&request.plan).filter(|_| request.query == Some(JobQuery::Sender));
+        log.borrow_mut().sought = deviation.map(|deviation| deviation.place);
     }
 }
 
@@ -31,6 +39,9 @@ pub(super) fn collect(
     let mut log = log.borrow_mut();
     if plan.workload.get(RECORDS_TRAFFIC) == Some(&1) {
         activity.conversations = log.take();
+        let is_database =
+            |node: &u8| DATABASES.iter().any(|name| kernels[usize::from(*node)].borrow().has_process(name));
+        activity.databases = (0..kernels.len() as u8).filter(is_database).collect();
     }
     for Conversation { end, restarts, .. } in &mut activity.conversations {
         let is_server = |node: u8| {

@@ -1,5 +1,6 @@
 //! The job's side: runs the plans that its worker sends.
 
+use super::checkpoints::CheckpointSettings;
 use super::requests;
 use crate::cluster::Cluster;
 use crate::cluster::plan::switches;
@@ -17,15 +18,15 @@ use crate::kernel::file_system::FileSystem;
 use crate::kernel::progress::LockAddress;
 use crate::kernel::settings::StartMode;
 use crate::kernel::{ClusterProgress, Kernel};
-use crate::platform::executable::sys_checkpoint::JobCheckpoint;
 use crate::platform::executable::sys_process::{finish_run, go_home, with_forked_home};
 use crate::platform::function::{sys_coverage, sys_wakers};
 use crate::platform::leave_nodes;
 use crate::platform::machine_files::{self, PathAspect};
-use crate::platform::sys_status::{OrExhausted, abandon_after_panic, job_status};
+use crate::platform::sys_status::{abandon_after_panic, job_status};
 use seedfast_boundary::Instant;
 use seedfast_campaign::execute::refusing_on_panic;
 use seedfast_campaign::executor::MachineReads;
+use seedfast_sim::__private::run_rest;
 use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::trace::TraceSink;
 use seedfast_sim::{Plan, RunOutput, RunRequest, World};
@@ -44,6 +45,28 @@ struct Hindsight {
     suspect_locks: Vec<(usize, Vec<LockAddress>)>,
     /// The node and its step at which a debugger takes over.
     stop: Option<(u8, u64)>,
+}
+
+/// How far a run has come before it is completed.
+pub(super) enum RunStart {
+    Cold,
+    Booted(ProgramScene),
+    /// It has its plan, and has written these pieces of the trace since the boot.
+    Begun(ProgramScene, Vec<Vec<u8>>),
+}
+
+pub(super) fn variant_of(request: &JobRequest) -> RunVariant<'_> {
+    RunVariant {
+        overtime: request.overtime.unwrap_or(0),
+        loops: request.loops.as_deref().unwrap_or_default(),
+        records_switches: request.query == Some(JobQuery::Switches),
+        crash_model: (request.control == Some(RunControl::Ext4)).then_some(FileSystem::Ext4),
+        starts: match request.control {
+            Some(RunControl::Starts(mode)) => mode,
+            _ => StartMode::Drawn,
+        },
+        boot_limit: None,
+    }
 }
 
 /// Sends the trace to the worker, if it is wanted.
@@ -94,7 +117,7 @@ impl TraceSink for JobSink<'_> {
 }
 
 /// Returns `None` when the worker has closed the stream.
-fn next_request(stream: &JobStream) -> Option<JobRequest> {
+pub(super) fn next_request(stream: &JobStream) -> Option<JobRequest> {
     // The worker awaits each response, so that the buffer cannot read beyond this message.
     receive(BufReader::new(&stream.input)).ok().map(|(request, _)| request)
 }
@@ -114,6 +137,7 @@ impl JobScenario for Cluster {
 
     fn job_settings(&self) -> Result<JobSettings, String> {
         self.check_executables()?;
+        CheckpointSettings::get()?;
         Ok(JobSettings {
             spin_limit: self.times.spin_limit,
             resident_limit: self.growth.resident_limit(),
@@ -197,14 +221,13 @@ impl Cluster {
     }
 
     fn serve_from_checkpoint(&self, mut world: World, scene: ProgramScene, mut sink: JobSink<'_>) {
-        let checkpoint = JobCheckpoint::take().or_exhausted("copy the booted cluster");
-        let Some(request) = next_request(sink.stream) else { return };
+        let Some((request, start)) = self.begin_run(&mut world, scene, sink.stream) else { return };
         sink.is_wanted = request.wants_trace;
-        let run = || self.run_once(&mut world, Some(scene), &request, &mut Hindsight::default(), &mut sink);
+        let run = || self.run_once(&mut world, start, &request, &mut Hindsight::default(), &mut sink);
         let response = if self.has_functions() { with_forked_home(run) } else { run() };
         finish_run();
         sink.send(&JobMessage::Ended(response.map(Box::new)));
-        checkpoint.roll_back()
+        self.leave_run(&request, sink.stream);
     }
 
     fn run_here(
@@ -217,12 +240,12 @@ impl Cluster {
             sys_wakers::install();
         }
         let mut hindsight = Hindsight::default();
-        let response = self.run_once(world, None, request, &mut hindsight, sink)?;
+        let response = self.run_once(world, RunStart::Cold, request, &mut hindsight, sink)?;
         if hindsight == Hindsight::default() {
             return Ok(response);
         }
         *sink = JobSink::new(sink.stream, request);
-        self.run_once(world, None, request, &mut hindsight, sink)
+        self.run_once(world, RunStart::Cold, request, &mut hindsight, sink)
     }
 
     /// Sorts what a run has read of the machine, by the paths on a node.
@@ -269,22 +292,21 @@ impl Cluster {
     fn prepare(
         &self,
         world: &mut World,
-        booted: Option<ProgramScene>,
+        start: RunStart,
         request: &JobRequest,
         hindsight: &Hindsight,
         sink: &mut JobSink<'_>,
     ) -> Result<PreparedRun, String> {
-        let variant = RunVariant {
-            overtime: request.overtime.unwrap_or(0),
-            loops: request.loops.as_deref().unwrap_or_default(),
-            records_switches: request.query == Some(JobQuery::Switches),
-            crash_model: (request.control == Some(RunControl::Ext4)).then_some(FileSystem::Ext4),
-            starts: match request.control {
-                Some(RunControl::Starts(mode)) => mode,
-                _ => StartMode::Drawn,
-            },
-            boot_limit: None,
+        let booted = match start {
+            RunStart::Cold => None,
+            RunStart::Booted(scene) => Some(scene),
+            RunStart::Begun(scene, trace) => {
+                trace.iter().for_each(|piece| _ = sink.write(piece));
+                let (progress, kernels) = (scene.progress.clone(), scene.kernels.clone());
+                return Ok((Box::new(scene), progress, kernels));
+            }
         };
+        let variant = variant_of(request);
         let Some(boot) = self.boot_of(&request.plan) else {
             let (scene, progress, kernels) =
                 refusing_on_panic(|| self.prepared_run(&request.plan, request.seed, variant))?;
@@ -316,22 +338,24 @@ impl Cluster {
     fn run_once(
         &self,
         world: &mut World,
-        booted: Option<ProgramScene>,
+        start: RunStart,
         request: &JobRequest,
         hindsight: &mut Hindsight,
         sink: &mut JobSink<'_>,
     ) -> Result<JobResponse, String> {
-        let (mut scene, progress, kernels) = self.prepare(world, booted, request, hindsight, sink)?;
+        let complete = match start {
+            RunStart::Begun(..) => run_rest,
+            _ if self.times.boots_once => World::run_booted,
+            _ => World::run_branch,
+        };
+        let (mut scene, progress, kernels) = self.prepare(world, start, request, hindsight, sink)?;
         sink.attempt = request.loops.is_none().then(|| progress.clone());
-        if request.query == Some(JobQuery::Sender) {
-            requests::seek(&kernels, &request.plan);
-        }
+        requests::seek(&kernels, request);
         let plan = switches::for_world(&request.plan);
         let until = request.until.map(Instant::from_nanos);
         let run =
             RunRequest { until, history: request.wants_history, ..RunRequest::whole(request.seed, &plan) };
-        let run_rest = if self.times.boots_once { World::run_booted } else { World::run_branch };
-        let mut output = run_rest(world, run, request.branch, &mut *scene, sink);
+        let mut output = complete(world, run, request.branch, &mut *scene, sink);
         if job_status().has_kernel_panicked() {
             abandon_after_panic(
                 output.outcome.broken.as_ref().map_or("a panic", |broken| &broken.violation.what),

@@ -9,10 +9,11 @@
 //! The same wait covers the restart of a container that ignores its stop signal, and is yet to be killed.
 
 use crate::cluster::Cluster;
+use crate::cluster::suites::heal_delay;
 use crate::kernel::ProgramRole;
 use seedfast_boundary::Instant;
 use seedfast_harness::sampler::{Draws, MILLI, SECOND};
-use seedfast_sim::{Fault, Nanos, Schedule};
+use seedfast_sim::{Fault, Nanos, Plan, Schedule};
 use std::cell::Cell;
 use std::ops::Range;
 
@@ -61,6 +62,8 @@ pub(crate) struct RunHealing {
     settle: Nanos,
     planned_end: Nanos,
     healed: Option<Nanos>,
+    /// The time by which the heal is yet to be postponed for a held reply.
+    pub(crate) delay: Nanos,
     /// The planned times of the long outage, once it has begun.
     outage: Range<Nanos>,
     /// Whether [`OUTAGE_BUDGET`] applies. A length that the user has stated is kept whatever it costs.
@@ -82,10 +85,11 @@ pub(crate) struct RunHealing {
 }
 
 impl RunHealing {
-    pub(crate) fn new(cluster: &Cluster, schedule: &Schedule) -> Self {
+    pub(crate) fn new(cluster: &Cluster, plan: &Plan) -> Self {
         RunHealing {
             settle: cluster.settle_time(),
-            planned_end: schedule.end,
+            planned_end: plan.schedule.end,
+            delay: heal_delay(plan),
             healed: None,
             outage: 0..0,
             has_budget: cluster.default_faults.longest_outage.is_none(),
@@ -119,6 +123,10 @@ impl RunHealing {
         cost: &Cell<Option<u64>>,
         is_alone: bool,
     ) -> Option<Instant> {
+        if let held @ 1.. = std::mem::take(&mut self.delay) {
+            self.planned_end = self.planned_end.saturating_add(held);
+            return Some(Instant::from_nanos(at.as_nanos().saturating_add(held)));
+        }
         let delay = self.outage.end.saturating_sub(at.as_nanos()).min(OUTAGE_CHECK);
         let spent = cost.get().unwrap_or_default();
         // A wait that was cut short would blame a program that backs off, so its cost shortens the outage instead.

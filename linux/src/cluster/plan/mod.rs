@@ -29,7 +29,7 @@ use crate::kernel::{
 use crate::platform::{FileContents, Launch, ProgramMain};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{Draws, MILLI};
-use seedfast_sim::__private::RECORDS_TRAFFIC;
+use seedfast_sim::__private::{CHECKPOINT_TIMES, RECORDS_TRAFFIC};
 use seedfast_sim::KnownFailures;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::sorting::CollectTree;
@@ -152,6 +152,7 @@ impl Cluster {
         if let Some(name) = plan.workload.keys().find(|name| {
             !ranges.contains_key(*name)
                 && ![BEFORE_DAMAGE, RECORDS_TRAFFIC].contains(&name.as_str())
+                && !CHECKPOINT_TIMES.contains(&name.as_str())
                 && !self.is_suite_number(name)
         }) {
             return Err(format!("the cluster has no number `{name}`"));

@@ -1,6 +1,7 @@
 //! One run of a cluster: a kernel as the process of each node, and the judges of what the programs log.
 
 mod failures;
+mod requests;
 
 use crate::FileSystem;
 use crate::cluster::evidence::ClusterWatch;
@@ -147,7 +148,7 @@ impl ProgramScene {
             settings,
             progress,
             observers: cluster.observers.iter().map(|create| create()).collect(),
-            healing: RunHealing::new(cluster, schedule),
+            healing: RunHealing::new(cluster, plan),
             steering,
             drivers: SceneDrivers { adapters, suites },
             watch: ClusterWatch::new(cluster, schedule),

@@ -48,6 +48,7 @@ pub(super) struct SuiteSelection {
     pub(super) reported_tests: usize,
     /// The time from the selection to the heal.
     pub(super) faults_for: Nanos,
+    pub(super) heal_delay: Nanos,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -319,7 +320,7 @@ impl SuiteDriver {
             };
             program.send(format_args!("{line}"));
         }
-        let deadline = since + state.selection.faults_for + self.spec.hang_after;
+        let deadline = self.deadline(&state.selection, since, state.now);
         let lines = || Vec::from_iter(state.test.output.iter().map(String::as_str));
         let unfinished = |ending, error| RunnerVerdict { ending, error, ..RunnerVerdict::default() };
         let verdict = match (state.test.verdict.take(), state.status, state.program) {
@@ -359,6 +360,9 @@ impl SuiteDriver {
         };
         for test in &tests {
             program.notice(format_args!("{}", test.sentence()));
+        }
+        if state.status.is_some() && state.attempts.count == 0 {
+            program.record_runner_exit(since, &|path| self.is_output(path));
         }
         self.repeat_or_end(state, program, tests, since)
     }

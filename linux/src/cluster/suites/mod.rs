@@ -27,7 +27,7 @@ use seedfast_harness::sampler::SECOND;
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_languages::__private::suites::compiled::TestCompiler;
 use seedfast_languages::__private::suites::{HOOKS_DIRECTORY, SHELL, hook_files};
-use seedfast_sim::__private::{RepeatMode, SuiteTest, TEST_REPEATS, TEST_TURNS};
+use seedfast_sim::__private::{HEAL_DELAY, SuiteTest, TEST_REPEATS, TEST_TURNS};
 use seedfast_sim::{Fault, Nanos, Plan};
 use std::rc::Rc;
 use std::time::Duration;
@@ -43,7 +43,7 @@ const DRAWN_TESTS: &str = "test-error-mentions";
 /// The number of a plan that counts the tests which a suite without `select` reports without faults. Its name follows.
 const REPORTED_TESTS: &str = "reported-tests:";
 /// The numbers that shrinking has to keep.
-pub(super) const PINNED_NUMBERS: [&str; 3] = [TEST_TURNS, TEST_REPEATS, DRAWN_TESTS];
+pub(super) const PINNED_NUMBERS: [&str; 4] = [TEST_TURNS, TEST_REPEATS, HEAL_DELAY, DRAWN_TESTS];
 /// The beginning of the numbers that name a test which fails without faults. They are 0, so shrinking keeps them.
 const LEFT_OUT: &str = "left-out:";
 /// The families that are no default with a suite. Tests rightly assume that their data stays and that clocks agree.
@@ -65,6 +65,10 @@ impl Default for SuiteSpec {
     fn default() -> Self {
         SuiteSpec { runner: None, junit: None, select: Vec::new(), hang_after: 600 * SECOND, error: None }
     }
+}
+
+pub(super) fn heal_delay(plan: &Plan) -> Nanos {
+    plan.workload.get(HEAL_DELAY).copied().unwrap_or(0)
 }
 
 fn left_out_by(plan: &Plan) -> impl Iterator<Item = SuiteTest> {
@@ -202,15 +206,14 @@ impl Cluster {
             test: selected.pop(),
             lists_others: plan.workload.contains_key(LISTS_OTHERS),
             is_drawn: plan.workload.contains_key(DRAWN_TESTS),
-            repeats: [RepeatMode::Once, RepeatMode::UntilPassed, RepeatMode::Always]
-                .into_iter()
-                .find(|mode| plan.workload.get(TEST_REPEATS) == Some(&(*mode as u64))),
+            repeats: repeats::mode_of(plan),
             reported_tests: plan
                 .workload
                 .get(&format!("{REPORTED_TESTS}{suite}"))
                 .map_or(0, |tests| *tests as usize),
             left_out: left_out_by(plan).filter_map(own).collect(),
             max_turns: plan.workload.get(TEST_TURNS).copied().filter(|turns| *turns > 0).unwrap_or(u64::MAX),
+            heal_delay: heal_delay(plan),
             faults_for: heal.map_or(0, |heal| heal.at.saturating_sub(nanos(self.times.warm_up))),
         })
     }

@@ -1,12 +1,51 @@
 //! Decides when a test runs again on the processes and the data that it has left.
 
+use super::driver::{SuiteDriver, SuiteSelection};
 use super::verdicts::EndedTest;
 use seedfast_harness::sampler::SECOND;
-use seedfast_sim::__private::{RepeatMode, TestEnding, TestRepeat};
-use seedfast_sim::Nanos;
+use seedfast_sim::__private::{RepeatMode, TEST_REPEATS, TestEnding, TestRepeat};
+use seedfast_sim::{Nanos, Plan};
 
 /// The pauses before the first repeats, which allow for a restart and a backoff. The last pause waits out leases.
 const SHORT_PAUSES: [Nanos; 2] = [SECOND / 2, 15 * SECOND];
+/// Parts of the paths in which runners keep their statistics and compiled code.
+const RUNNER_FILES: [&str; 6] =
+    ["/__pycache__", "/.pytest_cache", "/.phpunit", "/bootsnap", "/coverage/", "/surefire-reports"];
+
+pub(super) fn mode_of(plan: &Plan) -> Option<RepeatMode> {
+    let modes = [RepeatMode::Once, RepeatMode::UntilPassed, RepeatMode::Always];
+    modes.into_iter().find(|mode| plan.workload.get(TEST_REPEATS) == Some(&(*mode as u64)))
+}
+
+impl SuiteDriver {
+    /// Whether its test has had a verdict. Until then, the repeats of the plan have no effect.
+    pub(crate) fn has_verdict(&self) -> bool {
+        self.state.borrow().attempts.count > 0
+    }
+
+    /// Continues with the repeats and the delay of another plan.
+    pub(crate) fn replace_ending(&self, plan: &Plan) {
+        let selection = &mut self.state.borrow_mut().selection;
+        selection.repeats = mode_of(plan);
+        selection.heal_delay = super::heal_delay(plan);
+    }
+
+    /// Returns when a run of the test that began at `since` has hung.
+    pub(super) fn deadline(&self, selection: &SuiteSelection, since: Nanos, now: Nanos) -> Nanos {
+        let planned = since + selection.faults_for + self.spec.hang_after;
+        // The trace has the node's timer, which must not show the delay before it applies.
+        if now < planned { planned } else { planned.saturating_add(selection.heal_delay) }
+    }
+
+    /// Whether a file is a report, a log or the runner's own, on which the verdict of a repeat does not depend.
+    pub(super) fn is_output(&self, path: &str) -> bool {
+        let is_report =
+            |pattern: &String| pattern.trim_start_matches("./").split('*').all(|part| path.contains(part));
+        self.spec.junit.as_ref().is_some_and(is_report)
+            || path.ends_with(".log")
+            || RUNNER_FILES.iter().any(|part| path.contains(part))
+    }
+}
 
 /// The runs of the selected test so far.
 #[derive(Default)]

@@ -6,6 +6,7 @@ use super::shared::without_mount;
 use super::store::{PAGE, WHOLE_FILE};
 use super::{FileCall, InodeId, NodeFiles};
 use crate::kernel::credentials::ProcessCredentials;
+use seedfast_boundary::checksum::{xxh3_64, xxh3_64_with_seed};
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io;
@@ -47,6 +48,31 @@ impl NodeFiles {
             || TREE_INODES.contains(&id)
             || self.shared.state.initial.origins.contains_key(&without_mount(id));
         times.changed != times.created || !is_initial
+    }
+
+    /// Returns a digest of the paths and contents of what was created, changed or removed from a wall time on.
+    pub(in crate::kernel) fn digest_of_changes(&self, since: i128, is_ignored: &dyn Fn(&str) -> bool) -> u64 {
+        let mut sum = 0_u64;
+        for (&id, inode) in self.inodes.own.iter().filter(|(_, inode)| inode.times.changed >= since) {
+            let is_new = inode.times.created >= since;
+            // A temporary file leaves nothing, although it changes the time of its directory.
+            let has_changed = if self.is_removed(id) { !is_new } else { is_new || !self.is_directory(id) };
+            let is_stored = matches!(inode.mount, Mount::Disk | Mount::Memory)
+                && !matches!(inode.kind, InodeKind::Real(_));
+            let path = self.path_of(id);
+            if has_changed && is_stored && !is_ignored(&path) {
+                let mut digest =
+                    xxh3_64(format!("{path} {} {}", inode.permissions, self.size(id)).as_bytes());
+                if let InodeKind::Link(LinkTarget::Path(target)) = &inode.kind {
+                    digest = xxh3_64_with_seed(target, digest);
+                }
+                for page in self.store.written_pages(id, 0) {
+                    digest = xxh3_64_with_seed(self.store.page(id, page), digest ^ page);
+                }
+                sum = sum.wrapping_add(digest);
+            }
+        }
+        sum
     }
 
     /// Returns `None` for what exists only within a kernel.

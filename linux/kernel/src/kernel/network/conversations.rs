@@ -27,6 +27,8 @@ pub struct ConversationLog {
     kept_bytes: usize,
     /// The time of the current turn.
     pub(in crate::kernel) now: u64,
+    /// The number of system calls since the boot.
+    pub(in crate::kernel) calls: u64,
     /// The request at which the run ends, so that its sender can be examined.
     pub sought: Option<RequestPlace>,
     /// Whether the current call has sent that request.
@@ -60,7 +62,9 @@ impl ConversationLog {
                     if is_opener { &mut conversation.end.request } else { &mut conversation.end.reply };
                 let written = *length;
                 *length += bytes.len() as u64;
-                *is_used |= is_opener;
+                if is_opener && !std::mem::replace(is_used, true) {
+                    conversation.earlier_calls = self.calls;
+                }
                 self.is_at_sought |= self.sought.is_some_and(|place| {
                     is_opener
                         && RequestPlace { request: 0, reply: 0, ..place } == start
@@ -89,6 +93,13 @@ impl ConversationLog {
         self.connections.retain(|_, logged| logged.conversation.closed.is_none());
         self.connections.values_mut().for_each(|logged| logged.is_used = false);
         self.kept_bytes = 0;
+        self.calls = 0;
+    }
+
+    /// Returns the connection of a place, with the numbers of bytes that were written to it as the offsets.
+    pub fn written(&self, place: RequestPlace) -> RequestPlace {
+        let start = RequestPlace { request: 0, reply: 0, ..place };
+        self.connections.get(&start).map_or(start, |logged| logged.conversation.end)
     }
 
     pub fn conversations(&self) -> impl Iterator<Item = &Conversation> {

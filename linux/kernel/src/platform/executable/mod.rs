@@ -4,11 +4,12 @@
 
 pub(crate) mod atomics;
 pub(crate) mod breakpoints;
+pub mod checkpoints;
 mod code;
 mod cycles;
 pub(crate) mod format;
 mod shortcuts;
-pub mod sys_checkpoint;
+mod sys_checkpoint;
 pub(crate) mod sys_context;
 pub(crate) mod sys_pages;
 pub mod sys_process;

@@ -1,22 +1,23 @@
 //! The memory for the contents of simulated files, which a checkpoint neither copies nor restores.
 //!
-//! The files of a database can be far larger than all other state. So their pages lie in a pool of their own, and a
-//! checkpoint seals those that exist: a run copies such a page before it writes, and never reuses its memory. Only the
-//! pool's accounts are restored, which frees all pages of the run at once.
+//! The files of a database can be far larger than all other state. So their pages lie in a pool of their own. A run
+//! allocates in a slot of it that no checkpoint has. The pages in other slots are sealed: it copies such a page before it
+//! writes, and never reuses its memory.
 #![expect(unsafe_code, reason = "pages are allocated by address")]
 
-use crate::platform::addresses::{FILE_PAGES, PAGE, lies_in};
+use crate::platform::addresses::{FILE_PAGES, PAGE, checkpoint_slot, lies_in};
+use crate::platform::function::sys_thread::raw_call;
 use crate::platform::sys_status::exhausted;
 use std::cell::{Cell, RefCell};
 use std::io::ErrorKind;
-use std::ops::Deref;
+use std::ops::{Deref, Range};
 use std::rc::Rc;
 
 thread_local! {
     /// The first address of the pool that was never used. `None` until the pool is mapped.
     static UNUSED: Cell<Option<usize>> = const { Cell::new(None) };
     static FREED: RefCell<Vec<usize>> = const { RefCell::new(Vec::new()) };
-    static HAS_CHECKPOINT: Cell<bool> = const { Cell::new(false) };
+    static SLOT: Cell<usize> = const { Cell::new(0) };
 }
 
 /// Takes all later pages from the pool instead of the heap.
@@ -27,15 +28,34 @@ pub(super) unsafe fn open_pool() {
     UNUSED.set(Some(FILE_PAGES.start));
 }
 
-/// Makes all present pages immutable.
-pub(super) fn seal() {
-    HAS_CHECKPOINT.set(true);
+fn own_slot() -> Range<usize> {
+    checkpoint_slot(FILE_PAGES, SLOT.get())
+}
+
+/// Seals all present pages, and takes later ones from a slot that has none of any checkpoint.
+pub(super) fn continue_in(slot: usize) {
+    SLOT.set(slot);
+    UNUSED.set(Some(own_slot().start));
+    FREED.with_borrow_mut(Vec::clear);
+}
+
+/// Returns the slot of this run, and the number of its bytes that were used.
+pub(super) fn usage() -> (usize, usize) {
+    (SLOT.get(), UNUSED.get().map_or(0, |unused| unused - own_slot().start))
+}
+
+/// Frees the memory of a slot, except for its first bytes.
+pub(super) fn truncate(slot: usize, kept: usize) {
+    let range = checkpoint_slot(FILE_PAGES, slot);
+    let arguments = [range.start + kept, range.len() - kept, libc::MADV_REMOVE as usize, 0, 0, 0];
+    // SAFETY: the pool stays mapped, and no page is borrowed between the turns of kernels.
+    unsafe { raw_call(libc::SYS_madvise, arguments) };
 }
 
 fn allocate() -> Option<usize> {
     let unused = UNUSED.get()?;
     FREED.with_borrow_mut(Vec::pop).or_else(|| {
-        if unused == FILE_PAGES.end {
+        if unused == own_slot().end {
             exhausted("store the files of the nodes", ErrorKind::OutOfMemory.into());
         }
         UNUSED.set(Some(unused + PAGE));
@@ -46,7 +66,6 @@ fn allocate() -> Option<usize> {
 /// The bytes of one page of a file.
 pub(crate) struct FilePage {
     bytes: *mut [u8; PAGE],
-    precedes_checkpoint: bool,
 }
 
 impl FilePage {
@@ -60,7 +79,7 @@ impl FilePage {
             }
             None => Box::into_raw(Box::new(*original)),
         };
-        Rc::new(FilePage { bytes, precedes_checkpoint: !HAS_CHECKPOINT.get() })
+        Rc::new(FilePage { bytes })
     }
 
     /// Like [`Rc::make_mut`], where the checkpoint counts as one more owner.
@@ -73,7 +92,7 @@ impl FilePage {
     }
 
     fn is_sealed(&self) -> bool {
-        self.precedes_checkpoint && HAS_CHECKPOINT.get()
+        lies_in(FILE_PAGES, self.bytes as usize) && !lies_in(own_slot(), self.bytes as usize)
     }
 }
 

@@ -27,7 +27,7 @@ const RELAY: *mut BatonRelay = ARENA.start as _;
 const BATONS: usize = 1_000;
 /// The name of a process is this and the number of its node, by which the worker attributes its memory.
 pub const NODE_PREFIX: &str = "seedfast-n";
-/// The name of a [template](super::templates), whose memory belongs to no node.
+/// The name of a [template](super::templates) or a process of a run's checkpoint, whose memory belongs to no node.
 pub const TEMPLATE_NAME: &str = "seedfast-cache";
 /// The tickets of templates descend from here, because a checkpoint restores the counter of the others.
 const LAST_TICKET: u32 = 3_999_999_999;
@@ -65,6 +65,8 @@ thread_local! {
     /// The processes up to this ticket belong to a checkpoint, and are only ever forked.
     static FROZEN: Cell<u32> = const { Cell::new(0) };
     static ZYGOTE: Cell<Option<ProcessTicket>> = const { Cell::new(None) };
+    /// The processes that belong to neither a checkpoint nor a template.
+    static LIVE: RefCell<Vec<ProcessTicket>> = const { RefCell::new(Vec::new()) };
     /// The processes that were killed and may not have ended yet.
     static DISMISSED: RefCell<Vec<pid_t>> = const { RefCell::new(Vec::new()) };
     /// The processor of this run, and those that the job may use.
@@ -192,7 +194,12 @@ fn fork_here(purpose: ProcessUse) -> ProcessTicket {
         crate::platform::function::sys_traps::arm(selector)
             .expect("the job's first process could set the same traps");
     }
+    LIVE.with_borrow_mut(|live| live.push(ProcessTicket { ticket, id }));
     ProcessTicket { ticket, id }
+}
+
+fn remove_from_live(id: pid_t) {
+    LIVE.with_borrow_mut(|live| live.retain(|process| process.id != id));
 }
 
 /// Blocks all signals but these, and returns the former mask.
@@ -250,16 +257,38 @@ pub fn finish_run() {
     }
 }
 
-/// Keeps all present processes as they are. From now on, each is replaced with a fork when it is first entered.
-pub(super) fn freeze() {
+/// Shares the simulator's memory if no executable has done so yet, and returns home.
+pub(super) fn prepare_checkpoint() {
     zygote();
     finish_run();
+}
+
+/// Returns the processes that a checkpoint would freeze.
+pub(super) fn live_processes() -> Vec<FrozenProcess> {
+    LIVE.with_borrow(|live| live.iter().copied().map(FrozenProcess).collect())
+}
+
+/// Keeps all present processes as they are. From now on, each is replaced with a fork when it is first entered.
+/// Returns the newest ticket. With `is_cache`, their memory no longer counts for their nodes.
+pub(super) fn freeze(is_cache: bool) -> u32 {
+    for process in LIVE.take().into_iter().filter(|_| is_cache) {
+        migrate(process.ticket);
+        set_name(TEMPLATE_NAME);
+    }
+    finish_run();
     FROZEN.set(NEWEST.get());
+    NEWEST.get()
+}
+
+/// Leaves the tickets up to this one to the processes of other checkpoints.
+pub(super) fn skip_tickets(newest: u32) {
+    NEWEST.set(newest);
 }
 
 /// Calls `run` with a fork of the home process as home, so that the memory of the functions stays as it is.
 pub fn with_forked_home<T>(run: impl FnOnce() -> T) -> T {
-    let home = RealProcess { own: fork_here(ProcessUse::Functions).into(), purpose: ProcessUse::Functions };
+    let purpose = ProcessUse::Functions;
+    let home = RealProcess { own: fork_here(purpose).into(), purpose, node: 0 };
     HOME.set(home.own.get().ticket);
     let result = run();
     HOME.set(FIRST);
@@ -270,6 +299,7 @@ pub fn with_forked_home<T>(run: impl FnOnce() -> T) -> T {
 pub(crate) struct RealProcess {
     own: Cell<ProcessTicket>,
     purpose: ProcessUse,
+    node: usize,
 }
 
 impl RealProcess {
@@ -282,8 +312,9 @@ impl RealProcess {
     pub(crate) fn fork(purpose: ProcessUse) -> Self {
         zygote();
         let own = fork_here(purpose).into();
-        set_name(&format!("{NODE_PREFIX}{}", job_status().node()));
-        RealProcess { own, purpose }
+        let node = job_status().node();
+        set_name(&format!("{NODE_PREFIX}{node}"));
+        RealProcess { own, purpose, node }
     }
 
     /// Lets the process outlast the run. No other call in the job may pass the same number.
@@ -292,6 +323,7 @@ impl RealProcess {
         set_name(TEMPLATE_NAME);
         let frozen = ProcessTicket { ticket: LAST_TICKET - number, ..self.own.get() };
         std::mem::forget(self);
+        remove_from_live(frozen.id);
         HERE.set(frozen.ticket);
         go_home();
         FrozenProcess(frozen)
@@ -305,6 +337,7 @@ impl RealProcess {
             pin(id);
             migrate(ticket);
             self.own.set(fork_here(self.purpose));
+            set_name(&format!("{NODE_PREFIX}{}", self.node));
         } else if ticket != HERE.get() {
             migrate(ticket);
         }
@@ -313,14 +346,8 @@ impl RealProcess {
 
 impl Drop for RealProcess {
     fn drop(&mut self) {
-        let ProcessTicket { ticket, id } = self.own.get();
-        if ticket == HERE.get() {
-            go_home();
-        }
-        if ticket > FROZEN.get() {
-            // SAFETY: the process has not ended, or the job would have, so its id was not reused.
-            unsafe { kill(id, DISMISSAL) };
-            DISMISSED.with_borrow_mut(|ids| ids.push(id));
+        if self.own.get().ticket > FROZEN.get() {
+            FrozenProcess(self.own.get()).dismiss();
         }
     }
 }
@@ -342,7 +369,18 @@ impl FrozenProcess {
         RealProcess::fork(ProcessUse::Executable)
     }
 
+    pub(super) fn id(self) -> pid_t {
+        self.0.id
+    }
+
     pub(super) fn dismiss(self) {
-        drop(RealProcess { own: self.0.into(), purpose: ProcessUse::Executable });
+        let ProcessTicket { ticket, id } = self.0;
+        if ticket == HERE.get() {
+            go_home();
+        }
+        // SAFETY: the process has not ended, or the job would have, so its id was not reused.
+        unsafe { kill(id, DISMISSAL) };
+        remove_from_live(id);
+        DISMISSED.with_borrow_mut(|ids| ids.push(id));
     }
 }

@@ -18,12 +18,14 @@ const MOST_TEMPLATES: usize = 96;
 const MOST_MEMORY: usize = 512 << 20;
 /// The distance between two slots of the sparse file. The first has the table.
 const SLOT_LENGTH: u64 = 1 << 32;
+/// The first slot that no template uses.
+pub(super) const SPARE_SLOT: usize = MOST_TEMPLATES + 1;
 
 thread_local! {
-    pub(super) static TEMPLATES: File = memory_file(c"templates").or_exhausted("create a file in memory");
+    static TEMPLATES: File = memory_file(c"templates").or_exhausted("create a file in memory");
 }
 
-fn read_slot(slot: usize) -> Option<Vec<u8>> {
+pub(super) fn read_slot(slot: usize) -> Option<Vec<u8>> {
     TEMPLATES.with(|file| {
         let (at, mut length) = (slot as u64 * SLOT_LENGTH, [0; 8]);
         file.read_exact_at(&mut length, at).ok()?;
@@ -32,7 +34,7 @@ fn read_slot(slot: usize) -> Option<Vec<u8>> {
     })
 }
 
-fn write_slot(slot: usize, bytes: &[u8]) {
+pub(super) fn write_slot(slot: usize, bytes: &[u8]) {
     let record = [&bytes.len().to_le_bytes(), bytes].concat();
     TEMPLATES
         .with(|file| file.write_all_at(&record, slot as u64 * SLOT_LENGTH))
