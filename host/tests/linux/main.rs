@@ -20,6 +20,7 @@ mod sys_descriptors;
 mod sys_epoll;
 mod sys_faults;
 mod sys_files;
+mod sys_flags;
 mod sys_futexes;
 mod sys_jobs;
 mod sys_memory;
@@ -72,6 +73,7 @@ fn main() -> std::process::ExitCode {
         sys_watches::CASES,
         // The process.
         sys_children::CASES,
+        sys_flags::CASES,
         sys_process::CASES,
         sys_signals::CASES,
         sys_jobs::CASES,

@@ -1,7 +1,7 @@
 //! The types into which the words of a call are decoded before the model sees them.
 //!
 //! A word of flags or a command has a [`Vocabulary`], in which each constant is modelled, ignored for a stated reason,
-//! or refused. What it does not list is refused too, so an unknown bit cannot pass.
+//! or refused. What it does not list is refused too, so an unknown bit cannot pass, unless Linux discards it.
 
 use super::{CallResult, CallStop};
 
@@ -53,6 +53,14 @@ fn with_room_above(word: usize) -> usize {
     if (word as isize) < 0 { word & !(1 << 62) } else { word }
 }
 
+/// What Linux does with a value that it does not define.
+pub(crate) mod otherwise {
+    pub(crate) use libc::*;
+
+    /// It discards such flags.
+    pub(crate) const IGNORED: i32 = 0;
+}
+
 /// The name of a constant of Linux, and its value.
 pub(crate) type NamedConstant = (&'static str, u32);
 
@@ -65,7 +73,7 @@ pub(crate) struct Vocabulary {
     /// The constants that have no effect, with the reason why that is harmless.
     pub(crate) ignored: &'static [(&'static [NamedConstant], &'static str)],
     pub(crate) refused: &'static [NamedConstant],
-    /// The error of Linux for any other value, if the lists contain every constant that Linux defines.
+    /// The error of Linux for any other value, or `IGNORED`, if the lists contain every constant that Linux defines.
     pub(crate) otherwise: Option<NamedConstant>,
 }
 
@@ -73,6 +81,13 @@ impl Vocabulary {
     fn refused_name(&self, value: u32) -> Option<&'static str> {
         let matches = |own: u32| if self.is_flags { own & value != 0 } else { own == value };
         self.refused.iter().find(|(_, own)| matches(*own)).map(|(name, _)| *name)
+    }
+
+    /// Whether a call proceeds without these unlisted bits.
+    #[cold]
+    pub(crate) fn discards(&self, bits: u32) -> bool {
+        self.otherwise.is_some_and(|(_, error)| error as i32 == otherwise::IGNORED)
+            && self.refused_name(bits).is_none()
     }
 
     /// Returns how a call ends that passes a value, or bits, which are neither modelled nor ignored.
@@ -83,7 +98,7 @@ impl Vocabulary {
             false => self.refused_name(value).is_none(),
         };
         match self.otherwise {
-            Some((_, error)) if is_undefined => CallStop::Errno(error as i32),
+            Some((_, error @ 1..)) if is_undefined => CallStop::Errno(error as i32),
             _ => CallStop::Unmodelled(self, value),
         }
     }
@@ -107,7 +122,7 @@ macro_rules! vocabulary {
             modelled: &[$((stringify!($modelled), $modelled as u32)),*],
             ignored: &[$((&[$((stringify!($ignored), $ignored as u32)),+], $reason)),*],
             refused: &[$((stringify!($refused), $refused as u32)),*],
-            otherwise: [$(Some((stringify!($error), libc::$error as u32)),)? None][0],
+            otherwise: [$(Some((stringify!($error), $crate::kernel::base::arguments::otherwise::$error as u32)),)? None][0],
         }
     };
 }
@@ -160,6 +175,7 @@ macro_rules! flags {
                 const ACCEPTED: u32 = 0 $(| $modelled as u32)* $($($(| $ignored as u32)+)*)?;
                 match word as u32 & !ACCEPTED {
                     0 => Ok($name(word as u32)),
+                    others if Self::WORDS.discards(others) => Ok($name(word as u32 & ACCEPTED)),
                     others => Err(Self::WORDS.reject(others)),
                 }
             }

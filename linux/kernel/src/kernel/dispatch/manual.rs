@@ -12,7 +12,7 @@ These are the calls that [programs](programs.md) can make. Any other call, flag,
 `unsupported`, with the line of code that asked. [Executables](executables.md) often probe for features, so they get an error instead for
 some calls, and for any socket option, `prctl` or `ioctl` (except of a terminal) that the model lacks.
 
-The column \"others\" gives the errno for unlisted values, as from a kernel without that feature; if it is empty, they are refused.
+The column \"others\" gives the errno for unlisted values, as from a kernel without that feature, or `IGNORED`; if it is empty, they are refused.
 `SEEK_{SET END}` stands for `SEEK_SET` and `SEEK_END`.
 
 <!-- written from the code by `UPDATE_EXPECT=1 cargo test -p seedfast-kernel manual` -->

@@ -16,8 +16,15 @@ use std::ops::Range;
 /// The time for which a node that has woken others takes no lock, in nanoseconds. In most cases they have run by then.
 const HANDOVER: u64 = 15_000;
 
+const LOCK_MAND: i32 = 32;
+const LOCK_RW: i32 = 192;
+
 flags! {
-    struct FlockOperation { modelled: [LOCK_SH, LOCK_EX, LOCK_UN, LOCK_NB], otherwise: EINVAL }
+    struct FlockOperation {
+        modelled: [LOCK_SH, LOCK_EX, LOCK_UN, LOCK_NB],
+        ignored: [LOCK_MAND | LOCK_RW => "Linux ignores mandatory locks too"],
+        otherwise: EINVAL,
+    }
 }
 
 choices! {
@@ -218,6 +225,7 @@ impl FileCall<'_> {
 
     fn lock_file(&mut self, fd: i32, operation: FlockOperation) -> CallResult {
         let kind = match operation.bits() & !LOCK_NB {
+            _ if operation.has(LOCK_MAND) => return Ok(0),
             LOCK_SH => LockType::F_RDLCK,
             LOCK_EX => LockType::F_WRLCK,
             LOCK_UN => LockType::F_UNLCK,

@@ -16,8 +16,6 @@ use seedfast_boundary::invariant;
 
 /// The kernel's value. That of libc is 0 on this processor.
 const O_LARGEFILE: i32 = 0o100_000;
-/// Bits without a meaning. `mysqld --initialize` sets some, because it passes a mode as flags.
-const UNASSIGNED: i32 = 0o74;
 /// The bit that `O_TMPFILE` has beside `O_DIRECTORY`.
 const UNNAMED: i32 = O_TMPFILE & !O_DIRECTORY;
 /// The flags that have an effect together with `O_PATH`.
@@ -29,7 +27,8 @@ flags! {
             O_WRONLY, O_RDWR, O_APPEND, O_CLOEXEC, O_CREAT, O_DIRECT, O_DIRECTORY, O_DSYNC, O_EXCL, O_NOATIME,
             O_NOCTTY, O_NOFOLLOW, O_NONBLOCK, O_PATH, O_SYNC, O_TMPFILE, O_TRUNC,
         ],
-        ignored: [O_ASYNC | O_LARGEFILE | UNASSIGNED => "they have no effect here on Linux either"],
+        ignored: [O_ASYNC | O_LARGEFILE => "they have no effect here on Linux either"],
+        otherwise: IGNORED,
     }
     struct MemoryFileFlags {
         modelled: [MFD_CLOEXEC, MFD_ALLOW_SEALING, MFD_EXEC, MFD_NOEXEC_SEAL],
@@ -65,13 +64,12 @@ impl FileCall<'_> {
         {
             return Err(Errno(E2BIG));
         }
-        let open_how { flags, mode, resolve } = self.caller.get(how)?;
-        let has_high_bits = (flags | resolve) > u32::MAX.into();
-        // Unlike `open`, this call rejects what it does not use.
-        let flags = OpenFlags::decode(flags as usize).map_err(|_| Errno(EINVAL))?;
+        let open_how { flags: word, mode, resolve } = self.caller.get(how)?;
+        let flags = OpenFlags::decode(word as usize)?;
         let rules = ResolveFlags::decode(resolve as usize)?;
-        if has_high_bits
-            || flags.has(UNASSIGNED)
+        // Unlike `open`, this call rejects what it does not use.
+        if word != u64::from(flags.0)
+            || resolve > u32::MAX.into()
             || mode > if flags.has(O_CREAT | UNNAMED) { 0o7777 } else { 0 }
             || (flags.has(O_PATH) && flags.has(!PATH_FLAGS))
             || (rules.has(RESOLVE_BENEATH) && rules.has(RESOLVE_IN_ROOT))
@@ -88,11 +86,7 @@ impl FileCall<'_> {
         mode: u32,
         rules: ResolveFlags,
     ) -> CallResult {
-        let flags = if flags.has(O_PATH) {
-            OpenFlags(flags.0 & PATH_FLAGS as u32)
-        } else {
-            OpenFlags(flags.0 & !UNASSIGNED as u32)
-        };
+        let flags = if flags.has(O_PATH) { OpenFlags(flags.0 & PATH_FLAGS as u32) } else { flags };
         let (creates, is_exclusive) = (flags.has(O_CREAT), flags.has(O_CREAT) && flags.has(O_EXCL));
         if (creates && flags.has(O_DIRECTORY))
             || (flags.has(UNNAMED) && !(flags.has(O_DIRECTORY) && flags.has(O_ACCMODE)))

@@ -30,15 +30,24 @@ use std::rc::Rc;
 
 /// The bits that select the size of huge pages.
 const MAP_HUGE_SIZES: i32 = MAP_HUGE_MASK << MAP_HUGE_SHIFT;
+/// The bits without a meaning. They are kept, because `MAP_SHARED_VALIDATE` rejects them.
+const UNASSIGNED: i32 = 0x03e0_0680;
+const PROT_SEM: i32 = 8;
 
 flags! {
-    struct PageProtection { modelled: [PROT_READ, PROT_WRITE, PROT_EXEC], refused: [PROT_GROWSDOWN, PROT_GROWSUP] }
+    struct PageProtection { modelled: [PROT_READ, PROT_WRITE, PROT_EXEC], otherwise: IGNORED }
+    struct ProtectionChange {
+        modelled: [PROT_READ, PROT_WRITE, PROT_EXEC],
+        ignored: [PROT_SEM => "Linux ignores it too"],
+        refused: [PROT_GROWSDOWN],
+        otherwise: EINVAL,
+    }
     struct MapFlags {
         modelled: [
             MAP_SHARED, MAP_PRIVATE, MAP_ANONYMOUS, MAP_FIXED, MAP_FIXED_NOREPLACE, MAP_LOCKED, MAP_NORESERVE,
             MAP_POPULATE, MAP_NONBLOCK, MAP_HUGETLB, MAP_HUGE_SIZES, MAP_SYNC, MAP_DROPPABLE, MAP_STACK, MAP_32BIT,
         ],
-        ignored: [MAP_DENYWRITE | MAP_EXECUTABLE => "they have no visible effect on Linux either"],
+        ignored: [MAP_DENYWRITE | MAP_EXECUTABLE | UNASSIGNED => "they have no visible effect on Linux either"],
         refused: [MAP_GROWSDOWN],
     }
     struct RemapFlags { modelled: [MREMAP_MAYMOVE, MREMAP_FIXED], refused: [MREMAP_DONTUNMAP], otherwise: EINVAL }
@@ -54,8 +63,8 @@ calls! { |kernel, _|
         };
     SYS_munmap(at: Address, length: Length) => kernel.with_memory(|call| call.caller.unmap(at, length));
     /// The protection of stacks and statics cannot change.
-    SYS_mprotect(at: Address, length: Length, protection: PageProtection) =>
-        kernel.caller.protect(&mut kernel.files, pages(at, length, ENOMEM)?, protection);
+    SYS_mprotect(at: Address, length: Length, change: ProtectionChange) =>
+        kernel.caller.protect(&mut kernel.files, pages(at, length, ENOMEM)?, PageProtection(change.0 & !PROT_SEM as u32));
     SYS_mremap(at: Address, length: Length, new_length: Length, flags: RemapFlags, to: Address) =>
         kernel.with_memory(|call| call.caller.remap(pages(at, length, EINVAL)?, pages(0, new_length, EINVAL)?.end, flags, to));
 }
@@ -261,6 +270,7 @@ impl FileCall<'_> {
             _ if length == 0 || offset % PAGE as i64 != 0 => return Err(Errno(EINVAL)),
             _ if flags.has(MAP_HUGETLB) => return Err(Errno(if object.is_some() { EINVAL } else { ENOMEM })),
             (_, Some(_)) if flags.has(MAP_SYNC) => return Err(Errno(EOPNOTSUPP)),
+            (MAP_SHARED_VALIDATE, Some(_)) if flags.has(UNASSIGNED) => return Err(Errno(EOPNOTSUPP)),
             (MAP_PRIVATE, _) | (MAP_DROPPABLE, None) => false,
             (MAP_SHARED, _) | (MAP_SHARED_VALIDATE, Some(_)) => true,
             _ => return Err(Errno(EINVAL)),

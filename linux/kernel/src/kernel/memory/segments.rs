@@ -14,8 +14,9 @@ flags! {
     struct SegmentFlags {
         modelled: [IPC_CREAT, IPC_EXCL, SHM_HUGETLB],
         ignored: [S_IRWXU | S_IRWXG | S_IRWXO => "all users have access", SHM_NORESERVE => "there is memory to spare"],
+        otherwise: IGNORED,
     }
-    struct AttachFlags { modelled: [SHM_RDONLY, SHM_RND], refused: [SHM_REMAP, SHM_EXEC] }
+    struct AttachFlags { modelled: [SHM_RDONLY, SHM_RND], refused: [SHM_REMAP, SHM_EXEC], otherwise: IGNORED }
 }
 
 choices! {

@@ -15,6 +15,8 @@ const EVENT: usize = size_of::<epoll_event>();
 const DEEPEST_NESTING: usize = 5;
 /// The bits that an exclusive watch may have.
 const WITH_EXCLUSIVE: i32 = EPOLLEXCLUSIVE | EPOLLIN | EPOLLOUT | EPOLLERR | EPOLLHUP | EPOLLWAKEUP | EPOLLET;
+/// The bits without a meaning. They are kept, because `EPOLLEXCLUSIVE` rejects them.
+const UNASSIGNED: i32 = 0x0fff_d820;
 
 flags! {
     struct EpollFlags { modelled: [EPOLL_CLOEXEC], otherwise: EINVAL }
@@ -23,7 +25,7 @@ flags! {
             EPOLLIN, EPOLLPRI, EPOLLOUT, EPOLLERR, EPOLLHUP, EPOLLRDNORM, EPOLLRDBAND, EPOLLWRNORM, EPOLLWRBAND,
             EPOLLMSG, EPOLLRDHUP, EPOLLET, EPOLLONESHOT, EPOLLEXCLUSIVE,
         ],
-        ignored: [EPOLLWAKEUP => "a node is never suspended"],
+        ignored: [EPOLLWAKEUP => "a node is never suspended", UNASSIGNED => "no file reports them"],
     }
 }
 

@@ -24,6 +24,7 @@ flags! {
     struct SemaphoreFlags {
         modelled: [IPC_CREAT, IPC_EXCL],
         ignored: [S_IRWXU | S_IRWXG | S_IRWXO => "all users have access"],
+        otherwise: IGNORED,
     }
 }
 

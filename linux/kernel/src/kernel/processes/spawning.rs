@@ -30,7 +30,7 @@ flags! {
             CLONE_PARENT_SETTID, CLONE_CHILD_SETTID, CLONE_CHILD_CLEARTID,
         ],
         ignored: [
-            CLONE_DETACHED | CLONE_IO | CLONE_UNTRACED => "they have no effect on a node",
+            CLONE_DETACHED | CLONE_IO | CLONE_PTRACE | CLONE_UNTRACED => "they have no effect on a node",
             CLONE_SYSVSEM => "the adjustments of `SEM_UNDO` always belong to one process",
         ],
         refused: [CLONE_PARENT, CLONE_NEWNS, CLONE_NEWUSER, CLONE_NEWPID, CLONE_NEWNET, CLONE_NEWIPC, CLONE_NEWUTS],

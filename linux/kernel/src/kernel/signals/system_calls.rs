@@ -11,13 +11,14 @@ use libc::*;
 use std::ops::Range;
 
 const SA_RESTORER: i32 = 0x0400_0000;
-const SA_INTERRUPT: i32 = 0x2000_0000;
+const SA_EXPOSE_TAGBITS: i32 = 0x800;
 const SS_AUTODISARM: u32 = 1 << 31;
 
 flags! {
     pub(super) struct ActionFlags {
         modelled: [SA_SIGINFO, SA_RESTART, SA_NODEFER, SA_RESETHAND, SA_ONSTACK, SA_NOCLDSTOP, SA_NOCLDWAIT, SA_RESTORER],
-        ignored: [SA_INTERRUPT => "Linux ignores it too"],
+        ignored: [SA_EXPOSE_TAGBITS => "addresses have no tags"],
+        otherwise: IGNORED,
     }
     struct SignalStackFlags {
         modelled: [SS_DISABLE],

@@ -14,6 +14,8 @@ use std::mem::offset_of;
 const CONTROL_HEADER: usize = size_of::<cmsghdr>();
 /// The default of `net.core.optmem_max`.
 const LONGEST_CONTROL: usize = 128 << 10;
+const MSG_PROBE: i32 = 0x10;
+const MSG_CMSG_COMPAT: u32 = 1 << 31;
 
 flags! {
     pub(in crate::kernel) struct MessageFlags {
@@ -25,6 +27,8 @@ flags! {
             MSG_DONTROUTE | MSG_CONFIRM => "all hosts are neighbours",
             MSG_EOR | MSG_CTRUNC => "they do not change what is received",
         ],
+        refused: [MSG_PROBE, MSG_CMSG_COMPAT],
+        otherwise: IGNORED,
     }
 }
 

@@ -58,7 +58,7 @@ impl CallArgument for AnyClock {
 }
 
 flags! {
-    struct DeadlineFlags { modelled: [TIMER_ABSTIME] }
+    struct DeadlineFlags { modelled: [TIMER_ABSTIME], otherwise: IGNORED }
 }
 
 calls! { |kernel, thread|
