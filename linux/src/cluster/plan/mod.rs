@@ -10,9 +10,10 @@ pub(super) mod rules;
 pub(super) mod switches;
 pub(super) mod test_templates;
 mod triggers;
+pub(super) mod variables;
 
-use crate::INSTANCE;
 use crate::cluster::plan::test_templates::OPENING;
+use crate::cluster::plan::variables::NAMED_TIME_ZONE;
 use crate::cluster::run::ending::OUTLAST_CLIENTS;
 use crate::cluster::run::nodes_of::ProgramsAsNodes;
 use crate::cluster::run::scene::{PreparedRun, ProgramScene, RunVariant};
@@ -23,8 +24,7 @@ use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::judging::JUDGE_PATHS;
 use crate::kernel::settings::switches::{PREEMPT, REACH, REACHES_WAKES, SwitchPlan};
 use crate::kernel::{
-    ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, ClusterProgress, ClusterSettings, FileSettings, NodeSetup,
-    ProgramRole, SupervisionRules, WORKING_DIRECTORY,
+    ClusterProgress, ClusterSettings, FileSettings, NodeSetup, ProgramRole, SupervisionRules,
 };
 use crate::platform::{FileContents, Launch, ProgramMain};
 use seedfast_harness::sampler::generic::FaultFamily;
@@ -99,6 +99,7 @@ impl Cluster {
             .chain(self.programs.iter().map(|program| (instances_key(program), 1..=program.instances.into())))
             .chain(self.workload_numbers().map(|(name, most)| (name, 1..=most)))
             .chain((openings > 0).then(|| (OPENING.to_owned(), 0..=openings)))
+            .chain(self.time_zone_number().map(|name| (name, 1..=1)))
             .collect_map()
     }
 
@@ -159,7 +160,8 @@ impl Cluster {
         }
         match ranges.iter().find(|(name, range)| {
             !plan.workload.get(*name).map_or(
-                [PREEMPT, REACH, OPENING, UNSYNCED_BOOT, OUTLAST_CLIENTS].contains(&name.as_str()),
+                [PREEMPT, REACH, OPENING, UNSYNCED_BOOT, OUTLAST_CLIENTS, NAMED_TIME_ZONE]
+                    .contains(&name.as_str()),
                 |value| range.contains(value),
             )
         }) {
@@ -202,14 +204,7 @@ impl Cluster {
             }
             false => bytes.clone(),
         };
-        let mut environment = BTreeMap::from([
-            ("ANTITHESIS_OUTPUT_DIR", ANTITHESIS_DIRECTORY.to_owned()),
-            ("ANTITHESIS_SDK_LOCAL_OUTPUT", ANTITHESIS_PATH.to_owned()),
-            ("HOME", container.user.as_ref().map_or(WORKING_DIRECTORY, |user| &user.home).to_owned()),
-            ("HOSTNAME", program.host_names_of(instance).own.unwrap_or_else(|| host.clone())),
-            (INSTANCE, instance.to_string()),
-        ]);
-        environment.extend(container.root.is_none().then(|| ("TZ", "UTC0".to_owned())));
+        let mut environment = program.default_variables(plan, instance, &host, &container);
         let stop_faults = self.stop_faults_file(program);
         environment.extend(stop_faults.iter().map(|(path, _)| ("ANTITHESIS_STOP_FAULTS", path.clone())));
         if program.role == ProgramRole::Judge {
@@ -423,6 +418,7 @@ impl Cluster {
         workload.extend(self.draw_preemption(&draws));
         workload.extend(self.draw_epilogue(&draws));
         workload.extend(self.workload_numbers());
+        workload.extend(self.time_zone_number().map(|name| (name, 1)));
         for (name, range) in self.numbers.iter().filter(|(_, range)| !range.is_empty()) {
             let span = (range.end() - range.start()).min(u64::MAX - 1);
             workload.insert((*name).to_owned(), range.start() + draws.of(name).between(0, span));

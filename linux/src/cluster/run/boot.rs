@@ -9,6 +9,7 @@
 use crate::cluster::Cluster;
 use crate::cluster::plan::damage::has_damage;
 use crate::cluster::plan::nanos;
+use crate::cluster::plan::variables::NAMED_TIME_ZONE;
 use crate::cluster::run::scene::{ProgramScene, RunVariant};
 use crate::cluster::spec::disks::BEFORE_DAMAGE;
 use crate::kernel::ClusterSettings;
@@ -74,6 +75,7 @@ impl Cluster {
     /// Returns a plan for the same instances, without faults and with the simplest numbers.
     pub(crate) fn calm_start_of(&self, plan: &Plan) -> Plan {
         let mut workload = self.calm();
+        workload.retain(|name, _| name != NAMED_TIME_ZONE || plan.workload.contains_key(name));
         workload.extend(plan.workload.clone().into_iter().filter(|(name, _)| name.starts_with("instances.")));
         let end = nanos(self.times.warm_up) + nanos(self.times.faults) + self.settle_time();
         Plan { workload, schedule: Schedule { faults: Vec::new(), end, ..plan.schedule.clone() } }

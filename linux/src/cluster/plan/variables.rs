@@ -1,0 +1,43 @@
+//! The environment variables that every program gets.
+
+use crate::INSTANCE;
+use crate::cluster::{Cluster, ProgramSpec};
+use crate::kernel::settings::container::NodeContainer;
+use crate::kernel::{ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, WORKING_DIRECTORY};
+use crate::platform::ProgramMain;
+use seedfast_sim::Plan;
+use std::collections::BTreeMap;
+
+/// It is 1 if executables get `TZ=UTC`. Plans of 0.1.4 lack it and keep `UTC0`, with which programs make other calls.
+pub(crate) const NAMED_TIME_ZONE: &str = "named-time-zone";
+
+impl Cluster {
+    /// Returns the name of that number, if the cluster's plans have it.
+    pub(super) fn time_zone_number(&self) -> Option<String> {
+        let is_executable = |program: &ProgramSpec| matches!(program.main, ProgramMain::Executable(_));
+        self.programs.iter().any(is_executable).then(|| NAMED_TIME_ZONE.to_owned())
+    }
+}
+
+impl ProgramSpec {
+    pub(super) fn default_variables(
+        &self,
+        plan: &Plan,
+        instance: u8,
+        host: &str,
+        container: &NodeContainer,
+    ) -> BTreeMap<&'static str, String> {
+        let mut environment = BTreeMap::from([
+            ("ANTITHESIS_OUTPUT_DIR", ANTITHESIS_DIRECTORY.to_owned()),
+            ("ANTITHESIS_SDK_LOCAL_OUTPUT", ANTITHESIS_PATH.to_owned()),
+            ("HOME", container.user.as_ref().map_or(WORKING_DIRECTORY, |user| &user.home).to_owned()),
+            ("HOSTNAME", self.host_names_of(instance).own.unwrap_or_else(|| host.to_owned())),
+            (INSTANCE, instance.to_string()),
+        ]);
+        let is_executable = matches!(self.main, ProgramMain::Executable(_));
+        // Many runtimes accept only the name of a zone. Functions share one libc, which must not cache a zone's file.
+        let zone = if is_executable && plan.workload.contains_key(NAMED_TIME_ZONE) { "UTC" } else { "UTC0" };
+        environment.extend(container.root.is_none().then(|| ("TZ", zone.to_owned())));
+        environment
+    }
+}
