@@ -15,6 +15,8 @@ use crate::base::seeds::{SeedRange, deal};
 const WINDOW: u64 = 1 << 14;
 /// Number of other seeds that a single worker runs before it runs a seed again.
 const APART: u64 = 16;
+/// Maximum time for those seeds. None of them is saved before the second run, so a resumed campaign has to repeat them.
+const MAX_DELAY: Duration = Duration::from_secs(1);
 /// Maximum size in bytes of the traces that wait for their second run.
 const ROOM: usize = 64 << 20;
 
@@ -36,6 +38,7 @@ pub(crate) struct Recheck {
     pub(crate) hash: u128,
     origin: usize,
     due: u64,
+    deadline: Instant,
 }
 
 /// The next task of a worker.
@@ -162,8 +165,9 @@ impl Board {
             let now = if fresh.is_some() { state.next } else { u64::MAX };
             let last = state.last;
             state.waiting.retain(|recheck| recheck.item.index <= last);
+            let is_due = |recheck: &Recheck| recheck.due <= now || recheck.deadline <= Instant::now();
             let chosen =
-                state.waiting.iter().position(|r| if alone { r.due <= now } else { r.origin != worker });
+                state.waiting.iter().position(|r| if alone { is_due(r) } else { r.origin != worker });
             if let Some(recheck) = chosen.and_then(|at| state.waiting.remove(at)) {
                 state.running += 1;
                 return WorkerTask::Again(recheck);
@@ -202,7 +206,8 @@ impl Board {
         if let Some((item, bytes, hash)) = again {
             state.kept += bytes.as_ref().map_or(0, Vec::len);
             let due = state.next + APART;
-            state.waiting.push_back(Recheck { item, bytes, hash, origin: worker, due });
+            let deadline = Instant::now() + MAX_DELAY;
+            state.waiting.push_back(Recheck { item, bytes, hash, origin: worker, due, deadline });
         }
         if self.jobs > 1 {
             self.wake.notify_all();
@@ -270,6 +275,16 @@ mod tests {
             board.done(0, None);
         }
         assert_eq!(indices, [7, 8, 9]);
+    }
+
+    #[test]
+    fn a_second_run_does_not_wait_for_many_slow_seeds() {
+        let span = SeedRange { first: 0, end: 100, shard: Shard::WHOLE };
+        let board = Board::new(vec![&seedfast_scenarios::toy::TOY], span, 1, None, 0);
+        let WorkerTask::Run(item) = board.next(0, &mut || {}) else { panic!("no seed") };
+        board.done(0, Some((item, None, 0)));
+        board.lock().waiting[0].deadline -= MAX_DELAY;
+        assert!(matches!(board.next(0, &mut || {}), WorkerTask::Again(_)));
     }
 
     #[test]

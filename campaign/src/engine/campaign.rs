@@ -307,7 +307,7 @@ pub(crate) struct CampaignState {
     pub(crate) explained: Option<ExplainedRuns>,
     /// The first failures of new kinds, which appear here before they are confirmed and merged.
     pub(crate) found: Vec<FailedSeed>,
-    /// The sums to report, if the campaign has ended before a failure could be merged.
+    /// The sums to report, if the campaign has ended before all finished seeds could be merged.
     pub(crate) with_pending: Option<Sums>,
     /// The behaviours of the seeds in `sums`, by scenario; empty if they are not counted.
     pub(crate) behaviours: Vec<ScenarioBehaviours>,

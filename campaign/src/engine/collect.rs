@@ -1,5 +1,6 @@
 //! Collects the reports of workers, which arrive in any order, and merges them in the order of the seeds.
 
+use crate::base::interrupt;
 use crate::engine::board::Board;
 use crate::engine::campaign::{
     Campaign, CampaignError, CampaignProgress, CampaignState, EXAMPLES, MOST_KINDS, Signature, Sums,
@@ -132,8 +133,8 @@ impl<'a> Collector<'a> {
         self.open.get(&index).is_some_and(|open| open.is_confirming)
     }
 
-    /// Returns the state of a campaign that has ended early. A failure that still awaits a second run, or a lower seed,
-    /// cannot be among the sums from which the campaign resumes. But it must not be lost.
+    /// Returns the state of a campaign that has ended early. A seed that still awaits a second run, or a lower seed,
+    /// cannot be among the sums from which the campaign resumes. But the report must not lose it.
     pub(crate) fn abandon(mut self) -> CampaignState {
         let mut open = std::mem::take(&mut self.open);
         // Which seeds after a stuck one have ended depends on the number of jobs.
@@ -142,7 +143,8 @@ impl<'a> Collector<'a> {
                 && open.refused.is_none()
                 && (self.state.stuck.is_none() || *index < self.announced)
         });
-        if open.values().flat_map(|open| &open.ran).any(|ran| ran.is_new_failure()) {
+        let has_failure = open.values().flat_map(|open| &open.ran).any(|ran| ran.is_new_failure());
+        if has_failure || interrupt::received().is_some() {
             let resumable = self.state.sums.clone();
             for open in open.into_values() {
                 if !self.state.sums.is_over {
