@@ -62,6 +62,19 @@ fn a_first_failure_is_judged_by_its_role_and_its_last_lines() {
 }
 
 #[test]
+fn an_exception_that_reports_a_failed_call_is_no_mistake() {
+    let scratch = Scratch::new("evidence-injected");
+    for (file, message, expected) in [
+        ("/dev/full", "commit lost", ""),
+        ("/dev/null", "commit lost", "exception"),
+        ("/dev/full", "undefined has no rows", "exception"),
+    ] {
+        let text = format!("faults = []\nclient.it.command = 'echo x >{file}; echo TypeError: {message}'");
+        assert_eq!(result(&scratch, &text), expected, "{text}");
+    }
+}
+
+#[test]
 fn a_cluster_that_does_not_test_what_it_says_has_a_warning() {
     let scratch = Scratch::new("evidence-kinds");
     for (faults, client, expected) in [

@@ -10,6 +10,21 @@ use crate::{LANGUAGES, words_of_all};
 
 /// Maximum time from an error's text to the exit that it explains, in nanoseconds.
 const LONGEST_SHUTDOWN: u64 = 1_000_000_000;
+/// Maximum time from a failed call to the exception that reports it, in nanoseconds.
+const MAX_REPORT_DELAY: u64 = 100_000_000;
+/// Parts of the messages with which interpreters reject a value. Such a mistake may lie in the handler of an error.
+const WRONG_VALUES: [&str; 10] = [
+    "undefined",
+    "null",
+    "NoneType",
+    " is not ",
+    " must ",
+    "argument",
+    "operand",
+    "concatenate",
+    "convert",
+    "constant",
+];
 
 /// What an error means if its process fails.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -72,6 +87,8 @@ pub struct RuntimeErrors {
     latest: Option<RuntimeError>,
     /// The process of which a thread has panicked over an I/O error. `join` and poisoned locks pass that panic on.
     failing_process: Option<i32>,
+    /// When a call last failed with an error of the disk or the network.
+    pub failed_io_at: Option<u64>,
     /// Whether the node's disk has been damaged or lost, which no call reports.
     pub has_damage: bool,
     /// The number of processes that an exception has ended.
@@ -89,7 +106,9 @@ impl RuntimeErrors {
         let sign = LANGUAGES.iter().find_map(|language| (language.errors.sign)(line));
         let is_mistake =
             |class| words_of_all(|language| language.errors.mistakes).any(|mistake| mistake == class);
-        if class.is_some_and(is_mistake) || sign == Some(ErrorSign::Mistake) {
+        if class.is_some_and(|class| is_mistake(class) && !self.wraps_failed_io(now, class, line))
+            || sign == Some(ErrorSign::Mistake)
+        {
             self.note_mistake(line);
         }
         if let (Some(ErrorSign::Handled), Some(handled)) = (sign, &self.latest) {
@@ -111,6 +130,13 @@ impl RuntimeErrors {
         };
         self.latest =
             Some(RuntimeError { severity, process, at: now, message: message.to_owned(), is_incomplete });
+    }
+
+    /// Whether an exception only passes on the error of a call, in a class that its runtime uses for anything.
+    fn wraps_failed_io(&self, now: u64, class: &str, line: &str) -> bool {
+        self.failed_io_at.is_some_and(|at| now.saturating_sub(at) <= MAX_REPORT_DELAY)
+            && words_of_all(|language| language.errors.general_classes).any(|general| general == class)
+            && !WRONG_VALUES.iter().any(|part| line.contains(part))
     }
 
     /// Returns whether a line belongs to the error that its process is printing.
@@ -157,6 +183,7 @@ impl RuntimeErrors {
     pub fn discard_latest(&mut self) {
         self.latest = None;
         self.failing_process = None;
+        self.failed_io_at = None;
     }
 
     /// Returns what the runtime of a process printed before it aborted.

@@ -6,7 +6,7 @@ use crate::words_of_all;
 const IO_ERRORS: &str = "connect refused econn resetby brokenpipe epipe timeout timedout deadline elapsed unreachable \
     noroute unavailable wouldblock unexpectedeof :eof hangup socketclosed input/output nospace enospc storagefull \
     incompletemessage incompleteread startingup shuttingdown interrupt fetchfailed emptyreply eofexception \
-    closedchannel serverclosed contextcanceled nosuchhost alreadyinuse";
+    closedchannel serverclosed contextcanceled nosuchhost alreadyinuse i/oerror diskisfull";
 /// The ends of the words that mark a line as an error, as in `ValueError`.
 const MARKS: [&str; 8] = ["error", "exception", "fatal", "panic", "emerg", "sigsegv", "sigabrt", "sigbus"];
 /// Phrases that occur in errors, but also in warnings.

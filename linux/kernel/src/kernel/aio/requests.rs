@@ -165,7 +165,7 @@ impl Kernel {
                 let _ = self.objects.add_to_counter(counter, 1);
             }
             if self.caller.process.space.has_own_runtime() {
-                self.files.note_result(result);
+                self.note_result(result);
             }
             if self.diagnosis.is_some()
                 && result != -i64::from(EAGAIN)

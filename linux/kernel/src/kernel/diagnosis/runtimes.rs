@@ -2,10 +2,13 @@
 
 use crate::kernel::console::without_colours;
 use crate::kernel::{Kernel, ProgramRole};
+use libc::{ECONNREFUSED, ECONNRESET, EHOSTUNREACH, EIO, ENOSPC, EPIPE};
 use seedfast_languages::__private::{FailedExit, RuntimeErrors};
 
 /// The number of bytes of a line that are examined.
 const LONGEST_MESSAGE: usize = 400;
+/// The errors that faults cause.
+const INJECTED_ERRORS: [i32; 6] = [EIO, ENOSPC, ECONNRESET, ECONNREFUSED, EHOSTUNREACH, EPIPE];
 
 /// Examines a line that a process has printed at the time `now`.
 pub(in crate::kernel) fn watch_line(errors: &mut RuntimeErrors, process: i32, now: u64, line: &[u8]) {
@@ -17,6 +20,15 @@ pub(in crate::kernel) fn watch_line(errors: &mut RuntimeErrors, process: i32, no
 }
 
 impl Kernel {
+    /// Notes what a call of an executable returns.
+    #[inline]
+    pub(in crate::kernel) fn note_result(&mut self, result: i64) {
+        self.files.note_result(result);
+        if result < 0 && INJECTED_ERRORS.iter().any(|error| result == -i64::from(*error)) {
+            self.console.errors.failed_io_at = Some(self.caller.now());
+        }
+    }
+
     /// Returns what the runtime of the current process printed before it aborted.
     pub(in crate::kernel) fn abort_message(&mut self) -> Option<String> {
         self.console.errors.abort_message(self.caller.process.id(), self.caller.now())

@@ -41,7 +41,7 @@ calls! { |kernel, thread|
 impl Kernel {
     /// Enters the handler that is due. Returns the event that the kernel has to handle before the thread runs.
     pub(in crate::kernel) fn prepare_return(&mut self, thread: usize, result: i64) -> Option<SystemCall> {
-        self.files.note_result(result);
+        self.note_result(result);
         if result == INTERRUPTED
             && let Some(entry) = self.caller.process.signals.entering.remove(&thread)
             && self.push_frame(thread, entry).is_err()
@@ -66,7 +66,7 @@ impl Kernel {
         HandlerEntry { action, mask, result, sent }: HandlerEntry,
     ) -> CallResult<()> {
         // The program gets this result from the frame, after its handler.
-        self.files.note_result(result);
+        self.note_result(result);
         let mut context = self.caller.process.space.executable().context(thread).clone();
         match (std::mem::take(&mut context.is_in_call), result) {
             // The register still holds the number of the call.
