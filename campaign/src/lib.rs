@@ -120,6 +120,7 @@ pub mod __private {
     pub use crate::base::secrets::{is_secret_name, looks_generated, mask};
     pub use crate::base::status::{StatusEntry, pause_status};
     pub use crate::explain::faults::FaultWording;
+    pub use crate::run::failure_kind::is_same_kind;
 
     pub use crate::run::extra_runs::extra_run;
     pub use crate::run::monitor::{

@@ -100,6 +100,10 @@ pub struct Explanation {
     /// What may help, the most relevant first. Each is one line, with the evidence for it.
     #[serde(default)]
     pub remedies: Vec<String>,
+    /// The remedies that blame a family of faults, by its name, before they were checked by a run without it.
+    #[doc(hidden)]
+    #[serde(default)]
+    pub remedies_by_family: std::collections::BTreeMap<String, Vec<String>>,
     /// The failures of the run. The story is about the first.
     #[serde(default)]
     pub failures: Vec<FailureRecord>,

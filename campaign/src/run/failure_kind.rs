@@ -33,6 +33,11 @@ pub(crate) fn masked(identity: &FailureIdentity) -> FailureIdentity {
     }
 }
 
+/// Whether two failures are the same bug.
+pub fn is_same_kind(one: &FailureRecord, other: &FailureRecord) -> bool {
+    FailureKind::of_identity(&one.identity).includes(other)
+}
+
 /// Returns the failures of a run. An outcome that was built by hand has only its violation.
 fn records(outcome: &Outcome) -> Cow<'_, [FailureRecord]> {
     match &outcome.broken {

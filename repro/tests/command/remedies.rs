@@ -209,14 +209,43 @@ fn what_a_fault_has_left_is_named_if_the_server_fails_from_it() {
             "[ -e /data/d ]",
             "mkdir /data/d; echo >/data/d/f; sync /data/d",
         ),
-        ("an I/O error or a full disk", "kill", "false", "head -c 2M /dev/zero >big"),
+        ("an I/O error or a full disk", "kill", "cmp -n 2M big /dev/zero", "head -c 2M /dev/zero >big"),
     ] {
         assert_in_order(&first_failure(fault, check, work), &[HELP, remedy]);
     }
-    for (fault, work) in [("kill", "echo $$ >s.pid"), ("power_loss", "echo 1 >id")] {
+    for (fault, work) in
+        [("kill", "echo $$ >s.pid"), ("power_loss", "echo 1 >id"), ("kill", "head -c 2M /dev/zero >big")]
+    {
         let text = first_failure(fault, "false", work);
         assert!(text.contains("crash loop") && !text.contains(HELP), "{text}");
     }
+}
+
+#[test]
+fn a_fault_is_blamed_only_if_the_failure_needs_it() {
+    let scratch = Scratch::new("remedies-controls");
+    for (fault, remedy) in [("full_disk", "a full disk"), ("power_loss", "before a power loss")] {
+        // Both servers read the file that the fault has left empty.
+        let cluster = |check: &str| {
+            format!(
+                "file_system = 'ext4'
+                script.steps = [{{ at = '0.1s', fault = '{fault}', on = 's', lasts = '400ms' }}, {{ at = '0.9s', fault = 'kill', on = 's' }}]
+                server.s.command = '[ -e id ] && {{ {check} <id || exit 1; }}; touch id; sync; sleep 0.05; echo 1 >id; sleep 0.2; seq 9999 >id; sleep 99'"
+            )
+        };
+        assert_remedy(&scratch, remedy, &cluster("grep -qxz -e 1. -e .*9999."), &cluster("false"));
+    }
+}
+
+#[test]
+fn one_damaged_file_among_many_is_named() {
+    let text = report(
+        &Scratch::new("remedies-many"),
+        "file_system = 'ext4'
+        script.steps = [{ at = '0.9s', fault = 'power_loss', on = 's', lasts = '100ms' }]
+        server.s.command = '[ -e 50 ] && { read x <50 || exit 1; }; sleep 0.2; for n in $(seq 400); do echo x >$n; done; sync .; sleep 99'",
+    );
+    assert_in_order(&text, &[HELP, "/srv/50, which", "LOSES POWER", "power loss: /srv/50 "]);
 }
 
 #[test]

@@ -218,8 +218,8 @@ impl Kernel {
     }
 
     /// Returns what the latest power losses did to the files, in order.
-    pub fn power_damage(&self) -> impl DoubleEndedIterator<Item = &PowerDamage> {
-        self.files.remains.damage.iter()
+    pub fn power_damage(&self) -> impl Iterator<Item = &PowerDamage> {
+        self.files.remains.damage.values()
     }
 
     /// Returns the addresses on which sockets of TCP listen, in the order of their ports.

@@ -3,6 +3,7 @@
 //! A run may take several attempts: [`cold_starts`] calls [`overtime`], that [`loops`], and that [`spins`], which sends
 //! the request. [`serving`] is the job's side, and [`checkpoints`] decides where its runs begin.
 
+mod advice;
 mod checkpoints;
 pub(super) mod cold_starts;
 mod loops;
@@ -130,6 +131,8 @@ impl PlanExecutor for Cluster {
         request: ExplanationRequest<'_>,
         trace: &mut dyn TraceSink,
     ) -> Result<Option<Explanation>, String> {
+        // A second run would start another debugger, or overwrite the copies of the files.
+        let is_for_report = request.stop.is_none() && request.files.is_none();
         let request = JobRequest {
             seed: self.seed_of_draws(request.run.seed),
             plan: request.run.plan.clone(),
@@ -143,7 +146,11 @@ impl PlanExecutor for Cluster {
             }),
             ..JobRequest::default()
         };
-        Ok(self.run_checking_starts(&request, trace)?.explanation)
+        let mut explanation = self.run_checking_starts(&request, trace)?.explanation;
+        if is_for_report && let Some(explanation) = &mut explanation {
+            self.check_advice(request, explanation);
+        }
+        Ok(explanation)
     }
 
     #[cfg(feature = "cluster-file")]

@@ -4,6 +4,7 @@ use crate::kernel::diagnosis::{EndlessWait, NotedSymptom, StartEnd, StartRecord,
 use crate::kernel::{ClusterSettings, Kernel, PowerDamage, ProgramRole, call_name};
 use libc::{SYS_getsockopt, SYS_ioctl, SYS_prctl, SYS_setsockopt};
 use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_sim::explanation::Explanation;
 use seedfast_sim::sorting::SharedSort;
 use std::path::Path;
 
@@ -25,6 +26,10 @@ const ROUTINE_PROBES: [i64; 11] = [
 ];
 /// The directories of which a node has its own, so that the machine's files in them mean nothing.
 const OWN_DIRECTORIES: [&str; 6] = ["/data", "/run", "/srv", "/tmp", "/var/run", "/var/tmp"];
+
+/// The families of faults that a remedy can blame.
+pub(crate) const DISK_ERRORS: &str = "disk_errors";
+pub(crate) const POWER_LOSSES: &str = "power_losses";
 
 /// A finding about one program that its user can act on.
 #[derive(PartialEq, Eq)]
@@ -67,6 +72,14 @@ enum Remedy {
 }
 
 impl Remedy {
+    fn blamed_family(&self) -> Option<&'static str> {
+        match self {
+            Remedy::Damaged(_) => Some(POWER_LOSSES),
+            Remedy::DiskError => Some(DISK_ERRORS),
+            _ => None,
+        }
+    }
+
     fn describe(&self, host: &str, hosts: &[String]) -> String {
         let name = |node: &u8| hosts[usize::from(*node)].as_str();
         match self {
@@ -172,24 +185,32 @@ pub(crate) struct FailedRun<'a> {
 }
 
 impl FailedRun<'_> {
-    /// Returns the remedies as sentences, those for the program that has failed first.
-    pub(crate) fn remedies(&self) -> Vec<String> {
+    /// Adds the remedies as sentences, those for the program that has failed first.
+    pub(crate) fn add_remedies(&self, explanation: &mut Explanation) {
         let involved = self.involved();
         let mut nodes = Vec::from_iter(0..self.kernels.len() as u8);
         nodes.shared_sort_by_key(|node| (Some(*node) != self.failed_node, !involved.contains(NodeId(*node))));
-        let (hosts, mut seen, mut lines) = (&self.cluster().names, Vec::new(), Vec::new());
+        let hosts = &self.cluster().names;
+        let mut seen = Vec::new();
         for node in nodes {
             let mut found = if involved.contains(NodeId(node)) { self.of_involved(node) } else { Vec::new() };
             found.extend(self.of_any(node, involved));
             for remedy in found {
                 // The instances of a program usually have the same problem.
                 if !seen.contains(&remedy) {
-                    lines.push(remedy.describe(&hosts[usize::from(node)], hosts));
+                    let line =
+                        explanation.remedies.push_mut(remedy.describe(&hosts[usize::from(node)], hosts));
+                    if let Some(family) = remedy.blamed_family() {
+                        explanation
+                            .remedies_by_family
+                            .entry(family.to_owned())
+                            .or_default()
+                            .push(line.clone());
+                    }
                     seen.push(remedy);
                 }
             }
         }
-        lines
     }
 
     fn kernel(&self, node: u8) -> &Kernel {
@@ -228,7 +249,7 @@ impl FailedRun<'_> {
         }
         let lost = kernel
             .power_damage()
-            .rfind(|damage| matches!(damage, PowerDamage::Directory(path) if !path.starts_with("/tmp/")));
+            .find(|damage| matches!(damage, PowerDamage::Directory(path) if !path.starts_with("/tmp/")));
         found.extend(lost.filter(|_| is_relevant).cloned().map(Remedy::Damaged));
         found
     }
@@ -244,10 +265,10 @@ impl FailedRun<'_> {
             found.push(Remedy::UnsupportedCall);
         }
         if is_broken {
-            let damage = kernel.power_damage().rfind(|damage| has_met(start, damage));
+            let damage = met_damage(kernel, start);
             let is_server = kernel.role() == ProgramRole::Server;
-            let disk_error = (is_server && starts.has_met_disk_error).then_some(Remedy::DiskError);
-            found.extend(damage.cloned().map(Remedy::Damaged).or(disk_error));
+            let disk_error = (is_server && start.follows_disk_error).then_some(Remedy::DiskError);
+            found.extend(damage.cloned().map(Remedy::Damaged).into_iter().chain(disk_error));
         }
         let mut symptoms = Vec::from_iter(start.symptoms.iter().rev());
         symptoms.shared_sort_by_key(|noted| !noted.precedes_failure);
@@ -346,13 +367,16 @@ impl FailedRun<'_> {
     }
 }
 
-/// Whether a start has opened a damaged file, or has looked for one that is gone.
-fn has_met(start: &StartRecord, damage: &PowerDamage) -> bool {
-    let (PowerDamage::Torn(path) | PowerDamage::Unsynced(path)) = damage else { return false };
-    start.opened.contains(path)
-        || start.symptoms.iter().any(|noted| {
-            matches!(&noted.symptom, Symptom::MissingPath(missing) if Path::new(path).ends_with(missing))
-        })
+/// Returns the damage of a file that a start has looked for in vain, or has opened last.
+fn met_damage<'a>(kernel: &'a Kernel, start: &'a StartRecord) -> Option<&'a PowerDamage> {
+    start.symptoms.iter().rev().find_map(|noted| {
+        let Symptom::MissingPath(missing) = &noted.symptom else { return None };
+        let is_decisive = start.opened_damage.is_none() || start.output.names_in_error(missing);
+        let is_gone = |damage: &&PowerDamage| {
+            matches!(damage, PowerDamage::Torn(path) | PowerDamage::Unsynced(path) if Path::new(path).ends_with(missing))
+        };
+        is_decisive.then(|| kernel.power_damage().find(is_gone))?
+    }).or(start.opened_damage.as_ref())
 }
 
 /// Selects the refused calls of symptoms that are in the order of their relevance.

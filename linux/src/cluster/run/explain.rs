@@ -182,7 +182,7 @@ pub(crate) fn assemble(
             failed_node: explanation.failed_node,
             unanswered: &hang.unanswered,
         };
-        explanation.remedies = run.remedies();
+        run.add_remedies(&mut explanation);
     }
     // For each node, the event and the step at which it would stop.
     let mut stops = Vec::new();

@@ -144,7 +144,7 @@ impl Cluster {
         };
         let mut explanation = Explanation::default();
         explanation.first_error = kernels[node].start_history()?.telling().output.first_error().cloned();
-        explanation.remedies = run.remedies();
+        run.add_remedies(&mut explanation);
         Some(JobMessage::BootFailed(Box::new(BootFailure { failure, explanation, contacts })))
     }
 

@@ -370,6 +370,13 @@ impl Kernel {
         self.record(None, action, outputs);
     }
 
+    /// Records an action that has no line in the trace.
+    pub(super) fn record_unlogged(&mut self, action: ProgramAction) {
+        if self.diagnosis.is_some() {
+            self.record(None, action, self.out.outputs().len());
+        }
+    }
+
     /// Records the lines that were logged since the last search.
     fn record_lines(&mut self, thread: Option<usize>) {
         self.record_traffic(None);

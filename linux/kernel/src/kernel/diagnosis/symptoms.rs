@@ -6,7 +6,8 @@
 #![expect(non_upper_case_globals, reason = "libc names the system calls so")]
 
 use super::output::StartOutput;
-use crate::kernel::{CallResult, CallStop, Kernel, SystemCall, optional};
+use crate::kernel::files::InodeId;
+use crate::kernel::{CallResult, CallStop, Kernel, PowerDamage, SystemCall, optional};
 use libc::*;
 use seedfast_boundary::{ObservationKind, Output};
 use seedfast_languages::__private::starts;
@@ -15,8 +16,6 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 
 /// Maximum number of symptoms that are kept for a start. The oldest are discarded.
 const MOST_SYMPTOMS: usize = 256;
-/// Maximum number of paths that are kept of the files that a start has opened.
-const MOST_OPENED: usize = 10_000;
 /// Maximum number of calls from a symptom to the failure that it explains, without those that print or tidy up.
 const CALLS_TO_FAILURE: u64 = 25;
 
@@ -69,8 +68,10 @@ pub struct StartRecord {
     /// The symptoms, the latest last.
     pub symptoms: Vec<NotedSymptom>,
     pub output: StartOutput,
-    /// The absolute paths of the files that it has opened for reading, apart from those of the system.
-    pub opened: BTreeSet<String>,
+    /// What a power loss had done to the last of the damaged files that it has opened for reading.
+    pub opened_damage: Option<PowerDamage>,
+    /// Whether it has got `EIO` or `ENOSPC`, has opened a file that had, or follows a start that has failed after that.
+    pub follows_disk_error: bool,
     pub end: Option<StartEnd>,
     /// The paths that it has created, as it has named them.
     created: BTreeSet<String>,
@@ -95,8 +96,8 @@ pub struct StartHistory {
     previous: Option<StartRecord>,
     /// Whether any start was ended from outside.
     pub was_killed: bool,
-    /// Whether a call of any start has failed with `EIO` or `ENOSPC`.
-    pub has_met_disk_error: bool,
+    /// The files on which a call of any start has failed with `EIO` or `ENOSPC`.
+    failed_files: BTreeSet<InodeId>,
 }
 
 impl StartHistory {
@@ -161,7 +162,8 @@ impl Kernel {
         if follows_failed_setup {
             starts.current.end = None;
         } else {
-            starts.previous = Some(std::mem::take(&mut starts.current));
+            let previous = starts.previous.insert(std::mem::take(&mut starts.current));
+            starts.current.follows_disk_error = previous.follows_disk_error && previous.has_failed();
         }
     }
 
@@ -228,7 +230,12 @@ impl Kernel {
         let tidies_up = matches!(call.number, SYS_rt_sigaction | SYS_rt_sigprocmask | SYS_munmap | SYS_close);
         let starts = self.recorded_starts();
         *starts.current.calls.entry(process).or_default() += u64::from(!prints && !tidies_up);
-        starts.has_met_disk_error |= matches!(error, EIO | ENOSPC);
+        if matches!(error, EIO | ENOSPC) {
+            starts.current.follows_disk_error = true;
+            let object = self.caller.path_object_id(call.arguments[0] as i32).ok();
+            let file = object.and_then(|id| self.files.inode_of_object(id));
+            self.recorded_starts().failed_files.extend(file);
+        }
         if let Some(name) = self.network.usage.unknown_name.take() {
             self.note_symptom(Symptom::UnknownName(name));
         }
@@ -264,6 +271,15 @@ impl Kernel {
         }
     }
 
+    fn note_opened(&mut self, inode: InodeId) {
+        let damage = self.files.remains.damage.get(&self.files.path_of(inode)).cloned();
+        let starts = self.recorded_starts();
+        starts.current.follows_disk_error |= starts.failed_files.contains(&inode);
+        if matches!(damage, Some(PowerDamage::Torn(_) | PowerDamage::Unsynced(_))) {
+            starts.current.opened_damage = damage;
+        }
+    }
+
     fn symptom_of_path(&mut self, call: &SystemCall, result: i64) -> Option<Symptom> {
         let (address, creates) = path_argument(call).filter(|_| call.number != SYS_execve || result < 0)?;
         let path = String::from_utf8_lossy(&self.caller.string(address).ok()?).into_owned();
@@ -275,12 +291,10 @@ impl Kernel {
         let is_readable =
             |id: &_| self.objects.peek(*id).is_some_and(|open| open.flags & O_ACCMODE != O_WRONLY);
         let object = self.caller.path_object_id(result as i32).ok().filter(|_| is_open).filter(is_readable);
-        let opened =
-            object.and_then(|id| self.files.inode_of_object(id)).map(|inode| self.files.path_of(inode));
-        let start = &mut self.recorded_starts().current;
-        if start.opened.len() < MOST_OPENED {
-            start.opened.extend(opened);
+        if let Some(inode) = object.and_then(|id| self.files.inode_of_object(id)) {
+            self.note_opened(inode);
         }
+        let start = &mut self.recorded_starts().current;
         let is_lock = path.ends_with(".pid") || path.to_ascii_lowercase().ends_with("lock");
         match -result.min(0) as i32 {
             ENOENT if creates => Some(Symptom::MissingDirectory(path)),

@@ -139,14 +139,6 @@ impl Kernel {
         self.files.submit_to_disk(self.turn.incarnation, &mut self.out);
     }
 
-    /// Prepares the file system after a crash, and logs what was lost.
-    pub(in crate::kernel) fn mount(&mut self, is_same_incarnation: bool) {
-        for mut loss in self.with_files(|call| call.mount(is_same_incarnation)) {
-            loss.text.insert_str(0, "power loss: ");
-            self.log_action(loss);
-        }
-    }
-
     /// Whether threads have to wait for the next turn. A crash may drop the outputs of this one, but not a later store.
     /// A strike may also be waiting for one of them.
     #[inline]

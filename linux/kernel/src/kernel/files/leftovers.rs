@@ -4,8 +4,7 @@ use super::inodes::InodeKind;
 use super::names::ROOT;
 use super::shared::is_shared;
 use super::{FileCall, InodeId, NodeFiles, PowerDamage};
-use seedfast_sim::__private::BTreeSet;
-use std::collections::VecDeque;
+use seedfast_sim::__private::{BTreeMap, BTreeSet};
 
 /// The directories that are a `tmpfs` on a host, by their components.
 const RUN_DIRECTORIES: [&[&str]; 2] = [&["run"], &["var", "run"]];
@@ -14,8 +13,8 @@ const RUN_DIRECTORIES: [&[&str]; 2] = [&["run"], &["var", "run"]];
 #[derive(Default)]
 pub(in crate::kernel) struct CrashRemains {
     pub(super) power_losses: u64,
-    /// What the latest power losses have done.
-    pub(in crate::kernel) damage: VecDeque<PowerDamage>,
+    /// What a power loss has last done to each path.
+    pub(in crate::kernel) damage: BTreeMap<String, PowerDamage>,
     /// The pid files that have lost data in one.
     pub(super) torn_pid_files: BTreeSet<InodeId>,
     /// The last of the inodes that the test and the setup have created, which are never cleaned up.

@@ -4,14 +4,12 @@ use super::leftovers::CrashRemains;
 use super::names::NameLoss;
 use super::store::{FileLoss, PAGE, PowerCut};
 use super::{FileCall, NodeFiles};
+use crate::kernel::Kernel;
 use seedfast_sim::explanation::{ActionKind, ActionVerb, ProgramAction};
 use seedfast_sim::sorting::SharedSort;
 
-/// Maximum number of lines in the account of one power loss.
+/// Maximum number of lines that are logged for one power loss.
 const LONGEST_ACCOUNT: usize = 12;
-
-/// Maximum number of paths whose damage is kept for a diagnosis.
-const MOST_DAMAGE: usize = 256;
 
 /// What a power loss did to a path.
 #[derive(Clone, PartialEq, Eq)]
@@ -92,11 +90,10 @@ impl FileCall<'_> {
             lines.push((undone, exceeds_ext4));
             let has_entries =
                 inode.is_some_and(|inode| names.links(inode) == 0 && names.entries(inode).next().is_some());
-            damage.push_back(if has_entries {
-                PowerDamage::Directory(path)
-            } else {
-                PowerDamage::Unsynced(path)
-            });
+            damage.insert(
+                path.clone(),
+                if has_entries { PowerDamage::Directory(path) } else { PowerDamage::Unsynced(path) },
+            );
         }
         for loss in store.lose_power(&cut, names) {
             let Some(path) = names.path_of(loss.inode) else { continue };
@@ -104,26 +101,43 @@ impl FileCall<'_> {
             let name = path.rsplit('/').next().unwrap_or(&path);
             torn_pid_files.extend(super::leftovers::is_pid_file(name.as_bytes()).then_some(loss.inode));
             let is_torn = !loss.pages.is_empty() || loss.has_stale_data;
-            damage.push_back(if is_torn { PowerDamage::Torn(path) } else { PowerDamage::Unsynced(path) });
+            damage.insert(
+                path.clone(),
+                if is_torn { PowerDamage::Torn(path) } else { PowerDamage::Unsynced(path) },
+            );
         }
-        damage.drain(..damage.len().saturating_sub(MOST_DAMAGE));
         let host = &self.cluster.names[usize::from(self.node.setup.node)];
         let harsh = lines.iter().filter(|(_, exceeds_ext4)| *exceeds_ext4);
         let findings = &self.progress.findings.losses_beyond_ext4;
         findings.borrow_mut().extend(harsh.map(|(line, _)| format!("{host}: {}", line.text)));
-        let omitted = lines.len().saturating_sub(LONGEST_ACCOUNT);
-        store.account.extend(lines.into_iter().take(LONGEST_ACCOUNT).map(|(line, _)| line));
-        store.account.extend(
-            (omitted > 0).then(|| loss_action(ActionVerb::LoseData, "", format!("and {omitted} more"))),
-        );
+        store.account.push(lines.into_iter().map(|(line, _)| line).collect());
         self.empty_run_directories();
     }
 
-    /// Prepares the file system after a crash, and returns the account of what was lost.
-    pub(super) fn mount(&mut self, is_same_incarnation: bool) -> Vec<ProgramAction> {
+    /// Prepares the file system after a crash, and returns what each power loss has taken.
+    pub(super) fn mount(&mut self, is_same_incarnation: bool) -> Vec<Vec<ProgramAction>> {
         self.release_files();
         self.finish_format();
         self.files.store.abandon_tasks(is_same_incarnation);
         std::mem::take(&mut self.files.store.account)
+    }
+}
+
+impl Kernel {
+    /// Prepares the file system after a crash. The log gets the first losses, and a diagnosis all of them.
+    pub(in crate::kernel) fn mount(&mut self, is_same_incarnation: bool) {
+        for mut losses in self.with_files(|call| call.mount(is_same_incarnation)) {
+            losses.iter_mut().for_each(|loss| loss.text.insert_str(0, "power loss: "));
+            let unlogged = losses.split_off(losses.len().min(LONGEST_ACCOUNT));
+            if !unlogged.is_empty() {
+                losses.push(loss_action(
+                    ActionVerb::LoseData,
+                    "",
+                    format!("power loss: and {} more", unlogged.len()),
+                ));
+            }
+            losses.into_iter().for_each(|loss| self.log_action(loss));
+            unlogged.into_iter().for_each(|loss| self.record_unlogged(loss));
+        }
     }
 }

@@ -52,7 +52,7 @@ pub(in crate::kernel) struct FileStore {
     space: SpaceUsage,
     disk: DiskQueue,
     /// What the last power loss took, until the next boot logs it.
-    pub(super) account: Vec<seedfast_sim::explanation::ProgramAction>,
+    pub(super) account: Vec<Vec<seedfast_sim::explanation::ProgramAction>>,
     /// Whether a sync of any file has failed since `syncfs` last reported that.
     pub(super) has_failed_sync: bool,
     /// The contents of the disk at the beginning.
