@@ -25,6 +25,8 @@ pub const NO_TIMEOUT: &str = "no timeout";
 pub const SERVER_EXIT: &str = "exit";
 /// What precedes the key of a request at the end of a stored shape, and of a kind.
 pub const KEY_MARK: &str = ", on key ";
+/// What precedes the name of a script after that. It is no part of a kind, because not every run shows it.
+const SCRIPT_MARK: &str = ", script ";
 
 /// What happens to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -118,9 +120,17 @@ impl RequestLabel {
         }
     }
 
-    /// Returns the shape without its key, and the rest of it.
+    /// Appends the name of the script that the request runs, unless it is empty.
+    pub fn add_script(&mut self, name: &str) {
+        if !name.is_empty() {
+            self.shape.extend([SCRIPT_MARK, name]);
+        }
+    }
+
+    /// Returns the shape without its key, and the key with its mark.
     pub fn shape_and_key(&self) -> (&str, &str) {
-        self.shape.split_at(self.shape.find(KEY_MARK).unwrap_or(self.shape.len()))
+        let shape = self.shape.split(SCRIPT_MARK).next().unwrap_or_default();
+        shape.split_at(shape.find(KEY_MARK).unwrap_or(shape.len()))
     }
 
     /// Whether 0.1.4 has written it. Its shapes have no keys, and its symptom is one digest of a message.
@@ -163,6 +173,9 @@ impl RequestDeviation {
         let name = |node: u8| names.get(usize::from(node)).cloned().unwrap_or_else(|| format!("n{node}"));
         let line = &self.label.line;
         let mut request = match self.label.shape_and_key().0 {
+            _ if let Some((_, script)) = self.label.shape.split_once(SCRIPT_MARK) => {
+                format!("the script `{script}`")
+            }
             "" => format!("a request from {} to {}", name(self.place.caller), name(self.place.server)),
             shape => format!("`{shape}`"),
         };

@@ -11,6 +11,27 @@ use serde::{Deserialize, Serialize};
 /// The kind of the doubts that are items to review. As evidence they add up over seeds and shards.
 pub(crate) const TO_REVIEW: &str = "to-review";
 
+/// The first words of the names of those requests that had no name in 0.1.4.
+pub(crate) const AMQP: &str = "AMQP";
+pub(crate) const MONGODB: &str = "MongoDB";
+
+/// Whether 0.1.4 had no name for a request.
+pub(crate) fn was_unnamed(request: &str) -> bool {
+    matches!(request.split_once(' '), Some((AMQP | MONGODB, _)))
+}
+
+/// Returns a kind as 0.1.4 printed it. A pattern from then stands for all keys, and for all requests without a name.
+fn former_name(kind: &str) -> String {
+    let keyless = kind.split_once(KEY_MARK).map_or(kind, |(start, _)| start);
+    if let Some((rule, request)) = keyless.split_once("): ")
+        && was_unnamed(request)
+        && let Some((_, caller)) = request.split_once(" at ")
+    {
+        return format!("{rule}) at {caller}");
+    }
+    keyless.to_owned()
+}
+
 /// Returns the items to review, each after its kind.
 pub(crate) fn review_items(evidence: &Evidence) -> impl Iterator<Item = (FailureKind, EvidenceWarning<'_>)> {
     evidence
@@ -30,11 +51,9 @@ pub(crate) struct KnownEntry {
 
 impl KnownEntry {
     pub(crate) fn matches(&self, kind: &FailureKind) -> bool {
-        // A pattern without a key, as 0.1.4 printed it, stands for all keys.
-        let keyless = kind.name.split_once(KEY_MARK).map_or(&*kind.name, |(start, _)| start);
         // No result of a run that may not repeat can be trusted.
         kind.invariant != Violation::NONDETERMINISM
-            && (matches(&self.pattern, &kind.name) || matches(&self.pattern, keyless))
+            && (matches(&self.pattern, &kind.name) || matches(&self.pattern, &former_name(&kind.name)))
     }
 }
 
@@ -169,6 +188,15 @@ mod tests {
         assert_eq!(matched("I4$"), [true, false, true]);
         assert_eq!(matched("^I4$"), [true, false, false]);
         assert_eq!(matched("I."), [false; 3]);
+    }
+
+    #[test]
+    fn a_pattern_without_a_request_matches_those_that_had_no_name() {
+        let pattern = "^tests (fault at a request) at pay in shop.py$".into();
+        let entry = KnownEntry { reason: "ours".into(), pattern, seeds: 0 };
+        let kinds = ["MongoDB update orders", "AMQP basic.ack", "INCR"]
+            .map(|name| format!("tests (fault at a request): {name} at pay in shop.py"));
+        assert_eq!(kinds.map(|kind| entry.matches(&FailureKind::named("tests", &kind))), [true, true, false]);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //!
 //! A protocol is recognised by its first bytes. The streams may end anywhere, because a fault may have cut them.
 
+mod amqp;
 mod compression;
 mod fields;
 #[cfg(test)]
@@ -10,11 +11,13 @@ mod http;
 #[cfg(feature = "http2")]
 mod http2;
 mod lua;
+mod mongodb;
 mod mysql;
 mod postgres;
 mod protobuf;
 mod request;
 mod resp;
+mod scripts;
 pub(crate) mod sessions;
 pub(crate) mod shape;
 #[cfg(test)]
@@ -31,6 +34,7 @@ mod value_tests;
 use std::ops::Range;
 
 pub(crate) use request::TypedRequest;
+pub(crate) use scripts::ScriptNames;
 pub(crate) use text::{CUT_MARK, printable};
 
 const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -103,8 +107,12 @@ pub(crate) fn decode(client: &[u8], server: &[u8], port: u16) -> Option<(WirePro
     if let Some(exchanges) = http::decode(client, server) {
         return Some((WireProtocol::Http, exchanges));
     }
-    let of_sql = postgres::decode(client, server).or_else(|| mysql::decode(client, server));
-    Some((WireProtocol::Database, of_sql.or_else(|| resp::decode(client, server, port))?))
+    let exchanges = amqp::decode(client, server)
+        .or_else(|| mongodb::decode(client, server))
+        .or_else(|| postgres::decode(client, server))
+        .or_else(|| mysql::decode(client, server))
+        .or_else(|| resp::decode(client, server, port))?;
+    Some((WireProtocol::Database, exchanges))
 }
 
 /// Names a protocol that [`decode`] cannot read and whose bytes would mean nothing to a reader, by the client's first ones.

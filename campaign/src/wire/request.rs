@@ -1,5 +1,7 @@
 //! What a decoder has understood of a request: its verb, its subject, and whether it writes.
 
+use super::scripts::RedisScript;
+
 /// The commands of Redis and SQL, the methods of HTTP and the usual verbs of other protocols that change no data.
 const READS: &str = "BEGIN BITCOUNT COUNT DBSIZE DESCRIBE DUMP ECHO EVALSHA_RO EVAL_RO EXISTS EXPIRETIME EXPLAIN FCALL_RO \
     GEOPOS GEOSEARCH GET GETBIT GETRANGE GETS HEAD HEXISTS HGET HGETALL HKEYS HLEN HMGET HSCAN HSTRLEN HVALS INFO KEYS \
@@ -46,6 +48,11 @@ pub(super) enum RequestSubject {
         column: String,
         identifiers: Vec<String>,
     },
+    /// A collection of MongoDB, or a queue or an exchange of AMQP.
+    Resource {
+        protocol: &'static str,
+        name: String,
+    },
     /// The word after the verb of any other statement.
     Operand(String),
     /// A script of Redis, with its first key.
@@ -64,7 +71,8 @@ pub(super) enum RequestSubject {
 pub(crate) struct TypedRequest {
     pub(super) verb: String,
     pub(super) subject: RequestSubject,
-    pub(super) access: DataAccess,
+    pub(crate) access: DataAccess,
+    pub(super) script: RedisScript,
 }
 
 pub(super) fn is_among(word: &str, list: &str) -> bool {
@@ -83,7 +91,17 @@ impl TypedRequest {
         } else {
             DataAccess::Write
         };
-        TypedRequest { verb: verb.to_owned(), subject, access }
+        TypedRequest { verb: verb.to_owned(), subject, access, ..Self::default() }
+    }
+
+    pub(super) fn of_operation(
+        protocol: &'static str,
+        verb: &str,
+        resource: &str,
+        access: DataAccess,
+    ) -> Self {
+        let subject = RequestSubject::Resource { protocol, name: resource.to_owned() };
+        TypedRequest { verb: verb.to_owned(), subject, access, ..Self::default() }
     }
 
     /// Returns a request for a path or a key.
@@ -101,7 +119,8 @@ impl TypedRequest {
         if is_among(word(0), "EVAL EVALSHA EVAL_RO EVALSHA_RO") {
             let beginning = format!("{:.SCRIPT_PREFIX$}", words.join(" "));
             let key = if word(2) == "0" { "" } else { word(3) }.to_owned();
-            return Self::new(word(0), RequestSubject::Script { beginning, key });
+            let script = RedisScript { digest: word(1).to_ascii_lowercase(), ..RedisScript::default() };
+            return TypedRequest { script, ..Self::new(word(0), RequestSubject::Script { beginning, key }) };
         }
         let target = match &*word(0).to_ascii_uppercase() {
             _ if word(1).starts_with('/') => word(1).to_owned(),

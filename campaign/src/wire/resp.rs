@@ -1,6 +1,7 @@
 //! The protocol of Redis, in versions 2 and 3.
 
 use super::request::{RequestSubject, TypedRequest};
+use super::scripts::RedisScript;
 use super::text::escaped;
 use super::{WireCursor, WireExchange, WireMessage, lua};
 
@@ -160,6 +161,7 @@ pub(super) fn decode(
     // The number of commands, from this one on, to which the client wants no reply.
     let mut unanswered = 0;
     loop {
+        let unread = client;
         let start = client.at;
         let Some(mut command) = command(&mut client, USUAL_PORTS.contains(&port) || start > 0) else {
             break;
@@ -178,6 +180,9 @@ pub(super) fn decode(
         // The commands of a transaction take effect together, with its `EXEC`.
         let queued = exchanges.pop_if(|last| is_queuing && !last.traits.is_error);
         let mut typed = TypedRequest::of_command(&command.parts);
+        if let Some(source) = command.script_index().and_then(|index| argument(unread, index)) {
+            typed.script = RedisScript::of_source(source);
+        }
         if name == "MULTI" {
             typed.subject = RequestSubject::Transaction(Vec::new());
         }

@@ -23,6 +23,8 @@ pub(crate) struct RequestShape {
     pub(crate) subject: String,
     /// Whether it is a script or a transaction of Redis, whose name says little about it.
     pub(crate) is_compound: bool,
+    /// The digest of the script of Redis that it runs, if any.
+    pub(crate) script: String,
     /// All that distinguishes it from others of that name.
     pub(crate) detail: String,
     pub(crate) access: DataAccess,
@@ -56,9 +58,14 @@ impl RequestShape {
             RequestSubject::Path(path) => shape.name += &format!(" {}", without_values(path)),
             #[cfg(feature = "http2")]
             RequestSubject::Procedure(path) => shape.name = format!("gRPC {}", without_values(path)),
+            RequestSubject::Resource { protocol, name } => {
+                let [verb, name] = [&request.verb, name].map(|part| without_values(part));
+                shape.name = format!("{protocol} {verb} {name}").trim_end().to_owned();
+            }
             RequestSubject::Script { beginning, key } => {
                 shape.subject = without_values(key);
                 shape.detail.clone_from(beginning);
+                shape.script.clone_from(&request.script.digest);
                 shape.is_compound = true;
             }
             RequestSubject::Table { table, column, identifiers } => {

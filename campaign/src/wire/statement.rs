@@ -103,5 +103,6 @@ pub(super) fn on_table(words: &[String]) -> Option<TypedRequest> {
         verb: verb.to_owned(),
         subject: RequestSubject::Table { table, column, identifiers },
         access,
+        ..TypedRequest::default()
     })
 }

@@ -4,7 +4,7 @@ pub(crate) mod encodings;
 mod marked;
 mod names;
 
-pub(crate) use marked::is_secret_header;
+pub(crate) use marked::{is_secret_field, is_secret_header};
 pub use names::{is_secret_name, looks_generated};
 
 use seedfast_sim::sorting::SharedSort;

@@ -1,8 +1,9 @@
 //! Joins the events of sockets into connections, and finds when each message was written and read.
 
 use super::steps::PROMPT;
+use crate::wire::shape::DataAccess;
 use crate::wire::timeline::StoryMoment;
-use crate::wire::{self, ExchangeTraits, WireExchange, WireMessage, WireProtocol, printable};
+use crate::wire::{self, ExchangeTraits, ScriptNames, WireExchange, WireMessage, WireProtocol, printable};
 use seedfast_sim::__private::BTreeMap;
 use seedfast_sim::explanation::{Explanation, ProgramAction, SocketChannel, TrafficEvent, TrafficKind};
 use std::ops::Range;
@@ -40,6 +41,7 @@ pub(super) struct StoryExchange<'a> {
     pub(super) reply: Option<MessageFate<'a>>,
     pub(super) traits: ExchangeTraits,
     pub(super) protocol: WireProtocol,
+    pub(super) access: DataAccess,
     /// Whether it is the last of a connection that its client keeps open, although that is used no more.
     pub(super) is_left_open: bool,
     /// When the client's last wait for the reply timed out.
@@ -222,6 +224,7 @@ fn lone(request: MessageFate<'_>, channel: SocketChannel) -> StoryExchange<'_> {
         reply: None,
         traits: ExchangeTraits { is_one_way: channel.stream.is_none(), ..ExchangeTraits::default() },
         protocol: WireProtocol::Unknown,
+        access: DataAccess::default(),
         is_left_open: false,
         expired: None,
         abandoned: None,
@@ -271,10 +274,12 @@ fn of_connection<'a>(
     sides: &[OneWayStream<'a>; 2],
     channel: SocketChannel,
     has_replies: bool,
+    scripts: &mut ScriptNames,
 ) -> Vec<StoryExchange<'a>> {
     let ends = [sides[0].end, sides[1].end];
     let (protocol, decoded) = decoded(sides, channel.ends[1].1, has_replies);
-    let located = |WireExchange { request, reply, traits, .. }| {
+    scripts.learn(&decoded);
+    let located = |WireExchange { request, reply, traits, typed }| {
         let fate = |side: usize, mut message: WireMessage| {
             // A read within the range may be of another stream, so only that of the last byte counts.
             if traits.is_multiplexed {
@@ -291,6 +296,7 @@ fn of_connection<'a>(
             reply,
             traits,
             protocol,
+            access: typed.access,
             ..lone(request, channel)
         };
         let cancelled =
@@ -388,8 +394,11 @@ pub(super) fn exchanges<'a>(
         }
     }
 
+    let mut scripts = ScriptNames::default();
     let of_streams = connections.iter().enumerate().flat_map(|(number, (channel, sides))| {
-        of_connection(number, sides, *channel, replies_of_ports[&channel.ends[1].1])
+        of_connection(number, sides, *channel, replies_of_ports[&channel.ends[1].1], &mut scripts)
     });
-    of_streams.chain(datagrams.into_values().flatten()).collect()
+    let mut all: Vec<_> = of_streams.chain(datagrams.into_values().flatten()).collect();
+    all.iter_mut().for_each(|exchange| scripts.apply(&mut exchange.request.text));
+    all
 }

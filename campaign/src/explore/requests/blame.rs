@@ -8,7 +8,7 @@ use super::{story, traffic};
 use crate::base::secrets::mask;
 use crate::base::user_error::UserError;
 use crate::run::failure_kind::FailureKind;
-use crate::run::known::{TO_REVIEW, short_id};
+use crate::run::known::{TO_REVIEW, short_id, was_unnamed};
 use crate::run::trial::Trial;
 use crate::wire::shape::DataAccess;
 use seedfast_sim::__private::{
@@ -27,6 +27,7 @@ const VARIANT: &str = " no. ";
 /// Whether a label is that of requests with this name.
 pub(super) fn has_shape(label: &RequestLabel, name: &str) -> bool {
     label.shape_and_key().0.split(VARIANT).next() == Some(name)
+        || (label.shape.is_empty() && was_unnamed(name))
 }
 
 /// Returns digests of a test and of the class of its error. Unlike a line, they survive an edit.
@@ -196,7 +197,10 @@ impl RunComparison<'_> {
         // A finding that is explored again keeps its kind, or it would count as fixed.
         if !space.former.as_ref().is_some_and(|former| former.label.predates_keys()) {
             label.add_key(&request.shape.subject);
+        } else if was_unnamed(&label.shape) {
+            label.shape.clear();
         }
+        label.add_script(&request.script_name);
         RequestDeviation { label, ..space.deviation(self.schedule) }
     }
 

@@ -1,7 +1,9 @@
 //! Finds the requests in the traffic of a run: by the decoder of their protocol, or else by the turns of a conversation.
 
 use crate::wire::shape::{DataAccess, RequestShape};
-use crate::wire::{self, ExchangeTraits, TypedRequest, WireExchange, WireMessage, WireProtocol, printable};
+use crate::wire::{
+    self, ExchangeTraits, ScriptNames, TypedRequest, WireExchange, WireMessage, WireProtocol, printable,
+};
 use seedfast_sim::__private::{Conversation, RequestPlace, StreamWrite};
 use seedfast_sim::Nanos;
 use seedfast_sim::sorting::SharedSort;
@@ -13,6 +15,8 @@ pub(super) struct SeenRequest {
     pub(super) shape: RequestShape,
     /// A number of its shape, which is the same in all tests.
     pub(super) shape_id: u32,
+    /// The name of its script of Redis, if the traffic has the source of that.
+    pub(super) script_name: String,
     /// A hash of its text.
     pub(super) digest: u64,
     pub(super) has_reply: bool,
@@ -30,7 +34,12 @@ fn hash(text: &str) -> u64 {
 
 /// Returns the requests of all connections in the order of their times.
 pub(super) fn requests(conversations: &[Conversation]) -> Vec<SeenRequest> {
-    let mut all = Vec::from_iter(conversations.iter().flat_map(of_conversation));
+    let mut scripts = ScriptNames::default();
+    let mut all: Vec<_> = conversations.iter().flat_map(|one| of_conversation(one, &mut scripts)).collect();
+    for request in &mut all {
+        request.script_name = scripts.get(&request.shape.script).unwrap_or_default().to_owned();
+        scripts.apply(&mut request.texts[0]);
+    }
     all.shared_sort_by_key(|request| request.at);
     all
 }
@@ -49,9 +58,10 @@ fn written_before(conversation: &Conversation, read: u64) -> u64 {
     next.map_or(conversation.end.reply, |write| write.written)
 }
 
-fn of_conversation(conversation: &Conversation) -> Vec<SeenRequest> {
+fn of_conversation(conversation: &Conversation, scripts: &mut ScriptNames) -> Vec<SeenRequest> {
     let [sent, replied] = &conversation.bytes;
     let (protocol, mut exchanges) = wire::decode(sent, replied, conversation.port).unwrap_or_default();
+    scripts.learn(&exchanges);
     exchanges.retain(|exchange| exchange.request.is_some());
     let is_cut = (sent.len() as u64) < conversation.end.request;
     if is_cut || exchanges.last().is_none_or(|last| last.traits.is_upgrade) {
@@ -138,6 +148,7 @@ fn of_batch(
         at: last_write(conversation, last)?.at,
         shape_id: hash(&format!("{caller} {server} {}", std::mem::take(&mut shape.detail))) as u32,
         shape,
+        script_name: String::new(),
         digest: hash(&texts[0]),
         has_reply: reply.is_some(),
         traits: last.traits,
@@ -178,6 +189,23 @@ mod tests {
         let found =
             places(&[(0, b"*1\r\n$4\r\nTIME\r\n*2\r\n$4\r\nINCR\r\n$1\r\na\r\n"), (1, b":7\r\n:1\r\n")]);
         assert_eq!(found, [("INCR".into(), 0, Some(4))]);
+    }
+
+    #[test]
+    fn a_script_has_its_name_on_every_connection() {
+        let conversation = |command: &str, script: &str| {
+            let parts = [command, script, "0"].map(|part| format!("${}\r\n{part}\r\n", part.len()));
+            let mut conversation = Conversation::default();
+            conversation.writes[0].push(StreamWrite::default());
+            conversation.bytes[0] = format!("*3\r\n{}", parts.concat()).into();
+            conversation
+        };
+        let found = requests(&[
+            conversation("EVALSHA", "4997427d08ae8e3bd595c723a65ae92240120dfd"),
+            conversation("EVAL", "-- unlock"),
+        ]);
+        assert_eq!([&found[0].script_name, &found[1].script_name], ["unlock"; 2]);
+        assert_eq!(found[0].texts[0], "EVALSHA <unlock> 0");
     }
 
     #[test]
