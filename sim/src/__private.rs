@@ -15,7 +15,7 @@ pub use crate::requests::{
     CHECKPOINT_TIMES, Conversation, FAULT_AT_REQUEST, HEAL_DELAY, KEY_MARK, NO_RECOVERY, NO_TIMEOUT,
     RECORDS_TRAFFIC, RequestDeviation, RequestFault, RequestLabel, RequestPlace, SERVER_EXIT, StreamWrite,
 };
-pub use crate::strike::sentence::{reset_sentence, strike_sentence, with_reasons};
+pub use crate::strike::sentence::{AT_DEADLINE, reset_sentence, strike_sentence, with_reasons};
 pub use crate::strike::triggers::{
     FollowUp, LateSelection, PlannedTriggers, RelativeTime, TriggerAction, TriggerRule, TriggerTimes,
     fired_strikes, list_fired_strikes, planned_triggers, remove_triggers,

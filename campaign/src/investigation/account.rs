@@ -82,7 +82,10 @@ impl RunAccount<'_> {
             // In the story, a crash has an action of its own.
             let shown =
                 struck.iter().filter(|fault| !matches!(fault.course, FaultCourse::Crash | FaultCourse::Heal));
-            faults::reword(explanation, &Vec::from_iter(shown.cloned()));
+            faults::reword(
+                explanation,
+                &shown.cloned().chain(faults::clock_corrections(&struck)).collect::<Vec<_>>(),
+            );
         }
         let mut lines = halts(events::halts(self.trace));
         lines.extend(self.faults(&struck, &names, what));

@@ -106,5 +106,6 @@ fn a_shrunk_fault_is_injected_although_its_event_was_renamed() {
     let renamed = text.replace("class = ", "class = 77");
     assert_ne!(renamed, text);
     std::fs::write(&path, renamed).unwrap();
-    command(counting(true), "replay", &path, 1);
+    let replay = command(counting(true), "replay --verbose --kind fault", &path, 1);
+    assert!(replay.contains("(at its deadline") && !replay.contains("right after"), "{replay}");
 }

@@ -5,6 +5,9 @@ use super::{FileFault, OperatorAction, PlannedStrike, ResetPoint, StrikeEffect};
 use crate::schedule::{Fault, Nanos};
 use seedfast_boundary::Duration;
 
+/// Marks a strike in a trace that has waited for its event in vain.
+pub const AT_DEADLINE: &str = " (at its deadline: its event did not occur)";
+
 impl PlannedStrike {
     /// Describes it with the names of the nodes. `describe` does that for the faults that it contains.
     pub fn sentence(&self, names: &[String], describe: &dyn Fn(&Fault) -> String) -> String {

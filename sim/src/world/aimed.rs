@@ -8,6 +8,7 @@ use crate::decoded::DecodedFault;
 use crate::network::LateDelivery;
 use crate::scene::Scene;
 use crate::schedule::{Fault, Loss, Target};
+use crate::strike::sentence::AT_DEADLINE;
 use crate::strike::{PlannedStrike, StrikeEffect, StrikeMoment};
 use crate::triggers::AwaitedClass;
 use seedfast_boundary::NodeId;
@@ -56,6 +57,7 @@ impl World {
 
     #[cold]
     pub(super) fn execute_strike(&mut self, number: u32, node: NodeId, scene: &mut dyn Scene) {
+        let is_overdue = self.triggers.awaited.extract_if(.., |own| own.number == number).count() > 0;
         let fired = self.triggers.take_fired(number);
         let is_fired = fired.is_some();
         let is_outage = fired.as_ref().is_some_and(|fired| fired.is_outage);
@@ -73,6 +75,8 @@ impl World {
         let text = if is_fired {
             // No plan has this strike, so the trace needs all of it.
             DecodedFault::Strike(strike.clone()).command()
+        } else if is_overdue {
+            PlannedStrike { moment: None, ..strike.clone() }.sentence(&[], &Fault::to_string) + AT_DEADLINE
         } else {
             strike.sentence(&[], &Fault::to_string)
         };

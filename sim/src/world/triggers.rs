@@ -70,8 +70,7 @@ impl World {
     /// Executes a listed strike if it still waits for its event.
     #[cold]
     pub(super) fn execute_overdue(&mut self, number: u32, scene: &mut dyn Scene) {
-        if let Some(index) = self.triggers.awaited.iter().position(|own| own.number == number) {
-            let awaited = self.triggers.awaited.remove(index);
+        if let Some(awaited) = self.triggers.awaited.iter().find(|own| own.number == number) {
             self.execute_strike(number, NodeId(awaited.node as u8), scene);
         }
     }

@@ -44,3 +44,15 @@ pub(crate) fn wrong_clocks(
     };
     wrong.into_iter().map(describe).collect()
 }
+
+/// Returns the heals of programs that undo steps of clocks, which is a further step to a program.
+pub(crate) fn clock_corrections(struck: &[InjectedFault]) -> impl Iterator<Item = InjectedFault> {
+    struck.split_inclusive(|fault| fault.course == FaultCourse::Heal).filter_map(|period| {
+        let heal = period.last().filter(|last| last.course == FaultCourse::Heal)?;
+        let is_step = |fault: &InjectedFault| {
+            matches!(fault.what, DecodedFault::Plain(Fault::Step { by, .. }) if by.unsigned_abs() >= NOTICEABLE)
+        };
+        let sentence = "the faults end, so the wall clocks jump to the true time".to_owned();
+        period.iter().any(is_step).then(|| InjectedFault { sentence, ..heal.clone() })
+    })
+}

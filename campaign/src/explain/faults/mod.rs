@@ -7,7 +7,7 @@ mod lasting;
 mod ranking;
 mod sentences;
 
-pub(crate) use lasting::wrong_clocks;
+pub(crate) use lasting::{clock_corrections, wrong_clocks};
 pub(crate) use ranking::{FailureClue, most_relevant};
 pub use sentences::FaultWording;
 pub(crate) use sentences::{of_disk, of_network};
@@ -16,8 +16,8 @@ use crate::base::duration::approximate;
 use crate::run::events;
 use delivery::FaultDelivery;
 use seedfast_sim::__private::{
-    BTreeMap, DecodedFault, KernelNotice, KillCause, RequestFault, fired_strikes, planned_triggers,
-    with_reasons,
+    AT_DEADLINE, BTreeMap, DecodedFault, KernelNotice, KillCause, RequestFault, fired_strikes,
+    planned_triggers, with_reasons,
 };
 use seedfast_sim::deviation::Deviation;
 use seedfast_sim::explanation::{ActionKind, Explanation};
@@ -162,12 +162,16 @@ fn begun(
     planned: &BTreeMap<u32, (usize, DecodedFault)>,
     wording: &FaultWording<'_>,
 ) -> Option<InjectedFault> {
-    let EventKind::Fault { number, target, .. } = event.what else { return None };
+    let EventKind::Fault { number, target, text, .. } = event.what else { return None };
     let (index, mut what) = planned.get(&number)?.clone();
     if let (DecodedFault::Strike(strike), Some(node)) = (&what, target) {
         what = DecodedFault::Strike(strike.clone().aimed_at(node));
     }
-    let sentence = wording.sentence(&what, target);
+    let is_overdue = text.ends_with(AT_DEADLINE);
+    if is_overdue && let DecodedFault::Strike(strike) = &mut what {
+        strike.moment = None;
+    }
+    let sentence = wording.sentence(&what, target) + if is_overdue { AT_DEADLINE } else { "" };
     if let DecodedFault::Strike(strike) = &what
         && let [only] = &strike.effect.world_faults()[..]
     {

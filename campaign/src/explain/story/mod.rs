@@ -9,6 +9,7 @@
 mod episodes;
 mod errors;
 mod exchanges;
+mod marks;
 mod oddities;
 mod relevance;
 mod requests;

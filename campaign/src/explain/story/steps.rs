@@ -5,6 +5,7 @@ use super::exchanges::{StoryExchange, exchanges};
 use super::untaken::{UntakenJob, untaken_jobs};
 use super::words::{shape, without_timestamp};
 use crate::base::secrets::looks_generated;
+use crate::wire::shape::DataAccess;
 use crate::wire::timeline::{StoryMoment, time};
 use crate::wire::{WireProtocol, printable};
 use seedfast_sim::__private::{BTreeMap, BTreeSet, FailureRecord};
@@ -85,6 +86,17 @@ impl<'a> StoryStep<'a> {
         self.kind == ActionKind::Log && self.is_troubled
     }
 
+    /// Whether it is a request that may have changed its server's data.
+    pub(super) fn is_write(&self) -> bool {
+        !self.is_minor
+            && self.exchange.as_ref().is_some_and(|one| {
+                one.access >= DataAccess::Write
+                    && one.request.read.is_some()
+                    && !one.traits.is_error
+                    && !one.traits.is_routine
+            })
+    }
+
     pub(super) fn is_crash(&self) -> bool {
         self.kind == ActionKind::Loss && !self.is_file_loss()
     }
@@ -129,12 +141,12 @@ pub(super) fn is_scratch_path(path: &str) -> bool {
 }
 
 /// A program may name one file by an absolute and by a relative path.
-fn file_name(path: &str) -> &str {
+pub(super) fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 
 /// Returns the name of a call's file, and its new name.
-fn names_in(call: &ProgramAction) -> [&str; 2] {
+pub(super) fn names_in(call: &ProgramAction) -> [&str; 2] {
     let is_rename = matches!(call.verb, ActionVerb::Rename | ActionVerb::LoseName);
     [file_name(&call.object), file_name(if is_rename { &call.details.target } else { &call.object })]
 }
@@ -191,6 +203,7 @@ impl<'a> RunSteps<'a> {
         run.join_calls();
         run.mark_unsynced_writes();
         run.classify();
+        run.mark_internals();
         // The checker of a history names what was lost.
         if explanation.is_hang && run.steps.iter().all(|step| step.history().is_none()) {
             run.untaken = untaken_jobs(&run.steps);
@@ -200,6 +213,11 @@ impl<'a> RunSteps<'a> {
 
     pub(super) fn host(&self, node: Option<u8>) -> &'a str {
         node.and_then(|node| self.explanation.nodes.get(usize::from(node))).map_or("", |node| &node.name)
+    }
+
+    /// Returns what the hosts of one program's instances have in common.
+    pub(super) fn program(&self, node: Option<u8>) -> &'a str {
+        self.host(node).trim_end_matches(|c: char| c.is_ascii_digit())
     }
 
     fn add_lines(
@@ -389,85 +407,6 @@ impl<'a> RunSteps<'a> {
                 latest.insert(*node, self.steps.len());
                 self.steps.push(step);
             }
-        }
-    }
-
-    /// Marks the writes after the last sync of each file from which a power loss took data.
-    fn mark_unsynced_writes(&mut self) {
-        for index in 0..self.steps.len() {
-            let (before, [loss, ..]) = self.steps.split_at_mut(index) else { continue };
-            if loss.action.verb != ActionVerb::LoseData {
-                continue;
-            }
-            let mut name = file_name(&loss.action.object);
-            let earlier = before
-                .iter_mut()
-                .rev()
-                .filter(|step| step.action.node == loss.action.node && step.moment < loss.moment);
-            'file: for step in earlier.take_while(|step| step.action.verb != ActionVerb::LosePower) {
-                for &call in step.calls.iter().rev().filter(|call| !call.has_failed) {
-                    match call.verb {
-                        _ if names_in(call)[1] != name => {}
-                        ActionVerb::Sync => break 'file,
-                        ActionVerb::Write => {
-                            step.remark = "  (no fsync of it completes before the power loss)".into()
-                        }
-                        _ => name = names_in(call)[0],
-                    }
-                }
-            }
-        }
-    }
-
-    fn classify(&mut self) {
-        let queries = self
-            .steps
-            .iter()
-            .filter_map(|step| step.exchange.as_ref())
-            .filter(|one| one.protocol == WireProtocol::Database && one.reply.is_some());
-        let databases = queries.map(|query| Some(query.nodes[1])).collect::<BTreeSet<_>>();
-        let starts = self.explanation.actions.iter().filter(|action| action.verb == ActionVerb::Start);
-        let starts = starts.map(|start| (start.node, start.at)).collect::<BTreeSet<_>>();
-        let contacts = self.last_contacts.keys().filter(|[from, to]| from != to);
-        let mut clients = contacts.map(|[from, _]| Some(*from)).collect::<BTreeSet<_>>();
-        for step in &self.steps {
-            match &step.exchange {
-                Some(one) if one.reply.is_some() && one.nodes[0] != one.nodes[1] => {
-                    _ = clients.remove(&Some(one.nodes[1]))
-                }
-                None if step.is_file_loss() => _ = clients.remove(&step.action.node),
-                _ => {}
-            }
-        }
-        let mut shapes = BTreeMap::new();
-        for index in 0..self.steps.len() {
-            let program =
-                self.host(self.steps[index].action.node).trim_end_matches(|c: char| c.is_ascii_digit());
-            let step = &mut self.steps[index];
-            let calls = step
-                .calls
-                .iter()
-                .map(|call| (&call.details.call, shape(&call.object)))
-                .collect::<BTreeSet<_>>();
-            let verb = step.action.verb;
-            let is_typed = !calls.is_empty() || (verb != ActionVerb::Other && step.kind != ActionKind::Log);
-            let text = shape(if is_typed { &step.action.object } else { &step.text });
-            let place = if step.is_error() { step.remark.clone() } else { String::new() };
-            let next = shapes.len();
-            step.shape =
-                *shapes.entry((program, step.kind, verb, text, Vec::from_iter(calls), place)).or_insert(next);
-            // The queries say what a database did, and it recovers by itself from most losses.
-            let is_internal =
-                databases.contains(&step.action.node) && step.action.node != self.explanation.failed_node;
-            step.is_minor |= is_internal && (!step.calls.is_empty() || step.is_file_loss());
-            let ProgramAction { node, at, .. } = *step.action;
-            let is_starting = starts.range((node, at.saturating_sub(PROMPT))..=(node, at)).next().is_some();
-            step.is_minor |= is_internal && is_starting && step.kind == ActionKind::Log;
-            step.is_minor |= step.kind == ActionKind::Switch;
-            // Runners keep transformed modules and captured output in such files.
-            let is_temporary =
-                !step.calls.is_empty() && step.calls.iter().all(|call| is_scratch_path(&call.object));
-            step.is_minor |= is_temporary && clients.contains(&node);
         }
     }
 }

@@ -79,7 +79,7 @@ impl<'a> ValueIndex<'a> {
 
     /// The files of a database count only if a power loss may have taken the value from them.
     fn can_carry(step: &StoryStep<'_>) -> bool {
-        step.exchange.is_some()
+        (step.exchange.is_some() && !step.is_minor)
             || step.kind == ActionKind::Log
             || (!step.calls.is_empty() && (!step.is_minor || !step.remark.is_empty()))
     }

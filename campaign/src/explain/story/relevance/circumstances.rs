@@ -178,7 +178,16 @@ impl StepRating<'_> {
     pub(super) fn rate_losses(&mut self) {
         let steps = self.steps;
         let leading = self.leading().concat();
-        for loss in self.find(&|step| step.is_file_loss()).into_iter().rev().take(10 * ANCHORS) {
+        let (met, others): (Vec<_>, Vec<_>) = self
+            .find(&|step| step.is_file_loss())
+            .into_iter()
+            .rev()
+            .partition(|loss| leading.iter().any(|step| steps[*step].concerns(&steps[*loss])));
+        // One power loss may damage thousands of files.
+        let mut kinds = BTreeSet::new();
+        let others =
+            others.into_iter().filter(|loss| kinds.insert((steps[*loss].moment, steps[*loss].shape)));
+        for loss in met.into_iter().chain(others).take(10 * ANCHORS) {
             let concerns = |step: &StoryStep<'_>| step.concerns(&steps[loss]);
             let crash = (0..loss).rfind(|step| steps[*step].is_crash()).unwrap_or(loss);
             let is_struck = |step: &&usize| match steps[**step].is_minor {

@@ -4,6 +4,8 @@
 //! A wrong sum has no value to follow, so that there the unusual steps of the run count: failures, repetitions, races.
 
 mod circumstances;
+mod preludes;
+mod writers;
 
 use super::exchanges::StoryExchange;
 use super::oddities::oddities;
@@ -50,6 +52,8 @@ struct StepRating<'a> {
     index: ValueIndex<'a>,
     scores: Vec<f64>,
     values: Vec<String>,
+    /// The requests whose results the violation reports, each with the line that does.
+    inputs: Vec<(usize, usize)>,
 }
 
 impl<'a> StepRating<'a> {
@@ -192,7 +196,9 @@ impl<'a> StepRating<'a> {
             };
             let of_test = inputs.clone().take_while(|_| !asserted.is_empty()).find(is_asserted);
             of_test.into_iter().for_each(|input| self.raise(input, CARRIER));
-            of_thread.or(inputs.next()).into_iter().for_each(|input| self.raise(input, CARRIER));
+            let last = of_thread.or(inputs.next());
+            last.into_iter().for_each(|input| self.raise(input, CARRIER));
+            self.inputs.extend(of_test.or(last).map(|input| (input, anchor)));
         }
         let mut is_quoted = false;
         for &anchor in anchors
@@ -314,6 +320,7 @@ impl Relevance {
             index: ValueIndex::new(steps),
             scores: vec![0.0; steps.len()],
             values: Vec::new(),
+            inputs: Vec::new(),
         };
         let mut anchors = rating.named(failure);
         if failure.class == FailureClass::Condition {
@@ -387,6 +394,16 @@ impl Relevance {
         }
         rating.rate_circumstances();
         rating.rate_losses();
+        // A line without its counterpart reports a success, and what has undone that came later.
+        if failure.class != FailureClass::Unmatched {
+            for (input, anchor) in std::mem::take(&mut rating.inputs) {
+                rating.rate_other_writes(input, anchor);
+            }
+        }
+        rating.rate_interrupted_work();
+        if let Some(&last) = anchors.iter().max() {
+            rating.rate_recent_faults(last);
+        }
         for anchor in anchors {
             rating.surround(anchor, doubt * 1.2 * UNUSUAL);
         }

@@ -1,0 +1,54 @@
+//! Rates what preceded a crash or a violation without carrying its value.
+
+use super::{CARRIER, CLOSE, PRELUDE, STRUCK, StepRating};
+use crate::explain::story::steps::{PROMPT, StoryStep};
+use seedfast_sim::explanation::{ActionKind, ActionVerb};
+
+/// Maximum number of crashes whose preludes are rated; the latest count.
+const MAX_CRASHES: usize = 3;
+/// `EIO` and `ENOSPC` of Linux, whatever the system that shows the report.
+const DISK_ERRORS: [Option<i32>; 2] = [Some(5), Some(28)];
+
+impl StepRating<'_> {
+    /// Rates the last wanted step within some nanoseconds before another.
+    fn raise_last(
+        &mut self,
+        before: usize,
+        within: u64,
+        score: f64,
+        is_wanted: &dyn Fn(&StoryStep<'_>) -> bool,
+    ) {
+        let steps = self.steps;
+        let earliest = steps[before].moment.at.saturating_sub(within);
+        let mut recent = (0..before).rev().take_while(|step| steps[*step].moment.at >= earliest);
+        if let Some(step) = recent.find(|step| is_wanted(&steps[*step])) {
+            self.raise(step, score);
+        }
+    }
+
+    /// Rates the request and the change of files that a crash may have cut short. Work can go on after its reply.
+    pub(super) fn rate_interrupted_work(&mut self) {
+        let mut crashes =
+            self.find(&|step| matches!(step.action.verb, ActionVerb::Kill | ActionVerb::LosePower));
+        crashes.retain(|crash| self.scores[*crash] >= CARRIER);
+        for crash in crashes.into_iter().rev().take(MAX_CRASHES) {
+            let node = self.steps[crash].action.node;
+            self.raise_last(crash, PRELUDE, CLOSE, &|step| {
+                step.is_write() && step.action.node != node && step.involves(node)
+            });
+            self.raise_last(crash, PROMPT, CLOSE, &|step| {
+                step.kind == ActionKind::FileChange && step.action.node == node && !step.is_minor
+            });
+        }
+    }
+
+    /// Rates the last error of the disk of a step's node, and a fault just before the step.
+    pub(super) fn rate_recent_faults(&mut self, anchor: usize) {
+        let node = self.steps[anchor].action.node;
+        self.raise_last(anchor, PRELUDE, STRUCK, &|step| {
+            step.action.node == node
+                && step.calls.iter().any(|call| DISK_ERRORS.contains(&call.details.errno))
+        });
+        self.raise_last(anchor, PRELUDE, CLOSE, &|step| step.is_fault());
+    }
+}
