@@ -17,6 +17,10 @@ impl BenchmarkFile {
         self.header("tuning") == Some("kept out")
     }
 
+    pub(super) fn broken_invariants(&self) -> Vec<&str> {
+        self.header("breaks").into_iter().flat_map(|names| names.split(" | ")).collect()
+    }
+
     pub(super) fn has_default_draws(&self) -> bool {
         !self.table.contains_key("rules")
     }

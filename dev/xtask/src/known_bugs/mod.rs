@@ -1,5 +1,6 @@
 //! `cargo xtask known-bugs`: measures the processor time until campaigns find the bugs of `examples/known-bugs`.
 
+mod causes;
 mod files;
 mod kinds;
 mod protocols;
@@ -44,10 +45,16 @@ pub(crate) struct KnownBugsArgs {
     /// Instead, continue after failures and count the kinds of each cluster file's bug
     #[arg(long, conflicts_with_all = ["searches", "controls", "other_binary"])]
     kinds: bool,
+    /// Instead, count the reports that show the events which `causes.txt` lists for their bugs
+    #[arg(long, conflicts_with_all = ["searches", "controls", "other_binary", "kinds", "files"])]
+    causes: bool,
 }
 
 pub(crate) fn run(args: &KnownBugsArgs) -> TaskResult {
-    let files = files::read()?;
+    let mut files = files::read()?;
+    if args.causes {
+        files.extend(benchmark_files::read(causes::FURTHER_FILES)?);
+    }
     let further = benchmark_files::read_paths(&args.files)?;
     let is_known = |name: &String| {
         files.iter().any(|file| file.is_called(name)) || protocols::BUGS.iter().any(|bug| bug.is_called(name))
@@ -59,18 +66,26 @@ pub(crate) fn run(args: &KnownBugsArgs) -> TaskResult {
         return cannot("--budget is 0; give the processor time of one search, such as 30s");
     }
     let base = args.base.map_or_else(|| RandomState::new().hash_one(()) >> 32, u64::from);
-    println!("--base {base} --budget {} --searches {}", args.budget, args.searches);
+    if !args.causes {
+        println!("--base {base} --budget {} --searches {}", args.budget, args.searches);
+    }
     let mut benchmark = BugBenchmark { args, base, found: 0, pairs: Vec::new(), problems: Vec::new() };
     let names = if args.names.is_empty() && further.is_empty() { &[String::new()][..] } else { &args.names };
     let files = Vec::from_iter(
         files.iter().filter(|file| names.iter().any(|name| file.is_called(name))).chain(&further),
     );
-    if args.kinds && files.is_empty() {
-        return cannot("--kinds measures only cluster files; name one, or the group `files`");
+    if (args.kinds || args.causes) && files.is_empty() {
+        return cannot("--kinds and --causes measure only cluster files; name one, or the group `files`");
     }
     if !files.is_empty() {
-        files.iter().filter(|file| file.is_of_repository()).try_for_each(|file| file.install())?;
+        files
+            .iter()
+            .filter(|file| args.causes || file.is_of_repository())
+            .try_for_each(|file| file.install())?;
         let binary = args.binary.clone().map_or_else(|| build(Flavour::USUAL).map(|built| built.path), Ok)?;
+        if args.causes {
+            return causes::count(&files, &binary, args.base, args.budget.as_secs_f64());
+        }
         if args.kinds {
             return kinds::count(&files, &binary, base, args.budget.as_secs_f64());
         }
@@ -119,7 +134,7 @@ struct BugBenchmark<'a> {
 
 impl BugBenchmark<'_> {
     fn measure_file(&mut self, file: &BenchmarkFile, binary: &Path) -> TaskResult {
-        let breaks = Vec::from_iter(file.header("breaks").into_iter().flat_map(|names| names.split(" | ")));
+        let breaks = file.broken_invariants();
         let symptom = BugSymptom { breaks: &breaks, logs: file.header("logs") };
         let campaign = BugCampaign::new(shell::command(binary), &file.path());
         let control = file.header("control").map(|settings| {

@@ -82,6 +82,15 @@ impl BugCampaign {
         command
     }
 
+    /// Returns the report of a campaign of one seed, if that fails. It is not shrunk, which would depend on real time.
+    pub(super) fn report(&self, seed: u64) -> TaskResult<Option<String>> {
+        let out = tempfile::tempdir().or_else(|error| cannot(format!("no temporary directory: {error}")))?;
+        let mut run = self.command("run");
+        run.args(["--jobs=1", "--rerun=0", "--watchdog=5m", "--no-shrink", "--out"]).arg(out.path());
+        let output = shell::output(run.arg(format!("--seeds={seed}..{}", seed + 1)))?;
+        Ok((output.status.code() == Some(1)).then(|| String::from_utf8_lossy(&output.stdout).into_owned()))
+    }
+
     /// Runs seeds from `first` on, until `enough` have failed or `budget` CPU seconds are used.
     pub(super) fn collect_kinds(&self, first: u64, budget: f64, enough: u64) -> TaskResult<BugKinds> {
         let out = tempfile::tempdir().or_else(|error| cannot(format!("no temporary directory: {error}")))?;
