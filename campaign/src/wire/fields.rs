@@ -10,7 +10,8 @@ use crate::base::secrets::is_secret_header;
 const OMITTED_FIELDS: &str = ": accept access-control allow authorization cache-control connection content- cookie \
     cross-origin date etag expect grpc-accept grpc-encoding grpc-message grpc-status grpc-timeout host http2-settings \
     keep-alive last-modified pragma proxy-auth referrer-policy sec- server set-cookie strict-transport trailer \
-    transfer-encoding upgrade user-agent vary www-authenticate x-content-type x-forwarded x-frame x-powered-by x-xss";
+    transfer-encoding upgrade user-agent vary www-authenticate x-content-type x-forwarded x-frame x-powered-by x-xss \
+    grpc-metadata-content-type";
 
 /// The names and values of a message's headers and trailers, already printable.
 #[derive(Default)]

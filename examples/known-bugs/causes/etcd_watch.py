@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""`write` changes three keys and compacts now and then. `watch` follows them, and resumes after its last revision."""
+"""`write` changes three keys and compacts now and then. `watch` follows them from its last revision."""
 
 import base64
 import contextlib
@@ -45,6 +45,10 @@ class Watcher:
                 if revision > self.seen + 1:
                     print("the watch skipped from", self.seen, "to", revision)
                 self.seen = revision
+            # Only a watch that resumes meets the bug, and faults end few of them.
+            if "events" in result and random.random() < 0.3:
+                time.sleep(0.3)
+                return
 
 
 work = write if sys.argv[1] == "write" else Watcher().watch

@@ -120,6 +120,10 @@ impl<'a> FailureStory<'a> {
             let mut members = episode.clone();
             members.retain(|step| !steps[*step].is_minor || of_steps[*step] >= relevance::CLOSE);
             members.shared_sort_by(|one, other| of_steps[*other].total_cmp(&of_steps[*one]));
+            let mut calls = BTreeSet::new();
+            members.retain(|step| {
+                steps[*step].calls.is_empty() || calls.insert(steps[*step].shape) || of_steps[*step] > 0.0
+            });
             let sizes = &EPISODE_STEPS[..if score >= relevance::CLOSE { 2 } else { 1 }];
             let mut extended =
                 sizes.iter().map(|size| shown.iter().chain(members.iter().take(*size)).copied().collect());

@@ -3,7 +3,7 @@
 use super::errors;
 use super::exchanges::{StoryExchange, exchanges};
 use super::untaken::{UntakenJob, untaken_jobs};
-use super::words::{shape, without_timestamp};
+use super::words::{announces_leader, shape, without_timestamp};
 use crate::base::secrets::looks_generated;
 use crate::wire::shape::DataAccess;
 use crate::wire::timeline::{StoryMoment, time};
@@ -195,7 +195,7 @@ impl<'a> RunSteps<'a> {
                 .zip(notice(ActionVerb::Ready))
                 .map_or(0..0, |(started, ready)| started.min(ready)..ready);
             run.add_lines(&actions[boot.start..], boot.len(), failure);
-            run.add_calls(&actions[boot.start..]);
+            run.add_calls(&actions[boot.start..], actions[boot.end].0);
             run.add_events(&actions[boot.start..]);
         }
         run.add_exchanges();
@@ -248,7 +248,9 @@ impl<'a> RunSteps<'a> {
                 let is_access = entry.text.contains("] STATEMENT: ")
                     || entry.text.contains(" HTTP/1.")
                     || line.verb == ActionVerb::HttpResponse;
-                let is_banner = banner.len() >= BANNER_LINES && banner.contains(&shape(&entry.text));
+                let is_banner = banner.len() >= BANNER_LINES
+                    && banner.contains(&shape(&entry.text))
+                    && !(moment > actions[booted].0 && announces_leader(&entry.text));
                 let remark = entry.place.map(|place| format!("  at {place}")).unwrap_or_default();
                 let is_excerpted =
                     !entry.is_error && failure.output.iter().any(|shown| shown.starts_with(&entry.text));
@@ -276,7 +278,7 @@ impl<'a> RunSteps<'a> {
     }
 
     /// Adds the changes of files, and the reads of those files.
-    fn add_calls(&mut self, actions: &[(StoryMoment, &'a ProgramAction)]) {
+    fn add_calls(&mut self, actions: &[(StoryMoment, &'a ProgramAction)], ready: StoryMoment) {
         let changes = actions.iter().filter(|(_, action)| action.kind == ActionKind::FileChange);
         let changed = changes.flat_map(|(_, change)| names_in(change)).collect::<BTreeSet<_>>();
         let mut previous = ActionVerb::Other;
@@ -300,7 +302,13 @@ impl<'a> RunSteps<'a> {
             previous = call.verb;
             if is_telling && !is_runtime_path(&call.object) {
                 let text = format!("{} {} {}", call.details.call, names_in(call)[1], contents(call));
-                self.steps.push(StoryStep { text, calls: vec![call], ..StoryStep::new(moment, call) });
+                let step = self.steps.push_mut(StoryStep {
+                    text,
+                    calls: vec![call],
+                    ..StoryStep::new(moment, call)
+                });
+                // The server became ready in spite of that failure.
+                step.is_troubled &= moment >= ready;
             }
         }
     }

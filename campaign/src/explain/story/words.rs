@@ -54,3 +54,15 @@ pub(super) fn shape(text: &str) -> String {
     let words = words(&text[..text.floor_char_boundary(20 * WORDS)]);
     Vec::from_iter(words.into_iter().filter(|word| !has_digit(word)).take(WORDS)).join(" ")
 }
+
+/// Whether a line seems to announce a new leader.
+pub(super) fn announces_leader(line: &str) -> bool {
+    const ROLES: [&str; 4] = ["leader", "leading", "master", "primary"];
+    const CHANGES: [&str; 8] =
+        ["became", "changed", "elected", "leading", "new", "promoted", "switch", "transition"];
+    let has = |list: &[&str]| {
+        line.split(|c: char| !c.is_alphabetic())
+            .any(|word| list.iter().any(|listed| listed.eq_ignore_ascii_case(word)))
+    };
+    has(&ROLES) && has(&CHANGES)
+}

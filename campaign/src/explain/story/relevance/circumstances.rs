@@ -191,6 +191,12 @@ impl StepRating<'_> {
             let concerns = |step: &StoryStep<'_>| step.concerns(&steps[loss]);
             let crash = (0..loss).rfind(|step| steps[*step].is_crash()).unwrap_or(loss);
             let is_struck = |step: &&usize| match steps[**step].is_minor {
+                // A database that replaces a whole file may have the value in any encoding.
+                true if steps[loss].action.verb == ActionVerb::LoseName
+                    && steps[**step].calls.iter().any(|call| call.verb == ActionVerb::Rename) =>
+                {
+                    **step < loss && self.scores[crash] >= CLOSE
+                }
                 true => {
                     !steps[**step].remark.is_empty()
                         && **step < loss

@@ -2,6 +2,7 @@
 
 use super::{CARRIER, CLOSE, PRELUDE, STRUCK, StepRating};
 use crate::explain::story::steps::{PROMPT, StoryStep};
+use crate::explain::story::words::announces_leader;
 use seedfast_sim::explanation::{ActionKind, ActionVerb};
 
 /// Maximum number of crashes whose preludes are rated; the latest count.
@@ -10,6 +11,24 @@ const MAX_CRASHES: usize = 3;
 const DISK_ERRORS: [Option<i32>; 2] = [Some(5), Some(28)];
 
 impl StepRating<'_> {
+    /// Rates the changes of the leader before and after each anchor, once faults have begun.
+    pub(super) fn rate_failovers(&mut self, anchors: &[usize]) {
+        let Some(first) = self.steps.iter().find(|step| step.is_fault()).map(|fault| fault.moment) else {
+            return;
+        };
+        let changes = self.find(&|step| {
+            step.moment > first && step.kind == ActionKind::Log && announces_leader(&step.text)
+        });
+        for anchor in anchors {
+            let (before, after) = changes.split_at(changes.partition_point(|change| change < anchor));
+            before
+                .last()
+                .into_iter()
+                .chain(after.first())
+                .for_each(|change| self.raise(*change, 1.1 * CARRIER));
+        }
+    }
+
     /// Rates the last wanted step within some nanoseconds before another.
     fn raise_last(
         &mut self,
