@@ -1,5 +1,6 @@
 //! What the file system borrows from the kernel, and what it returns to it. No other file of `files` names [`Kernel`].
 
+use super::power::{LONGEST_ACCOUNT, loss_action};
 use super::system::NodeView;
 use super::{InodeId, NodeFiles};
 use crate::kernel::crash_points::CrashCounter;
@@ -9,6 +10,7 @@ use crate::kernel::memory::MappingSource;
 use crate::kernel::{CallResult, CallStop, Caller, ClusterProgress, ClusterSettings, Kernel};
 use seedfast_boundary::Range as DiskRange;
 use seedfast_boundary::random::Random;
+use seedfast_sim::explanation::ActionVerb;
 use seedfast_sim::{Formatted, Loss};
 
 /// Declares a table like [`calls`](crate::kernel::calls::calls), whose handlers get a [`FileCall`].
@@ -137,6 +139,23 @@ impl Kernel {
             self.with_files(|call| call.run_flusher());
         }
         self.files.submit_to_disk(self.turn.incarnation, &mut self.out);
+    }
+
+    /// Prepares the file system after a crash. The log gets the first losses, and a diagnosis all of them.
+    pub(in crate::kernel) fn mount(&mut self, is_same_incarnation: bool) {
+        for mut losses in self.with_files(|call| call.mount(is_same_incarnation)) {
+            losses.iter_mut().for_each(|loss| loss.text.insert_str(0, "power loss: "));
+            let unlogged = losses.split_off(losses.len().min(LONGEST_ACCOUNT));
+            if !unlogged.is_empty() {
+                losses.push(loss_action(
+                    ActionVerb::LoseData,
+                    "",
+                    format!("power loss: and {} more", unlogged.len()),
+                ));
+            }
+            losses.into_iter().for_each(|loss| self.log_action(loss));
+            unlogged.into_iter().for_each(|loss| self.record_unlogged(loss));
+        }
     }
 
     /// Whether threads have to wait for the next turn. A crash may drop the outputs of this one, but not a later store.

@@ -4,12 +4,11 @@ use super::leftovers::CrashRemains;
 use super::names::NameLoss;
 use super::store::{FileLoss, PAGE, PowerCut};
 use super::{FileCall, NodeFiles};
-use crate::kernel::Kernel;
 use seedfast_sim::explanation::{ActionKind, ActionVerb, ProgramAction};
 use seedfast_sim::sorting::SharedSort;
 
 /// Maximum number of lines that are logged for one power loss.
-const LONGEST_ACCOUNT: usize = 12;
+pub(super) const LONGEST_ACCOUNT: usize = 12;
 
 /// What a power loss did to a path.
 #[derive(Clone, PartialEq, Eq)]
@@ -22,7 +21,7 @@ pub enum PowerDamage {
     Unsynced(String),
 }
 
-fn loss_action(verb: ActionVerb, path: &str, text: String) -> ProgramAction {
+pub(super) fn loss_action(verb: ActionVerb, path: &str, text: String) -> ProgramAction {
     let mut action = ProgramAction::default();
     action.kind = ActionKind::Loss;
     action.verb = verb;
@@ -120,24 +119,5 @@ impl FileCall<'_> {
         self.finish_format();
         self.files.store.abandon_tasks(is_same_incarnation);
         std::mem::take(&mut self.files.store.account)
-    }
-}
-
-impl Kernel {
-    /// Prepares the file system after a crash. The log gets the first losses, and a diagnosis all of them.
-    pub(in crate::kernel) fn mount(&mut self, is_same_incarnation: bool) {
-        for mut losses in self.with_files(|call| call.mount(is_same_incarnation)) {
-            losses.iter_mut().for_each(|loss| loss.text.insert_str(0, "power loss: "));
-            let unlogged = losses.split_off(losses.len().min(LONGEST_ACCOUNT));
-            if !unlogged.is_empty() {
-                losses.push(loss_action(
-                    ActionVerb::LoseData,
-                    "",
-                    format!("power loss: and {} more", unlogged.len()),
-                ));
-            }
-            losses.into_iter().for_each(|loss| self.log_action(loss));
-            unlogged.into_iter().for_each(|loss| self.record_unlogged(loss));
-        }
     }
 }
