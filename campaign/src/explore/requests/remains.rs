@@ -8,6 +8,7 @@ use super::RequestSchedule;
 use super::comparison::ControlRunner;
 use super::symptoms::RunSymptoms;
 use crate::base::user_error::UserError;
+use crate::run::known::{AMQP, MONGODB};
 use crate::wire::shape::{DataAccess, RequestShape};
 use crate::wire::{self, WireProtocol};
 use seedfast_boundary::checksum::xxh3_64_with_seed;
@@ -57,7 +58,11 @@ fn committed_writes(conversation: &Conversation, received: u64) -> Option<Vec<Co
         else {
             continue;
         };
-        let RequestShape { verb, access, .. } = RequestShape::of(&exchange.typed);
+        let RequestShape { name, verb, access, .. } = RequestShape::of(&exchange.typed);
+        // A transaction of MongoDB outlasts its connection, and a broker requeues the deliveries of one.
+        if name.starts_with(MONGODB) || name.starts_with(AMQP) {
+            return None;
+        }
         let verb = verb.to_ascii_uppercase();
         let text = request.text.to_ascii_uppercase();
         // The text may be shortened, and the bytes of a prepared statement have only its values.
