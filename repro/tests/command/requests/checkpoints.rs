@@ -59,6 +59,8 @@ fn traces_are_the_same_with_all_some_and_no_checkpoints() {
 #[test]
 fn a_checkpoint_is_given_up_when_a_file_that_it_maps_is_truncated() {
     let scratch = locks("checkpoints-mapped");
+    // This runner starts from a template, whose table shares a file with that of the checkpoints.
+    scratch.put("c.toml", LOCKS.replace("-S locks.py {test}", "locks.py {test}"));
     let flags = "--set test=mapping -j 1 --rerun 0";
     let with = explore(&scratch, "4000", flags).exits(0);
     with.notes("not taken (a mapped file");

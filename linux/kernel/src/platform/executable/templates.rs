@@ -62,7 +62,9 @@ struct TemplateTable {
 
 impl TemplateTable {
     fn load() -> Self {
+        // The slot is a hole if only later ones were written.
         read_slot(0)
+            .filter(|bytes| !bytes.is_empty())
             .map_or_else(Self::default, |bytes| serde_json::from_slice(&bytes).expect("the job wrote it"))
     }
 
