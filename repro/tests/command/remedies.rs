@@ -224,16 +224,17 @@ fn what_a_fault_has_left_is_named_if_the_server_fails_from_it() {
 #[test]
 fn a_fault_is_blamed_only_if_the_failure_needs_it() {
     let scratch = Scratch::new("remedies-controls");
-    for (fault, remedy) in [("full_disk", "a full disk"), ("power_loss", "before a power loss")] {
-        // Both servers read the file that the fault has left empty.
-        let cluster = |check: &str| {
+    for (fault, at, remedy) in [("full_disk", "0.1s", "a full disk"), ("power_loss", "0.4s", "a power loss")]
+    {
+        // Both servers read the nine files that the fault has damaged, but the second fails anyway.
+        let cluster = |lines: u8| {
             format!(
                 "file_system = 'ext4'
-                script.steps = [{{ at = '0.1s', fault = '{fault}', on = 's', lasts = '400ms' }}, {{ at = '0.9s', fault = 'kill', on = 's' }}]
-                server.s.command = '[ -e id ] && {{ {check} <id || exit 1; }}; touch id; sync; sleep 0.05; echo 1 >id; sleep 0.2; seq 9999 >id; sleep 99'"
+                script.steps = [{{ at = '{at}', fault = '{fault}', on = 's', lasts = '400ms' }}, {{ at = '0.9s', fault = 'kill', on = 's' }}]
+                server.s.command = '[ -e 1 ] && {{ [ $(cat ? | grep -c x) = {lines} ] || exit 1; }}; touch $(seq 9); sync; sleep 0.25; echo x | tee ?; sleep 99'"
             )
         };
-        assert_remedy(&scratch, remedy, &cluster("grep -qxz -e 1. -e .*9999."), &cluster("false"));
+        assert_remedy(&scratch, remedy, &cluster(9), &cluster(10));
     }
 }
 
