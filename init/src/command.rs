@@ -83,12 +83,12 @@ impl DraftWriter<'_> {
     /// Tries a project until a trial shows nothing new.
     fn converge(&mut self, survey: &mut ProjectSurvey<'_>) -> Result<TrialReport, UserError> {
         let mut report = TrialReport::default();
-        for number in 1..=MAX_TRIALS {
+        for _ in 0..MAX_TRIALS {
             let draft = survey.draft(true);
             self.write(&draft)?;
             _ = writeln!(
                 self.progress,
-                "trial {number}: {}",
+                "trying {}",
                 mask(&draft.found[1..].join("; ")).replace(char::is_control, " ")
             );
             let is_outdated = |survey: &ProjectSurvey<'_>| survey.draft(true).text() != draft.text();
@@ -152,7 +152,8 @@ impl DraftWriter<'_> {
             survey.needs.lacks.clear();
         } else if !survey.suites.is_empty() && survey.servers.iter().all(|server| !server.is_used) {
             survey.guess_servers();
-            survey.note(format!("no trial has shown the servers, so they are a guess: for another, delete {CLUSTER_FILE} and run `init`"));
+            let remedy = format!("once the tests can run, delete {CLUSTER_FILE} and run `init` again");
+            survey.note(format!("no trial has shown the servers, so they are a guess: {remedy}"));
         }
         survey.may_need_junit =
             report.as_ref().map_or(survey.may_need_junit, |report| report.unstarted == "tests");

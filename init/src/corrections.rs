@@ -108,7 +108,12 @@ impl ProjectSurvey<'_> {
         }
         match &session.missing {
             Some(MissingObject::Login { user, database }) => {
-                server.add_login(user.as_deref(), Some(database))
+                let known = server.databases.len();
+                server.add_login(user.as_deref(), Some(database));
+                // Files of SQL are applied to the first database, and those of Compose belong in its own.
+                if server.service.is_none_or(|service| service.init_scripts.is_empty()) {
+                    server.databases.rotate_left(known);
+                }
             }
             Some(MissingObject::Table) => {
                 if self

@@ -1,5 +1,6 @@
 //! The services and variables that a project declares for its tests: in CI, in Compose files and in files such as `.env`.
 
+use super::servers::ServerEngine;
 use super::sources::{mentions, names_in, pattern, read};
 use seedfast_containers::__private::outline;
 use seedfast_containers::compose::values_of_env_file;
@@ -51,9 +52,17 @@ impl ProjectSettings {
     pub(super) fn read(project: &Path) -> Self {
         let mut settings = ProjectSettings::default();
         // The user's shell may have what the command needs. Of these, only addresses and modes are taken over.
-        for (name, value) in std::env::vars_os() {
-            let is_mode = ["NODE_ENV", "APP_ENV", "FLASK_ENV", "RACK_ENV"].iter().any(|mode| name == *mode);
-            settings.add_variables(name.into_string().ok().zip(value.into_string().ok()), is_mode);
+        let shell = std::env::vars_os()
+            .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        for (name, value) in shell {
+            let is_mode = pattern!(r"^(NODE|APP|FLASK|RACK)_ENV$|_SETTINGS_MODULE$").is_match(&name);
+            if is_mode
+                || value.contains("://")
+                || ServerEngine::named(&name).is_some()
+                || mentions(&name, "DB_|DATABASE")
+            {
+                settings.add_variables([(name, value)], is_mode);
+            }
         }
         // A project may be one folder of its repository.
         let root = ["", "../", "../../"].into_iter().find(|up| project.join(up).join(".git").exists());

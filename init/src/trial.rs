@@ -2,6 +2,7 @@
 
 use super::ClusterDraft;
 use seedfast_campaign::__private::{CalmRun, run_calmly};
+use seedfast_campaign::text::count;
 use seedfast_sim::__private::{TestEnding, TestExecution};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -97,8 +98,9 @@ impl TrialReport {
         }
         let passed = self.count(TestEnding::Passed);
         let mut summary = format!(
-            "{} of {listed} tests without faults: {passed} passed, with {requests} requests",
-            tests.len()
+            "{} of {listed} tests without faults: {passed} passed, with {}",
+            tests.len(),
+            count(*requests as u64, "request")
         );
         if let skipped @ 1.. = self.count(TestEnding::Skipped) {
             summary += &format!("\n{skipped} skipped: if they need a variable, add it to `env`");
