@@ -19,6 +19,12 @@ pub(crate) const MSYNC_IS_DURABLE: bool = true;
 /// The option for the idle time before the first keep-alive.
 pub(crate) const TCP_KEEPIDLE: i32 = libc::TCP_KEEPIDLE;
 
+/// Fills the array with unpredictable bytes. A read of up to 256 of them is never short.
+pub(crate) fn fill_random(bytes: &mut [u8; 32]) -> io::Result<()> {
+    // SAFETY: the call writes `bytes.len()` bytes.
+    checked(unsafe { libc::getrandom(bytes.as_mut_ptr().cast(), bytes.len(), 0) }).map(drop)
+}
+
 /// Returns the highest soft limit of open files under this hard limit.
 pub(crate) fn max_open_files(hard: libc::rlim_t) -> libc::rlim_t {
     hard

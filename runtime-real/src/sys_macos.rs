@@ -21,6 +21,11 @@ const TCP_RXT_CONNDROPTIME: i32 = 0x80;
 /// The constant of `sys/syslimits.h`.
 const OPEN_MAX: libc::rlim_t = 10_240;
 
+pub(crate) fn fill_random(bytes: &mut [u8; 32]) -> io::Result<()> {
+    // SAFETY: the call writes `bytes.len()` bytes.
+    checked(unsafe { libc::getentropy(bytes.as_mut_ptr().cast(), bytes.len()) }).map(drop)
+}
+
 /// The hard limit is usually infinite, which `setrlimit` may refuse as the soft one.
 pub(crate) fn max_open_files(hard: libc::rlim_t) -> libc::rlim_t {
     hard.min(OPEN_MAX)

@@ -8,9 +8,10 @@ use std::time::Duration;
 /// Returns unpredictable bytes from the operating system.
 pub fn entropy() -> [u8; 32] {
     let mut bytes = [0; 32];
-    // SAFETY: the call writes `bytes.len()` bytes, into an array that this function owns.
-    let result = unsafe { libc::getentropy(bytes.as_mut_ptr().cast(), bytes.len()) };
-    checked(result).expect("the system provides up to 256 random bytes");
+    while let Err(why) = platform::fill_random(&mut bytes) {
+        // Only a signal can interrupt the call, while the kernel still collects its first entropy.
+        assert_eq!(why.kind(), io::ErrorKind::Interrupted);
+    }
     bytes
 }
 

@@ -284,6 +284,7 @@ impl PolledRequest {
             PolledCall::Read(into) => read(fd, unsafe { &mut **into }),
             PolledCall::ReceiveMany => match results.receive(self.name, fd, share) {
                 // A short read has emptied the socket, but the end of the stream may have come with the same event.
+                // Bytes behind urgent data, which no protocol here sends, wait for the next packet.
                 Ok(count @ 1..) if count < share && !is_closed => return PolledOutcome::Blocked,
                 Ok(1..) => return PolledOutcome::Yielded,
                 end => end,

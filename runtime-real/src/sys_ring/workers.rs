@@ -36,6 +36,11 @@ pub(super) struct FileWorkers {
     shared: Arc<WorkerQueues>,
     threads: usize,
     in_flight: usize,
+    /// The name and the file of each sync of cached pages in flight. A file has only one: the kernel reports a lost page
+    /// to one of several concurrent syncs, and the success of another could reach the device before that failure.
+    syncing: Vec<(u64, RawFd)>,
+    /// The syncs that wait for those, oldest first.
+    held: Vec<WorkerRequest>,
 }
 
 struct WorkerQueues {
@@ -44,9 +49,6 @@ struct WorkerQueues {
     has_requests: Condvar,
     completions: Mutex<Vec<RawCompletion>>,
     waker: mio::Waker,
-    /// Held from a sync of cached pages until its completion is queued. The kernel reports a lost page to only one of
-    /// several concurrent syncs, and the success of another must not reach the device before that failure.
-    sync_order: Mutex<()>,
 }
 
 impl FileWorkers {
@@ -57,9 +59,9 @@ impl FileWorkers {
             has_requests: Condvar::new(),
             completions: Mutex::default(),
             waker,
-            sync_order: Mutex::default(),
         });
-        let mut workers = FileWorkers { shared, threads: 0, in_flight: 0 };
+        let mut workers =
+            FileWorkers { shared, threads: 0, in_flight: 0, syncing: Vec::new(), held: Vec::new() };
         workers.add_thread()?;
         Ok(workers)
     }
@@ -76,7 +78,17 @@ impl FileWorkers {
     /// # Safety
     /// The file and the buffer must stay valid and untouched until the completion is collected.
     pub(super) unsafe fn start(&mut self, name: u64, file: RawFd, operation: FileOperation) {
-        self.shared.push(Some(WorkerRequest { name, file, operation }));
+        self.dispatch(WorkerRequest { name, file, operation });
+    }
+
+    fn dispatch(&mut self, request: WorkerRequest) {
+        if request.syncs_cached_pages() {
+            if self.syncing.iter().any(|(_, file)| *file == request.file) {
+                return self.held.push(request);
+            }
+            self.syncing.push((request.name, request.file));
+        }
+        self.shared.push(Some(request));
         self.in_flight += 1;
         if self.threads < self.in_flight.min(MAX_THREADS) {
             // At the system's limit of threads, the existing ones do the work.
@@ -86,9 +98,18 @@ impl FileWorkers {
 
     /// Appends all available completions.
     pub(super) fn collect(&mut self, into: &mut Vec<RawCompletion>) {
-        let mut completions = lock(&self.shared.completions);
-        self.in_flight -= completions.len();
-        into.append(&mut completions);
+        let first = into.len();
+        into.append(&mut lock(&self.shared.completions));
+        for completion in &into[first..] {
+            self.in_flight -= 1;
+            if let Some(index) = self.syncing.iter().position(|(name, _)| *name == completion.name & !SYNC) {
+                let (_, file) = self.syncing.swap_remove(index);
+                if let Some(next) = self.held.iter().position(|request| request.file == file) {
+                    let request = self.held.remove(next);
+                    self.dispatch(request);
+                }
+            }
+        }
     }
 }
 
@@ -111,10 +132,8 @@ impl WorkerQueues {
 
     fn work(&self) {
         while let Some(request) = self.pop() {
-            let order = request.syncs_cached_pages().then(|| lock(&self.sync_order));
             let completion = request.execute();
             lock(&self.completions).push(completion);
-            drop(order);
             self.waker.wake().expect("the waker owns its descriptor");
         }
     }
@@ -164,6 +183,29 @@ mod tests {
     use super::*;
     use std::fs::File;
     use std::os::fd::AsRawFd;
+
+    #[test]
+    fn cached_syncs_run_one_at_a_time_for_each_file_and_in_order() {
+        let poll = mio::Poll::new().expect("a descriptor");
+        let waker = mio::Waker::new(poll.registry(), mio::Token(0));
+        let mut workers = waker.and_then(FileWorkers::new).expect("a thread");
+        let files = [(); 2].map(|()| File::open("/dev/null").expect("it exists"));
+        for (name, file) in [(2, 0), (4, 0), (6, 0), (8, 1)] {
+            workers.dispatch(WorkerRequest {
+                name,
+                file: files[file].as_raw_fd(),
+                operation: FileOperation::Sync,
+            });
+        }
+        assert_eq!(workers.in_flight, 2);
+        let mut completions = Vec::new();
+        while workers.in_flight > 0 {
+            thread::yield_now();
+            workers.collect(&mut completions);
+        }
+        let names = completions.iter().map(|completion| completion.name);
+        assert_eq!(names.filter(|name| *name != 8).collect::<Vec<_>>(), [2, 4, 6]);
+    }
 
     #[test]
     fn a_failed_sync_is_reported_as_that_and_a_failed_write_is_not_synced() {
