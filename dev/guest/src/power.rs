@@ -225,7 +225,8 @@ impl PowerRun {
     /// Passes `SEEDFAST_RUNTIME` on. Without it each boot draws a runtime, which may recover what the other wrote.
     fn select_runtime(&mut self, guest: &mut Guest) -> GuestResult {
         let runtime = match std::env::var("SEEDFAST_RUNTIME").unwrap_or_default().as_str() {
-            "" if self.draw(2) == 1 => "portable",
+            // A control has to be detected on one runtime.
+            "" if self.control.is_none() && self.draw(2) == 1 => "portable",
             "" | "io_uring" | "io-uring" => "io_uring",
             "portable" => "portable",
             other => {

@@ -42,6 +42,8 @@ struct ReplicaProcess {
     builds: [PathBuf; 2],
     stopped: bool,
     starts: u32,
+    /// Number of starts in the whole run.
+    incarnations: usize,
     /// The replica's own file system, if one could be mounted.
     disk: Option<MountedDisk>,
     frozen: Option<DiskFaultGuard>,
@@ -84,7 +86,7 @@ pub(crate) struct ClusterSetup {
 pub(crate) struct TortureCluster {
     /// Whether replicas record their inputs.
     pub(crate) recorded: bool,
-    /// Whether every other start of a replica insists on the portable runtime.
+    /// Whether half of the starts of a replica insist on the portable runtime.
     mixes_runtimes: bool,
     leases: bool,
     groups: u64,
@@ -159,7 +161,16 @@ impl TortureCluster {
             let mut builds = [binary, settings.other_binary.as_deref().unwrap_or(binary)].map(PathBuf::from);
             builds.rotate_left(index % 2);
             let (list, disk) = (lists[index].join(","), disks.next());
-            ReplicaProcess { replica, list, builds, stopped: false, starts: 0, disk, frozen: None }
+            ReplicaProcess {
+                replica,
+                list,
+                builds,
+                stopped: false,
+                starts: 0,
+                incarnations: 0,
+                disk,
+                frozen: None,
+            }
         };
         let nodes = replicas.into_iter().enumerate().map(node).collect();
         let cluster = TortureCluster {
@@ -254,8 +265,9 @@ impl TortureCluster {
         let (log, node) = (self.log(index), &mut self.nodes[index]);
         let mut serve = node.replica.serve_command(Command::new(&node.builds[0]), &node.list);
         node.builds.reverse();
-        // Older builds ignore the variable, and would refuse a flag.
-        if self.mixes_runtimes && (index + node.starts as usize) % 2 == 1 {
+        // Older builds ignore the variable, and would refuse a flag. It changes half as often as the build, so
+        // that each build gets both runtimes.
+        if self.mixes_runtimes && (index + node.incarnations.div_ceil(2)) % 2 == 1 {
             serve.env("SEEDFAST_RUNTIME", "portable");
         }
         // The ports that further groups would use belong to other replicas.
@@ -272,6 +284,7 @@ impl TortureCluster {
         // The replica ends when its standard input is closed, which happens when this process ends.
         node.replica.child = Some(ChildProcess::spawn(serve.stdin(Stdio::piped()), &log).map_err(launch)?);
         node.starts += 1;
+        node.incarnations += 1;
         Ok(())
     }
 

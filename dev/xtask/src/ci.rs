@@ -68,6 +68,7 @@ const STEPS: &[CiStep] = &[
     ("tutorial for protocols", Always(crate::newcomer::raft::run)),
     ("arm64", Heavy(|| task("arm64"))),
     ("macOS", Heavy(crate::macos::run)),
+    ("tests as in a container", Heavy(crate::confined::tests)),
 ];
 
 /// Tasks that only compute. They run beside the steps, in the time in which those wait or use one processor.

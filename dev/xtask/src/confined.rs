@@ -21,6 +21,11 @@ const PERSONAS: [u32; 5] = [0, 8, 0x2_0000, 0x2_0008, u32::MAX];
 /// The flags of `clone` that create namespaces.
 const NAMESPACES: u32 = 0x7e02_0000;
 
+/// Runs the README's test command in a confined child.
+pub(crate) fn tests() -> TaskResult {
+    shell::run(shell::cargo().args(["xtask", "confined", "cargo", "test", "--workspace", "--locked"]))
+}
+
 /// Replaces this process by the command.
 pub(crate) fn run(words: &[OsString]) -> TaskResult {
     let mut command;
