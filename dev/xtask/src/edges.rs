@@ -67,8 +67,9 @@ const PROTOCOL_BUILDS: [(&str, &str); 4] = [
 const WITHOUT_PROGRAMS: [&[&str]; 2] =
     [&["-p", "seedfast-protocol"], &["-p", "seedfast", "--no-default-features", "--features", "contracts"]];
 /// The crates, and the features of crates, that these leave out.
-const ONLY_FOR_PROGRAMS: &str = "campaign/programs campaign/jepsen harness/formats \
-    linux kernel languages containers init clap_complete compcol sha1_smol";
+const ONLY_FOR_PROGRAMS: &str = "campaign/programs linux kernel languages containers init compcol sha1_smol";
+/// What a protocol leaves out besides. `seedfast` was released with these commands in every build.
+const FURTHER_COMMANDS: &str = "campaign/jepsen harness/formats clap_complete";
 
 /// All dependencies of the core: crates that are `no_std`.
 const CORE_DEPENDENCIES: [&str; 3] = ["seedfast-boundary", "seedfast-runtime", "twox-hash"];
@@ -105,8 +106,8 @@ pub(crate) fn run() -> TaskResult {
         }
         println!("`{}` builds nothing of the replicated core", selection.join(" "));
     }
-    for selection in WITHOUT_PROGRAMS {
-        if let Some(wrong) = only_for_programs(&tree(selection, "normal,build")?) {
+    for (selection, further) in WITHOUT_PROGRAMS.into_iter().zip([FURTHER_COMMANDS, ""]) {
+        if let Some(wrong) = only_for_programs(&tree(selection, "normal,build")?, further) {
             return failed(format!(
                 "`{}` must not build `{wrong}`, which only programs need",
                 selection.join(" ")
@@ -148,9 +149,9 @@ fn beyond_the_simulator(built: &str) -> Option<&str> {
     names.find(|name| OTHERS.iter().any(|(other, _)| *other == short(name)))
 }
 
-/// Returns the first entry of [`ONLY_FOR_PROGRAMS`] that such a list has.
-fn only_for_programs(built: &str) -> Option<&'static str> {
-    ONLY_FOR_PROGRAMS.split(' ').find(|entry| {
+/// Returns the first entry of [`ONLY_FOR_PROGRAMS`] or of `further` that such a list has.
+fn only_for_programs(built: &str, further: &'static str) -> Option<&'static str> {
+    ONLY_FOR_PROGRAMS.split(' ').chain(further.split_whitespace()).find(|entry| {
         let (name, feature) = entry.split_once('/').unwrap_or((entry, ""));
         built.lines().filter_map(|line| line.split_once(' ')).any(|(package, rest)| {
             short(package) == name
@@ -229,9 +230,9 @@ mod tests {
     #[test]
     fn a_feature_or_a_crate_for_programs_is_found() {
         let lean = "other v1.0.0 programs\nseedfast-campaign v0.1.5 (/programs/campaign) commands";
-        assert_eq!(only_for_programs(lean), None);
-        assert_eq!(only_for_programs(&format!("{lean},programs")), Some("campaign/programs"));
-        assert_eq!(only_for_programs(&format!("{lean}\ncompcol v0.8.0 ")), Some("compcol"));
+        assert_eq!(only_for_programs(lean, ""), None);
+        assert_eq!(only_for_programs(&format!("{lean},programs"), ""), Some("campaign/programs"));
+        assert_eq!(only_for_programs(&format!("{lean}\ncompcol v0.8.0 "), ""), Some("compcol"));
     }
 
     #[test]

@@ -35,7 +35,7 @@ pub(crate) struct RequestCensus {
     pub(crate) left_out: BTreeMap<String, String>,
     pub(crate) requests: u64,
     pub(crate) shapes: u64,
-    /// That of the [survey](RequestSurvey::max_turns), which a resumption needs.
+    /// That of the survey, which a resumption needs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) max_turns: Option<u64>,
 }
