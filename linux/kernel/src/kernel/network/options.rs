@@ -19,6 +19,8 @@ const CONGESTION_NAME: usize = 16;
 const MOST_MEMBERSHIPS: usize = 20;
 /// The headers of IPv4 and TCP, with timestamps, in bytes.
 const SEGMENT_HEADERS: i32 = 52;
+/// Linux limits a segment to half the first window. Libraries set the size that they have read, which fails from 32 KiB.
+const MAX_REPORTED_SEGMENT: i32 = 32_741;
 const ECN_BITS: i32 = 3;
 
 choices! {
@@ -313,7 +315,7 @@ impl SocketCall<'_> {
                 return Ok(padded(socket.options.congestion_control().as_bytes(), CONGESTION_NAME));
             }
             (SOL_TCP, TCP_MAXSEG) if !socket.options.is_on(level, name) => {
-                mtu().map_or(setting, |mtu| mtu - SEGMENT_HEADERS)
+                mtu().map_or(setting, |mtu| (mtu - SEGMENT_HEADERS).min(MAX_REPORTED_SEGMENT))
             }
             (SOL_IP, IP_MTU) => mtu()?.min(u16::MAX.into()),
             (SOL_IPV6, IPV6_MTU) => mtu()?,
