@@ -50,7 +50,11 @@ pub(super) fn rows(
             format!("{caller} -> {server} {connection}"),
             // The main command of a long transaction may be anywhere in it.
             excerpt(text, std::slice::from_ref(&shape.verb), TEXT_WIDTH),
-            if *has_reply && has_arrived { reply_text(reply, &[]) } else { String::new() },
+            if *has_reply && has_arrived && !reply.is_empty() {
+                reply_text(reply, &[])
+            } else {
+                String::new()
+            },
         ));
         row.follows_omission = index > hit && !shown.contains(&(index - 1));
         if index == hit {

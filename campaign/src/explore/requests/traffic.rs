@@ -137,6 +137,10 @@ fn of_batch(
         true => earliest,
         false => reply.range.start as u64,
     });
+    // The delivery after an acknowledgement is no reply, but a fault there shows how a consumer handles redeliveries.
+    let later = written_before(conversation, last.request.as_ref()?.range.end as u64 + 1);
+    let reply =
+        reply.or((conversation.bytes[0].starts_with(b"AMQP") && earliest < later).then_some(earliest));
     let joined = |part: fn(&WireExchange) -> Option<&WireMessage>| {
         Vec::from_iter(batch.iter().filter_map(part).map(|message| message.text.as_str())).join("; ")
     };
@@ -189,6 +193,13 @@ mod tests {
         let found =
             places(&[(0, b"*1\r\n$4\r\nTIME\r\n*2\r\n$4\r\nINCR\r\n$1\r\na\r\n"), (1, b":7\r\n:1\r\n")]);
         assert_eq!(found, [("INCR".into(), 0, Some(4))]);
+    }
+
+    #[test]
+    fn what_a_broker_sends_after_an_acknowledgement_gets_the_faults_of_a_reply() {
+        let ack = (0, &b"\x01\0\x01\0\0\0\x0d\0\x3c\0\x50\0\0\0\0\0\0\0\x01\0\xce"[..]);
+        let found = places(&[(0, b"AMQP\0\0\x09\x01"), ack, (1, b"next"), ack]);
+        assert_eq!(found[1..], [("AMQP basic.ack".into(), 8, Some(0)), ("AMQP basic.ack".into(), 29, None)]);
     }
 
     #[test]
