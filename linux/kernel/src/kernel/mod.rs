@@ -83,6 +83,7 @@ use base::{Awaited, CallPhase, CallResult, CallState, CallStop, earlier};
 use caller::Caller;
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{Completion, Incarnation, Input, Instant, Now, Outbox, TimerId};
+use seedfast_sim::sorting::SharedSort;
 use std::rc::Rc;
 
 /// The id of the first process in the first start of a program on a host. Its threads and children have the following ones.
@@ -217,9 +218,11 @@ impl Kernel {
         self.setup.container.root.is_some()
     }
 
-    /// Returns what the latest power losses did to the files, in order.
+    /// Returns what power losses have done to files, beginning with the latest loss.
     pub fn power_damage(&self) -> impl Iterator<Item = &PowerDamage> {
-        self.files.remains.damage.values()
+        let mut all: Vec<_> = self.files.remains.damage.values().collect();
+        all.shared_sort_by_key(|(loss, _)| std::cmp::Reverse(*loss));
+        all.into_iter().map(|(_, damage)| damage)
     }
 
     /// Returns the addresses on which sockets of TCP listen, in the order of their ports.

@@ -12,19 +12,8 @@ use crate::{LANGUAGES, words_of_all};
 const LONGEST_SHUTDOWN: u64 = 1_000_000_000;
 /// Maximum time from a failed call to the exception that reports it, in nanoseconds.
 const MAX_REPORT_DELAY: u64 = 100_000_000;
-/// Parts of the messages with which interpreters reject a value. Such a mistake may lie in the handler of an error.
-const WRONG_VALUES: [&str; 10] = [
-    "undefined",
-    "null",
-    "NoneType",
-    " is not ",
-    " must ",
-    "argument",
-    "operand",
-    "concatenate",
-    "convert",
-    "constant",
-];
+/// Beginnings of the words in messages that may report a failed call. Others may be mistakes in its handler.
+const FAILURE_WORDS: &str = "abort closed database disk error fail lost network reset terminated unable";
 
 /// What an error means if its process fails.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -134,9 +123,13 @@ impl RuntimeErrors {
 
     /// Whether an exception only passes on the error of a call, in a class that its runtime uses for anything.
     fn wraps_failed_io(&self, now: u64, class: &str, line: &str) -> bool {
+        let message = line.to_ascii_lowercase();
         self.failed_io_at.is_some_and(|at| now.saturating_sub(at) <= MAX_REPORT_DELAY)
             && words_of_all(|language| language.errors.general_classes).any(|general| general == class)
-            && !WRONG_VALUES.iter().any(|part| line.contains(part))
+            && message
+                .split([' ', '('])
+                .any(|word| FAILURE_WORDS.split(' ').any(|stem| word.starts_with(stem)))
+            && !message.contains(" is not ")
     }
 
     /// Returns whether a line belongs to the error that its process is printing.

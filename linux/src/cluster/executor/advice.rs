@@ -3,7 +3,7 @@
 use crate::cluster::Cluster;
 use crate::cluster::judges::remedies::{DISK_ERRORS, POWER_LOSSES};
 use crate::job::messages::JobRequest;
-use seedfast_campaign::__private::is_same_kind;
+use seedfast_campaign::__private::{extra_run, is_same_kind};
 use seedfast_sim::__private::DecodedFault;
 use seedfast_sim::deviation::CrashSeverity;
 use seedfast_sim::explanation::Explanation;
@@ -65,8 +65,8 @@ impl Cluster {
                 continue;
             }
             // A control that cannot run, or in which a trigger still injects such a fault, refutes nothing.
-            let response = self.run_checking_starts(&request, &mut NoTrace);
-            if let Some(control) = response.ok().and_then(|response| response.explanation)
+            let response = extra_run(|| self.run_checking_starts(&request, &mut NoTrace));
+            if let Some(control) = response.and_then(|response| response.ok()?.explanation)
                 && !control.remedies_by_family.contains_key(family)
                 && control.failures.iter().any(|other| is_same_kind(&explanation.failures[0], other))
             {

@@ -70,6 +70,8 @@ pub struct StartRecord {
     pub output: StartOutput,
     /// What a power loss had done to the last of the damaged files that it has opened for reading.
     pub opened_damage: Option<PowerDamage>,
+    /// The number of that loss. The files of earlier ones may have been repaired.
+    opened_loss: u64,
     /// Whether it has got `EIO` or `ENOSPC`, has opened a file that had, or follows a start that has failed after that.
     pub follows_disk_error: bool,
     pub end: Option<StartEnd>,
@@ -275,8 +277,11 @@ impl Kernel {
         let damage = self.files.remains.damage.get(&self.files.path_of(inode)).cloned();
         let starts = self.recorded_starts();
         starts.current.follows_disk_error |= starts.failed_files.contains(&inode);
-        if matches!(damage, Some(PowerDamage::Torn(_) | PowerDamage::Unsynced(_))) {
-            starts.current.opened_damage = damage;
+        if let Some((loss, damage @ (PowerDamage::Torn(_) | PowerDamage::Unsynced(_)))) = damage
+            && loss >= starts.current.opened_loss
+        {
+            starts.current.opened_loss = loss;
+            starts.current.opened_damage = Some(damage);
         }
     }
 

@@ -13,8 +13,8 @@ const RUN_DIRECTORIES: [&[&str]; 2] = [&["run"], &["var", "run"]];
 #[derive(Default)]
 pub(in crate::kernel) struct CrashRemains {
     pub(super) power_losses: u64,
-    /// What a power loss has last done to each path.
-    pub(in crate::kernel) damage: BTreeMap<String, PowerDamage>,
+    /// What a power loss has last done to each path, after the number of that loss.
+    pub(in crate::kernel) damage: BTreeMap<String, (u64, PowerDamage)>,
     /// The pid files that have lost data in one.
     pub(super) torn_pid_files: BTreeSet<InodeId>,
     /// The last of the inodes that the test and the setup have created, which are never cleaned up.

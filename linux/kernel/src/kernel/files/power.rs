@@ -64,6 +64,7 @@ impl FileCall<'_> {
         // An idle node may have had no turn since the warm-up.
         self.finish_first_boot();
         self.files.remains.power_losses += 1;
+        let number = self.files.remains.power_losses;
         // Linux keeps this error only in memory.
         self.files.store.has_failed_sync = false;
         self.files.empty_directory(super::system::SHARED_MEMORY);
@@ -91,7 +92,10 @@ impl FileCall<'_> {
                 inode.is_some_and(|inode| names.links(inode) == 0 && names.entries(inode).next().is_some());
             damage.insert(
                 path.clone(),
-                if has_entries { PowerDamage::Directory(path) } else { PowerDamage::Unsynced(path) },
+                (
+                    number,
+                    if has_entries { PowerDamage::Directory(path) } else { PowerDamage::Unsynced(path) },
+                ),
             );
         }
         for loss in store.lose_power(&cut, names) {
@@ -102,7 +106,7 @@ impl FileCall<'_> {
             let is_torn = !loss.pages.is_empty() || loss.has_stale_data;
             damage.insert(
                 path.clone(),
-                if is_torn { PowerDamage::Torn(path) } else { PowerDamage::Unsynced(path) },
+                (number, if is_torn { PowerDamage::Torn(path) } else { PowerDamage::Unsynced(path) }),
             );
         }
         let host = &self.cluster.names[usize::from(self.node.setup.node)];
