@@ -59,10 +59,10 @@ pub(super) fn shape(text: &str) -> String {
 pub(super) fn announces_leader(line: &str) -> bool {
     const ROLES: [&str; 4] = ["leader", "leading", "master", "primary"];
     const CHANGES: [&str; 8] =
-        ["became", "changed", "elected", "leading", "new", "promoted", "switch", "transition"];
+        ["became", "changed", "elected", "new", "promoted", "switch", "term", "transition"];
     let has = |list: &[&str]| {
         line.split(|c: char| !c.is_alphabetic())
             .any(|word| list.iter().any(|listed| listed.eq_ignore_ascii_case(word)))
     };
-    has(&ROLES) && has(&CHANGES)
+    has(&ROLES) && has(&CHANGES) && !has(&["key"])
 }

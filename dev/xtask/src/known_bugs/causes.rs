@@ -86,11 +86,14 @@ fn find_report(
     budget: f64,
 ) -> TaskResult<Option<(u64, String)>> {
     let campaign = BugCampaign::new(shell::command(binary), &file.path());
-    if let Some(report) = campaign.report(first)? {
+    let breaks = file.broken_invariants();
+    if let Some(report) = campaign.report(first)?
+        && breaks.iter().any(|name| report.contains(&format!("\n  {name}  ")))
+    {
         return Ok(Some((first, report)));
     }
     let mut effort = BugEffort::default();
-    let symptom = BugSymptom { breaks: &file.broken_invariants(), logs: file.header("logs") };
+    let symptom = BugSymptom { breaks: &breaks, logs: file.header("logs") };
     campaign.search(first, budget, Some(&symptom), &mut effort)?;
     let Some(&seed) = effort.finds.first() else { return Ok(None) };
     Ok(campaign.report(seed)?.map(|report| (seed, report)))

@@ -399,7 +399,6 @@ impl Relevance {
             for (input, anchor) in std::mem::take(&mut rating.inputs) {
                 rating.rate_other_writes(input, anchor);
             }
-            rating.rate_concurrent_writes();
         }
         rating.rate_interrupted_work();
         rating.rate_failovers(&anchors);

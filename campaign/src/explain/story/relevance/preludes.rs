@@ -25,6 +25,7 @@ impl StepRating<'_> {
                 .last()
                 .into_iter()
                 .chain(after.first())
+                .chain(after.last())
                 .for_each(|change| self.raise(*change, 1.1 * CARRIER));
         }
     }

@@ -11,28 +11,6 @@ const MAX_SHARING: usize = 4;
 const LATEST_WRITES: usize = 3;
 
 impl<'a> StepRating<'a> {
-    /// Rates the writes with a followed value that other clients make while a leading transaction is open.
-    pub(super) fn rate_concurrent_writes(&mut self) {
-        let steps = self.steps;
-        for episode in self.leading().into_iter().take(ANCHORS) {
-            let mut exchanges = episode.iter().filter_map(|step| steps[*step].exchange.as_ref());
-            let Some(own) = exchanges.find(|one| one.traits.is_in_transaction) else { continue };
-            let span = self.span(episode);
-            let writes = self.find(&|step| {
-                span.contains(&step.moment)
-                    && step.is_write()
-                    && step
-                        .exchange
-                        .as_ref()
-                        .is_some_and(|one| one.nodes[1] == own.nodes[1] && one.connection != own.connection)
-                    && words(&step.text)
-                        .iter()
-                        .any(|word| self.values.iter().any(|value| value == word && has_digit(value)))
-            });
-            writes.into_iter().take(MAX_SHARING).for_each(|write| self.raise(write, CARRIER));
-        }
-    }
-
     /// Rates the writes of other clients before the line `anchor`, which reports the result of the request `input`.
     pub(super) fn rate_other_writes(&mut self, input: usize, anchor: usize) {
         let steps = self.steps;
