@@ -2,7 +2,7 @@
 
 use super::project::ProjectSurvey;
 use super::settings::ProjectSettings;
-use super::sources::ProjectFolder;
+use super::sources::{ProjectFolder, mentions, read};
 use super::trial::{self, TrialReport};
 use super::{CLUSTER_FILE, ClusterDraft, SCHEMA_FILE, compose};
 use seedfast_campaign::__private::mask;
@@ -15,6 +15,8 @@ use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
+/// The first line of the file during the trials, which an interrupted command leaves behind.
+const UNFINISHED: &str = "# An unfinished draft. While it has this line, `seedfast init` replaces it.\n";
 /// Maximum number of boots for the corrections of one suite.
 const MAX_TRIALS: usize = 16;
 /// Maximum number of commands that are tried.
@@ -73,11 +75,12 @@ struct DraftWriter<'a> {
 }
 
 impl DraftWriter<'_> {
-    fn write(&mut self, draft: &ClusterDraft) -> Result<(), UserError> {
+    fn write(&mut self, draft: &ClusterDraft, header: &str) -> Result<(), UserError> {
         for (name, text) in &draft.files {
             self.created.extend(create(&self.path.with_file_name(name), text)?.then_some(name));
         }
-        std::fs::write(self.path, draft.text()).map_err(|error| write_error(self.path, &error))
+        std::fs::write(self.path, header.to_owned() + &draft.text())
+            .map_err(|error| write_error(self.path, &error))
     }
 
     /// Tries a project until a trial shows nothing new.
@@ -85,7 +88,7 @@ impl DraftWriter<'_> {
         let mut report = TrialReport::default();
         for _ in 0..MAX_TRIALS {
             let draft = survey.draft(true);
-            self.write(&draft)?;
+            self.write(&draft, UNFINISHED)?;
             _ = writeln!(
                 self.progress,
                 "trying {}",
@@ -97,6 +100,7 @@ impl DraftWriter<'_> {
                 is_outdated(survey)
             });
             if is_outdated(survey) {
+                report.failure = Some(format!("the last of {MAX_TRIALS} corrections is untried"));
                 continue;
             }
             let Some(commands) =
@@ -117,10 +121,10 @@ impl DraftWriter<'_> {
     /// Tries the suites in order. The first stays, unless it fails or uses mocks, and a later one does better.
     fn try_suites(&mut self, survey: &mut ProjectSurvey<'_>) -> Result<TrialReport, UserError> {
         let first = self.converge(survey)?;
-        let has_started = first.failure.is_none();
+        let has_started = first.failure.is_none() || first.requests > 0;
         let is_final = match has_started {
             true => first.requests > 0 || !self.steps.command.is_empty(),
-            false => !["", "tests"].contains(&first.unstarted.as_str()),
+            false => first.is_abandoned || !["", "tests"].contains(&first.unstarted.as_str()),
         };
         for index in (1..survey.suites.len().min(MAX_SUITES)).filter(|_| !is_final) {
             survey.suites.swap(0, index);
@@ -180,6 +184,11 @@ impl DraftWriter<'_> {
             if command.as_ref().is_some_and(|command| ProjectFolder(directory).may_hold_secret(command)) {
                 survey.note("the command is written as it is: check that it has no secret".to_owned());
             }
+            if let Some(command) =
+                command.as_ref().filter(|own| mentions(own, "mvn|rake") && **own != survey.suites[0].command)
+            {
+                survey.note(format!("the runner's default tests replace `{command}`: name any others, such as Failsafe's, in `command`"));
+            }
             if compose.is_none() || (compose::archives(directory).is_empty() && !survey.may_need_junit) {
                 let has_service =
                     compose.is_some() || program.as_ref().is_some_and(|program| program.service.is_some());
@@ -197,7 +206,7 @@ impl DraftWriter<'_> {
             (compose, _) => {
                 let draft = compose
                     .unwrap_or_else(|| ClusterDraft::new("no known kind of project, so this is a sample"));
-                self.write(&draft)?;
+                self.write(&draft, UNFINISHED)?;
                 let can_run = self.steps.tries_draft && draft.lacks.is_empty();
                 let report = can_run.then(|| trial::run(self.path, &draft, &mut |_| false));
                 (draft, report)
@@ -237,7 +246,7 @@ pub fn run_with(
     let path = directory.join(CLUSTER_FILE);
     let path = path.strip_prefix(".").unwrap_or(&path);
     let typed = shell_path(path);
-    if !create(path, "")? {
+    if !create(path, UNFINISHED)? && !read(path).starts_with(UNFINISHED) {
         return Err(UserError::new(format!(
             "{typed} exists, so nothing was written: use that file, or move it away first"
         )));
@@ -245,7 +254,7 @@ pub fn run_with(
     let created = create(&directory.join(SCHEMA_FILE), schema)?.then_some(SCHEMA_FILE).into_iter().collect();
     let mut writer = DraftWriter { path, steps, progress: &mut *console.err, created };
     let (mut draft, trial) = writer.of_directory(directory)?;
-    writer.write(&draft)?;
+    writer.write(&draft, "")?;
     let mut report = format!("{}  wrote  {CLUSTER_FILE}\n", labelled("found", &draft.found));
     for name in draft.files.iter().map(|(name, _)| name).chain([&SCHEMA_FILE]) {
         report += &format!("  {}  {name}\n", if writer.created.contains(name) { "wrote" } else { "kept " });

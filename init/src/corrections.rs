@@ -12,15 +12,15 @@ const NEARBY_PORTS: u16 = 10;
 impl ProjectSurvey<'_> {
     pub(super) fn correct(&mut self, run: &CalmRun) {
         // A test that passes may provoke errors, and connect in vain on purpose.
-        let mut endings = run.tests.iter().map(|test| test.ending);
         let has_failed =
-            endings.clone().any(TestEnding::is_failure) || endings.all(|end| end == TestEnding::Skipped);
+            run.tests.is_empty() || run.tests.iter().any(|test| test.ending != TestEnding::Passed);
+        let is_unfinished = run.tests.is_empty() && run.failure.is_none() && !self.suites.is_empty();
         if let Some(test) = &run.omitted {
             self.note(format!("only the command's first runner is drafted, and not `{test}`: give each runner a [suite.NAME]"));
         }
         for endpoint in &run.contacts.unreached {
             match endpoint {
-                MissingEndpoint::Port { host, port } if host == "localhost" => self.use_port(*port, None, has_failed),
+                MissingEndpoint::Port { host, port } if host == "localhost" => { self.use_port(*port, None, has_failed && (!is_unfinished || *port == self.program.port())); }
                 MissingEndpoint::Socket(path) if let Some((_, port)) = path.split_once("/.s.PGSQL.") => {
                     port.parse().into_iter().for_each(|port| self.use_port(port, None, has_failed));
                 }
@@ -32,7 +32,11 @@ impl ProjectSurvey<'_> {
                         self.use_port(*port, Some(name), has_failed);
                     } else if let Some(server) = self.servers.iter_mut().find(|server| server.name == name && !server.is_reached) {
                         // A published port is only that of the machine.
-                        server.port = *port;
+let former = server.port.to_string();
+for value in self.variables.values_mut().filter(|_| server.engine.is_some()) {
+*value = if *value == former { port.to_string() } else { value.replace(&format!(":{former}"), &format!(":{port}")) };
+}
+server.port = *port;
                         server.is_reached = true;
                     }
                 }

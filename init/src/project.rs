@@ -26,7 +26,7 @@ pub(super) struct ProjectSurvey<'a> {
     pub(super) suites: Vec<ProjectSuite>,
     /// The same for the commands that create tables, once one is needed.
     pub(super) migrations: Option<Vec<String>>,
-    variables: BTreeMap<String, String>,
+    pub(super) variables: BTreeMap<String, String>,
     pub(super) needs: ProjectNeeds,
     notes: Vec<String>,
     /// Whether the draft shows the keys for JUnit XML.
@@ -91,7 +91,7 @@ impl<'a> ProjectSurvey<'a> {
         let mut commands = BTreeSet::new();
         suites.retain(|suite| wants_suite && commands.insert(suite.command.clone()));
         if let Some(command) = command.filter(|_| suites[0].keys.is_empty())
-            && let Some(report) = pattern!(r"[\w./-]+\.xml\b").find(command)
+            && let Some(report) = pattern!(r"[\w./-]+\.xml\b").find_iter(command).last()
         {
             suites.insert(
                 1,

@@ -28,6 +28,8 @@ pub(super) struct TrialReport {
     pub(super) failure: Option<String>,
     /// The program that has not started.
     pub(super) unstarted: String,
+    /// Whether its thread may still run.
+    pub(super) is_abandoned: bool,
 }
 
 /// Tries the file of a draft. It ends early at a run for which `is_outdated` returns true.
@@ -55,13 +57,14 @@ pub(super) fn run(
             Err(RecvTimeoutError::Timeout) => {
                 let why =
                     format!("the trial takes over {MAX_MINUTES} minutes: build first, or name fewer tests");
-                return TrialReport { failure: Some(why), ..report };
+                return TrialReport { failure: Some(why), is_abandoned: true, ..report };
             }
         };
         let is_outdated = is_outdated(&run);
         report.requests += run.requests;
         report.unstarted = run.unstarted;
-        report.failure = run.failure.filter(|_| run.tests.iter().all(|one| one.test.name.is_empty()));
+        let is_of_test = run.tests.iter().any(|one| one.ending.is_failure() && !one.test.name.is_empty());
+        report.failure = report.failure.or(run.failure.filter(|_| !is_of_test));
         report.tests.extend(run.tests.into_iter().map(|one| (one.test.name.clone(), one)));
         report.listed = listed.max(report.tests.len());
         let is_late = began.get_or_insert_with(Instant::now).elapsed()

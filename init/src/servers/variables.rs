@@ -55,7 +55,10 @@ fn of_server(name: &str, declared: &str, servers: &mut [ProjectServer<'_>]) -> O
         return None;
     }
     let server = match of_url.flatten().or(ServerEngine::named(name)) {
-        Some(engine) => servers.iter_mut().find(|server| server.scheme() == engine.scheme)?,
+        Some(engine) => servers
+            .iter_mut()
+            .filter(|server| server.scheme() == engine.scheme)
+            .min_by_key(|server| !declared.contains(&server.port.to_string()))?,
         None if !pattern!(r"(^|_)(DB|DATABASE|DATASOURCE|SQL)(_|$)").is_match(name) => return None,
         None => servers.iter_mut().find(|server| server.is_sql() || server.scheme() == "mongodb")?,
     };

@@ -51,7 +51,8 @@ fn finds(files: &[(&str, &str)], parts: &[&str]) {
 
 #[test]
 fn the_sample_holds_until_its_sync_is_deleted_and_is_never_overwritten() {
-    let scratch = project(&[]);
+    let unfinished = "# An unfinished draft. While it has this line, `seedfast init` replaces it.\n";
+    let scratch = project(&[("cluster.toml", unfinished)]);
     assert!(!in_directory(&scratch, "init").exits(0).out.contains("to do"));
     assert_eq!(read_text(scratch.file("cluster.schema.json")), in_directory(&scratch, "schema").out);
     in_directory(&scratch, &format!("{RUN} 0..4")).exits(0);

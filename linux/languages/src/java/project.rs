@@ -67,8 +67,9 @@ fn suites_for(project: &dyn ProjectView, files: &[ProjectFile], command: &str) -
     let Some((call, mut suite)) = call.zip(suite(project, files)) else {
         return vec![ProjectSuite::new(command)];
     };
+    let words = pattern!(r"(-P|-pl|-f) +\S+|\S+").find_iter(&call[2]).map(|word| word.as_str());
     let is_kept = |word: &&str| !["clean", "compile", "test", "package", "verify", "install"].contains(word);
-    let options: Vec<_> = call[2].split(' ').filter(is_kept).collect();
+    let options: Vec<_> = [""].into_iter().chain(words.filter(is_kept)).collect();
     suite.command = format!("{}{}{}", &call[1], suite.command, options.join(" "));
     vec![suite]
 }

@@ -53,7 +53,7 @@ fn without_containers(command: &str, files: &[ProjectFile]) -> ProjectSuite {
         return ProjectSuite::new(command);
     }
     // Only as a module does pytest find a plugin in the current directory.
-    let command = pattern!(r"(\S*python\S* -m )?\S*\bpytest\b")
+    let command = pattern!(r"(\S*python\S* -m )?(coverage run .*?-m )?\S*\bpytest\b")
         .replace(command, "python3 -m pytest -p cluster_containers");
     ProjectSuite {
         keys,
@@ -64,7 +64,9 @@ fn without_containers(command: &str, files: &[ProjectFile]) -> ProjectSuite {
 
 /// Leaves out the tools that create environments, which needs the network. Nodes have the environment in their `PATH`.
 fn suites_for(project: &dyn ProjectView, files: &[ProjectFile], command: &str) -> Vec<ProjectSuite> {
-    let wrapper = pattern!(r"\b(uv|poetry|pipenv|pdm) run (--(extra|group|with|python) \S+ |--\S* )*");
+    let wrapper = pattern!(
+        r"\b(uv|poetry|pipenv|pdm) run (--(extra|group|with|python|env-file|project|package|directory) \S+ |--\S* )*"
+    );
     let own = without_containers(&wrapper.replace(command, ""), files);
     let detected = suite(project, files)
         .filter(|_| pattern!(r"\b(tox|nox|hatch|make|just) ").is_match(&format!("{command} ")));

@@ -1,7 +1,8 @@
 //! What `seedfast init` detects in a project of Ruby.
 
 use crate::projects::{
-    ProjectFile, ProjectKind, ProjectNeeds, ProjectSuite, ProjectView, interpreter, names_in, tool_command,
+    ProjectFile, ProjectKind, ProjectNeeds, ProjectSuite, ProjectView, interpreter, names_in, pattern,
+    tool_command,
 };
 use std::collections::BTreeMap;
 
@@ -64,7 +65,10 @@ fn suites_for(project: &dyn ProjectView, files: &[ProjectFile], command: &str) -
         None if command.contains("rails test") || command.ends_with(".rb") => {
             suite.command = format!("{command} --junit")
         }
-        _ if command.contains("rake") => {}
+        _ if command.contains("rake") => {
+            let variables = pattern!(r"^(\w+=('[^']*'|\S*) )*").find(command);
+            suite.command.insert_str(0, variables.map_or("", |found| found.as_str()));
+        }
         _ => return vec![ProjectSuite::new(command), suite],
     }
     vec![suite]

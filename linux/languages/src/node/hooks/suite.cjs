@@ -79,7 +79,10 @@ function watchUncaught() {
 function select() {
   watchUncaught();
   send('ready');
-  return receive() ?? exit(0);
+  const name = receive();
+  // At its exit, tape fails for the tests that have not run, and a script would then not reach its next runner.
+  if (name === null) process.removeAllListeners('exit');
+  return name ?? exit(0);
 }
 
 /** Logs at once what a runner would print after the verdict. @param {Console} console */
