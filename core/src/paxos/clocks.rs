@@ -52,6 +52,12 @@ impl ClockReading {
         carried_forward(Now { wall: self.wall, monotonic: self.asked }, now)
     }
 
+    /// Whether this clock is certainly within half the tolerance of the own one.
+    fn is_close(&self, now: Now) -> bool {
+        let distance = lead(now.wall, self.earliest(now)).max(lead(self.latest(now), now.wall));
+        distance.as_nanos() <= TOLERANCE.as_nanos() / 2
+    }
+
     /// Whether the own wall clock has jumped ahead since. After a suspension, the reading is older than it seems.
     fn precedes_jump(&self, now: Now) -> bool {
         lead(now.wall, carried_forward(self.received, now)) > TOLERANCE
@@ -140,6 +146,10 @@ impl Acceptor {
     pub(crate) fn estimate(&self, now: Now) -> Option<(WallTime, bool)> {
         let clocks = || self.clocks(now, MAX_AGE).filter(|clock| !clock.precedes_jump(now));
         let majority = self.config.voters.majority();
+        // Usually a majority is close to the own clock. Then so are both bounds, which take quadratic time to find.
+        if clocks().filter(|clock| clock.is_close(now)).take(majority).count() == majority {
+            return Some((now.wall, true));
+        }
         // A delayed reply moves both bounds outwards, so it can prevent an agreement but never cause one.
         let lower = clocks().map(|clock| clock.earliest(now));
         let upper = clocks().map(|clock| clock.latest(now));
@@ -163,6 +173,7 @@ impl Acceptor {
     }
 
     /// Returns the time for timestamps. An unknown one is 0, which advances nothing.
+    #[inline]
     pub(crate) fn time(&self, now: Now) -> WallTime {
         self.estimate(now).map_or(WallTime(0), |(time, _)| time)
     }
