@@ -89,7 +89,8 @@ impl Extension for CoreCommand {
                 target_env = "gnu"
             )))]
             CoreCommand::Init { directory, .. } => Err(UserError::new(format!(
-                "nothing was written to {}: cluster files need Linux on x86-64 with glibc, and the feature `executables`",
+                "nothing was written to {}: cluster files need Linux on x86-64 with glibc, and the feature `executables`, \
+                 which `cargo run --release -- init` enables",
                 directory.display()
             ))),
             #[cfg(all(

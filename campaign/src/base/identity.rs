@@ -45,6 +45,14 @@ pub fn set_stamp(stamp: [&'static str; 4]) {
     let _ = STAMP.set(stamp);
 }
 
+static CARGO_ALIAS: OnceLock<&str> = OnceLock::new();
+
+/// Names the alias of cargo that selects this build's features, so that a printed command does not compile another.
+#[doc(hidden)]
+pub fn set_cargo_alias(command: &'static str) {
+    let _ = CARGO_ALIAS.set(command);
+}
+
 impl BuildIdentity {
     /// Returns the identity of the running build.
     pub fn current() -> &'static BuildIdentity {
@@ -96,7 +104,8 @@ impl BuildIdentity {
     /// Returns the command that starts this program: through cargo in a checkout, and otherwise by its name.
     pub fn command(&self) -> &str {
         let is_in_checkout = self.is_ours() && std::env::var_os("CARGO_PKG_NAME").is_some();
-        if is_in_checkout { "cargo run --release --" } else { &self.program }
+        let cargo = CARGO_ALIAS.get().copied().unwrap_or("cargo run --release --");
+        if is_in_checkout { cargo } else { &self.program }
     }
 
     /// Returns the abbreviated commit, with a `+` if the sources had uncommitted changes.
@@ -186,6 +195,9 @@ pub(crate) fn subcommand(words: &str) -> String {
 #[doc(hidden)]
 pub fn invocation() -> String {
     let Some(package) = std::env::var_os("CARGO_PKG_NAME") else { return as_typed() };
+    if let Some(&alias) = CARGO_ALIAS.get() {
+        return alias.to_owned();
+    }
     let command = through_cargo(std::env::current_exe().ok().as_deref());
     match (std::env::var_os("CARGO_MANIFEST_DIR"), std::env::current_dir()) {
         (Some(directory), Ok(here)) if package != OURS && !BuildIdentity::current().is_ours() => {
