@@ -92,6 +92,7 @@ impl Deref for Buffer {
 }
 
 impl PartialEq for Buffer {
+    #[inline]
     fn eq(&self, other: &Self) -> bool {
         **self == **other
     }

@@ -63,6 +63,7 @@ impl Outbox {
     }
 
     /// Takes back a completed chain and its buffers for reuse.
+    #[inline]
     pub fn recycle_chain(&mut self, mut chain: Chain) {
         for step in chain.drain(..) {
             if let crate::storage::Step::Write { buffer, .. } = step {

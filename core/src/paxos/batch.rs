@@ -65,6 +65,7 @@ pub(crate) fn command_count(value: &[u8]) -> Option<u32> {
 }
 
 /// Returns the time that a value lets pass if it is decided behind `prefix`.
+#[inline]
 pub(crate) fn step_of(value: &[u8], prefix: u64) -> TimeStep {
     let [expected, elapsed, wall] = split_stamp(value).1.as_chunks().0 else { return TimeStep::default() };
     let elapsed = if u64::from_le_bytes(*expected) == prefix { u64::from_le_bytes(*elapsed) } else { 0 };
@@ -165,6 +166,7 @@ pub(crate) fn stop_sign(value: &[u8]) -> Option<&[u8]> {
 ///
 /// # Errors
 /// [`Malformed`] if there is no batch, as in a vote that only names its value.
+#[inline]
 pub(crate) fn time_of(batch: &[u8]) -> Result<WallTime, Malformed> {
     Ok(WallTime(Reader::new(batch).u64()? as i64))
 }
@@ -197,6 +199,7 @@ pub(crate) struct BatchCommands<'a> {
 impl<'a> BatchCommands<'a> {
     /// Reads the header of a batch. The commands are checked one by one as they are returned, so a batch is well-formed
     /// only if all of them are.
+    #[inline]
     pub(crate) fn of(batch: &'a [u8]) -> Result<Self, Malformed> {
         let (batch, stamp) = split_stamp(batch);
         let mut fields = Reader::new(batch);

@@ -155,6 +155,7 @@ impl Log {
     }
 
     /// The part of [`open_bytes`](Self::open_bytes) after the first open slot.
+    #[inline]
     pub(crate) fn ahead_bytes(&self) -> u64 {
         self.open_bytes - self.get(self.decided).map_or(0, Cell::record_bytes)
     }
@@ -266,6 +267,7 @@ impl Log {
     }
 
     /// The decided value at `slot`, if it is known and held.
+    #[inline]
     pub(crate) fn chosen(&self, slot: Slot) -> Option<&Value> {
         self.get(slot)?.chosen.as_ref()
     }

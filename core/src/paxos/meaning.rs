@@ -177,6 +177,7 @@ impl CommandGate {
     }
 
     /// The first slot with a refused command that is not settled.
+    #[inline]
     pub(crate) fn first_refused(&self) -> Option<Slot> {
         self.refused.iter().flatten().min().copied()
     }

@@ -94,6 +94,7 @@ impl Reservation {
     }
 
     /// Returns how many bytes the open slots can take after a vote in the first one.
+    #[inline]
     pub(crate) fn open_after_vote(&self, log: &Log) -> u64 {
         log.open_bytes().max(log.ahead_bytes() + self.batch)
     }

@@ -90,6 +90,7 @@ pub(crate) struct SnapshotTime {
 
 impl SnapshotTime {
     /// Records after each step of the snapshot task whether such a snapshot is in progress.
+    #[inline]
     pub(crate) fn note(&mut self, now: Now, is_writing: bool) {
         if is_writing {
             self.begun.get_or_insert(now.monotonic);

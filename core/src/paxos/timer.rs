@@ -45,6 +45,7 @@ impl Timer {
     }
 
     /// Returns the timer with this id.
+    #[inline]
     pub fn of(id: TimerId) -> Option<Self> {
         Self::ALL.into_iter().find(|timer| timer.id() == id)
     }

@@ -214,6 +214,7 @@ impl ChunkedMachine for Store {
         true
     }
 
+    #[inline]
     fn digest(&self) -> u64 {
         self.table.digest()
     }

@@ -128,6 +128,7 @@ impl Header {
     ///
     /// # Errors
     /// [`NoFrame::Nothing`] without the magic, [`NoFrame::Unreadable`] if the length is impossible.
+    #[inline]
     pub fn peek(bytes: &[u8]) -> Result<Header, NoFrame> {
         if !begins(bytes) {
             return Err(NoFrame::Nothing);

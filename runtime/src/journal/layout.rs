@@ -193,6 +193,7 @@ impl Layout {
     }
 
     /// The offset of the log.
+    #[inline]
     pub const fn log(&self) -> u64 {
         self.snapshot(2)
     }

@@ -76,6 +76,7 @@ impl Pieces {
         (self.writes.len() + self.reads.len() + usize::from(self.sync.is_some())) as u32
     }
 
+    #[inline]
     pub(super) fn is_stuck(&self) -> bool {
         self.writes.iter().any(|(_, write)| write.waiting)
     }
@@ -243,6 +244,7 @@ impl Journal {
     }
 
     /// Maximum length in bytes of the next piece's payload; 0 if no snapshot was started, or its area is full.
+    #[inline]
     pub fn piece_room(&self) -> usize {
         let open = self.pieces.draft.as_ref().filter(|draft| !draft.complete);
         open.map_or(0, |draft| (self.layout.area - draft.end).saturating_sub(HEADER as u64) as usize)

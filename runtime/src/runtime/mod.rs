@@ -256,6 +256,7 @@ pub trait Stream: 'static {
 }
 
 /// Stores the waker of the task that polled last. A `poll_` function calls this before it returns `Pending`.
+#[inline]
 pub fn remember(waker: &mut Option<Waker>, cx: &Context<'_>) {
     match waker {
         Some(known) if known.will_wake(cx.waker()) => {}

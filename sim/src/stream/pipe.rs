@@ -321,6 +321,7 @@ impl Pipe {
     }
 
     /// When [`tick`](Self::tick) has to be called next.
+    #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         if self.broken {
             return None;

@@ -49,6 +49,7 @@ impl LeaderLease {
 
 impl Leader {
     /// Whether no other node can have been elected by `now` (I36). This node counts as long as it leads.
+    #[inline]
     pub(crate) fn has_lease(&self, acceptor: &Acceptor, now: Now) -> bool {
         let granted = || self.peers.iter().filter(|peer| now.monotonic < peer.lease.until).count();
         acceptor.config.has_leases()

@@ -9,6 +9,7 @@ use crate::journal::metadata::Metadata;
 const MAX_RESERVE: u64 = 64 << 10;
 
 /// Returns how many bytes of the log a record with a payload of `bytes` bytes takes.
+#[inline]
 pub fn record_of(bytes: usize) -> u64 {
     ((HEADER + bytes) as u64).next_multiple_of(GRAIN)
 }

@@ -348,6 +348,7 @@ impl Connection {
     }
 
     /// Why this connection must be closed, if it must. Its task is woken on eviction.
+    #[inline]
     pub fn evicted(&self) -> Option<Evicted> {
         self.with(|shared, place| shared.lines[place].evicted)
     }
