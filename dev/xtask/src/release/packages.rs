@@ -33,6 +33,8 @@ pub(crate) fn workspace() -> TaskResult<PathBuf> {
 fn release_profile(workspace: &str, has_overrides: bool) -> String {
     let workspace: Table = workspace.parse().expect("cargo has read the manifest");
     let mut profile = workspace["profile"]["release"].as_table().expect("a profile is a table").clone();
+    // A package has no profile `dist` to select, and is built only once.
+    profile.insert("lto".to_owned(), workspace["profile"]["dist"]["lto"].clone());
     if !has_overrides {
         profile.remove("package");
     }
