@@ -46,3 +46,4 @@ jobs:
       - run: cargo sim run
       - run: .ci/golden target/release/seedfast
       - run: cargo build --locked -p seedfast-server
+      - run: cargo test --locked -p seedfast-runtime-real

@@ -65,7 +65,7 @@ enum DevelopmentTask {
     Ci {
         /// Run only the steps with these numbers, and no task beside them
         steps: Vec<usize>,
-        /// Also run the heavy steps, and the full forms of the others: the release builds and their checks, and the guest
+        /// Also run the heavy steps, and the full forms of the others: the release builds and their checks, the guest and other platforms
         #[arg(long)]
         all: bool,
     },
