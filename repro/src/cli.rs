@@ -90,7 +90,7 @@ impl Extension for CoreCommand {
             )))]
             CoreCommand::Init { directory, .. } => Err(UserError::new(format!(
                 "nothing was written to {}: cluster files need Linux on x86-64 with glibc, and the feature `executables`, \
-                 which `cargo run --release -- init` enables",
+                 which `cargo run --release -- init` enables on such a system",
                 directory.display()
             ))),
             #[cfg(all(

@@ -56,7 +56,7 @@ pub(crate) fn load(name: &str, saved: Option<&ScenarioInputs>) -> Result<&'stati
     let parse = PARSER.get().ok_or_else(|| {
         UserError::new(format!(
             "this program cannot run {name}: a cluster file needs `seedfast` with its default features, on Linux \
-             x86-64 with glibc; in a checkout, start that with `cargo run --release --`"
+             x86-64 with glibc; on such a system, `cargo run --release --` starts it from a checkout"
         ))
     })?;
     parameters::refuse_redacted(name)?;
