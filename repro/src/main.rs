@@ -16,8 +16,8 @@ fn main() -> ExitCode {
     }
     #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
     seedfast_campaign::scenario_files::install(seedfast_linux::cluster_file::parse);
-    // These are the features of the alias in .cargo/config.toml: `executables` would imply `jepsen`.
-    if cfg!(all(feature = "contracts", not(feature = "jepsen"))) {
+    // These are the features of the alias in .cargo/config.toml.
+    if cfg!(all(feature = "contracts", not(feature = "executables"))) {
         seedfast_campaign::identity::set_cargo_alias("cargo sim");
     }
     seedfast::cli::main(&seedfast_scenarios::all())
