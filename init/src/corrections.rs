@@ -120,11 +120,9 @@ server.port = *port;
                 }
             }
             Some(MissingObject::Table) => {
-                if self
-                    .migrations
-                    .get_or_insert_with(|| migrations::candidates(self.directory, server))
-                    .is_empty()
-                {
+                let commands =
+                    self.migrations.get_or_insert_with(|| migrations::candidates(self.directory, server));
+                if commands.is_empty() {
                     self.note("a table is missing: create it in the `setup` of [suite.tests]".to_owned());
                 }
             }
