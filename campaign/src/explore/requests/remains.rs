@@ -20,6 +20,8 @@ use seedfast_sim::sorting::SharedSort;
 const OVERWRITES: [&str; 12] =
     ["DEL", "HDEL", "HMSET", "HSET", "MSET", "SADD", "SET", "SETEX", "SREM", "UNLINK", "ZADD", "ZREM"];
 const CONDITIONS: [&str; 6] = ["NX", "XX", "GT", "LT", "INCR", "KEEPTTL"];
+/// The number of terminated strings within which a login of PostgreSQL names its database.
+const LOGIN_WORDS: usize = 40;
 /// Maximum number of earlier schedules with the same fault to which a state is compared. Another shard may have them.
 const MAX_COMPARED: usize = 4;
 
@@ -30,11 +32,11 @@ struct CommittedWrite {
     is_overwrite: bool,
 }
 
-/// Whether a query in upper case has a second statement, or calls a function outside the catalogue of PostgreSQL.
+/// Whether a query in upper case has a second statement or a target, or calls a function outside PostgreSQL's catalogue.
 fn may_hide_write(query: &str) -> bool {
-    let columns = query.split(" FROM ").next().unwrap_or(query);
-    let has_call = columns.replace("COUNT(", "").contains('(') && !query.contains(" FROM PG_");
-    has_call || query.trim_end_matches(';').contains(';')
+    let has_call =
+        query.replace("COUNT(", "").replace(" (", "").contains('(') && !query.contains(" FROM PG_");
+    has_call || query.contains(" INTO ") || query.trim_end_matches(';').contains(';')
 }
 
 /// Returns the writes among the first `received` bytes of a connection, unless it is unknown which have taken effect.
@@ -53,6 +55,8 @@ fn committed_writes(conversation: &Conversation, received: u64) -> Option<Vec<Co
     let mut pending = Vec::new();
     // The same write has another effect in another database or schema.
     let mut session = u64::from(conversation.end.server) << 16 | u64::from(conversation.port);
+    let mut login = sent.split(|byte| *byte == 0).take(LOGIN_WORDS).skip_while(|word| *word != b"database");
+    session = xxh3_64_with_seed(login.nth(1).unwrap_or_default(), session);
     for exchange in &exchanges {
         let Some(request) = exchange.request.as_ref().filter(|one| (one.range.start as u64) < received)
         else {
@@ -72,8 +76,10 @@ fn committed_writes(conversation: &Conversation, received: u64) -> Option<Vec<Co
         if verb == "USE" || verb == if is_redis { "SELECT" } else { "SET" } {
             session = digest;
         }
-        let may_write = !exchange.traits.is_routine
-            && (access >= DataAccess::Write || (!is_redis && may_hide_write(&text)));
+        let changes_server =
+            verb == "SCRIPT" || (verb == "SET" && (text.contains("GLOBAL") || text.contains("PERSIST")));
+        let changes_data = access >= DataAccess::Write || (!is_redis && may_hide_write(&text));
+        let may_write = changes_server || (changes_data && !exchange.traits.is_routine);
         let Some(reply) = &exchange.reply else {
             if may_write {
                 return None;
@@ -148,6 +154,10 @@ fn remains(
             digest: place.server.into(),
             is_overwrite: false,
         });
+    }
+    // Only the baseline has a repeat. Otherwise a later write was in flight when the runner exited.
+    if fault.is_some() && writes.iter().any(|write| write.at > exit) {
+        return None;
     }
     writes.retain(|write| write.at <= exit);
     writes.shared_sort_by_key(|write| write.at);

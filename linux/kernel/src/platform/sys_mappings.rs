@@ -131,8 +131,11 @@ impl MappingArea {
         is_shared: bool,
         file: Option<(&SharedPages, u64)>,
     ) -> PlatformResult<()> {
-        if let Some((pages, _)) = file.filter(|_| !is_shared) {
-            pages.has_private_mapping.set(true);
+        if let Some((pages, _)) = file {
+            pages.is_mapped.set(true);
+            if !is_shared && !pages.has_private_mapping.replace(true) && pages.has_resized.get() {
+                note_resized_mapping();
+            }
         }
         let (source, fd, offset) =
             file.map_or((MAP_ANONYMOUS, 0, 0), |(pages, offset)| (0, pages.file().as_raw_fd(), offset));
@@ -191,6 +194,9 @@ pub(crate) struct SharedPages {
     pub(crate) is_of_root: bool,
     length: Cell<u64>,
     has_private_mapping: Cell<bool>,
+    is_mapped: Cell<bool>,
+    /// Whether its length has changed since it was first mapped, so that a checkpoint may have another.
+    has_resized: Cell<bool>,
 }
 
 impl SharedPages {
@@ -202,6 +208,8 @@ impl SharedPages {
             is_of_root: false,
             length: Cell::new(0),
             has_private_mapping: Cell::new(false),
+            has_resized: Cell::new(false),
+            is_mapped: Cell::new(false),
         }
     }
 
@@ -212,6 +220,8 @@ impl SharedPages {
             is_of_root: false,
             length: Cell::new(length),
             has_private_mapping: Cell::new(false),
+            has_resized: Cell::new(false),
+            is_mapped: Cell::new(false),
         }
     }
 
@@ -274,6 +284,8 @@ impl SharedPages {
         Some(SharedPages {
             length: Cell::new(file.metadata().ok()?.len()),
             has_private_mapping: Cell::new(false),
+            has_resized: Cell::new(false),
+            is_mapped: Cell::new(false),
             file: file.into(),
             machine_path: None,
             is_of_root: false,
@@ -286,6 +298,7 @@ impl SharedPages {
 
     pub(crate) fn set_length(&self, length: u64) {
         if self.length.replace(length) != length {
+            self.has_resized.set(self.is_mapped.get());
             if self.has_private_mapping.get() {
                 note_resized_mapping();
             }

@@ -162,6 +162,7 @@ impl Cluster {
                 }
             }
         };
+        checkpoints::begin_at_boot();
         // An invalid plan is reported on the usual path.
         if let Some(prefix) = self.shared_prefix(&request)
             && let Ok(of_seed) =

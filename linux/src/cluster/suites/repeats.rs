@@ -39,10 +39,19 @@ impl SuiteDriver {
 
     /// Whether a file is a report, a log or the runner's own, on which the verdict of a repeat does not depend.
     pub(super) fn is_output(&self, path: &str) -> bool {
-        let is_report =
-            |pattern: &String| pattern.trim_start_matches("./").split('*').all(|part| path.contains(part));
+        let is_report = |pattern: &String| {
+            let pattern = self.directory.join(pattern);
+            let path = std::path::Path::new(path);
+            let mut steps =
+                pattern.iter().zip(path).map(|(one, other)| (one.to_string_lossy(), other.to_string_lossy()));
+            pattern.iter().count() == path.iter().count()
+                && steps.all(|(wanted, name)| match wanted.split_once('*') {
+                    Some((start, end)) => name.starts_with(start) && name.ends_with(end),
+                    None => wanted == name,
+                })
+        };
         self.spec.junit.as_ref().is_some_and(is_report)
-            || path.ends_with(".log")
+            || (path.ends_with(".log") && (path.contains("/log/") || path.contains("/logs/")))
             || RUNNER_FILES.iter().any(|part| path.contains(part))
     }
 }

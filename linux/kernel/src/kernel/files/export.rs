@@ -54,9 +54,8 @@ impl NodeFiles {
     pub(in crate::kernel) fn digest_of_changes(&self, since: i128, is_ignored: &dyn Fn(&str) -> bool) -> u64 {
         let mut sum = 0_u64;
         for (&id, inode) in self.inodes.own.iter().filter(|(_, inode)| inode.times.changed >= since) {
-            let is_new = inode.times.created >= since;
-            // A temporary file leaves nothing, although it changes the time of its directory.
-            let has_changed = if self.is_removed(id) { !is_new } else { is_new || !self.is_directory(id) };
+            // A temporary file leaves nothing.
+            let has_changed = !self.is_removed(id) || inode.times.created < since;
             let is_stored = matches!(inode.mount, Mount::Disk | Mount::Memory)
                 && !matches!(inode.kind, InodeKind::Real(_));
             let path = self.path_of(id);

@@ -166,6 +166,11 @@ pub fn take_boot() -> io::Result<Option<Vec<u8>>> {
     }))
 }
 
+/// Begins to measure a run from the boot. Its job may have been idle until now.
+pub fn begin_at_boot() {
+    ORIGIN.set((BOOT, real_time()));
+}
+
 /// Whether this run has taken long enough since its last checkpoint to pay for another.
 pub fn is_worthwhile() -> bool {
     let (origin, since) = ORIGIN.get();
