@@ -14,7 +14,7 @@ jobs:
     timeout-minutes: 120
     container:
       image: rust:1.95-bookworm
-      # The tasks mount roots of Debian, and the server needs io_uring.
+      # The tasks mount roots of Debian, and some tests need io_uring.
       options: --privileged --init
     steps:
       - uses: actions/checkout@v4

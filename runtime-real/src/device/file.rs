@@ -64,6 +64,11 @@ struct FileJobs {
     visible: u64,
     covered: u64,
     quicker: SyncStrategy,
+    /// Whether cached pages are being synced. Only one such sync runs: the kernel reports a lost page to one of several,
+    /// and the success of another could arrive before that failure.
+    is_syncing: bool,
+    /// The jobs whose syncs wait for it, oldest first.
+    held: VecDeque<u32>,
 }
 
 enum Job {
@@ -238,15 +243,11 @@ impl SharedFile {
     /// Starts all operations that may begin, and finishes the job if none is left.
     fn advance(self: &Rc<Self>, machine: &Machine, state: &mut FileJobs, job: u32) {
         loop {
-            let Some(Job::Chain { chain, lowering, covers, .. }) = &mut state.jobs[job as usize] else {
+            let Some(Job::Chain { chain, lowering, .. }) = &mut state.jobs[job as usize] else {
                 return;
             };
             match lowering.next(chain) {
-                Some(Action::Sync) if state.failed => lowering.synced(Err(Failure::Device)),
-                Some(Action::Sync) => {
-                    *covers = state.visible;
-                    machine.submit(RingRequest::Sync { file: self.file.clone() }, self.clone(), tag(job, 0));
-                }
+                Some(Action::Sync) => self.sync(machine, state, job),
                 Some(Action::Write { step, from, then_sync }) => {
                     let Step::Write { buffer, .. } = &chain[step] else { return };
                     let mut ring = machine.ring.borrow_mut();
@@ -265,6 +266,31 @@ impl SharedFile {
         }
     }
 
+    fn sync(self: &Rc<Self>, machine: &Machine, state: &mut FileJobs, job: u32) {
+        let Some(Job::Chain { lowering, covers, .. }) = &mut state.jobs[job as usize] else { return };
+        if state.failed {
+            lowering.synced(Err(Failure::Device));
+        } else if state.is_syncing {
+            state.held.push_back(job);
+        } else {
+            *covers = state.visible;
+            state.is_syncing = matches!(self.means, WriteStrategy::Buffered);
+            machine.submit(RingRequest::Sync { file: self.file.clone() }, self.clone(), tag(job, 0));
+        }
+    }
+
+    /// Continues the jobs that have waited for a sync. Its result must be recorded first.
+    fn release_held(self: &Rc<Self>, machine: &Machine, state: &mut FileJobs) {
+        state.is_syncing = false;
+        while !state.is_syncing
+            && !machine.is_over()
+            && let Some(job) = state.held.pop_front()
+        {
+            self.sync(machine, state, job);
+            self.advance(machine, state, job);
+        }
+    }
+
     fn write(
         self: &Rc<Self>,
         machine: &Machine,
@@ -273,7 +299,7 @@ impl SharedFile {
         block: Block,
         (step, from, then_sync): (usize, usize, bool),
     ) {
-        let FileJobs { jobs, visible, covered, failed, quicker, .. } = state;
+        let FileJobs { jobs, visible, covered, failed, quicker, is_syncing, .. } = state;
         let Some(Job::Chain { chain, covers, chosen, .. }) = &mut jobs[job as usize] else { return };
         let Step::Write { at, buffer } = &chain[step] else { return };
         *chosen = None;
@@ -281,7 +307,7 @@ impl SharedFile {
         // it.
         let alone = visible == covered;
         let sync = match self.means {
-            _ if !then_sync || *failed => Synced::No,
+            _ if !then_sync || *failed || *is_syncing => Synced::No,
             WriteStrategy::Through if alone => Synced::Through,
             WriteStrategy::Quicker if alone => {
                 let method = quicker.next();
@@ -295,6 +321,7 @@ impl SharedFile {
             _ => Synced::No,
         };
         *covers = *visible;
+        *is_syncing |= sync == Synced::Linked && matches!(self.means, WriteStrategy::Buffered);
         #[cfg(test)]
         self.asked.borrow_mut().push(sync);
         let (at, to) = (at + from as u64, buffer.len());
@@ -344,6 +371,9 @@ impl SharedFile {
             }
             again = lowering.written(chain, step, from, wrote);
         }
+        if sync == Synced::Linked {
+            self.release_held(machine, state);
+        }
         match again {
             Some(Action::Write { step, from, then_sync }) if !machine.is_over() => {
                 self.write(machine, state, job, block, (step, from, then_sync));
@@ -365,6 +395,7 @@ impl SharedFile {
             state.covered = state.covered.max(*covers);
         }
         lowering.synced(if good { Ok(()) } else { Err(Failure::Device) });
+        self.release_held(machine, state);
         if !machine.is_over() {
             self.advance(machine, state, job);
         }

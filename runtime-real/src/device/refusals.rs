@@ -126,6 +126,28 @@ fn a_write_error_of_the_medium_is_reported_and_leaves_the_device_usable() {
 }
 
 #[test]
+fn syncs_of_cached_pages_do_not_overlap() {
+    play(&Options::new(), async |mut device| {
+        if !matches!(&device.0.0, Backend::File(file) if matches!(file.means(), super::WriteStrategy::Buffered))
+        {
+            return;
+        }
+        for expected in [Completion::Done, Completion::Failed(Failure::Device)] {
+            for number in 0..3 {
+                let buffer = Buffer::from(vec![1; LENGTH as usize]);
+                let step = Step::Write { at: u64::from(number) * LENGTH, buffer };
+                device.0.submit(op(number), vec![step], Durability::Durable);
+            }
+            for _ in 0..3 {
+                assert_eq!(device.completion().await, expected);
+            }
+            (0..3).for_each(|_| device.refuse(FailingRequest::Sync, libc::EIO));
+        }
+        assert_eq!(device.file().refusals.borrow().len(), 5, "only one sync has met a failure");
+    });
+}
+
+#[test]
 fn after_a_failed_sync_every_later_durable_write_fails() {
     for writes in [1, 2] {
         for error in [libc::EIO, libc::ENOSPC, libc::EDQUOT] {

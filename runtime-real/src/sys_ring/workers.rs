@@ -36,11 +36,6 @@ pub(super) struct FileWorkers {
     shared: Arc<WorkerQueues>,
     threads: usize,
     in_flight: usize,
-    /// The name and the file of each sync of cached pages in flight. A file has only one: the kernel reports a lost page
-    /// to one of several concurrent syncs, and the success of another could reach the device before that failure.
-    syncing: Vec<(u64, RawFd)>,
-    /// The syncs that wait for those, oldest first.
-    held: Vec<WorkerRequest>,
 }
 
 struct WorkerQueues {
@@ -60,8 +55,7 @@ impl FileWorkers {
             completions: Mutex::default(),
             waker,
         });
-        let mut workers =
-            FileWorkers { shared, threads: 0, in_flight: 0, syncing: Vec::new(), held: Vec::new() };
+        let mut workers = FileWorkers { shared, threads: 0, in_flight: 0 };
         workers.add_thread()?;
         Ok(workers)
     }
@@ -78,17 +72,7 @@ impl FileWorkers {
     /// # Safety
     /// The file and the buffer must stay valid and untouched until the completion is collected.
     pub(super) unsafe fn start(&mut self, name: u64, file: RawFd, operation: FileOperation) {
-        self.dispatch(WorkerRequest { name, file, operation });
-    }
-
-    fn dispatch(&mut self, request: WorkerRequest) {
-        if request.syncs_cached_pages() {
-            if self.syncing.iter().any(|(_, file)| *file == request.file) {
-                return self.held.push(request);
-            }
-            self.syncing.push((request.name, request.file));
-        }
-        self.shared.push(Some(request));
+        self.shared.push(Some(WorkerRequest { name, file, operation }));
         self.in_flight += 1;
         if self.threads < self.in_flight.min(MAX_THREADS) {
             // At the system's limit of threads, the existing ones do the work.
@@ -100,16 +84,7 @@ impl FileWorkers {
     pub(super) fn collect(&mut self, into: &mut Vec<RawCompletion>) {
         let first = into.len();
         into.append(&mut lock(&self.shared.completions));
-        for completion in &into[first..] {
-            self.in_flight -= 1;
-            if let Some(index) = self.syncing.iter().position(|(name, _)| *name == completion.name & !SYNC) {
-                let (_, file) = self.syncing.swap_remove(index);
-                if let Some(next) = self.held.iter().position(|request| request.file == file) {
-                    let request = self.held.remove(next);
-                    self.dispatch(request);
-                }
-            }
-        }
+        self.in_flight -= into.len() - first;
     }
 }
 
@@ -140,14 +115,6 @@ impl WorkerQueues {
 }
 
 impl WorkerRequest {
-    fn syncs_cached_pages(&self) -> bool {
-        if let FileOperation::Read { .. } | FileOperation::Write { sync: Synced::No, .. } = self.operation {
-            return false;
-        }
-        // SAFETY: the call accesses no memory of this process.
-        platform::DIRECT.is_none_or(|direct| unsafe { libc::fcntl(self.file, libc::F_GETFL) } & direct == 0)
-    }
-
     fn execute(self) -> RawCompletion {
         let WorkerRequest { name, file, operation } = self;
         let result = match operation {
@@ -183,29 +150,6 @@ mod tests {
     use super::*;
     use std::fs::File;
     use std::os::fd::AsRawFd;
-
-    #[test]
-    fn cached_syncs_run_one_at_a_time_for_each_file_and_in_order() {
-        let poll = mio::Poll::new().expect("a descriptor");
-        let waker = mio::Waker::new(poll.registry(), mio::Token(0));
-        let mut workers = waker.and_then(FileWorkers::new).expect("a thread");
-        let files = [(); 2].map(|()| File::open("/dev/null").expect("it exists"));
-        for (name, file) in [(2, 0), (4, 0), (6, 0), (8, 1)] {
-            workers.dispatch(WorkerRequest {
-                name,
-                file: files[file].as_raw_fd(),
-                operation: FileOperation::Sync,
-            });
-        }
-        assert_eq!(workers.in_flight, 2);
-        let mut completions = Vec::new();
-        while workers.in_flight > 0 {
-            thread::yield_now();
-            workers.collect(&mut completions);
-        }
-        let names = completions.iter().map(|completion| completion.name);
-        assert_eq!(names.filter(|name| *name != 8).collect::<Vec<_>>(), [2, 4, 6]);
-    }
 
     #[test]
     fn a_failed_sync_is_reported_as_that_and_a_failed_write_is_not_synced() {
