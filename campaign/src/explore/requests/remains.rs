@@ -259,7 +259,7 @@ mod tests {
 
     /// Each query follows the status with which the server has answered it, or `-` if it has not.
     fn postgres(queries: &[&str]) -> Option<u64> {
-        let login = [b"\0\0\0\x08\0\x03\0\0".to_vec(), b"Z\0\0\0\x05I".to_vec()];
+        let login = [b"\0\0\0\x10\0\x03\0\0user\0a\0\0".to_vec(), b"Z\0\0\0\x05I".to_vec()];
         state([login].into_iter().chain(queries.iter().map(|line| {
             let (status, query) = line.split_once(' ').unwrap();
             let request = format!("Q\0\0\0{}{query}\0", char::from(query.len() as u8 + 5));
