@@ -51,6 +51,11 @@ fn committed_writes(conversation: &Conversation, received: u64) -> Option<Vec<Co
     if protocol != WireProtocol::Database || !is_whole || exchanges.iter().any(|one| one.traits.is_upgrade) {
         return None;
     }
+    // Other databases can keep the writes of a transaction that was rolled back. PostgreSQL's login begins with its length.
+    let is_redis = sent.starts_with(b"*") && sent.get(1).is_some_and(u8::is_ascii_digit);
+    if !is_redis && !sent.starts_with(&[0, 0]) {
+        return None;
+    }
     let mut committed = Vec::new();
     let mut pending = Vec::new();
     // The same write has another effect in another database or schema.
@@ -72,14 +77,11 @@ fn committed_writes(conversation: &Conversation, received: u64) -> Option<Vec<Co
         // The text may be shortened, and the bytes of a prepared statement have only its values.
         let bytes = sent.get(request.range.clone())?;
         let digest = xxh3_64_with_seed(bytes, xxh3_64_with_seed(request.text.as_bytes(), session));
-        let is_redis = sent.starts_with(b"*");
-        if verb == "USE" || verb == if is_redis { "SELECT" } else { "SET" } {
+        if verb == if is_redis { "SELECT" } else { "SET" } {
             session = digest;
         }
-        let changes_server =
-            verb == "SCRIPT" || (verb == "SET" && (text.contains("GLOBAL") || text.contains("PERSIST")));
         let changes_data = access >= DataAccess::Write || (!is_redis && may_hide_write(&text));
-        let may_write = changes_server || (changes_data && !exchange.traits.is_routine);
+        let may_write = verb == "SCRIPT" || (changes_data && !exchange.traits.is_routine);
         let Some(reply) = &exchange.reply else {
             if may_write {
                 return None;
