@@ -42,6 +42,8 @@ pub(super) struct SharedFile {
     file: Rc<OpenFile<File>>,
     geometry: Geometry,
     means: WriteStrategy,
+    /// Whether writes go through the page cache.
+    is_cached: bool,
     state: RefCell<FileJobs>,
     /// The errors with which the next requests of each kind complete.
     #[cfg(test)]
@@ -133,6 +135,7 @@ impl FileDevice {
             file: Rc::new(machine.add_file(file)),
             geometry,
             means,
+            is_cached: !direct,
             state: RefCell::default(),
             #[cfg(test)]
             refusals: RefCell::default(),
@@ -274,7 +277,7 @@ impl SharedFile {
             state.held.push_back(job);
         } else {
             *covers = state.visible;
-            state.is_syncing = matches!(self.means, WriteStrategy::Buffered);
+            state.is_syncing = self.is_cached;
             machine.submit(RingRequest::Sync { file: self.file.clone() }, self.clone(), tag(job, 0));
         }
     }
@@ -321,7 +324,7 @@ impl SharedFile {
             _ => Synced::No,
         };
         *covers = *visible;
-        *is_syncing |= sync == Synced::Linked && matches!(self.means, WriteStrategy::Buffered);
+        *is_syncing |= sync != Synced::No && self.is_cached;
         #[cfg(test)]
         self.asked.borrow_mut().push(sync);
         let (at, to) = (at + from as u64, buffer.len());
@@ -371,7 +374,7 @@ impl SharedFile {
             }
             again = lowering.written(chain, step, from, wrote);
         }
-        if sync == Synced::Linked {
+        if sync != Synced::No {
             self.release_held(machine, state);
         }
         match again {
