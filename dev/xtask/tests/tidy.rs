@@ -427,7 +427,7 @@ const LARGE_TYPES: [(&str, &str); 6] = [
         "independent settings, which users set by name",
     ),
     (
-        "LogReport ProgramAction ShownMessage TortureReport",
+        "Explanation LogReport ProgramAction ShownMessage TortureReport",
         "results that are printed, one field for each item",
     ),
     (
@@ -435,11 +435,11 @@ const LARGE_TYPES: [(&str, &str); 6] = [
         "owns parts that have their own types and methods",
     ),
     (
-        "Acceptor Service Journal Leader Snapshots Fetching ConnectionState Pipe Link Node SmallRaft Submission",
+        "Acceptor Service Journal Leader Snapshots Fetching ConnectionState Pipe Link Node RunHealing SmallRaft Submission",
         "one state machine, whose invariants span its fields",
     ),
     (
-        "Auditor Call Explorer ReferenceStore WorkloadClient",
+        "Auditor Call Explorer ReferenceStore RunSymptoms WorkloadClient",
         "a model or driver, with the state that it checks",
     ),
 ];
