@@ -10,7 +10,7 @@ use seedfast_campaign::cli::Console;
 use seedfast_campaign::files;
 use seedfast_campaign::text::{shell_path, shell_word};
 use seedfast_campaign::user_error::UserError;
-use seedfast_languages::__private::projects::{ProjectView, in_path};
+use seedfast_languages::__private::projects::ProjectView;
 use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::path::Path;
@@ -233,7 +233,6 @@ pub fn run_with(
     if let [word] = steps.command
         && directory == "."
         && Path::new(word).is_dir()
-        && in_path(word).is_none_or(|path| path.is_dir())
     {
         return run_with(word.as_ref(), schema, InitSteps { command: &[], ..steps }, console);
     }

@@ -20,25 +20,17 @@ impl ProjectSurvey<'_> {
         }
         for endpoint in &run.contacts.unreached {
             match endpoint {
-                MissingEndpoint::Port { host, port } if host == "localhost" => { self.use_port(*port, None, has_failed && (!is_unfinished || *port == self.program.port())); }
+                MissingEndpoint::Port { host, port } if host == "localhost" => {
+                    let is_needed = has_failed && (!is_unfinished || *port == self.program.port());
+                    self.use_port(*port, None, is_needed);
+                }
                 MissingEndpoint::Socket(path) if let Some((_, port)) = path.split_once("/.s.PGSQL.") => {
                     port.parse().into_iter().for_each(|port| self.use_port(port, None, has_failed));
                 }
                 _ if !has_failed => {}
                 MissingEndpoint::Name(name) if is_table_name(name) => self.use_name(name),
                 MissingEndpoint::Port { host, port } if let Some(name) = host.strip_suffix("-0") => {
-                    let is_stand_in = |server: &mut ProjectServer<'_>| server.name == name && server.port == 0 && server.service.is_none();
-                    if self.servers.extract_if(.., is_stand_in).count() > 0 {
-                        self.use_port(*port, Some(name), has_failed);
-                    } else if let Some(server) = self.servers.iter_mut().find(|server| server.name == name && !server.is_reached) {
-                        // A published port is only that of the machine.
-let former = server.port.to_string();
-for value in self.variables.values_mut().filter(|_| server.engine.is_some()) {
-*value = if *value == former { port.to_string() } else { value.replace(&format!(":{former}"), &format!(":{port}")) };
-}
-server.port = *port;
-                        server.is_reached = true;
-                    }
+                    self.correct_port(name, *port);
                 }
                 MissingEndpoint::Name(host) | MissingEndpoint::Port { host, .. } => self.note(format!(
                     "nodes cannot reach {host}: add it to the `aliases` of a server or a mock, or set another address in `env`"
@@ -52,6 +44,31 @@ server.port = *port;
             }
         }
         run.contacts.sessions.iter().filter(|_| has_failed).for_each(|session| self.correct_server(session));
+    }
+
+    /// Moves the server `name` to the port at which a failed test has called it.
+    fn correct_port(&mut self, name: &str, port: u16) {
+        let is_stand_in = |server: &mut ProjectServer<'_>| {
+            server.name == name && server.port == 0 && server.service.is_none()
+        };
+        if self.servers.extract_if(.., is_stand_in).count() > 0 {
+            return self.use_port(port, Some(name), true);
+        }
+        let Some(server) = self.servers.iter_mut().find(|server| server.name == name && !server.is_reached)
+        else {
+            return;
+        };
+        // A published port is only that of the machine.
+        let former = server.port.to_string();
+        for value in self.variables.values_mut().filter(|_| server.engine.is_some()) {
+            *value = if *value == former {
+                port.to_string()
+            } else {
+                value.replace(&format!(":{former}"), &format!(":{port}"))
+            };
+        }
+        server.port = port;
+        server.is_reached = true;
     }
 
     /// Adds a host, so that the next trial shows its port.

@@ -44,12 +44,7 @@ pub(crate) const LANGUAGE: Language = Language {
         summary: reports::summary,
         ..TestRunners::NONE
     },
-    start: StartHooks {
-        cache_directories: "node-compile-cache v8-compile-cache jest_",
-        // npm checks for its own updates.
-        probed_paths: "registry.npmjs.org",
-        ..StartHooks::NONE
-    },
+    start: StartHooks { cache_directories: "node-compile-cache v8-compile-cache jest_", ..StartHooks::NONE },
     runtime: RuntimeHooks { inspector: Some(inspector::INSPECTOR), code_kind, ..RuntimeHooks::NONE },
     #[cfg(feature = "projects")]
     project: Some(project::KIND),
