@@ -57,7 +57,10 @@ fn build_emulated() -> TaskResult<Binary> {
 
     let path = cross::directory().join("seedfast-arm64");
     let program = format!("$(dirname \"$0\")/{TARGET}/debug/seedfast");
-    shell::write(&path, format!("#!/bin/sh\nexec {EMULATOR} -L {SYSROOT} \"{program}\" \"$@\"\n"))?;
+    // Under emulation, a long seed takes more than the watchdog's usual minute.
+    let watchdog = r#"[ "$1" != replay ] || set -- "$@" --watchdog 1h"#;
+    let start = format!(r#"exec {EMULATOR} -L {SYSROOT} "{program}" "$@""#);
+    shell::write(&path, format!("#!/bin/sh\n{watchdog}\n{start}\n"))?;
     shell::text(shell::command("chmod").arg("+x").arg(&path))?;
     Ok(Binary { path })
 }
