@@ -17,7 +17,7 @@ pub(crate) struct StartHooks {
     pub(crate) bytecode: Option<BytecodeFormat>,
     /// The beginnings of the names of the directories with its caches, which no fault damages.
     pub(crate) cache_directories: &'static str,
-    /// The beginnings of the paths and hosts that it looks up at every start, so that their absence explains no failure.
+    /// The beginnings of the paths that it looks up at every start, so that their absence explains no failure.
     pub(crate) probed_paths: &'static str,
 }
 

@@ -81,6 +81,9 @@ impl FollowerCase<'_> {
                 model.execute(&command);
                 commands.push(command);
             }
+            if !commands.is_empty() {
+                model.extend_term(time);
+            }
             let settings = random.one_in(20).then(|| DrawnSettings {
                 cluster,
                 version: random.pick(&[2, NEWEST_VERSION]),

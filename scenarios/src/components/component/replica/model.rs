@@ -58,6 +58,8 @@ pub(super) struct ServiceModel {
     /// The settings with the highest version, of any cluster.
     pub(super) inherited: Option<DrawnSettings>,
     pub(super) members: Option<Members>,
+    /// The id and the end of each run of batches with commands.
+    pub(super) terms: Vec<(u32, u64)>,
     /// The digest of the table. It does not follow from the contents, so it is taken from the replica.
     pub(super) table_digest: u64,
     /// The number of sessions that were opened and of their commands that took effect.
@@ -221,6 +223,19 @@ impl ServiceModel {
         }
     }
 
+    /// Records that the present slot has commands and this timestamp.
+    pub(super) fn extend_term(&mut self, time: i64) {
+        if self.settings.as_ref().or(self.inherited.as_ref()).is_none_or(|settings| settings.version < 5) {
+            return;
+        }
+        let continued = self.terms.pop_if(|(_, end)| *end == self.slot);
+        let id = continued.map_or(mix(mix(self.slot) ^ time as u64) as u32, |(id, _)| id);
+        self.terms.push((id, self.slot + 1));
+        if self.terms.len() > 16 {
+            self.terms.remove(0);
+        }
+    }
+
     pub(super) fn version(&self) -> u8 {
         self.settings.as_ref().map_or(1, |settings| settings.version)
     }
@@ -231,12 +246,23 @@ impl ServiceModel {
 
     pub(super) fn snapshot(&self) -> Vec<u8> {
         let mut group = Vec::new();
+        let has_terms = !self.terms.is_empty();
+        if has_terms {
+            // The machine counts no elapsed time, so the prefix has no hash.
+            group.u64(0);
+            group.u8(self.terms.len() as u8);
+            for (id, end) in &self.terms {
+                group.u32(*id);
+                group.u64(*end);
+            }
+        }
         let settings = self.settings.as_ref().or(self.inherited.as_ref());
         settings.iter().for_each(|settings| group.block(&settings.encode()));
         self.members.iter().for_each(|members| group.bytes(&members.encode()));
         // In a group of release 0.1.0, the first encoding stands for the legacy layout.
         let is_first = group.is_empty() && self.is_legacy == self.machine.is_legacy;
-        let mut bytes = vec![if is_first { 1 } else { 2 + u8::from(settings.is_some()) }];
+        let mut bytes =
+            vec![if is_first { 1 } else { 2 + u8::from(settings.is_some()) + u8::from(has_terms) }];
         [self.slot, self.machine.time.0 as u64, self.digest()].iter().for_each(|word| bytes.u64(*word));
         if !is_first {
             bytes.block(&group);
