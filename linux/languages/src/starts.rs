@@ -151,7 +151,7 @@ pub fn is_runtime_cache(path: &str) -> bool {
     is_bytecode(name) || directory.split('/').any(is_cache)
 }
 
-/// Whether a runtime looks a path or a host up at every start.
+/// Whether a runtime looks a path up at every start.
 pub fn is_probed(path: &str) -> bool {
     words_of_all(|language| language.start.probed_paths).any(|start| path.starts_with(start))
 }

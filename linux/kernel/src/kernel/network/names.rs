@@ -13,7 +13,6 @@ use crate::platform::{DnsKey, DnsMessage, DnsRecord, DomainName, dns};
 use libc::{AF_INET, IPPROTO_TCP, SOCK_STREAM};
 use seedfast_boundary::Instant;
 use seedfast_boundary::random::Random;
-use seedfast_languages::__private::starts::is_probed;
 use seedfast_sim::__private::MissingEndpoint;
 use seedfast_sim::stream::{Pipe, StreamChunk};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -102,7 +101,7 @@ impl ClusterZone<'_> {
         }
         let Some((kind, records)) = self.records(&question.name.to_lowercase()) else {
             let name = question.name.to_lowercase();
-            if question.kind == dns::A && !is_probed(&name) {
+            if question.kind == dns::A {
                 let name = name.strip_suffix(&format!(".{DOMAIN}")).unwrap_or(&name);
                 *self.unknown_name = Some(name.to_owned());
                 self.progress

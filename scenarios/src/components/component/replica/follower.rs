@@ -242,7 +242,7 @@ impl FollowerCase<'_> {
             ("another digest", |offer, _| offer.digest ^= 1),
             ("another slot", |offer, _| offer.name.slot.0 += 1),
             ("another checksum", |offer, _| offer.name.checksum ^= 1),
-            ("an unknown encoding", |_, bytes| bytes[0] = 4),
+            ("an unknown encoding", |_, bytes| bytes[0] = 5),
             ("a byte too many", |_, bytes| bytes.push(0)),
             ("its end missing", |offer, bytes| {
                 bytes.truncate(1 + (offer.digest % (offer.name.bytes - 1)) as usize)
