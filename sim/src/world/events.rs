@@ -53,7 +53,7 @@ impl World {
             group: GroupId(message.group),
             frame: message.frame,
         };
-        self.arrive(to, input, carried, scene);
+        self.arrive_inlined(to, input, carried, scene);
     }
 
     #[inline(never)]

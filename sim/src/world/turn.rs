@@ -59,8 +59,14 @@ impl World {
     }
 
     /// Delivers an input to a running process.
-    #[inline(always)]
+    #[inline(never)]
     pub(super) fn arrive(&mut self, n: usize, input: Input, carried: Carried, scene: &mut dyn Scene) {
+        self.arrive_inlined(n, input, carried, scene);
+    }
+
+    /// Does the same in a copy of the whole turn, which only the most frequent kind of input repays in build time.
+    #[inline(always)]
+    pub(super) fn arrive_inlined(&mut self, n: usize, input: Input, carried: Carried, scene: &mut dyn Scene) {
         let node = &mut self.nodes[n];
         if node.must_queue() {
             return node.enqueue(input, carried, &mut self.cx);
@@ -110,7 +116,7 @@ impl World {
         }
     }
 
-    /// Runs one turn. Each caller has its own copy of this function, in which the kind of the input is known.
+    /// Runs one turn. Each caller has its own copy of this function, which is faster if it knows the kind of the input.
     #[inline(always)]
     fn turn(&mut self, n: usize, input: Input, carried: Carried, scene: &mut dyn Scene) {
         if !self.cx.timeline.admit_turn() {

@@ -81,7 +81,9 @@ impl<const N: usize> Fields<'_, N> {
 
     #[inline(always)]
     pub(super) fn put<const M: usize>(&mut self, bytes: [u8; M]) {
-        self.bytes[self.length..self.length + M].copy_from_slice(&bytes);
+        // In the build of the tests, an indexed range and `copy_from_slice` would be two calls for each field.
+        let (_, rest) = self.bytes.split_at_mut(self.length);
+        *rest.first_chunk_mut().expect("the fields have at most N bytes") = bytes;
         self.length += M;
     }
 
