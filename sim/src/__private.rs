@@ -11,6 +11,7 @@ pub use crate::failure::sentence::{is_broken_contract, names_node, reporting_cli
 pub use crate::failure::{
     CycleLink, FailureClass, FailureIdentity, FailureRecord, NamedOperation, QuotedLine,
 };
+pub use crate::hashing::hash_in_pieces;
 pub use crate::requests::{
     CHECKPOINT_TIMES, Conversation, FAULT_AT_REQUEST, HEAL_DELAY, KEY_MARK, NO_RECOVERY, NO_TIMEOUT,
     RECORDS_TRAFFIC, RequestDeviation, RequestFault, RequestLabel, RequestPlace, SERVER_EXIT, StreamWrite,

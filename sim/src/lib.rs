@@ -25,6 +25,7 @@ pub mod evidence;
 pub mod explanation;
 mod failure;
 mod faults;
+mod hashing;
 #[doc(hidden)]
 pub mod images;
 mod kinds;

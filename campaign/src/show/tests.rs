@@ -144,7 +144,10 @@ fn naive(events: &[Event<'_>], broke: Option<u32>) -> Vec<BTreeSet<usize>> {
     let mut pasts: Vec<BTreeSet<usize>> = Vec::new();
     for (to, event) in events.iter().enumerate() {
         let mut past = BTreeSet::new();
-        for (from, before) in events[..to].iter().enumerate() {
+        for (from, before) in events[..to].iter().enumerate().rev() {
+            if past.contains(&from) {
+                continue;
+            }
             let same_process = process(event).is_some() && process(event) == process(before);
             let message = names(event).is_some_and(|name| sends(before, name));
             let same_node = event.who == before.who;

@@ -2,11 +2,12 @@
 
 use crate::store::machine::MachineRecord;
 use crate::store::scenario_files;
+use seedfast_sim::__private::hash_in_pieces;
 use seedfast_sim::Scenario;
 use seedfast_sim::sorting::CollectTree;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Read};
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
@@ -116,19 +117,9 @@ pub(crate) fn hash(bytes: &[u8]) -> String {
 /// Hashes a file once in a process, because every failing seed needs the hashes of tens of megabytes.
 pub(crate) fn hash_of_file(path: &Path) -> Option<String> {
     static HASHES: Mutex<BTreeMap<PathBuf, Option<String>>> = Mutex::new(BTreeMap::new());
-    let read = || path.is_file().then(|| hash_in_pieces(path).ok()).flatten();
+    let read = || {
+        let mut file = path.is_file().then(|| File::open(path))?.ok()?;
+        hash_in_pieces(&mut file).ok().map(crate::store::bundle::hash)
+    };
     HASHES.lock().unwrap_or_else(PoisonError::into_inner).entry(path.to_owned()).or_insert_with(read).clone()
-}
-
-/// Hashes a file that may be larger than the memory.
-fn hash_in_pieces(path: &Path) -> io::Result<String> {
-    let mut file = std::fs::File::open(path)?;
-    let mut hasher = twox_hash::XxHash3_128::new();
-    let mut piece = vec![0; 64 << 10];
-    loop {
-        match file.read(&mut piece)? {
-            0 => return Ok(crate::store::bundle::hash(hasher.finish_128())),
-            length => hasher.write(&piece[..length]),
-        }
-    }
 }

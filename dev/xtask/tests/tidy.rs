@@ -448,6 +448,11 @@ const LARGE_TYPES: [(&str, &str); 6] = [
 fn a_type_with_more_than_a_dozen_fields_has_a_reason() {
     let mut large = BTreeSet::new();
     for (_, text) in files(|name| name.contains("/src/") && name.ends_with(".rs")) {
+        // Parsing is slow, and rustfmt gives each field a line.
+        let is_long = |rest: &str| rest.lines().take_while(|line| *line != "}").count() > 12;
+        if !text.split("struct ").skip(1).any(is_long) {
+            continue;
+        }
         for item in syn::parse_file(&text).expect("the file compiles").items {
             if let syn::Item::Struct(item) = item
                 && item.fields.len() > 12
