@@ -132,6 +132,8 @@ pub struct TestExecution {
     pub exception: ProgramError,
     /// Where that error comes from.
     pub origin: ErrorOrigin,
+    /// Whether a runner that is known only by its reports has exited, and not by a signal, without writing any.
+    pub lacks_report: bool,
     /// The errors with their causes, and the end of what the test printed or logged. It quotes no source code, if the
     /// runner can omit that.
     pub output: String,

@@ -168,6 +168,24 @@ fn a_pass_that_checks_little_has_a_warning() {
 }
 
 #[test]
+fn an_exit_without_a_report_is_a_finding_unless_it_precedes_the_tests() {
+    let scratch = plain("verdicts-start", "command = 'python3 -S test_app.py'\njunit = 'r.xml'");
+    let runner = "import app
+app.call('GET schema')
+try: app.wrap(); app.die(); result = ''
+except Exception: result = '<error/>'
+with open('r.xml', 'w') as report: report.write(f'<testcase name=\"a\">{result}</testcase>')";
+    scratch.put("test_app.py", runner);
+    let ran = in_directory(&scratch, EXPLORE).exits(1);
+    ran.prints("tests (failed start)").prints("(fault at a request): SET at attempt");
+    assert!(!ran.out.contains("(fault at a request): GET"), "{}", ran.out);
+
+    // Without a later failure, nothing shows that the tests had yet to begin.
+    scratch.put("test_app.py", runner.replace("app.wrap(); ", ""));
+    in_directory(&scratch, EXPLORE).exits(1).prints("(fault at a request): GET");
+}
+
+#[test]
 fn a_runner_with_reports_is_run_again_and_may_not_lose_a_test() {
     let scratch = plain("verdicts-junit", "command = 'python3 -S test_app.py'\njunit = '*.xml'");
     let runner = "import app

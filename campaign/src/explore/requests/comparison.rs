@@ -195,6 +195,20 @@ impl<'a> RunComparison<'a> {
                 == stack.get(drivers.len()).map(|frame| &frame.place)
     }
 
+    /// Whether the runner has exited without a report, at a request before the first whose loss a test reports.
+    pub(super) fn exits_before_tests(&mut self) -> Result<bool, UserError> {
+        if !self.run.test.lacks_report {
+            return Ok(false);
+        }
+        for request in 0..self.baseline().requests.len() {
+            let ending = self.control(request, LostRequest)?.test.ending;
+            if matches!(ending, TestEnding::Failed | TestEnding::Raised) {
+                return Ok(self.schedule.request < request);
+            }
+        }
+        Ok(false)
+    }
+
     pub(super) fn ignores_status(&self) -> bool {
         match self.run.answer {
             Some(answer) => answer.is_error && !answer.is_last,

@@ -50,6 +50,11 @@ pub(super) const UNDECIDED: RequestVerdict = review(
 );
 pub(super) const WAITED: RequestVerdict =
     review(NO_TIMEOUT, "waited", "set a timeout, unless the caller may wait for ever");
+const NOT_STARTED: RequestVerdict = review(
+    "failed start",
+    "uncontrolled",
+    "the runner seems to exit before its first test: check that production restarts after a failed start",
+);
 const TIMING: RequestVerdict = review(
     "timing",
     "fails_when_slow",
@@ -100,11 +105,13 @@ pub(super) const OUTAGE: RequestVerdict = review(
 type RowCondition = fn(&mut RunComparison<'_>) -> Result<bool, UserError>;
 
 /// The first row that applies decides. A condition makes the further runs that it needs.
-const TABLE: [(RowCondition, RequestVerdict); 20] = [
+const TABLE: [(RowCondition, RequestVerdict); 21] = [
     // Nothing excuses these.
     (|it| Ok(it.run.breaks_cluster), VIOLATED),
     (|it| Ok(it.run.injected.is_none()), MISSED),
     (|it| Ok(it.run.has_exit), EXITED),
+    // While the application loads, no test can receive the error. Only a hook shows when that has ended.
+    (|it| it.exits_before_tests(), NOT_STARTED),
     (|it| Ok(matches!(it.run.test.ending, Hung | Crashed)), WRONG_RESULT),
     // Without a runner around it, the service would have crashed before its answer.
     (

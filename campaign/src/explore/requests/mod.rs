@@ -156,7 +156,12 @@ impl NumberedSchedules for RequestSpace {
         Ok(match self.schedule(number) {
             Some(schedule) if self.defers_repeat(schedule) => self.unrepeated_trial(schedule),
             Some(schedule) => self.trial_of(schedule),
-            None => Trial { seed: self.seed, plan: self.baselines[0].plan.clone() },
+            None => {
+                // The survey has judged its repeat.
+                let mut plan = self.baselines[0].plan.clone();
+                plan.workload.remove(TEST_REPEATS);
+                Trial { seed: self.seed, plan }
+            }
         })
     }
 

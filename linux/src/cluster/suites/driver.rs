@@ -16,6 +16,8 @@ use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
 
+/// The statuses with which a shell reports a signal.
+const SIGNAL_STATUSES: std::ops::RangeInclusive<i32> = 129..=192;
 /// One turn in this time does not count towards the bound, so that a test which polls slowly can wait out a lease.
 const FREE_TURN: Nanos = 10_000_000;
 /// The time that servers without a sign of readiness get before the runner starts.
@@ -434,7 +436,7 @@ impl SuiteDriver {
         // A runner may stop at a failure, which then has to be judged. Without one, it has died.
         let missing = state.selection.reported_tests.saturating_sub(tests.len());
         let mut failed = tests.iter().map(|test| &test.execution).filter(|test| test.ending.is_failure());
-        let is_killed = state.status.is_some_and(|status| (129..=192).contains(&status));
+        let is_killed = state.status.is_some_and(|status| SIGNAL_STATUSES.contains(&status));
         let has_died = missing > 0
             && (is_killed || failed.all(|failed| state.selection.left_out.contains(&failed.test.name)));
         match tests[..] {
@@ -460,6 +462,9 @@ impl SuiteDriver {
             line: line.to_owned(),
             exception: verdict.exception.unwrap_or_default(),
             origin: verdict.origin,
+            lacks_report: self.spec.junit.is_some()
+                && state.test.reports.is_empty()
+                && state.status.is_some_and(|status| !SIGNAL_STATUSES.contains(&status)),
             output: output.to_owned(),
         };
         EndedTest { execution, statement: verdict.statement }
