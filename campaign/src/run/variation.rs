@@ -101,11 +101,13 @@ pub(crate) fn branch(scenario: &dyn Scenario, case: &Trial, after: Option<Nanos>
     let seed = KeyedDraws::of(case.seed, BRANCHES).bits(number);
     let (mut plan, heal) = (case.plan.clone(), heal_time(&case.plan.schedule));
     let is_redrawn = |timed: &Timed| Some(timed.at) > after && heal.is_none_or(|heal| timed.at < heal);
-    if let Some(after) = after
-        && planned_triggers(&plan.schedule).iter().any(|triggers| triggers.at <= after)
-    {
-        // Triggers draw their faults during the run.
-        return (case.clone(), Some(Branch::new(after, seed)));
+    let run_of = |plan| match after {
+        Some(after) => (Trial { seed: case.seed, plan }, Some(Branch::new(after, seed))),
+        None => (Trial { seed, plan }, None),
+    };
+    // Triggers draw their faults during the run. Their rule counts as a setting, or its start would seem to be the cause.
+    if !planned_triggers(&plan.schedule).is_empty() {
+        return run_of(plan);
     }
     plan.schedule.faults.retain(|timed| !is_redrawn(timed));
 
@@ -128,10 +130,7 @@ pub(crate) fn branch(scenario: &dyn Scenario, case: &Trial, after: Option<Nanos>
             plan.schedule.faults.push(timed);
         }
     }
-    match after {
-        Some(after) => (Trial { seed: case.seed, plan }, Some(Branch::new(after, seed))),
-        None => (Trial { seed, plan }, None),
-    }
+    run_of(plan)
 }
 
 /// Returns the entries of the triggers of a schedule, cut so that they begin after a time.

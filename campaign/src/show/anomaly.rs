@@ -10,7 +10,7 @@ pub(super) fn operations(outcome: &Outcome) -> &[NamedOperation] {
 }
 
 /// Returns the time of the last invocation or completion among those operations.
-pub(super) fn end(outcome: &Outcome) -> Option<Nanos> {
+pub(crate) fn end(outcome: &Outcome) -> Option<Nanos> {
     operations(outcome).iter().map(|operation| operation.completed.unwrap_or(operation.invoked)).max()
 }
 

@@ -5,7 +5,7 @@
 //! compactly, and [`page`] inserts it into the template of `campaign/assets/`.
 
 mod actions;
-mod anomaly;
+pub(crate) mod anomaly;
 mod causes;
 pub(crate) mod columns;
 mod excerpt;

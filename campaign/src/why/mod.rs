@@ -20,7 +20,7 @@ use crate::run::pool::RunPool;
 use crate::run::pool::processors;
 use crate::run::trial::Trial;
 use crate::run::variation;
-use crate::show::Drawing;
+use crate::show::{Drawing, anomaly};
 use crate::store::other_failures::{OtherFailures, SavedFailure};
 use crate::store::{bundle, target};
 use answer::WhyAnswer;
@@ -85,7 +85,8 @@ pub(crate) fn why(
         if began.elapsed() < options.limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     };
     let Drawing { ref instants, is_judged_at_end, .. } = drawing;
-    let failure = ExaminedFailure { scenario, case: &case, kind, instants, is_judged_at_end };
+    let anomaly_end = anomaly::end(&drawing.outcome).filter(|_| is_judged_at_end);
+    let failure = ExaminedFailure { scenario, case: &case, kind, instants, is_judged_at_end, anomaly_end };
     let results = BranchResults {
         runs: OWN_RUNS,
         other_kinds: OtherFailures::new(scenario),

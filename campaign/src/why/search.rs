@@ -6,6 +6,7 @@ use crate::run::failure_kind::FailureKind;
 use crate::run::pool::RunPool;
 use crate::run::trial::Trial;
 use crate::run::variation;
+use crate::show::anomaly;
 use crate::store::other_failures::OtherFailures;
 use seedfast_sim::__private::BTreeSet;
 use seedfast_sim::{Nanos, Scenario};
@@ -31,6 +32,8 @@ pub(super) struct ExaminedFailure<'a> {
     /// The distinct times of its events, of which the last is that of the violation.
     pub(super) instants: &'a [Nanos],
     pub(super) is_judged_at_end: bool,
+    /// When the operations that it names had ended, if a history revealed it later.
+    pub(super) anomaly_end: Option<Nanos>,
 }
 
 /// What the runs showed.
@@ -68,10 +71,11 @@ pub(super) struct BranchSearch<'a> {
 impl BranchSearch<'_> {
     pub(super) fn run(mut self) -> Result<BranchResults, UserError> {
         let (instants, at_ends) = (self.failure.instants, (self.expected / ENDS_SHARE).max(BATCH));
-        let length = instants.last().copied().unwrap_or_default();
+        let length = self.failure.anomaly_end.or(instants.last().copied()).unwrap_or_default();
+        let has_own_time = !self.failure.is_judged_at_end || self.failure.anomaly_end.is_some();
         let times = self.failure_times(0, at_ends)?;
         times.iter().for_each(|time| self.results.from_start.add(time.is_some()));
-        if self.results.from_start.probability() >= LIKELY && !self.failure.is_judged_at_end {
+        if self.results.from_start.probability() >= LIKELY && has_own_time {
             self.results.horizon = Some(length + length / HORIZON_SHARE);
         }
         self.record(0, &times);
@@ -149,7 +153,8 @@ impl BranchSearch<'_> {
             // A bundle cannot change its draws in the middle, so it repeats a branch only if the faults alone suffice.
             self.results.other_kinds.add(&self.failure.kind, &FailureKind::all(&outcome), trial);
             self.results.others += u64::from(outcome.broken.is_some() && !is_same);
-            times.push(outcome.broken.filter(|_| is_same).map(|broken| broken.at));
+            let anomaly_end = self.failure.anomaly_end.and(anomaly::end(&outcome));
+            times.push(outcome.broken.filter(|_| is_same).map(|broken| anomaly_end.unwrap_or(broken.at)));
         }
         self.results.is_late |= (self.tick)(self.results.runs).is_break();
         Ok(times)

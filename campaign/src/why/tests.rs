@@ -4,6 +4,7 @@ use super::curve::FailureCurve;
 use crate::run::trial::Trial;
 use crate::run::{events, variation};
 use seedfast_scenarios::toy::TOY_DOUBLE_VOTE;
+use seedfast_sim::__private::planned_triggers;
 use seedfast_sim::draw::KeyedDraws;
 use seedfast_sim::trace::Memory;
 use seedfast_sim::{RunRequest, Scenario, World};
@@ -26,6 +27,15 @@ fn a_branch_has_the_same_events_until_its_time_and_others_after_it() {
             assert_eq!(branched[..kept], original[..kept]);
             assert_ne!(branched, original);
         }
+    }
+}
+
+#[test]
+fn every_branch_keeps_the_rule_of_the_triggers() {
+    let mut cases = (0..1_000).map(|seed| Trial { seed, plan: TOY_DOUBLE_VOTE.plan(seed) });
+    let case = cases.find(|case| !planned_triggers(&case.plan.schedule).is_empty()).unwrap();
+    for after in [None, Some(0)] {
+        assert_eq!(variation::branch(&TOY_DOUBLE_VOTE, &case, after, 1).0.plan, case.plan);
     }
 }
 
