@@ -1,6 +1,7 @@
 //! A protocol whose messages are values, and the process around it.
 
 use crate::{decode, encode};
+use seedfast_boundary::__private::OWN_MESSAGES;
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{
     Duration, GroupId, Input, Kind, NodeId, Now, ObservationKind, Outbox, Output, PeerSet, Process, Start,
@@ -162,7 +163,11 @@ impl<P: TypedProcess> Process for Typed<P> {
                 Err(_) => {}
             },
             Input::Timer { id: LOOPBACK } if let Some(frames) = cx.loopback.as_mut().map(std::mem::take) => {
-                for message in frames.iter().flat_map(|frame| decode(frame)) {
+                let messages = || frames.iter().flat_map(|frame| decode::<P::Message>(frame));
+                cx.out.describe_write(OWN_MESSAGES, || {
+                    Vec::from_iter(messages().map(|message| format!("{message:?}"))).join(", ")
+                });
+                for message in messages() {
                     protocol.receive(cx.node, message, cx);
                 }
             }

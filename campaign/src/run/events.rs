@@ -3,6 +3,7 @@
 use crate::base::user_error::UserError;
 pub(crate) use crate::run::descriptions::Descriptions;
 pub(crate) use crate::run::submissions::Submissions;
+use seedfast_boundary::__private::OWN_MESSAGES;
 use seedfast_boundary::ObservationKind;
 use seedfast_sim::__private::{NOTICE, is_broken_contract};
 use seedfast_sim::trace::{Actor, Event, EventKind, TraceReader, TurnCause};
@@ -134,8 +135,13 @@ impl<'a> EventFormatter<'a> {
                 let (server, bytes) = self.payloads.get(message)?;
                 self.words.of_response(*server, bytes)
             }
-            _ => self.writes.get(&event.index).map(|text| (*text).to_owned()),
+            _ => self.writes.get(&event.index).copied().or(self.own_messages(event)).map(str::to_owned),
         }
+    }
+
+    /// Returns what a turn has received from its own node. The trace has only the timer that delivers it.
+    pub(crate) fn own_messages(&self, event: &Event<'a>) -> Option<&'a str> {
+        self.words.of_write(event.index, OWN_MESSAGES)
     }
 }
 

@@ -227,6 +227,7 @@ impl<'a> PictureBuilder<'a> {
         let code = record::code(event, &text);
         let head = if matches!(event.what, EventKind::Stopped { .. }) { number } else { self.heads[slot] };
         let detail = RecordDetail::of(&event.what);
+        let own_messages = self.formatter.own_messages(event).map(|text| format!("receives its own {text}"));
         picture.records.push(ShownRecord {
             at,
             lane,
@@ -235,7 +236,7 @@ impl<'a> PictureBuilder<'a> {
             code,
             text,
             detail,
-            storage: storage_sentence(event, &self.formatter.submissions),
+            sentence: storage_sentence(event, &self.formatter.submissions).or(own_messages),
         });
     }
 }

@@ -21,8 +21,8 @@ pub(crate) struct ShownRecord {
     /// The line without its first columns.
     pub(crate) text: String,
     pub(crate) detail: Option<RecordDetail>,
-    /// Its row in a story, if it submits, completes or loses a write or a sync.
-    pub(crate) storage: Option<String>,
+    /// Its row in a story, if it submits, completes or loses a write or a sync, or receives its own node's messages.
+    pub(crate) sentence: Option<String>,
 }
 
 /// What distinguishes a record from others of its type.

@@ -7,7 +7,8 @@
 use super::causes::EdgeKind;
 use super::excerpt::causal_past;
 use super::messages::{Class, ShownMessage, slots};
-use super::record::RecordDetail;
+use super::picture::Picture;
+use super::record::{RecordDetail, ShownRecord};
 use super::{Drawing, anomaly};
 use crate::base::text::clipped;
 use crate::explain::faults::FaultCourse;
@@ -29,6 +30,8 @@ const TRIGGERS: usize = 6;
 const TRIGGER: f64 = 2.0;
 /// The relevance of the request and the response of an operation that the failure names. No other row displaces them.
 const NAMED: f64 = 1e6;
+/// The relevance of the messages that decided such a response, and of the request that wrote its value.
+const CAUSE: f64 = 20.0;
 /// The relevance of the latest row of a kind that occurs once. An election is rare, and may be long past.
 const RARITY: f64 = 1.5;
 /// The factors by which a selected row lowers the relevance of those that differ only in numbers, and of equal ones.
@@ -117,9 +120,10 @@ impl Drawing {
                         (_, Some(RecordDetail::Done)) => 0.6,
                         _ => 2.0,
                     };
-                    let sentence = record.storage.clone();
+                    let sentence = record.sentence.clone();
                     plain(sentence.unwrap_or_else(|| format!("an operation ends: {detail}")), weight)
                 }
+                "timer" if let Some(sentence) = &record.sentence => plain(sentence.clone(), 1.0),
                 "image" => {
                     let Some(losses) = picture.losses(number as u32) else { continue };
                     plain(losses, 3.0)
@@ -195,6 +199,55 @@ impl Drawing {
         std::iter::successors(Some(records[record].head), trigger).take(TRIGGERS).collect()
     }
 
+    /// Returns the records that sent the message which a record's step has received, and the like ones just before it.
+    /// A response usually follows the last reply of a quorum.
+    fn deciding_messages(&self, record: usize) -> Vec<usize> {
+        let Picture { records, messages, nodes, .. } = &self.picture;
+        let ShownRecord { head, lane, .. } = records[record];
+        let is_of_peer = |message: &&ShownMessage| message.to == lane && message.from < *nodes;
+        let last = messages.iter().filter(is_of_peer).find(|message| message.received.contains(&Some(head)));
+        let Some(last) = last else { return Vec::new() };
+        // An operation's id, or a term, usually comes first.
+        let subject = |text| words(text).find(|word| has_digit(word));
+        let name = words(&last.words).next();
+        let is_alike =
+            |text| words(text).any(|word| Some(word) == name) && subject(text) == subject(&last.words);
+        let of_peer = |peer| {
+            let mut earlier = messages.iter().filter(is_of_peer).filter(|message| {
+                message.from == peer && message.received[0].is_some_and(|received| received <= head)
+            });
+            earlier.rfind(|message| is_alike(&message.words)).map(|message| message.sent as usize)
+        };
+        let own = records[..head as usize].iter().rposition(|record| {
+            record.lane == lane && record.code == "timer" && record.sentence.as_deref().is_some_and(is_alike)
+        });
+        (0..*nodes)
+            .filter(|peer| *peer != last.from)
+            .filter_map(of_peer)
+            .chain(own)
+            .chain([last.sent as usize])
+            .collect()
+    }
+
+    /// Returns the record that sent the latest request with all numbers of a read and of its result: the value's source.
+    fn source_of_value(&self, [request, response]: [Option<u32>; 2]) -> Option<usize> {
+        let messages = &self.picture.messages;
+        let numbers = |record: Option<u32>| {
+            let message =
+                messages.iter().find(|message| Some(message.sent) == record && message.is_client_value)?;
+            Some(Vec::from_iter(words(&message.words).filter(|word| has_digit(word))))
+        };
+        let result = numbers(response).filter(|result| !result.is_empty())?;
+        let wanted = [numbers(request)?, result].concat();
+        let source = messages.iter().rfind(|message| {
+            let mut own = words(&message.words);
+            message.kind == Class::Request
+                && Some(message.sent) < response
+                && wanted.iter().all(|number| own.any(|word| word == *number))
+        });
+        source.map(|message| message.sent as usize)
+    }
+
     /// Returns the record that revealed the violation `what`.
     fn revealing_record(&self, what: &str) -> Option<usize> {
         let records = &self.picture.records;
@@ -209,11 +262,12 @@ impl Drawing {
     pub(crate) fn story(&self, what: &str, most: usize) -> Vec<String> {
         let records = &self.picture.records;
         let operations = anomaly::operations(&self.outcome);
-        let named =
-            operations.iter().flat_map(|operation| anomaly::sending_records(&self.picture, operation));
-        let named: Vec<usize> = named.flatten().map(|record| record as usize).collect();
+        let sent = operations.iter().map(|operation| anomaly::sending_records(&self.picture, operation));
+        let named: Vec<usize> = sent.clone().flatten().flatten().map(|record| record as usize).collect();
         let revealing = self.revealing_record(what).filter(|_| named.is_empty());
         let by_nodes = named.iter().copied().filter(|record| records[*record].lane < self.picture.nodes);
+        let mut causes = Vec::from_iter(sent.filter_map(|records| self.source_of_value(records)));
+        causes.extend(by_nodes.clone().flat_map(|record| self.deciding_messages(record)));
         let chains: Vec<_> = by_nodes.chain(revealing).map(|record| self.triggers(record)).collect();
         let last_node = |chain: &Vec<u32>| {
             let mut lanes = chain.iter().map(|head| records[*head as usize].lane);
@@ -235,6 +289,8 @@ impl Drawing {
             };
             if is_named {
                 *score += NAMED;
+            } else if row.record.is_some_and(|record| causes.contains(&record)) {
+                *score += CAUSE;
             }
             let distance = |chain: &Vec<u32>| chain.iter().position(|trigger| Some(*trigger) == head);
             if let Some(steps) = chains.iter().filter_map(distance).min() {

@@ -4,6 +4,7 @@
 mod commands;
 mod judges;
 mod primary;
+mod timelines;
 mod triggers;
 mod workloads;
 

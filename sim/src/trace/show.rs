@@ -242,6 +242,9 @@ impl Event<'_> {
                 EventKind::Turn { reason: TurnCause::Receive { message, from, .. }, .. } => {
                     write!(f, "receive       {}from n{from}: {text}", shown_id(*message))
                 }
+                EventKind::Turn { reason: TurnCause::Timer { .. }, .. } => {
+                    write!(f, "receive       from itself: {text}")
+                }
                 EventKind::Send { messages, .. } if !messages.is_empty() => {
                     write!(f, "  send        {text}")?;
                     messages.iter().try_for_each(|sent| write!(f, "; {sent}"))
