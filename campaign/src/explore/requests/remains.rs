@@ -20,6 +20,9 @@ use seedfast_sim::sorting::SharedSort;
 const OVERWRITES: [&str; 12] =
     ["DEL", "HDEL", "HMSET", "HSET", "MSET", "SADD", "SET", "SETEX", "SREM", "UNLINK", "ZADD", "ZREM"];
 const CONDITIONS: [&str; 6] = ["NX", "XX", "GT", "LT", "INCR", "KEEPTTL"];
+/// The functions of SQL that ORMs use most. None of them has an effect.
+const PURE_FUNCTIONS: [&str; 11] =
+    ["ANY", "AVG", "CAST", "COALESCE", "COUNT", "EXISTS", "LOWER", "MAX", "MIN", "SUM", "UPPER"];
 /// The number of terminated strings within which a login of PostgreSQL names its database.
 const LOGIN_WORDS: usize = 40;
 /// Maximum number of earlier schedules with the same fault to which a state is compared. Another shard may have them.
@@ -34,8 +37,11 @@ struct CommittedWrite {
 
 /// Whether a query in upper case has a second statement or a target, or calls a function outside PostgreSQL's catalogue.
 fn may_hide_write(query: &str) -> bool {
-    let has_call =
-        query.replace("COUNT(", "").replace(" (", "").contains('(') && !query.contains(" FROM PG_");
+    let is_call = |(index, _)| {
+        let name = query[..index].rsplit([' ', ',', '(']).next().unwrap_or_default();
+        !name.is_empty() && !PURE_FUNCTIONS.contains(&name)
+    };
+    let has_call = query.match_indices('(').any(is_call) && !query.contains(" FROM PG_");
     has_call || query.contains(" INTO ") || query.trim_end_matches(';').contains(';')
 }
 
@@ -288,6 +294,8 @@ mod tests {
         assert_ne!(ended_by("I COMMIT").unwrap(), 0);
         assert_ne!(ended_by("T COMMIT AND CHAIN").unwrap(), 0);
         assert_ne!(postgres(&["I SELECT charge(id) FROM a"]).unwrap(), 0);
+        assert_ne!(postgres(&["I SELECT MAX(open_account(id)) FROM a"]).unwrap(), 0);
+        assert_eq!(postgres(&["I SELECT MAX(id) FROM a WHERE ((b = 1))"]), Some(0));
     }
 
     #[test]
