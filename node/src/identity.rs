@@ -123,6 +123,11 @@ fn absent(directory: &Path, advice: &MissingIdentityAdvice<'_>) -> ExitError {
             Some(_) if journal(directory).exists() => {
                 format!("{at} has a journal and no file `{FILE}`: put the file back; if it is lost, {lost}")
             }
+            Some(_) if directory.join("node-0").join(FILE).exists() => {
+                format!(
+                    "{at} has the data directories of a whole cluster: name one of them, such as {at}/node-0"
+                )
+            }
             Some(_) => format!("{at} is not a data directory: it has no file `{FILE}`"),
         },
     })

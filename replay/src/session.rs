@@ -31,7 +31,7 @@ pub fn replay_all(
     console: &mut Console<'_>,
 ) -> Result<u8, UserError> {
     let paint = console.paint();
-    let mut worst = None;
+    let (mut worst, mut differing) = (None, 0);
     for path in paths {
         let (shared, name, selection) = (format.clone(), path.clone(), selection.clone());
         let ended =
@@ -44,6 +44,11 @@ pub fn replay_all(
         // A recording that differs is worse than one whose turn loops, and that is worse than one that cannot be read.
         let weight = |code: &u8| [0, 2, 1, 3].iter().position(|one| one == code);
         worst = worst.into_iter().chain(code).max_by_key(weight);
+        differing += usize::from(code == Some(3));
+    }
+    // The last recording may be the same although others are not.
+    if differing > 0 && paths.len() > 1 {
+        console.print(&format!("\n{differing} of {} recordings did not replay the same\n", paths.len()))?;
     }
     worst.ok_or_else(|| UserError::new("the recordings have no turns, so there is nothing to replay"))
 }

@@ -92,7 +92,9 @@ pub(crate) fn refuse_redacted(name: &str) -> Result<(), UserError> {
 pub(crate) fn refuse_given() -> Result<(), UserError> {
     match GIVEN.with_borrow(Vec::is_empty) {
         true => Ok(()),
-        false => Err(UserError::new("only a cluster file has parameters; name one, or leave out --set")),
+        false => Err(UserError::new(
+            "only a cluster file has parameters; name one, or leave out --set (seeds draw the settings of a protocol from their ranges)",
+        )),
     }
 }
 

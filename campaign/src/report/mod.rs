@@ -120,7 +120,8 @@ fn how_to_replay(scenario: &str, seed: u64, paint: Paint, again: ReplayHint<'_>)
 
 /// Returns the usual causes of differences between two runs.
 fn suspects(origin: Option<Origin>) -> String {
-    const USUAL: &str = "thread_rng, the order of a HashMap, Instant::now, an address, a static";
+    const USUAL: &str =
+        "thread_rng, the order of a HashMap, Instant::now, an address, a static, the environment";
     let (what, remedy) = match origin {
         Some(Origin::Process) => (
             "something in the process uses randomness, a clock or state of its own",

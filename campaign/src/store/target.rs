@@ -52,7 +52,7 @@ pub(crate) fn find(
                 name = scenario.name()
             )),
             Err(_) => UserError::new(format!(
-                "there is not a valid bundle {what}; write: {command} BUNDLE, or: {command} SCENARIO SEED"
+                "there is no file or scenario {what}; write: {command} BUNDLE, or: {command} SCENARIO SEED"
             )),
         });
     }

@@ -60,6 +60,13 @@ impl RecordOptions {
         self.directory.is_some()
     }
 
+    /// Returns the directory, if it already has files.
+    pub fn used_directory(&self) -> Option<&PathBuf> {
+        self.directory
+            .as_ref()
+            .filter(|directory| directory.read_dir().is_ok_and(|mut files| files.next().is_some()))
+    }
+
     /// Begins the next recording of `node`, if the options ask for one.
     ///
     /// # Errors

@@ -20,6 +20,9 @@ pub(crate) fn call<S: TypedService>(
         .with_credentials(options.tls_ca.as_deref(), options.password_file.as_deref())
         .map_err(|why| ExitError::usage(why.to_string()))?;
     let response = client.call(&request).map_err(|error| match error {
+        CallError::NotExecuted(_) if options.cluster.is_none() => {
+            ExitError::wrong(format!("{error}; check that `local` is running"))
+        }
         CallError::NotExecuted(_) => ExitError::wrong(error.to_string()),
         CallError::InDoubt(_) => ExitError::in_doubt(error.to_string()),
     })?;
@@ -45,7 +48,8 @@ fn servers(definition: &ProtocolDefinition, options: &CallArgs) -> Result<Cluste
         None => members::or_default(definition, options.cluster.as_ref()),
     };
     if let Some(node) = options.id {
-        cluster.replicas = vec![cluster.replica(node).map_err(ExitError::usage)?.clone()];
+        let unknown = |_| ExitError::usage(format!("there is no node {} in {cluster}: correct --id", node.0));
+        cluster.replicas = vec![cluster.replica(node).map_err(unknown)?.clone()];
     }
     let servers = definition.servers(cluster.voters());
     if servers.is_empty() {

@@ -11,7 +11,9 @@ use seedfast_node::__private::exit_error::ExitError;
 use seedfast_node::__private::local::{Children, LocalCluster, format_all};
 use seedfast_node::__private::shell::{print_line, quoted};
 use seedfast_node::__private::{identity, size};
+use std::net::TcpListener;
 use std::path::Path;
+use tracing::warn;
 
 /// Runs a cluster until this process is asked to terminate.
 pub(super) fn run(definition: ProtocolDefinition, options: LocalNodesArgs) -> Result<(), ExitError> {
@@ -40,11 +42,18 @@ fn start(
     let nodes = options.nodes.or(stored_nodes).unwrap_or(definition.size());
     definition.check_size(nodes).map_err(ExitError::usage)?;
     let cluster: Cluster = members::loopback(nodes, options.port).parse().map_err(ExitError::usage)?;
+    check_ports(&cluster)?;
     if existing.is_some() {
         for node in cluster.voters().iter() {
             check_existing(definition, &cluster, node, &data(node), &options.device)?;
         }
     } else {
+        if let Some(directory) = options.node.record.used_directory() {
+            warn!(
+                "{} is not empty, and `show` would draw an earlier cluster's recordings with these: choose another --record",
+                directory.display()
+            );
+        }
         format_all(&cluster, data, |node, data| {
             NodeIdentity::new(definition, Some(LOCAL_NAME), &cluster, node, &options.device)
                 .create(definition, data)
@@ -54,9 +63,24 @@ fn start(
         children.spawn(&cluster, member, &data(member.node), options.node.for_child())?;
     }
     let program = quoted(&std::env::args_os().next().unwrap_or_default().to_string_lossy());
-    let is_default = cluster == members::or_default(definition, None);
-    let flag = if is_default { String::new() } else { format!(" --cluster {cluster}") };
+    let flag = match options.port {
+        _ if nodes != definition.size() => format!(" --cluster {cluster}"),
+        members::DEFAULT_PORT => String::new(),
+        port => format!(" --port {port}"),
+    };
     print_line(format_args!("send a request with: {program} call{flag} 'REQUEST'"));
+    Ok(())
+}
+
+/// Fails if a port is taken. The cluster would lack that node, and requests might reach another cluster.
+fn check_ports(cluster: &Cluster) -> Result<(), ExitError> {
+    for address in cluster.replicas.iter().flat_map(|member| [&member.peers, &member.clients]) {
+        TcpListener::bind(address.to_string()).map_err(|why| {
+            ExitError::usage(format!(
+                "cannot listen at {address}: {why}; end the program that has this port, or choose another --port"
+            ))
+        })?;
+    }
     Ok(())
 }
 

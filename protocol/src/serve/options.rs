@@ -185,17 +185,17 @@ impl NodeOptions {
 
 #[derive(Args)]
 pub(crate) struct CallArgs {
-    /// The request, as reports print it, or in RON or JSON
+    /// The request as one argument, such as 'Put(1, 5)': as reports print it, or in RON or JSON
     #[arg(allow_negative_numbers = true)]
     pub(super) request: String,
-    /// The nodes to try, as for `format` [default: the cluster of `local`]
+    /// The nodes to try, with their ports for peers, as for `format` [default: the cluster of `local`]
     #[arg(long, value_name = "LIST")]
     pub(super) cluster: Option<Cluster>,
     /// The --port with which `local` was started
     #[arg(long, conflicts_with = "cluster", value_parser = clap::value_parser!(u16).range(1..=64_000))]
     pub(super) port: Option<u16>,
     /// Send the request only to this node
-    #[arg(long, value_name = "N", value_parser = cluster::node)]
+    #[arg(long, alias = "node", value_name = "N", value_parser = cluster::node)]
     pub(super) id: Option<NodeId>,
     /// Maximum duration of the call, including retries
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = timeout)]

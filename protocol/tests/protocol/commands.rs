@@ -34,8 +34,11 @@ fn a_local_cluster_restarts_a_killed_node_keeps_its_data_and_leaves_no_orphans()
     let site = Site::new();
     let line = format!("local --port {} --data kept", site.port);
     let local = site.start(&format!("{line} --size 1MiB --nvm --set factor=10"));
-    assert_eq!(local.prints("protocol-test-node call "), format!("--cluster {} 'REQUEST'", site.cluster));
+    assert_eq!(local.prints("protocol-test-node call "), format!("--port {} 'REQUEST'", site.port));
     site.expect(&format!("{CALL} Add{{amount:2}}"), 0, "Number(20)");
+    site.expect(&format!("local --port {}", site.port), 2, "choose another --port");
+    site.expect(&format!("{CALL} --node 3 Add(amount:1)"), 2, "there is no node 3");
+    site.expect("serve --data kept", 2, "kept/node-0");
     assert!(
         Command::new("kill").args(["-9", &process_id(&local.prints("node 0: "))]).status().unwrap().success()
     );

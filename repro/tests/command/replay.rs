@@ -245,7 +245,7 @@ fn an_invalid_replay_prints_one_sentence_and_gives_exit_code_2() {
     let under_a_file = format!("{path}/trace");
     let cases: &[(&[&str], &str)] = &[
         (&["replay", "pings"], "which seed of `pings`?"),
-        (&["replay", "nowhere.repro"], "there is not a valid bundle nowhere.repro"),
+        (&["replay", "nowhere.repro"], "there is no file or scenario nowhere.repro"),
         (&["replay", "pigns", "3"], "did you mean `pings`?"),
         (&["replay", "pings", "three"], "is not a seed"),
         (&["replay", &strange], "did you mean `broken`?"),

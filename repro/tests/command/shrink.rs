@@ -122,7 +122,7 @@ fn passing_and_irreproducible_seeds_are_not_shrunk() {
     seedfast(&["shrink", "both", "3"]).exits(3).notes("two runs of seed 3 of scenario `both` differed");
     let ran = seedfast(&["shrink", "loops", "3", "--watchdog", "200ms"]).exits(2);
     ran.notes("a run with seed 3 has not ended after 200ms");
-    seedfast(&["shrink", "missing.repro"]).exits(2).notes("there is not a valid bundle missing.repro");
+    seedfast(&["shrink", "missing.repro"]).exits(2).notes("there is no file or scenario missing.repro");
 }
 
 #[test]

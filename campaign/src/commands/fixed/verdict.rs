@@ -81,10 +81,11 @@ impl FixEvidence {
 
     /// Formats how many runs are no evidence, as the end of a verdict.
     pub(super) fn left_out(&self) -> String {
-        match self.total(|stage| stage.known) {
+        let known = match self.total(|stage| stage.known) {
             0 => String::new(),
             runs => format!("; this leaves out {} with a known failure", count(runs, "run")),
-        }
+        };
+        known + if self.bundle.refused > 0 { "; the bundle itself could not be run" } else { "" }
     }
 
     /// Returns what the judges examined in the runs that decide.
