@@ -32,7 +32,8 @@ fn describe(argument: &Arg) -> (String, String) {
             argument.get_default_values().first().map(|value| format!(" [default: {}]", value.display())),
         );
     }
-    (format!("{short}{argument}").replace(['<', '>'], ""), text)
+    let separator = if argument.is_last_set() { "-- " } else { "" };
+    (format!("{separator}{short}{argument}").replace(['<', '>'], ""), text)
 }
 
 /// Returns the section of a command, followed by those of the commands below it.
