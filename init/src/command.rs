@@ -156,7 +156,9 @@ impl DraftWriter<'_> {
             survey.needs.lacks.clear();
         } else if !survey.suites.is_empty() && survey.servers.iter().all(|server| !server.is_used) {
             survey.guess_servers();
-            let remedy = format!("once the tests can run, delete {CLUSTER_FILE} and run `init` again");
+            let remedy = format!(
+                "after correcting the project or the command, delete {CLUSTER_FILE} and run `init` again"
+            );
             survey.note(format!("no trial has shown the servers, so they are a guess: {remedy}"));
         }
         survey.may_need_junit =

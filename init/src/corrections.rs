@@ -5,6 +5,7 @@ use super::project::ProjectSurvey;
 use super::servers::{self, ENGINES, ProjectServer, ServerEngine, is_table_name};
 use seedfast_campaign::__private::CalmRun;
 use seedfast_sim::__private::{MissingEndpoint, MissingObject, ServerSession, TestEnding};
+use std::collections::BTreeMap;
 
 /// A second server of a kind usually has one of this many ports from that of the first.
 const NEARBY_PORTS: u16 = 10;
@@ -38,12 +39,36 @@ impl ProjectSurvey<'_> {
                 MissingEndpoint::Socket(path) if path.ends_with("docker.sock") => self.note(
                     "tests start containers, which nodes cannot: add a [server.NAME] for each, and let the tests use it".to_owned(),
                 ),
+                MissingEndpoint::Socket(path) if ServerEngine::named(path).is_none() => {}
                 MissingEndpoint::Socket(path) => self.note(format!(
                     "no server has the Unix socket {path}: let the tests connect to 127.0.0.1, since only TCP gets faults"
                 )),
             }
         }
         run.contacts.sessions.iter().filter(|_| has_failed).for_each(|session| self.correct_server(session));
+        let errors = run.tests.iter().filter(|test| test.ending.is_failure()).map(|test| &test.error);
+        self.correct_variables(errors.chain(&run.failure));
+    }
+
+    /// Supplies the variables that errors name. The code may read them from a file above the project, so that comes first.
+    fn correct_variables<'e>(&mut self, errors: impl Iterator<Item = &'e String>) {
+        let words = errors.flat_map(|error| error.split(|c: char| !c.is_ascii_alphanumeric() && c != '_'));
+        let missing: BTreeMap<_, _> = words
+            .filter(|word| !self.variables.contains_key(*word))
+            .filter_map(|word| Some((word, self.spare.variables.get(word)?.clone())))
+            .collect();
+        if !missing.is_empty() && !self.spare.has_outer_files && !self.spare.outer_files.is_empty() {
+            self.spare.has_outer_files = true;
+            return;
+        }
+        for (name, value) in missing {
+            match value {
+                Some(value) => _ = self.variables.insert(name.to_owned(), value),
+                None => self.note(format!(
+                    "an error names the variable {name}, which the draft lacks: set it in `env`"
+                )),
+            }
+        }
     }
 
     /// Moves the server `name` to the port at which a failed test has called it.
@@ -130,10 +155,18 @@ impl ProjectSurvey<'_> {
         match &session.missing {
             Some(MissingObject::Login { user, database }) => {
                 let known = server.databases.len();
+                let default = format!(":{}/{}", server.port, server.database());
                 server.add_login(user.as_deref(), Some(database));
                 // Files of SQL are applied to the first database, and those of Compose belong in its own.
                 if server.service.is_none_or(|service| service.init_scripts.is_empty()) {
                     server.databases.rotate_left(known);
+                }
+                // An address that has only the server's default database was not the project's own.
+                let is_invented = default.ends_with("/postgres");
+                for value in
+                    self.variables.values_mut().filter(|value| is_invented && value.ends_with(&default))
+                {
+                    *value = value.replace(&default, &format!(":{}/{}", server.port, server.database()));
                 }
             }
             Some(MissingObject::Table) => {

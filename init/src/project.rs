@@ -1,6 +1,6 @@
 //! Drafts the cluster of a project: its servers, their migrations, its service and its tests.
 
-use super::servers::{self, ProjectServer, variables_for};
+use super::servers::{self, ProjectServer, spare_variables, variables_for};
 use super::settings::ProjectSettings;
 use super::sources::{ProjectFolder, collect, mentions, names_in, pattern, route, uses_http};
 use super::{CLUSTER_FILE, ClusterDraft, TEST_FILE, migrations, quoted};
@@ -10,9 +10,15 @@ use seedfast_languages::__private::projects::{
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-const PROJECT_FILES: &str = "files = [\".\"]  # the project, with its installed packages\n";
 const JUNIT_KEYS: &str = "# A runner that Seedfast does not know has to write JUnit XML:\n\
     # junit = \"report.xml\"\n# select = \"--filter {test}\"  # the arguments with which it runs one test\n";
+
+/// What a draft gets only if a failed trial names a variable.
+pub(super) struct SpareSettings<'a> {
+    pub(super) variables: BTreeMap<String, Option<String>>,
+    pub(super) outer_files: &'a [(&'static str, String)],
+    pub(super) has_outer_files: bool,
+}
 
 /// What is known of a project, from its files and from the trials so far.
 pub(super) struct ProjectSurvey<'a> {
@@ -27,6 +33,7 @@ pub(super) struct ProjectSurvey<'a> {
     /// The same for the commands that create tables, once one is needed.
     pub(super) migrations: Option<Vec<String>>,
     pub(super) variables: BTreeMap<String, String>,
+    pub(super) spare: SpareSettings<'a>,
     pub(super) needs: ProjectNeeds,
     notes: Vec<String>,
     /// Whether the draft shows the keys for JUnit XML.
@@ -118,6 +125,11 @@ impl<'a> ProjectSurvey<'a> {
             suites,
             migrations: None,
             variables,
+            spare: SpareSettings {
+                variables: spare_variables(&code, settings),
+                outer_files: &settings.outer_files,
+                has_outer_files: false,
+            },
             needs,
             notes: Vec::new(),
             may_need_junit,
@@ -160,6 +172,7 @@ impl<'a> ProjectSurvey<'a> {
                 ("PGHOST", &*server.name),
                 ("PGPORT", &port),
                 ("PGUSER", server.user()),
+                ("PGDATABASE", server.database()),
                 ("PGSSLMODE", "disable"),
             ] {
                 variables.entry(name.to_owned()).or_insert(value.to_owned());
@@ -177,8 +190,9 @@ impl<'a> ProjectSurvey<'a> {
             draft.files.extend(*file);
             let hint = if self.may_need_junit && !draft.has_report { JUNIT_KEYS } else { "" };
             draft.tables += &format!(
-                "\n[suite.tests]\ncommand = {}\n{keys}{PROJECT_FILES}{variables}{hint}",
-                quoted(command)
+                "\n[suite.tests]\ncommand = {}\n{keys}{}{variables}{hint}",
+                quoted(command),
+                self.files()
             );
         } else if let Some(address) = address {
             self.add_requests(&address, &mut draft);
@@ -191,6 +205,14 @@ impl<'a> ProjectSurvey<'a> {
             draft.tables += &format!("[test.app]\n{keys}");
         }
         draft
+    }
+
+    /// Returns the line of the key `files`. On a node, the directory above the project is the root.
+    fn files(&self) -> String {
+        let outer = self.spare.outer_files.iter().filter(|_| self.spare.has_outer_files);
+        let outer =
+            String::from_iter(outer.map(|(name, path)| format!(r#", {{ "/{name}".from = "{path}" }}"#)));
+        format!("files = [\".\"{outer}]  # the project, with its installed packages\n")
     }
 
     /// Returns the entries of `after` for a program that needs the servers.
@@ -209,9 +231,10 @@ impl<'a> ProjectSurvey<'a> {
         if !steps.is_empty() {
             draft.found.push("migrations, which [server.migrate] applies".to_owned());
             draft.tables += &format!(
-                "\n[server.migrate]\none_shot = true\nafter = {{ {} }}\ncommand = {}\nfiles = [\".\"]\n{variables}",
+                "\n[server.migrate]\none_shot = true\nafter = {{ {} }}\ncommand = {}\n{}{variables}",
                 dependencies.join(", "),
-                quoted(&steps.join(" && "))
+                quoted(&steps.join(" && ")),
+                self.files()
             );
             dependencies.push("migrate = \"completed\"".to_owned());
         }
@@ -224,8 +247,8 @@ impl<'a> ProjectSurvey<'a> {
         }
         draft.lacks.extend(self.program.lack.clone());
         let origin = match &self.program.build {
-            Some(build) => &format!("# Run `{}` after each change.\n", build.replace(char::is_control, " ")),
-            None => PROJECT_FILES,
+            Some(build) => format!("# Run `{}` after each change.\n", build.replace(char::is_control, " ")),
+            None => self.files(),
         };
         format!("command = {}\n{origin}{variables}", quoted(&self.program.command))
     }

@@ -29,6 +29,8 @@ pub(super) struct DeclaredVariable {
     pub(super) value: String,
     /// Whether its value may be copied, if that is no secret.
     pub(super) is_public: bool,
+    /// The first public value, which a private one may precede: `.env` usually begins as a copy of `.env.example`.
+    pub(super) example: Option<String>,
 }
 
 /// A container that CI or Compose starts.
@@ -46,6 +48,8 @@ pub(super) struct DeclaredService {
 pub(super) struct ProjectSettings {
     pub(super) variables: BTreeMap<String, DeclaredVariable>,
     pub(super) services: Vec<DeclaredService>,
+    /// The names and paths of the files of variables that lie above the project, in its repository.
+    pub(super) outer_files: Vec<(&'static str, String)>,
 }
 
 impl ProjectSettings {
@@ -78,6 +82,9 @@ impl ProjectSettings {
             for directory in ["", root] {
                 let text = read(&project.join(directory).join(name));
                 settings.add_variables(values_of_env_file(&text), is_public);
+                if !is_public && !directory.is_empty() && !text.is_empty() {
+                    settings.outer_files.push((name, format!("{directory}{name}")));
+                }
             }
         }
         for name in TASK_FILES {
@@ -123,7 +130,13 @@ impl ProjectSettings {
             };
             // Only CI or `make` can evaluate these.
             if !value.is_empty() && !mentions(&value, "${|$(") && !value.starts_with('$') {
-                self.variables.entry(name).or_insert(DeclaredVariable { value, is_public });
+                let example = is_public.then(|| value.clone());
+                let first = self.variables.entry(name).or_insert(DeclaredVariable {
+                    value,
+                    is_public,
+                    example: None,
+                });
+                first.example = first.example.take().or(example);
             }
         }
     }
@@ -135,6 +148,10 @@ impl ProjectSettings {
         for (name, service) in named.chain(listed) {
             let image = [&service["image"], &service["name"], service].into_iter().find_map(Value::as_str);
             let image = self.expand(image.unwrap_or_default());
+            // That is the project itself.
+            if !service["build"].is_null() && ServerEngine::named(repository(&image)).is_none() {
+                continue;
+            }
             let port = &service["ports"][0];
             let mapping = self.expand(port.as_str().unwrap_or_default());
             let published = mapping.rsplit(':').nth(1).or(port["published"].as_str());

@@ -4,7 +4,7 @@ mod engines;
 mod variables;
 
 pub(super) use engines::{ENGINES, ServerEngine};
-pub(super) use variables::variables_for;
+pub(super) use variables::{spare_variables, variables_for};
 
 use crate::settings::{DeclaredService, ProjectSettings, repository};
 use crate::sources::{mentions, pattern};

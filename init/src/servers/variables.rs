@@ -83,12 +83,31 @@ fn of_server(name: &str, declared: &str, servers: &mut [ProjectServer<'_>]) -> O
     } else if ends("USER USERNAME") {
         server.add_login(own, None);
         own.unwrap_or(server.user()).to_owned()
-    } else if ends("DATABASE NAME _DB") {
+    } else if ends("DATABASE NAME _DB") && !pattern!(r"(?i)^(\d+|true|false)$").is_match(declared) {
         server.add_login(None, own);
         own.unwrap_or(server.database()).to_owned()
     } else {
         return None;
     })
+}
+
+fn is_plain(value: &str) -> bool {
+    pattern!(r"^[\w.-]+$").is_match(value) && !looks_generated(value)
+}
+
+/// Returns the variables that a failed trial may ask for, each with a value if one can be written into the draft.
+pub(crate) fn spare_variables(
+    code: &[ProjectFile],
+    settings: &ProjectSettings,
+) -> BTreeMap<String, Option<String>> {
+    let value = |name: &str| match is_secret_name(name) {
+        true => Some(PLACEHOLDER.to_owned()),
+        false => settings.variables.get(name)?.example.clone().filter(|example| is_plain(example)),
+    };
+    let required = variables_read_by(code).into_iter().filter(|(_, has_default)| !has_default);
+    let names = required.map(|(name, _)| name).chain(settings.variables.keys().map(String::as_str));
+    // A single word, such as `DEBUG`, is in errors for other reasons too.
+    names.filter(|name| name.contains('_')).map(|name| (name.to_owned(), value(name))).collect()
 }
 
 /// Returns the variables of the programs that run the project's code.
@@ -104,7 +123,6 @@ pub(crate) fn variables_for(
         read.entry(name).or_insert(false);
     }
     for (name, declared) in &settings.variables {
-        let is_plain = pattern!(r"^[\w.-]+$").is_match(&declared.value) && !looks_generated(&declared.value);
         // Libraries for settings take the name of a field, in either case.
         let spellings = format!("{name}|{}:", name.to_lowercase());
         let is_needed = declared.is_public
@@ -112,7 +130,9 @@ pub(crate) fn variables_for(
         let value = match of_server(name, &declared.value, servers) {
             Some(value) => value,
             None if is_needed && is_secret_name(name) => PLACEHOLDER.to_owned(),
-            None if (is_needed && is_plain) || name == "DJANGO_SETTINGS_MODULE" => declared.value.clone(),
+            None if (is_needed && is_plain(&declared.value)) || name == "DJANGO_SETTINGS_MODULE" => {
+                declared.value.clone()
+            }
             None => continue,
         };
         variables.insert(name.clone(), value);

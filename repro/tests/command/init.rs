@@ -329,3 +329,25 @@ fn the_database_of_a_variable_is_created_and_the_packages_of_pdm_and_hatch_are_n
         finds(&files, &["CREATE DATABASE \"orders\"", "-e . pytest-shop"]);
     }
 }
+
+#[test]
+fn a_variable_that_an_error_names_is_supplied_without_copying_a_private_value() {
+    let test = "import os, unittest
+assert os.path.exists('../.env'), 'SHOP_NAME is required'
+key = os.environ['SECRET_KEY']
+mode = os.environ['MAIL_MODE']
+class Shop(unittest.TestCase):
+    def test_nothing(self): pass
+    def test_owner(self): os.environ['SHOP_OWNER']";
+    let scratch = project(&[
+        (".git/HEAD", ""),
+        (".env", "SHOP_NAME=private1\nSECRET_KEY=private2\nMAIL_MODE=private3\nSHOP_OWNER=private4\n"),
+        (".env.example", "MAIL_MODE=console\n"),
+        ("api/test_shop.py", test),
+    ]);
+    let ran = in_directory(&scratch, "init api -- python3 -m unittest").exits(0);
+    ran.prints("1 passed").prints("names the variable SHOP_OWNER");
+    let draft = read_text(scratch.file("api/cluster.toml"));
+    assert_in_order(&draft, &["../.env", r#"MAIL_MODE = "console""#, r#"SECRET_KEY = "placeholder"#]);
+    assert!(!draft.contains("private"), "{draft}");
+}

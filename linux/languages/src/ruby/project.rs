@@ -25,9 +25,9 @@ pub(super) const KIND: ProjectKind = ProjectKind {
 fn environment(project: &dyn ProjectView, needs: &mut ProjectNeeds) -> BTreeMap<String, String> {
     if !project.join("vendor/bundle").is_dir() {
         let command = "bundle config set --local path vendor/bundle && bundle install";
-        needs
-            .lacks
-            .push(format!("the gems are not in the project, where nodes can read them: run `{command}`"));
+        needs.lacks.push(format!(
+            "nodes see only the gems of the system and of the project: if any are elsewhere, run `{command}`"
+        ));
     }
     let mut variables = interpreter("ruby", "lib/ruby", "ruby", needs);
     variables.insert("RAILS_ENV".to_owned(), "test".to_owned());

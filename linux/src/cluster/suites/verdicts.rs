@@ -37,7 +37,11 @@ pub(super) fn ending_clause(execution: &TestExecution) -> String {
 }
 
 pub(super) fn last_lines(execution: &TestExecution) -> Vec<String> {
-    let lines = Vec::from_iter(execution.output.lines().map(str::to_owned));
+    let mut lines = Vec::from_iter(execution.output.lines().map(str::to_owned));
+    // A runner that cannot start may print its error before a long stack.
+    if execution.lacks_report && lines.len() > QUOTED_LINES {
+        lines.splice(QUOTED_LINES / 2 - 1..lines.len() - QUOTED_LINES / 2, ["..".to_owned()]);
+    }
     lines[lines.len().saturating_sub(QUOTED_LINES)..].to_vec()
 }
 
@@ -77,6 +81,8 @@ impl SuiteDriver {
         let end = status.map(|status| format!(", and exited with status {status}")).unwrap_or_default();
         let advice = if loads_nothing {
             "none of its files can be loaded: check that its `command` works outside Seedfast, and its `files`"
+        } else if status.is_some_and(|status| status != 0) {
+            "correct its error, or set `runner` or `junit` if its tests have run without being recognised"
         } else {
             "check its `command` and `files`, set `runner` for a test binary, or set `junit` if its runner is none of \
              pytest, unittest, Jest, Vitest, Mocha, AVA, tape, `node --test`, and a literal `go test` or `cargo test`"

@@ -88,7 +88,7 @@ module.exports.install = (Runner, home) => {
     // jest-jasmine2, the default before Jest 27, has no events, and would run all tests while they are listed.
     if (!this.on) suite.refuse('Jest', home, 'Jest 27 or later');
     if (files.every(({ context }) => context.config.testRunner.includes('jest-jasmine2'))) {
-      suite.refuse('the runner jasmine2 of Jest', home, 'jest-circus, the default from Jest 27 on');
+      suite.refuse('the runner jasmine2 of Jest', home, '--testRunner=jest-circus/runner, after installing jest-circus of that version');
     }
     const settings = { ...this._globalConfig, maxWorkers: 1, collectCoverage: false, workerThreads: false };
     const hooked = files.map(({ context, path }) => {

@@ -7,6 +7,10 @@ const Module = require('module');
 const allows = (runner) => (process.env.SEEDFAST_RUNNER ?? runner) === runner;
 const main = existsSync(process.argv[1] ?? '') ? realpathSync(process.argv[1]) : '';
 
+// npm's vain check for updates would be blamed for failures. Tools in its scripts expect a login's `SHELL`.
+process.env.npm_config_update_notifier ??= 'false';
+process.env.SHELL ??= '/bin/sh';
+
 /** Hides this file from the tests, which may start runners of their own. */
 function uninstall() {
   process.env.NODE_OPTIONS = (process.env.NODE_OPTIONS ?? '').replace(`--require=${__filename}`, '').trim();
