@@ -132,7 +132,7 @@ pub struct TestExecution {
     pub exception: ProgramError,
     /// Where that error comes from.
     pub origin: ErrorOrigin,
-    /// Whether a runner that is known only by its reports has exited, and not by a signal, without writing any.
+    /// Whether a runner that is known only by its reports has exited with an error, and not by a signal, without writing any.
     pub lacks_report: bool,
     /// The errors with their causes, and the end of what the test printed or logged. It quotes no source code, if the
     /// runner can omit that.

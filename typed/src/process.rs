@@ -165,7 +165,7 @@ impl<P: TypedProcess> Process for Typed<P> {
             Input::Timer { id: LOOPBACK } if let Some(frames) = cx.loopback.as_mut().map(std::mem::take) => {
                 let messages = || frames.iter().flat_map(|frame| decode::<P::Message>(frame));
                 cx.out.describe_write(OWN_MESSAGES, || {
-                    Vec::from_iter(messages().map(|message| format!("{message:?}"))).join(", ")
+                    messages().map(|message| format!("{message:?}")).collect::<Vec<_>>().join(", ")
                 });
                 for message in messages() {
                     protocol.receive(cx.node, message, cx);

@@ -235,7 +235,7 @@ impl Drawing {
         let numbers = |record: Option<u32>| {
             let message =
                 messages.iter().find(|message| Some(message.sent) == record && message.is_client_value)?;
-            Some(Vec::from_iter(words(&message.words).filter(|word| has_digit(word))))
+            Some(words(&message.words).filter(|word| has_digit(word)).collect::<Vec<_>>())
         };
         let result = numbers(response).filter(|result| !result.is_empty())?;
         let wanted = [numbers(request)?, result].concat();
@@ -266,7 +266,7 @@ impl Drawing {
         let named: Vec<usize> = sent.clone().flatten().flatten().map(|record| record as usize).collect();
         let revealing = self.revealing_record(what).filter(|_| named.is_empty());
         let by_nodes = named.iter().copied().filter(|record| records[*record].lane < self.picture.nodes);
-        let mut causes = Vec::from_iter(sent.filter_map(|records| self.source_of_value(records)));
+        let mut causes: Vec<_> = sent.filter_map(|records| self.source_of_value(records)).collect();
         causes.extend(by_nodes.clone().flat_map(|record| self.deciding_messages(record)));
         let chains: Vec<_> = by_nodes.chain(revealing).map(|record| self.triggers(record)).collect();
         let last_node = |chain: &Vec<u32>| {

@@ -180,6 +180,9 @@ with open('r.xml', 'w') as report: report.write(f'<testcase name=\"a\">{result}<
     ran.prints("tests (failed start)").prints("(fault at a request): SET at attempt");
     assert!(!ran.out.contains("(fault at a request): GET"), "{}", ran.out);
 
+    scratch.put("test_app.py", runner.replace("app.wrap(); app.die()", "app.die(); app.wrap()"));
+    in_directory(&scratch, EXPLORE).exits(1).prints("(fault at a request): SET at attempt");
+
     // Without a later failure, nothing shows that the tests had yet to begin.
     scratch.put("test_app.py", runner.replace("app.wrap(); ", ""));
     in_directory(&scratch, EXPLORE).exits(1).prints("(fault at a request): GET");

@@ -197,7 +197,9 @@ impl<'a> RunComparison<'a> {
 
     /// Whether the runner has exited without a report, at a request before the first whose loss a test reports.
     pub(super) fn exits_before_tests(&mut self) -> Result<bool, UserError> {
-        if !self.run.test.lacks_report {
+        // An exit that depends on the request having taken effect is a wrong result.
+        if !self.run.test.lacks_report || !self.control(self.schedule.request, LostRequest)?.test.lacks_report
+        {
             return Ok(false);
         }
         for request in 0..self.baseline().requests.len() {

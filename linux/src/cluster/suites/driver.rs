@@ -464,7 +464,7 @@ impl SuiteDriver {
             origin: verdict.origin,
             lacks_report: self.spec.junit.is_some()
                 && state.test.reports.is_empty()
-                && state.status.is_some_and(|status| !SIGNAL_STATUSES.contains(&status)),
+                && state.status.is_some_and(|status| status != 0 && !SIGNAL_STATUSES.contains(&status)),
             output: output.to_owned(),
         };
         EndedTest { execution, statement: verdict.statement }
