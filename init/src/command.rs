@@ -87,6 +87,7 @@ impl DraftWriter<'_> {
     fn converge(&mut self, survey: &mut ProjectSurvey<'_>) -> Result<TrialReport, UserError> {
         let mut report = TrialReport::default();
         for _ in 0..MAX_TRIALS {
+            survey.spare.unset.clear();
             let draft = survey.draft(true);
             self.write(&draft, UNFINISHED)?;
             _ = writeln!(

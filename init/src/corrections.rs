@@ -5,13 +5,26 @@ use super::project::ProjectSurvey;
 use super::servers::{self, ENGINES, ProjectServer, ServerEngine, is_table_name};
 use seedfast_campaign::__private::CalmRun;
 use seedfast_sim::__private::{MissingEndpoint, MissingObject, ServerSession, TestEnding};
-use std::collections::BTreeMap;
 
 /// A second server of a kind usually has one of this many ports from that of the first.
 const NEARBY_PORTS: u16 = 10;
 
 impl ProjectSurvey<'_> {
     pub(super) fn correct(&mut self, run: &CalmRun) {
+        let before = self.draft(true).text();
+        self.correct_servers(run);
+        // An error about a server may mention variables that are not missing, and so may the output of a test.
+        if self.draft(true).text() == before {
+            let failed = run.tests.iter().filter(|one| one.ending.is_failure() && !one.test.name.is_empty());
+            let mut errors: Vec<_> = failed.map(|test| &test.error).collect();
+            if errors.is_empty() {
+                errors.extend(&run.failure);
+            }
+            self.spare.supply(&errors, &mut self.variables);
+        }
+    }
+
+    fn correct_servers(&mut self, run: &CalmRun) {
         // A test that passes may provoke errors, and connect in vain on purpose.
         let has_failed =
             run.tests.is_empty() || run.tests.iter().any(|test| test.ending != TestEnding::Passed);
@@ -46,29 +59,6 @@ impl ProjectSurvey<'_> {
             }
         }
         run.contacts.sessions.iter().filter(|_| has_failed).for_each(|session| self.correct_server(session));
-        let errors = run.tests.iter().filter(|test| test.ending.is_failure()).map(|test| &test.error);
-        self.correct_variables(errors.chain(&run.failure));
-    }
-
-    /// Supplies the variables that errors name. The code may read them from a file above the project, so that comes first.
-    fn correct_variables<'e>(&mut self, errors: impl Iterator<Item = &'e String>) {
-        let words = errors.flat_map(|error| error.split(|c: char| !c.is_ascii_alphanumeric() && c != '_'));
-        let missing: BTreeMap<_, _> = words
-            .filter(|word| !self.variables.contains_key(*word))
-            .filter_map(|word| Some((word, self.spare.variables.get(word)?.clone())))
-            .collect();
-        if !missing.is_empty() && !self.spare.has_outer_files && !self.spare.outer_files.is_empty() {
-            self.spare.has_outer_files = true;
-            return;
-        }
-        for (name, value) in missing {
-            match value {
-                Some(value) => _ = self.variables.insert(name.to_owned(), value),
-                None => self.note(format!(
-                    "an error names the variable {name}, which the draft lacks: set it in `env`"
-                )),
-            }
-        }
     }
 
     /// Moves the server `name` to the port at which a failed test has called it.
@@ -155,18 +145,17 @@ impl ProjectSurvey<'_> {
         match &session.missing {
             Some(MissingObject::Login { user, database }) => {
                 let known = server.databases.len();
-                let default = format!(":{}/{}", server.port, server.database());
                 server.add_login(user.as_deref(), Some(database));
                 // Files of SQL are applied to the first database, and those of Compose belong in its own.
                 if server.service.is_none_or(|service| service.init_scripts.is_empty()) {
                     server.databases.rotate_left(known);
                 }
-                // An address that has only the server's default database was not the project's own.
-                let is_invented = default.ends_with("/postgres");
-                for value in
-                    self.variables.values_mut().filter(|value| is_invented && value.ends_with(&default))
+                // This one is written without being declared, and then has only the server's default database.
+                if !self.spare.settings.variables.contains_key("DATABASE_URL")
+                    && let Some(url) = self.variables.get_mut("DATABASE_URL")
+                    && let Some(start) = url.strip_suffix(&format!(":{}/postgres", server.port))
                 {
-                    *value = value.replace(&default, &format!(":{}/{}", server.port, server.database()));
+                    *url = format!("{start}:{}/{}", server.port, server.database());
                 }
             }
             Some(MissingObject::Table) => {

@@ -12,6 +12,7 @@ mod project;
 mod servers;
 mod settings;
 mod sources;
+mod spare;
 mod trial;
 
 use command::{InitSteps, run_with};

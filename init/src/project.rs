@@ -1,8 +1,9 @@
 //! Drafts the cluster of a project: its servers, their migrations, its service and its tests.
 
-use super::servers::{self, ProjectServer, spare_variables, variables_for};
+use super::servers::{self, ProjectServer, variables_for};
 use super::settings::ProjectSettings;
 use super::sources::{ProjectFolder, collect, mentions, names_in, pattern, route, uses_http};
+use super::spare::SpareVariables;
 use super::{CLUSTER_FILE, ClusterDraft, TEST_FILE, migrations, quoted};
 use seedfast_languages::__private::projects::{
     ProjectKind, ProjectNeeds, ProjectProgram, ProjectSuite, ProjectView,
@@ -12,13 +13,6 @@ use std::path::Path;
 
 const JUNIT_KEYS: &str = "# A runner that Seedfast does not know has to write JUnit XML:\n\
     # junit = \"report.xml\"\n# select = \"--filter {test}\"  # the arguments with which it runs one test\n";
-
-/// What a draft gets only if a failed trial names a variable.
-pub(super) struct SpareSettings<'a> {
-    pub(super) variables: BTreeMap<String, Option<String>>,
-    pub(super) outer_files: &'a [(&'static str, String)],
-    pub(super) has_outer_files: bool,
-}
 
 /// What is known of a project, from its files and from the trials so far.
 pub(super) struct ProjectSurvey<'a> {
@@ -33,7 +27,7 @@ pub(super) struct ProjectSurvey<'a> {
     /// The same for the commands that create tables, once one is needed.
     pub(super) migrations: Option<Vec<String>>,
     pub(super) variables: BTreeMap<String, String>,
-    pub(super) spare: SpareSettings<'a>,
+    pub(super) spare: SpareVariables<'a>,
     pub(super) needs: ProjectNeeds,
     notes: Vec<String>,
     /// Whether the draft shows the keys for JUnit XML.
@@ -125,11 +119,7 @@ impl<'a> ProjectSurvey<'a> {
             suites,
             migrations: None,
             variables,
-            spare: SpareSettings {
-                variables: spare_variables(&code, settings),
-                outer_files: &settings.outer_files,
-                has_outer_files: false,
-            },
+            spare: SpareVariables::new(&code, settings),
             needs,
             notes: Vec::new(),
             may_need_junit,
@@ -159,6 +149,7 @@ impl<'a> ProjectSurvey<'a> {
         draft.machine_paths.clone_from(&self.needs.machine_paths);
         draft.lacks.clone_from(&self.needs.lacks);
         draft.notes.clone_from(&self.notes);
+        draft.notes.extend(self.spare.notes());
         let used: Vec<_> = self
             .servers
             .iter()
@@ -172,7 +163,6 @@ impl<'a> ProjectSurvey<'a> {
                 ("PGHOST", &*server.name),
                 ("PGPORT", &port),
                 ("PGUSER", server.user()),
-                ("PGDATABASE", server.database()),
                 ("PGSSLMODE", "disable"),
             ] {
                 variables.entry(name.to_owned()).or_insert(value.to_owned());
@@ -209,9 +199,8 @@ impl<'a> ProjectSurvey<'a> {
 
     /// Returns the line of the key `files`. On a node, the directory above the project is the root.
     fn files(&self) -> String {
-        let outer = self.spare.outer_files.iter().filter(|_| self.spare.has_outer_files);
-        let outer =
-            String::from_iter(outer.map(|(name, path)| format!(r#", {{ "/{name}".from = "{path}" }}"#)));
+        let entry = |path: &str| format!(r#", {{ "/{}".from = "{path}" }}"#, path.trim_start_matches("../"));
+        let outer: String = self.spare.outer_files().map(entry).collect();
         format!("files = [\".\"{outer}]  # the project, with its installed packages\n")
     }
 

@@ -48,8 +48,8 @@ pub(super) struct DeclaredService {
 pub(super) struct ProjectSettings {
     pub(super) variables: BTreeMap<String, DeclaredVariable>,
     pub(super) services: Vec<DeclaredService>,
-    /// The names and paths of the files of variables that lie above the project, in its repository.
-    pub(super) outer_files: Vec<(&'static str, String)>,
+    /// For each variable of a private file above the project, the path of the nearest such file.
+    pub(super) outer_files: BTreeMap<String, String>,
 }
 
 impl ProjectSettings {
@@ -79,11 +79,13 @@ impl ProjectSettings {
         let pipeline = outline(&read(&project.join(root).join(".gitlab-ci.yml")));
         settings.add_jobs(&pipeline, &pipeline, "variables");
         for (name, is_public) in ENV_FILES {
-            for directory in ["", root] {
-                let text = read(&project.join(directory).join(name));
-                settings.add_variables(values_of_env_file(&text), is_public);
-                if !is_public && !directory.is_empty() && !text.is_empty() {
-                    settings.outer_files.push((name, format!("{directory}{name}")));
+            for directory in ["", "../", "../../"].into_iter().filter(|up| root.starts_with(up)) {
+                let path = format!("{directory}{name}");
+                for (variable, value) in values_of_env_file(&read(&project.join(&path))) {
+                    if !is_public && !directory.is_empty() {
+                        settings.outer_files.entry(variable.clone()).or_insert(path.clone());
+                    }
+                    settings.add_variables([(variable, value)], is_public);
                 }
             }
         }
@@ -148,8 +150,8 @@ impl ProjectSettings {
         for (name, service) in named.chain(listed) {
             let image = [&service["image"], &service["name"], service].into_iter().find_map(Value::as_str);
             let image = self.expand(image.unwrap_or_default());
-            // That is the project itself.
-            if !service["build"].is_null() && ServerEngine::named(repository(&image)).is_none() {
+            let is_project = service["build"] == "." || service["build"]["context"] == ".";
+            if is_project && ServerEngine::named(repository(&image)).is_none() {
                 continue;
             }
             let port = &service["ports"][0];

@@ -341,7 +341,8 @@ class Shop(unittest.TestCase):
     def test_owner(self): os.environ['SHOP_OWNER']";
     let scratch = project(&[
         (".git/HEAD", ""),
-        (".env", "SHOP_NAME=private1\nSECRET_KEY=private2\nMAIL_MODE=private3\nSHOP_OWNER=private4\n"),
+        (".env", "SHOP_NAME=private1\n"),
+        (".envrc", "SECRET_KEY=private2\nMAIL_MODE=private3\nSHOP_OWNER=private4\n"),
         (".env.example", "MAIL_MODE=console\n"),
         ("api/test_shop.py", test),
     ]);
@@ -349,5 +350,5 @@ class Shop(unittest.TestCase):
     ran.prints("1 passed").prints("names the variable SHOP_OWNER");
     let draft = read_text(scratch.file("api/cluster.toml"));
     assert_in_order(&draft, &["../.env", r#"MAIL_MODE = "console""#, r#"SECRET_KEY = "placeholder"#]);
-    assert!(!draft.contains("private"), "{draft}");
+    assert!(!draft.contains("private") && !draft.contains(".envrc"), "{draft}");
 }
