@@ -105,7 +105,7 @@ pub(crate) fn branch(scenario: &dyn Scenario, case: &Trial, after: Option<Nanos>
         Some(after) => (Trial { seed: case.seed, plan }, Some(Branch::new(after, seed))),
         None => (Trial { seed, plan }, None),
     };
-    // Triggers draw their faults during the run. Their rule counts as a setting, or its start would seem to be the cause.
+    // Triggers draw their faults during the run. Their plan counts as a setting, or their start would seem to be the cause.
     if !planned_triggers(&plan.schedule).is_empty() {
         return run_of(plan);
     }

@@ -5,6 +5,7 @@ use super::window::DrawnTurn;
 use crate::lines::{TurnFormatter, cause, described_write};
 use crate::session::Ending;
 use crate::subject::ObservedProcess;
+use seedfast_boundary::__private::OWN_MESSAGES;
 use seedfast_boundary::{Input, Instant, Kind, Now, ObservationKind, Process, WallTime};
 use seedfast_campaign::__private::DescribedEvent;
 use seedfast_runtime::recording::{RecordingEnd, Replay, Unreadable};
@@ -97,6 +98,7 @@ impl<'a> EventConverter<'a> {
                 let request = EventKind::ClientRequest { connection, session, sequence, sent, bytes };
                 self.push(Actor::Client(client), request, description.clone());
             }
+            (TurnCause::Timer { .. }, _) => description = described_write(OWN_MESSAGES, &drawn.writes),
             (TurnCause::Closed { connection }, _) => self.renumber(drawn, connection),
             _ => {}
         }
