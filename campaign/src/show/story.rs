@@ -123,7 +123,7 @@ impl Drawing {
                     let sentence = record.sentence.clone();
                     plain(sentence.unwrap_or_else(|| format!("an operation ends: {detail}")), weight)
                 }
-                "timer" if let Some(sentence) = &record.sentence => plain(sentence.clone(), 1.0),
+                "timer" if let Some(sentence) = &record.sentence => plain(sentence.clone(), 0.6),
                 "image" => {
                     let Some(losses) = picture.losses(number as u32) else { continue };
                     plain(losses, 3.0)
