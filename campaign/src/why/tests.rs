@@ -3,6 +3,8 @@
 use super::curve::FailureCurve;
 use crate::run::trial::Trial;
 use crate::run::{events, variation};
+use seedfast_boundary::{Input, Now, Outbox, Process};
+use seedfast_harness::process_cluster::ProcessCluster;
 use seedfast_scenarios::toy::TOY_DOUBLE_VOTE;
 use seedfast_sim::__private::planned_triggers;
 use seedfast_sim::draw::KeyedDraws;
@@ -32,10 +34,15 @@ fn a_branch_has_the_same_events_until_its_time_and_others_after_it() {
 
 #[test]
 fn every_branch_keeps_the_rule_of_the_triggers() {
-    let mut cases = (0..1_000).map(|seed| Trial { seed, plan: TOY_DOUBLE_VOTE.plan(seed) });
+    struct UnstartedNode;
+    impl Process for UnstartedNode {
+        fn turn(&mut self, _: Now, _: Input, _: &mut Outbox) {}
+    }
+    let cluster = ProcessCluster::new("unstarted", 3, |_| UnstartedNode);
+    let mut cases = (0..1_000).map(|seed| Trial { seed, plan: cluster.plan(seed) });
     let case = cases.find(|case| !planned_triggers(&case.plan.schedule).is_empty()).unwrap();
     for after in [None, Some(0)] {
-        assert_eq!(variation::branch(&TOY_DOUBLE_VOTE, &case, after, 1).0.plan, case.plan);
+        assert_eq!(variation::branch(&cluster, &case, after, 1).0.plan, case.plan);
     }
 }
 

@@ -218,7 +218,7 @@ fn only_bounded_requests_of_its_own_page_are_accepted() {
 fn bad_arguments_are_refused_with_one_sentence() {
     fakes::seedfast(&["play"]).exits(2).notes("which scenario?");
     seedfast(&["play", "pinks"]).exits(2).notes("did you mean `pings`?");
-    seedfast(&["play", "missing.repro"]).exits(2).notes("bundle missing.repro");
+    seedfast(&["play", "missing.repro"]).exits(2).notes("no file or scenario missing.repro");
     seedfast(&["play", "pings", "--at", "1h"]).exits(2).notes("this run ends at 200ms");
     seedfast(&["play", "refuses"]).exits(2).notes("it refuses every plan");
     let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
