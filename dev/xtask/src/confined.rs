@@ -20,7 +20,7 @@ const REFUSED: &str = "io_uring_setup io_uring_enter io_uring_register \
 const PERSONAS: [u32; 5] = [0, 8, 0x2_0000, 0x2_0008, u32::MAX];
 /// The flags of `clone` that create namespaces.
 const NAMESPACES: u32 = 0x7e02_0000;
-/// Root becomes `nobody`. The other ids have to exist too, or calls that name them would fail with another error.
+/// Root becomes user 65534. The other ids have to exist too, or calls that name them would fail with another error.
 const ID_MAP: &str = "65534 0 1\n0 1 65534\n";
 
 /// Runs the README's test command in a confined child.
@@ -31,7 +31,7 @@ pub(crate) fn tests() -> TaskResult {
 /// Runs the command, and exits with its code.
 pub(crate) fn run(words: &[OsString]) -> TaskResult {
     if shell::text(Command::new("id").arg("-u"))?.trim() == "0" {
-        let status = run_as_nobody(words).or_else(|why| {
+        let status = run_unprivileged(words).or_else(|why| {
             cannot(format!("root cannot enter a user namespace: {why}; run this as an ordinary user"))
         })?;
         std::process::exit(status.code().unwrap_or(1));
@@ -51,7 +51,7 @@ pub(crate) fn run(words: &[OsString]) -> TaskResult {
 }
 
 /// Runs this task in a user namespace, where root loses its id and its capabilities, but still owns the checkout.
-fn run_as_nobody(words: &[OsString]) -> io::Result<ExitStatus> {
+fn run_unprivileged(words: &[OsString]) -> io::Result<ExitStatus> {
     let script = r#"until grep -q . /proc/self/uid_map; do sleep 0.01; done; exec "$0" confined "$@""#;
     let mut child = Command::new("unshare")
         .args(["--user", "sh", "-c", script])
