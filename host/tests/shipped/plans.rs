@@ -15,9 +15,7 @@ fn every_drawn_plan_is_valid() {
         servers(NODES).as_nodes_of(ShippedServers, "/data/journal"),
     ];
     for (index, cluster) in clusters.iter().enumerate() {
-        // A plan of 64 nodes costs as much as many of the others.
-        let seeds = if cluster.plan(0).schedule.nodes < 64 { 1_000 } else { 100 };
-        for seed in (0..seeds).map(mix).chain([1, 1 << 32, 1 << 63, u64::MAX]) {
+        for seed in (0..1_000).map(mix).chain([1, 1 << 32, 1 << 63, u64::MAX]) {
             let plan = cluster.plan(seed);
             let checked = plan.schedule.check().and_then(|()| cluster.scene(&plan, seed).map(drop));
             assert_eq!(checked, Ok(()), "cluster {index}, seed {seed}");
