@@ -401,7 +401,7 @@ impl Relevance {
             }
         }
         rating.rate_interrupted_work();
-        rating.rate_changes_between(&anchors);
+        rating.rate_crashes_between(&anchors);
         rating.rate_failovers(&anchors);
         if let Some(&last) = anchors.iter().max() {
             rating.rate_recent_faults(last);

@@ -1,9 +1,8 @@
 //! Rates what preceded a crash or a violation without carrying its value.
 
-use super::{ANCHORS, CARRIER, CLOSE, PRELUDE, STRUCK, StepRating};
+use super::{CARRIER, CLOSE, PRELUDE, STRUCK, StepRating};
 use crate::explain::story::steps::{PROMPT, StoryStep};
 use crate::explain::story::words::announces_leader;
-use seedfast_sim::__private::BTreeSet;
 use seedfast_sim::explanation::{ActionKind, ActionVerb};
 
 /// Maximum number of crashes whose preludes are rated; the latest count.
@@ -31,28 +30,20 @@ impl StepRating<'_> {
         }
     }
 
-    /// Rates what has changed the state between two lines that contradict each other: crashes, and each kind of write.
-    pub(super) fn rate_changes_between(&mut self, anchors: &[usize]) {
+    /// Rates the crashes between two lines that contradict each other, and the changes of files that they interrupted.
+    pub(super) fn rate_crashes_between(&mut self, anchors: &[usize]) {
         let steps = self.steps;
         let &[one, other] = anchors else { return };
         if !steps[one].is_quoted || !steps[other].is_quoted {
             return;
         }
         let between = (one.min(other)..one.max(other)).rev();
-        for crash in between.clone().filter(|step| steps[*step].is_crash()).take(MAX_CRASHES) {
+        for crash in between.filter(|step| steps[*step].is_crash()).take(MAX_CRASHES) {
             let node = steps[crash].action.node;
             self.raise(crash, CARRIER);
             self.raise_last(crash, PROMPT, CARRIER, &|step| {
                 step.kind == ActionKind::FileChange && step.action.node == node && !step.is_minor
             });
-        }
-        let mut shapes = BTreeSet::new();
-        let writes = between.filter(|step| steps[*step].is_write() && shapes.insert(steps[*step].shape));
-        for write in writes.take(ANCHORS) {
-            // It may meet what an interrupted one has left behind.
-            let is_retry =
-                steps[..write].iter().any(|step| step.is_troubled && step.text == steps[write].text);
-            self.raise(write, if is_retry { STRUCK } else { 0.9 * CARRIER });
         }
     }
 
