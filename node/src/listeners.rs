@@ -83,6 +83,17 @@ pub async fn retry_while_in_use<T, F: Future<Output = Result<T, Error>>>(
     }
 }
 
+/// Checks that a child process will be able to listen at an address. It blocks as long as [`retry_while_in_use`] waits.
+pub fn probe(address: &str) -> std::io::Result<()> {
+    for _ in 0..RELEASE.as_nanos() / GLANCE.as_nanos() {
+        if std::net::TcpListener::bind(address).is_ok() {
+            return Ok(());
+        }
+        std::thread::sleep(std::time::Duration::from_nanos(GLANCE.as_nanos()));
+    }
+    std::net::TcpListener::bind(address).map(drop)
+}
+
 /// Returns the error for an address at which the process cannot listen.
 fn listen_error(whom: &str, address: &str, why: &Error) -> ExitError {
     ExitError::usage(match why {

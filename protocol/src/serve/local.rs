@@ -10,8 +10,7 @@ use seedfast_node::__private::cluster::Cluster;
 use seedfast_node::__private::exit_error::ExitError;
 use seedfast_node::__private::local::{Children, LocalCluster, format_all};
 use seedfast_node::__private::shell::{print_line, quoted};
-use seedfast_node::__private::{identity, size};
-use std::net::TcpListener;
+use seedfast_node::__private::{identity, listeners, size};
 use std::path::Path;
 use tracing::warn;
 
@@ -75,7 +74,7 @@ fn start(
 /// Fails if a port is taken. The cluster would lack that node, and requests might reach another cluster.
 fn check_ports(cluster: &Cluster) -> Result<(), ExitError> {
     for address in cluster.replicas.iter().flat_map(|member| [&member.peers, &member.clients]) {
-        TcpListener::bind(address.to_string()).map_err(|why| {
+        listeners::probe(&address.to_string()).map_err(|why| {
             ExitError::usage(format!(
                 "cannot listen at {address}: {why}; end the program that has this port, or choose another --port"
             ))
