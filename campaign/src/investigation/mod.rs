@@ -161,7 +161,8 @@ impl Investigator<'_> {
     fn keep(&mut self, mut shrunk: Shrunk, findings: &Findings, directory: &Path) {
         shrunk.inherit_rate(&self.failure.bundle);
         let path = directory.join(shrunk.file_name());
-        match shrunk.text(&path).and_then(|text| files::write(&path, text.as_bytes())) {
+        let text = shrunk.bundle.supersede(&path).and_then(|_| shrunk.text(&path));
+        match text.and_then(|text| files::write(&path, text.as_bytes())) {
             Ok(()) => self.found.shrunk_bundle = Some(path),
             Err(problem) => self.remark("no bundle", &problem.to_string()),
         }

@@ -304,12 +304,11 @@ impl Bundle {
 
     /// Writes the file. The replay of one seed measures no rate, so it keeps that of the same failure in the former file.
     pub(crate) fn write(&self, path: &Path) -> Result<(), UserError> {
-        let failure = |one: &Bundle| (one.plan_hash.clone(), one.kind().map(|kind| kind.name));
-        let former = || Bundle::read(path).ok().filter(|former| failure(former) == failure(self))?.rate;
         let mut bundle = self.clone();
-        // An exploration has no rates, and many bundles to write.
+        // An exploration has no rates, and many bundles to write, which the next one finds again.
         if self.explored.is_none() {
-            bundle.set_rate(self.rate.or_else(former));
+            let former = self.supersede(path)?;
+            bundle.set_rate(self.rate.or_else(|| former?.rate));
         }
         files::write(path, bundle.to_text()?.as_bytes())
     }

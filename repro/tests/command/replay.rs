@@ -266,3 +266,29 @@ fn an_invalid_replay_prints_one_sentence_and_gives_exit_code_2() {
         assert!(ran.err.lines().filter(|line| !line.is_empty()).count() <= 6, "{}", ran.err);
     }
 }
+
+#[test]
+fn a_bundle_is_kept_when_another_failure_takes_its_name() {
+    let scratch = Scratch::new("replaced");
+    let paths = [bundle(&scratch), scratch.file("broken-3-shrunk.repro")];
+    let run_again = || {
+        std::fs::remove_file(scratch.file("campaign.json")).unwrap();
+        bundle(&scratch);
+        let files = std::fs::read_dir(scratch.file("replaced")).into_iter().flatten();
+        Vec::from_iter(files.map(|file| read_text(file.unwrap().path())))
+    };
+    assert!(run_again().is_empty(), "the same failure needs no copy");
+    for (from, to) in [
+        ("flawed = 1", "flawed = 2"),
+        ("invariant = \"", "invariant = \"other "),
+        ("format = ", "format = 9"),
+    ] {
+        let former = paths.each_ref().map(|path| {
+            std::fs::rename(edit(path, from, to), path).unwrap();
+            read_text(path)
+        });
+        let kept = run_again();
+        assert!(former.iter().all(|text| kept.contains(text)), "{to}");
+        assert!(paths.iter().all(|path| !read_text(path).contains(to)), "{to}");
+    }
+}
