@@ -155,10 +155,10 @@ fn simulate(
     seedfast_campaign::cli::__private::main_adapted(scenarios, &adapt, &examples)
 }
 
-/// Rewords or hides an argument whose help refers to cluster files, which only `seedfast` itself loads.
+/// Rewords or hides an argument whose help refers to cluster files or to the store's recordings, which only `seedfast` itself loads.
 #[cfg(feature = "sim")]
 fn without_cluster_files(argument: clap::Arg) -> clap::Arg {
-    const REWORDED: [(&str, &str); 10] = [
+    const REWORDED: [(&str, &str); 12] = [
         ("Cluster files, or names", "Names"),
         ("all built-in ones", "all"),
         ("cluster file or ", ""),
@@ -169,6 +169,8 @@ fn without_cluster_files(argument: clap::Arg) -> clap::Arg {
         ("; or requests [default: requests with a suite, or else", " [default:"),
         ("; 65s for requests", ""),
         ("; not for programs", ""),
+        ("copy of the bundle or recording", "copy of the bundle"),
+        (". For a directory of recordings, this is the directory for the copies", ""),
     ];
     let Some(help) = argument.get_help().map(ToString::to_string) else { return argument };
     let help = REWORDED.iter().fold(help, |help, (old, new)| help.replace(old, new));

@@ -159,7 +159,8 @@ pub(crate) fn replay(
     let kind = known::select(scenario, case.kind().as_ref(), &mut replayed.outcome);
     if case.bundle.is_none() && kind.is_some() && !replayed.outcome.activity.tests.is_empty() {
         console.note(&format!(
-            "note: a replay shows every failed test; `run --seeds {seed}` decides whether that is a finding\n"
+            "note: a replay shows every failed test; `run --seeds {seed}..{}` decides whether that is a finding\n",
+            seed.saturating_add(1)
         ));
     }
     let extension = options.history.as_deref().and_then(Path::extension).unwrap_or_default();
@@ -364,6 +365,9 @@ fn summary(
         && verdict.trace_hash == bundle::hash(outcome.trace_hash)
     {
         let _ = writeln!(text, "  the bundle   recorded the same trace and the same verdict");
+    }
+    if let Some(at) = recorded(case).filter(|_| replayed.is_cut).and_then(|verdict| verdict.at) {
+        let _ = writeln!(text, "  the bundle   recorded a failure at {}", explain::seconds(at));
     }
     text
 }

@@ -236,6 +236,12 @@ impl RunAccount<'_> {
             ("write-back-micros", _) => Some("unsynced data can reach the disk".to_owned()),
             ("outlast-clients", _) => Some("the servers run on after the clients".to_owned()),
             ("restart-millis", _) => Some(format!("programs restart after {value} ms")),
+            ("device-is-nvm", _) => Some("the devices are NVM".to_owned()),
+            ("log-checkpoint-interval", _) => {
+                Some(format!("logs ask for a checkpoint after {}", count(*value, "record")))
+            }
+            ("operations-drawn", _) => None,
+            ("operations-kept", _) => Some(format!("the clients run up to {}", count(*value, "operation"))),
             (_, Some(program)) => Some(format!("{value} instances of {program} run")),
             _ => Some(format!("{name} = {value}")),
         };

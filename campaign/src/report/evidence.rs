@@ -127,6 +127,7 @@ pub(crate) fn is_property(subject: &str) -> bool {
 pub(super) fn counts(name: &str, subject: &SubjectEvidence) -> String {
     // JSON and saved campaigns keep the released labels.
     let labelled = subject.counts().iter().map(|(label, number)| {
+        let label = if label == "info" { "in doubt" } else { label };
         (label.replace("strikes", "injections").replace("set aside", "to review"), number)
     });
     let parts = labelled.map(|(label, number)| match label.strip_suffix('s') {

@@ -71,7 +71,7 @@ impl Drawing {
                 _ if copy.damaged[0] => format!("{to} damaged"),
                 _ if !times.is_empty() => format!("{to} at {}", times.join(" and ")),
                 Some((_, why)) => format!("{to}: {why}"),
-                None if copy.due[0].is_none() => format!("{to}: lost"),
+                None if copy.due[0].is_none() => format!("{to}: {}", copy.fate),
                 None => format!("{to}: in flight"),
             }
         };

@@ -59,6 +59,20 @@ fn a_local_cluster_restarts_a_killed_node_keeps_its_data_and_leaves_no_orphans()
 }
 
 #[test]
+fn a_missing_local_cluster_and_the_recordings_of_an_earlier_one_are_pointed_out() {
+    let site = Site::new();
+    site.expect(
+        &format!("call --port {} --timeout 100ms Senders", site.port),
+        1,
+        "check that `local` is running",
+    );
+    fs::create_dir(site.path("all")).unwrap();
+    fs::write(site.path("all/n0-000001.rec"), "").unwrap();
+    site.start(&format!("local --port {} --size 1MiB --data kept --record all", site.port))
+        .prints("choose another --record");
+}
+
+#[test]
 fn wrong_flags_and_foreign_or_damaged_data_are_refused() {
     let site = Site::new();
     let node = site.serve(0, "");

@@ -127,6 +127,7 @@ fn a_kill_and_a_panic_are_replayed_and_drawn_and_a_change_is_named() {
         &site.expect("replay old.rec", 3, "DIFFERS"),
         &["write 2;", "factor=1 (the default", "--until"],
     );
+    site.expect("replay old.rec all/n0-000001.rec", 3, "1 of 2 recordings did not replay the same");
     site.expect("show old.rec", 0, "DIFFERS in this code");
 }
 

@@ -24,6 +24,7 @@ fn a_stall_is_shrunk_on_all_its_nodes_and_then_fixed() {
         report.contains("the cluster of 2 nodes stalled") && !report.contains("the node stalled"),
         "{report}"
     );
+    assert!(report.contains("the clients run up to") && !report.contains("operations-"), "{report}");
 
     let mut files =
         std::fs::read_dir(&folder).unwrap().map(|file| file.unwrap().path().display().to_string());
@@ -53,4 +54,18 @@ fn a_known_failure_does_not_fail_the_campaign() {
     assert!(
         command(known, "run --seeds 20 --out", folder.path().to_str().unwrap(), 0).contains("restarts stall")
     );
+}
+
+#[test]
+fn a_fix_says_that_a_bundle_without_a_new_setting_was_not_run() {
+    let folder = tempfile::tempdir().unwrap();
+    let report = command(
+        with_registers(Bug::Stall),
+        "run --seeds 50 --no-shrink --out",
+        folder.path().to_str().unwrap(),
+        1,
+    );
+    let bundle = report.split_whitespace().find(|word| word.ends_with(".repro")).unwrap();
+    let verdict = command(with_registers(Bug::None).setting("batch", 1, 1..=2), "fixed", bundle, 0);
+    assert!(verdict.contains("the bundle itself could not be run"), "{verdict}");
 }

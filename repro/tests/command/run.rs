@@ -299,3 +299,8 @@ fn scenarios_are_listed_with_their_planted_bugs() {
     assert_eq!(list["scenarios"][0]["name"], "pings");
     assert!(list["scenarios"][0]["planted"].is_null() && list["scenarios"][2]["planted"].is_string());
 }
+
+#[test]
+fn one_seed_is_not_mistaken_for_a_count() {
+    seedfast(&["run", "pings", "--seed", "3"]).exits(2).notes("write --seeds 3..4");
+}

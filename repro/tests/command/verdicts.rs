@@ -234,3 +234,10 @@ while True:
         .exits(1)
         .prints("api-0 exited during the test");
 }
+
+#[test]
+fn a_stored_bundle_with_a_held_reply_keeps_its_finding() {
+    let scratch = Scratch::new("verdicts-stored");
+    scratch.put("b.repro", include_str!("../campaigns/held-reply.repro"));
+    in_directory(&scratch, "replay b.repro").exits(1).prints("2 != 1");
+}
