@@ -262,6 +262,10 @@ fn run_adapted<E: Extension>(
         Ok(parsed) => parsed,
         Err(usage) if usage.is_error => {
             console.note(&usage.text);
+            // clap suggests `--seeds` for `--seed`, although that would read the same number as a count.
+            if usage.text.contains("'--seed'") && usage.text.contains("'--seeds'") {
+                console.note("note: --seeds 3 runs three seeds; for seed 3 alone, write --seeds 3..4\n");
+            }
             return 2;
         }
         // `print` would escape what looks like a command of a CI system, and so damage a script.

@@ -93,7 +93,7 @@ pub(crate) fn refuse_given() -> Result<(), UserError> {
     match GIVEN.with_borrow(Vec::is_empty) {
         true => Ok(()),
         false => Err(UserError::new(
-            "only a cluster file has parameters; name one, or leave out --set (to pin a protocol's setting, narrow its range in `Protocol::setting`)",
+            "only a cluster file has parameters; name one, or leave out --set (in your own protocol, narrow the range of `Protocol::setting` instead)",
         )),
     }
 }

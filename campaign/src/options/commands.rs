@@ -20,15 +20,8 @@ pub(crate) const RERUN_PERCENT: u8 = 10;
 /// The default of `run --watchdog`.
 pub(crate) const WATCHDOG: Duration = Duration::from_secs(60);
 
-/// Rejects `--seed N`. By itself, clap would suggest `--seeds`, which reads that number as a count.
-#[cfg(feature = "commands")]
-fn mistaken_seed() -> clap::Arg {
-    let advice = clap::builder::UnknownArgumentValueParser::suggest("for seed 3 alone, write --seeds 3..4");
-    clap::Arg::new("seed").long("seed").hide(true).value_parser(advice)
-}
-
 /// The options of `run`.
-#[cfg_attr(feature = "commands", derive(clap::Args), command(arg = mistaken_seed()))]
+#[cfg_attr(feature = "commands", derive(clap::Args))]
 #[derive(FromWords)]
 pub(crate) struct RunArgs {
     /// Cluster files, or names of scenarios [default: all built-in ones without a planted bug]

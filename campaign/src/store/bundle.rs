@@ -305,9 +305,9 @@ impl Bundle {
     /// Writes the file. The replay of one seed measures no rate, so it keeps that of the same failure in the former file.
     pub(crate) fn write(&self, path: &Path) -> Result<(), UserError> {
         let mut bundle = self.clone();
-        // An exploration has no rates, and many bundles to write, which the next one finds again.
+        let former = self.supersede(path)?;
+        // An exploration has no rates.
         if self.explored.is_none() {
-            let former = self.supersede(path)?;
             bundle.set_rate(self.rate.or_else(|| former?.rate));
         }
         files::write(path, bundle.to_text()?.as_bytes())

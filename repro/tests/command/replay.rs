@@ -276,7 +276,7 @@ fn a_bundle_is_kept_when_another_failure_takes_its_name() {
         std::fs::remove_file(scratch.file("campaign.json")).unwrap();
         bundle(&scratch);
         let files = std::fs::read_dir(scratch.file("replaced")).into_iter().flatten();
-        Vec::from_iter(files.map(|file| read_text(file.unwrap().path())))
+        files.map(|file| read_text(file.unwrap().path())).collect::<Vec<_>>()
     };
     assert!(run_again().is_empty(), "the same failure needs no copy");
     for (from, to) in [
