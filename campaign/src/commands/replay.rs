@@ -197,6 +197,9 @@ pub(crate) fn replay(
         kind.select_explained(explanation);
     }
     console.print(&(summary(&case, options, &replayed, explanation, paint) + &details))?;
+    if let Some(at) = recorded(&case).filter(|_| replayed.is_cut).and_then(|verdict| verdict.at) {
+        console.note(&format!("note: the bundle recorded a failure at {}\n", explain::seconds(at)));
+    }
     if replayed.outcome.broken.is_some() && !options.verbose {
         console
             .print(&format!("  every event  {}\n", again.with_flags(scenario.name(), seed, " --verbose")))?;
@@ -365,9 +368,6 @@ fn summary(
         && verdict.trace_hash == bundle::hash(outcome.trace_hash)
     {
         let _ = writeln!(text, "  the bundle   recorded the same trace and the same verdict");
-    }
-    if let Some(at) = recorded(case).filter(|_| replayed.is_cut).and_then(|verdict| verdict.at) {
-        let _ = writeln!(text, "  the bundle   recorded a failure at {}", explain::seconds(at));
     }
     text
 }

@@ -55,7 +55,7 @@ fn until_ends_the_run_and_writes_a_prefix_of_the_trace() {
     let ran = seedfast(&["replay", "broken", "3", "--until", "10ms", "--trace", &part]);
     assert_eq!(ran.code, 0, "it breaks later: {ran:?}");
     ran.prints("stopped at 0.010s");
-    seedfast(&["replay", &bundle(&scratch), "--until", "10ms"]).exits(0).prints("recorded a failure at 0.");
+    seedfast(&["replay", &bundle(&scratch), "--until", "10ms"]).exits(0).notes("recorded a failure at 0.");
     let (whole, part) = (read(whole), read(part));
     let common = whole.iter().zip(&part).take_while(|(a, b)| a == b).count();
     assert!(
