@@ -166,6 +166,16 @@ fn a_removed_member_may_be_outgrown() {
     assert!(outcome.probes.contains_key("peer-snapshot-too-large"));
 }
 
+/// Two snapshots were damaged and the third device was lost. The judge took the amnesiac for a candidate (I19).
+#[test]
+fn a_group_that_has_lost_every_snapshot_need_not_serve() {
+    let plan = include_str!("../plans/no-good-copy-734672323.json");
+    let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+    let outcome = run_plan(&mut World::new(), &NO_GOOD_COPY, &plan, 734_672_323);
+    assert_eq!(outcome.broken, None);
+    assert!(outcome.probes.contains_key("votes-below-damaged-snapshot"));
+}
+
 /// A candidate counted on a voter whose device hung, and its prepares kept a healthy quorum from electing a leader (I27).
 #[test]
 fn a_candidate_that_counts_on_a_hung_device_is_given_up() {

@@ -226,7 +226,11 @@ impl Judge {
             PeerSet::EMPTY
         } else {
             // Replicas request snapshots only from voters.
-            self.stranded.all(PeerSet(impaired.0 | !members.voters.0), |node| self.amnesia.is_struck(node))
+            self.stranded.all(
+                PeerSet(impaired.0 | !members.voters.0),
+                |node| self.amnesia.is_struck(node),
+                |node| self.amnesia.is_amnesiac(node),
+            )
         };
         self.liveness.set_stranded(stranded);
     }

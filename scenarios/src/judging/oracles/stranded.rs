@@ -2,7 +2,8 @@
 //!
 //! Such a replica still votes, but its promise covers only the slots from which on its journal holds every vote (I8).
 //! Only a replica with a state can lead. If all of those that are not impaired lack an earlier slot, no candidate can
-//! count that promise, and the liveness oracles must not count the replica either.
+//! count that promise, and the liveness oracles must not count the replica either. An amnesiac never leads, so its state
+//! helps only if another replica can take it over.
 
 use super::{By, ProtocolStep};
 use seedfast_core::paxos::Slot;
@@ -12,8 +13,8 @@ use seedfast_core::{NodeId, PeerSet};
 enum ReplicaReach {
     /// The replica is down, or has not read its journal.
     Absent,
-    /// It has no state, and can report its votes from this slot on.
-    VotesFrom(Slot),
+    /// It can report its votes from `votes_from` on, and needs a snapshot that is not older than its own.
+    Stateless { votes_from: Slot, snapshot: Slot },
     /// It has a state, with the slots below this one.
     Applied(Slot),
 }
@@ -35,9 +36,10 @@ impl Stranded {
     pub(super) fn see(&mut self, by: By, step: &ProtocolStep<'_>) {
         self.0[by.index()] = match *step {
             ProtocolStep::Restart { first: Slot(0), .. } => ReplicaReach::Applied(Slot(0)),
-            ProtocolStep::Restart { first, votes, .. } => {
-                ReplicaReach::VotesFrom(votes.iter().map(|vote| vote.slot).fold(first, Slot::min))
-            }
+            ProtocolStep::Restart { first, votes, .. } => ReplicaReach::Stateless {
+                votes_from: votes.iter().map(|vote| vote.slot).fold(first, Slot::min),
+                snapshot: first,
+            },
             ProtocolStep::Install { slot, .. } => ReplicaReach::Applied(slot),
             ProtocolStep::Apply { slot, .. } => ReplicaReach::Applied(slot.next()),
             _ => return,
@@ -46,15 +48,28 @@ impl Stranded {
 
     /// Returns the stranded replicas among those for which `is_struck` holds: no other one may be without a state.
     /// The states of the `unavailable` nodes do not count.
-    pub(super) fn all(&self, unavailable: PeerSet, is_struck: impl Fn(usize) -> bool) -> PeerSet {
+    pub(super) fn all(
+        &self,
+        unavailable: PeerSet,
+        is_struck: impl Fn(usize) -> bool,
+        is_amnesiac: impl Fn(usize) -> bool,
+    ) -> PeerSet {
         let nodes = || self.0.iter().copied().enumerate();
-        let applied = |(node, reach)| match reach {
-            ReplicaReach::Applied(slot) if !unavailable.contains(NodeId(node as u8)) => Some(slot),
+        let available = || nodes().filter(|(node, _)| !unavailable.contains(NodeId(*node as u8)));
+        let applied = |(_, reach)| match reach {
+            ReplicaReach::Applied(slot) => Some(slot),
             _ => None,
         };
+        let newest = available().filter_map(applied).max();
+        let has_candidate =
+            available().filter(|(node, _)| !is_amnesiac(*node)).any(|(_, reach)| match reach {
+                ReplicaReach::Absent => false,
+                ReplicaReach::Stateless { snapshot, .. } => newest >= Some(snapshot),
+                ReplicaReach::Applied(_) => true,
+            });
         let is_stranded = |&(node, reach): &(usize, ReplicaReach)| match reach {
-            ReplicaReach::VotesFrom(first) => {
-                is_struck(node) && nodes().filter_map(applied).max() < Some(first)
+            ReplicaReach::Stateless { votes_from, .. } => {
+                is_struck(node) && (!has_candidate || newest < Some(votes_from))
             }
             _ => false,
         };
@@ -68,7 +83,7 @@ mod tests {
     use super::*;
 
     /// n0 has applied slot 34 and n2 slot 30. n1 restarts with a damaged snapshot below slot 32, and with these votes.
-    fn stranded(votes: &[u64], impaired: u8, struck: usize) -> PeerSet {
+    fn oracle(votes: &[u64]) -> Stranded {
         let votes: Vec<_> = votes.iter().map(|slot| (*slot, b(2, 0), 7)).collect();
         let story =
             [at(0).apply(34, 7, 1, &[]), at(2).apply(30, 7, 1, &[]), at(1).restart_from(b(2, 0), 32, &votes)];
@@ -78,7 +93,24 @@ mod tests {
             Ok(())
         });
         assert_eq!(fed, Ok(()));
-        oracle.all(PeerSet::one(NodeId(impaired)), |node| node == struck)
+        oracle
+    }
+
+    fn stranded(votes: &[u64], impaired: u8, struck: usize) -> PeerSet {
+        oracle(votes).all(PeerSet::one(NodeId(impaired)), |node| node == struck, |_| false)
+    }
+
+    #[test]
+    fn the_state_of_an_amnesiac_counts_only_if_another_replica_can_take_it_over() {
+        let stranded = |impaired, amnesiac| {
+            oracle(&[31, 32, 33]).all(PeerSet::one(NodeId(impaired)), |_| true, |node| node == amnesiac)
+        };
+        assert_eq!(
+            stranded(0, 2),
+            PeerSet::one(NodeId(1)),
+            "n2 cannot lead, and its state is too old for n1"
+        );
+        assert_eq!(stranded(2, 0), PeerSet::EMPTY, "n1 can fetch the state of n0");
     }
 
     #[test]
