@@ -84,6 +84,7 @@ fn a_recording_is_reproduced_or_read_and_its_commit_named() {
                 "0.1.3" => "26a0dbd",
                 // It was recorded before the release, 5f68f71, by the same server.
                 "0.1.4" => "7886e2e",
+                "0.1.5" => "2a95b12",
                 _ => "",
             };
             ran.exits(3).prints(", all intact").prints(&format!("with commit {commit}"));
