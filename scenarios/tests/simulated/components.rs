@@ -32,6 +32,12 @@ fn a_replica_alone_reaches_every_probe_of_space() {
     }
 }
 
+/// If the forged version is one that the store knows, this seed's forgery is the valid beginning of a snapshot.
+#[test]
+fn the_forged_version_of_a_snapshot_is_unknown() {
+    assert_eq!(run(&STORE, 734_783_367).broken, None);
+}
+
 #[test]
 fn a_plan_without_an_optional_number_is_accepted() {
     let mut plan = STORE.plan(1);

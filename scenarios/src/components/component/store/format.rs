@@ -150,7 +150,7 @@ impl SnapshotFields {
 type SnapshotForgery = (&'static str, u8, fn(&mut SnapshotFields));
 
 const FORGERIES: [SnapshotForgery; 13] = [
-    ("an unknown version", LEGACY, |fields| fields.version = 7),
+    ("an unknown version", LEGACY, |fields| fields.version = u8::MAX),
     ("an unknown type", LEGACY, |fields| fields.entries[2].kind |= 4),
     ("keys out of order", LEGACY, |fields| fields.entries.swap(1, 2)),
     ("a repeated key", LEGACY, |fields| fields.entries[2] = fields.entries[1].clone()),
