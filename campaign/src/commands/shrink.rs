@@ -84,10 +84,7 @@ pub(crate) fn shrink(
         shrunk.inherit_rate(bundle);
     }
     let path = place(shrunk.file_name())?;
-    if options.out.is_none() {
-        shrunk.bundle.supersede(&path)?;
-    }
-    files::write(&path, shrunk.text(&path)?.as_bytes())?;
+    shrunk.write(&path)?;
     let others = shrunk.save_others(scenario, path.parent().unwrap_or(&path), options.watchdog)?;
     let executor = scenario.executor().filter(|_| options.script);
     let script = executor.and_then(|executor| executor.script(shrunk.case.seed, &shrunk.case.plan));

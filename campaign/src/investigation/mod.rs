@@ -9,7 +9,7 @@ pub(crate) mod stored;
 use crate::base::status::StatusEntry;
 use crate::base::text::{Console, count};
 use crate::base::user_error::UserError;
-use crate::base::{files, interrupt};
+use crate::base::interrupt;
 use crate::engine::campaign::{Campaign, ExplainedRuns, Findings};
 use crate::engine::confirmation::ExplainedRun;
 use crate::engine::worker::FailedSeed;
@@ -161,8 +161,7 @@ impl Investigator<'_> {
     fn keep(&mut self, mut shrunk: Shrunk, findings: &Findings, directory: &Path) {
         shrunk.inherit_rate(&self.failure.bundle);
         let path = directory.join(shrunk.file_name());
-        let text = shrunk.bundle.supersede(&path).and_then(|_| shrunk.text(&path));
-        match text.and_then(|text| files::write(&path, text.as_bytes())) {
+        match shrunk.write(&path) {
             Ok(()) => self.found.shrunk_bundle = Some(path),
             Err(problem) => self.remark("no bundle", &problem.to_string()),
         }

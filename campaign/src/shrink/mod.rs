@@ -21,7 +21,6 @@ mod search;
 pub use regression::{judge_bundle, replay_bundle};
 
 use crate::base::duration::human;
-use crate::base::files;
 use crate::base::hint::ReplayHint;
 use crate::base::text::{Paint, abbreviated, count};
 use crate::base::user_error::UserError;
@@ -221,8 +220,7 @@ impl Bundle {
             self.inputs = original.inputs.clone().or(self.inputs.take());
         }
         let path = place(format!("{}-partly-shrunk.repro", self.stem(seed)))?;
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        files::write(&path, self.text_named(&name)?.as_bytes())?;
+        self.write(&path)?;
         Ok(path)
     }
 }
@@ -266,9 +264,9 @@ impl Shrunk {
         format!("{}-shrunk.repro", self.bundle.stem(self.seed))
     }
 
-    /// Returns the small bundle as text. It begins with a description of the faults, so that readers need not convert
+    /// Writes the small bundle. It begins with a description of the faults, so that readers need not convert
     /// nanoseconds.
-    pub(crate) fn text(&self, path: &Path) -> Result<String, UserError> {
+    pub(crate) fn write(&self, path: &Path) -> Result<(), UserError> {
         let name =
             path.file_name().map_or_else(|| self.file_name(), |name| name.to_string_lossy().into_owned());
         let body = self.bundle.text_named(&name)?;
@@ -279,7 +277,7 @@ impl Shrunk {
         }
         text.push_str("#\n");
         text.push_str(&body);
-        Ok(text)
+        self.bundle.write_text(path, &text)
     }
 
     /// Describes how the size of the cluster has changed, if it has.

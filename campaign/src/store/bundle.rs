@@ -305,12 +305,12 @@ impl Bundle {
     /// Writes the file. The replay of one seed measures no rate, so it keeps that of the same failure in the former file.
     pub(crate) fn write(&self, path: &Path) -> Result<(), UserError> {
         let mut bundle = self.clone();
-        let former = self.supersede(path)?;
         // An exploration has no rates.
         if self.explored.is_none() {
-            bundle.set_rate(self.rate.or_else(|| former?.rate));
+            bundle.set_rate(self.rate.or_else(|| self.former_rate(path)));
         }
-        files::write(path, bundle.to_text()?.as_bytes())
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        bundle.write_text(path, &bundle.text_named(&name)?)
     }
 
     /// Returns the file's name, which consists of the scenario and the seed or the number of the schedule.

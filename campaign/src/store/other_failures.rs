@@ -144,6 +144,5 @@ pub(crate) fn save_failure(
 
 pub(crate) fn write_bundle(bundle: &Bundle, path: &Path) -> Result<(), UserError> {
     path.parent().map_or(Ok(()), files::prepare_directory)?;
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    files::write(path, bundle.text_named(&name)?.as_bytes())
+    bundle.write(path)
 }

@@ -7,27 +7,41 @@ use crate::base::files;
 use crate::base::user_error::UserError;
 use crate::run::known::short_id;
 use crate::store::bundle::Bundle;
+use crate::store::rate::FailureRate;
 use std::path::Path;
 
 /// A subdirectory, so that `*.repro` matches no replaced bundle.
 const DIRECTORY: &str = "replaced";
 
 impl Bundle {
-    /// Prepares for writing this bundle to `path`. A bundle that is there is returned if it has the same failure, and
-    /// otherwise copied to [`DIRECTORY`].
-    pub(crate) fn supersede(&self, path: &Path) -> Result<Option<Bundle>, UserError> {
-        let Ok(text) = files::read_text(path) else { return Ok(None) };
-        let kind = |bundle: &Bundle| bundle.kind().map(|kind| kind.name);
-        if let Ok(former) = Bundle::from_text(&text, "")
-            && former.plan_hash == self.plan_hash
-            && !former.is_edited()
-            && kind(&former) == kind(self)
+    /// Writes `text`, which is that of this bundle. The bundle of another failure at `path` is first copied to [`DIRECTORY`].
+    pub(crate) fn write_text(&self, path: &Path, text: &str) -> Result<(), UserError> {
+        if let Some(former) = former_text(path)
+            && self.same_failure_in(&former).is_none()
         {
-            return Ok(Some(former));
+            let directory = path.with_file_name(DIRECTORY);
+            files::prepare_directory(&directory)?;
+            let stem = path.file_stem().unwrap_or_default().display();
+            files::write(&directory.join(format!("{stem}-{}.repro", short_id(&former))), former.as_bytes())?;
         }
-        let directory = path.with_file_name(DIRECTORY);
-        files::prepare_directory(&directory)?;
-        let name = format!("{}-{}.repro", path.file_stem().unwrap_or_default().display(), short_id(&text));
-        files::write(&directory.join(name), text.as_bytes()).map(|()| None)
+        files::write(path, text.as_bytes())
     }
+
+    /// Returns the rate of the bundle at `path`, if that has the same failure.
+    pub(super) fn former_rate(&self, path: &Path) -> Option<FailureRate> {
+        self.same_failure_in(&former_text(path)?)?.rate
+    }
+
+    fn same_failure_in(&self, text: &str) -> Option<Bundle> {
+        let kind = |bundle: &Bundle| bundle.kind().map(|kind| kind.name);
+        let former = Bundle::from_text(text, "").ok()?;
+        let is_same = former.plan_hash == self.plan_hash && !former.is_edited() && kind(&former) == kind(self);
+        is_same.then_some(former)
+    }
+}
+
+/// Reads the bundle at `path`. `--out` can also name a pipe or a temporary file, which holds none.
+fn former_text(path: &Path) -> Option<String> {
+    let is_bundle = path.is_file() && path.extension().is_some_and(|extension| extension == "repro");
+    is_bundle.then(|| files::read_text(path).ok())?
 }

@@ -1,6 +1,6 @@
 //! Tests that campaigns and the shrinker do not confuse two bugs that break the same invariant.
 
-use crate::fakes::{Scratch, seedfast_over};
+use crate::fakes::{Scratch, read_text, seedfast_over};
 use seedfast_core::{Input, NodeId, Now, Outbox, Process};
 use seedfast_sim::{KnownFailures, Plan, Scenario, Scene, Schedule};
 use serde_json::{Value, json};
@@ -71,6 +71,28 @@ fn shrinking_keeps_the_message_and_the_pinned_numbers() {
     let scratch = Scratch::new("kinds-shrink");
     let shrunk = object(&["shrink", "two", "4", "--out", &scratch.file("small.repro")]);
     assert_eq!(shrunk["settings"], json!(["workload: pinned 7", "workload: variant 1"]));
+}
+
+#[test]
+fn no_command_overwrites_the_bundle_of_another_failure() {
+    let scratch = Scratch::new("kinds-replaced");
+    let (first, second) = (scratch.file("first.repro"), scratch.file("second.repro"));
+    object(&["shrink", "two", "0", "--out", &first]);
+    object(&["shrink", "two", "4", "--out", &second]);
+    let other = read_text(&second);
+    let kept = || {
+        let files = std::fs::read_dir(scratch.file("replaced")).into_iter().flatten();
+        files.map(|file| read_text(file.unwrap().path())).collect::<Vec<_>>()
+    };
+
+    object(&["shrink", "two", "0", "--out", &scratch.put("no-bundle.tmp", "")]);
+    assert!(kept().is_empty());
+    object(&["shrink", "two", "0", "--out", &second]);
+    assert_eq!(kept(), [&*other]);
+    let unfixed = scratch.put("two-0-unfixed.repro", &other);
+    object(&["fixed", &first, "--out", scratch.path()]);
+    assert_ne!(read_text(unfixed), other);
+    assert_eq!(kept(), [&*other, &*other]);
 }
 
 /// Has another kind in each seed, of which the first 150 are known. From seed 1,000 on, no two runs are the same.

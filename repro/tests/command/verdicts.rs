@@ -241,3 +241,10 @@ fn a_stored_bundle_with_a_held_reply_keeps_its_finding() {
     scratch.put("b.repro", include_str!("../campaigns/held-reply.repro"));
     in_directory(&scratch, "replay b.repro").exits(1).prints("2 != 1");
 }
+
+#[test]
+fn the_replay_of_a_failed_test_names_the_campaign_of_its_seed_alone() {
+    let scratch = plain("verdicts-one-seed", UNITTEST);
+    put_tests(&scratch, &["self.fail()"]);
+    in_directory(&scratch, "replay c.toml 7").exits(1).notes("`run --seeds 7..8`");
+}
