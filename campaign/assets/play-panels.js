@@ -12,7 +12,7 @@ const MOVES = {
   'clock-back': { label: 'Clock −1 s', key: '[', about: 'The wall clock jumps back' },
   'clock-forward': { label: 'Clock +1 s', key: ']', about: 'The wall clock jumps forward' },
   'cut': { label: 'Cut', key: 'c', about: 'Messages are lost in both directions' },
-  'mend': { label: 'Mend', key: 'c', about: 'The link works again', repairs: true },
+  'mend': { label: 'Repair', key: 'c', about: 'The link works again', repairs: true },
   'hold': { label: 'Hold', key: 'h', about: 'The message waits until you release it' },
   'release': { label: 'Release', key: 'h', about: 'The message arrives', repairs: true },
   'drop': { label: 'Drop', key: 'd', about: 'The message is lost' },
@@ -23,7 +23,7 @@ const GAME_KEYS = [
   ['Space', 'play, pause'], ['← →', 'step back, step'], ['B', 'rewind'], ['Home End', 'to the start, to the end'], ['F', 'speed'],
   ['0 … 9, N', 'select a node; the next node or client'], ['L', 'select its next link'], ['M', 'select the next message'],
   ['K O R', 'kill, pull power, restart'], ['P S', 'pause or resume; slow down or full speed'], ['[ ]', 'step the clock'],
-  ['C', 'cut or mend the link'], ['H D', 'hold or release the message; drop it'], ['X', 'cancel scheduled faults'],
+  ['C', 'cut or repair the link'], ['H D', 'hold or release the message; drop it'], ['X', 'cancel scheduled faults'],
   ['U A', 'undo; start over'], ['I G W', 'hint; next level; save'], ['Tab Enter', 'go to any button; press it'],
 ];
 
@@ -93,7 +93,7 @@ function controlsPanel(model, now, selected) {
     const links = model.peers(node).filter((other) => !model.view.scoring || other < model.run.nodes).map((other) => {
       const isCut = model.isCut(node, other, now), move = { kind: isCut ? 'mend' : 'cut', node, peer: other };
       const properties = { 'data-move': JSON.stringify(move), 'aria-label': `${move.kind} ${model.subject(move)}`, class: isCut ? 'repair' : '' };
-      return element('button', properties, `${isCut ? 'Mend ' : ''}${model.name(other)}`);
+      return element('button', properties, `${isCut ? 'Repair ' : ''}${model.name(other)}`);
     });
     parts.push(buttonRow(element('span', { class: 'soft' }, 'Cut link to'), ...links));
   }

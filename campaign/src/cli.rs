@@ -107,7 +107,7 @@ enum CliCommand {
     Play(WithParameters<PlayArgs>),
     /// Find the moment and the events that made a failure likely
     Why(WithParameters<WhyArgs>),
-    /// Check that a failure is gone: by its bundle, variations of it, and fresh seeds
+    /// Check that a failure is fixed: run its bundle, variations of it, and fresh seeds
     Fixed(WithParameters<FixedArgs>),
     /// Keep failures as regression tests to commit, which `run` tries before its seeds
     Keep(WithParameters<KeepArgs>),

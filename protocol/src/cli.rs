@@ -175,6 +175,7 @@ fn without_cluster_files(argument: clap::Arg) -> clap::Arg {
     let Some(help) = argument.get_help().map(ToString::to_string) else { return argument };
     let help = REWORDED.iter().fold(help, |help, (old, new)| help.replace(old, new));
     let is_for_programs =
-        ["cluster file", "of a suite", "faults at requests"].iter().any(|part| help.contains(*part));
+        ["cluster file", "of a suite", "faults at requests"].iter().any(|part| help.contains(*part))
+            || ["pcap", "files", "files_of"].contains(&argument.get_id().as_str());
     if is_for_programs { argument.hide(true) } else { argument.help(help) }
 }

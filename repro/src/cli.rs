@@ -29,7 +29,7 @@ const SCHEMA: &str = include_str!("cluster.schema.json");
 
 #[derive(Subcommand)]
 enum CoreCommand {
-    /// Recover every image that a crash may leave of a journal, and check the result
+    /// Test the journal's recovery from every state that a crash can leave on its device
     #[command(name = EXPLORE_JOURNAL, hide = true, override_usage = "seedfast explore journal [OPTIONS]")]
     Explore(explore::Explore),
     /// Write a first cluster file for a project's tests, try it, and report what it still needs

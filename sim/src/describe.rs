@@ -184,7 +184,7 @@ impl fmt::Display for Fault {
                 write!(f, "{target} {how}")?;
                 match lasts {
                     Some(lasts) => write!(f, "{}", For(Some(*lasts))),
-                    None => f.write_str(" for good"),
+                    None => f.write_str(" permanently"),
                 }
             }
             Fault::Heal => f.write_str("heal"),

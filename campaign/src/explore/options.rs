@@ -212,7 +212,7 @@ impl ExplorationBounds {
             ));
         }
         if self.deviations.is_empty() {
-            return Err("it allows no fault that has a deviation; if its judges tolerate some, name them with --deviations".to_owned());
+            return Err("it allows no fault that `explore` can inject; if its judges tolerate some, name them with --deviations".to_owned());
         }
         self.check_window(scope)?;
         for (flag, value) in [("--delay", Some(self.delay)), ("--downtime", self.downtime)] {

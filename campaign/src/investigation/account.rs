@@ -238,7 +238,7 @@ impl RunAccount<'_> {
             ("restart-millis", _) => Some(format!("programs restart after {value} ms")),
             ("device-is-nvm", _) => Some("the devices are NVM".to_owned()),
             ("log-checkpoint-interval", _) => {
-                Some(format!("logs ask for a checkpoint after {}", count(*value, "record")))
+                Some(format!("`needs_checkpoint()` is true after {}", count(*value, "record")))
             }
             ("operations-drawn", _) => None,
             ("operations-kept", _) => Some(format!("the clients run up to {}", count(*value, "operation"))),

@@ -170,7 +170,7 @@ impl Investigator<'_> {
             self.remark(
                 "not shrunk",
                 &format!(
-                    "the time was up after {runs}, none of them simpler; `shrink --for TIME` tries for longer"
+                    "shrinking timed out after {runs}, none of them simpler; `shrink --for TIME` tries for longer"
                 ),
             );
         }

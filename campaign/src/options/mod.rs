@@ -26,7 +26,7 @@ pub struct ReplayArgs {
     /// Write the trace's canonical bytes; `xxh128sum` of the file is the trace's hash
     #[arg(long, value_name = "FILE")]
     pub trace: Option<PathBuf>,
-    /// Write the clients' history, one JSON object a line, in Jepsen's shape; to FILE.edn, as Elle reads it
+    /// Write the clients' history in Jepsen's shape: as JSON lines, or as EDN for Elle if FILE ends in .edn
     #[arg(long, value_name = "FILE")]
     pub history: Option<PathBuf>,
     /// Write the protocol's trace, one JSON object a line

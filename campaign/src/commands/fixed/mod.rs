@@ -247,7 +247,7 @@ impl FixCheck<'_> {
             {
                 (
                     FixVerdict::Undecided,
-                    "what faults do now is to review; make it known if it is intended".to_owned(),
+                    "faults now cause an item to review; mark it as known if it is intended".to_owned(),
                 )
             }
             (FixVerdict::Fixed, reason) if warnings.iter().any(|warning| warning.is_strict) => {

@@ -73,7 +73,7 @@ impl RequestEvidence {
         } else if self.is_undecided {
             (
                 FixVerdict::Undecided,
-                "what that fault does now is to review; make it known if it is intended".to_owned(),
+                "that fault now causes an item to review; mark it as known if it is intended".to_owned(),
             )
         } else {
             let place =

@@ -188,7 +188,7 @@ impl FixEvidence {
             let (seeds, needed) = (count(seeds, "seed"), count(self.seeds_needed(), "fresh seed"));
             match self.lost_trigger {
                 Some(_) => format!("{failed} of {seeds}, with a trigger that no longer exists"),
-                None => format!("{failed} of {seeds}, so {confidence} % confidence takes {needed}"),
+                None => format!("{failed} of {seeds}, so {confidence} % confidence needs {needed}"),
             }
         });
         let mut text = format!("  former rate  {rate}\n  the bundle   {}\n", self.bundle.text());
@@ -198,7 +198,7 @@ impl FixEvidence {
         text += &format!("  variations   {}\n", self.nearby.text());
         if let Some(rate @ FailureRate { failed, seeds }) = self.variation_rate {
             text += &format!(
-                "  shifted      {} (formerly {failed} of {seeds} failed, so {confidence} % confidence takes {})\n",
+                "  shifted      {} (formerly {failed} of {seeds} failed, so {confidence} % confidence needs {})\n",
                 self.shifted.text(),
                 grouped(rate.seeds_for(confidence))
             );

@@ -242,7 +242,7 @@ impl ClusterWatch {
         subject.weigh("short-clients", 2 * u64::from(is_short), u64::from(!is_short), || {
             let [longest, window] = [longest, *window].map(|time| human(time.into()));
             Doubt::new(
-                format!("few met a client at work, because the clients were done after {longest} of the {window} of faults"),
+                format!("few occurred while a client was running, because the clients were done after {longest} of the {window} of faults"),
                 "let the clients work for longer, or lower `faults_for`",
             )
         });
