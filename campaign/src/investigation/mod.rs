@@ -6,10 +6,10 @@ pub(crate) mod account;
 pub(crate) mod pictures;
 pub(crate) mod stored;
 
+use crate::base::interrupt;
 use crate::base::status::StatusEntry;
 use crate::base::text::{Console, count};
 use crate::base::user_error::UserError;
-use crate::base::interrupt;
 use crate::engine::campaign::{Campaign, ExplainedRuns, Findings};
 use crate::engine::confirmation::ExplainedRun;
 use crate::engine::worker::FailedSeed;

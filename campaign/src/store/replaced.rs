@@ -35,7 +35,8 @@ impl Bundle {
     fn same_failure_in(&self, text: &str) -> Option<Bundle> {
         let kind = |bundle: &Bundle| bundle.kind().map(|kind| kind.name);
         let former = Bundle::from_text(text, "").ok()?;
-        let is_same = former.plan_hash == self.plan_hash && !former.is_edited() && kind(&former) == kind(self);
+        let is_same =
+            former.plan_hash == self.plan_hash && !former.is_edited() && kind(&former) == kind(self);
         is_same.then_some(former)
     }
 }

@@ -20,7 +20,7 @@ fn the_help_names_the_program_and_only_what_it_has() {
     let site = Site::new();
     let help = site.expect("help --markdown", 0, "protocol-test-node serve --id 0");
     assert!(!help.contains("cluster.toml") && !help.to_lowercase().contains("cluster file"), "{help}");
-    assert!(!help.contains("a suite"), "{help}");
+    assert!(["a suite", "--pcap", "--files"].iter().all(|word| !help.contains(word)), "{help}");
     assert_eq!(help.contains("protocol-test-node why tally 7"), cfg!(feature = "sim"));
     site.expect("", 2, "Runs the protocol `tally`");
     match cfg!(feature = "sim") {
