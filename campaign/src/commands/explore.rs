@@ -9,7 +9,8 @@ use crate::explore::census;
 use crate::explore::options::ExploreArgs;
 use crate::explore::space::ScheduleSpace;
 use crate::report::json::FormerName;
-use crate::store::{regression, scenarios};
+use crate::store::regression_directories::RegressionDirectories;
+use crate::store::scenarios;
 use seedfast_sim::Scenario;
 use std::sync::Arc;
 use std::time::Instant;
@@ -71,7 +72,7 @@ pub(crate) fn explore(
         until_flat: false,
         campaign,
         base: SeedBase::Given,
-        regressions: Vec::from_iter(tries_regressions.then(|| regression::directory_of(scenario.name()))),
+        regressions: Vec::from_iter(tries_regressions.then(|| RegressionDirectories::of_program(scenario))),
         command,
         explored: Some((space, census)),
     };

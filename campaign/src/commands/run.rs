@@ -29,7 +29,8 @@ use crate::report::conclusion::{Conclusion, Interruption};
 use crate::report::json::{self, FormerName};
 use crate::run::monitor;
 use crate::store::bundle::{Bundle, schedule_stem};
-use crate::store::{regression, scenarios};
+use crate::store::regression_directories::RegressionDirectories;
+use crate::store::scenarios;
 use seedfast_harness::inert;
 use seedfast_sim::{Scenario, World};
 use serde_json::{Value, json};
@@ -47,8 +48,8 @@ const EARLY_USAGE: Duration = Duration::from_secs(45);
 pub(crate) struct RunSettings {
     pub(crate) campaign: Campaign,
     pub(crate) base: SeedBase,
-    /// The directory of each scenario's regressions; empty if none are to be tried.
-    pub(crate) regressions: Vec<PathBuf>,
+    /// The directories of each scenario's regressions; empty if none are to be tried.
+    pub(crate) regressions: Vec<RegressionDirectories>,
     /// The subcommand, with the words that select the same runs again.
     pub(crate) command: String,
     /// The schedules, if the campaign is an exploration.
@@ -403,8 +404,8 @@ fn setting(
     };
     let regressions = match regressions {
         _ if options.no_regressions => Vec::new(),
-        Some(directory) => vec![directory.to_owned()],
-        None => chosen.iter().map(|scenario| regression::directory_of(scenario.name())).collect(),
+        Some(directory) => vec![RegressionDirectories::of_test(chosen[0], directory)],
+        None => chosen.iter().map(|&scenario| RegressionDirectories::of_program(scenario)).collect(),
     };
     let mut campaign = options.campaign.over(chosen, first..end);
     if campaign.span.is_empty() {

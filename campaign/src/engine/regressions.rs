@@ -17,6 +17,7 @@ use crate::run::{events, execute};
 use crate::store::bundle::{Bundle, file_stem};
 use crate::store::other_failures::{RepeatedFailure, repeat_failure, write_bundle};
 use crate::store::regression::Regression;
+use crate::store::regression_directories::RegressionDirectories;
 use seedfast_sim::__private::{RequestDeviation, SuiteTest, TEST_REPEATS};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{Outcome, Scenario, Violation};
@@ -114,15 +115,15 @@ impl RegressionFailure {
 
 impl Campaign {
     /// Tries this shard's part of the regressions, and writes the bundles of those that fail into `out`. Each scenario
-    /// has one of the `directories`.
+    /// has one entry of `directories`.
     pub(crate) fn try_regressions(
         &self,
-        directories: &[PathBuf],
+        directories: &[RegressionDirectories],
         out: &Path,
     ) -> Result<Vec<TriedRegression>, UserError> {
         let mut tried = Vec::new();
-        for (&scenario, directory) in self.scenarios.iter().zip(directories) {
-            let all = Regression::read_all(directory)?;
+        for (&scenario, directories) in self.scenarios.iter().zip(directories) {
+            let all = directories.read(scenario)?;
             if all.is_empty() {
                 continue;
             }

@@ -8,6 +8,7 @@ pub(crate) mod privacy;
 pub(crate) mod rate;
 pub mod recorded;
 pub(crate) mod regression;
+pub(crate) mod regression_directories;
 mod replaced;
 pub mod scenario_files;
 mod scenario_source;

@@ -77,6 +77,11 @@ impl Regression {
         self.failure.scenario.as_deref().filter(|own| *own != scenario.name())
     }
 
+    /// Whether it was found in a scenario of this name. That of a cluster file names none.
+    pub(super) fn names(&self, scenario: &dyn Scenario) -> bool {
+        self.failure.scenario.as_deref() == Some(scenario.name())
+    }
+
     /// Returns the flags with which the failure was found, if any.
     pub(crate) fn flags(&self) -> Option<String> {
         let flags = Vec::from_iter(self.failure.parameters.iter().map(|name| format!("--set {name}=..")));

@@ -21,7 +21,8 @@
 //! | `SEEDFAST='why 26'` | run this command instead: `run`, `explore`, `merge`, `replay`, `shrink`, `show`, `play`, `why`, `fixed` or `keep`, with its flags |
 //!
 //! All files are written to `seedfast/PACKAGE/TEST/` in cargo's target directory.
-//! A test first tries the regressions in `seedfast-regressions/TEST/` of its package.
+//! A test first tries the regressions in `seedfast-regressions/TEST/` of its package, and those that a program has kept for
+//! its scenario.
 
 mod cargo;
 mod commands;
@@ -47,6 +48,7 @@ use crate::run::pool::processors;
 use crate::show;
 use crate::store::bundle::Bundle;
 use crate::store::regression;
+use crate::store::regression_directories::RegressionDirectories;
 use cargo::command;
 use seedfast_harness::inert;
 use seedfast_sim::Scenario;
@@ -220,12 +222,16 @@ impl Check {
     }
 
     fn campaign(&self, first: u64, seeds: u64) -> Result<TestReport, UserError> {
-        self.campaign_after(&[self.regressions()], first, seeds)
+        self.campaign_after(
+            &[RegressionDirectories::of_test(self.scenario, &self.regressions())],
+            first,
+            seeds,
+        )
     }
 
     fn campaign_after(
         &self,
-        regressions: &[PathBuf],
+        regressions: &[RegressionDirectories],
         first: u64,
         seeds: u64,
     ) -> Result<TestReport, UserError> {
@@ -469,9 +475,33 @@ mod tests {
             let kept = tempfile::tempdir().expect("a temporary directory");
             let case = crate::run::trial::Trial { seed: 26, plan: toy.plan(26) };
             regression::Regression::new(&toy, "T1".into(), case).write(kept.path()).expect("it is writable");
-            let report = check(toy).campaign_after(&[kept.path().into()], 0, 1).expect("it runs");
+            let directories = RegressionDirectories::of_test(&toy, kept.path());
+            let report = check(toy).campaign_after(&[directories], 0, 1).expect("it runs");
             assert_eq!(report.broken, is_broken, "{}", report.text);
             assert!(!report.text.contains("1 skipped"), "{}", report.text);
+        }
+    }
+
+    #[test]
+    fn a_test_tries_what_a_program_has_kept_but_not_what_another_test_has() {
+        for (directory, is_tried) in [
+            ("crate/seedfast-regressions/toy-double-vote", true),
+            ("seedfast-regressions/toy-double-vote", true),
+            ("crate/seedfast-regressions/other_test", false),
+        ] {
+            let workspace = tempfile::tempdir().expect("a temporary directory");
+            let (root, toy) = (workspace.path(), TOY_DOUBLE_VOTE);
+            std::fs::create_dir(root.join("crate")).expect("it is writable");
+            for manifest in ["Cargo.toml", "crate/Cargo.toml"] {
+                std::fs::write(root.join(manifest), "").expect("it is writable");
+            }
+            let case = crate::run::trial::Trial { seed: 26, plan: toy.plan(26) };
+            let kept = regression::Regression::new(&toy, "T1".into(), case);
+            kept.write(&root.join(directory)).expect("it is writable");
+            let directories =
+                RegressionDirectories::of_test(&toy, &root.join("crate/seedfast-regressions/a_test"));
+            let report = check(toy).campaign_after(&[directories], 0, 1).expect("it runs");
+            assert_eq!(report.broken, is_tried, "{directory}: {}", report.text);
         }
     }
 

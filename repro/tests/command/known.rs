@@ -368,6 +368,22 @@ fn a_regression_of_another_scenario_is_skipped() {
 }
 
 #[test]
+fn a_program_tries_what_a_test_has_kept_for_its_scenario() {
+    let scratch = Scratch::new("known-shared");
+    let run = |line: &str| in_directory(&scratch, line);
+    let keep = || run("keep o/toy-double-vote-26.repro").exits(0);
+    run("run toy-double-vote --seeds 26..27 --no-shrink --json --out o").exits(1);
+    keep();
+    let [from, to] =
+        ["toy-double-vote", "a_test"].map(|name| scratch.file(&format!("seedfast-regressions/{name}")));
+    std::fs::rename(from, to).unwrap();
+    run("run toy-double-vote --seeds 0..1").exits(1).prints("1 of 1 regression");
+    assert!(!run("run toy --seeds 1").exits(0).out.contains("regression"));
+    keep();
+    run("run toy-double-vote --seeds 0..1").exits(1).prints("1 of 1 regression");
+}
+
+#[test]
 fn stored_kinds_that_are_now_one_are_added_up() {
     let (scratch, _) = failed(
         "known-collision",

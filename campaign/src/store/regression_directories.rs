@@ -1,0 +1,56 @@
+//! Finds the regressions that a campaign tries.
+//!
+//! A program keeps regressions in the directory of their scenario, and a test in its own. Each also tries those of the other,
+//! because CI may run only one of them. Tests do not share theirs, since they often vary a scenario without renaming it.
+
+use crate::base::user_error::UserError;
+use crate::store::regression::{self, DIRECTORY, Regression};
+use crate::store::scenario_files;
+use seedfast_sim::Scenario;
+use seedfast_sim::sorting::SharedSort;
+use std::path::{Path, PathBuf};
+
+/// The directories with the regressions of one scenario.
+pub(crate) struct RegressionDirectories {
+    /// The one into which `keep` writes.
+    own: PathBuf,
+    /// Those of which only the files that name the scenario count.
+    others: Vec<PathBuf>,
+}
+
+impl RegressionDirectories {
+    /// Returns those of a program: the scenario's, and those of the tests beside it.
+    pub(crate) fn of_program(scenario: &dyn Scenario) -> Self {
+        let own = regression::directory_of(scenario.name());
+        if scenario_files::stem(scenario.name()).is_some() {
+            return RegressionDirectories { own, others: Vec::new() };
+        }
+        let entries = Path::new(DIRECTORY).read_dir().into_iter().flatten().flatten();
+        let mut others: Vec<PathBuf> =
+            entries.map(|entry| entry.path()).filter(|path| *path != own).collect();
+        others.shared_sort();
+        RegressionDirectories { own, others }
+    }
+
+    /// Returns those of a test: its `own`, and the scenario's in its package or in a workspace around that.
+    pub(crate) fn of_test(scenario: &dyn Scenario, own: &Path) -> Self {
+        let roots = own.ancestors().filter(|directory| directory.join("Cargo.toml").exists());
+        let others = roots.map(|root| root.join(regression::directory_of(scenario.name())));
+        RegressionDirectories { own: own.to_owned(), others: others.filter(|path| path != own).collect() }
+    }
+
+    /// Reads the regressions. One that was kept in two directories is returned once.
+    pub(crate) fn read(&self, scenario: &dyn Scenario) -> Result<Vec<(PathBuf, Regression)>, UserError> {
+        let mut all = Regression::read_all(&self.own)?;
+        // A damaged file does not say whose it is, so only the campaign that owns its directory fails for it.
+        let others =
+            self.others.iter().flat_map(|directory| Regression::read_all(directory).unwrap_or_default());
+        for (path, regression) in others {
+            let is_new = all.iter().all(|(other, _)| other.file_name() != path.file_name());
+            if is_new && regression.names(scenario) {
+                all.push((path, regression));
+            }
+        }
+        Ok(all)
+    }
+}
