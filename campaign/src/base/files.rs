@@ -20,8 +20,10 @@ pub fn write(path: &Path, bytes: &[u8]) -> Result<(), UserError> {
         _ => write_atomically(path, bytes),
     };
     written.map_err(|error| {
+        let remedy =
+            if error.kind() == io::ErrorKind::NotFound { "create its directory" } else { "free some space" };
         UserError::new(format!(
-            "cannot write {}: {}; free some space or give another path (no incomplete file was left)",
+            "cannot write {}: {}; {remedy} or give another path (no incomplete file was left)",
             path.display(),
             plain(&error)
         ))

@@ -455,7 +455,7 @@ fn explain(
         return Ok(None);
     }
     console.print(&format!(
-            "\n{shown}\n  this build is reproducible, so the difference comes from the build: check out the bundle's\n"
+            "\n{shown}\n  this build is reproducible, so the difference comes from the build\n  to replay the failure, check out the code that recorded it; to check a fix, use `fixed`\n"
         ),
     )?;
     if let Some(checkout) = case.bundle.as_ref().and_then(|bundle| bundle.build.checkout()) {

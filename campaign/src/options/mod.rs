@@ -57,7 +57,7 @@ pub struct ReplayArgs {
     /// With --verbose, only events of these nodes and clients, such as 1,2,c0, and the faults of these nodes or of the whole cluster
     #[arg(long, value_name = "N | cN", value_delimiter = ',', requires = "lanes")]
     pub node: Vec<Lane>,
-    /// With --verbose, only events whose line contains one of these words, such as receive,crash
+    /// With --verbose, only events whose line contains one of these words, such as receive,crash; `log` selects the logged lines
     #[arg(long, value_name = "WORD", value_delimiter = ',', requires = "verbose")]
     pub kind: Vec<String>,
     /// Run it twice, in a new world and in one that has run other seeds, and print the first event that differs

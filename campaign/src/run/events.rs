@@ -46,7 +46,7 @@ impl FromStr for Lane {
 pub(crate) struct Filter<'a> {
     /// Only events of these nodes and clients, and faults that struck one of them or no single node; all if empty.
     pub(crate) lanes: &'a [Lane],
-    /// Only lines that contain one of these words; all if empty.
+    /// Only lines that contain one of these words, or for `log` the logged lines; all if empty.
     pub(crate) words: &'a [String],
 }
 
@@ -61,8 +61,10 @@ impl Filter<'_> {
             }
             _ => wants(event.who),
         };
-        (self.lanes.is_empty() || lane)
-            && (self.words.is_empty() || self.words.iter().any(|word| line.contains(word.as_str())))
+        // Nearly every message and write of a replication protocol mentions a log.
+        let is_logged = matches!(event.what, EventKind::Observe { kind, .. } if kind == ObservationKind::LOG.0 || kind == VIOLATION.0);
+        let matches = |word: &String| if word == "log" { is_logged } else { line.contains(word.as_str()) };
+        (self.lanes.is_empty() || lane) && (self.words.is_empty() || self.words.iter().any(matches))
     }
 }
 

@@ -15,6 +15,12 @@ const AROUND: usize = 5;
 /// Maximum number of lines for a curve without a rise.
 const STRETCHES: usize = 5;
 
+/// Explains the marks in the events of a trace.
+const LEGEND: &str = "
+  > marks a window, #12 is a message, and 2.7 is operation 7 on a device in incarnation 2.
+  A write has `landed` when reads see it, and is `durable` when it would survive a power loss.
+";
+
 pub(super) struct WhyAnswer<'a> {
     pub(super) scenario: &'static str,
     pub(super) seed: u64,
@@ -109,6 +115,9 @@ impl WhyAnswer<'_> {
             if !events.is_causal {
                 text.push_str("    (all events, because no chain of messages leads from this window to the violation)\n");
             }
+        }
+        if story.is_none() && !rises.is_empty() {
+            text.push_str(LEGEND);
         }
         let _ = write!(text, "\n  tried        {}", count(results.runs, "run"));
         for (runs, what) in

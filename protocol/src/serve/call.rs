@@ -20,6 +20,9 @@ pub(crate) fn call<S: TypedService>(
         .with_credentials(options.tls_ca.as_deref(), options.password_file.as_deref())
         .map_err(|why| ExitError::usage(why.to_string()))?;
     let response = client.call(&request).map_err(|error| match error {
+        CallError::NotExecuted(_) if options.id.is_some() => {
+            ExitError::wrong(format!("{error}; leave out --id to follow redirects and try the other nodes"))
+        }
         CallError::NotExecuted(_) if options.cluster.is_none() => {
             ExitError::wrong(format!("{error}; check that `local` is running"))
         }

@@ -66,6 +66,7 @@ fn a_missing_local_cluster_and_the_recordings_of_an_earlier_one_are_pointed_out(
         1,
         "check that `local` is running",
     );
+    site.expect(&format!("call --port {} --timeout 100ms --id 0 Senders", site.port), 1, "leave out --id");
     fs::create_dir(site.path("all")).unwrap();
     fs::write(site.path("all/n0-000001.rec"), "").unwrap();
     site.start(&format!("local --port {} --size 1MiB --data kept --record all", site.port))

@@ -35,6 +35,22 @@ fn a_stall_is_shrunk_on_all_its_nodes_and_then_fixed() {
 }
 
 #[test]
+fn the_kind_log_selects_only_logged_lines() {
+    let replay = command(with_registers(Bug::None), "replay primary 1 --verbose --kind", "log", 0);
+    let all = command(with_registers(Bug::None), "replay primary 1", "--verbose", 0);
+    assert!(all.contains("clogged") && replay.contains("is primary"), "{all}");
+    assert!(!replay.contains("clogged"), "{replay}");
+}
+
+#[test]
+fn evidence_counts_the_operations_in_doubt() {
+    let folder = tempfile::tempdir().unwrap();
+    let report =
+        command(with_registers(Bug::None), "run --seeds 0..20 --out", folder.path().to_str().unwrap(), 0);
+    assert!(report.contains(" in doubt") && !report.contains(" info"), "{report}");
+}
+
+#[test]
 fn one_explored_crash_reveals_a_loss() {
     let folder = tempfile::tempdir().unwrap();
     for (bug, code) in [(Bug::None, 0), (Bug::Amnesia, 1)] {

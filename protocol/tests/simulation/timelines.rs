@@ -67,18 +67,32 @@ impl TypedService for QuorumNode {
     }
 }
 
-#[test]
-fn a_stale_read_has_the_votes_of_a_peer_and_of_its_own_node() {
+fn quorum() -> Protocol<QuorumNode> {
     let workload = ClientWorkload::registers(
         QuorumRequest::Put,
         QuorumRequest::Get,
         |response: &Option<Option<u64>>| response.map_or(Returned::Done, Returned::Value),
     );
-    let protocol = Protocol::new("quorum", 3, |_| QuorumNode::default()).clients(3, workload).faults(&[]);
+    Protocol::new("quorum", 3, |_| QuorumNode::default()).clients(3, workload)
+}
+
+#[test]
+fn a_stale_read_has_the_votes_of_a_peer_and_of_its_own_node() {
+    let protocol = quorum().faults(&[]);
     let folder = tempfile::tempdir().unwrap();
     let report = command(protocol, "run --seeds 0..20 --no-shrink --out", folder.path().to_str().unwrap(), 1);
 
     let (_, own) = report.rsplit_once("receives its own Found").expect(&report);
     let (id, _) = own.split_once(',').unwrap();
     assert!(report.contains(&format!("sends Found{id},")), "{report}");
+}
+
+#[test]
+fn a_message_that_a_partition_stops_is_cut_and_not_lost() {
+    let reports: String = (0..10)
+        .map(|seed| {
+            command(quorum().faults(&[FaultFamily::Partitions]), "replay quorum", &seed.to_string(), 1)
+        })
+        .collect();
+    assert!(reports.contains(": cut") && !reports.contains(": lost"), "{reports}");
 }

@@ -256,6 +256,7 @@ fn an_invalid_replay_prints_one_sentence_and_gives_exit_code_2() {
         (&["replay", &senseless], "plan cannot be run"),
         (&["replay", scratch.path()], "is a directory"),
         (&["replay", "pings", "1", "--trace", &under_a_file], "cannot write"),
+        (&["replay", "pings", "1", "--trace", &scratch.file("absent/trace")], "create its directory"),
         (&["replay", "pings", "1", "--until", "soon"], "is not a duration"),
         (&["replay", "refuses", "1"], "it refuses every plan"),
         (&["replay", "pings", "1", "--node", "2"], "--verbose"),
