@@ -5,10 +5,13 @@
 //! three replicas have applied every command, so the sums of the payloads are compared. The window is the number of
 //! commands without a response at the client.
 
-use seedfast_core::SessionId;
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::journal::Options;
+use seedfast_core::{Geometry, SessionId};
 use seedfast_testkit::cluster::TestCluster;
+
+/// The length of a payload in bytes, and the number of commands in flight.
+const CASES: [(usize, usize); 6] = [(8, 1), (8, 64), (8, 4096), (256, 1), (256, 64), (256, 4096)];
 
 fn cpu_nanos() -> u64 {
     // Linux accounts CPU time of the process in clock ticks here; fine enough for runs of a second.
@@ -20,8 +23,9 @@ fn cpu_nanos() -> u64 {
 fn measure(payload: usize, in_flight: usize, total: u64) -> f64 {
     // Snapshots are taken and the log is truncated, as in production. Nothing is read from the device, so it may wrap
     // around in a smaller memory.
-    let log = Options { copy: 512, area: 384 << 10, segment: 8 << 20, segments: 128 };
-    let mut cluster = TestCluster::with_log(3, &log, |config| {
+    // `Sum` does not report its size, so the leader presumes that each command in flight grows it. The area has room for all.
+    let log = Options { copy: 512, area: 16 << 20, segment: 8 << 20, segments: 128 };
+    let mut cluster: TestCluster = TestCluster::on(3, Geometry::disk(2 << 30), &log, |config| {
         config.window = 64;
         config.sessions = 8192;
     });
@@ -53,7 +57,7 @@ fn measure(payload: usize, in_flight: usize, total: u64) -> f64 {
         let mut responses = std::mem::take(&mut cluster.responses);
         for bytes in responses.drain(..) {
             let response = Response::decode(&bytes).expect("a response");
-            assert_eq!(response.status, Status::Done);
+            assert_eq!(response.status, Status::Done, "{}", String::from_utf8_lossy(response.payload));
             let index = response.session.0 as u32 as usize;
             sessions[index].1 += 1;
             free.push(index);
@@ -82,7 +86,7 @@ fn main() {
     let total: u64 =
         std::env::args().nth(1).map_or(1_000_000, |text| text.parse().expect("a number of commands"));
     let only = std::env::args().nth(2).unwrap_or_default();
-    let figures: Vec<String> = [(8, 1), (8, 64), (8, 4096), (256, 1), (256, 64), (256, 4096)]
+    let figures: Vec<String> = CASES
         .into_iter()
         .filter(|(payload, in_flight)| only.is_empty() || only == format!("{payload}B.{in_flight}"))
         .map(|(payload, in_flight)| {
@@ -96,4 +100,11 @@ fn main() {
         "there is no case `{only}`: name 8B or 256B, and 1, 64 or 4096, as in 8B.64"
     );
     println!("{{{}}}", figures.join(", "));
+}
+
+#[test]
+fn every_case_applies_all_its_commands() {
+    for (payload, in_flight) in CASES {
+        measure(payload, in_flight, 2 * in_flight as u64);
+    }
 }
