@@ -140,7 +140,13 @@ impl Campaign {
                 if interrupt::received().is_some() {
                     return Ok(tried);
                 }
-                let result = result.map_err(|problem| UserError::new(format!("{file}: {problem}")))?;
+                let result = match result.map_err(|problem| UserError::new(format!("{file}: {problem}")))? {
+                    // It may still fit the test or the program that kept it.
+                    RegressionResult::Stale { why } if !directories.owns(path) => {
+                        RegressionResult::Skipped { why }
+                    }
+                    result => result,
+                };
                 tried.push(TriedRegression { scenario: scenario.name().to_owned(), file, result });
                 if tried.last().and_then(TriedRegression::failure).is_some_and(RegressionFailure::is_stuck) {
                     // Its worker is lost.

@@ -27,7 +27,7 @@ impl RegressionDirectories {
         }
         let entries = Path::new(DIRECTORY).read_dir().into_iter().flatten().flatten();
         let mut others: Vec<PathBuf> =
-            entries.map(|entry| entry.path()).filter(|path| *path != own).collect();
+            entries.map(|entry| entry.path()).filter(|path| path.is_dir() && *path != own).collect();
         others.shared_sort();
         RegressionDirectories { own, others }
     }
@@ -42,15 +42,19 @@ impl RegressionDirectories {
     /// Reads the regressions. One that was kept in two directories is returned once.
     pub(crate) fn read(&self, scenario: &dyn Scenario) -> Result<Vec<(PathBuf, Regression)>, UserError> {
         let mut all = Regression::read_all(&self.own)?;
-        // A damaged file does not say whose it is, so only the campaign that owns its directory fails for it.
-        let others =
-            self.others.iter().flat_map(|directory| Regression::read_all(directory).unwrap_or_default());
-        for (path, regression) in others {
-            let is_new = all.iter().all(|(other, _)| other.file_name() != path.file_name());
-            if is_new && regression.names(scenario) {
-                all.push((path, regression));
-            }
+        for directory in &self.others {
+            let mut shared = Regression::read_all(directory)?;
+            shared.retain(|(path, regression)| {
+                regression.names(scenario)
+                    && all.iter().all(|(other, _)| other.file_name() != path.file_name())
+            });
+            all.extend(shared);
         }
         Ok(all)
+    }
+
+    /// Whether this campaign would have kept a file where it is.
+    pub(crate) fn owns(&self, file: &Path) -> bool {
+        file.parent() == Some(&self.own)
     }
 }

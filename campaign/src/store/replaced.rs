@@ -44,5 +44,5 @@ impl Bundle {
 /// Reads the bundle at `path`. `--out` can also name a pipe or a temporary file, which holds none.
 fn former_text(path: &Path) -> Option<String> {
     let is_bundle = path.is_file() && path.extension().is_some_and(|extension| extension == "repro");
-    is_bundle.then(|| files::read_text(path).ok())?
+    is_bundle.then(|| files::read_text(path).ok())?.filter(|text| !text.is_empty())
 }

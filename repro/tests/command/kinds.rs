@@ -85,7 +85,8 @@ fn no_command_overwrites_the_bundle_of_another_failure() {
         files.map(|file| read_text(file.unwrap().path())).collect::<Vec<_>>()
     };
 
-    object(&["shrink", "two", "0", "--out", &scratch.put("no-bundle.tmp", "")]);
+    object(&["shrink", "two", "0", "--out", &scratch.put("no-bundle.tmp", "notes")]);
+    object(&["shrink", "two", "0", "--out", &scratch.put("empty.repro", "")]);
     assert!(kept().is_empty());
     object(&["shrink", "two", "0", "--out", &second]);
     assert_eq!(kept(), [&*other]);

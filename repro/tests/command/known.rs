@@ -381,6 +381,8 @@ fn a_program_tries_what_a_test_has_kept_for_its_scenario() {
     assert!(!run("run toy --seeds 1").exits(0).out.contains("regression"));
     keep();
     run("run toy-double-vote --seeds 0..1").exits(1).prints("1 of 1 regression");
+    scratch.put("seedfast-regressions/a_test/merged.regression", "<<<<<<< ours");
+    run("run toy-double-vote --seeds 0..1").exits(2).notes("merged.regression");
 }
 
 #[test]
