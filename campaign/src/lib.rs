@@ -122,6 +122,7 @@ pub mod __private {
     pub use crate::explain::faults::FaultWording;
     pub use crate::run::failure_kind::is_same_kind;
 
+    pub use crate::run::events::matches_words;
     pub use crate::run::extra_runs::extra_run;
     pub use crate::run::monitor::{
         ProgramUsage, ProgressPhase, ProgressPosition, RunMonitor, RunUsage, is_repetition,

@@ -5,6 +5,7 @@ use seedfast_boundary::{
     Completion, Durability, Duration, Input, Instant, NodeId, OperationId, Output, Process, Range, Start,
     Step,
 };
+use seedfast_campaign::__private::matches_words;
 use seedfast_runtime::recording::ReplayedTurn;
 use seedfast_sim::trace::{
     Actor, Event, EventKind, RemoteAction, SendOutcome, TracedStep, TurnCause, UNNUMBERED, shown_bytes,
@@ -24,7 +25,7 @@ impl TurnFormatter {
         turn.now.monotonic.since(self.began)
     }
 
-    /// Returns the lines of a turn that contain one of `words`; all of its lines if `words` is empty.
+    /// Returns the lines of a turn that `words` select; all of its lines if `words` is empty.
     pub(crate) fn format_turn(
         &self,
         turn: &ReplayedTurn,
@@ -35,13 +36,14 @@ impl TurnFormatter {
         let (at, who) = (Instant::ZERO + self.since(turn), Actor::Node(self.node.0));
         let event = |what| Event { index: 0, offset: 0, at, who, incarnation: self.incarnation, what };
         let input = event(EventKind::Turn { local: turn.now, reason: cause(&turn.input) });
-        let mut lines = vec![format!("{input}{}", input_details(&turn.input, process))];
+        let mut lines = vec![(format!("{input}{}", input_details(&turn.input, process)), input)];
         for output in &turn.outputs {
             let (event, description) = (event(self.effect(output)), description(output, process, writes));
-            lines.push(format!("{}{}", event.described(description.as_deref()), output_details(output)));
+            let line = format!("{}{}", event.described(description.as_deref()), output_details(output));
+            lines.push((line, event));
         }
-        lines.retain(|line| words.is_empty() || words.iter().any(|word| line.contains(word.as_str())));
-        lines.into_iter().map(|line| line + "\n").collect()
+        lines.retain(|(line, event)| matches_words(&event.what, line, words));
+        lines.into_iter().map(|(line, _)| line + "\n").collect()
     }
 
     pub(crate) fn effect<'a>(&self, output: &'a Output) -> EventKind<'a> {

@@ -85,7 +85,8 @@ pub(crate) fn details(
             let mut actions: Vec<_> = explanation.actions.iter().filter(is_wanted).collect();
             actions.retain(|action| action.kind != ActionKind::Fault || !action.text.is_empty());
             let mut all = action_lines(explanation, &actions, usize::MAX);
-            all.retain(|line| options.kind.is_empty() || options.kind.iter().any(|word| line.contains(word)));
+            let words = options.kind.iter().map(|word| if word == "log" { "logs: " } else { word });
+            all.retain(|line| options.kind.is_empty() || words.clone().any(|word| line.contains(word)));
             lines.extend(section("all that the programs did", all));
         }
     }

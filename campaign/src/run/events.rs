@@ -61,11 +61,16 @@ impl Filter<'_> {
             }
             _ => wants(event.who),
         };
-        // Nearly every message and write of a replication protocol mentions a log.
-        let is_logged = matches!(event.what, EventKind::Observe { kind, .. } if kind == ObservationKind::LOG.0 || kind == VIOLATION.0);
-        let matches = |word: &String| if word == "log" { is_logged } else { line.contains(word.as_str()) };
-        (self.lanes.is_empty() || lane) && (self.words.is_empty() || self.words.iter().any(matches))
+        (self.lanes.is_empty() || lane) && matches_words(&event.what, line, self.words)
     }
+}
+
+/// Whether the words of `--kind` select an event with this line.
+pub fn matches_words(what: &EventKind<'_>, line: &str, words: &[String]) -> bool {
+    let is_logged = matches!(*what, EventKind::Observe { kind, .. } if kind == ObservationKind::LOG.0 || kind == VIOLATION.0);
+    // Nearly every message and write of a replication protocol mentions a log.
+    let matches = |word: &String| if word == "log" { is_logged } else { line.contains(word.as_str()) };
+    words.is_empty() || words.iter().any(matches)
 }
 
 /// Formats events one after the other. It stores frames, because the record of a receipt contains only the message's

@@ -113,6 +113,7 @@ fn a_kill_and_a_panic_are_replayed_and_drawn_and_a_change_is_named() {
     // The node did not evaluate its log line, so for the replay it is as good as newly added.
     let words = ["Add { amount: 2 }", "write 20", "the sum is 20", "Number(20)", "as requested"];
     assert_contains(&site.expect("replay all -v", 0, "SAME  all/n0-000001.rec"), &words);
+    assert!(!site.expect("replay all -v --kind log", 0, "the sum is 20").contains("Number(20)"));
     let panic = site.expect("replay all/n0-000002.rec", 0, "the recording ends in this turn too");
     assert_contains(&panic, &["PANICKED", ", Panic\n", "incarnation 2"]);
     site.expect("show all", 0, "2 recordings");
