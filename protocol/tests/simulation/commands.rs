@@ -36,10 +36,13 @@ fn a_stall_is_shrunk_on_all_its_nodes_and_then_fixed() {
 
 #[test]
 fn the_kind_log_selects_only_logged_lines() {
-    let replay = command(with_registers(Bug::None), "replay primary 1 --verbose --kind", "log", 0);
-    let all = command(with_registers(Bug::None), "replay primary 1", "--verbose", 0);
-    assert!(all.contains("clogged") && replay.contains("is primary"), "{all}");
-    assert!(!replay.contains("clogged"), "{replay}");
+    let events = |seed: u64, word| {
+        let text = command(with_registers(Bug::None), &format!("replay primary {seed} -v --kind"), word, 0);
+        text.split("HELD").next().unwrap().to_owned()
+    };
+    let seed = (0..50).find(|seed| events(*seed, "clog").contains("clog")).expect("a seed clogs a link");
+    let logged = events(seed, "log");
+    assert!(logged.contains("is primary") && !logged.contains("clog"), "{logged}");
 }
 
 #[test]
