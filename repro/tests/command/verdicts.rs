@@ -245,7 +245,7 @@ fn a_stored_bundle_with_a_held_reply_keeps_its_finding() {
 #[test]
 fn the_replay_of_a_failed_test_names_the_campaign_of_its_seed_alone() {
     let scratch = plain("verdicts-one-seed", UNITTEST);
-    put_tests(&scratch, &["app.call('GET a', 0.01)"]);
+    put_tests(&scratch, &["self.assertEqual(app.attempt('SET a'), 1)"]);
     let mut replays = (0..20).map(|seed| (seed, in_directory(&scratch, &format!("replay c.toml {seed}"))));
     let (seed, failed) = replays.find(|(_, ran)| ran.code == 1).expect("a fault fails the test");
     failed.notes(&format!("`run --seeds {seed}..{}`", seed + 1));
