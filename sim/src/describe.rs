@@ -184,7 +184,8 @@ impl fmt::Display for Fault {
                 write!(f, "{target} {how}")?;
                 match lasts {
                     Some(lasts) => write!(f, "{}", For(Some(*lasts))),
-                    None => f.write_str(" permanently"),
+                    // These words are in traces, so other ones would change the hashes in released bundles.
+                    None => f.write_str(" for good"),
                 }
             }
             Fault::Heal => f.write_str("heal"),
