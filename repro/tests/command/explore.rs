@@ -100,3 +100,11 @@ fn a_stored_exploration_opens() {
 fn a_test_pins_the_number_of_its_schedules() {
     seedfast::check(TOY).explore(1).until(std::time::Duration::from_millis(10)).expect_schedules(2).run();
 }
+
+#[test]
+fn the_shipped_replica_holds_under_each_single_deviation() {
+    let scratch = Scratch::new("explore-steady");
+    let found =
+        crate::cluster_file::in_directory(&scratch, "explore steady -k 1 --rerun 0 --json").exits(0).json();
+    assert!(found["exploration"]["levels"][1]["by_last_deviation"]["timer"].as_u64() > Some(0), "{found}");
+}

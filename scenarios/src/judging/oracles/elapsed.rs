@@ -1,14 +1,15 @@
 //! I57: no relative deadline passes early, in true time and whatever the wall clocks do.
 //!
 //! Any command could have set a deadline of any length. So the slots after a command must never add up to more time than
-//! has truly passed since its client first sent it. Only drift beyond the configured bound is excused. The model of
-//! the store checks that keys expire by this sum (I14).
+//! has truly passed since its client first sent it. Only drift beyond the configured bound is excused, and the jump of
+//! an early timer. The model of the store checks that keys expire by this sum (I14).
 
 use super::{By, Verdict, broken};
 use crate::workload::Workload;
 use seedfast_core::machine::TimeStep;
 use seedfast_core::paxos::Slot;
 use seedfast_core::{Duration, Instant, WallTime};
+use seedfast_sim::deviation::Deviation;
 use seedfast_sim::{Fault, Schedule};
 
 /// What the rounding of simulated clocks can add.
@@ -19,6 +20,8 @@ const ROUNDING: Duration = Duration::from_micros(1);
 pub(super) struct ElapsedTime {
     /// The drift of the fastest clock in parts per billion, if it exceeds the configured bound.
     drift: u64,
+    /// Whether an exploration fires a timer early, for which a monotonic clock jumps ahead. No bound of drift covers that.
+    has_jump: bool,
     /// The command whose deadlines are closest to passing early: when it was sent, and the time of the slots since.
     tightest: Option<(Instant, Duration)>,
     /// Whether all clocks show the true time, and the leader does not change.
@@ -35,7 +38,9 @@ impl ElapsedTime {
         let drift = schedule.clocks.iter().map(|clock| clock.drift).chain(changed).fold(0, i64::max);
         let is_compensated =
             workload.unleased_percent == 0 && drift.cast_unsigned() <= workload.clock_drift * 1_000;
+        let mut deviations = schedule.faults.iter().filter_map(|timed| Deviation::of(&timed.fault));
         ElapsedTime {
+            has_jump: deviations.any(|deviation| matches!(deviation, Deviation::Timer { .. })),
             drift: if is_compensated { 0 } else { drift.cast_unsigned() },
             ..ElapsedTime::default()
         }
@@ -60,7 +65,7 @@ impl ElapsedTime {
         if let Some((sent, counted)) = self.tightest {
             let (counted, passed) = (counted + step.elapsed, by.at.since(sent));
             self.tightest = Some((sent, counted));
-            if counted > self.on_fastest_clock(passed) + ROUNDING {
+            if !self.has_jump && counted > self.on_fastest_clock(passed) + ROUNDING {
                 return broken(
                     "I57",
                     format!("slot {slot} would end a lock of {counted:?} after {passed:?}"),
