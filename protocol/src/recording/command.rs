@@ -26,7 +26,7 @@ enum RecordingCommand {
         /// Print every turn
         #[arg(long, short)]
         verbose: bool,
-        /// With --verbose, only lines that contain one of these words, such as log,respond
+        /// With --verbose, only lines that contain one of these words, such as write,respond; `log` selects the logged lines
         #[arg(long, value_name = "WORD", value_delimiter = ',', requires = "verbose")]
         kind: Vec<String>,
     },

@@ -24,7 +24,7 @@ pub(crate) fn call<S: TypedService>(
             ExitError::wrong(format!("{error}; leave out --id to follow redirects and try the other nodes"))
         }
         CallError::NotExecuted(_) if options.cluster.is_none() => {
-            ExitError::wrong(format!("{error}; check that `local` is running"))
+            ExitError::wrong(format!("{error}; check that `local` or `serve` is running"))
         }
         CallError::NotExecuted(_) => ExitError::wrong(error.to_string()),
         CallError::InDoubt(_) => ExitError::in_doubt(error.to_string()),
@@ -46,10 +46,7 @@ pub(crate) fn call<S: TypedService>(
 
 /// Returns the nodes to which the request may be sent.
 fn servers(definition: &ProtocolDefinition, options: &CallArgs) -> Result<Cluster, ExitError> {
-    let mut cluster = match options.port {
-        Some(port) => members::loopback(definition.size(), port).parse().map_err(ExitError::usage)?,
-        None => members::or_default(definition, options.cluster.as_ref()),
-    };
+    let mut cluster = members::or_default(definition, options.cluster.as_ref(), options.port)?;
     if let Some(node) = options.id {
         let unknown = |_| ExitError::usage(format!("there is no node {} in {cluster}: correct --id", node.0));
         cluster.replicas = vec![cluster.replica(node).map_err(unknown)?.clone()];

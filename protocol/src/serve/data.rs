@@ -59,9 +59,9 @@ fn cluster_id(protocol: &str, name: Option<&str>, members: &Cluster) -> ClusterI
 
 /// Runs `format`.
 pub(super) fn format(definition: &ProtocolDefinition, options: &FormatNodeArgs) -> Result<(), ExitError> {
-    let FormatNodeArgs { id, cluster, data, name, device } = options;
+    let FormatNodeArgs { id, cluster, port, data, name, device } = options;
     let name = name.as_deref().or(cluster.is_none().then_some(LOCAL_NAME));
-    let cluster = members::or_default(definition, cluster.as_ref());
+    let cluster = members::or_default(definition, cluster.as_ref(), *port)?;
     members::check(definition, &cluster)?;
     cluster.replica(*id).map_err(ExitError::usage)?;
     let data = data.clone().unwrap_or_else(|| default_directory(definition, *id));

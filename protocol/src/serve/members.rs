@@ -17,10 +17,16 @@ pub(crate) fn loopback(nodes: usize, port: u16) -> String {
     members.join(",")
 }
 
-/// Returns the given cluster, or else the default one.
-pub(super) fn or_default(definition: &ProtocolDefinition, given: Option<&Cluster>) -> Cluster {
-    let default = || loopback(definition.size(), DEFAULT_PORT).parse().expect("a protocol has 1 to 64 nodes");
-    given.cloned().unwrap_or_else(default)
+/// Returns the cluster of `--cluster`, or else that on loopback from `--port` on.
+pub(super) fn or_default(
+    definition: &ProtocolDefinition,
+    given: Option<&Cluster>,
+    port: Option<u16>,
+) -> Result<Cluster, ExitError> {
+    match given {
+        Some(cluster) => Ok(cluster.clone()),
+        None => loopback(definition.size(), port.unwrap_or(DEFAULT_PORT)).parse().map_err(ExitError::usage),
+    }
 }
 
 /// Checks that the protocol can run on these nodes.

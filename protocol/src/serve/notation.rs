@@ -40,6 +40,9 @@ pub(super) fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
         ron::Error::SuggestRawIdentifier(_) | ron::Error::ExpectedIdentifier => {
             format!("the name of a variant or of a field is missing at column {}", ron_error.span.end.col)
         }
+        ron::Error::TrailingCharacters if text.trim_end().ends_with("()") => {
+            "remove the last `()`, because a variant without fields has no parentheses".to_owned()
+        }
         why => format!("{why} at column {}", ron_error.span.end.col),
     };
     // No variant has this name, so the parser reports those that exist.
@@ -116,6 +119,12 @@ mod tests {
         for text in ["Lease { ownr: Some('a') }", r#"{"ownr": "a"}"#] {
             assert!(parse::<Lease>(text).unwrap_err().ends_with("no field `ownr`"));
         }
+    }
+
+    #[test]
+    fn parentheses_after_a_variant_without_fields_are_pointed_out() {
+        let error = parse::<Request>("Status()").unwrap_err();
+        assert!(error.contains("a variant without fields has no parentheses"), "{error}");
     }
 
     #[test]

@@ -72,6 +72,9 @@ pub(super) struct FormatNodeArgs {
     /// not 1000 above [default: the cluster of `local`]
     #[arg(long, value_name = "LIST")]
     pub(super) cluster: Option<Cluster>,
+    /// Peer port of node 0 in the default cluster, as for `local`
+    #[arg(long, conflicts_with = "cluster", value_parser = clap::value_parser!(u16).range(1..=64_000))]
+    pub(super) port: Option<u16>,
     /// The data directory to create; it must not exist, or be empty [default: PROTOCOL-data/node-N]
     #[arg(long, value_name = "DIR")]
     pub(super) data: Option<PathBuf>,
@@ -191,7 +194,7 @@ pub(crate) struct CallArgs {
     /// The nodes to try, with their ports for peers, as for `format` [default: the cluster of `local`]
     #[arg(long, value_name = "LIST")]
     pub(super) cluster: Option<Cluster>,
-    /// The --port with which `local` was started
+    /// The --port that `local` or `format` was given
     #[arg(long, conflicts_with = "cluster", value_parser = clap::value_parser!(u16).range(1..=64_000))]
     pub(super) port: Option<u16>,
     /// Send the request only to this node

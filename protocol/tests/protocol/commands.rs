@@ -59,12 +59,21 @@ fn a_local_cluster_restarts_a_killed_node_keeps_its_data_and_leaves_no_orphans()
 }
 
 #[test]
+fn format_moves_the_default_cluster_to_other_ports() {
+    let site = Site::new();
+    site.expect(&format!("format --id 0 --size 1MiB --port {}", site.port), 0, "of cluster");
+    let _node = site.serve(0, "");
+    site.expect(&format!("call --port {} --timeout 60s Add(amount:2)", site.port), 0, "Number(2)");
+    site.expect("format --id 1 --port 7000 --cluster CLUSTER", 2, "cannot be used with");
+}
+
+#[test]
 fn a_missing_local_cluster_and_the_recordings_of_an_earlier_one_are_pointed_out() {
     let site = Site::new();
     site.expect(
         &format!("call --port {} --timeout 100ms Senders", site.port),
         1,
-        "check that `local` is running",
+        "check that `local` or `serve` is running",
     );
     site.expect(&format!("call --port {} --timeout 100ms --id 0 Senders", site.port), 1, "leave out --id");
     fs::create_dir(site.path("all")).unwrap();
