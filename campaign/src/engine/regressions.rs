@@ -52,7 +52,7 @@ pub(crate) enum RegressionResult {
     Stale {
         why: String,
     },
-    /// It belongs to another scenario, or to other parameters.
+    /// It belongs to another scenario or to other parameters, or another campaign kept it and it does not fit this one.
     Skipped {
         why: String,
     },

@@ -386,6 +386,21 @@ fn a_program_tries_what_a_test_has_kept_for_its_scenario() {
 }
 
 #[test]
+fn a_shared_regression_that_does_not_fit_is_stale_only_for_its_owner() {
+    let scratch = Scratch::new("known-shared-stale");
+    let run = |line: &str| in_directory(&scratch, line);
+    run("run toy-double-vote --seeds 26..27 --no-shrink --json --out o").exits(1);
+    run("keep o/toy-double-vote-26.repro").exits(0);
+    let [own, shared] =
+        ["toy-double-vote", "a_test"].map(|name| scratch.file(&format!("seedfast-regressions/{name}")));
+    let file = std::fs::read_dir(&own).unwrap().next().unwrap().unwrap().path();
+    std::fs::write(&file, read_text(&file).replace("nodes = []", "nodes = ['gone']")).unwrap();
+    run("run toy-double-vote --seeds 0..1").exits(0).prints("1 stale");
+    std::fs::rename(own, shared).unwrap();
+    run("run toy-double-vote --seeds 0..1").exits(0).prints("1 skipped");
+}
+
+#[test]
 fn stored_kinds_that_are_now_one_are_added_up() {
     let (scratch, _) = failed(
         "known-collision",
