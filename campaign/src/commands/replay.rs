@@ -346,7 +346,9 @@ fn summary(
         }
         None => {
             let _ = writeln!(text, "{}  {}, seed {seed}{cut}\n", paint.good("HELD"), scenario.name());
-            if !replayed.is_cut {
+            if replayed.is_cut {
+                text += "  not judged   the rest of the run, and what is checked only at its end\n";
+            } else {
                 text += &evidence::of_run(scenario.name(), *seed, outcome.evidence.clone(), paint);
             }
         }

@@ -51,8 +51,12 @@ pub(crate) fn find(
                 "which seed of `{name}`? write: {command} {name} SEED",
                 name = scenario.name()
             )),
+            Err(_) if seeds::seed(what).is_ok() => {
+                let name = if let [only] = scenarios { only.name() } else { "SCENARIO" };
+                UserError::new(format!("seed {what} needs its scenario; write: {command} {name} {what}"))
+            }
             Err(_) => UserError::new(format!(
-                "there is no file or scenario {what}; write: {command} BUNDLE, or: {command} SCENARIO SEED"
+                "there is no file or scenario {what}; check the path, or write: {command} SCENARIO SEED"
             )),
         });
     }

@@ -35,6 +35,11 @@ fn a_stall_is_shrunk_on_all_its_nodes_and_then_fixed() {
 }
 
 #[test]
+fn a_seed_without_its_scenario_gets_the_whole_command() {
+    assert!(command(with_registers(Bug::None), "replay", "5", 2).contains("write: replay primary 5"));
+}
+
+#[test]
 fn the_kind_log_selects_only_logged_lines() {
     let events = |seed: u64, word| {
         let text = command(with_registers(Bug::None), &format!("replay primary {seed} -v --kind"), word, 0);

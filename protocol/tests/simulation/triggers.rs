@@ -83,7 +83,7 @@ fn a_fired_trigger_is_shrunk_explained_and_replayed() {
     let shrunk = command(counting(true), &format!("shrink counting {seed} --out"), &path("small.repro"), 0);
     assert!(shrunk.contains("and 1 fault.") && shrunk.contains(" right after it "), "{shrunk}");
     let why = command(counting(true), &format!("why counting {seed} --runs 300 --out"), &path("why.html"), 0);
-    assert!(why.contains("loses power right after"), "{why}");
+    assert!(why.contains("loses power right after") && why.contains("> marks a window"), "{why}");
     command(counting(true), "fixed", &path("small.repro"), 1);
     command(counting(true), "replay", &path("small.repro"), 1);
 }

@@ -54,7 +54,7 @@ fn until_ends_the_run_and_writes_a_prefix_of_the_trace() {
     assert_eq!(seedfast(&["replay", "broken", "3", "--trace", &whole]).code, 1);
     let ran = seedfast(&["replay", "broken", "3", "--until", "10ms", "--trace", &part]);
     assert_eq!(ran.code, 0, "it breaks later: {ran:?}");
-    ran.prints("stopped at 0.010s");
+    ran.prints("stopped at 0.010s").prints("not judged   the rest of the run");
     seedfast(&["replay", &bundle(&scratch), "--until", "10ms"]).exits(0).notes("recorded a failure at 0.");
     let (whole, part) = (read(whole), read(part));
     let common = whole.iter().zip(&part).take_while(|(a, b)| a == b).count();
@@ -186,7 +186,7 @@ fn a_bundle_of_another_build_lists_the_differences_and_is_no_mismatch() {
         edit(&edit(&path, "compiler = \"", "compiler = \"not "), "trace_hash = \"", "trace_hash = \"f0");
     let ran = seedfast(&["replay", &foreign]).exits(1);
     ran.notes("another build").notes("compiler not rustc");
-    ran.prints("this build is reproducible");
+    ran.prints("this build is reproducible").prints("to check a fix, use `fixed`");
 }
 
 #[test]
@@ -247,6 +247,8 @@ fn an_invalid_replay_prints_one_sentence_and_gives_exit_code_2() {
     let cases: &[(&[&str], &str)] = &[
         (&["replay", "pings"], "which seed of `pings`?"),
         (&["replay", "nowhere.repro"], "there is no file or scenario nowhere.repro"),
+        (&["replay", "recordngs"], "check the path"),
+        (&["replay", "5"], "write: replay SCENARIO 5"),
         (&["replay", "pigns", "3"], "did you mean `pings`?"),
         (&["replay", "pings", "three"], "is not a seed"),
         (&["replay", &strange], "did you mean `broken`?"),
