@@ -8,10 +8,8 @@ use crate::run::{execute, variation};
 use crate::store::bundle::{located, unwritable};
 use crate::store::scenario_files;
 use seedfast_sim::__private::SuiteTest;
-use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{Nanos, Plan, Scenario, Schedule};
 use serde::{Deserialize, Serialize};
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 /// The directory that has one directory of regressions for each scenario or test.
@@ -116,30 +114,12 @@ impl Regression {
         files::write(&path, text.as_bytes()).map(|()| path)
     }
 
-    /// Reads the regressions of a directory, in the order of their names. Other and hidden files are ignored.
-    pub(crate) fn read_all(directory: &Path) -> Result<Vec<(PathBuf, Regression)>, UserError> {
-        let mut paths = match directory.read_dir() {
-            Ok(entries) => Vec::from_iter(entries.flatten().map(|entry| entry.path())),
-            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
-            Err(error) => {
-                return Err(UserError::new(format!(
-                    "cannot list {}: {}",
-                    directory.display(),
-                    files::plain(&error)
-                )));
-            }
-        };
-        paths.retain(|path| !path.file_name().unwrap_or_default().to_string_lossy().starts_with('.'));
-        paths.shared_sort();
+    /// Reads the regressions among these files. Other files are ignored.
+    pub(super) fn read_all(paths: Vec<PathBuf>) -> Result<Vec<(PathBuf, Regression)>, UserError> {
         let mut all = Vec::new();
         for path in paths {
             let wrong = |why: String| UserError::new(format!("{}: {why}", path.display()));
-            let extension = path.extension().unwrap_or_default();
-            if extension == "repro" {
-                return Err(wrong(
-                    "a bundle is no regression; convert it with `keep`, and remove it from here".to_owned(),
-                ));
-            } else if extension.eq_ignore_ascii_case(EXTENSION) {
+            if path.extension().unwrap_or_default().eq_ignore_ascii_case(EXTENSION) {
                 let bytes = std::fs::read(&path).map_err(|error| wrong(files::plain(&error)))?;
                 all.push((path.clone(), Regression::parse(&bytes).map_err(wrong)?));
             }

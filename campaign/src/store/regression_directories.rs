@@ -3,11 +3,13 @@
 //! A program keeps regressions in the directory of their scenario, and a test in its own. Each also tries those of the other,
 //! because CI may run only one of them. Tests do not share theirs, since they often vary a scenario without renaming it.
 
+use crate::base::files;
 use crate::base::user_error::UserError;
 use crate::store::regression::{self, DIRECTORY, Regression};
 use crate::store::scenario_files;
 use seedfast_sim::Scenario;
 use seedfast_sim::sorting::SharedSort;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 /// The directories with the regressions of one scenario.
@@ -41,9 +43,17 @@ impl RegressionDirectories {
 
     /// Reads the regressions. One that was kept in two directories is returned once.
     pub(crate) fn read(&self, scenario: &dyn Scenario) -> Result<Vec<(PathBuf, Regression)>, UserError> {
-        let mut all = Regression::read_all(&self.own)?;
+        let own = visible_files(&self.own)?;
+        // A bundle here was meant to be tried. In another directory, it may only be stored.
+        if let Some(bundle) = own.iter().find(|path| path.extension().unwrap_or_default() == "repro") {
+            return Err(UserError::new(format!(
+                "{}: a bundle is no regression; convert it with `keep`, and remove it from here",
+                bundle.display()
+            )));
+        }
+        let mut all = Regression::read_all(own)?;
         for directory in &self.others {
-            let mut shared = Regression::read_all(directory)?;
+            let mut shared = Regression::read_all(visible_files(directory)?)?;
             shared.retain(|(path, regression)| {
                 regression.names(scenario)
                     && all.iter().all(|(other, _)| other.file_name() != path.file_name())
@@ -57,4 +67,19 @@ impl RegressionDirectories {
     pub(crate) fn owns(&self, file: &Path) -> bool {
         file.parent() == Some(&self.own)
     }
+}
+
+/// Lists a directory without its hidden files, in the order of their names. A missing directory is empty.
+fn visible_files(directory: &Path) -> Result<Vec<PathBuf>, UserError> {
+    let mut paths: Vec<PathBuf> = match directory.read_dir() {
+        Ok(entries) => entries.flatten().map(|entry| entry.path()).collect(),
+        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+        Err(error) => {
+            let why = files::plain(&error);
+            return Err(UserError::new(format!("cannot list {}: {why}", directory.display())));
+        }
+    };
+    paths.retain(|path| !path.file_name().unwrap_or_default().to_string_lossy().starts_with('.'));
+    paths.shared_sort();
+    Ok(paths)
 }

@@ -386,6 +386,15 @@ fn a_program_tries_what_a_test_has_kept_for_its_scenario() {
 }
 
 #[test]
+fn a_bundle_among_the_regressions_is_refused_only_by_the_owner_of_its_directory() {
+    let scratch = Scratch::new("known-shared-bundle");
+    let run = |line: &str| in_directory(&scratch, line);
+    run("run toy-double-vote --seeds 26..27 --no-shrink --json --out seedfast-regressions/toy").exits(1);
+    run("run toy-double-vote --seeds 0..1").exits(0);
+    run("run toy --seeds 0..1").exits(2).notes("a bundle is no regression");
+}
+
+#[test]
 fn a_shared_regression_that_does_not_fit_is_stale_only_for_its_owner() {
     let scratch = Scratch::new("known-shared-stale");
     let run = |line: &str| in_directory(&scratch, line);
