@@ -56,7 +56,7 @@ pub(crate) fn find(
                 UserError::new(format!("seed {what} needs its scenario; write: {command} {name} {what}"))
             }
             Err(_) => UserError::new(format!(
-                "there is no file or scenario {what}; check the path, or write: {command} SCENARIO SEED"
+                "there is no file or scenario {what}; check the path, and write: {command} BUNDLE, or: {command} SCENARIO SEED"
             )),
         });
     }

@@ -31,6 +31,7 @@ pub(super) fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
         Ok(parsed) => return complete(parsed),
         Err(error) => error,
     };
+    let name = text.split(['(', '{']).next().unwrap_or_default().trim();
     let why = match ron_error.code {
         _ if text.trim_start().starts_with(['{', '"']) => json_error.to_string(),
         // This error lists the variants itself, also those of an inner enum.
@@ -40,8 +41,8 @@ pub(super) fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
         ron::Error::SuggestRawIdentifier(_) | ron::Error::ExpectedIdentifier => {
             format!("the name of a variant or of a field is missing at column {}", ron_error.span.end.col)
         }
-        ron::Error::TrailingCharacters if text.trim_end().ends_with("()") => {
-            "remove the last `()`, because a variant without fields has no parentheses".to_owned()
+        ron::Error::TrailingCharacters if ron::from_str::<T>(name).is_ok() => {
+            format!("write `{name}`, because a variant without fields has no parentheses or braces")
         }
         why => format!("{why} at column {}", ron_error.span.end.col),
     };
@@ -123,8 +124,15 @@ mod tests {
 
     #[test]
     fn parentheses_after_a_variant_without_fields_are_pointed_out() {
-        let error = parse::<Request>("Status()").unwrap_err();
-        assert!(error.contains("a variant without fields has no parentheses"), "{error}");
+        for text in ["Status()", " Status {}", "Status( )", "Status(1)"] {
+            let error = parse::<Request>(text).unwrap_err();
+            assert!(
+                error.contains("`Status`, because a variant without fields has no parentheses"),
+                "{error}"
+            );
+        }
+        let error = parse::<Request>("Add(1, 5)()").unwrap_err();
+        assert!(error.contains("trailing characters"), "{error}");
     }
 
     #[test]

@@ -247,7 +247,7 @@ fn an_invalid_replay_prints_one_sentence_and_gives_exit_code_2() {
     let cases: &[(&[&str], &str)] = &[
         (&["replay", "pings"], "which seed of `pings`?"),
         (&["replay", "nowhere.repro"], "there is no file or scenario nowhere.repro"),
-        (&["replay", "recordngs"], "check the path"),
+        (&["replay", "recordngs"], "check the path, and write: replay BUNDLE"),
         (&["replay", "5"], "write: replay SCENARIO 5"),
         (&["replay", "pigns", "3"], "did you mean `pings`?"),
         (&["replay", "pings", "three"], "is not a seed"),
