@@ -108,7 +108,7 @@ impl ScheduleDraft<'_> {
         }
     }
 
-    fn degrade_network(&mut self, network: Network, time: Range<Nanos>) {
+    pub(super) fn degrade_network(&mut self, network: Network, time: Range<Nanos>) {
         let fault = Fault::Degrade { from: None, to: None, network, lasts: time.end - time.start };
         self.schedule.faults.push(Timed { at: time.start, fault });
     }

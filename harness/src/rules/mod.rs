@@ -4,6 +4,7 @@
 //! - `defaults` draws the rules of a seed for the families that the scenario has not steered
 //! - `failovers` replaces those of some seeds by a rolling outage of replicas
 //! - `triggers` draws faults that follow rare events instead, and `shares` says how many seeds of a protocol get which
+//! - `reordering` only delays messages, in some of those seeds
 //! - `programs` lets a cluster of programs add default faults of its own
 //! - `drawing` turns rules into the entries of a schedule
 //! - `tracker` resolves roles and moments during a run
@@ -13,6 +14,7 @@ mod drawing;
 pub(crate) mod failovers;
 mod operators;
 pub(crate) mod programs;
+mod reordering;
 mod shapes;
 mod shares;
 #[cfg(test)]

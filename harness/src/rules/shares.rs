@@ -18,16 +18,19 @@ pub(super) enum SeedKind {
     LateMessages,
     /// Faults of all families strike at drawn times.
     Rounds,
+    /// Messages overtake each other, and no node fails.
+    Reordering,
     /// The nodes go out of service in turns that outlast leases.
     RollingOutage,
 }
 
 /// The percentage of the seeds of each kind, by what it finds in `examples/deep-bugs`. `docs/protocols/search.md` has the
 /// same table.
-pub(super) const SHARES: [(SeedKind, u64); 6] = [
+pub(super) const SHARES: [(SeedKind, u64); 7] = [
     (SeedKind::RollingOutage, 6),
-    (SeedKind::Rounds, 24),
-    (SeedKind::TriggeredCuts, 30),
+    (SeedKind::Rounds, 21),
+    (SeedKind::Reordering, 6),
+    (SeedKind::TriggeredCuts, 27),
     (SeedKind::TriggeredCrashes, 10),
     (SeedKind::TriggeredStalls, 15),
     (SeedKind::LateMessages, 15),
@@ -45,7 +48,11 @@ impl FaultSurface<'_> {
     pub(crate) fn schedule_of_processes(&self, draws: &Draws) -> Schedule {
         let kind = SeedKind::of(draws);
         let mut schedule = self.schedule_with(draws, &|draft| {
-            if !draft.add_triggers(kind, &mut draws.of("triggers")) {
+            let is_allowed = match kind {
+                SeedKind::Reordering => draft.add_reordering(&mut draws.of("reordering")),
+                _ => draft.add_triggers(kind, &mut draws.of("triggers")),
+            };
+            if !is_allowed {
                 draft.add_defaults(draws);
             }
         });

@@ -45,7 +45,7 @@ impl FaultSurface<'_> {
     }
 
     /// Whether all links may be slow.
-    fn allows_latency(&self) -> bool {
+    pub(super) fn allows_latency(&self) -> bool {
         let exposed = self.exposed_to(FaultShape::SlowNetwork);
         !exposed.is_empty() && exposed == self.servers(None)
     }

@@ -48,7 +48,7 @@ pub(super) fn draw_rule(kind: SeedKind, nodes: u8, draw: &mut Draw) -> Option<Tr
         SeedKind::TriggeredCrashes => (crashes(draw), &[0, 30, 150]),
         SeedKind::TriggeredStalls => (stalls(draw), &[150, 150, 300]),
         SeedKind::LateMessages => (late_messages(draw), &[0, 30]),
-        SeedKind::Rounds | SeedKind::RollingOutage => return None,
+        SeedKind::Rounds | SeedKind::Reordering | SeedKind::RollingOutage => return None,
     };
     rule.syncs = vec![draw.one_of(syncs); nodes.into()];
     if draw.percent(DELAYED_PERCENT) {

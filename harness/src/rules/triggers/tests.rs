@@ -231,6 +231,19 @@ fn messages_are_very_late_unless_their_delay_is_bounded() {
 }
 
 #[test]
+fn some_seeds_only_reorder_messages_if_the_scenario_allows_it() {
+    let only_reorders = |cluster: &ProcessCluster, seed: u64| match &cluster.plan(seed).schedule.faults[..] {
+        [Timed { at, fault: Fault::Degrade { network, lasts, .. } }, heal] => {
+            network.tail >= 300_000 && network.loss == 0 && at + lasts + network.tail_max <= heal.at
+        }
+        _ => false,
+    };
+    let count = |cluster: ProcessCluster| (0..1_000).filter(|seed| only_reorders(&cluster, *seed)).count();
+    assert!((40..80).contains(&count(beacons())));
+    assert_eq!(count(beacons().faults(&[FaultFamily::Partitions, FaultFamily::Crashes])), 0);
+}
+
+#[test]
 fn the_manual_has_the_table_of_shares() {
     let page =
         std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/protocols/search.md")).unwrap();
