@@ -28,6 +28,11 @@ use std::path::{Path, PathBuf};
 /// Any edit moves a program's events, so a regression also runs with other draws, and with its faults at other times.
 const REDRAWN: u64 = 2;
 const SHIFTED: u64 = 6;
+const MIN_RUNS: u64 = 1 + REDRAWN + SHIFTED;
+/// After an edit, a protocol's bug may recur in only a few of a hundred runs. These are cheap, so they continue up to either
+/// limit. A limit of time would make the verdict depend on the machine.
+const MAX_PROTOCOL_RUNS: u64 = 256;
+const MAX_PROTOCOL_EVENTS: u64 = 2_000_000;
 /// The kind and the invariant of a regression that the watchdog gave up on.
 const STUCK: &str = "does not end";
 
@@ -127,11 +132,7 @@ impl Campaign {
             if all.is_empty() {
                 continue;
             }
-            let pool = pool_with_controls(
-                scenario,
-                self.jobs.clamp(1, (1 + REDRAWN + SHIFTED) as usize),
-                self.watchdog,
-            )?;
+            let pool = pool_with_controls(scenario, self.jobs.clamp(1, MIN_RUNS as usize), self.watchdog)?;
             let shard = self.span.shard;
             for (path, regression) in all.iter().skip(shard.index as usize).step_by(shard.count as usize) {
                 let file = path.display().to_string();
@@ -228,20 +229,20 @@ impl Campaign {
         case: &Trial,
         bundle: &Path,
     ) -> Result<RegressionResult, UserError> {
-        let mut runs = vec![(case.clone(), None)];
-        for number in 0..REDRAWN + SHIFTED {
-            let shifted =
-                number.checked_sub(REDRAWN).and_then(|number| variation::shifted(scenario, case, number));
-            runs.push((shifted.unwrap_or_else(|| variation::redrawn(case, number)), None));
-        }
+        let max_runs = if scenario.executor().is_some() { MIN_RUNS } else { MAX_PROTOCOL_RUNS };
+        let numbers: Vec<u64> = (0..max_runs).collect();
         let known = KnownTally::of(scenario);
         let mut seen = Vec::new();
-        for batch in runs.chunks(self.jobs.max(1)).take_while(|_| interrupt::received().is_none()) {
-            let results = match pool.run(batch) {
+        let mut events = 0;
+        'runs: for numbers in numbers.chunks(self.jobs.max(1)).take_while(|_| interrupt::received().is_none())
+        {
+            let batch: Vec<_> =
+                numbers.iter().map(|number| (varied(scenario, case, *number), None)).collect();
+            let results = match pool.run(&batch) {
                 Ok(results) => results,
                 Err(problem) => return Ok(RegressionResult::Failed(RegressionFailure::stuck(&problem))),
             };
-            for (result, (trial, _)) in results.into_iter().zip(batch) {
+            for ((result, (trial, _)), number) in results.into_iter().zip(&batch).zip(numbers) {
                 let outcome = match result {
                     Ok(outcome) => outcome,
                     Err(problem) if !is_plan_refused(scenario, trial, &problem) => return Err(problem),
@@ -255,6 +256,10 @@ impl Campaign {
                         .map(RegressionResult::Failed);
                 }
                 seen.extend(kinds.into_iter().map(|kind| kind.name));
+                events += outcome.events;
+                if number + 1 >= MIN_RUNS && events >= MAX_PROTOCOL_EVENTS {
+                    break 'runs;
+                }
             }
         }
         Ok(RegressionResult::with_known(seen))
@@ -394,4 +399,11 @@ mod tests {
         assert_eq!(refused.exit_code(), 1);
         assert!(refused.unconfirmed.unwrap().contains("no memory is left"));
     }
+}
+
+/// Returns run `number` of a regression. The first is the case itself.
+fn varied(scenario: &dyn Scenario, case: &Trial, number: u64) -> Trial {
+    let Some(number) = number.checked_sub(1) else { return case.clone() };
+    let shifted = number.checked_sub(REDRAWN).and_then(|number| variation::shifted(scenario, case, number));
+    shifted.unwrap_or_else(|| variation::redrawn(case, number))
 }

@@ -1,7 +1,12 @@
 //! Tests the variables, the files and the regressions of a test.
 
 use super::*;
+use crate::run::execute::execute;
+use crate::run::trial::Trial;
+use crate::run::variation::redrawn;
 use seedfast_scenarios::toy::{TOY, TOY_DOUBLE_VOTE};
+use seedfast_sim::World;
+use seedfast_sim::trace::NoTrace;
 
 fn asked(name: &'static str, value: &'static str) -> Result<EnvironmentSelection, UserError> {
     EnvironmentSelection::read(|asked| (asked == name).then(|| value.to_owned()))
@@ -50,7 +55,7 @@ fn a_single_seed_writes_its_events_and_its_picture() {
 fn a_test_tries_its_regressions_before_its_seeds() {
     for (toy, is_broken) in [(TOY_DOUBLE_VOTE, true), (TOY, false)] {
         let kept = tempfile::tempdir().expect("a temporary directory");
-        let case = crate::run::trial::Trial { seed: 26, plan: toy.plan(26) };
+        let case = Trial { seed: 26, plan: toy.plan(26) };
         regression::Regression::new(&toy, "T1".into(), case).write(kept.path()).expect("it is writable");
         let directories = RegressionDirectories::of_test(&toy, kept.path());
         let report = check(toy).campaign_after(&[directories], 0, 1).expect("it runs");
@@ -72,7 +77,7 @@ fn a_test_tries_what_a_program_has_kept_but_not_what_another_test_has() {
         for manifest in ["Cargo.toml", "crate/Cargo.toml"] {
             std::fs::write(root.join(manifest), "").expect("it is writable");
         }
-        let case = crate::run::trial::Trial { seed: 26, plan: toy.plan(26) };
+        let case = Trial { seed: 26, plan: toy.plan(26) };
         let kept = regression::Regression::new(&toy, "T1".into(), case);
         kept.write(&root.join(directory)).expect("it is writable");
         let directories =
@@ -85,4 +90,21 @@ fn a_test_tries_what_a_program_has_kept_but_not_what_another_test_has() {
 #[test]
 fn zero_seeds_are_rejected() {
     assert!(check(TOY).campaign(0, 0).is_err_and(|why| why.to_string().starts_with("0 seeds")));
+}
+
+#[test]
+fn a_regression_of_a_protocol_finds_a_bug_that_rarely_recurs() {
+    let toy = TOY_DOUBLE_VOTE;
+    let fails = |Trial { seed, plan }: &Trial| {
+        execute(&mut World::new(), &toy, *seed, plan, &mut NoTrace).expect("it runs").broken.is_some()
+    };
+    let recurs_late = |case: &Trial| (0..200).find(|number| fails(&redrawn(case, *number))) > Some(50);
+    let mut cases = (0..1_000).map(|seed| Trial { seed, plan: toy.plan(seed) });
+    let case = cases.find(|case| !fails(case) && recurs_late(case)).expect("some plans rarely fail");
+
+    let kept = tempfile::tempdir().expect("a temporary directory");
+    regression::Regression::new(&toy, "T1".into(), case).write(kept.path()).expect("it is writable");
+    let directories = RegressionDirectories::of_test(&toy, kept.path());
+    let report = check(toy).campaign_after(&[directories], 0, 1).expect("it runs");
+    assert!(report.broken && report.text.contains("1 of 1 regression"), "{}", report.text);
 }
