@@ -13,7 +13,7 @@ use crate::investigation::account::{RunAccount, room_beside};
 use crate::options::{ReplayArgs, Until};
 use crate::report;
 use crate::report::{evidence, failure};
-use crate::run::events::{self, Descriptions, Filter, LEGEND};
+use crate::run::events::{self, Descriptions, Filter, LEGEND, Lane};
 use crate::run::execute;
 use crate::run::executor;
 use crate::run::known;
@@ -271,6 +271,13 @@ fn print_events(
     let labels = run
         .map(|(case, _)| explain::faults::labels(case.scenario, &case.plan.schedule, trace))
         .unwrap_or_default();
+    // Seeds differ in their nodes, so this is no error.
+    for Lane(who) in &options.node {
+        if !events::read(trace).any(|event| event.who == *who) {
+            console
+                .note(&format!("note: this run has no events of {who}; correct --node, or leave it out\n"));
+        }
+    }
     let mut text = LEGEND.to_owned();
     for line in events::lines(trace, &words, labels, Filter { lanes: &options.node, words: &options.kind }) {
         text.push_str(&line);
@@ -336,6 +343,7 @@ fn summary(
                     trace: &replayed.trace,
                     explanation,
                     what,
+                    kind: case.kind(),
                     shrunk: None,
                     watchdog: options.watchdog,
                 };

@@ -4,12 +4,14 @@ use crate::base::text::{clipped, count, folded, wrapped};
 use crate::explain::faults::{self, FailureClue, FaultCourse, FaultWording, InjectedFault};
 use crate::explain::{self, FailureStory, HEADING_LINES, at_most, seconds, section};
 use crate::run::events;
+use crate::run::failure_kind::FailureKind;
 use crate::run::trial::Trial;
 use crate::show;
 use crate::shrink::Shrunk;
 use seedfast_sim::__private::{DecodedFault, FailureRecord, SuiteTest, TEST_TURNS, names_node};
-use seedfast_sim::Scenario;
 use seedfast_sim::explanation::Explanation;
+use seedfast_sim::{Nanos, Scenario};
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// Maximum number of lines of a report. That leaves room in 60 for the lines of a command or a panic around it.
@@ -50,6 +52,8 @@ pub(crate) struct RunAccount<'a> {
     pub(crate) explanation: Option<Explanation>,
     /// The violation, as the run that was found describes it.
     pub(crate) what: &'a str,
+    /// Its kind, which selects it among the failures of the run. The default is the first new one.
+    pub(crate) kind: Option<FailureKind>,
     /// The search that led from that run to this one.
     pub(crate) shrunk: Option<&'a Shrunk>,
     pub(crate) watchdog: Duration,
@@ -62,7 +66,13 @@ impl RunAccount<'_> {
         let names = FaultWording::new(self.scenario, schedule);
         let is_protocol = self.scenario.executor().is_none();
         let drawing = is_protocol.then(|| {
-            show::draw_guarded(self.scenario, self.trial.clone(), None, STORY_RECORDS, self.watchdog)
+            show::draw_guarded(
+                self.scenario,
+                self.trial.clone(),
+                self.kind.clone(),
+                STORY_RECORDS,
+                self.watchdog,
+            )
         });
         let mut struck = match &drawing {
             Some(Ok(drawing)) => drawing.faults().to_vec(),
@@ -70,11 +80,15 @@ impl RunAccount<'_> {
         };
         struck.retain(|fault| fault.has_effect);
         let what = self.shrunk.map_or(self.what, |shrunk| &shrunk.seen.what);
+        let failure = match &drawing {
+            Some(Ok(drawing)) => drawing.outcome.failures.first(),
+            _ => self.failure(),
+        };
         // A history is judged at the end of the run. A fault that shrinking could not remove is needed, however late.
-        let end = self
-            .failure()
+        let end = failure
             .and_then(|failure| failure.illegal_at)
             .filter(|_| !self.shrunk.is_some_and(|shrunk| shrunk.is_whole));
+        let during = failure.and_then(time_of_operations);
         let (struck, later): (Vec<_>, Vec<_>) =
             struck.into_iter().partition(|fault| end.is_none_or(|end| fault.at <= end));
         let later = later.iter().filter(|fault| fault.course != FaultCourse::Heal).count();
@@ -88,7 +102,7 @@ impl RunAccount<'_> {
             );
         }
         let mut lines = halts(events::halts(self.trace));
-        lines.extend(self.faults(&struck, &names, what));
+        lines.extend(self.faults(&struck, &names, what, during));
         if let Some(end) = end.filter(|_| later > 0) {
             let faults = count(later as u64, "later fault");
             lines.push(format!(
@@ -112,7 +126,13 @@ impl RunAccount<'_> {
         lines.iter().map(|line| line.replace('\n', " ")).collect()
     }
 
-    fn faults(&self, struck: &[InjectedFault], names: &FaultWording<'_>, what: &str) -> Vec<String> {
+    fn faults(
+        &self,
+        struck: &[InjectedFault],
+        names: &FaultWording<'_>,
+        what: &str,
+        during: Option<RangeInclusive<Nanos>>,
+    ) -> Vec<String> {
         let schedule = &self.trial.plan.schedule;
         let placed = schedule.faults.iter().filter(|timed| faults::is_placed(self.scenario, timed));
         // A fault at a request is among those that struck, if the run has reached it.
@@ -124,7 +144,7 @@ impl RunAccount<'_> {
         let mut rows = if number == 0 {
             Vec::new()
         } else {
-            self.timed_rows(struck, names, what, FAULT_LINES - placed.len())
+            self.timed_rows(struck, names, what, during, FAULT_LINES - placed.len())
         };
         rows.extend(placed);
         rows.extend(self.shrunk.and_then(Shrunk::size_change).map(|change| format!("cluster     {change}")));
@@ -156,6 +176,7 @@ impl RunAccount<'_> {
         struck: &[InjectedFault],
         names: &FaultWording<'_>,
         what: &str,
+        during: Option<RangeInclusive<Nanos>>,
         most: usize,
     ) -> Vec<String> {
         let row =
@@ -168,11 +189,16 @@ impl RunAccount<'_> {
         let clues = match self.explanation.as_ref().zip(self.failure()) {
             Some((explanation, failure)) => FailureStory::new(explanation, failure).clues(),
             None => {
-                // A protocol's scene reports only a sentence.
+                // A protocol's scene names the nodes only in its sentence.
                 let is_named = |node: &u8| names_node(what, names.of(*node));
                 let nodes = (0..self.trial.plan.schedule.nodes).filter(is_named).collect();
                 let end = self.end();
-                vec![FailureClue { nodes, during: end..=end, is_troubled: false, weight: 1.0 }]
+                vec![FailureClue {
+                    nodes,
+                    during: during.unwrap_or(end..=end),
+                    is_troubled: false,
+                    weight: 1.0,
+                }]
             }
         };
         let kept = faults::most_relevant(struck, &clues, most - 1);
@@ -218,7 +244,9 @@ impl RunAccount<'_> {
         if shrunk.is_whole || number == 0 {
             format!("minimal reproduction: {kept} (the shrunk run follows)")
         } else {
-            format!("{kept} injected (perhaps not minimal: shrinking timed out; the shrunk run follows)")
+            format!(
+                "{kept} injected (perhaps not minimal: shrinking timed out, and `shrink` continues it; the shrunk run follows)"
+            )
         }
     }
 
@@ -247,6 +275,17 @@ impl RunAccount<'_> {
         };
         unusual.filter_map(clause).collect()
     }
+}
+
+/// Returns the time from the first to the last of the operations that contradict each other.
+fn time_of_operations(failure: &FailureRecord) -> Option<RangeInclusive<Nanos>> {
+    // The effect of a single operation may be lost long after it has ended.
+    if failure.operations.len() < 2 {
+        return None;
+    }
+    let operations = failure.operations.iter();
+    let times = operations.flat_map(|operation| [Some(operation.invoked), operation.completed]).flatten();
+    Some(times.clone().min()?..=times.max()?)
 }
 
 /// Formats the reasons for which processes halted.

@@ -213,6 +213,7 @@ impl Investigator<'_> {
             trace: &trace,
             explanation,
             what,
+            kind: Some(self.failure.kind()),
             shrunk: shrunk.as_ref(),
             watchdog,
         };

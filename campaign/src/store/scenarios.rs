@@ -1,9 +1,9 @@
 //! Lists scenarios and finds them by name.
 
 use crate::base::identity;
-use crate::base::parameters;
 use crate::base::text::{Console, nearest};
 use crate::base::user_error::UserError;
+use crate::base::{parameters, seeds};
 use crate::store::bundle::{Bundle, ScenarioInputs};
 use crate::store::scenario_files;
 use seedfast_sim::Scenario;
@@ -61,6 +61,11 @@ fn find_with(
         if std::path::Path::new(name).is_file() {
             return UserError::new(format!(
                 "there is no scenario `{name}`; the name of a cluster file ends in .toml"
+            ));
+        }
+        if seeds::seed(name).is_ok() {
+            return UserError::new(format!(
+                "there is no scenario `{name}`; for that many seeds write: run --seeds {name}, and for this one: replay SCENARIO {name}"
             ));
         }
         let suggestion = nearest(name, scenarios.iter().map(|scenario| scenario.name()))

@@ -19,6 +19,7 @@ const STRETCHES: usize = 5;
 const LEGEND: &str = "
   > marks a window, #12 is a message, and 2.7 is operation 7 on a device in incarnation 2.
   A write has `landed` when reads see it, and is `durable` when it would survive a power loss.
+  In a `submit`, `durable` only requests the sync.
 ";
 
 pub(super) struct WhyAnswer<'a> {

@@ -21,7 +21,7 @@ enum RecordingCommand {
         #[command(flatten)]
         common: RecordingArgs,
         /// Stop at this time since the start of the recording, or after this turn, and print the turn
-        #[arg(long, value_name = "TIME | TURN")]
+        #[arg(long, alias = "at", value_name = "TIME | TURN")]
         until: Option<Until>,
         /// Print every turn
         #[arg(long, short)]

@@ -130,6 +130,8 @@ fn a_kill_and_a_panic_are_replayed_and_drawn_and_a_change_is_named() {
     );
     site.expect("replay old.rec all/n0-000001.rec", 3, "1 of 2 recordings did not replay the same");
     site.expect("show old.rec", 0, "DIFFERS in this code");
+    let stopped = |flag| site.expect(&format!("replay all/n0-000001.rec {flag} 1"), 0, "turn");
+    assert_eq!(stopped("--at"), stopped("--until"));
 }
 
 #[test]

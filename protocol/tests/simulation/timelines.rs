@@ -96,3 +96,20 @@ fn a_message_that_a_partition_stops_is_cut_and_not_lost() {
         .collect();
     assert!(reports.contains(": cut") && !reports.contains(": lost"), "{reports}");
 }
+
+#[test]
+fn faults_after_the_contradicting_operations_are_not_listed() {
+    let time = |line: &str| line.split_whitespace().next()?.strip_suffix('s')?.parse::<f64>().ok();
+    let mut listed = 0;
+    for seed in 0..10 {
+        let protocol = quorum().faults(&[FaultFamily::Partitions]);
+        let report = command(protocol, "replay quorum", &seed.to_string(), 1);
+        let Some((faults, _)) = report.split_once("the operations that it names have ended") else {
+            continue;
+        };
+        let times: Vec<f64> = faults.lines().filter_map(time).collect();
+        assert!(times.is_sorted(), "{report}");
+        listed += times.len() - 1;
+    }
+    assert!(listed > 0);
+}

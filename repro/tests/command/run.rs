@@ -251,6 +251,7 @@ fn wrong_usage_prints_one_sentence_and_gives_exit_code_2() {
     let under_a_file = scratch.file("a-file/deeper");
     let cases: &[(&[&str], &str)] = &[
         (&["run", "pigns"], "there is no scenario `pigns`; did you mean `pings`?"),
+        (&["run", "pings", "5"], "run --seeds 5"),
         (&["run", "qqq"], "there is no scenario `qqq`"),
         (&["run", "--seeds", "9..3"], "is empty"),
         (&["run", "--seeds", "many"], "is not a set of seeds"),
