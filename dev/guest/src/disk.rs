@@ -22,6 +22,9 @@ pub(crate) enum CountedRequests {
     Syncs,
     /// Writes of more than a page. They are few, and tear in the most ways.
     LongWrites,
+    /// The same, but the power fails early if a forced write becomes durable before an earlier long write. That is how a
+    /// missing flush shows, and the next flush hides it again.
+    LongWritesUntilOvertaken,
 }
 
 /// The power of the guest and of all its disks.
@@ -57,10 +60,17 @@ impl PowerSupply {
             let counts = match counted {
                 CountedRequests::All => true,
                 CountedRequests::Syncs => is_sync,
-                CountedRequests::LongWrites => length > PAGE,
+                CountedRequests::LongWrites | CountedRequests::LongWritesUntilOvertaken => length > PAGE,
             };
             *left = left.saturating_sub(counts.into());
             self.is_off.fetch_or(*left == 0, SeqCst);
+        }
+        self.check()
+    }
+
+    fn long_write_overtaken(&self) -> GuestResult {
+        if let Some((_, CountedRequests::LongWritesUntilOvertaken)) = *self.countdown() {
+            self.is_off.store(true, SeqCst);
         }
         self.check()
     }
@@ -69,6 +79,7 @@ impl PowerSupply {
 pub(crate) struct CachedDisk {
     medium: Medium,
     writes: u32,
+    has_unflushed_long_write: bool,
     /// Whether it offers writes that are durable by themselves (forced unit access).
     pub(crate) has_forced_writes: bool,
     /// Whether it acknowledges flushes and forced writes without making anything durable.
@@ -84,6 +95,7 @@ impl CachedDisk {
         CachedDisk {
             medium,
             writes: 0,
+            has_unflushed_long_write: false,
             has_forced_writes: false,
             ignores_flushes: false,
             has_atomic_pages: false,
@@ -111,11 +123,13 @@ impl CachedDisk {
         if is_forced && !self.ignores_flushes {
             self.medium.sync(|other| other == write);
         }
-        Ok(())
+        self.has_unflushed_long_write |= !is_forced && bytes.len() > PAGE;
+        if is_forced && self.has_unflushed_long_write { power.long_write_overtaken() } else { Ok(()) }
     }
 
     pub(crate) fn flush(&mut self, power: &PowerSupply) -> GuestResult {
         power.count(true, 0)?;
+        self.has_unflushed_long_write = false;
         if !self.ignores_flushes {
             self.medium.sync(|_| true);
         }
@@ -124,6 +138,7 @@ impl CachedDisk {
 
     /// Draws what a cut leaves. Returns the number of sectors that were not durable, and how many of them survived.
     pub(crate) fn lose_power(&mut self, draws: KeyedDraws) -> (usize, usize) {
+        self.has_unflushed_long_write = false;
         if self.medium.is_settled() {
             return (0, 0);
         }
@@ -178,6 +193,20 @@ mod tests {
             requests(disk, power);
         });
         assert!(ignored.contains(&[0; 4]));
+    }
+
+    #[test]
+    fn the_power_fails_when_a_forced_write_overtakes_a_long_one() {
+        for is_flushed in [true, false] {
+            let (mut disk, power) = (CachedDisk::new(&[0; 3 * PAGE]), PowerSupply::default());
+            power.fail_after(100, CountedRequests::LongWritesUntilOvertaken);
+            disk.write(&power, 512, &[1; 2 * PAGE], false).unwrap();
+            if is_flushed {
+                disk.flush(&power).unwrap();
+            }
+            assert_eq!(disk.write(&power, 0, &[2; 512], true).is_ok(), is_flushed);
+            assert_eq!(disk.medium.durable()[0], 2);
+        }
     }
 
     #[test]

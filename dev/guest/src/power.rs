@@ -2,7 +2,7 @@
 //!
 //! Each replica has a disk of its own, so that the flush of one cannot make durable what another has not synced.
 
-use crate::disk::CountedRequests::{All, LongWrites, Syncs};
+use crate::disk::CountedRequests::{All, LongWrites, LongWritesUntilOvertaken, Syncs};
 use crate::disk::PowerSupply;
 use crate::image::GuestImage;
 use crate::machine::{Guest, GuestSetup};
@@ -28,6 +28,8 @@ const SCRATCH: &str = "/mnt/1/scratch";
 const LAST_ID: u8 = 63;
 /// Maximum number of seeds in which the simulator has to produce what recovery found after a real cut.
 const SEEDS: u64 = 2_000;
+/// Number of long writes for which a cut waits until one is overtaken. Only a few of them need a flush of their own.
+const OVERTAKING_WRITES: u32 = 100;
 
 /// A defect that the check has to detect, so that its silence means something.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -210,13 +212,19 @@ impl PowerRun {
         guest.check_equal()?;
         let Some(moment) = moment else { return Ok(()) };
         let (writes, requests, step) = (self.draw(60), self.draw(30), self.draw(3));
-        let counted = if self.draw(3) == 1 { All } else { LongWrites };
+        let (countdown, counted) = match self.draw(4) {
+            1 => (requests, All),
+            2 | 3 if self.disks[0].disk().has_forced_writes => {
+                (OVERTAKING_WRITES + requests, LongWritesUntilOvertaken)
+            }
+            _ => (requests, LongWrites),
+        };
         let id = (moment == CutMoment::Reconfiguration && self.added.0 < LAST_ID).then_some(self.added.0 + 1);
         self.added = (id.unwrap_or(self.added.0), id.is_some());
         self.writers.write(guest, writes.into(), |guest| {
             match id {
                 Some(id) => reconfigure(guest, id, step, requests)?,
-                None => guest.power.fail_after(requests, counted),
+                None => guest.power.fail_after(countdown, counted),
             }
             guest.eventually("the power fails", |_| Ok(None))
         })
