@@ -275,7 +275,7 @@ fn print_events(
     for Lane(who) in &options.node {
         if !events::read(trace).any(|event| event.who == *who) {
             console
-                .note(&format!("note: this run has no events of {who}; correct --node, or leave it out\n"));
+                .note(&format!("note: this replay has no events of {who}; without --node, it prints all\n"));
         }
     }
     let mut text = LEGEND.to_owned();

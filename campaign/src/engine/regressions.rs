@@ -229,20 +229,22 @@ impl Campaign {
         case: &Trial,
         bundle: &Path,
     ) -> Result<RegressionResult, UserError> {
-        let max_runs = if scenario.executor().is_some() { MIN_RUNS } else { MAX_PROTOCOL_RUNS };
+        let is_protocol = scenario.executor().is_none();
+        // The limit of events applies between batches, so their size must not depend on the jobs.
+        let (max_runs, batch_size) =
+            if is_protocol { (MAX_PROTOCOL_RUNS, MIN_RUNS as usize) } else { (MIN_RUNS, self.jobs.max(1)) };
         let numbers: Vec<u64> = (0..max_runs).collect();
         let known = KnownTally::of(scenario);
         let mut seen = Vec::new();
         let mut events = 0;
-        'runs: for numbers in numbers.chunks(self.jobs.max(1)).take_while(|_| interrupt::received().is_none())
-        {
+        for numbers in numbers.chunks(batch_size).take_while(|_| interrupt::received().is_none()) {
             let batch: Vec<_> =
                 numbers.iter().map(|number| (varied(scenario, case, *number), None)).collect();
             let results = match pool.run(&batch) {
                 Ok(results) => results,
                 Err(problem) => return Ok(RegressionResult::Failed(RegressionFailure::stuck(&problem))),
             };
-            for ((result, (trial, _)), number) in results.into_iter().zip(&batch).zip(numbers) {
+            for (result, (trial, _)) in results.into_iter().zip(&batch) {
                 let outcome = match result {
                     Ok(outcome) => outcome,
                     Err(problem) if !is_plan_refused(scenario, trial, &problem) => return Err(problem),
@@ -257,9 +259,9 @@ impl Campaign {
                 }
                 seen.extend(kinds.into_iter().map(|kind| kind.name));
                 events += outcome.events;
-                if number + 1 >= MIN_RUNS && events >= MAX_PROTOCOL_EVENTS {
-                    break 'runs;
-                }
+            }
+            if is_protocol && events >= MAX_PROTOCOL_EVENTS {
+                break;
             }
         }
         Ok(RegressionResult::with_known(seen))
@@ -341,6 +343,13 @@ fn is_plan_refused(scenario: &dyn Scenario, trial: &Trial, problem: &UserError) 
     !problem.to_string().contains(EXHAUSTED) && execute::scene(scenario, trial.seed, &trial.plan).is_err()
 }
 
+/// Returns run `number` of a regression. The first is the case itself.
+fn varied(scenario: &dyn Scenario, case: &Trial, number: u64) -> Trial {
+    let Some(number) = number.checked_sub(1) else { return case.clone() };
+    let shifted = number.checked_sub(REDRAWN).and_then(|number| variation::shifted(scenario, case, number));
+    shifted.unwrap_or_else(|| variation::redrawn(case, number))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -399,11 +408,4 @@ mod tests {
         assert_eq!(refused.exit_code(), 1);
         assert!(refused.unconfirmed.unwrap().contains("no memory is left"));
     }
-}
-
-/// Returns run `number` of a regression. The first is the case itself.
-fn varied(scenario: &dyn Scenario, case: &Trial, number: u64) -> Trial {
-    let Some(number) = number.checked_sub(1) else { return case.clone() };
-    let shifted = number.checked_sub(REDRAWN).and_then(|number| variation::shifted(scenario, case, number));
-    shifted.unwrap_or_else(|| variation::redrawn(case, number))
 }

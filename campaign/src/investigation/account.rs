@@ -277,7 +277,8 @@ impl RunAccount<'_> {
     }
 }
 
-/// Returns the time from the first to the last of the operations that contradict each other.
+/// Returns the time from the first to the last of the operations that contradict each other. One without a completion
+/// matters only if another has seen its effect, so it does not extend that time.
 fn time_of_operations(failure: &FailureRecord) -> Option<RangeInclusive<Nanos>> {
     // The effect of a single operation may be lost long after it has ended.
     if failure.operations.len() < 2 {

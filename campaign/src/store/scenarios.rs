@@ -63,13 +63,13 @@ fn find_with(
                 "there is no scenario `{name}`; the name of a cluster file ends in .toml"
             ));
         }
-        if seeds::seed(name).is_ok() {
-            return UserError::new(format!(
-                "there is no scenario `{name}`; for that many seeds write: run --seeds {name}, and for this one: replay SCENARIO {name}"
-            ));
-        }
-        let suggestion = nearest(name, scenarios.iter().map(|scenario| scenario.name()))
-            .map_or_else(String::new, |near| format!("did you mean `{near}`? "));
+        let suggestion = match nearest(name, scenarios.iter().map(|scenario| scenario.name())) {
+            Some(near) => format!("did you mean `{near}`? "),
+            None if seeds::seed(name).is_ok() => {
+                format!("did you mean `run --seeds {name}` or `replay SCENARIO {name}`? ")
+            }
+            None => String::new(),
+        };
         let list = identity::invocation();
         UserError::new(format!(
             "there is no scenario `{name}`; {suggestion}`{list} scenarios` lists all of them"

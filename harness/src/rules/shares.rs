@@ -24,8 +24,8 @@ pub(super) enum SeedKind {
     RollingOutage,
 }
 
-/// The percentage of the seeds of each kind, by what it finds in `examples/deep-bugs`. `docs/protocols/search.md` has the
-/// same table.
+/// The percentage of the seeds of each kind, by what it finds in `examples/deep-bugs`. That has no leaderless protocol, which
+/// reordering is for. `docs/protocols/search.md` has the same table.
 pub(super) const SHARES: [(SeedKind, u64); 7] = [
     (SeedKind::RollingOutage, 6),
     (SeedKind::Rounds, 21),

@@ -102,7 +102,7 @@ fn a_legend_precedes_the_events_and_node_accepts_the_printed_names() {
     // The pause strikes n1, and there are no clients.
     let of_client = verbose(&["--node", "c0"]);
     assert_eq!(of_client.out.lines().filter(|line| line.contains("s n") || line.contains("s -")).count(), 0);
-    verbose(&["--node", "n70"]).exits(0).notes("this run has no events of n70");
+    verbose(&["--node", "n70"]).exits(0).notes("this replay has no events of n70");
     verbose(&["--node", "x1"]).exits(2).notes("`x1` is neither a node nor a client");
     // The column `who` has the same position in every line.
     let begins = all.out.find("who").expect("in the legend");

@@ -241,6 +241,13 @@ fn some_seeds_only_reorder_messages_if_the_scenario_allows_it() {
     let count = |cluster: ProcessCluster| (0..1_000).filter(|seed| only_reorders(&cluster, *seed)).count();
     assert!((40..80).contains(&count(beacons())));
     assert_eq!(count(beacons().faults(&[FaultFamily::Partitions, FaultFamily::Crashes])), 0);
+
+    let bounded = beacons()
+        .max_message_delay(std::time::Duration::from_millis(50))
+        .never("late", |line| line.contains("late"));
+    for seed in (0..200).filter(|seed| only_reorders(&beacons(), *seed)) {
+        trace_of(&bounded, seed, &bounded.plan(seed));
+    }
 }
 
 #[test]
