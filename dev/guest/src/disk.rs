@@ -12,6 +12,9 @@ use std::sync::{Mutex, MutexGuard};
 const PAGE: usize = 4096;
 /// The probabilities with which a sector survives a cut, in parts per million. They are those of the simulated world.
 const SHARES: [u32; 5] = [0, 100_000, 500_000, 900_000, 1_000_000];
+/// Number of long writes at the end of a countdown that any short write may overtake. Forced writes get their chance
+/// first, because they overtake far less often.
+pub(crate) const LAST_WRITES: u32 = 40;
 
 /// The kinds of requests that count towards a cut.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -22,8 +25,9 @@ pub(crate) enum CountedRequests {
     Syncs,
     /// Writes of more than a page. They are few, and tear in the most ways.
     LongWrites,
-    /// The same, but the power fails early if a forced write becomes durable before an earlier long write. That is how a
-    /// missing flush shows, and the next flush hides it again.
+    /// The same, but the power fails early if a write becomes durable before an earlier long one. That is how a missing
+    /// sync shows, and the next flush hides it again. A forced write overtakes by itself; during the [`LAST_WRITES`], the
+    /// cache also writes a short one back first.
     LongWritesUntilOvertaken,
 }
 
@@ -68,11 +72,14 @@ impl PowerSupply {
         self.check()
     }
 
-    fn long_write_overtaken(&self) -> GuestResult {
-        if let Some((_, CountedRequests::LongWritesUntilOvertaken)) = *self.countdown() {
-            self.is_off.store(true, SeqCst);
+    /// Returns whether the cut waits for such a write to overtake a long one.
+    fn awaits_overtaking(&self, is_forced: bool, length: usize) -> bool {
+        match *self.countdown() {
+            Some((left, CountedRequests::LongWritesUntilOvertaken)) => {
+                is_forced || (length <= PAGE && left <= LAST_WRITES)
+            }
+            _ => false,
         }
-        self.check()
     }
 }
 
@@ -120,11 +127,15 @@ impl CachedDisk {
         self.medium.launch(write, at, bytes);
         power.count(is_forced, bytes.len())?;
         self.medium.land(write);
-        if is_forced && !self.ignores_flushes {
+        let overtakes = self.has_unflushed_long_write && power.awaits_overtaking(is_forced, bytes.len());
+        if overtakes || (is_forced && !self.ignores_flushes) {
             self.medium.sync(|other| other == write);
         }
         self.has_unflushed_long_write |= !is_forced && bytes.len() > PAGE;
-        if is_forced && self.has_unflushed_long_write { power.long_write_overtaken() } else { Ok(()) }
+        if overtakes {
+            power.set_off(true);
+        }
+        power.check()
     }
 
     pub(crate) fn flush(&mut self, power: &PowerSupply) -> GuestResult {
@@ -206,6 +217,18 @@ mod tests {
             }
             assert_eq!(disk.write(&power, 0, &[2; 512], true).is_ok(), is_flushed);
             assert_eq!(disk.medium.durable()[0], 2);
+        }
+    }
+
+    #[test]
+    fn a_short_write_overtakes_only_the_last_long_ones() {
+        for (countdown, overtakes) in [(LAST_WRITES + 2, false), (LAST_WRITES + 1, true)] {
+            let (mut disk, power) = (CachedDisk::new(&[0; 3 * PAGE]), PowerSupply::default());
+            power.fail_after(countdown, CountedRequests::LongWritesUntilOvertaken);
+            disk.write(&power, 512, &[1; 2 * PAGE], false).unwrap();
+            assert_eq!(disk.write(&power, 0, &[2; 512], false).is_err(), overtakes);
+            assert_eq!(disk.medium.durable()[0] == 2, overtakes);
+            assert_eq!(disk.medium.durable()[512], 0);
         }
     }
 

@@ -3,7 +3,7 @@
 //! Each replica has a disk of its own, so that the flush of one cannot make durable what another has not synced.
 
 use crate::disk::CountedRequests::{All, LongWrites, LongWritesUntilOvertaken, Syncs};
-use crate::disk::PowerSupply;
+use crate::disk::{LAST_WRITES, PowerSupply};
 use crate::image::GuestImage;
 use crate::machine::{Guest, GuestSetup};
 use crate::nbd::ServedDisk;
@@ -29,7 +29,7 @@ const LAST_ID: u8 = 63;
 /// Maximum number of seeds in which the simulator has to produce what recovery found after a real cut.
 const SEEDS: u64 = 2_000;
 /// Number of long writes for which a cut waits until one is overtaken. Only a few of them need a flush of their own.
-const OVERTAKING_WRITES: u32 = 100;
+const OVERTAKING_WRITES: u32 = 100 + LAST_WRITES;
 
 /// A defect that the check has to detect, so that its silence means something.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
