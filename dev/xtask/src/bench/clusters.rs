@@ -148,9 +148,9 @@ pub(super) struct Etcd {
 }
 
 impl Etcd {
-    /// Starts the members; `None` if etcd is not installed.
+    /// Starts the members; `None` if etcd or its client is not installed.
     pub(super) fn start(place: &Path) -> TaskResult<Option<Self>> {
-        if Command::new("etcd").arg("--version").output().is_err() {
+        if ["etcd", "etcdctl"].iter().any(|program| Command::new(program).arg("--help").output().is_err()) {
             return Ok(None);
         }
         let peer = |node: u16| format!("http://127.0.0.1:{}", PORTS + 10 + node);

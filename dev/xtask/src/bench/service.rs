@@ -86,7 +86,7 @@ pub(super) fn measure(runs: u64, only: &str, figures: &mut Figures) -> TaskResul
     let mut etcd = Etcd::start(&place)?;
     if etcd.is_none() {
         eprintln!(
-            "etcd is not installed (Debian: etcd-server, etcd-client), so there is nothing to compare with"
+            "etcd or etcdctl is missing (Debian: etcd-server, etcd-client), so there is nothing to compare with"
         );
     }
     for round in 1..=runs {
