@@ -60,16 +60,13 @@
 //! |---|---|
 //! | `cli` | the module `cli`: the commands `run`, `explore`, `replay`, `shrink`, `show`, `play`, `why`, `fixed`, `keep` and `merge` for your scenarios |
 //! | `commands` | the same without `check` and `completions` |
-//! | `jepsen` | the command `check`, and histories in EDN |
-//! | `programs` | the decoders, timelines and faults at requests that `seedfast-host` needs |
+//! | `jepsen` | the command `check` |
+//! | `programs`, `http2` | the same as `jepsen`; every cluster of programs has all decoders |
 //! | `typed` | `TypedProcess` and the rest of `seedfast-typed` in the prelude |
 //! | `contracts` | the evaluation of `requires!`, `ensures!` and `invariant!` of `seedfast-boundary` |
 #![forbid(unsafe_code)]
-// Only the command line for programs uses all of the engine. The compiler generates no code for what is unused.
-#![cfg_attr(
-    not(all(feature = "cli", feature = "programs")),
-    allow(dead_code, unreachable_pub, unused_imports)
-)]
+// Only the command line uses all of the engine. The compiler generates no code for what is unused.
+#![cfg_attr(not(feature = "cli"), allow(dead_code, unreachable_pub, unused_imports))]
 
 // `dev/xtask/tests/tidy.rs` has the order in which these rooms may use each other.
 mod base;
@@ -79,6 +76,7 @@ mod commands;
 mod compat;
 mod engine;
 mod explain;
+#[doc(hidden)]
 mod explore;
 mod investigation;
 #[doc(hidden)]
@@ -92,9 +90,9 @@ mod show;
 mod shrink;
 mod store;
 pub mod testing;
+#[doc(hidden)]
+mod traffic;
 mod why;
-#[cfg(feature = "programs")]
-mod wire;
 
 pub use base::{identity, user_error};
 pub use compat::names::root::*;
@@ -114,25 +112,5 @@ pub use {
     store::{recorded, scenario_files},
 };
 
-/// What the other crates of Seedfast need. It may change in any release.
 #[doc(hidden)]
-pub mod __private {
-    pub use crate::base::secrets::{is_secret_name, looks_generated, mask};
-    pub use crate::base::status::{StatusEntry, pause_status};
-    pub use crate::explain::faults::FaultWording;
-    pub use crate::run::failure_kind::is_same_kind;
-
-    pub use crate::run::events::matches_words;
-    pub use crate::run::extra_runs::extra_run;
-    pub use crate::run::monitor::{
-        ProgramUsage, ProgressPhase, ProgressPosition, RunMonitor, RunUsage, is_repetition,
-    };
-    pub use crate::show::recorded::{DescribedEvent, recorded_page};
-    pub use crate::store::privacy::decode_leniently;
-    #[cfg(feature = "programs")]
-    pub use crate::wire::sessions::{explain_failed_test, session_of};
-
-    pub use crate::base::user_error::FailedStart;
-    #[cfg(feature = "programs")]
-    pub use crate::explore::requests::calm::{CalmRun, run_calmly};
-}
+pub mod __private;

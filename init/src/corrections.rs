@@ -3,7 +3,7 @@
 use super::migrations;
 use super::project::ProjectSurvey;
 use super::servers::{self, ENGINES, ProjectServer, ServerEngine, is_table_name};
-use seedfast_campaign::__private::CalmRun;
+use seedfast_requests::__private::CalmRun;
 use seedfast_sim::__private::{MissingEndpoint, MissingObject, ServerSession, TestEnding};
 
 /// A second server of a kind usually has one of this many ports from that of the first.

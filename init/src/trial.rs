@@ -1,8 +1,8 @@
 //! Boots a draft in the simulator, and runs a sample of its tests without faults.
 
 use super::ClusterDraft;
-use seedfast_campaign::__private::{CalmRun, run_calmly};
 use seedfast_campaign::text::count;
+use seedfast_requests::__private::{CalmRun, run_calmly};
 use seedfast_sim::__private::{TestEnding, TestExecution};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

@@ -82,7 +82,7 @@
 //! | `serve` (default) | the commands `local`, `format`, `serve` and `call`; `Client` |
 //! | `recordings` (default) | `replay` and `show` for the recordings of real nodes |
 //! | `transactions` (default) | the workloads `list_append` and `rw_registers` |
-//! | `jepsen` | the command `check`, and histories in EDN |
+//! | `jepsen` | the command `check` |
 //! | `completions` | the command `completions` |
 //! | `tls` | TLS between nodes, and for clients |
 #![forbid(unsafe_code)]

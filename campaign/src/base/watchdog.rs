@@ -19,7 +19,7 @@ pub(crate) const DIAGNOSIS_SLOWDOWN: u32 = 4;
 const MOST_SLOWDOWN: f64 = 10.0;
 
 /// Returns a limit of time, stretched by the number of threads that compete for each processor.
-pub(crate) fn stretched(limit: Duration) -> Duration {
+pub fn stretched(limit: Duration) -> Duration {
     let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     Duration::try_from_secs_f64(limit.as_secs_f64() * slowdown(&load, processors)).unwrap_or(Duration::MAX)

@@ -34,18 +34,7 @@ pub(crate) fn explore(
     let began = Instant::now();
     let is_of_requests = bounds.is_of_requests();
     let (space, census): (Arc<dyn NumberedSchedules>, _) = match is_of_requests {
-        #[cfg(feature = "programs")]
-        true => {
-            let (space, census) =
-                super::survey::survey_requests(scenario, scope.plan, bounds, options, console)?;
-            (Arc::new(space), census)
-        }
-        #[cfg(not(feature = "programs"))]
-        true => {
-            return Err(UserError::new(
-                "this build has no faults at requests; enable the feature `programs`",
-            ));
-        }
+        true => super::survey::survey_requests(scenario, scope.plan, bounds, options, console)?,
         false => {
             let space = Arc::new(ScheduleSpace::new(scenario, scope, bounds));
             let census = census::count(&space, &options.campaign, console)?;

@@ -13,6 +13,5 @@ pub mod replay;
 pub(crate) mod run;
 pub(crate) mod shrink;
 mod state;
-#[cfg(feature = "programs")]
 mod survey;
 mod trigger;

@@ -6,15 +6,16 @@ use crate::base::text::{Console, count, grouped};
 use crate::base::user_error::UserError;
 use crate::commands::state::SavedCampaign;
 use crate::explain::at_most;
+use crate::explore::NumberedSchedules;
 use crate::explore::census::Census;
 use crate::explore::options::{ExplorationBounds, ExploreArgs};
-use crate::explore::requests::RequestSpace;
-use crate::explore::requests::survey::{RequestSurvey, TOO_LONG};
 use crate::explore::requests::tally::{RequestCensus, test_name};
+use crate::explore::requests::{RequestSurvey, TOO_LONG, require_request_support};
 use crate::run::threads::WorkerThreads;
 use seedfast_sim::__private::SuiteTest;
 use seedfast_sim::{Plan, Scenario};
 use std::ops::ControlFlow;
+use std::sync::Arc;
 use std::time::Instant;
 
 /// The turns that one test may take for each second of `--for`, and in any case. A request takes about two.
@@ -51,7 +52,8 @@ pub(super) fn survey_requests(
     bounds: ExplorationBounds,
     options: &ExploreArgs,
     console: &mut Console<'_>,
-) -> Result<(RequestSpace, Census), UserError> {
+) -> Result<(Arc<dyn NumberedSchedules>, Census), UserError> {
+    let support = require_request_support()?;
     let mut survey = RequestSurvey {
         scenario,
         plan,
@@ -79,7 +81,7 @@ pub(super) fn survey_requests(
     let (space, census) = loop {
         let began = Instant::now();
         let mut meter = Meter::new("running the tests without faults");
-        let surveyed = survey.run(tests.clone(), &mut |done, has_requests| {
+        let surveyed = support.survey(&survey, tests.clone(), &mut |done, has_requests| {
             let text = format!("without faults: {} of {all}", grouped(done));
             meter.show_text(text, console);
             let share = if has_requests && options.bound > 0 { SURVEY_SHARE } else { 1 };

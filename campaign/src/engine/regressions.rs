@@ -4,9 +4,7 @@ use crate::base::interrupt;
 use crate::base::status::StatusEntry;
 use crate::base::user_error::UserError;
 use crate::engine::campaign::{Campaign, CampaignError, CampaignProgress, CampaignState};
-#[cfg(feature = "programs")]
-use crate::explore::requests::again::RepeatedExploration;
-use crate::explore::requests::drawn::pool_with_controls;
+use crate::explore::requests::{pool_with_controls, require_request_support};
 use crate::run::executor::EXHAUSTED;
 use crate::run::failure_kind::FailureKind;
 use crate::run::known::{KnownTally, short_id};
@@ -191,9 +189,8 @@ impl Campaign {
         let stem = file_stem(scenario.name(), stored.seed);
         let bundle = out.join(format!("{stem}-regression-{}.repro", short_id(file)));
         let result = match RequestDeviation::of_plan(&stored.plan) {
-            #[cfg(feature = "programs")]
             Some(deviation) => self.try_requests(scenario, &stored, &deviation, &bundle)?,
-            _ => self.try_timed(scenario, pool, regression, &bundle)?,
+            None => self.try_timed(scenario, pool, regression, &bundle)?,
         };
         let is_inconclusive = matches!(result, RegressionResult::Held | RegressionResult::Stale { .. })
             && regression.lacks_parameter(scenario);
@@ -268,7 +265,6 @@ impl Campaign {
     }
 
     /// Tries the fault of a finding at each request of its test that has the same shape, or at all if none has.
-    #[cfg(feature = "programs")]
     fn try_requests(
         &self,
         scenario: &'static dyn Scenario,
@@ -277,8 +273,14 @@ impl Campaign {
         bundle: &Path,
     ) -> Result<RegressionResult, UserError> {
         let tests = SuiteTest::selected_by(&stored.plan);
-        let again =
-            RepeatedExploration::prepare(scenario, stored.seed, deviation, tests, self.jobs, self.watchdog)?;
+        let again = require_request_support()?.explore_again(
+            scenario,
+            stored.seed,
+            deviation,
+            tests,
+            self.jobs,
+            self.watchdog,
+        )?;
         let Some(again) = again.filter(|again| again.nearest() > 0) else {
             let why =
                 "its test no longer exists, does not pass without faults, or sends no request".to_owned();

@@ -8,7 +8,7 @@ use crate::engine::campaign::{Campaign, CampaignState};
 use crate::engine::confirmation::{ExplainedRun, FailureRank, FailureShortlist};
 use crate::engine::reruns::RerunSample;
 use crate::explore::NumberedSchedules;
-use crate::explore::requests::drawn;
+use crate::explore::requests::request_support;
 use crate::explore::requests::tally::RequestTally;
 use crate::run::executor::{self, RunPurpose, with_purpose, with_reads_of_failure};
 use crate::run::failure_kind::FailureKind;
@@ -332,16 +332,16 @@ impl CampaignWork {
         let requests = with_purpose(RunPurpose::Control, || match &self.space {
             Some(space) => space.judge(world, item.seed, trial, &mut outcome, &restart_watchdog),
             None => {
-                #[cfg(feature = "programs")]
-                drawn::apply_controls(
-                    world,
-                    item.scenario,
-                    trial,
-                    None,
-                    &mut outcome,
-                    self.control_deadline,
-                    &restart_watchdog,
-                );
+                if let Some(support) = request_support() {
+                    support.apply_controls(
+                        world,
+                        item.scenario,
+                        (trial, None),
+                        &mut outcome,
+                        self.control_deadline,
+                        &restart_watchdog,
+                    );
+                }
                 Ok(RequestTally::default())
             }
         })?;

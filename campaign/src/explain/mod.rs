@@ -12,7 +12,6 @@ pub(crate) mod node_files;
 pub(crate) mod operations;
 pub(crate) mod pcap;
 pub(crate) mod replayed;
-#[cfg_attr(not(feature = "programs"), path = "story/without_programs.rs")]
 mod story;
 mod threads;
 mod timeline;

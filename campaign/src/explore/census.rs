@@ -24,22 +24,22 @@ const QUEUED: usize = 16;
 /// How many schedules there are within some bounds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Census {
-    pub(crate) bounds: ExplorationBounds,
+pub struct Census {
+    pub bounds: ExplorationBounds,
     /// By the number of deviations, from 0. It ends before the bound if a schedule of its last level has failed.
-    pub(crate) levels: Vec<CensusLevel>,
+    pub levels: Vec<CensusLevel>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) requests: Option<RequestCensus>,
+    pub requests: Option<RequestCensus>,
 }
 
 /// The schedules with one number of deviations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct CensusLevel {
-    pub(crate) schedules: u64,
+pub struct CensusLevel {
+    pub schedules: u64,
     /// Number of further ones that are equivalent to one of these. They are neither run nor extended.
-    pub(crate) skipped: u64,
-    pub(crate) by_last_deviation: BTreeMap<DeviationKind, u64>,
+    pub skipped: u64,
+    pub by_last_deviation: BTreeMap<DeviationKind, u64>,
 }
 
 impl Census {

@@ -11,7 +11,6 @@ pub(crate) mod census;
 pub(crate) mod coverage;
 pub(crate) mod options;
 mod points;
-#[cfg_attr(not(feature = "programs"), path = "requests/without_programs.rs")]
 pub(crate) mod requests;
 pub(crate) mod space;
 #[cfg(test)]
@@ -25,7 +24,7 @@ use requests::tally::RequestTally;
 use seedfast_sim::{Outcome, World};
 
 /// The schedules whose numbers take the place of seeds in a campaign.
-pub(crate) trait NumberedSchedules: Send + Sync {
+pub trait NumberedSchedules: Send + Sync {
     /// Returns the seed and the plan of a schedule. Others may have to run in `world` for that.
     fn trial(&self, world: &mut World, number: u64) -> Result<Trial, UserError>;
 

@@ -67,20 +67,20 @@ pub(crate) struct ExploreArgs {
 /// Everything beside the scenario and the build that determines which schedules there are.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ExplorationBounds {
-    pub(crate) bound: u8,
-    pub(crate) seed: u64,
-    pub(crate) deviations: BTreeSet<DeviationKind>,
-    pub(crate) from: Nanos,
-    pub(crate) until: Nanos,
-    pub(crate) ends_when_idle: bool,
-    pub(crate) delay: Nanos,
+pub struct ExplorationBounds {
+    pub bound: u8,
+    pub seed: u64,
+    pub deviations: BTreeSet<DeviationKind>,
+    pub from: Nanos,
+    pub until: Nanos,
+    pub ends_when_idle: bool,
+    pub delay: Nanos,
     /// `None` for programs, which crash at their calls and are restarted by their supervisor.
-    pub(crate) downtime: Option<Nanos>,
-    pub(crate) skips_equivalent: bool,
+    pub downtime: Option<Nanos>,
+    pub skips_equivalent: bool,
     /// The values of `--test`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) tests: Vec<String>,
+    pub tests: Vec<String>,
 }
 
 fn bound(text: &str) -> Result<u8, UserError> {
@@ -148,7 +148,7 @@ impl ExploreArgs {
 
 impl ExplorationBounds {
     /// Returns the default bounds of faults at requests.
-    pub(super) fn of_requests(scenario: &dyn Scenario, scope: &ExplorationScope, seed: u64) -> Self {
+    pub fn of_requests(scenario: &dyn Scenario, scope: &ExplorationScope, seed: u64) -> Self {
         // The times of a suite are those of its tests.
         let has_suite = scope.kinds == [DeviationKind::Requests];
         let warm_up = scenario.executor().and_then(|executor| executor.faults_begin());

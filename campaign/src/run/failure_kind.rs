@@ -13,10 +13,10 @@ const LONGEST_ERROR: usize = 500;
 
 /// One bug, as far as its failures show.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct FailureKind {
-    pub(crate) invariant: String,
+pub struct FailureKind {
+    pub invariant: String,
     /// One line without secrets: `suite: test_pay: AssertionError: charged # times`.
-    pub(crate) name: String,
+    pub name: String,
     /// All that is known of a kind that stems from a sentence. It includes each kind that only adds to that.
     coarse: Option<Box<FailureIdentity>>,
 }
@@ -53,7 +53,7 @@ impl FailureKind {
         FailureKind { invariant: invariant.to_owned(), name: name.to_owned(), coarse: None }
     }
 
-    pub(crate) fn of_identity(identity: &FailureIdentity) -> Self {
+    pub fn of_identity(identity: &FailureIdentity) -> Self {
         // Secrets go first, because a part of one could not be recognised later.
         let FailureIdentity { invariant, rule, program, test, error, frames } = masked(identity);
         let mut name = mask(&invariant);

@@ -9,14 +9,14 @@ use seedfast_sim::{KnownFailures, Outcome, Scenario, Violation};
 use serde::{Deserialize, Serialize};
 
 /// The kind of the doubts that are items to review. As evidence they add up over seeds and shards.
-pub(crate) const TO_REVIEW: &str = "to-review";
+pub const TO_REVIEW: &str = "to-review";
 
 /// The first words of the names of those requests that had no name in 0.1.4.
-pub(crate) const AMQP: &str = "AMQP";
-pub(crate) const MONGODB: &str = "MongoDB";
+pub const AMQP: &str = "AMQP";
+pub const MONGODB: &str = "MongoDB";
 
 /// Whether 0.1.4 had no name for a request.
-pub(crate) fn was_unnamed(request: &str) -> bool {
+pub fn was_unnamed(request: &str) -> bool {
     matches!(request.split_once(' '), Some((AMQP | MONGODB, _)))
 }
 
@@ -33,7 +33,7 @@ fn former_name(kind: &str) -> String {
 }
 
 /// Returns the items to review, each after its kind.
-pub(crate) fn review_items(evidence: &Evidence) -> impl Iterator<Item = (FailureKind, EvidenceWarning<'_>)> {
+pub fn review_items(evidence: &Evidence) -> impl Iterator<Item = (FailureKind, EvidenceWarning<'_>)> {
     evidence
         .warnings()
         .filter(|one| one.kind == TO_REVIEW)
@@ -82,7 +82,7 @@ pub struct KnownTally {
 
 impl KnownTally {
     /// Returns the patterns of a scenario, without any seed.
-    pub(crate) fn of(scenario: &dyn Scenario) -> Self {
+    pub fn of(scenario: &dyn Scenario) -> Self {
         let entry = |(reason, pattern): (&str, &str)| KnownEntry {
             reason: reason.into(),
             pattern: pattern.into(),
@@ -123,7 +123,7 @@ impl KnownTally {
     }
 
     /// Returns why a kind is known, if it is.
-    pub(crate) fn reason(&self, kind: &FailureKind) -> Option<&str> {
+    pub fn reason(&self, kind: &FailureKind) -> Option<&str> {
         self.entries.iter().find(|entry| entry.matches(kind)).map(|entry| entry.reason.as_str())
     }
 
@@ -172,7 +172,7 @@ pub(crate) fn require(wanted: Option<&FailureKind>, outcome: &Outcome) -> Result
 }
 
 /// Returns a short name of a kind, for files and keys.
-pub(crate) fn short_id(kind: &str) -> String {
+pub fn short_id(kind: &str) -> String {
     format!("{:06x}", seedfast_boundary::checksum::xxh3_64(kind.as_bytes()) >> 40)
 }
 

@@ -27,7 +27,7 @@ pub fn processors() -> usize {
 }
 
 /// A seed with its plan, and the point from which its draws are those of another seed.
-pub(crate) type PooledRun = (Trial, Option<Branch>);
+pub type PooledRun = (Trial, Option<Branch>);
 /// The outcome of a run, or the scenario's reason to refuse its plan.
 pub(crate) type PooledResult = Result<Outcome, UserError>;
 
@@ -35,16 +35,16 @@ pub(crate) type PooledResult = Result<Outcome, UserError>;
 type PoolWork<Task, Output> = dyn Fn(&mut World, &Task) -> Result<Output, UserError> + Send + Sync;
 
 /// Workers that keep their worlds between runs. They end when the pool is dropped.
-pub(crate) struct RunPool<Task = PooledRun, Output = Outcome> {
+pub struct RunPool<Task = PooledRun, Output = Outcome> {
     work: Arc<PoolWork<Task, Output>>,
     tasks: Sender<(usize, Task)>,
     queue: Arc<Mutex<Receiver<(usize, Task)>>>,
     done: Sender<(usize, Result<Output, UserError>)>,
     results: Receiver<(usize, Result<Output, UserError>)>,
     /// A run that takes longer counts as looping forever.
-    pub(crate) watchdog: Duration,
+    pub watchdog: Duration,
     /// Set by a task that begins a further run, which restarts the watchdog.
-    pub(crate) heartbeat: Arc<AtomicBool>,
+    pub heartbeat: Arc<AtomicBool>,
 }
 
 impl<Task: Send + 'static, Output: Send + 'static> RunPool<Task, Output> {
@@ -57,7 +57,7 @@ impl<Task: Send + 'static, Output: Send + 'static> RunPool<Task, Output> {
     }
 
     /// Starts the workers on threads that may have run plans before.
-    pub(crate) fn on(
+    pub fn on(
         threads: &WorkerThreads,
         work: impl Fn(&mut World, &Task) -> Result<Output, UserError> + Send + Sync + 'static,
         jobs: usize,
@@ -122,7 +122,7 @@ impl<Task: Send + 'static, Output: Send + 'static> RunPool<Task, Output> {
     }
 
     /// Runs tasks, `jobs` at a time, and passes their results to `visit` in the order of the tasks until that has enough.
-    pub(crate) fn run_in_order(
+    pub fn run_in_order(
         self,
         tasks: Vec<Task>,
         jobs: usize,
@@ -231,11 +231,7 @@ impl RunPace {
     }
 }
 
-pub(crate) fn run_one(
-    world: &mut World,
-    scenario: &dyn Scenario,
-    (case, branch): &PooledRun,
-) -> PooledResult {
+pub fn run_one(world: &mut World, scenario: &dyn Scenario, (case, branch): &PooledRun) -> PooledResult {
     match branch {
         Some(branch) => execute::branch(world, scenario, case.seed, &case.plan, *branch),
         None => execute::execute(world, scenario, case.seed, &case.plan, &mut NoTrace),

@@ -13,7 +13,7 @@ const LITERALS: &str = "None True False null nil undefined true false NaN";
 const MESSAGE_FIELDS: [&str; 8] = ["msg", "message", "event", "error", "err", "reason", "code", "exception"];
 
 /// Returns a message with `#` for its numbers, ids, dates, lists and temporary paths.
-pub(crate) fn template(message: &str) -> String {
+pub fn template(message: &str) -> String {
     let message = without_context(message);
     let compares =
         message.starts_with("Assert") || message.starts_with("assert") || message.contains(" want");

@@ -11,11 +11,11 @@ type ThreadWork = Box<dyn FnOnce() + Send>;
 
 /// Numbered threads, which end once all clones of this are dropped and their work is done.
 #[derive(Clone, Default)]
-pub(crate) struct WorkerThreads(Arc<Mutex<BTreeMap<usize, Sender<ThreadWork>>>>);
+pub struct WorkerThreads(Arc<Mutex<BTreeMap<usize, Sender<ThreadWork>>>>);
 
 impl WorkerThreads {
     /// Runs `work` on a thread after its earlier work, and starts the thread if it is new.
-    pub(crate) fn run_on(&self, number: usize, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    pub fn run_on(&self, number: usize, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
         let mut threads = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let TreeEntry::Vacant(place) = threads.entry(number) {
             let (sender, queue) = mpsc::channel::<ThreadWork>();

@@ -17,6 +17,7 @@ const SIMULATOR: &[&str] = &[
     "containers",
     "linux/languages",
     "linux/kernel",
+    "linux/requests",
     "linux",
     "host",
 ];

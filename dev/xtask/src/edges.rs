@@ -17,10 +17,11 @@ const SIMULATOR: &[(&str, &str)] = &[
     ("harness", "sim boundary"),
     ("campaign", "stamp harness sim typed macros help boundary"),
     ("containers", ""),
-    ("init", "languages containers campaign sim"),
+    ("requests", "campaign sim boundary"),
+    ("init", "requests languages containers campaign sim"),
     ("languages", "sim boundary"),
     ("kernel", "languages sim boundary"),
-    ("linux", "kernel languages containers campaign harness sim boundary"),
+    ("linux", "requests kernel languages containers campaign harness sim boundary"),
     // Only its feature `full` needs `seedfast`.
     ("host", "linux campaign harness sim boundary seedfast"),
 ];
@@ -54,7 +55,7 @@ const OTHERS: &[(&str, &str)] = &[
 const LEAN: [&[&str]; 2] = [&["-p", "seedfast-host", "--no-default-features"], &["-p", "seedfast-campaign"]];
 
 /// The crates that no build of a user's protocol compiles.
-const NEVER_IN_A_PROTOCOL: &str = "core kv server linux kernel languages";
+const NEVER_IN_A_PROTOCOL: &str = "core kv server linux kernel languages requests";
 /// Features of `protocol`, each with the further crates that such a build does not compile.
 const PROTOCOL_BUILDS: [(&str, &str); 4] = [
     ("serve", "sim harness campaign rustls"),
@@ -67,9 +68,9 @@ const PROTOCOL_BUILDS: [(&str, &str); 4] = [
 const WITHOUT_PROGRAMS: [&[&str]; 2] =
     [&["-p", "seedfast-protocol"], &["-p", "seedfast", "--no-default-features", "--features", "contracts"]];
 /// The crates, and the features of crates, that these leave out.
-const ONLY_FOR_PROGRAMS: &str = "campaign/programs linux kernel languages containers init compcol sha1_smol";
+const ONLY_FOR_PROGRAMS: &str = "requests linux kernel languages containers init compcol sha1_smol";
 /// What a protocol leaves out besides. `seedfast` was released with these commands in every build.
-const FURTHER_COMMANDS: &str = "campaign/jepsen harness/formats clap_complete";
+const FURTHER_COMMANDS: &str = "campaign/jepsen clap_complete";
 
 /// All dependencies of the core: crates that are `no_std`.
 const CORE_DEPENDENCIES: [&str; 3] = ["seedfast-boundary", "seedfast-runtime", "twox-hash"];
@@ -229,9 +230,9 @@ mod tests {
 
     #[test]
     fn a_feature_or_a_crate_for_programs_is_found() {
-        let lean = "other v1.0.0 programs\nseedfast-campaign v0.1.5 (/programs/campaign) commands";
-        assert_eq!(only_for_programs(lean, ""), None);
-        assert_eq!(only_for_programs(&format!("{lean},programs"), ""), Some("campaign/programs"));
+        let lean = "other v1.0.0 jepsen\nseedfast-campaign v0.1.5 (/jepsen/campaign) commands";
+        assert_eq!(only_for_programs(lean, FURTHER_COMMANDS), None);
+        assert_eq!(only_for_programs(&format!("{lean},jepsen"), FURTHER_COMMANDS), Some("campaign/jepsen"));
         assert_eq!(only_for_programs(&format!("{lean}\ncompcol v0.8.0 "), ""), Some("compcol"));
     }
 

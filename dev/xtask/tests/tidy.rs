@@ -317,6 +317,7 @@ fn points_upwards(layers: &str, file: &str, code: &str) -> bool {
 fn each_layer_of_linux_uses_only_those_below_it() {
     let crates = [
         ("linux/src/", "platform kernel job"),
+        ("linux/requests/src/", "wire faults support"),
         (
             "linux/kernel/src/",
             "file_system lifecycle platform kernel/base kernel/file_system kernel/settings kernel/progress",
@@ -332,11 +333,13 @@ fn each_layer_of_linux_uses_only_those_below_it() {
 
 #[test]
 fn each_room_of_campaign_uses_only_those_before_it() {
-    let rooms = "base run store options wire explore engine explain shrink show why play investigation report commands testing cli";
+    let rooms = "base run store options traffic explore engine explain shrink show why play investigation report commands testing cli";
     let found = lines(rust(), |name, code| {
         let Some(file) = name.strip_prefix("campaign/src/") else { return false };
         if !rooms.split(' ').any(|room| words(file).next() == Some(room)) {
-            return !["lib.rs", "prelude.rs", "compat/"].iter().any(|outside| file.starts_with(outside));
+            return !["lib.rs", "__private.rs", "prelude.rs", "compat/"]
+                .iter()
+                .any(|outside| file.starts_with(outside));
         }
         !file.ends_with("tests.rs") && points_upwards(&format!("compat {rooms}"), file, code)
     });

@@ -152,6 +152,7 @@ pub(crate) fn strings(texts: impl IntoIterator<Item = impl Into<String>>) -> Vec
 impl Cluster {
     /// Creates a cluster without programs, under [`FaultFamily::DEFAULT`].
     pub fn new() -> Self {
+        seedfast_requests::__private::install();
         Cluster {
             name: "cluster",
             programs: Vec::new(),

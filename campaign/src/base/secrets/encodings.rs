@@ -78,7 +78,8 @@ pub(super) fn escaped_places(text: &str, value: &str) -> impl Iterator<Item = Ra
     })
 }
 
-pub(crate) fn percent_decoded(text: &str) -> Vec<u8> {
+/// Replaces the escapes of a URL, such as `%20`.
+pub fn percent_decoded(text: &str) -> Vec<u8> {
     let mut parts = text.split('%');
     let mut bytes = Vec::from(parts.next().unwrap_or_default());
     for part in parts {

@@ -20,7 +20,7 @@ const LONGEST_COUNTER: usize = 9;
 const SHORTEST_API_KEY: usize = 16;
 
 /// Whether a value that a program has sent under a name is a secret.
-pub(crate) fn is_secret_field(name: &str, value: &str) -> bool {
+pub fn is_secret_field(name: &str, value: &str) -> bool {
     let is_counter = value.len() <= LONGEST_COUNTER && value.bytes().all(|byte| byte.is_ascii_digit());
     if is_bare_key(name) {
         return value.len() >= SHORTEST_API_KEY && looks_generated(value);
@@ -30,7 +30,7 @@ pub(crate) fn is_secret_field(name: &str, value: &str) -> bool {
 }
 
 /// Whether the value of a header of HTTP is a secret.
-pub(crate) fn is_secret_header(name: &str, value: &str) -> bool {
+pub fn is_secret_header(name: &str, value: &str) -> bool {
     let lower = name.to_ascii_lowercase();
     (SECRET_HEADER_PARTS.iter().any(|part| lower.contains(part)) && !value.is_empty())
         || is_secret_field(name, value)

@@ -4,7 +4,7 @@ pub(crate) mod encodings;
 mod marked;
 mod names;
 
-pub(crate) use marked::{is_secret_field, is_secret_header};
+pub use marked::{is_secret_field, is_secret_header};
 pub use names::{is_secret_name, looks_generated};
 
 use seedfast_sim::sorting::SharedSort;
@@ -327,7 +327,7 @@ pub fn mask(text: &str) -> String {
 }
 
 /// Like [`mask`], for a text that consists only of what a program has printed, sent or stored.
-pub(crate) fn mask_data(text: &str) -> String {
+pub fn mask_data(text: &str) -> String {
     masked(text, TextOrigin::Program)
 }
 

@@ -5,7 +5,6 @@
 //! of failure does not depend on the program's timing: fresh seeds, and [shifted](variation::shifted) variations.
 
 mod baseline;
-#[cfg(feature = "programs")]
 mod requests;
 mod trials;
 mod verdict;
@@ -15,7 +14,7 @@ use crate::base::progress::Meter;
 use crate::base::seeds;
 use crate::base::text::{Console, Paint, abbreviated};
 use crate::base::user_error::UserError;
-use crate::explore::requests::drawn::pool_with_controls;
+use crate::explore::requests::pool_with_controls;
 use crate::options::commands::{DEFAULT_DIRECTORY, FixedArgs};
 use crate::report::evidence::{ScenarioWarning, clause, paragraphs};
 use crate::report::review::ReviewItem;
@@ -62,7 +61,6 @@ pub(crate) fn fixed(
     }
     let check =
         FixCheck { scenario, bundle, options, jobs: options.jobs.map_or_else(processors, usize::from) };
-    #[cfg(feature = "programs")]
     if let Some(deviation) = RequestDeviation::of_plan(&check.bundle.plan) {
         return check.explore_again(&deviation, &kind, console);
     }

@@ -6,8 +6,8 @@ use crate::base::hint::ReplayHint;
 use crate::base::progress::Meter;
 use crate::base::text::{Console, Paint, abbreviated, count, grouped};
 use crate::base::user_error::UserError;
-use crate::explore::requests::again::{JudgedSchedule, RepeatedExploration};
 use crate::explore::requests::tally::RequestTally;
+use crate::explore::requests::{JudgedSchedule, RepeatedExploration, require_request_support};
 use crate::options::commands::DEFAULT_DIRECTORY;
 use crate::report::requests::outcomes;
 use crate::report::review::ReviewItem;
@@ -42,9 +42,9 @@ impl RequestEvidence {
         self.tally.verdicts.values().sum()
     }
 
-    fn verdict(&self, again: &RepeatedExploration, needs_repeats: bool) -> (FixVerdict, String) {
-        let census = &again.census;
-        let all = count(again.schedules, "schedule");
+    fn verdict(&self, again: &dyn RepeatedExploration, needs_repeats: bool) -> (FixVerdict, String) {
+        let census = again.census();
+        let all = count(again.schedules(), "schedule");
         if self.same.is_some() {
             (FixVerdict::NotFixed, "a fault at that request still causes the failure".to_owned())
         } else if let Some((test, why)) =
@@ -56,16 +56,16 @@ impl RequestEvidence {
                 FixVerdict::Broken,
                 "the failure did not recur, but another did, to which it may have moved".to_owned(),
             )
-        } else if let Some(test) = again.missing.first() {
+        } else if let Some(test) = again.missing().first() {
             (FixVerdict::Undecided, format!("the test {test} no longer exists; explore the suite again"))
-        } else if census.tests_with_requests < census.tests || again.schedules == 0 {
+        } else if census.tests_with_requests < census.tests || again.schedules() == 0 {
             (FixVerdict::Undecided, "an affected test is skipped now, or sends no request".to_owned())
         } else if needs_repeats && !again.checks_recovery() {
             (
                 FixVerdict::Undecided,
                 "an affected test no longer passes twice, so its recovery is not checked".to_owned(),
             )
-        } else if self.schedules() < again.schedules {
+        } else if self.schedules() < again.schedules() {
             (
                 FixVerdict::Undecided,
                 format!("{} of {all} ran; --for allows more time", grouped(self.schedules())),
@@ -97,20 +97,20 @@ impl FixCheck<'_> {
             bundle.finding.iter().flat_map(|finding| &finding.tests).filter_map(|key| SuiteTest::of_key(key)),
         );
         let tests = Vec::from_iter(tests);
-        let again =
-            RepeatedExploration::prepare(scenario, bundle.seed, former, tests, jobs, options.watchdog)?
-                .ok_or_else(|| {
-                    UserError::new(format!(
-                        "{} has none of the tests of this finding; explore it again",
-                        scenario.name()
-                    ))
-                })?;
-        let evidence = self.run_schedules(&again, kind, console)?;
+        let again = require_request_support()?
+            .explore_again(scenario, bundle.seed, former, tests, jobs, options.watchdog)?
+            .ok_or_else(|| {
+                UserError::new(format!(
+                    "{} has none of the tests of this finding; explore it again",
+                    scenario.name()
+                ))
+            })?;
+        let evidence = self.run_schedules(&*again, kind, console)?;
         let known = KnownTally::of(scenario);
         let items = ReviewItem::all_of(scenario.name(), &evidence.nearest, &known);
         let identity = bundle.verdict.as_ref().and_then(|verdict| verdict.failure.as_ref());
         let (verdict, reason) =
-            evidence.verdict(&again, identity.is_some_and(|identity| identity.rule == NO_RECOVERY));
+            evidence.verdict(&*again, identity.is_some_and(|identity| identity.rule == NO_RECOVERY));
         let (code, verdict) = verdict.code_and_word();
 
         let directory = options.out.as_deref().unwrap_or(Path::new(DEFAULT_DIRECTORY));
@@ -127,7 +127,7 @@ impl FixCheck<'_> {
             let object = json!({
                 "scenario": bundle.scenario, "invariant": kind.invariant, "kind": kind.name,
                 "verdict": verdict.to_lowercase(), "reason": reason,
-                "requests": { "tests": again.census.tests, "schedules": again.schedules, "verdicts": evidence.tally.verdicts },
+                "requests": { "tests": again.census().tests, "schedules": again.schedules(), "verdicts": evidence.tally.verdicts },
                 "failure": found.map(|found| json!({ "what": violation(&found), "bundle": path })),
                 "other_kinds": others, "review": items.map(|item| item.json()).collect::<Vec<_>>(),
             });
@@ -151,7 +151,7 @@ impl FixCheck<'_> {
 
     fn run_schedules(
         &self,
-        again: &RepeatedExploration,
+        again: &dyn RepeatedExploration,
         kind: &FailureKind,
         console: &mut Console<'_>,
     ) -> Result<RequestEvidence, UserError> {
@@ -161,24 +161,32 @@ impl FixCheck<'_> {
             RequestEvidence { others: OtherFailures::new(self.scenario), ..Default::default() };
         let earlier =
             self.bundle.finding.as_ref().map(|finding| &finding.other_kinds[..]).unwrap_or_default();
-        let ended = again.run(again.schedules, &mut |JudgedSchedule { trial, outcome, tally, remainder }| {
-            evidence.tally.merge(&tally);
-            if evidence.schedules() <= again.nearest() {
-                evidence.is_undecided |= remainder.is_some();
-                evidence.nearest.merge(&outcome.evidence);
-            }
-            if kind.is_in(&outcome) {
-                evidence.same = Some(trial);
-                return ControlFlow::Break(());
-            }
-            // Each schedule has one fault, so another finding hides nothing. But a new one may be this one, moved.
-            let kinds = outcome.failures.iter().map(|failure| FailureKind::of_identity(&failure.identity));
-            let new = Vec::from_iter(kinds.filter(|other| !earlier.contains(&short_id(&other.name))));
-            evidence.has_moved |= evidence.others.add(kind, &new, &trial) && again.may_have_moved_to(&trial);
-            let text = format!("{} of {}", grouped(evidence.schedules()), count(again.schedules, "schedule"));
-            meter.show_text(text, console);
-            if began.elapsed() < self.limit() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-        });
+        let ended =
+            again.run(again.schedules(), &mut |JudgedSchedule { trial, outcome, tally, remainder }| {
+                evidence.tally.merge(&tally);
+                if evidence.schedules() <= again.nearest() {
+                    evidence.is_undecided |= remainder.is_some();
+                    evidence.nearest.merge(&outcome.evidence);
+                }
+                if kind.is_in(&outcome) {
+                    evidence.same = Some(trial);
+                    return ControlFlow::Break(());
+                }
+                // Each schedule has one fault, so another finding hides nothing. But a new one may be this one, moved.
+                let kinds =
+                    outcome.failures.iter().map(|failure| FailureKind::of_identity(&failure.identity));
+                let new = Vec::from_iter(kinds.filter(|other| !earlier.contains(&short_id(&other.name))));
+                evidence.has_moved |=
+                    evidence.others.add(kind, &new, &trial) && again.may_have_moved_to(&trial);
+                let text =
+                    format!("{} of {}", grouped(evidence.schedules()), count(again.schedules(), "schedule"));
+                meter.show_text(text, console);
+                if began.elapsed() < self.limit() {
+                    ControlFlow::Continue(())
+                } else {
+                    ControlFlow::Break(())
+                }
+            });
         meter.clear();
         ended.map(|()| evidence)
     }

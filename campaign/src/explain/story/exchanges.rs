@@ -1,9 +1,11 @@
 //! Joins the events of sockets into connections, and finds when each message was written and read.
 
 use super::steps::PROMPT;
-use crate::wire::shape::DataAccess;
-use crate::wire::timeline::StoryMoment;
-use crate::wire::{self, ExchangeTraits, ScriptNames, WireExchange, WireMessage, WireProtocol, printable};
+use crate::explore::requests::request_support;
+use crate::traffic::timeline::StoryMoment;
+use crate::traffic::{
+    self, DataAccess, ExchangeTraits, TrafficDecoder, TrafficExchange, WireMessage, WireProtocol, printable,
+};
 use seedfast_sim::__private::BTreeMap;
 use seedfast_sim::explanation::{Explanation, ProgramAction, SocketChannel, TrafficEvent, TrafficKind};
 use std::ops::Range;
@@ -149,7 +151,7 @@ fn written_text<'a>(writes: impl IntoIterator<Item = &'a TrafficEvent>) -> Strin
     for write in writes {
         bytes.extend(&write.bytes);
         if write.bytes.len() < write.length {
-            return printable(&bytes) + wire::CUT_MARK;
+            return printable(&bytes) + traffic::CUT_MARK;
         }
     }
     printable(&bytes)
@@ -172,10 +174,10 @@ fn undecoded(
     [client, server]: &[OneWayStream<'_>; 2],
     from: [usize; 2],
     has_replies: bool,
-) -> Vec<WireExchange> {
+) -> Vec<TrafficExchange> {
     let writes = &client.writes[client.writes.partition_point(|write| write.range.start < from[0])..];
-    if let Some(text) = wire::unreadable(&joined(&writes[..writes.len().min(OPENING_WRITES)])) {
-        let mut exchange = WireExchange::of_request(writes[0].range.clone(), text.into());
+    if let Some(text) = traffic::unreadable(&joined(&writes[..writes.len().min(OPENING_WRITES)])) {
+        let mut exchange = TrafficExchange::of_request(writes[0].range.clone(), text.into());
         exchange.traits.is_one_way = true;
         return vec![exchange];
     }
@@ -190,23 +192,28 @@ fn undecoded(
     let mut replies = replies.into_iter().map(|(_, reply)| reply);
     let mut exchanges = Vec::new();
     for (_, request) in requests {
-        let exchange = exchanges.push_mut(WireExchange::of_request(request.range, request.text));
+        let exchange = exchanges.push_mut(TrafficExchange::of_request(request.range, request.text));
         exchange.traits.is_one_way = !take_turns;
         exchange.reply = take_turns.then(|| replies.next()).flatten();
     }
-    exchanges.extend(replies.map(|reply| WireExchange::of_server(reply.range, reply.text)));
+    exchanges.extend(replies.map(|reply| TrafficExchange::of_server(reply.range, reply.text)));
     exchanges
 }
 
-fn decoded(sides: &[OneWayStream<'_>; 2], port: u16, has_replies: bool) -> (WireProtocol, Vec<WireExchange>) {
+fn decoded(
+    sides: &[OneWayStream<'_>; 2],
+    port: u16,
+    has_replies: bool,
+    decoder: &mut Option<Box<dyn TrafficDecoder>>,
+) -> (WireProtocol, Vec<TrafficExchange>) {
     if sides[0].opened.is_none() {
         return (WireProtocol::Unknown, undecoded(sides, [0; 2], false));
     }
-    let known = || wire::decode(&sides[0].bytes()?, &sides[1].bytes()?, port);
+    let mut known = || decoder.as_mut()?.decode(&sides[0].bytes()?, &sides[1].bytes()?, port);
     let Some((protocol, mut exchanges)) = known() else {
         return (WireProtocol::Unknown, undecoded(sides, [0; 2], has_replies));
     };
-    if let Some(WireExchange { request: Some(request), reply: Some(reply), .. }) =
+    if let Some(TrafficExchange { request: Some(request), reply: Some(reply), .. }) =
         exchanges.iter().find(|one| one.traits.is_upgrade)
     {
         let from = [request.range.end, reply.range.end];
@@ -274,12 +281,11 @@ fn of_connection<'a>(
     sides: &[OneWayStream<'a>; 2],
     channel: SocketChannel,
     has_replies: bool,
-    scripts: &mut ScriptNames,
+    decoder: &mut Option<Box<dyn TrafficDecoder>>,
 ) -> Vec<StoryExchange<'a>> {
     let ends = [sides[0].end, sides[1].end];
-    let (protocol, decoded) = decoded(sides, channel.ends[1].1, has_replies);
-    scripts.learn(&decoded);
-    let located = |WireExchange { request, reply, traits, typed }| {
+    let (protocol, decoded) = decoded(sides, channel.ends[1].1, has_replies, decoder);
+    let located = |TrafficExchange { request, reply, traits, typed }| {
         let fate = |side: usize, mut message: WireMessage| {
             // A read within the range may be of another stream, so only that of the last byte counts.
             if traits.is_multiplexed {
@@ -296,7 +302,7 @@ fn of_connection<'a>(
             reply,
             traits,
             protocol,
-            access: typed.access,
+            access: typed,
             ..lone(request, channel)
         };
         let cancelled =
@@ -394,11 +400,13 @@ pub(super) fn exchanges<'a>(
         }
     }
 
-    let mut scripts = ScriptNames::default();
+    let mut decoder = request_support().map(|support| support.decoder());
     let of_streams = connections.iter().enumerate().flat_map(|(number, (channel, sides))| {
-        of_connection(number, sides, *channel, replies_of_ports[&channel.ends[1].1], &mut scripts)
+        of_connection(number, sides, *channel, replies_of_ports[&channel.ends[1].1], &mut decoder)
     });
     let mut all: Vec<_> = of_streams.chain(datagrams.into_values().flatten()).collect();
-    all.iter_mut().for_each(|exchange| scripts.apply(&mut exchange.request.text));
+    if let Some(decoder) = decoder {
+        all.iter_mut().for_each(|exchange| decoder.complete(&mut exchange.request.text));
+    }
     all
 }

@@ -2,7 +2,7 @@
 
 use super::steps::{PROMPT, RunSteps, file_name, is_scratch_path, names_in};
 use super::words::shape;
-use crate::wire::WireProtocol;
+use crate::traffic::WireProtocol;
 use seedfast_sim::__private::{BTreeMap, BTreeSet};
 use seedfast_sim::explanation::{ActionKind, ActionVerb, ProgramAction};
 

@@ -6,7 +6,7 @@ use super::rows::StoryRows;
 use super::steps::StoryStep;
 use crate::explain::WindowLine;
 use crate::explain::faults::FailureClue;
-use crate::wire::timeline::{StoryRow, aligned};
+use crate::traffic::timeline::{StoryRow, aligned};
 use seedfast_sim::__private::BTreeSet;
 use seedfast_sim::Nanos;
 use seedfast_sim::sorting::SharedSort;

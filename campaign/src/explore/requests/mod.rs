@@ -1,203 +1,170 @@
-//! Explores one fault at each request between two programs.
+//! What campaigns ask of the crate `seedfast-requests`, which decodes the requests of programs and judges faults at them.
 //!
-//! ```text
-//! survey: each test without faults ─► traffic: its requests ─► order: new shapes first ─► a campaign
-//!               tally ◄─ blame ◄─ judge: the table ◄─ comparison of runs ◄─ symptoms ◄─┘
-//! ```
-//! A cluster without a suite counts as one test, of which its own judges give the verdict. [`again`] repeats a part of
-//! an exploration after the code has changed. `docs/simulating/existing-tests.md` describes all this for users.
+//! That crate lies above this one, so that a protocol does not compile it. A cluster of programs installs it.
 
-pub(crate) mod again;
-mod blame;
-mod call_site;
-pub(crate) mod calm;
-mod comparison;
-pub(crate) mod drawn;
-mod judge;
-mod order;
-mod remains;
-mod story;
-pub(crate) mod survey;
-mod symptoms;
 pub(crate) mod tally;
-mod traffic;
 
 use super::NumberedSchedules;
+use super::census::Census;
+use super::options::ExplorationBounds;
 use crate::base::user_error::UserError;
-use crate::run::executor::is_overdue;
+use crate::run::pool::{PooledRun, RunPool, run_one};
 use crate::run::threads::WorkerThreads;
 use crate::run::trial::Trial;
-use comparison::{ControlRunner, RunComparison};
-use seedfast_sim::__private::{
-    BTreeMap, CHECKPOINT_TIMES, DecodedFault, HEAL_DELAY, RequestDeviation, RequestFault, RequestLabel,
-    RequestPlace, TEST_REPEATS,
-};
-use seedfast_sim::explanation::SourceFrame;
-use seedfast_sim::{Fault, Outcome, Scenario, World};
-use std::sync::{Arc, Mutex, PoisonError};
-use survey::BaselineRun;
-use symptoms::RunSymptoms;
-use tally::RequestTally;
+use crate::traffic::TrafficDecoder;
+use seedfast_sim::__private::{RequestDeviation, SuiteTest};
+use seedfast_sim::draw::Branch;
+use seedfast_sim::{Outcome, Plan, Scenario, World};
+use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, mpsc};
+use std::time::{Duration, Instant};
+use tally::{RequestCensus, RequestTally};
 
-/// One fault at one request of one test.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct RequestSchedule {
-    /// The index of the baseline, and that of its request.
-    baseline: usize,
-    request: usize,
-    fault: RequestFault,
-}
+/// The reason for which a sample leaves out a test.
+pub const TOO_LONG: &str = "it is too long for this --for; select it with --test";
 
-/// Results of runs. It only saves repeating those, so no verdict depends on their order.
-struct RunCache<K, V>(Mutex<BTreeMap<K, V>>);
+static SUPPORT: OnceLock<&'static dyn RequestSupport> = OnceLock::new();
 
-impl<K: Ord, V: Clone> RunCache<K, V> {
-    const fn new() -> Self {
-        RunCache(Mutex::new(BTreeMap::new()))
-    }
+/// The decoders, and the faults at requests.
+pub trait RequestSupport: Sync {
+    /// Returns a decoder for the connections of one run.
+    fn decoder(&self) -> Box<dyn TrafficDecoder>;
 
-    fn known(&self, key: &K) -> Option<V> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(key).cloned()
-    }
+    /// Runs these tests without faults, or the cluster if there are none, and numbers the schedules. `progress` receives
+    /// the number of tests that have run and whether any has a request, and can leave out the others.
+    fn survey(
+        &self,
+        settings: &RequestSurvey,
+        tests: Vec<SuiteTest>,
+        progress: &mut dyn FnMut(u64, bool) -> ControlFlow<()>,
+    ) -> Result<(Arc<dyn NumberedSchedules>, Census), UserError>;
 
-    fn get(&self, key: K, compute: impl FnOnce() -> Result<V, UserError>) -> Result<V, UserError> {
-        if let Some(known) = self.known(&key) {
-            return Ok(known);
-        }
-        let value = compute()?;
-        // A deadline may have cut the run short.
-        if !is_overdue() {
-            self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(key, value.clone());
-        }
-        Ok(value)
-    }
-}
+    /// Runs the tests of a finding without faults. Returns `None` if none of them exists any more.
+    fn explore_again(
+        &self,
+        scenario: &'static dyn Scenario,
+        seed: u64,
+        former: &RequestDeviation,
+        tests: Vec<SuiteTest>,
+        jobs: usize,
+        watchdog: Duration,
+    ) -> Result<Option<Box<dyn RepeatedExploration>>, UserError>;
 
-/// The numbered schedules. Number 0 is the first baseline.
-pub(crate) struct RequestSpace {
-    scenario: &'static dyn Scenario,
-    seed: u64,
-    threads: WorkerThreads,
-    baselines: Vec<BaselineRun>,
-    /// The schedules from number 1 on.
-    schedules: Vec<RequestSchedule>,
-    /// The fault of the finding for which the tests are explored again.
-    former: Option<RequestDeviation>,
-    symptoms: RunCache<RequestSchedule, Arc<RunSymptoms>>,
-    /// The same runs without the repeats of their tests.
-    unrepeated: RunCache<RequestSchedule, Arc<RunSymptoms>>,
-    /// The runs in which the server is unreachable from a request on.
-    outages: RunCache<RequestSchedule, Arc<RunSymptoms>>,
-    /// The stacks that send requests, by baseline and place.
-    stacks: RunCache<(usize, RequestPlace), Vec<SourceFrame>>,
-    /// Whether the test of a baseline passes all of its repeats.
-    repeatable: RunCache<usize, bool>,
-}
-
-impl RequestSpace {
-    fn schedule(&self, number: u64) -> Option<RequestSchedule> {
-        number.checked_sub(1).map(|index| self.schedules[index as usize])
-    }
-
-    /// Returns a schedule's fault, without its call site.
-    fn deviation(&self, schedule: RequestSchedule) -> RequestDeviation {
-        let request = &self.baselines[schedule.baseline].requests[schedule.request];
-        let label = RequestLabel { shape: request.shape.name.clone(), ..RequestLabel::default() };
-        RequestDeviation { fault: schedule.fault, place: request.place, label }
-    }
-
-    fn trial_of(&self, schedule: RequestSchedule) -> Trial {
-        self.trial_with(schedule, self.deviation(schedule))
-    }
-
-    fn unrepeated_trial(&self, schedule: RequestSchedule) -> Trial {
-        let mut trial = self.trial_of(schedule);
-        trial.plan.workload.remove(TEST_REPEATS);
-        trial
-    }
-
-    /// Whether the test is repeated only after its first run has shown that it [leaves](remains) something new.
-    fn defers_repeat(&self, schedule: RequestSchedule) -> bool {
-        self.baselines[schedule.baseline].remains.is_some()
-    }
-
-    fn trial_with(&self, schedule: RequestSchedule, deviation: RequestDeviation) -> Trial {
-        let baseline = &self.baselines[schedule.baseline];
-        let mut plan = baseline.plan.clone();
-        if deviation.fault.is_only_twin() {
-            plan.workload.remove(TEST_REPEATS);
-        }
-        if let RequestFault::HeldReply(hold) | RequestFault::HeldRequest(hold) = deviation.fault {
-            // Judges require progress from the heal on.
-            if baseline.test.is_some() {
-                plan.workload.insert(HEAL_DELAY.to_owned(), hold);
-            } else {
-                let heals = plan.schedule.faults.iter_mut().filter(|timed| timed.fault == Fault::Heal);
-                heals.for_each(|heal| heal.at += hold);
-                plan.schedule.end += hold;
-            }
-        }
-        for (name, request) in CHECKPOINT_TIMES.into_iter().zip([0, schedule.request]) {
-            plan.workload.insert(name.to_owned(), baseline.requests[request].at);
-        }
-        let caller = deviation.place.caller;
-        plan.schedule.faults.push(DecodedFault::Request(deviation).timed(0, caller));
-        Trial { seed: self.seed, plan }
-    }
-}
-
-/// Makes a trial run from the end of the boot.
-fn forgo_checkpoints(trial: &mut Trial) {
-    trial.plan.workload.retain(|name, _| !CHECKPOINT_TIMES.contains(&name.as_str()));
-}
-
-impl NumberedSchedules for RequestSpace {
-    fn trial(&self, _world: &mut World, number: u64) -> Result<Trial, UserError> {
-        Ok(match self.schedule(number) {
-            Some(schedule) if self.defers_repeat(schedule) => self.unrepeated_trial(schedule),
-            Some(schedule) => self.trial_of(schedule),
-            None => {
-                // The survey has judged its repeat.
-                let mut plan = self.baselines[0].plan.clone();
-                plan.workload.remove(TEST_REPEATS);
-                Trial { seed: self.seed, plan }
-            }
-        })
-    }
-
-    fn threads(&self) -> WorkerThreads {
-        self.threads.clone()
-    }
-
-    fn judge(
+    /// Removes from a run with drawn faults the failures of tests that are no findings.
+    fn apply_controls(
         &self,
         world: &mut World,
-        number: u64,
-        trial: &mut Trial,
+        scenario: &'static dyn Scenario,
+        run: (&Trial, Option<Branch>),
         outcome: &mut Outcome,
+        deadline: Option<Instant>,
         before_run: &dyn Fn(),
-    ) -> Result<RequestTally, UserError> {
-        let mut tally = RequestTally::default();
-        if let Some(schedule) = self.schedule(number) {
-            let baseline = &self.baselines[schedule.baseline];
-            let symptoms_of = |outcome: &Outcome| Ok(Arc::new(RunSymptoms::of(baseline, schedule, outcome)));
-            let mut runner = ControlRunner { space: self, world, before_run };
-            let cache = if self.defers_repeat(schedule) { &self.unrepeated } else { &self.symptoms };
-            let mut run = cache.get(schedule, || symptoms_of(outcome))?;
-            if self.defers_repeat(schedule) && runner.needs_repeat(schedule, &run)? {
-                *trial = self.trial_of(schedule);
-                *outcome = runner.execute(trial)?;
-                run = self.symptoms.get(schedule, || symptoms_of(outcome))?;
-            }
-            tally = RunComparison { runner, schedule, run }.conclude(number, trial, outcome)?;
-            // The replay that confirms a finding then also shows that no checkpoint has changed it.
-            forgo_checkpoints(trial);
-        } else {
-            survey::add_coverage(&self.baselines, &mut outcome.evidence);
-        }
-        if let Some(executor) = self.scenario.executor() {
-            executor.filter_warnings(&mut outcome.evidence);
-        }
-        Ok(tally)
+    );
+}
+
+/// Makes all campaigns of this process use `support`. Further calls have no effect.
+pub fn install_request_support(support: &'static dyn RequestSupport) {
+    SUPPORT.get_or_init(|| support);
+}
+
+pub(crate) fn request_support() -> Option<&'static dyn RequestSupport> {
+    SUPPORT.get().copied()
+}
+
+pub(crate) fn require_request_support() -> Result<&'static dyn RequestSupport, UserError> {
+    request_support().ok_or_else(|| {
+        UserError::new("only a cluster of programs has faults at requests; use another kind of fault")
+    })
+}
+
+/// The settings of the runs without faults.
+#[derive(Clone)]
+pub struct RequestSurvey {
+    pub scenario: &'static dyn Scenario,
+    /// The plan of the scenario's scope.
+    pub plan: Plan,
+    pub bounds: ExplorationBounds,
+    pub jobs: usize,
+    pub threads: WorkerThreads,
+    pub watchdog: Duration,
+    /// Whether other shards have to arrive at the same numbers.
+    pub is_shared: bool,
+    /// A lower limit for the turns of a test, so that a benchmark does not take all the time of a sample.
+    pub max_turns: Option<u64>,
+}
+
+impl RequestSurvey {
+    /// Returns the tests of the scenario's suites.
+    pub fn list_tests(&self) -> Result<Vec<SuiteTest>, UserError> {
+        let scenario = self.scenario;
+        let (sender, result) = mpsc::channel();
+        let list = move || {
+            _ = sender.send(scenario.executor().map_or(Ok(Vec::new()), |executor| executor.list_tests()))
+        };
+        self.threads
+            .run_on(0, list)
+            .map_err(|error| UserError::new(format!("no worker can be started: {error}")))?;
+        let listed = result.recv().expect("listing the tests does not panic");
+        listed.map_err(|why| UserError::new(format!("{}: {why}", scenario.name())))
     }
+}
+
+/// A schedule that was run and judged.
+pub struct JudgedSchedule {
+    pub trial: Trial,
+    pub outcome: Outcome,
+    pub tally: RequestTally,
+    /// A new item to review that may be the finding, of which only the proof has gone.
+    pub remainder: Option<String>,
+}
+
+/// The schedules that could show a finding again. Those with its fault at its shape come first.
+pub trait RepeatedExploration {
+    /// Returns what the runs without faults have shown.
+    fn census(&self) -> &RequestCensus;
+
+    /// Returns the names of the tests that no longer exist.
+    fn missing(&self) -> &[String];
+
+    /// Returns the number of all schedules.
+    fn schedules(&self) -> u64;
+
+    /// Returns the number of the first schedules, among which the request of the finding must be.
+    fn nearest(&self) -> u64;
+
+    /// Whether all tests still pass twice, so that their recovery is checked.
+    fn checks_recovery(&self) -> bool;
+
+    /// Whether a failure of another kind may be the finding, after its request or its function was changed.
+    fn may_have_moved_to(&self, trial: &Trial) -> bool;
+
+    /// Passes the run without faults and the schedules up to number `last` to `visit`, in their order.
+    fn run(
+        &self,
+        last: u64,
+        visit: &mut dyn FnMut(JudgedSchedule) -> ControlFlow<()>,
+    ) -> Result<(), UserError>;
+}
+
+/// Starts workers that run plans and judge them as a campaign does.
+pub(crate) fn pool_with_controls(
+    scenario: &'static dyn Scenario,
+    jobs: usize,
+    watchdog: Duration,
+) -> Result<RunPool, UserError> {
+    let heartbeat = Arc::new(AtomicBool::new(false));
+    let beat = heartbeat.clone();
+    let work = move |world: &mut World, run: &PooledRun| {
+        let mut outcome = run_one(world, scenario, run)?;
+        if let Some(support) = request_support() {
+            support.apply_controls(world, scenario, (&run.0, run.1), &mut outcome, None, &|| {
+                beat.store(true, Ordering::Relaxed)
+            });
+        }
+        Ok(outcome)
+    };
+    let mut pool = RunPool::of(work, jobs, watchdog)?;
+    pool.heartbeat = heartbeat;
+    Ok(pool)
 }

@@ -5,15 +5,15 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The label of the count of tests whose recovery is checked.
-pub(crate) const REPEATABLE: &str = "repeatable tests";
+pub const REPEATABLE: &str = "repeatable tests";
 /// The verdict of a finding, as JSON and saved campaigns name it.
-pub(crate) const FINDING: &str = "finding";
+pub const FINDING: &str = "finding";
 /// The names of the outcomes in JSON, and in a summary.
-pub(crate) const OUTCOMES: [(&str, &str); 3] =
+pub const OUTCOMES: [(&str, &str); 3] =
     [("handled", "handled"), ("review", "to review"), (FINDING, "with a finding")];
 
 /// Returns the outcome that the name of a verdict refines.
-pub(crate) fn outcome_of(verdict: &str) -> &'static str {
+pub fn outcome_of(verdict: &str) -> &'static str {
     match verdict {
         FINDING => FINDING,
         "tolerated" | "repeated" | "reported" => "handled",
@@ -24,63 +24,63 @@ pub(crate) fn outcome_of(verdict: &str) -> &'static str {
 /// What the runs without faults have shown.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct RequestCensus {
+pub struct RequestCensus {
     /// Number of selected tests; 0 without a suite.
-    pub(crate) tests: u64,
+    pub tests: u64,
     /// Number of those that were run, that passed, and that also sent a request.
-    pub(crate) tests_run: u64,
-    pub(crate) tests_passed: u64,
-    pub(crate) tests_with_requests: u64,
+    pub tests_run: u64,
+    pub tests_passed: u64,
+    pub tests_with_requests: u64,
     /// The tests that fail without faults, with the reasons.
-    pub(crate) left_out: BTreeMap<String, String>,
-    pub(crate) requests: u64,
-    pub(crate) shapes: u64,
+    pub left_out: BTreeMap<String, String>,
+    pub requests: u64,
+    pub shapes: u64,
     /// That of the survey, which a resumption needs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) max_turns: Option<u64>,
+    pub max_turns: Option<u64>,
 }
 
 /// Returns what reports call a test.
-pub(crate) fn test_name(test: &SuiteTest) -> &str {
+pub fn test_name(test: &SuiteTest) -> &str {
     if test.name.is_empty() { &test.suite } else { &test.name }
 }
 
 /// The schedules with one verdict and one cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct RequestGroup {
-    pub(crate) schedules: u64,
+pub struct RequestGroup {
+    pub schedules: u64,
     /// The affected tests, as the numbers of a plan that select them.
-    pub(crate) tests: BTreeSet<String>,
+    pub tests: BTreeSet<String>,
     /// The names of the faults.
-    pub(crate) faults: BTreeSet<String>,
+    pub faults: BTreeSet<String>,
     /// The lowest schedule, which the other fields describe.
-    pub(crate) first: u64,
-    pub(crate) sentence: String,
+    pub first: u64,
+    pub sentence: String,
     /// The requests around the fault, if this is the finding of a test.
-    pub(crate) story: Vec<String>,
+    pub story: Vec<String>,
 }
 
 /// The verdicts of an exploration of requests.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestTally {
-    pub(crate) verdicts: BTreeMap<String, u64>,
+    pub verdicts: BTreeMap<String, u64>,
     /// The shapes that have had a fault.
-    pub(crate) shapes: BTreeSet<u32>,
+    pub shapes: BTreeSet<u32>,
     /// The schedules that can be listed, by their causes. The cause of a finding or an item is its kind.
-    pub(crate) groups: BTreeMap<String, BTreeMap<String, RequestGroup>>,
+    pub groups: BTreeMap<String, BTreeMap<String, RequestGroup>>,
 }
 
 impl RequestTally {
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.verdicts.is_empty()
     }
 
-    pub(crate) fn finding(&self, kind: &str) -> Option<&RequestGroup> {
+    pub fn finding(&self, kind: &str) -> Option<&RequestGroup> {
         self.groups.get(FINDING)?.get(kind)
     }
 
     /// Returns the number of schedules with one of the [`OUTCOMES`].
-    pub(crate) fn with_outcome(&self, outcome: &str) -> u64 {
+    pub fn with_outcome(&self, outcome: &str) -> u64 {
         self.verdicts
             .iter()
             .filter(|(verdict, _)| outcome_of(verdict) == outcome)
@@ -88,7 +88,7 @@ impl RequestTally {
             .sum()
     }
 
-    pub(crate) fn merge(&mut self, other: &RequestTally) {
+    pub fn merge(&mut self, other: &RequestTally) {
         for (verdict, number) in &other.verdicts {
             *self.verdicts.entry(verdict.clone()).or_default() += number;
         }

@@ -9,12 +9,12 @@ use crate::cluster::Cluster;
 use crate::cluster::plan::nanos;
 use crate::cluster::run::boot::BOOT_SEED;
 use crate::kernel::ProgramRole;
-use seedfast_campaign::__private::explain_failed_test;
 use seedfast_campaign::executor::is_overdue;
 use seedfast_harness::rules::FaultSurface;
 use seedfast_harness::sampler::environment::calm_disk;
 use seedfast_harness::sampler::{Draw, Draws, MICRO};
 use seedfast_languages::__private::suites::is_go_suite;
+use seedfast_requests::__private::explain_failed_test;
 use seedfast_sim::__private::{
     RECORDS_TRAFFIC, RepeatMode, SuiteTest, TEST_REPEATS, TEST_TURNS, TestEnding, TestExecution,
 };

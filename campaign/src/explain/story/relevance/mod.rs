@@ -12,7 +12,7 @@ use super::oddities::oddities;
 use super::steps::{RunSteps, StoryStep};
 use super::values::{SoughtValue, ValueIndex};
 use super::words::{has_digit, value_words, words};
-use crate::wire::timeline::{StoryMoment, is_small_number};
+use crate::traffic::timeline::{StoryMoment, is_small_number};
 use seedfast_sim::__private::{BTreeMap, BTreeSet, FailureClass, FailureRecord, NamedOperation};
 use seedfast_sim::explanation::ActionKind;
 use seedfast_sim::sorting::SharedSort;

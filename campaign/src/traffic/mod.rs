@@ -1,0 +1,105 @@
+//! The messages of connections, as timelines show them. The decoders of protocols are in `seedfast-requests`.
+
+pub mod text;
+pub mod timeline;
+
+use std::ops::Range;
+
+pub use text::{CUT_MARK, printable};
+
+pub const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+
+/// A request or a reply.
+pub struct WireMessage {
+    /// Its bytes in the stream of its sender.
+    pub range: Range<usize>,
+    /// What timelines show of it.
+    pub text: String,
+}
+
+/// A request with its reply, or a message that the server sent by itself.
+#[derive(Default)]
+pub struct TrafficExchange<Meaning = DataAccess> {
+    pub request: Option<WireMessage>,
+    /// What is known of the request besides its text.
+    pub typed: Meaning,
+    pub reply: Option<WireMessage>,
+    pub traits: ExchangeTraits,
+}
+
+#[derive(Clone, Copy, Default)]
+pub struct ExchangeTraits {
+    /// Whether no reply is due, or it is unknown which message would be the reply.
+    pub is_one_way: bool,
+    /// Whether the reply reports an error.
+    pub is_error: bool,
+    /// The status of a response of HTTP.
+    pub status: Option<u16>,
+    /// Whether it is a login or the like, which matters only if it fails.
+    pub is_routine: bool,
+    /// Whether a transaction is open after the reply.
+    pub is_in_transaction: bool,
+    /// Whether the connection continues in another protocol.
+    pub is_upgrade: bool,
+    /// Whether other exchanges share the connection at the same time. Their bytes may then lie within its ranges.
+    pub is_multiplexed: bool,
+    /// The offset in the client's stream at which it has cancelled the request.
+    pub cancelled_at: Option<usize>,
+}
+
+impl<Meaning: Default> TrafficExchange<Meaning> {
+    pub fn of_request(range: Range<usize>, text: String) -> Self {
+        TrafficExchange { request: Some(WireMessage { range, text }), ..Self::default() }
+    }
+
+    pub fn of_server(range: Range<usize>, text: String) -> Self {
+        let traits = ExchangeTraits { is_one_way: true, ..ExchangeTraits::default() };
+        TrafficExchange { reply: Some(WireMessage { range, text }), traits, ..Self::default() }
+    }
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub enum WireProtocol {
+    #[default]
+    Unknown,
+    Http,
+    Database,
+}
+
+/// What a request does to the server's data.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DataAccess {
+    /// It is a login or the like.
+    Routine,
+    Read,
+    /// It writes, or is not known to read.
+    #[default]
+    Write,
+    /// It writes, and a repetition has its effect again.
+    Cumulative,
+}
+
+/// Decodes the connections of one run.
+pub trait TrafficDecoder {
+    /// Returns the exchanges in the order of their requests, unless the protocol is unknown or encrypted.
+    fn decode(
+        &mut self,
+        client: &[u8],
+        server: &[u8],
+        port: u16,
+    ) -> Option<(WireProtocol, Vec<TrafficExchange>)>;
+
+    /// Adds to the text of a request what only another connection has shown, such as the name of a script.
+    fn complete(&self, request: &mut String);
+}
+
+/// Names a protocol that no decoder has read and whose bytes would mean nothing to a reader, by the client's first ones.
+pub fn unreadable(client: &[u8]) -> Option<&'static str> {
+    // A client of PostgreSQL first sends one or two requests of 8 bytes, and one of MySQL a packet of 36.
+    let has_hello_at = |at| matches!(client.get(at..), Some([22, 3, 0..=3, _, _, 1, 0, ..]));
+    // The beginning of a long run is discarded, so a stream may begin with application data.
+    if [0, 8, 16, 36].into_iter().any(has_hello_at) || client.starts_with(&[23, 3, 3]) {
+        return Some("TLS (encrypted: turn it off to see the requests)");
+    }
+    client.starts_with(HTTP2_PREFACE).then_some("HTTP/2 (not decoded: it is malformed or too long)")
+}

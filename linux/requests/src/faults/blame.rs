@@ -1,0 +1,232 @@
+//! Applies a verdict to its run: names the request and its sender, keeps the failures that are findings, and counts it.
+
+use super::comparison::RunComparison;
+use super::judge::{self, RequestVerdict, ReviewReason};
+use super::symptoms::{are_alike, is_of_test};
+use super::{story, traffic};
+use crate::wire::shape::DataAccess;
+use seedfast_campaign::__private::{
+    FINDING, FailureKind, RequestGroup, RequestTally, TO_REVIEW, Trial, mask, short_id, was_unnamed,
+};
+use seedfast_campaign::user_error::UserError;
+use seedfast_sim::__private::{
+    FAULT_AT_REQUEST, FailureIdentity, NO_RECOVERY, NO_TIMEOUT, RequestDeviation, RequestFault, RequestLabel,
+    SuiteTest, TestEnding, TestExecution,
+};
+use seedfast_sim::evidence::Doubt;
+use seedfast_sim::{Nanos, Outcome};
+use std::collections::BTreeSet;
+
+/// Maximum number of pipelined writes that are tried as the cause of a finding.
+const MAX_PIPELINED: usize = 4;
+/// What precedes the number of a shape in a label.
+const VARIANT: &str = " no. ";
+
+/// Whether a label is that of requests with this name.
+pub(super) fn has_shape(label: &RequestLabel, name: &str) -> bool {
+    label.shape_and_key().0.split(VARIANT).next() == Some(name)
+        || (label.shape.is_empty() && was_unnamed(name))
+}
+
+/// Returns digests of a test and of the class of its error. Unlike a line, they survive an edit.
+pub(super) fn symptom(test: &TestExecution) -> String {
+    let ending =
+        if test.ending == TestEnding::Passed { "passed".to_owned() } else { short_id(&test.exception.class) };
+    format!("{} {ending}", short_id(&test.test.key()))
+}
+
+/// Makes the violation of a run that of its first remaining failure.
+pub(super) fn restate(outcome: &mut Outcome) {
+    match (outcome.failures.first(), &mut outcome.broken) {
+        (Some(first), Some(broken)) => broken.violation = first.violation(),
+        (_, broken) => *broken = None,
+    }
+}
+
+impl ReviewReason {
+    /// Adds an item to the evidence of a run, and returns its kind. `subject` distinguishes the items with this reason.
+    pub(super) fn raise(self, suite: &str, subject: String, sentence: &str, outcome: &mut Outcome) -> String {
+        let identity = FailureIdentity {
+            invariant: suite.to_owned(),
+            rule: self.rule.to_owned(),
+            program: mask(&subject),
+            ..FailureIdentity::default()
+        };
+        let kind = FailureKind::of_identity(&identity).name;
+        outcome.evidence.of(&kind).warn(TO_REVIEW, Doubt::new(headline(sentence), self.advice));
+        kind
+    }
+}
+
+fn headline(sentence: &str) -> String {
+    mask(sentence.lines().next().unwrap_or_default())
+}
+
+impl RunComparison<'_> {
+    /// Removes the failures of a run that are no findings, and adds the call site to the trial if one is.
+    pub(super) fn conclude(
+        mut self,
+        number: u64,
+        trial: &mut Trial,
+        outcome: &mut Outcome,
+    ) -> Result<RequestTally, UserError> {
+        let verdict = judge::decide(&mut self)?;
+        let space = self.runner.space;
+        let names = space.scenario.node_names();
+        let plain = space.deviation(self.schedule);
+        // The kind, the sentence and the timeline of each group.
+        let mut groups = Vec::new();
+        let name = match verdict {
+            RequestVerdict::Finding(rule) => {
+                // Only the label moves to a later request, so that the finding keeps the trace of its schedule.
+                let blamed = if verdict == judge::WRONG_RESULT { self.pipelined_cause()? } else { None };
+                let deviation = self.labelled(blamed.unwrap_or(self.schedule.request));
+                // The kind and the sentence follow from the plan, so that a replay has the same.
+                *trial = space.trial_with(self.schedule, deviation.clone());
+                *outcome = self.runner.execute(trial)?;
+                outcome.failures.retain(|failure| failure.identity.rule == rule || !is_of_test(failure));
+                let requests = traffic::requests(&outcome.activity.conversations);
+                let end = if verdict == judge::UNRECOVERED { Nanos::MAX } else { self.run.test.time.end };
+                for failure in &outcome.failures {
+                    let story = is_of_test(failure).then(|| story::rows(&requests, &deviation, end, &names));
+                    let kind = FailureKind::of_identity(&failure.identity).name;
+                    groups.push((kind, failure.what.clone(), story.unwrap_or_default()));
+                }
+                FINDING
+            }
+            RequestVerdict::Handled(name) => {
+                if verdict == judge::REPEATED {
+                    let clause = self.labelled(self.schedule.request).clause(&names);
+                    groups.push((clause.clone(), format!("if {clause}, it is executed twice"), Vec::new()));
+                }
+                outcome.failures.clear();
+                name
+            }
+            RequestVerdict::Review(reason) => {
+                let rule = match verdict {
+                    judge::WAITED => NO_TIMEOUT,
+                    judge::LEFTOVER => NO_RECOVERY,
+                    _ => FAULT_AT_REQUEST,
+                };
+                let clause = self.labelled(self.schedule.request).clause(&names);
+                let sentence = match outcome.failures.drain(..).find(|failure| failure.identity.rule == rule)
+                {
+                    Some(failure) => failure.what.replacen(&plain.clause(&names), &clause, 1),
+                    None => format!("if {clause}, the run has no verdict"),
+                };
+                let suite = self.baseline().test.as_ref().map_or("requests", |test| &test.suite);
+                let kind = reason.raise(suite, self.subject(verdict), &sentence, outcome);
+                groups.push((kind, sentence, Vec::new()));
+                reason.json
+            }
+        };
+        restate(outcome);
+        outcome.activity = Default::default();
+        outcome.evidence.of("requests").expect(
+            "nothing-decided",
+            !matches!(verdict, RequestVerdict::Review(_)),
+            || {
+                Doubt::new(
+                    "no fault was decided",
+                    "review the items, and add a test that checks the data after an error",
+                )
+            },
+        );
+
+        let mut tally = RequestTally::default();
+        tally.verdicts.insert(name.to_owned(), 1);
+        tally.shapes.extend(self.run.injected.map(|_| self.request().shape_id));
+        for (kind, sentence, story) in groups {
+            let tests = self.baseline().test.iter().map(SuiteTest::key).collect();
+            let faults = BTreeSet::from([self.schedule.fault.name().to_owned()]);
+            let group = RequestGroup {
+                schedules: 1,
+                tests,
+                faults,
+                first: number,
+                sentence: headline(&sentence),
+                story,
+            };
+            tally.groups.entry(name.to_owned()).or_default().entry(kind).or_insert(group);
+        }
+        Ok(tally)
+    }
+
+    /// Returns the place that an item asks to review: as near to the handler of the error as the runs show.
+    pub(super) fn subject(&self, verdict: RequestVerdict) -> String {
+        let names = self.runner.space.scenario.node_names();
+        let place = self.request().place;
+        let programs = [place.caller, place.server].map(|node| {
+            let name = &names[usize::from(node)];
+            name.rsplit_once('-').map_or(name.as_str(), |(program, _)| program)
+        });
+        let route = programs.join(" to ");
+        match (verdict, self.run.raiser(), self.run.status()) {
+            (judge::REPLACED, Some(frame), _) => {
+                let label = RequestLabel {
+                    line: frame.place.clone(),
+                    function: frame.function.clone(),
+                    ..RequestLabel::default()
+                };
+                format!("{} at {}", self.run.test.exception.class, label.caller().unwrap_or(route))
+            }
+            (judge::SWALLOWED, _, Some(status @ 300..)) => {
+                format!("status {status} after a call from {route}")
+            }
+            (judge::SWALLOWED, ..) => self.labelled(self.schedule.request).label.caller().unwrap_or(route),
+            _ => route,
+        }
+    }
+
+    /// Returns the fault of this run with the label of a request.
+    fn labelled(&self, request: usize) -> RequestDeviation {
+        let space = self.runner.space;
+        let sender = self.sender(request);
+        let request = &self.baseline().requests[request];
+        let mut shape = request.shape.name.clone();
+        if request.shape.is_compound
+            && (["", "<anonymous>"].contains(&&*sender.function) || sender.is_wrapper)
+        {
+            // All scripts, or all transactions, would otherwise be one finding.
+            shape += &format!("{VARIANT}{:04x}", request.shape_id as u16);
+        }
+        let symptom = symptom(&self.run.test);
+        let mut label = RequestLabel { shape, line: sender.line, function: sender.function, symptom };
+        // A finding that is explored again keeps its kind, or it would count as fixed.
+        if !space.former.as_ref().is_some_and(|former| former.label.predates_keys()) {
+            label.add_key(&request.shape.subject);
+        } else if was_unnamed(&label.shape) {
+            label.shape.clear();
+        }
+        label.add_script(&request.script_name);
+        RequestDeviation { label, ..space.deviation(self.schedule) }
+    }
+
+    /// Returns a later write whose lost reply explains the failure. A reset loses the replies to all requests in flight,
+    /// so one bug would otherwise be a finding at each request that is pipelined before it.
+    fn pipelined_cause(&mut self) -> Result<Option<usize>, UserError> {
+        let own = self.request();
+        let former = self.runner.space.former.as_ref();
+        if self.schedule.fault != RequestFault::LostReply
+            || former.is_some_and(|former| has_shape(&former.label, &own.shape.name))
+        {
+            return Ok(None);
+        }
+        let later = self.baseline().requests.iter().enumerate().skip(self.schedule.request + 1);
+        let in_flight = later.take_while(|(_, other)| Some(other.at) < self.run.injected);
+        let writes = in_flight.filter(|(_, other)| {
+            (other.place.caller, other.place.stream) == (own.place.caller, own.place.stream)
+                && other.shape.access >= DataAccess::Write
+                && other.has_reply
+        });
+        let writes: Vec<_> = writes.map(|(index, _)| index).take(MAX_PIPELINED).collect();
+        for write in writes.into_iter().rev() {
+            if are_alike(&self.control(write, RequestFault::LostReply)?.test, &self.run.test)
+                && self.control(write, RequestFault::LostRequest)?.test.ending == TestEnding::Passed
+            {
+                return Ok((!self.sender(write).is_direct).then_some(write));
+            }
+        }
+        Ok(None)
+    }
+}

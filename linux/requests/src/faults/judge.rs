@@ -1,0 +1,156 @@
+//! The decision table: what one fault at one request says about the code under test.
+//!
+//! A caller cannot tell a lost request from a lost reply; only the server's state differs. So each run has a *twin*, with
+//! the same fault on the other side of the request's effect. The table compares a run with its twin, and with the test's
+//! repeat on what survived. It reads classes, places and traffic, and never a message.
+
+use super::comparison::RunComparison;
+use seedfast_campaign::user_error::UserError;
+use seedfast_sim::__private::TestEnding::{Busy, Crashed, Hung, Passed, Skipped, TimedOut};
+use seedfast_sim::__private::{ErrorOrigin, FAULT_AT_REQUEST, NO_RECOVERY, NO_TIMEOUT, SERVER_EXIT};
+
+/// The verdict on one schedule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RequestVerdict {
+    /// The failures of the run that have this rule are bugs.
+    Finding(&'static str),
+    /// It has the value of `verdict` in JSON.
+    Handled(&'static str),
+    Review(ReviewReason),
+}
+
+/// Why a schedule cannot be decided.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct ReviewReason {
+    /// The part of an item's kind by which it is made known.
+    pub(super) rule: &'static str,
+    /// The value of `verdict` in JSON.
+    pub(super) json: &'static str,
+    pub(super) advice: &'static str,
+}
+
+const fn review(rule: &'static str, json: &'static str, advice: &'static str) -> RequestVerdict {
+    RequestVerdict::Review(ReviewReason { rule, json, advice })
+}
+
+pub(super) const WRONG_RESULT: RequestVerdict = RequestVerdict::Finding(FAULT_AT_REQUEST);
+pub(super) const EXITED: RequestVerdict = RequestVerdict::Finding(SERVER_EXIT);
+pub(super) const UNRECOVERED: RequestVerdict = RequestVerdict::Finding(NO_RECOVERY);
+/// A judge of the cluster has failed, and no rule of a test applies.
+const VIOLATED: RequestVerdict = RequestVerdict::Finding("");
+const TOLERATED: RequestVerdict = RequestVerdict::Handled("tolerated");
+pub(super) const REPEATED: RequestVerdict = RequestVerdict::Handled("repeated");
+pub(super) const REPORTED: RequestVerdict = RequestVerdict::Handled("reported");
+
+const MISSED: RequestVerdict = review("missed", "missed", "check why the run ends before this fault");
+pub(super) const UNDECIDED: RequestVerdict = review(
+    "no verdict",
+    "undecided",
+    "the test skips itself, times out or polls too often to wait for a lease",
+);
+pub(super) const WAITED: RequestVerdict =
+    review(NO_TIMEOUT, "waited", "set a timeout, unless the caller may wait for ever");
+const NOT_STARTED: RequestVerdict = review(
+    "failed start",
+    "uncontrolled",
+    "the runner seems to exit before its first test: check that production restarts after a failed start",
+);
+const TIMING: RequestVerdict = review(
+    "timing",
+    "fails_when_slow",
+    "a delay alone has this effect: check whether the test measures time",
+);
+const SENT_BY_TEST: RequestVerdict = review(
+    "sent by a test",
+    "sent_by_test",
+    "the test calls the driver itself: check whether your code does the same",
+);
+pub(super) const LEFTOVER: RequestVerdict = review(
+    "leftover",
+    "uncontrolled",
+    "check whether your code or only the test has left data or a connection behind",
+);
+pub(super) const UNCAUGHT: RequestVerdict = review(
+    "uncaught error",
+    "uncontrolled",
+    "only the runner has caught this error: check that production has a handler",
+);
+const IGNORED: RequestVerdict = review(
+    "ignored status",
+    "logged",
+    "the test continues after a status 5xx: check that the request is not half done",
+);
+const OPAQUE: RequestVerdict = review(
+    "unknown error",
+    "uncontrolled",
+    "the runner does not report where errors come from: check that this is the injected one",
+);
+pub(super) const REPLACED: RequestVerdict = review(
+    "replaced error",
+    "uncontrolled",
+    "this error does not name the fault as its cause: check that callers are not misled",
+);
+pub(super) const SWALLOWED: RequestVerdict = review(
+    "swallowed error",
+    "uncontrolled",
+    "no error reaches the test: check that callers can tell this result from a real one",
+);
+/// Only drawn faults have this verdict.
+pub(super) const OUTAGE: RequestVerdict = review(
+    "outage",
+    "uncontrolled",
+    "it takes a long outage or several faults: check that this is how your code gives up",
+);
+
+type RowCondition = fn(&mut RunComparison<'_>) -> Result<bool, UserError>;
+
+/// The first row that applies decides. A condition makes the further runs that it needs.
+const TABLE: [(RowCondition, RequestVerdict); 21] = [
+    // Nothing excuses these.
+    (|it| Ok(it.run.breaks_cluster), VIOLATED),
+    (|it| Ok(it.run.injected.is_none()), MISSED),
+    (|it| Ok(it.run.has_exit), EXITED),
+    // While the application loads, no test can receive the error. Only a hook shows when that has ended.
+    (|it| it.exits_before_tests(), NOT_STARTED),
+    (|it| Ok(matches!(it.run.test.ending, Hung | Crashed)), WRONG_RESULT),
+    // Without a runner around it, the service would have crashed before its answer.
+    (
+        |it| {
+            Ok(it.run.test.origin == ErrorOrigin::Uncaught
+                && it.run.answer.is_some()
+                && it.run.status().is_none())
+        },
+        WRONG_RESULT,
+    ),
+    // The result depends on what the caller cannot know, and the test is not to blame.
+    (|it| Ok(it.has_wrong_result()? && !it.is_sent_by_test() && !it.fails_when_slow()?), WRONG_RESULT),
+    (|it| Ok(it.fails_again()? && !it.may_be_leftover()?), UNRECOVERED),
+    // A test that has waited so long may fail for the time alone.
+    (|it| Ok(it.run.has_waited && !it.is_client_of_test()), WAITED),
+    (|it| Ok(it.run.has_waited && it.run.test.ending != Passed), TIMING),
+    (|it| Ok(matches!(it.run.test.ending, Skipped | TimedOut | Busy)), UNDECIDED),
+    // The test has passed, or has received the error.
+    (
+        |it| Ok((it.run.test.ending == Passed || it.is_reported() || it.run.is_opaque()) && it.fails_again()?),
+        LEFTOVER,
+    ),
+    (|it| Ok(it.run.test.ending == Passed && it.repeats_own_write()), REPEATED),
+    (|it| Ok(it.run.test.ending == Passed), TOLERATED),
+    (|it| Ok(it.ignores_status() && it.differs_from_twin()?), IGNORED),
+    (|it| Ok(it.is_reported()), REPORTED),
+    // It has failed in another way, which may still be how the code reports errors.
+    (|it| Ok(it.run.test.origin == ErrorOrigin::Uncaught), UNCAUGHT),
+    (|it| Ok(it.is_sent_by_test()), SENT_BY_TEST),
+    (|it| it.fails_when_slow(), TIMING),
+    (|it| Ok(it.run.is_opaque() && it.run.status().is_none()), OPAQUE),
+    (|it| Ok(it.run.raiser().is_some() && it.run.status().is_none()), REPLACED),
+];
+
+pub(super) fn decide(comparison: &mut RunComparison<'_>) -> Result<RequestVerdict, UserError> {
+    for (applies, verdict) in TABLE {
+        if applies(comparison)? {
+            return Ok(verdict);
+        }
+    }
+    Ok(SWALLOWED)
+}

@@ -1,0 +1,199 @@
+//! Explores one fault at each request between two programs.
+//!
+//! ```text
+//! survey: each test without faults ─► traffic: its requests ─► order: new shapes first ─► a campaign
+//!               tally ◄─ blame ◄─ judge: the table ◄─ comparison of runs ◄─ symptoms ◄─┘
+//! ```
+//! A cluster without a suite counts as one test, of which its own judges give the verdict. [`again`] repeats a part of
+//! an exploration after the code has changed. `docs/simulating/existing-tests.md` describes all this for users.
+
+pub(crate) mod again;
+mod blame;
+mod call_site;
+pub(crate) mod calm;
+mod comparison;
+pub(crate) mod drawn;
+mod judge;
+mod order;
+mod remains;
+mod story;
+pub(crate) mod survey;
+mod symptoms;
+mod traffic;
+
+use comparison::{ControlRunner, RunComparison};
+use seedfast_campaign::__private::{NumberedSchedules, RequestTally, Trial, WorkerThreads};
+use seedfast_campaign::executor::is_overdue;
+use seedfast_campaign::user_error::UserError;
+use seedfast_sim::__private::{
+    BTreeMap, CHECKPOINT_TIMES, DecodedFault, HEAL_DELAY, RequestDeviation, RequestFault, RequestLabel,
+    RequestPlace, TEST_REPEATS,
+};
+use seedfast_sim::explanation::SourceFrame;
+use seedfast_sim::{Fault, Outcome, Scenario, World};
+use std::sync::{Arc, Mutex, PoisonError};
+use survey::BaselineRun;
+use symptoms::RunSymptoms;
+
+/// One fault at one request of one test.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct RequestSchedule {
+    /// The index of the baseline, and that of its request.
+    baseline: usize,
+    request: usize,
+    fault: RequestFault,
+}
+
+/// Results of runs. It only saves repeating those, so no verdict depends on their order.
+struct RunCache<K, V>(Mutex<BTreeMap<K, V>>);
+
+impl<K: Ord, V: Clone> RunCache<K, V> {
+    const fn new() -> Self {
+        RunCache(Mutex::new(BTreeMap::new()))
+    }
+
+    fn known(&self, key: &K) -> Option<V> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(key).cloned()
+    }
+
+    fn get(&self, key: K, compute: impl FnOnce() -> Result<V, UserError>) -> Result<V, UserError> {
+        if let Some(known) = self.known(&key) {
+            return Ok(known);
+        }
+        let value = compute()?;
+        // A deadline may have cut the run short.
+        if !is_overdue() {
+            self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(key, value.clone());
+        }
+        Ok(value)
+    }
+}
+
+/// The numbered schedules. Number 0 is the first baseline.
+pub(crate) struct RequestSpace {
+    scenario: &'static dyn Scenario,
+    seed: u64,
+    threads: WorkerThreads,
+    baselines: Vec<BaselineRun>,
+    /// The schedules from number 1 on.
+    schedules: Vec<RequestSchedule>,
+    /// The fault of the finding for which the tests are explored again.
+    former: Option<RequestDeviation>,
+    symptoms: RunCache<RequestSchedule, Arc<RunSymptoms>>,
+    /// The same runs without the repeats of their tests.
+    unrepeated: RunCache<RequestSchedule, Arc<RunSymptoms>>,
+    /// The runs in which the server is unreachable from a request on.
+    outages: RunCache<RequestSchedule, Arc<RunSymptoms>>,
+    /// The stacks that send requests, by baseline and place.
+    stacks: RunCache<(usize, RequestPlace), Vec<SourceFrame>>,
+    /// Whether the test of a baseline passes all of its repeats.
+    repeatable: RunCache<usize, bool>,
+}
+
+impl RequestSpace {
+    fn schedule(&self, number: u64) -> Option<RequestSchedule> {
+        number.checked_sub(1).map(|index| self.schedules[index as usize])
+    }
+
+    /// Returns a schedule's fault, without its call site.
+    fn deviation(&self, schedule: RequestSchedule) -> RequestDeviation {
+        let request = &self.baselines[schedule.baseline].requests[schedule.request];
+        let label = RequestLabel { shape: request.shape.name.clone(), ..RequestLabel::default() };
+        RequestDeviation { fault: schedule.fault, place: request.place, label }
+    }
+
+    fn trial_of(&self, schedule: RequestSchedule) -> Trial {
+        self.trial_with(schedule, self.deviation(schedule))
+    }
+
+    fn unrepeated_trial(&self, schedule: RequestSchedule) -> Trial {
+        let mut trial = self.trial_of(schedule);
+        trial.plan.workload.remove(TEST_REPEATS);
+        trial
+    }
+
+    /// Whether the test is repeated only after its first run has shown that it [leaves](remains) something new.
+    fn defers_repeat(&self, schedule: RequestSchedule) -> bool {
+        self.baselines[schedule.baseline].remains.is_some()
+    }
+
+    fn trial_with(&self, schedule: RequestSchedule, deviation: RequestDeviation) -> Trial {
+        let baseline = &self.baselines[schedule.baseline];
+        let mut plan = baseline.plan.clone();
+        if deviation.fault.is_only_twin() {
+            plan.workload.remove(TEST_REPEATS);
+        }
+        if let RequestFault::HeldReply(hold) | RequestFault::HeldRequest(hold) = deviation.fault {
+            // Judges require progress from the heal on.
+            if baseline.test.is_some() {
+                plan.workload.insert(HEAL_DELAY.to_owned(), hold);
+            } else {
+                let heals = plan.schedule.faults.iter_mut().filter(|timed| timed.fault == Fault::Heal);
+                heals.for_each(|heal| heal.at += hold);
+                plan.schedule.end += hold;
+            }
+        }
+        for (name, request) in CHECKPOINT_TIMES.into_iter().zip([0, schedule.request]) {
+            plan.workload.insert(name.to_owned(), baseline.requests[request].at);
+        }
+        let caller = deviation.place.caller;
+        plan.schedule.faults.push(DecodedFault::Request(deviation).timed(0, caller));
+        Trial { seed: self.seed, plan }
+    }
+}
+
+/// Makes a trial run from the end of the boot.
+fn forgo_checkpoints(trial: &mut Trial) {
+    trial.plan.workload.retain(|name, _| !CHECKPOINT_TIMES.contains(&name.as_str()));
+}
+
+impl NumberedSchedules for RequestSpace {
+    fn trial(&self, _world: &mut World, number: u64) -> Result<Trial, UserError> {
+        Ok(match self.schedule(number) {
+            Some(schedule) if self.defers_repeat(schedule) => self.unrepeated_trial(schedule),
+            Some(schedule) => self.trial_of(schedule),
+            None => {
+                // The survey has judged its repeat.
+                let mut plan = self.baselines[0].plan.clone();
+                plan.workload.remove(TEST_REPEATS);
+                Trial { seed: self.seed, plan }
+            }
+        })
+    }
+
+    fn threads(&self) -> WorkerThreads {
+        self.threads.clone()
+    }
+
+    fn judge(
+        &self,
+        world: &mut World,
+        number: u64,
+        trial: &mut Trial,
+        outcome: &mut Outcome,
+        before_run: &dyn Fn(),
+    ) -> Result<RequestTally, UserError> {
+        let mut tally = RequestTally::default();
+        if let Some(schedule) = self.schedule(number) {
+            let baseline = &self.baselines[schedule.baseline];
+            let symptoms_of = |outcome: &Outcome| Ok(Arc::new(RunSymptoms::of(baseline, schedule, outcome)));
+            let mut runner = ControlRunner { space: self, world, before_run };
+            let cache = if self.defers_repeat(schedule) { &self.unrepeated } else { &self.symptoms };
+            let mut run = cache.get(schedule, || symptoms_of(outcome))?;
+            if self.defers_repeat(schedule) && runner.needs_repeat(schedule, &run)? {
+                *trial = self.trial_of(schedule);
+                *outcome = runner.execute(trial)?;
+                run = self.symptoms.get(schedule, || symptoms_of(outcome))?;
+            }
+            tally = RunComparison { runner, schedule, run }.conclude(number, trial, outcome)?;
+            // The replay that confirms a finding then also shows that no checkpoint has changed it.
+            forgo_checkpoints(trial);
+        } else {
+            survey::add_coverage(&self.baselines, &mut outcome.evidence);
+        }
+        if let Some(executor) = self.scenario.executor() {
+            executor.filter_warnings(&mut outcome.evidence);
+        }
+        Ok(tally)
+    }
+}

@@ -1,0 +1,270 @@
+//! Runs each test by itself without faults, which gives its verdict and its requests.
+
+use super::remains::BaselineRemains;
+use super::traffic::{self, SeenRequest};
+use super::{RequestSpace, RunCache, order};
+use crate::wire::sessions::explain_failed_test;
+use seedfast_campaign::__private::{
+    Census, CensusLevel, REPEATABLE, RequestCensus, RequestSurvey, RunPool, TOO_LONG, clipped, mask,
+    set_deadline, short_id, stretched, test_name, without_advice,
+};
+use seedfast_campaign::execute::execute;
+use seedfast_campaign::executor::is_overdue;
+use seedfast_campaign::user_error::UserError;
+use seedfast_sim::__private::{
+    RECORDS_TRAFFIC, RepeatMode, SuiteTest, TEST_REPEATS, TEST_TURNS, TestEnding, TestExecution,
+};
+use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::scope::DeviationKind;
+use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{Fault, NoTrace, Plan, World};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+use std::time::Instant;
+
+/// The turns that a test may take without faults.
+const BASELINE_TURNS: u64 = 1_000_000;
+/// After a fault, it may take this multiple of its turns, and these spare ones. That ends a loop without a pause soon.
+const TURN_FACTOR: u64 = 4;
+const SPARE_TURNS: u64 = 3_000;
+/// Maximum number of characters of the reason for which a test is left out.
+const REASON_WIDTH: usize = 400;
+
+/// The run of one test without faults, or that of a cluster without a suite.
+#[derive(Default)]
+pub(super) struct BaselineRun {
+    pub(super) test: Option<SuiteTest>,
+    /// The plan to which a schedule adds its fault.
+    pub(super) plan: Plan,
+    /// The requests that get faults.
+    pub(super) requests: Vec<SeenRequest>,
+    /// The number of tests that its runner has reported.
+    pub(super) reported_tests: usize,
+    /// The servers that exit even without faults.
+    pub(super) exits: Vec<u8>,
+    /// What it leaves for its repeat, if it has one and that is known.
+    pub(super) remains: Option<BaselineRemains>,
+    /// The number of system calls before its node sends anything.
+    pub(super) start_cost: u64,
+    events: u64,
+    has_passed: bool,
+    /// Whether a server or a judge of the cluster has failed, which is reported and not only left out.
+    breaks_cluster: bool,
+    /// The tests that have failed, with the reasons. A runner that cannot select a test runs several.
+    pub(super) failures: Vec<(String, String)>,
+}
+
+/// Runs these tests, or the cluster if there are none, and numbers the schedules. `progress` receives the number of
+/// tests that have run and whether any has a request, and can leave out the others.
+pub(crate) fn run(
+    survey: &RequestSurvey,
+    mut tests: Vec<SuiteTest>,
+    progress: &mut dyn FnMut(u64, bool) -> ControlFlow<()>,
+) -> Result<(RequestSpace, Census), UserError> {
+    // Neighbours test the same code, so a survey that is cut short should not take them in their order.
+    tests.sort_by_cached_key(|test| short_id(&test.name));
+    let mut tasks = Vec::from_iter(tests.iter().cloned().map(Some));
+    tasks.extend(tests.is_empty().then_some(None));
+    let own = survey.clone();
+    let work = move |world: &mut World, test: &Option<SuiteTest>| timed_baseline(&own, world, test.as_ref());
+    // A worker ends a slow test itself, before the pool gives up.
+    let pool =
+        RunPool::on(&survey.threads, work, survey.jobs.min(tasks.len()), survey.watchdog.saturating_mul(3))?;
+    let mut baselines = Vec::new();
+    pool.run_in_order(tasks, survey.jobs, &mut |baseline| {
+        baselines.push(baseline);
+        progress(baselines.len() as u64, baselines.iter().any(|run| !run.requests.is_empty()))
+    })?;
+    Ok(number(survey, baselines, tests.len() as u64))
+}
+
+/// Leaves out a test that takes too much real time.
+fn timed_baseline(
+    survey: &RequestSurvey,
+    world: &mut World,
+    test: Option<&SuiteTest>,
+) -> Result<BaselineRun, UserError> {
+    // The first test of a worker also boots.
+    set_deadline(test.and_then(|_| Instant::now().checked_add(stretched(survey.watchdog.saturating_mul(2)))));
+    let result = baseline(survey, world, test);
+    let is_cut = is_overdue() && !result.as_ref().is_ok_and(|run| run.has_passed);
+    set_deadline(None);
+    match test {
+        Some(test) if is_cut && survey.is_shared => Err(UserError::new(format!(
+            "the watchdog ended `{}` without faults, so other shards may number their schedules differently; raise \
+                 --watchdog, or deselect that test",
+            test_name(test)
+        ))),
+        _ => result,
+    }
+}
+
+pub(super) fn baseline(
+    survey: &RequestSurvey,
+    world: &mut World,
+    test: Option<&SuiteTest>,
+) -> Result<BaselineRun, UserError> {
+    let mut plan = survey.plan.clone();
+    plan.schedule.faults.retain(|timed| timed.fault == Fault::Heal);
+    plan.workload.insert(RECORDS_TRAFFIC.to_owned(), 1);
+    if let Some(test) = test {
+        let turns = survey.max_turns.unwrap_or(BASELINE_TURNS).min(BASELINE_TURNS);
+        plan.workload.extend([(test.key(), 1), (TEST_TURNS.to_owned(), turns)]);
+        plan.workload
+            .extend((survey.bounds.bound > 0).then(|| (TEST_REPEATS.to_owned(), RepeatMode::Once as u64)));
+    }
+    let mut result = execute(world, survey.scenario, survey.bounds.seed, &plan, &mut NoTrace);
+    if plan.workload.remove(TEST_REPEATS).is_some()
+        && let Ok(outcome) = &result
+    {
+        if outcome.broken.is_none() && outcome.activity.has_passed_again() {
+            plan.workload.insert(TEST_REPEATS.to_owned(), RepeatMode::UntilPassed as u64);
+        } else if outcome.failures.iter().any(|failure| failure.identity.test.is_empty()) {
+            // A judge of the cluster may count on the test running once.
+            result = execute(world, survey.scenario, survey.bounds.seed, &plan, &mut NoTrace);
+        }
+    }
+    let mut outcome = match (result, test) {
+        (Err(problem), Some(test)) => {
+            let failures = vec![(test_name(test).to_owned(), without_advice(problem))];
+            return Ok(BaselineRun { test: Some(test.clone()), plan, failures, ..BaselineRun::default() });
+        }
+        (result, _) => result?,
+    };
+    let requests = traffic::requests(&outcome.activity.conversations);
+    let runner = outcome.activity.tests.first().map(|test| test.node);
+    let own = outcome.activity.conversations.iter().filter(|one| Some(one.end.caller) == runner);
+    let mut run = BaselineRun {
+        test: test.cloned(),
+        remains: plan.workload.get(TEST_REPEATS).and_then(|_| BaselineRemains::of(&outcome.activity)),
+        start_cost: own.map(|one| one.earlier_calls).min().unwrap_or(0),
+        plan,
+        reported_tests: outcome.activity.tests.len(),
+        exits: outcome.activity.exits.clone(),
+        requests,
+        events: outcome.events,
+        has_passed: outcome.broken.is_none(),
+        breaks_cluster: outcome.failures.iter().any(|failure| {
+            let identity = &failure.identity;
+            identity.invariant != "stuck"
+                && test.is_some_and(|test| test.suite != identity.program && test.suite != identity.invariant)
+        }),
+        failures: Vec::new(),
+    };
+    run.requests.iter_mut().for_each(|request| request.texts = Default::default());
+    match test {
+        Some(test) => {
+            explain_failed_test(&mut outcome.activity, &survey.scenario.node_names());
+            let other = outcome.broken.map(|broken| broken.violation.what);
+            run.apply_verdicts(test, &outcome.activity.tests, other);
+            if survey.max_turns.is_some()
+                && outcome.activity.tests.iter().any(|test| test.ending == TestEnding::Busy)
+            {
+                run.failures = vec![(test_name(test).to_owned(), TOO_LONG.to_owned())];
+            }
+        }
+        None => {
+            run.requests.retain(|request| (survey.bounds.from..survey.bounds.until).contains(&request.at))
+        }
+    }
+    if !run.has_passed {
+        run.requests.clear();
+    }
+    Ok(run)
+}
+
+pub(super) fn number(
+    survey: &RequestSurvey,
+    mut baselines: Vec<BaselineRun>,
+    tests: u64,
+) -> (RequestSpace, Census) {
+    // Of the tests with a shape, the smallest costs least and has the shortest story.
+    baselines.shared_sort_by_key(|run| {
+        (!run.breaks_cluster, !run.has_passed, run.requests.is_empty(), run.events)
+    });
+    let count = |is_counted: fn(&BaselineRun) -> bool| {
+        baselines.iter().filter(|run| run.test.is_some() && is_counted(run)).count() as u64
+    };
+    let requests = baselines.iter().flat_map(|run| &run.requests);
+    let failures = baselines.iter().flat_map(|run| &run.failures);
+    let found = RequestCensus {
+        tests,
+        tests_run: count(|_| true),
+        tests_passed: count(|run| run.has_passed),
+        tests_with_requests: count(|run| !run.requests.is_empty()),
+        left_out: failures.map(|(test, why)| (mask(test), clipped(&mask(why), REASON_WIDTH))).collect(),
+        requests: requests.clone().count() as u64,
+        shapes: BTreeSet::from_iter(requests.map(|request| request.shape_id)).len() as u64,
+        max_turns: survey.max_turns,
+    };
+    let (schedules, skipped) = order::schedules(&baselines, &survey.bounds);
+    let mut levels = vec![CensusLevel { schedules: 1, ..CensusLevel::default() }];
+    if survey.bounds.bound > 0 && baselines.iter().any(|run| run.has_passed) {
+        let schedules = schedules.len() as u64;
+        let by_last_deviation = BTreeMap::from([(DeviationKind::Requests, schedules)]);
+        levels.push(CensusLevel { schedules, skipped, by_last_deviation });
+    }
+    let space = RequestSpace {
+        scenario: survey.scenario,
+        seed: survey.bounds.seed,
+        threads: survey.threads.clone(),
+        baselines,
+        schedules,
+        former: None,
+        symptoms: RunCache::new(),
+        unrepeated: RunCache::new(),
+        outages: RunCache::new(),
+        stacks: RunCache::new(),
+        repeatable: RunCache::new(),
+    };
+    (space, Census { bounds: survey.bounds.clone(), levels, requests: Some(found) })
+}
+
+/// Warns of each suite of which an exploration checks little or nothing.
+pub(super) fn add_coverage(baselines: &[BaselineRun], evidence: &mut Evidence) {
+    let suites: BTreeSet<_> = baselines.iter().flat_map(|run| &run.test).map(|test| &test.suite).collect();
+    for suite in suites {
+        let runs = baselines.iter().filter(|run| run.test.as_ref().is_some_and(|test| test.suite == *suite));
+        let size = |run: &BaselineRun| run.reported_tests.max(1);
+        let all: usize = runs.clone().map(size).sum();
+        let left_out: usize =
+            runs.clone().map(|run| if run.has_passed { run.failures.len() } else { size(run) }).sum();
+        let explored = runs.filter(|run| !run.requests.is_empty());
+        let subject = evidence.of(&format!("suite {suite}"));
+        subject.count(
+            REPEATABLE,
+            explored.clone().filter(|run| run.plan.workload.contains_key(TEST_REPEATS)).count() as u64,
+        );
+        if 2 * left_out > all {
+            let what = format!("{left_out} of {all} tests are skipped or left out");
+            subject.warn("left-out", Doubt::new(what, "deselect them, or add what they need to the cluster"));
+        } else if explored.count() == 0 {
+            subject.warn(
+                "no-requests",
+                Doubt::new(
+                    "no test sends a request over TCP",
+                    "check that they use no mocks or Unix sockets",
+                ),
+            );
+        }
+    }
+}
+
+impl BaselineRun {
+    /// Keeps the requests of the tests that have passed. `violation` describes the failure of the run, if it has one.
+    fn apply_verdicts(&mut self, selected: &SuiteTest, tests: &[TestExecution], violation: Option<String>) {
+        let passed = Vec::from_iter(tests.iter().filter(|test| test.ending == TestEnding::Passed));
+        self.has_passed &= !passed.is_empty();
+        for failed in tests.iter().filter(|test| test.ending.is_failure()) {
+            let why = if failed.error.is_empty() { "it does not end" } else { &failed.error };
+            self.failures.push((test_name(&failed.test).to_owned(), why.to_owned()));
+        }
+        if self.failures.is_empty() && (violation.is_some() || tests.is_empty()) {
+            let why = violation.unwrap_or_else(|| "its runner gave no verdict".to_owned());
+            self.failures.push((test_name(selected).to_owned(), why));
+        }
+        self.requests.retain(|request| passed.iter().any(|test| test.time.contains(&request.at)));
+        let turns = tests.iter().map(|test| test.turns).max().unwrap_or_default();
+        self.plan.workload.insert(TEST_TURNS.to_owned(), TURN_FACTOR * turns + SPARE_TURNS);
+    }
+}

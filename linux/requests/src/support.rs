@@ -1,0 +1,64 @@
+//! Connects this crate to campaigns.
+
+use crate::faults::again::FindingSchedules;
+use crate::faults::{drawn, survey};
+use crate::wire::{ScriptNames, TrafficDecoder};
+use seedfast_campaign::__private::{
+    Census, NumberedSchedules, RepeatedExploration, RequestSupport, RequestSurvey, Trial,
+    install_request_support,
+};
+use seedfast_campaign::user_error::UserError;
+use seedfast_sim::__private::{RequestDeviation, SuiteTest};
+use seedfast_sim::draw::Branch;
+use seedfast_sim::{Outcome, Scenario, World};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+struct ProgramRequests;
+
+/// Gives the campaigns of this process the decoders and the faults at requests.
+pub fn install() {
+    install_request_support(&ProgramRequests);
+}
+
+impl RequestSupport for ProgramRequests {
+    fn decoder(&self) -> Box<dyn TrafficDecoder> {
+        Box::new(ScriptNames::default())
+    }
+
+    fn survey(
+        &self,
+        settings: &RequestSurvey,
+        tests: Vec<SuiteTest>,
+        progress: &mut dyn FnMut(u64, bool) -> ControlFlow<()>,
+    ) -> Result<(Arc<dyn NumberedSchedules>, Census), UserError> {
+        let (space, census) = survey::run(settings, tests, progress)?;
+        Ok((Arc::new(space), census))
+    }
+
+    fn explore_again(
+        &self,
+        scenario: &'static dyn Scenario,
+        seed: u64,
+        former: &RequestDeviation,
+        tests: Vec<SuiteTest>,
+        jobs: usize,
+        watchdog: Duration,
+    ) -> Result<Option<Box<dyn RepeatedExploration>>, UserError> {
+        let schedules = FindingSchedules::prepare(scenario, seed, former, tests, jobs, watchdog)?;
+        Ok(schedules.map(|schedules| Box::new(schedules) as _))
+    }
+
+    fn apply_controls(
+        &self,
+        world: &mut World,
+        scenario: &'static dyn Scenario,
+        (trial, branch): (&Trial, Option<Branch>),
+        outcome: &mut Outcome,
+        deadline: Option<Instant>,
+        before_run: &dyn Fn(),
+    ) {
+        drawn::apply_controls(world, scenario, trial, branch, outcome, deadline, before_run);
+    }
+}
