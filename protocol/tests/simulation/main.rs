@@ -2,6 +2,7 @@
 #![cfg(feature = "transactions")]
 
 mod commands;
+mod edits;
 mod judges;
 mod primary;
 mod timelines;
