@@ -107,7 +107,10 @@ mod tests {
         prepare_directory(&directory).expect("the temporary directory can be written");
         let path = directory.join("a.repro");
         write(&path, b"first").expect("a writable directory");
+        let reader = fs::File::open(&path).expect("it was just written");
         write(&path, b"second").expect("a writable directory");
+        // A write in place would show this reader the new bytes, or a part of them.
+        assert_eq!(io::read_to_string(reader).expect("it is still open"), "first");
         assert_eq!(read_text(&path).expect("it was just written"), "second");
         assert_eq!(fs::read_dir(&directory).expect("it exists").count(), 1);
         let under_a_file = path.join("deeper");

@@ -117,9 +117,20 @@ fn a_failed_sync_halts_the_replica() {
 #[test]
 fn a_completion_of_an_earlier_incarnation_is_ignored() {
     let (mut cluster, leader) = elected(3, |_| {});
-    let stale = seedfast_core::OperationId { incarnation: start(leader, 0).incarnation, number: 4 };
-    cluster.turn(leader, Input::Completed { op: stale, result: Completion::Failed(Failure::Device) });
+    cluster.hang(Some(leader));
+    cluster.request(leader, Verb::OpenSession, SessionId::NONE, 1, &[]);
+    cluster.settle();
+    cluster.hang(None);
+    let Some(Input::Completed { op, .. }) = cluster.nodes[leader].inbox.pop_back() else {
+        panic!("no write is in flight")
+    };
+    let failure_of = |op| Input::Completed { op, result: Completion::Failed(Failure::Device) };
+
+    let stale = seedfast_core::OperationId { incarnation: start(leader, 0).incarnation, ..op };
+    cluster.turn(leader, failure_of(stale));
     assert_eq!(cluster.nodes[leader].halted, None);
+    cluster.turn(leader, failure_of(op));
+    assert!(cluster.nodes[leader].halted.is_some(), "only the incarnation has made the difference");
 }
 
 /// I17.
