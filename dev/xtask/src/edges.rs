@@ -4,18 +4,19 @@
 use crate::{TaskResult, failed, shell};
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::path::Path;
 
 /// The crates of the simulator, each with the workspace crates that it may depend on, as `ARCHITECTURE.md` lists them. The
 /// names lack the prefix `seedfast-`.
 const SIMULATOR: &[(&str, &str)] = &[
-    ("stamp", ""),
+    ("build-stamp", ""),
     ("boundary", ""),
     ("help", ""),
     ("macros", ""),
     ("typed", "boundary"),
     ("sim", "boundary"),
     ("harness", "sim boundary"),
-    ("campaign", "stamp harness sim typed macros help boundary"),
+    ("campaign", "build-stamp harness sim typed macros help boundary"),
     ("containers", ""),
     ("requests", "campaign sim boundary"),
     ("init", "requests languages containers campaign sim"),
@@ -41,7 +42,8 @@ const OTHERS: &[(&str, &str)] = &[
     ("runtime-sim", "sim runtime boundary"),
     ("scenarios", "runtime-sim harness sim kv core"),
     ("replay", "campaign sim runtime boundary"),
-    ("seedfast", "stamp replay scenarios init linux containers campaign sim core"),
+    ("seedfast", "build-stamp replay scenarios init linux containers campaign sim core"),
+    ("stamp", "build-stamp"),
     ("conformance", "core"),
     ("testkit", "core"),
     // It tests real processes of the server with the server's client, and the simulator's operations and checker.
@@ -93,6 +95,12 @@ pub(crate) fn run() -> TaskResult {
         let dependencies = package["dependencies"].as_array().into_iter().flatten();
         // Development dependencies build tests only: a test of `core` may drive it in `sim`.
         let normal = dependencies.filter(|dependency| dependency["kind"] != "dev");
+        let is_in_dev = |path: &Value| Path::new(&text(path)).starts_with(shell::root().join("dev"));
+        if !is_in_dev(&package["manifest_path"])
+            && let Some(tool) = normal.clone().find(|dependency| is_in_dev(&dependency["path"]))
+        {
+            return failed(format!("{} depends on {}: move that out of dev/", package["name"], tool["name"]));
+        }
         let names: Vec<String> = normal.map(|dependency| text(&dependency["name"])).collect();
         edges.insert(text(&package["name"]), names);
     }
