@@ -16,6 +16,7 @@ pub use crate::explore::requests::{
     JudgedSchedule, RepeatedExploration, RequestSupport, RequestSurvey, TOO_LONG, install_request_support,
 };
 pub use crate::run::events::matches_words;
+pub use crate::run::execute::{execute, run};
 pub use crate::run::extra_runs::extra_run;
 pub use crate::run::failure_kind::{FailureKind, is_same_kind};
 pub use crate::run::known::{AMQP, KnownTally, MONGODB, TO_REVIEW, review_items, short_id, was_unnamed};
@@ -28,6 +29,7 @@ pub use crate::run::threads::WorkerThreads;
 pub use crate::run::trial::Trial;
 pub use crate::show::recorded::{DescribedEvent, recorded_page};
 pub use crate::store::privacy::decode_leniently;
+pub use crate::store::written_plan::is_time_field;
 
 pub mod traffic {
     pub use crate::traffic::*;

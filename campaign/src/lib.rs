@@ -95,8 +95,8 @@ mod traffic;
 mod why;
 
 pub use base::{identity, user_error};
+pub use compat::execute;
 pub use compat::names::root::*;
-pub use run::execute;
 pub use seedfast_macros::test;
 pub use shrink::{judge_bundle, replay_bundle};
 pub use store::bundle;

@@ -1,14 +1,17 @@
 //! What only the crates of Seedfast need of this one. It may change in any release.
 
 use crate::judges::{Judges, LogJudge, LogLine};
-use crate::process_cluster::ProcessCluster;
+use crate::rules::StrikeTracker;
 use crate::sampler::Draws;
-use seedfast_boundary::Instant;
-use seedfast_sim::__private::FailureRecord;
-use seedfast_sim::{Nanos, Schedule};
+use seedfast_boundary::{Instant, NodeId};
+use seedfast_sim::__private::{FailureRecord, RunFault, RunSchedule};
+use seedfast_sim::evidence::Evidence;
 
+pub use crate::process_spec::{ProcessObserver, ProcessSpec, SettingRanges};
+pub use crate::rules::drawing::{KernelFaults, RuleSurface};
 pub use crate::rules::failovers::{add_rolling_outage, replica_cut};
 pub use crate::rules::programs::{SEED_CYCLE, default_strike, default_targets, is_quiet};
+pub use crate::rules::spec::FaultSpec;
 pub use crate::rules::triggers::triggered_schedule;
 #[cfg(feature = "checkers")]
 pub use checkers::*;
@@ -30,21 +33,22 @@ pub fn add_final_failures(judge: &LogJudge, end: Instant, failures: &mut Vec<Fai
     judge.add_final_failures(end, failures);
 }
 
-/// Returns the same scenario with another name, size and time of faults.
-pub fn resized(
-    mut cluster: ProcessCluster,
-    name: &'static str,
-    nodes: u8,
-    faults_for: Nanos,
-) -> ProcessCluster {
-    cluster.name = name;
-    cluster.nodes = nodes;
-    cluster.faults_for = faults_for;
-    cluster
+/// Prepares the rules for one run, as [`StrikeTracker::new`] does.
+pub fn strike_tracker(surface: &RuleSurface<'_>, schedule: &RunSchedule) -> Result<StrikeTracker, String> {
+    StrikeTracker::of_run(surface, schedule)
+}
+
+/// Adds the evidence of the rules, as [`StrikeTracker::evidence`] does.
+pub fn add_rule_evidence(
+    tracker: &StrikeTracker,
+    evidence: &mut Evidence,
+    has_met: &dyn Fn(NodeId, &RunFault) -> bool,
+) {
+    tracker.add_evidence(evidence, has_met);
 }
 
 /// Adds client endpoints to a schedule that has none.
-pub fn add_clients(schedule: &mut Schedule, draws: &Draws, clients: u8) {
+pub fn add_clients(schedule: &mut RunSchedule, draws: &Draws, clients: u8) {
     crate::sampler::generic::add_clients(schedule, draws, clients);
 }
 

@@ -31,6 +31,7 @@ pub mod linearizable;
 #[cfg(feature = "formats")]
 pub mod printed;
 pub mod process_cluster;
+mod process_spec;
 pub mod rules;
 pub mod sampler;
 #[doc(hidden)]

@@ -1,7 +1,9 @@
 //! The exact descriptions of faults that traces contain. Reports have their own wording.
 
-use crate::decoded::DecodedFault;
+use crate::plan::RunFault;
 use crate::schedule::{Cut, Fault, Impairment, Loss, Place, Target};
+use crate::strike::sentence::traced_sentence;
+use crate::trace::codec::commands::program_command;
 use core::fmt;
 use seedfast_boundary::Duration;
 
@@ -54,6 +56,21 @@ impl fmt::Display for Impairment {
             Impairment::FarAway { latency, throttle } => {
                 write!(f, "is {} away, throttle {throttle} B/s", time(*latency))
             }
+        }
+    }
+}
+
+fn describe_command(command: &str, target: Target, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    write!(f, "send the command `{command}` to {target}")
+}
+
+impl fmt::Display for RunFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            RunFault::Plain(fault) => fault.fmt(f),
+            RunFault::Strike(strike) => f.write_str(&traced_sentence(strike)),
+            RunFault::Deviation { deviation, .. } => deviation.fmt(f),
+            RunFault::Program(target, fault) => describe_command(&program_command(fault), *target, f),
         }
     }
 }
@@ -125,10 +142,9 @@ impl fmt::Display for Fault {
             }
             Fault::Drift { target, drift } => write!(f, "drift {target}: {drift:+} ppb"),
             Fault::Step { target, by } => write!(f, "step {target}: wall clock {by:+} ns"),
-            Fault::Control { target, .. } => match DecodedFault::of_process(self) {
-                DecodedFault::Strike(strike) => f.write_str(&strike.sentence(&[], &Fault::to_string)),
-                DecodedFault::Deviation(deviation) => deviation.fmt(f),
-                other => write!(f, "send the command `{}` to {target}", other.command()),
+            Fault::Control { target, command } => match self.encoded_fault() {
+                Some(fault) => fault.fmt(f),
+                None => describe_command(command, *target, f),
             },
             Fault::Freeze { target, .. } => write!(f, "freeze the clocks of {target}{}", For(self.lasts())),
             Fault::DiskDegrade { target, disk, .. } => {

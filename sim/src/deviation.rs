@@ -1,18 +1,19 @@
 //! Deviations: faults that strike exactly one message, timer or output, and leave the run before it unchanged.
 //!
-//! [`Fault`] never grows, so a schedule holds a deviation as a [`Fault::Control`] whose command begins with `world: `.
-//! The world executes such a command itself, and no process receives it.
+//! The world executes them itself. [`Deviation::fault`] returns the entry that stands for one in a [`Schedule`](crate::Schedule).
 
-use crate::decoded::DecodedFault;
-use crate::schedule::{Fault, Loss, Nanos, Target};
+use crate::schedule::{Loss, Nanos};
 use core::fmt;
 use seedfast_boundary::Duration;
+use serde::{Deserialize, Serialize};
 
 /// A fault that strikes one event. Messages and turns are counted from the time of the fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[non_exhaustive]
 pub enum Deviation {
     /// A message, a request or a response is lost or delayed at the moment at which it would arrive.
+    #[serde(rename = "one-message")]
     Message {
         /// The sending endpoint.
         from: u8,
@@ -25,6 +26,7 @@ pub enum Deviation {
         delay: Option<Nanos>,
     },
     /// A node's monotonic clock jumps to the time of one of its timers, which fires after those that are due earlier.
+    #[serde(rename = "early-timer")]
     Timer {
         /// The node.
         node: u8,
@@ -32,6 +34,7 @@ pub enum Deviation {
         id: u16,
     },
     /// A node crashes within a turn.
+    #[serde(rename = "crash-in-turn")]
     Crash {
         /// The node.
         node: u8,
@@ -47,7 +50,8 @@ pub enum Deviation {
 }
 
 /// What a [`Deviation::Crash`] leaves of the writes that are not durable.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[non_exhaustive]
 pub enum CrashSeverity {
     /// Only the process crashes, as with [`Loss::Process`].
@@ -89,20 +93,20 @@ impl fmt::Display for CrashSeverity {
 }
 
 impl Deviation {
-    /// Returns the fault that stands for it in a schedule.
-    pub fn fault(self) -> Fault {
-        let node = match self {
+    /// Returns the node under which a trace records it.
+    pub(crate) fn node(self) -> u8 {
+        match self {
             // One end of every link is a node, and clients have higher numbers.
             Self::Message { from, to, .. } => from.min(to),
             Self::Timer { node, .. } | Self::Crash { node, .. } => node,
-        };
-        DecodedFault::Deviation(self).encode(Target::Node(node))
+        }
     }
 
-    /// Returns the deviation that a fault stands for, if any.
-    pub fn of(fault: &Fault) -> Option<Self> {
-        let DecodedFault::Deviation(deviation) = DecodedFault::of_process(fault) else { return None };
-        Some(deviation)
+    pub(crate) fn each_endpoint(&mut self, visit: &mut dyn FnMut(&mut u8)) {
+        match self {
+            Self::Message { from, to, .. } => [from, to].into_iter().for_each(visit),
+            Self::Timer { node, .. } | Self::Crash { node, .. } => visit(node),
+        }
     }
 }
 

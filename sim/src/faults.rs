@@ -6,6 +6,7 @@
 //! fault's applies.
 
 use crate::context::{QueuedEvent, WorldContext};
+use crate::plan::RunFault;
 use crate::schedule::{Disk, Fault, Impairment, Network, Target};
 
 /// A fault that lasts.
@@ -63,7 +64,7 @@ impl FlappingLink {
 /// The faults of a run by their numbers, and those that are active in the order in which they began.
 #[derive(Default)]
 pub(crate) struct FaultTable {
-    faults: Vec<Fault>,
+    faults: Vec<RunFault>,
     active: Vec<Active>,
     heals: u32,
     /// Whether the scene may have a strike to release, or a request for a quiet stretch.
@@ -84,12 +85,12 @@ impl FaultTable {
     }
 
     /// Adds a fault that has not struck yet, and returns its number.
-    pub(crate) fn add(&mut self, fault: Fault) -> u32 {
+    pub(crate) fn add(&mut self, fault: RunFault) -> u32 {
         self.faults.push(fault);
         self.faults.len() as u32 - 1
     }
 
-    pub(crate) fn get(&self, number: u32) -> &Fault {
+    pub(crate) fn get(&self, number: u32) -> &RunFault {
         &self.faults[number as usize]
     }
 

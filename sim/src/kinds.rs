@@ -1,8 +1,6 @@
 //! Common properties of faults: the node they strike, the endpoints they name, how long they last.
 
-use crate::deviation::Deviation;
 use crate::schedule::{Fault, Impairment, Target};
-use crate::strike::PlannedStrike;
 
 /// The one node that a fault strikes, shared or mutable as the fault is.
 macro_rules! struck {
@@ -109,19 +107,8 @@ impl Fault {
         }
     }
 
-    /// Calls `visit` for each node and client that the fault names.
-    pub fn each_endpoint(&mut self, mut visit: impl FnMut(&mut u8)) {
-        if let Some(mut strike) = PlannedStrike::of(self) {
-            strike.each_endpoint(&mut visit);
-            *self = strike.fault();
-            return;
-        }
-        if let Some(Deviation::Message { mut from, mut to, skip, delay }) = Deviation::of(self) {
-            visit(&mut from);
-            visit(&mut to);
-            *self = Deviation::Message { from, to, skip, delay }.fault();
-            return;
-        }
+    /// Calls `visit` for each node and client that its fields name.
+    pub(crate) fn each_plain_endpoint(&mut self, visit: &mut dyn FnMut(&mut u8)) {
         if let Fault::Impair {
             how: Impairment::CannotReceiveFrom(peer) | Impairment::CutOffFrom(peer), ..
         } = self

@@ -14,13 +14,13 @@ mod clients;
 mod compat;
 mod contacts;
 mod context;
-mod decoded;
 mod describe;
 pub mod deviation;
 mod disk;
 pub mod draw;
 pub mod effects;
 pub mod evidence;
+mod executor;
 #[doc(hidden)]
 pub mod explanation;
 mod failure;
@@ -34,6 +34,7 @@ mod network;
 mod nodes;
 pub mod outcome;
 mod panics;
+mod plan;
 mod rdma;
 mod requests;
 mod scenario;
@@ -54,6 +55,7 @@ mod triggers;
 mod world;
 
 pub use effects::Effect;
+pub use executor::PlanExecutor;
 pub use known::KnownFailures;
 pub use nodes::WALL_EPOCH;
 pub use outcome::{Broken, Outcome};
@@ -68,6 +70,6 @@ pub use schedule::{
     Target, Timed, Turns,
 };
 pub use trace::{NoTrace, TraceSink};
-pub use world::{CLUSTER, FRAME_LIMIT, PlanExecutor, QUEUE_DEPTH, TURNS_PER_INSTANT, World};
+pub use world::{CLUSTER, FRAME_LIMIT, QUEUE_DEPTH, TURNS_PER_INSTANT, World};
 #[doc(hidden)]
-pub use world::{RunOutput, RunRequest};
+pub use {compat::runs::RunRequest, world::RunOutput};

@@ -16,8 +16,9 @@ use crate::context::{MessageInTransit, QueuedEvent, WorldContext};
 use crate::draw::{KeyedDraws, Purpose, SeedKeys};
 use crate::effects::Effect;
 use crate::faults::{FaultTable, FlappingLink};
+use crate::plan::RunSchedule;
 use crate::scene::{Scene, Violation};
-use crate::schedule::{Network, Schedule};
+use crate::schedule::Network;
 use crate::timers::NEVER;
 use crate::trace::{fate, stop};
 use intercept::{Interception, Interceptor};
@@ -64,7 +65,7 @@ impl NetworkModel {
     }
 
     /// Connects the endpoints of a schedule.
-    pub(crate) fn configure(&mut self, schedule: &Schedule, keys: &SeedKeys) {
+    pub(crate) fn configure(&mut self, schedule: &RunSchedule, keys: &SeedKeys) {
         self.settings = schedule.network;
         self.frame_limit = if schedule.frame_limit == 0 { FRAME_LIMIT } else { schedule.frame_limit };
         self.node_count = usize::from(schedule.nodes);

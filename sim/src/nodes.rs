@@ -8,7 +8,7 @@ pub use clock::WALL_EPOCH;
 pub(crate) use node::{CrashPosition, NextTurn, Node, PendingCrash};
 
 use crate::draw::{Purpose, SeedKeys};
-use crate::schedule::Schedule;
+use crate::plan::RunSchedule;
 use core::ops::{Index, IndexMut};
 
 /// The nodes, by their numbers.
@@ -27,7 +27,7 @@ impl NodeTable {
     }
 
     /// Creates the nodes of a schedule, on which no process runs yet.
-    pub(crate) fn configure(&mut self, schedule: &Schedule, keys: &SeedKeys) {
+    pub(crate) fn configure(&mut self, schedule: &RunSchedule, keys: &SeedKeys) {
         self.count = usize::from(schedule.nodes);
         self.nodes.resize_with(self.nodes.len().max(self.count), Node::default);
         for (n, node) in self.nodes[..self.count].iter_mut().enumerate() {

@@ -2,19 +2,10 @@
 //!
 //! A place is a TCP connection and offsets in its two streams, so that a kernel needs to know no protocol.
 
-use crate::decoded::DecodedFault;
-use crate::scene::Plan;
+use crate::plan::{ProgramFault, RunPlan};
 use crate::schedule::Nanos;
 use serde::{Deserialize, Serialize};
 
-/// The number of a plan that makes its run report [`Conversation`]s, if it is 1. It has no effect on the trace.
-pub const RECORDS_TRAFFIC: &str = "record-traffic";
-/// The numbers of a plan with the times of its test's first request and of the one with the fault. A job may keep
-/// checkpoints before them, from which it continues other plans. They have no effect on the trace.
-pub const CHECKPOINT_TIMES: [&str; 2] = ["first-request-at", "request-at"];
-/// The number of a plan by which the heal and the deadline of its test are postponed once they are due. Unlike a later
-/// heal in the schedule, it leaves the run before them unchanged.
-pub const HEAL_DELAY: &str = "heal-delay";
 /// The rule of the failure of a test after a fault at a request.
 pub const FAULT_AT_REQUEST: &str = "fault at a request";
 /// The rule of the failure that a test does not pass on what has survived a fault.
@@ -161,9 +152,9 @@ pub struct RequestDeviation {
 
 impl RequestDeviation {
     /// Returns the first one of a plan.
-    pub fn of_plan(plan: &Plan) -> Option<Self> {
-        plan.schedule.faults.iter().find_map(|timed| match DecodedFault::of(&timed.fault) {
-            DecodedFault::Request(deviation) => Some(deviation),
+    pub fn of_plan(plan: &RunPlan) -> Option<Self> {
+        plan.schedule().faults.iter().find_map(|timed| match timed.fault.program()? {
+            ProgramFault::Request(deviation) => Some(deviation.clone()),
             _ => None,
         })
     }

@@ -1,6 +1,7 @@
 //! What a campaign needs of a scenario: a plan for each seed, and a scene for each plan.
 
 use crate::known::KnownFailures;
+use crate::plan::RunPlan;
 use crate::scene::{Plan, Probe, Scene};
 use crate::scope::ExplorationScope;
 use std::collections::BTreeMap;
@@ -79,6 +80,18 @@ pub trait Scenario: Sync {
     /// # Errors
     /// One sentence that describes what is wrong with the plan, because a saved plan can hold anything.
     fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String>;
+
+    /// Draws the plan in the form that the engine uses. Only the scenarios of Seedfast replace this.
+    #[doc(hidden)]
+    fn plan_typed(&self, seed: u64) -> RunPlan {
+        RunPlan::of_released(&self.plan(seed))
+    }
+
+    /// Creates the scene from that form.
+    #[doc(hidden)]
+    fn scene_typed(&self, plan: &RunPlan, seed: u64) -> Result<Box<dyn Scene>, String> {
+        self.scene(&plan.released(), seed)
+    }
 }
 
 /// Lets one list hold scenarios of different types.
@@ -137,5 +150,13 @@ impl Scenario for Box<dyn Scenario> {
 
     fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
         (**self).scene(plan, seed)
+    }
+
+    fn plan_typed(&self, seed: u64) -> RunPlan {
+        (**self).plan_typed(seed)
+    }
+
+    fn scene_typed(&self, plan: &RunPlan, seed: u64) -> Result<Box<dyn Scene>, String> {
+        (**self).scene_typed(plan, seed)
     }
 }

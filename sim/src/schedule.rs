@@ -58,7 +58,7 @@ pub struct Schedule {
     pub faults: Vec<Timed>,
 }
 
-fn is_zero(number: &u32) -> bool {
+pub(crate) fn is_zero(number: &u32) -> bool {
     *number == 0
 }
 
@@ -165,7 +165,7 @@ pub struct Timed {
     /// True time at which the fault strikes.
     pub at: Nanos,
     /// The fault.
-    #[serde(flatten, with = "crate::decoded::stored")]
+    #[serde(flatten, with = "crate::compat::stored")]
     pub fault: Fault,
 }
 

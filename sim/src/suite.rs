@@ -2,18 +2,13 @@
 
 use crate::__private::ProgramError;
 use crate::contacts::ServerContacts;
+use crate::plan::{PlanKey, RunPlan};
 use crate::requests::{Conversation, RequestPlace};
-use crate::scene::Plan;
 use crate::schedule::Nanos;
+use core::fmt;
 use core::ops::Range;
+use core::str::FromStr;
 use serde::{Deserialize, Serialize};
-
-/// The number of a plan that bounds the [turns](TestExecution::turns) of each test. Absent or 0, there is no bound.
-pub const TEST_TURNS: &str = "test-turns";
-/// The number of a plan that has its [`RepeatMode`]. Without it, a test runs once.
-pub const TEST_REPEATS: &str = "test-repeats";
-/// The beginning of the numbers of a plan that select a test by its name.
-const SELECTS: &str = "test:";
 
 /// The smallest part of a suite that can run by itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -25,24 +20,38 @@ pub struct SuiteTest {
 }
 
 impl SuiteTest {
-    /// Returns the name of the number that selects it, if that is 1. A plan with such numbers runs no other test.
+    /// Returns the name by which findings and tallies store it.
     pub fn key(&self) -> String {
-        format!("{SELECTS}{}:{}", self.suite, self.name)
+        PlanKey::Test(self.clone()).to_string()
     }
 
-    /// Returns the test that a number of a plan stands for, if any.
+    /// Returns the test that such a name stands for, if any.
     pub fn of_key(key: &str) -> Option<Self> {
-        let (suite, name) = key.strip_prefix(SELECTS)?.split_once(':')?;
-        Some(SuiteTest { suite: suite.to_owned(), name: name.to_owned() })
+        PlanKey::named(key).test().cloned()
     }
 
     /// Returns the tests that a plan selects by name.
-    pub fn selected_by(plan: &Plan) -> Vec<Self> {
-        plan.workload
+    pub fn selected_by(plan: &RunPlan) -> Vec<Self> {
+        plan.numbers()
             .iter()
             .filter(|(_, value)| **value > 0)
-            .filter_map(|(key, _)| Self::of_key(key))
+            .filter_map(|(key, _)| key.test().cloned())
             .collect()
+    }
+}
+
+impl fmt::Display for SuiteTest {
+    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(to, "{}:{}", self.suite, self.name)
+    }
+}
+
+impl FromStr for SuiteTest {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<Self, ()> {
+        let (suite, name) = text.split_once(':').ok_or(())?;
+        Ok(SuiteTest { suite: suite.to_owned(), name: name.to_owned() })
     }
 }
 
@@ -64,7 +73,7 @@ pub enum TestEnding {
     TimedOut,
     /// It was still running after leases and timeouts had been waited out.
     Hung,
-    /// It reached [`TEST_TURNS`] before that time.
+    /// It reached [`PlanKey::TestTurns`] before that time.
     Busy,
 }
 
@@ -148,7 +157,7 @@ pub struct RunActivity {
     pub repeats: Vec<TestRepeat>,
     /// The servers that have exited while a test ran.
     pub exits: Vec<u8>,
-    /// The connections that were used after the boot, if the plan [asks for them](crate::requests::RECORDS_TRAFFIC).
+    /// The connections that were used after the boot, if the plan [asks for them](PlanKey::RecordTraffic).
     pub conversations: Vec<Conversation>,
     /// What programs have tried to reach.
     pub contacts: ServerContacts,

@@ -11,9 +11,9 @@ mod effects;
 
 use crate::class::EventClass;
 use crate::draw::KeyedDraws;
-use crate::schedule::{Disk, Fault, Nanos, Network, Schedule, Target};
-use crate::strike::PlannedStrike;
-use crate::strike::triggers::{RelativeTime, TriggerAction, TriggerRule, planned_triggers};
+use crate::plan::RunSchedule;
+use crate::schedule::{Disk, Fault, Nanos, Network, Target};
+use crate::strike::triggers::{RelativeTime, TriggerAction, TriggerRule};
 
 /// The most strikes of one rule, so that their list can be shrunk.
 const MAX_STRIKES: usize = 128;
@@ -50,7 +50,6 @@ pub(crate) struct AwaitedClass {
 /// A strike that a rule has fired, until it takes effect.
 pub(crate) struct FiredStrike {
     pub(crate) number: u32,
-    pub(crate) strike: PlannedStrike,
     pub(crate) is_outage: bool,
 }
 
@@ -85,35 +84,29 @@ pub(crate) struct TriggerTable {
 }
 
 impl TriggerTable {
-    /// Takes the rules of a schedule. Returns the indices of their entries, which must not strike.
-    pub(crate) fn configure(&mut self, schedule: &Schedule) -> Vec<usize> {
-        let mut entries = Vec::new();
-        for planned in planned_triggers(schedule) {
-            let limits: Vec<Fault> =
-                planned.entries[1..].iter().map(|index| schedule.faults[*index].fault.clone()).collect();
+    /// Takes the rules of a schedule.
+    pub(crate) fn configure(&mut self, schedule: &RunSchedule) {
+        for timed in &schedule.faults {
+            let Some(rule) = timed.fault.triggers() else { continue };
             let mut nodes = vec![WatchedNode::default(); schedule.nodes.into()];
-            for node in limits.iter().filter_map(limited_node) {
+            for node in rule.limits.iter().filter_map(limited_node) {
                 if let Some(node) = nodes.get_mut(usize::from(node)) {
                     node.is_exposed = true;
                 }
             }
             // A scenario may have moved the heal.
-            let heals = schedule.faults.iter().filter(|timed| timed.fault == Fault::Heal);
+            let heal = schedule.heal_time().unwrap_or(Nanos::MAX);
             self.rules.push(ArmedRule {
                 // The first turns precede all faults, so no listed strike could wait for them.
-                start: planned.at.max(1),
-                end: heals.map(|timed| timed.at).fold(planned.at + planned.rule.lasts, Nanos::min),
-                spends_limits: limits.len() < planned.rule.limits,
-                limits,
-                rule: planned.rule,
+                start: timed.at.max(1),
+                end: heal.min(timed.at + rule.lasts),
+                rule: rule.clone(),
                 network: schedule.network,
                 disk: schedule.disk,
                 nodes,
                 ..ArmedRule::default()
             });
-            entries.extend(planned.entries);
         }
-        entries
     }
 
     /// Whether events have to be classified.
@@ -140,9 +133,6 @@ pub(crate) struct ArmedRule {
     rule: TriggerRule,
     start: Nanos,
     end: Nanos,
-    limits: Vec<Fault>,
-    /// Whether a limit permits only one strike.
-    spends_limits: bool,
     /// The links and the disks without faults.
     network: Network,
     disk: Disk,

@@ -26,13 +26,14 @@ mod aimed;
 pub(crate) mod boot;
 mod events;
 mod outputs;
-mod run;
+pub(crate) mod run;
 pub(crate) mod steps;
 mod strike;
 mod triggers;
 mod turn;
 
-pub use run::{PlanExecutor, RunOutput, RunRequest};
+pub(crate) use run::PlanRun;
+pub use run::RunOutput;
 
 use crate::behaviours::{BehaviourId, BehaviourSet, BehaviourTracker};
 use crate::clients::ClientModel;
@@ -44,9 +45,10 @@ use crate::faults::FaultTable;
 use crate::network::NetworkModel;
 use crate::nodes::{Node, NodeTable};
 use crate::outcome::{Broken, Outcome};
+use crate::plan::{FaultSlot, RunFault, RunSchedule, TimedFault};
 use crate::rdma::RdmaModel;
 use crate::scene::{ClientId, ClientOutput, Scene, Violation};
-use crate::schedule::{Fault, Schedule, Turns};
+use crate::schedule::Turns;
 use crate::storage::StorageModel;
 use crate::trace::TraceSink;
 use crate::triggers::TriggerTable;
@@ -130,9 +132,8 @@ impl World {
         }
     }
 
-    /// Prepares the world for a seed and starts all nodes and clients at true time zero. An invalid schedule is
-    /// reported as the violation `schedule`.
-    pub fn reset(&mut self, seed: u64, schedule: &Schedule, scene: &mut dyn Scene) {
+    /// Prepares the world for a seed, and starts all nodes and clients at true time zero.
+    pub(crate) fn prepare(&mut self, seed: u64, schedule: &RunSchedule, scene: &mut dyn Scene) {
         self.faults.clear();
         self.triggers = TriggerTable::default();
         self.nodes.clear();
@@ -156,15 +157,10 @@ impl World {
         self.network.set_distances(scene);
         self.clients.configure(schedule);
         self.storage.configure(schedule, scene);
-        let of_triggers = self.triggers.configure(schedule);
 
         // Faults are queued first, so that a fault strikes before any other event of the same instant.
-        for timed in &schedule.faults {
-            let number = self.faults.add(timed.fault.clone());
-            if of_triggers.contains(&(number as usize)) {
-                continue;
-            }
-            if timed.at == 0 && matches!(Deviation::of(&timed.fault), Some(Deviation::Crash { .. })) {
+        for (number, timed) in self.add_faults(schedule) {
+            if timed.at == 0 && matches!(timed.fault.deviation(), Some(Deviation::Crash { .. })) {
                 // The first turns, below, precede every queued event.
                 self.inject_fault(number, scene);
             } else {
@@ -177,6 +173,23 @@ impl World {
         for client in 0..usize::from(schedule.clients) {
             self.clients.start(client, scene, &mut self.network, &mut self.cx);
         }
+    }
+
+    /// Arms the triggers of a schedule, and returns its other faults after their numbers.
+    fn add_faults<'a>(&mut self, schedule: &'a RunSchedule) -> Vec<(u32, &'a TimedFault)> {
+        self.triggers.configure(schedule);
+        let mut numbered = Vec::with_capacity(schedule.faults.len());
+        for slot in schedule.slots() {
+            match slot {
+                FaultSlot::Fault(index) => {
+                    let timed = &schedule.faults[index];
+                    numbered.push((self.faults.add(timed.fault.clone()), timed));
+                }
+                FaultSlot::Limit(_, limit) => _ = self.faults.add(limit.clone().into()),
+            }
+        }
+        numbered.retain(|(_, timed)| timed.fault.triggers().is_none());
+        numbered
     }
 
     /// Processes the next event. Returns false when the run is over (done, violated, its end reached, stopped by the
@@ -233,7 +246,7 @@ impl World {
     }
 
     /// Makes a fault strike now.
-    pub fn inject(&mut self, fault: Fault, scene: &mut dyn Scene, trace: &mut dyn TraceSink) {
+    pub(crate) fn inject_now(&mut self, fault: RunFault, scene: &mut dyn Scene, trace: &mut dyn TraceSink) {
         let number = self.faults.add(fault);
         self.inject_fault(number, scene);
         self.settle(scene, trace);

@@ -33,12 +33,25 @@ fn section(text: &mut String, name: &str, fields: &[(&str, &str)]) {
         if elements.iter().any(|element| element.starts_with('{')) {
             let _ = writeln!(text, "{key} = [");
             for element in elements {
-                let _ = writeln!(text, "    {element},");
+                let _ = writeln!(text, "    {},", with_limits_below(element));
             }
             text.push_str("]\n");
         } else {
             let _ = writeln!(text, "{key} = {value}");
         }
+    }
+}
+
+/// Gives each limit of a rule of triggers its own line, because a rule has dozens.
+fn with_limits_below(fault: &str) -> String {
+    let mut fields = items(fault);
+    match fields.pop().map(key_and_value) {
+        Some(("limits", limits)) if limits.starts_with("[{") => {
+            let lines: String =
+                items(limits).into_iter().flat_map(|limit| ["        ", limit, ",\n"]).collect();
+            format!("{{ {}, limits = [\n{lines}    ] }}", fields.join(", "))
+        }
+        _ => fault.to_owned(),
     }
 }
 

@@ -308,9 +308,9 @@ fn cover(
             space.trial(&mut World::new(), number)
         });
         if let Ok(Some(Ok(trial))) = trial
-            && let Ok(mut bundle) = Bundle::new(scenario, trial.seed, trial.plan, None)
+            && let Ok(mut bundle) = Bundle::of_plan(scenario, trial.seed, &trial.plan, None)
         {
-            bundle.set_explored(Some(number));
+            bundle.explored = Some(number);
             bundles.put(&bundle.with_inputs(setting.campaign.scenarios[0]));
         }
     }

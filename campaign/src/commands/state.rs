@@ -44,7 +44,9 @@ const FORMAT_WITH_EVIDENCE: &str = "seedfast campaign, format 4";
 /// The format that adds known failures, regressions and requests, and whose failures have bundles of format 6.
 const FORMAT_WITH_KINDS: &str = "seedfast campaign, format 5";
 /// The format that adds `behaviours`.
-const NEWEST_FORMAT: &str = "seedfast campaign, format 6";
+const FORMAT_WITH_BEHAVIOURS: &str = "seedfast campaign, format 6";
+/// The format whose failures have bundles of format 7.
+const NEWEST_FORMAT: &str = "seedfast campaign, format 7";
 /// Minimum time between two saves.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// A save takes at most one part in this number of the campaign's time.
@@ -149,14 +151,17 @@ impl SavedCampaign {
             .signatures
             .values()
             .flat_map(|signature| signature.examples.iter().chain([&signature.quickest]));
-        let has_kinds = failures.clone().any(|failure| failure.bundle.format == bundle::NEWEST_FORMAT)
+        let bundle_format = failures.clone().map(|failure| failure.bundle.format).max();
+        let has_kinds = bundle_format == Some(6)
             || self.sums.tallies.iter().any(|tally| !tally.known.is_empty() || tally.unlisted > 0)
             || self.explored.as_ref().is_some_and(|census| census.requests.is_some())
             || !self.regressions.is_empty();
         let of_failures = Vec::from_iter(failures.filter_map(|failure| failure.bundle.inputs.as_ref()));
         let has_evidence = self.sums.tallies.iter().any(|tally| !tally.evidence.is_empty());
-        let format = if !self.behaviours.is_empty() {
+        let format = if bundle_format >= Some(bundle::FORMAT_WITH_TYPED_PLAN) {
             NEWEST_FORMAT
+        } else if !self.behaviours.is_empty() {
+            FORMAT_WITH_BEHAVIOURS
         } else if has_kinds {
             FORMAT_WITH_KINDS
         } else if has_evidence || of_failures.iter().any(|inputs| inputs.machine.is_some()) {
@@ -210,13 +215,14 @@ impl SavedCampaign {
             FORMAT_WITH_INPUTS,
             FORMAT_WITH_EVIDENCE,
             FORMAT_WITH_KINDS,
+            FORMAT_WITH_BEHAVIOURS,
             NEWEST_FORMAT,
         ]
         .contains(&head.format.as_str())
         {
             let format = head.format;
             return Err(wrong(format!(
-                "it is `{format}`, this build reads `{FORMAT}` and formats 2 to 6; use the build that wrote it"
+                "it is `{format}`, this build reads `{FORMAT}` and formats 2 to 7; use the build that wrote it"
             )));
         }
         let kept: SavedCampaign = serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;

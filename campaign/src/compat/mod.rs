@@ -1,9 +1,11 @@
-//! What release 0.1.0 offered under other names or in other forms. Everything here is deprecated and hidden.
+//! What releases offered under other names or in other forms. `execute` and `plans` convert the frozen plan.
 //! `docs/simulating/upgrading.md` lists what has no alias.
 
 #![allow(deprecated)]
 
+pub mod execute;
 pub(crate) mod names;
+pub(crate) mod plans;
 
 use crate::engine::campaign::{
     Campaign, CampaignCheckpoint, CampaignError, CampaignProgress, Findings, Signature, Sums,

@@ -235,7 +235,6 @@ impl Findings {
             let extent = FindingExtent { tests: group.tests.iter().cloned().collect(), other_kinds };
             for failure in signature.examples.iter_mut().chain([&mut signature.quickest]) {
                 failure.bundle.finding = Some(extent.clone());
-                failure.bundle.raise_format();
             }
         }
     }
@@ -246,7 +245,7 @@ impl Findings {
             let tally = self.scenarios.iter().find(|(name, _)| name == scenario);
             let rate = tally.map(|(_, tally)| FailureRate { failed: signature.seeds, seeds: tally.seeds });
             for failure in signature.examples.iter_mut().chain([&mut signature.quickest]) {
-                failure.bundle.set_rate(rate);
+                failure.bundle.rate = rate;
             }
         }
     }

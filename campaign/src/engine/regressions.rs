@@ -16,7 +16,7 @@ use crate::store::bundle::{Bundle, file_stem};
 use crate::store::other_failures::{RepeatedFailure, repeat_failure, write_bundle};
 use crate::store::regression::Regression;
 use crate::store::regression_directories::RegressionDirectories;
-use seedfast_sim::__private::{RequestDeviation, SuiteTest, TEST_REPEATS};
+use seedfast_sim::__private::{PlanKey, RequestDeviation, SuiteTest};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{Outcome, Scenario, Violation};
 use serde::{Deserialize, Serialize};
@@ -289,7 +289,7 @@ impl Campaign {
         let known = KnownTally::of(scenario);
         let mut seen = Vec::new();
         let mut failed = None;
-        let lacks_repeats = stored.plan.workload.contains_key(TEST_REPEATS) && !again.checks_recovery();
+        let lacks_repeats = stored.plan.has(&PlanKey::TestRepeats) && !again.checks_recovery();
         let mut doubt = lacks_repeats.then(|| "its test no longer passes twice".to_owned());
         again.run(again.nearest(), &mut |run| {
             if let Some(item) = &run.remainder {
@@ -358,7 +358,7 @@ mod tests {
     use crate::base::seeds::{SeedRange, Shard};
     use crate::run::rerun::Subject;
     use seedfast_scenarios::toy::{TOY, TOY_DOUBLE_VOTE};
-    use seedfast_sim::{Plan, Scene, World};
+    use seedfast_sim::{Scene, World};
 
     struct ExhaustedToy;
 
@@ -371,18 +371,18 @@ mod tests {
             "no run of it has a verdict"
         }
 
-        fn plan(&self, seed: u64) -> Plan {
+        fn plan(&self, seed: u64) -> seedfast_sim::Plan {
             TOY.plan(seed)
         }
 
-        fn scene(&self, _: &Plan, _: u64) -> Result<Box<dyn Scene>, String> {
+        fn scene(&self, _: &seedfast_sim::Plan, _: u64) -> Result<Box<dyn Scene>, String> {
             Err(format!("{EXHAUSTED}no memory is left"))
         }
     }
 
     /// Returns a failure of the toy whose second run was one of `second`.
     fn confirmed_by(second: &'static dyn Scenario) -> RegressionFailure {
-        let trial = Trial { seed: 26, plan: TOY_DOUBLE_VOTE.plan(26) };
+        let trial = Trial { seed: 26, plan: TOY_DOUBLE_VOTE.plan_typed(26) };
         let subject = Subject { scenario: &TOY_DOUBLE_VOTE, seed: trial.seed, plan: &trial.plan };
         let (outcome, _) = subject.record(&mut World::new()).unwrap();
         let campaign = Campaign {

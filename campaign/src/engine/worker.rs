@@ -278,7 +278,6 @@ impl CampaignWork {
         let read = Bundle::from_text(&written.to_text()?, &written.file_name())?;
         for failure in &mut ran.failures {
             failure.bundle = failure.bundle.clone().with_machine(item.scenario, reads.as_ref());
-            failure.bundle.raise_format();
         }
         post.add(WorkerReport::Found(Box::new(ran.clone())));
         if ran.is_new_failure() && !self.campaign.keep_going && !self.ends_campaign(worker, item) {
@@ -353,8 +352,7 @@ impl CampaignWork {
             let Some(broken) = &outcome.broken else { break };
             let mut bundle = Bundle::of(item.scenario, trial.seed, trial.plan.clone(), &outcome)?;
             bundle.ordinal = is_further.then_some(ordinal);
-            bundle.set_explored(self.space.as_ref().map(|_| item.seed));
-            bundle.raise_format();
+            bundle.explored = self.space.as_ref().map(|_| item.seed);
             failures.push(FailedSeed {
                 scenario: item.scenario.name(),
                 seed: item.seed,

@@ -8,9 +8,10 @@ use crate::run::rerun::Subject;
 use crate::run::{events, execute};
 use crate::store::target::ReplayTarget;
 use seedfast_boundary::Instant;
-use seedfast_sim::explanation::{ExplanationRequest, StopPoint, debugger_stop};
+use seedfast_sim::__private::{DiagnosedRun, PlanRun, begin_run};
+use seedfast_sim::explanation::{StopPoint, debugger_stop};
 use seedfast_sim::trace::{Actor, EventKind};
-use seedfast_sim::{NoTrace, RunRequest, World};
+use seedfast_sim::{NoTrace, World};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::hash::{BuildHasher, RandomState};
@@ -138,7 +139,7 @@ fn restart_under_gdb() -> std::io::Result<ExitStatus> {
 
 /// Runs the diagnostic replay with its stop. Returns false if the scenario has no programs.
 fn replay_programs(case: &ReplayTarget, stop: StopPoint) -> Result<bool, UserError> {
-    let mut request = ExplanationRequest::of(RunRequest::whole(case.seed, &case.plan));
+    let mut request = DiagnosedRun::of(PlanRun::whole(case.seed, &case.plan));
     request.stop = Some(stop);
     Ok(super::explain(case.scenario, request, &mut NoTrace)?.is_some())
 }
@@ -174,7 +175,7 @@ fn run_to(case: &ReplayTarget, stop: StopPoint) -> Result<(), UserError> {
     if before.is_none() {
         debugger_stop();
     }
-    world.reset(case.seed, &case.plan.schedule, &mut *scene);
+    begin_run(&mut world, case.seed, &case.plan, &mut *scene);
     if let Some(before) = before {
         world.run_until(Instant::from_nanos(before), &mut *scene, &mut NoTrace);
         debugger_stop();

@@ -25,9 +25,10 @@ use crate::base::user_error::UserError;
 use crate::base::watchdog::{DIAGNOSIS_SLOWDOWN, guarded};
 use crate::run::execute::execute;
 use crate::run::trial::Trial;
-use seedfast_sim::explanation::{Explanation, ExplanationRequest};
+use seedfast_sim::__private::{DiagnosedRun, PlanRun};
+use seedfast_sim::explanation::Explanation;
 use seedfast_sim::trace::Memory;
-use seedfast_sim::{Nanos, RunRequest, Scenario, TraceSink, World};
+use seedfast_sim::{Nanos, Scenario, TraceSink, World};
 use std::time::Duration;
 
 /// Maximum number of lines for the causes that were recognised.
@@ -55,10 +56,10 @@ impl WindowLine {
 /// Runs the diagnostic replay. Returns `None` for a scenario whose trace contains all that there is to report.
 pub(crate) fn explain(
     scenario: &dyn Scenario,
-    request: ExplanationRequest<'_>,
+    request: DiagnosedRun<'_>,
     trace: &mut dyn TraceSink,
 ) -> Result<Option<Explanation>, UserError> {
-    let explained = scenario.executor().map_or(Ok(None), |executor| executor.explain(request, trace));
+    let explained = scenario.executor().map_or(Ok(None), |executor| executor.explain_typed(request, trace));
     explained.map_err(|why| UserError::new(format!("the diagnostic replay failed: {why}")))
 }
 
@@ -71,8 +72,7 @@ pub(crate) fn of_case(
     let Trial { seed, plan } = case.clone();
     let work = move || {
         let mut trace = Memory::default();
-        let explanation =
-            explain(scenario, ExplanationRequest::of(RunRequest::whole(seed, &plan)), &mut trace)?;
+        let explanation = explain(scenario, DiagnosedRun::of(PlanRun::whole(seed, &plan)), &mut trace)?;
         if trace.0.is_empty() {
             execute(&mut World::new(), scenario, seed, &plan, &mut trace)?;
         }

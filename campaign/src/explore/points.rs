@@ -7,12 +7,12 @@ use super::arrivals::ArrivalCounter;
 use super::options::ExplorationBounds;
 use super::volatile::VolatileState;
 use seedfast_boundary::{Instant, ObservationKind};
-use seedfast_sim::__private::{BTreeMap, BTreeSet, DecodedFault};
+use seedfast_sim::__private::{BTreeMap, BTreeSet, ProgramFault, TimedFault, offered_crash};
+use seedfast_sim::Nanos;
 use seedfast_sim::deviation::{CrashSeverity, Deviation};
-use seedfast_sim::scope::{DeviationKind, OFFERED_CRASH};
+use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
-use seedfast_sim::{Nanos, Target, Timed};
 
 /// A place in a run. It is the same in all runs that are equal up to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,7 +33,7 @@ enum EventPhase {
 #[derive(Clone, Debug)]
 pub(super) enum DeviationCause {
     World(Deviation),
-    Offered(Timed),
+    Offered(TimedFault),
 }
 
 /// One way in which a run can deviate.
@@ -48,9 +48,9 @@ pub(super) struct DeviationPoint {
 }
 
 impl DeviationPoint {
-    pub(super) fn fault(&self) -> Timed {
+    pub(super) fn fault(&self) -> TimedFault {
         match self.cause.clone() {
-            DeviationCause::World(deviation) => Timed { at: self.at, fault: deviation.fault() },
+            DeviationCause::World(deviation) => TimedFault::new(self.at, deviation),
             DeviationCause::Offered(crash) => crash,
         }
     }
@@ -164,9 +164,8 @@ impl PointFinder<'_> {
         if kind != ObservationKind::PROBE.0 || self.bounds.downtime.is_some() {
             return None;
         }
-        let command = str::from_utf8(bytes).ok()?.strip_prefix(OFFERED_CRASH)?;
-        let crash = DecodedFault::of_command(Target::Node(node), command);
-        let DecodedFault::CrashAtPoint { severity, .. } = crash else { return None };
+        let crash = offered_crash(bytes)?;
+        let ProgramFault::CrashAtPoint { severity, .. } = crash else { return None };
         let cause = DeviationCause::Offered(crash.timed(0, node));
         self.add(self.event, EventPhase::Event, severity.into(), cause, false);
         Some(())

@@ -8,12 +8,13 @@ use super::NumberedSchedules;
 use super::options::ExplorationBounds;
 use super::points::{self, DeviationCause, DeviationPoint};
 use crate::base::user_error::UserError;
+use crate::compat::plans::request_for_offers;
 use crate::run::rerun::Subject;
 use crate::run::trial::Trial;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::__private::{BTreeMap, RunPlan, TimedFault};
 use seedfast_sim::scope::{DeviationKind, ExplorationScope};
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{Plan, Scenario, World};
+use seedfast_sim::{Scenario, World};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Maximum number of expansions that are kept. Workers take schedules in order, so they need only the latest ones.
@@ -33,7 +34,9 @@ pub(super) struct Expansion {
 pub(crate) struct ScheduleSpace {
     pub(super) scenario: &'static dyn Scenario,
     pub(super) bounds: ExplorationBounds,
-    scope: ExplorationScope,
+    /// The run from which all others deviate.
+    undisturbed: RunPlan,
+    request_for_offers: Option<TimedFault>,
     tree: Mutex<ScheduleTree>,
 }
 
@@ -51,7 +54,13 @@ impl ScheduleSpace {
         bounds: ExplorationBounds,
     ) -> Self {
         let tree = Mutex::new(ScheduleTree { first_child: vec![1], cache: BTreeMap::new() });
-        ScheduleSpace { scenario, bounds, scope, tree }
+        ScheduleSpace {
+            scenario,
+            bounds,
+            undisturbed: RunPlan::of_released(&scope.plan),
+            request_for_offers: request_for_offers(&scope),
+            tree,
+        }
     }
 
     fn tree(&self) -> MutexGuard<'_, ScheduleTree> {
@@ -70,14 +79,14 @@ impl ScheduleSpace {
     pub(super) fn expand(&self, world: &mut World, number: u64) -> Result<Expansion, UserError> {
         let deviations = self.deviations(world, number)?;
         let mut plan = self.plan(&deviations);
-        plan.schedule.faults.extend(self.scope.request_for_offers.clone());
+        plan.schedule_mut().faults.extend(self.request_for_offers.clone());
         let (outcome, trace) =
             Subject { scenario: self.scenario, seed: self.bounds.seed, plan: &plan }.record(world)?;
         if outcome.broken.is_some() {
             return Ok(Expansion { deviations, children: Vec::new(), skipped: 0, is_broken: true });
         }
         let after = deviations.last().map(|last| last.position);
-        let mut children = points::find(&trace, plan.schedule.nodes, &self.bounds, after);
+        let mut children = points::find(&trace, plan.schedule().nodes, &self.bounds, after);
         let skipped =
             children.extract_if(.., |child| child.is_equivalent && self.bounds.skips_equivalent).count();
         Ok(Expansion { deviations, children, skipped: skipped as u64, is_broken: false })
@@ -125,13 +134,13 @@ impl ScheduleSpace {
         Ok(expansion)
     }
 
-    fn plan(&self, deviations: &[DeviationPoint]) -> Plan {
+    fn plan(&self, deviations: &[DeviationPoint]) -> RunPlan {
         let (mut of_world, offered): (Vec<_>, Vec<_>) =
             deviations.iter().partition(|point| matches!(point.cause, DeviationCause::World(_)));
         // Early timers and commands cause turns. Deviations of the same instant count those, so they strike first.
         of_world.shared_sort_by_key(|point| point.kind == DeviationKind::Timer);
-        let mut plan = self.scope.plan.clone();
-        let faults = &mut plan.schedule.faults;
+        let mut plan = self.undisturbed.clone();
+        let faults = &mut plan.schedule_mut().faults;
         faults.splice(0..0, of_world.into_iter().map(DeviationPoint::fault));
         faults.shared_sort_by_key(|timed| timed.at);
         // The world never sees these. As the last faults, they do not change the numbers of the others in the trace.

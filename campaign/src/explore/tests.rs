@@ -195,7 +195,7 @@ fn the_small_scope_of_the_replica_has_two_commands_and_a_read() {
     let until = Some(seedfast_boundary::Instant::from_nanos(scope.window.end));
     let request = RunRequest { history: true, until, ..RunRequest::whole(seed, &scope.plan) };
     let history =
-        crate::run::execute::run(&mut World::new(), &STEADY, request, &mut NoTrace).expect("it runs").history;
+        crate::execute::run(&mut World::new(), &STEADY, request, &mut NoTrace).expect("it runs").history;
     let lines =
         history.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).expect("it is JSON"));
     let done: Vec<_> = lines.filter(|line| line["type"] == "ok").map(|line| line["f"].clone()).collect();

@@ -1,6 +1,7 @@
 //! The middle of a failure's report: the faults that struck, and the story of the run.
 
 use crate::base::text::{clipped, count, folded, wrapped};
+use crate::compat::plans::calm_numbers;
 use crate::explain::faults::{self, FailureClue, FaultCourse, FaultWording, InjectedFault};
 use crate::explain::{self, FailureStory, HEADING_LINES, at_most, seconds, section};
 use crate::run::events;
@@ -8,7 +9,7 @@ use crate::run::failure_kind::FailureKind;
 use crate::run::trial::Trial;
 use crate::show;
 use crate::shrink::Shrunk;
-use seedfast_sim::__private::{DecodedFault, FailureRecord, SuiteTest, TEST_TURNS, names_node};
+use seedfast_sim::__private::{FailureRecord, PlanKey, ProgramFault, names_node};
 use seedfast_sim::explanation::Explanation;
 use seedfast_sim::{Nanos, Scenario};
 use std::ops::RangeInclusive;
@@ -29,8 +30,6 @@ const WIDTH: usize = 220;
 /// Number of records, the last ones, in which the story of a protocol is sought.
 const STORY_RECORDS: usize = 100_000;
 
-/// The number of a cluster's plan that is 1 if the files of the first boot were not made durable.
-const UNSYNCED_BOOT: &str = "unsynced-boot";
 const UNSYNCED_BOOT_NOTE: &str = "its files were not durable yet, as in a new cluster's first minute; `durable_boot = true` leaves such seeds out";
 
 /// Splits the description of a violation into the lines of a report.
@@ -62,7 +61,7 @@ pub(crate) struct RunAccount<'a> {
 impl RunAccount<'_> {
     /// Formats the account in at most `most` lines.
     pub(crate) fn lines(mut self, most: usize) -> Vec<String> {
-        let schedule = &self.trial.plan.schedule;
+        let schedule = self.trial.plan.schedule();
         let names = FaultWording::new(self.scenario, schedule);
         let is_protocol = self.scenario.executor().is_none();
         let drawing = is_protocol.then(|| {
@@ -133,11 +132,10 @@ impl RunAccount<'_> {
         what: &str,
         during: Option<RangeInclusive<Nanos>>,
     ) -> Vec<String> {
-        let schedule = &self.trial.plan.schedule;
+        let schedule = self.trial.plan.schedule();
         let placed = schedule.faults.iter().filter(|timed| faults::is_placed(self.scenario, timed));
         // A fault at a request is among those that struck, if the run has reached it.
-        let placed =
-            placed.filter(|timed| !matches!(DecodedFault::of(&timed.fault), DecodedFault::Request(_)));
+        let placed = placed.filter(|timed| !matches!(timed.fault.program(), Some(ProgramFault::Request(_))));
         let placed = Vec::from_iter(placed.map(|timed| clipped(&names.of_planned(&timed.fault), WIDTH)));
         let number = placed.len() + struck.iter().filter(|fault| fault.course != FaultCourse::Heal).count();
         let placed = at_most(placed, FAULT_LINES - struck.len().min(FAULT_LINES / 2));
@@ -191,7 +189,7 @@ impl RunAccount<'_> {
             None => {
                 // A protocol's scene names the nodes only in its sentence.
                 let is_named = |node: &u8| names_node(what, names.of(*node));
-                let nodes = (0..self.trial.plan.schedule.nodes).filter(is_named).collect();
+                let nodes = (0..self.trial.plan.schedule().nodes).filter(is_named).collect();
                 let end = self.end();
                 vec![FailureClue {
                     nodes,
@@ -215,16 +213,16 @@ impl RunAccount<'_> {
         let plan = &self.trial.plan;
         let mut rows = Vec::new();
         let has_crashes = struck.iter().any(|fault| fault.course == FaultCourse::Crash);
-        if has_crashes && plan.workload.get(UNSYNCED_BOOT) == Some(&1) {
+        if has_crashes && plan.get(&PlanKey::UnsyncedBoot) == Some(1) {
             rows.push(format!("first boot  {UNSYNCED_BOOT_NOTE}"));
         }
-        if struck.iter().any(|fault| fault.long_outage(&plan.schedule).is_some()) {
+        if struck.iter().any(|fault| fault.long_outage(plan.schedule()).is_some()) {
             rows.push(
                 "outage      if the programs need not survive one this long, set `longest_outage`".to_owned(),
             );
         }
         let end = self.end();
-        let mut acting = faults::wrong_clocks(&plan.schedule, struck, names);
+        let mut acting = faults::wrong_clocks(plan.schedule(), struck, names);
         let lasting = struck.iter().filter(|fault| fault.acts_at(end));
         acting.extend(lasting.map(|fault| clipped(&fault.sentence, WIDTH)));
         for (line, label) in wrapped(&acting, CONDITION_LINES).iter().zip(["ongoing", ""]) {
@@ -252,25 +250,25 @@ impl RunAccount<'_> {
 
     /// Describes the numbers of the workload that are faults, and those that the shrinker found necessary.
     fn workload(&self) -> Vec<String> {
-        let calm = self.scenario.calm();
+        let calm = calm_numbers(self.scenario);
         let is_needed = self.shrunk.is_some_and(|shrunk| shrunk.is_whole);
-        let numbers = self.trial.plan.workload.iter();
+        let numbers = self.trial.plan.numbers_by_name().into_iter();
         let unusual = numbers.filter(|(name, value)| **value != calm.get(*name).copied().unwrap_or_default());
-        let clause = |(name, value): (&String, &u64)| match (name.as_str(), name.strip_prefix("instances.")) {
-            ("preempt-percent", _) => Some("threads are preempted".to_owned()),
-            ("split-percent", _) => Some(format!("{value} % of writes to sockets arrive in two pieces")),
-            _ if !is_needed || name.starts_with("preempt-") || name == UNSYNCED_BOOT => None,
-            _ if name == TEST_TURNS || SuiteTest::of_key(name).is_some() => None,
-            ("write-back-micros", _) => Some("unsynced data can reach the disk".to_owned()),
-            ("outlast-clients", _) => Some("the servers run on after the clients".to_owned()),
-            ("restart-millis", _) => Some(format!("programs restart after {value} ms")),
-            ("device-is-nvm", _) => Some("the devices are NVM".to_owned()),
-            ("log-checkpoint-interval", _) => {
+        let clause = |(name, value): (&PlanKey, &u64)| match name {
+            PlanKey::PreemptPercent => Some("threads are preempted".to_owned()),
+            PlanKey::SplitPercent => Some(format!("{value} % of writes to sockets arrive in two pieces")),
+            _ if !is_needed => None,
+            PlanKey::PreemptReach | PlanKey::UnsyncedBoot | PlanKey::TestTurns | PlanKey::Test(_) => None,
+            PlanKey::WriteBack => Some("unsynced data can reach the disk".to_owned()),
+            PlanKey::OutlastClients => Some("the servers run on after the clients".to_owned()),
+            PlanKey::RestartMillis => Some(format!("programs restart after {value} ms")),
+            PlanKey::DeviceIsNvm => Some("the devices are NVM".to_owned()),
+            PlanKey::LogCheckpointInterval => {
                 Some(format!("`needs_checkpoint()` is true after {}", count(*value, "record")))
             }
-            ("operations-drawn", _) => None,
-            ("operations-kept", _) => Some(format!("the clients run up to {}", count(*value, "operation"))),
-            (_, Some(program)) => Some(format!("{value} instances of {program} run")),
+            PlanKey::OperationsDrawn => None,
+            PlanKey::OperationsKept => Some(format!("the clients run up to {}", count(*value, "operation"))),
+            PlanKey::Instances(program) => Some(format!("{value} instances of {program} run")),
             _ => Some(format!("{name} = {value}")),
         };
         unusual.filter_map(clause).collect()

@@ -76,7 +76,7 @@ impl Illustrator<'_> {
         bundle.plan.schedule.check().map_err(UserError::new)?;
         let scenario = scenarios::of_bundle(self.known, &bundle)?;
         let drawing =
-            self.draw(scenario, Trial { seed: bundle.seed, plan: bundle.plan }, Some(failure.kind()))?;
+            self.draw(scenario, Trial { seed: bundle.seed, plan: bundle.run_plan() }, Some(failure.kind()))?;
         if bundle
             .verdict
             .is_some_and(|verdict| verdict.trace_hash != events::hash(drawing.outcome.trace_hash))
@@ -97,8 +97,10 @@ impl Illustrator<'_> {
             let scenario = all[block[deal(seed, block.len())]];
             Some((scenario, Trial { seed, plan: execute::plan(scenario, seed).ok()? }))
         });
-        let best = candidates
-            .max_by_key(|(scenario, trial)| (scenario.is_primary(), trial.plan.schedule.faults.len()));
+        // The limits of triggers count too, because they stand for the faults that those will inject.
+        let best = candidates.max_by_key(|(scenario, trial)| {
+            (scenario.is_primary(), trial.plan.schedule().indices_by_number().len())
+        });
         let (scenario, trial) = best.ok_or_else(|| UserError::new("no seed was run"))?;
         let drawing = self.draw(scenario, trial, None)?;
         match KnownTally::of(scenario).first_new(&FailureKind::all(&drawing.outcome)) {

@@ -24,7 +24,6 @@ use crate::store::{bundle, scenarios, target};
 use game::Game;
 use level::Level;
 use moves::PlayerMove;
-use seedfast_sim::__private::remove_triggers;
 use seedfast_sim::{Nanos, Scenario};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -139,13 +138,13 @@ fn select(
         let case = Trial { seed: case.seed, plan: case.plan };
         let fixed = guarded(options.watchdog, move || triggers::at_fixed_times(scenario, case))?;
         let case = fixed.ok_or_else(|| UserError::new("the run did not end in time; raise --watchdog"))??;
-        return Ok(vec![Level::new(scenario, case.seed, case.plan)]);
+        return Ok(vec![Level::new(scenario, case.seed, case.plan.released())]);
     }
     let scenario = named?;
     let mut plan = execute::plan(scenario, 0)?;
-    remove_triggers(&mut plan.schedule);
-    plan.schedule.faults.retain(|timed| !moves::is_disturbance(&timed.fault));
-    Ok(vec![Level::new(scenario, 0, plan)])
+    plan.schedule_mut().remove_triggers();
+    plan.schedule_mut().faults.retain(|timed| !moves::is_disturbance(&timed.fault));
+    Ok(vec![Level::new(scenario, 0, plan.released())])
 }
 
 /// Begins the game of a level, at the time of `--at`.

@@ -8,9 +8,9 @@ use super::outages::OutageKind;
 use super::run::PlayedRun;
 use crate::base::user_error::UserError;
 use crate::show::messages::Class;
-use seedfast_sim::__private::DecodedFault;
+use seedfast_sim::__private::{RunFault, RunSchedule, TimedFault};
 use seedfast_sim::deviation::Deviation;
-use seedfast_sim::{Cut, Fault, Loss, Nanos, Schedule, Target, Timed};
+use seedfast_sim::{Cut, Fault, Loss, Nanos, Target};
 use serde::{Deserialize, Serialize};
 
 /// The size of a step of a wall clock, in nanoseconds.
@@ -56,13 +56,12 @@ impl PlayerMove {
 }
 
 /// Whether a fault disturbs a run. The heal and the commands of operators belong to the scenario.
-pub(super) fn is_disturbance(fault: &Fault) -> bool {
-    *fault != Fault::Heal
-        && matches!(DecodedFault::of(fault), DecodedFault::Plain(_) | DecodedFault::Deviation(_))
+pub(super) fn is_disturbance(fault: &RunFault) -> bool {
+    *fault != Fault::Heal && !fault.is_command() && fault.strike().is_none()
 }
 
 /// Returns the time of the first heal after `now`.
-pub(super) fn next_heal(schedule: &Schedule, now: Nanos) -> Option<Nanos> {
+pub(super) fn next_heal(schedule: &RunSchedule, now: Nanos) -> Option<Nanos> {
     schedule
         .faults
         .iter()
@@ -74,13 +73,13 @@ pub(super) fn next_heal(schedule: &Schedule, now: Nanos) -> Option<Nanos> {
 /// A schedule with the moves up to some time.
 #[derive(Clone)]
 pub(super) struct GamePosition {
-    pub(super) schedule: Schedule,
+    pub(super) schedule: RunSchedule,
     /// The faults that the player has aimed at single messages, by the identifiers of these.
-    intercepted: Vec<(u64, Timed)>,
+    intercepted: Vec<(u64, TimedFault)>,
 }
 
 impl GamePosition {
-    pub(super) fn new(schedule: Schedule) -> Self {
+    pub(super) fn new(schedule: RunSchedule) -> Self {
         GamePosition { schedule, intercepted: Vec::new() }
     }
 
@@ -154,8 +153,8 @@ impl PositionEdit<'_> {
             PlayerMove::Drop { message } => self.intercept(message, None)?,
             PlayerMove::Release { message } => self.release(message)?,
             PlayerMove::CancelScheduled => {
-                let scheduled = &self.level.plan.schedule.faults;
-                let stays = |timed: &Timed| {
+                let scheduled = self.level.run_plan().into_schedule().faults;
+                let stays = |timed: &TimedFault| {
                     timed.at <= self.now || !is_disturbance(&timed.fault) || !scheduled.contains(timed)
                 };
                 self.position.schedule.faults.retain(stays);
@@ -171,11 +170,11 @@ impl PositionEdit<'_> {
     }
 
     fn add(&mut self, fault: Fault) {
-        self.insert(Timed { at: self.at, fault });
+        self.insert(TimedFault::new(self.at, fault));
     }
 
     /// Inserts a fault behind all that strike before it, so that these keep their numbers in the trace.
-    fn insert(&mut self, timed: Timed) {
+    fn insert(&mut self, timed: TimedFault) {
         let faults = &mut self.position.schedule.faults;
         let index = faults.iter().rposition(|other| other.at <= timed.at).map_or(0, |index| index + 1);
         faults.insert(index, timed);
@@ -194,7 +193,11 @@ impl PositionEdit<'_> {
         let mut outages = self.run.outages_at(self.now).filter(|outage| outage.kind == kind).peekable();
         outages.peek().ok_or("there is no such fault to repair")?;
         for index in outages.filter_map(|outage| outage.fault) {
-            let Timed { at: began, fault } = &mut self.position.schedule.faults[index];
+            let TimedFault { at: began, fault: RunFault::Plain(fault) } =
+                &mut self.position.schedule.faults[index]
+            else {
+                continue;
+            };
             if let Fault::Partition { lasts, .. } | Fault::Impair { lasts, .. } = fault {
                 *lasts = Some(self.at - *began);
             } else if let Some(lasts) = fault.lasts_mut() {
@@ -223,7 +226,7 @@ impl PositionEdit<'_> {
             picture.messages.iter().filter(|other| other.id < id && (other.from, other.to) == (from, to));
         let skip = earlier.flat_map(|other| other.due).filter(|other| *other == Some(due)).count() as u32;
         let delay = until.map(|until| until.saturating_sub(due).max(1));
-        let timed = Timed { at: due, fault: Deviation::Message { from, to, skip, delay }.fault() };
+        let timed = TimedFault { at: due, fault: Deviation::Message { from, to, skip, delay }.into() };
         self.position.intercepted.push((id, timed.clone()));
         self.insert(timed);
         Ok(())
@@ -235,8 +238,7 @@ impl PositionEdit<'_> {
         let GamePosition { schedule, intercepted } = &mut self.position;
         let (_, held) = intercepted.extract_if(.., |(message, _)| *message == id).next().ok_or(NOT_HELD)?;
         let index = schedule.faults.iter().position(|timed| *timed == held).ok_or(NOT_HELD)?;
-        let Some(Deviation::Message { from, to, skip, delay: Some(delay) }) = Deviation::of(&held.fault)
-        else {
+        let Some(Deviation::Message { from, to, skip, delay: Some(delay) }) = held.fault.deviation() else {
             return Err(NOT_HELD);
         };
         match self.at.saturating_sub(held.at) {
@@ -244,7 +246,7 @@ impl PositionEdit<'_> {
             waited if waited > delay => return Err(NOT_HELD),
             waited => {
                 schedule.faults[index].fault =
-                    Deviation::Message { from, to, skip, delay: Some(waited) }.fault()
+                    Deviation::Message { from, to, skip, delay: Some(waited) }.into()
             }
         }
         Ok(())

@@ -1,8 +1,9 @@
 //! The periods in which a node or a link does not work, read from a trace; and the rule that spares a majority.
 
 use crate::run::events;
+use seedfast_sim::__private::RunSchedule;
 use seedfast_sim::trace::{Actor, EventKind, TurnCause};
-use seedfast_sim::{Fault, Impairment, Nanos, Schedule};
+use seedfast_sim::{Fault, Impairment, Nanos};
 use serde::Serialize;
 
 /// What does not work.
@@ -51,9 +52,11 @@ impl Outage {
 }
 
 /// Returns all outages of a run.
-pub(super) fn of(trace: &[u8], schedule: &Schedule) -> Vec<Outage> {
+pub(super) fn of(trace: &[u8], schedule: &RunSchedule) -> Vec<Outage> {
     let mut outages: Vec<Outage> = Vec::new();
-    let cause = |outage: &Outage| outage.fault.map(|index| &schedule.faults[index].fault);
+    let cause = |outage: &Outage| outage.fault.and_then(|index| schedule.faults[index].fault.plain());
+    let indices = schedule.indices_by_number();
+    let index_of = |number: u32| *indices.get(number as usize)?;
     for event in events::read(trace) {
         let at = event.at.as_nanos();
         let begin = |kind, fault| Outage { kind, from: at, until: None, fault };
@@ -69,19 +72,24 @@ pub(super) fn of(trace: &[u8], schedule: &Schedule) -> Vec<Outage> {
             (EventKind::Turn { reason: TurnCause::Start { .. }, .. }, Actor::Node(node)) => {
                 end(&|outage| outage.kind == OutageKind::Down { node });
             }
-            (EventKind::FaultEnded { number }, _) => end(&|outage| outage.fault == Some(number as usize)),
+            (EventKind::FaultEnded { number }, _) if let Some(index) = index_of(number) => {
+                end(&|outage| outage.fault == Some(index))
+            }
             (EventKind::Fault { number, target, .. }, _) => {
-                let Some(timed) = schedule.faults.get(number as usize) else { continue };
+                let Some(fault) = index_of(number).and_then(|index| schedule.faults[index].fault.plain())
+                else {
+                    continue;
+                };
                 // The trace has no record for the end of a fault that is healed or replaced.
-                match timed.fault {
+                match fault {
                     Fault::Heal => end(&|outage| !matches!(cause(outage), None | Some(Fault::Impair { .. }))),
                     Fault::Partition { .. } => {
                         end(&|outage| matches!(cause(outage), Some(Fault::Partition { .. })))
                     }
                     _ => {}
                 }
-                let kinds = caused_by(&timed.fault, target.unwrap_or_default(), schedule);
-                outages.extend(kinds.into_iter().map(|kind| begin(kind, Some(number as usize))));
+                let kinds = caused_by(fault, target.unwrap_or_default(), schedule);
+                outages.extend(kinds.into_iter().map(|kind| begin(kind, index_of(number))));
             }
             _ => {}
         }
@@ -90,7 +98,7 @@ pub(super) fn of(trace: &[u8], schedule: &Schedule) -> Vec<Outage> {
 }
 
 /// Returns what does not work while `fault` lasts. `node` is its target, if it has one.
-fn caused_by(fault: &Fault, node: u8, schedule: &Schedule) -> Vec<OutageKind> {
+fn caused_by(fault: &Fault, node: u8, schedule: &RunSchedule) -> Vec<OutageKind> {
     let endpoints = schedule.nodes + schedule.clients;
     let isolated =
         |peers: u8| (0..peers).filter(|peer| *peer != node).map(|peer| OutageKind::cut(node, peer)).collect();

@@ -184,6 +184,6 @@ fn failure(failure: &FailedSeed, saved: &Saved, hint: ReplayHint<'_>) -> Value {
         "trace_hash": bundle.verdict.as_ref().map(|verdict| &verdict.trace_hash),
         "bundle": saved.get(&bundle.key()),
         "replay": further.map_or_else(|| hint.command(scenario, *seed), |path| hint.replay_of(path)),
-        "format": if bundle.explored.is_some() { bundle.format } else { bundle::FORMAT },
+        "format": bundle::FORMAT,
     })
 }

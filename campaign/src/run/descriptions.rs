@@ -4,9 +4,9 @@ use crate::base::panics::quietly;
 use crate::base::text::clipped;
 use crate::run::execute;
 use seedfast_boundary::{Kind, NodeId, OperationId, Process};
-use seedfast_sim::__private::DescribedWrite;
+use seedfast_sim::__private::{DescribedWrite, RunPlan};
+use seedfast_sim::Scenario;
 use seedfast_sim::trace::Actor;
-use seedfast_sim::{Plan, Scenario};
 use std::collections::HashMap;
 
 /// Maximum number of characters of a request, a response or a write.
@@ -22,10 +22,10 @@ pub(crate) struct Descriptions {
 
 impl Descriptions {
     /// Uses the descriptions of the processes that `scenario` runs.
-    pub(crate) fn of(scenario: &dyn Scenario, seed: u64, plan: &Plan) -> Self {
+    pub(crate) fn of(scenario: &dyn Scenario, seed: u64, plan: &RunPlan) -> Self {
         let Ok(mut scene) = execute::scene(scenario, seed, plan) else { return Self::none() };
         // The nodes of programs all run the same kernel.
-        let nodes = if scenario.executor().is_some() { 1 } else { plan.schedule.nodes };
+        let nodes = if scenario.executor().is_some() { 1 } else { plan.schedule().nodes };
         // The failure that is shown may be a panic of a constructor.
         Self::of_processes(
             (0..nodes).map_while(|node| quietly(|| scene.process(NodeId(node))).ok()).collect(),

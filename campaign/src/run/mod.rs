@@ -2,7 +2,7 @@
 
 mod descriptions;
 pub(crate) mod events;
-pub mod execute;
+pub(crate) mod execute;
 pub mod executor;
 pub(crate) mod extra_runs;
 #[doc(hidden)]

@@ -4,11 +4,11 @@ use super::events;
 use super::rerun::Subject;
 use super::trial::Trial;
 use crate::base::user_error::UserError;
-use seedfast_sim::__private::{list_fired_strikes, planned_triggers};
+use seedfast_sim::__private::{RunFault, RunSchedule, TimedFault, list_fired_strikes};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::PlannedStrike;
 use seedfast_sim::trace::EventKind;
-use seedfast_sim::{Nanos, Scenario, Schedule, Timed, World};
+use seedfast_sim::{Nanos, Scenario, World};
 
 /// This is enough for a few elections, and leaves the fault within a run of a few seconds.
 const EXTRA_WAIT: Nanos = 1_000_000_000;
@@ -17,26 +17,28 @@ fn trace_of(scenario: &'static dyn Scenario, case: &Trial) -> Result<Vec<u8>, Us
     Ok(Subject { scenario, seed: case.seed, plan: &case.plan }.record(&mut World::new())?.1)
 }
 
-fn triggered(timed: &Timed) -> Option<PlannedStrike> {
-    PlannedStrike::of(&timed.fault).filter(PlannedStrike::is_triggered)
+fn triggered(timed: &TimedFault) -> Option<&PlannedStrike> {
+    timed.fault.strike().filter(|strike| strike.is_triggered())
 }
 
-fn change_wait(timed: &mut Timed, change: &dyn Fn(Option<Nanos>) -> Option<Nanos>) {
-    if let Some(mut strike) = triggered(timed)
+fn change_wait(timed: &mut TimedFault, change: &dyn Fn(Option<Nanos>) -> Option<Nanos>) {
+    if let RunFault::Strike(strike) = &mut timed.fault
+        && strike.is_triggered()
         && let Some(moment) = &mut strike.moment
     {
         moment.wait_max = change(moment.wait_max);
-        timed.fault = strike.fault();
     }
 }
 
 /// Lets no fault wait for its event longer than it did in this trace. The run stays the same, and keeps its faults
 /// after an edit of the protocol that rewords a line or renumbers its messages.
-pub(crate) fn add_deadlines(schedule: &mut Schedule, trace: &[u8]) {
+pub(crate) fn add_deadlines(schedule: &mut RunSchedule, trace: &[u8]) {
+    let indices = schedule.indices_by_number();
     for event in events::read(trace) {
         if let EventKind::Fault { number, .. } = event.what
-            && let Some(timed) = schedule.faults.get_mut(number as usize)
+            && let Some(&Some(index)) = indices.get(number as usize)
         {
+            let timed = &mut schedule.faults[index];
             let wait = event.at.as_nanos().saturating_sub(timed.at);
             change_wait(timed, &|_| Some(wait));
         }
@@ -44,7 +46,7 @@ pub(crate) fn add_deadlines(schedule: &mut Schedule, trace: &[u8]) {
 }
 
 /// Lets faults wait longer for their events, which occur at other times in a variation of the run.
-pub(crate) fn extend_deadlines(schedule: &mut Schedule) {
+pub(crate) fn extend_deadlines(schedule: &mut RunSchedule) {
     for timed in &mut schedule.faults {
         change_wait(timed, &|wait| wait.map(|wait| wait.saturating_add(EXTRA_WAIT)));
     }
@@ -52,33 +54,33 @@ pub(crate) fn extend_deadlines(schedule: &mut Schedule) {
 
 /// Returns the same run with one entry for each trigger that fires, which waits for its event; `None` without triggers.
 pub(crate) fn listed(scenario: &'static dyn Scenario, case: &Trial) -> Result<Option<Trial>, UserError> {
-    if planned_triggers(&case.plan.schedule).is_empty() {
+    if !case.plan.schedule().has_triggers() {
         return Ok(None);
     }
     let mut listed = case.clone();
-    list_fired_strikes(&mut listed.plan.schedule, &mut events::read(&trace_of(scenario, case)?));
+    list_fired_strikes(listed.plan.schedule_mut(), &mut events::read(&trace_of(scenario, case)?));
     Ok(Some(listed))
 }
 
 /// Returns the same run with plain faults at fixed times instead, which a player can foresee and repair.
 pub(crate) fn at_fixed_times(scenario: &'static dyn Scenario, case: Trial) -> Result<Trial, UserError> {
     let mut case = listed(scenario, &case)?.unwrap_or(case);
-    if case.plan.schedule.faults.iter().all(|timed| triggered(timed).is_none()) {
+    if case.plan.schedule().faults.iter().all(|timed| triggered(timed).is_none()) {
         return Ok(case);
     }
     let trace = trace_of(scenario, &case)?;
-    let faults = &mut case.plan.schedule.faults;
+    let faults = &mut case.plan.schedule_mut().faults;
     for event in events::read(&trace) {
         if let EventKind::Fault { number, .. } = event.what
-            && let Some(mut strike) = faults.get(number as usize).and_then(triggered)
+            && let Some(mut strike) = faults.get(number as usize).and_then(triggered).cloned()
         {
             let at = event.at.as_nanos();
-            let mut plain = strike.effect.world_faults();
+            let mut plain = strike.effect.parts();
             if plain.is_empty() {
                 strike.moment = None;
-                plain.push(strike.fault());
+                plain.push(strike.into());
             }
-            faults.extend(plain.into_iter().map(|fault| Timed { at, fault }));
+            faults.extend(plain.into_iter().map(|fault| TimedFault::new(at, fault)));
         }
     }
     faults.retain(|timed| triggered(timed).is_none());

@@ -3,16 +3,16 @@
 //! Among these runs the settings, the heal and the end stay, because scenes derive their clients' pace and
 //! their deadlines from them.
 
+use crate::compat::plans::{calm_numbers, pinned_keys};
 use crate::run::execute;
 use crate::run::pool::PooledRun;
 use crate::run::trial::Trial;
 use crate::run::triggers::extend_deadlines;
-use seedfast_sim::__private::DecodedFault;
-use seedfast_sim::__private::{SuiteTest, planned_triggers, remove_triggers};
+use seedfast_sim::__private::{PlanKey, ProgramFault, RunFault, RunPlan, RunSchedule, SuiteTest, TimedFault};
 use seedfast_sim::draw::{Branch, KeyedDraws};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Nanos, Plan, Scenario, Schedule, Timed};
+use seedfast_sim::{Fault, Nanos, Scenario};
 
 /// The purposes of the draws.
 const BRANCHES: u64 = 0;
@@ -26,69 +26,72 @@ const STRETCHES: [u64; 4] = [2, 1, 4, 2];
 /// Number of seeds whose plans show how long an outage, and how large a number, may be.
 const SAMPLED_PLANS: u64 = 64;
 
-fn heal_time(schedule: &Schedule) -> Option<Nanos> {
-    schedule.faults.iter().filter(|timed| timed.fault == Fault::Heal).map(|timed| timed.at).min()
-}
-
 /// Returns a case with the heal and the time after it that shrinking has cut off, if it has. Without them, a run that is
 /// delayed a little would end before its judge has seen anything, and count as held.
 pub(crate) fn uncut(scenario: &dyn Scenario, case: &Trial) -> Option<Trial> {
-    let drawn = execute::plan(scenario, case.seed).ok()?.schedule;
-    let drawn_heal = heal_time(&drawn)?;
+    let drawn = execute::plan(scenario, case.seed).ok()?.into_schedule();
+    let drawn_heal = drawn.heal_time()?;
     let mut longer = case.clone();
-    let schedule = &mut longer.plan.schedule;
-    let heal = heal_time(schedule).unwrap_or_else(|| {
+    let schedule = longer.plan.schedule_mut();
+    let heal = schedule.heal_time().unwrap_or_else(|| {
         let at = drawn_heal.max(schedule.end);
-        schedule.faults.push(Timed { at, fault: Fault::Heal });
+        schedule.faults.push(TimedFault::new(at, Fault::Heal));
         at
     });
     schedule.end = heal.checked_add(drawn.end.checked_sub(drawn_heal)?)?;
-    (schedule.end > case.plan.schedule.end && schedule.check().is_ok()).then_some(longer)
+    (schedule.end > case.plan.schedule().end && schedule.check().is_ok()).then_some(longer)
 }
 
 /// Returns the strike, without its durations, if a fault is a step of an operator. Judges and programs may rely on those.
-fn operator_step(timed: &Timed) -> Option<PlannedStrike> {
-    let mut strike = PlannedStrike::of(&timed.fault)?;
+fn operator_step(timed: &TimedFault) -> Option<PlannedStrike> {
+    let mut strike = timed.fault.strike()?.clone();
     strike.effect.durations_mut().into_iter().for_each(|lasts| *lasts = 0);
     strike.moment = None;
     (strike.is_last || matches!(strike.effect, StrikeEffect::Action { .. })).then_some(strike)
 }
 
 /// Copies the numbers for which the operator's steps of a plan were drawn.
-fn adopt_operator_numbers(scenario: &dyn Scenario, plan: &mut Plan, drawn: &Plan) {
-    let is_needed = |name: &str| name.starts_with("instances.") || scenario.pinned().contains(&name);
-    plan.workload.extend(drawn.workload.clone().into_iter().filter(|(name, _)| is_needed(name)));
+fn adopt_operator_numbers(scenario: &dyn Scenario, plan: &mut RunPlan, drawn: &RunPlan) {
+    let pinned = pinned_keys(scenario);
+    let is_needed = |key: &PlanKey| matches!(key, PlanKey::Instances(_)) || pinned.contains(key);
+    plan.numbers_mut().extend(drawn.numbers().clone().into_iter().filter(|(name, _)| is_needed(name)));
 }
 
 /// Returns a case that a correct program has to pass: [`uncut`], and with the operator's steps that it lacks.
 pub(crate) fn completed(scenario: &dyn Scenario, case: &Trial) -> Trial {
     let mut case = uncut(scenario, case).unwrap_or_else(|| case.clone());
     let drawn = execute::plan(scenario, case.seed).unwrap_or_default();
-    let mut present = Vec::from_iter(case.plan.schedule.faults.iter().filter_map(operator_step));
-    let latest =
-        heal_time(&case.plan.schedule).unwrap_or(case.plan.schedule.end).max(warm_up(scenario).unwrap_or(0));
-    for timed in drawn.schedule.faults.iter().filter(|_| scenario.executor().is_some()) {
+    let mut present = Vec::from_iter(case.plan.schedule().faults.iter().filter_map(operator_step));
+    let latest = case
+        .plan
+        .schedule()
+        .heal_time()
+        .unwrap_or(case.plan.schedule().end)
+        .max(warm_up(scenario).unwrap_or(0));
+    for timed in drawn.schedule().faults.iter().filter(|_| scenario.executor().is_some()) {
         let Some(step) = operator_step(timed) else { continue };
         if let Some(index) = present.iter().position(|own| *own == step) {
             present.swap_remove(index);
             continue;
         }
-        let faults = &mut case.plan.schedule.faults;
+        let faults = &mut case.plan.schedule_mut().faults;
         let place = faults.iter().position(|own| own.fault == Fault::Heal).unwrap_or(faults.len());
-        faults.insert(place, Timed { at: timed.at.min(latest), fault: timed.fault.clone() });
+        faults.insert(place, TimedFault { at: timed.at.min(latest), fault: timed.fault.clone() });
         adopt_operator_numbers(scenario, &mut case.plan, &drawn);
     }
     case
 }
 
-fn sampled_plans(scenario: &dyn Scenario) -> impl Iterator<Item = Plan> {
+fn sampled_plans(scenario: &dyn Scenario) -> impl Iterator<Item = RunPlan> {
     (0..SAMPLED_PLANS).filter_map(move |seed| execute::plan(scenario, seed).ok())
 }
 
 /// Returns a case whose numbers lie between those that the scenario uses now.
 pub(crate) fn clamped(scenario: &dyn Scenario, mut case: Trial) -> Trial {
-    let usual = Vec::from_iter(sampled_plans(scenario).map(|plan| plan.workload).chain([scenario.calm()]));
-    for (name, value) in &mut case.plan.workload {
+    let usual = Vec::from_iter(
+        sampled_plans(scenario).map(|plan| plan.numbers().clone()).chain([calm_numbers(scenario)]),
+    );
+    for (name, value) in case.plan.numbers_mut() {
         let values = usual.iter().filter_map(|workload| workload.get(name).copied());
         *value = (*value).clamp(values.clone().min().unwrap_or(0), values.max().unwrap_or(u64::MAX));
     }
@@ -99,25 +102,25 @@ pub(crate) fn clamped(scenario: &dyn Scenario, mut case: Trial) -> Trial {
 /// draws of another seed from there. Without a time, they share only its settings.
 pub(crate) fn branch(scenario: &dyn Scenario, case: &Trial, after: Option<Nanos>, number: u64) -> PooledRun {
     let seed = KeyedDraws::of(case.seed, BRANCHES).bits(number);
-    let (mut plan, heal) = (case.plan.clone(), heal_time(&case.plan.schedule));
-    let is_redrawn = |timed: &Timed| Some(timed.at) > after && heal.is_none_or(|heal| timed.at < heal);
+    let (mut plan, heal) = (case.plan.clone(), case.plan.schedule().heal_time());
+    let is_redrawn = |timed: &TimedFault| Some(timed.at) > after && heal.is_none_or(|heal| timed.at < heal);
     let run_of = |plan| match after {
         Some(after) => (Trial { seed: case.seed, plan }, Some(Branch::new(after, seed))),
         None => (Trial { seed, plan }, None),
     };
     // Triggers draw their faults during the run. Their plan counts as a setting, or their start would seem to be the cause.
-    if !planned_triggers(&plan.schedule).is_empty() {
+    if plan.schedule().has_triggers() {
         return run_of(plan);
     }
-    plan.schedule.faults.retain(|timed| !is_redrawn(timed));
+    plan.schedule_mut().faults.retain(|timed| !is_redrawn(timed));
 
-    let mut donor = execute::plan(scenario, seed).unwrap_or_default().schedule;
-    let (donor_heal, mut alone) = (heal_time(&donor), plan.schedule.clone());
+    let mut donor = execute::plan(scenario, seed).unwrap_or_default().into_schedule();
+    let (donor_heal, mut alone) = (donor.heal_time(), plan.schedule().clone());
     alone.faults = triggers_after(&donor, after);
     if alone.check().is_ok() {
-        plan.schedule.faults.append(&mut alone.faults);
+        plan.schedule_mut().faults.append(&mut alone.faults);
     }
-    remove_triggers(&mut donor);
+    donor.remove_triggers();
     for mut timed in donor.faults.into_iter().filter(|timed| timed.fault != Fault::Heal) {
         if let (Some(heal), Some(donor_heal @ 1..)) = (heal, donor_heal) {
             let scaled = u128::from(timed.at) * u128::from(heal) / u128::from(donor_heal);
@@ -127,43 +130,40 @@ pub(crate) fn branch(scenario: &dyn Scenario, case: &Trial, after: Option<Nanos>
         alone.faults = vec![timed.clone()];
         if is_redrawn(&timed) && alone.check().is_ok() {
             // It is appended, so that the faults which have struck keep their numbers. The world orders them by time.
-            plan.schedule.faults.push(timed);
+            plan.schedule_mut().faults.push(timed);
         }
     }
     run_of(plan)
 }
 
-/// Returns the entries of the triggers of a schedule, cut so that they begin after a time.
-fn triggers_after(schedule: &Schedule, after: Option<Nanos>) -> Vec<Timed> {
-    let mut entries = Vec::new();
-    for mut triggers in planned_triggers(schedule) {
-        let at = after.map_or(0, |after| after + 1).max(triggers.at);
-        let Some(lasts) = triggers.rule.lasts.checked_sub(at - triggers.at) else { continue };
-        triggers.rule.lasts = lasts;
-        entries.push(Timed {
-            at,
-            fault: PlannedStrike::new(0, StrikeEffect::Triggers(triggers.rule.into())).fault(),
-        });
-        entries.extend(triggers.entries[1..].iter().map(|index| schedule.faults[*index].clone()));
-    }
-    entries
+/// Returns the rules of triggers of a schedule, cut so that they begin after a time.
+fn triggers_after(schedule: &RunSchedule, after: Option<Nanos>) -> Vec<TimedFault> {
+    let cut = |TimedFault { at: former, mut fault }| {
+        let at = after.map_or(0, |after| after + 1).max(former);
+        let rule = fault.triggers_mut()?;
+        rule.lasts = rule.lasts.checked_sub(at - former)?;
+        // The earlier faults of the branch have to keep their numbers.
+        rule.limit_numbers.clear();
+        Some(TimedFault { at, fault })
+    };
+    schedule.faults.iter().cloned().filter_map(cut).collect()
 }
 
 /// Returns variation `number` of a case: the same faults in the same order, with other draws, at other times, or both.
 pub(crate) fn nearby(scenario: &dyn Scenario, case: &Trial, number: u64) -> Trial {
     let draws = KeyedDraws::of(case.seed, SHIFTS).part(number);
-    // Triggers find their limits by their time, and other draws already move their faults.
-    let has_triggers = !planned_triggers(&case.plan.schedule).is_empty();
+    // Other draws already move the faults of triggers.
+    let has_triggers = case.plan.schedule().has_triggers();
     let is_prescribed = has_triggers || (scenario.executor().is_some() && warm_up(scenario).is_none());
     let (keeps_times, keeps_draws) = (is_prescribed || number % 4 == 1, number % 4 == 2);
     let mut plan = case.plan.clone();
-    let end = heal_time(&plan.schedule).unwrap_or(plan.schedule.end);
+    let end = plan.schedule().heal_time().unwrap_or(plan.schedule().end);
     let halvings = draws.between(0, 1, SCALES);
     // No seed has a fault during the warm-up, so a correct program need not survive one.
     let start = warm_up(scenario).unwrap_or(0).max(1);
     let mut earliest = start;
     for timed in
-        plan.schedule.faults.iter_mut().filter(|timed| !keeps_times && (start..end).contains(&timed.at))
+        plan.schedule_mut().faults.iter_mut().filter(|timed| !keeps_times && (start..end).contains(&timed.at))
     {
         // Keyed by the time, so that simultaneous faults stay simultaneous.
         let reach = timed.at >> halvings;
@@ -172,7 +172,7 @@ pub(crate) fn nearby(scenario: &dyn Scenario, case: &Trial, number: u64) -> Tria
         earliest = timed.at;
     }
     let seed = if keeps_draws && plan != case.plan { case.seed } else { draws.bits(1) };
-    extend_deadlines(&mut plan.schedule);
+    extend_deadlines(plan.schedule_mut());
     Trial { seed, plan }
 }
 
@@ -184,7 +184,7 @@ pub(crate) fn warm_up(scenario: &dyn Scenario) -> Option<Nanos> {
 /// Returns the same plan with other draws.
 pub(crate) fn redrawn(case: &Trial, number: u64) -> Trial {
     let mut plan = case.plan.clone();
-    extend_deadlines(&mut plan.schedule);
+    extend_deadlines(plan.schedule_mut());
     Trial { seed: KeyedDraws::of(case.seed, REDRAWS).bits(number) >> 32, plan }
 }
 
@@ -196,62 +196,62 @@ pub(crate) fn redrawn(case: &Trial, number: u64) -> Trial {
 pub(crate) fn shifted(scenario: &dyn Scenario, case: &Trial, number: u64) -> Option<Trial> {
     let start = warm_up(scenario)?;
     let Trial { seed, mut plan } = redrawn(case, number);
-    if !planned_triggers(&plan.schedule).is_empty() {
+    if plan.schedule().has_triggers() {
         // Other draws already move their faults.
         return Some(Trial { seed, plan });
     }
     let mut drawn = execute::plan(scenario, seed).ok()?;
     if !SuiteTest::selected_by(&plan).is_empty() {
         // The time of the faults is that of the test, and the new seed draws another.
-        drawn.schedule.clone_from(&plan.schedule);
+        drawn.schedule_mut().clone_from(plan.schedule());
     }
-    let heal = heal_time(&drawn.schedule).unwrap_or(drawn.schedule.end);
+    let heal = drawn.schedule().heal_time().unwrap_or(drawn.schedule().end);
     let length = heal.checked_sub(start).filter(|length| *length > 0)?;
     let offset = KeyedDraws::of(case.seed, OFFSETS).between(number, 0, length - 1);
 
-    let own_heal = heal_time(&plan.schedule).unwrap_or(Nanos::MAX);
+    let own_heal = plan.schedule().heal_time().unwrap_or(Nanos::MAX);
     let mut faults = Vec::new();
-    plan.schedule.faults.retain(|timed| operator_step(timed).is_none());
-    for Timed { at, fault } in std::mem::take(&mut plan.schedule.faults) {
+    plan.schedule_mut().faults.retain(|timed| operator_step(timed).is_none());
+    for TimedFault { at, fault } in std::mem::take(&mut plan.schedule_mut().faults) {
         // Faults that wrap around could strike within a quiet stretch. The heal demands the same recovery.
-        let is_quiet = PlannedStrike::of(&fault)
-            .is_some_and(|strike| matches!(strike.effect, StrikeEffect::Quiet { .. }));
+        let is_quiet =
+            fault.strike().is_some_and(|strike| matches!(strike.effect, StrikeEffect::Quiet { .. }));
         let at = if fault == Fault::Heal || is_quiet {
             continue;
-        } else if at == 0 && matches!(fault, Fault::Control { .. }) {
+        } else if at == 0 && (fault.is_command() || fault.plain().is_none()) {
             // A listed thread switch is counted from the start and fits only its own run, so switches are drawn again.
-            let is_test = |name: &str| SuiteTest::of_key(name).is_some();
-            plan.workload.retain(|name, _| is_test(name));
-            plan.workload.extend(drawn.workload.clone().into_iter().filter(|(name, _)| !is_test(name)));
+            let is_test = |key: &PlanKey| key.test().is_some();
+            plan.numbers_mut().retain(|name, _| is_test(name));
+            plan.numbers_mut().extend(drawn.numbers().clone().into_iter().filter(|(name, _)| !is_test(name)));
             continue;
         } else if at >= own_heal {
             heal + (at - own_heal)
-        } else if let Some(lasts) = fault.lasts().filter(|lasts| *lasts > length / 2) {
+        } else if let Some(lasts) = fault.plain().and_then(Fault::lasts).filter(|lasts| *lasts > length / 2) {
             // It is a condition of most of the run, and stays one.
             start + (at + offset) % length.saturating_sub(lasts).max(1)
         } else {
             start + (at + offset) % length
         };
-        faults.push(Timed { at, fault });
+        faults.push(TimedFault::new(at, fault));
     }
     stretch(scenario, &mut faults, STRETCHES[number as usize % STRETCHES.len()], heal);
-    if drawn.schedule.faults.iter().any(|timed| operator_step(timed).is_some()) {
+    if drawn.schedule().faults.iter().any(|timed| operator_step(timed).is_some()) {
         adopt_operator_numbers(scenario, &mut plan, &drawn);
     }
-    let is_kept = |timed: &&Timed| timed.fault == Fault::Heal || operator_step(timed).is_some();
-    faults.extend(drawn.schedule.faults.iter().filter(is_kept).cloned());
+    let is_kept = |timed: &&TimedFault| timed.fault == Fault::Heal || operator_step(timed).is_some();
+    faults.extend(drawn.schedule().faults.iter().filter(is_kept).cloned());
     faults.shared_sort_by_key(|timed| timed.at);
-    plan.schedule.faults = faults;
-    plan.schedule.end = drawn.schedule.end;
-    postpone_heal(&mut plan.schedule, heal, length / 2);
+    plan.schedule_mut().faults = faults;
+    plan.schedule_mut().end = drawn.schedule().end;
+    postpone_heal(plan.schedule_mut(), heal, length / 2);
     // A gap among the numbers would end a measurement.
-    Some(Trial { seed, plan: if plan.schedule.check().is_ok() { plan } else { drawn } })
+    Some(Trial { seed, plan: if plan.schedule().check().is_ok() { plan } else { drawn } })
 }
 
 /// Leaves this `margin` between the last shutdown and the heal, as seeds do. No heal ends a shutdown, so a late one would
 /// use up the time for the recovery.
-fn postpone_heal(schedule: &mut Schedule, heal: Nanos, margin: Nanos) {
-    let is_shutdown = |timed: &&Timed| matches!(DecodedFault::of(&timed.fault), DecodedFault::Terminate);
+fn postpone_heal(schedule: &mut RunSchedule, heal: Nanos, margin: Nanos) {
+    let is_shutdown = |timed: &&TimedFault| timed.fault.program() == Some(&ProgramFault::Terminate);
     let last = schedule.faults.iter().filter(is_shutdown).map(|timed| timed.at).max();
     let delay = last.map_or(0, |at| (at + margin).saturating_sub(heal));
     schedule.faults.iter_mut().filter(|timed| timed.at >= heal).for_each(|timed| timed.at += delay);
@@ -259,15 +259,15 @@ fn postpone_heal(schedule: &mut Schedule, heal: Nanos, margin: Nanos) {
 }
 
 /// Lengthens outages, but not beyond the heal, or beyond what the scenario draws: a correct program may rely on that.
-fn stretch(scenario: &dyn Scenario, faults: &mut [Timed], factor: u64, heal: Nanos) {
+fn stretch(scenario: &dyn Scenario, faults: &mut [TimedFault], factor: u64, heal: Nanos) {
     if factor == 1 || faults.iter_mut().all(|timed| outage(&mut timed.fault).is_none()) {
         return;
     }
-    // The limits of triggers are longer than their faults.
-    let plans = sampled_plans(scenario).filter(|plan| planned_triggers(&plan.schedule).is_empty());
-    let mut drawn = Vec::from_iter(plans.flat_map(|plan| plan.schedule.faults).map(|timed| timed.fault));
-    let class = |fault: &Fault| (std::mem::discriminant(fault), fault.target());
-    for Timed { at, fault } in faults {
+    let plans = sampled_plans(scenario);
+    let mut drawn =
+        Vec::from_iter(plans.flat_map(|plan| plan.into_schedule().faults).map(|timed| timed.fault));
+    let class = |fault: &RunFault| (fault.plain().map(std::mem::discriminant), fault.target());
+    for TimedFault { at, fault } in faults {
         let similar = drawn.iter_mut().filter(|other| class(other) == class(fault));
         let longest = similar.filter_map(|other| outage(other).copied()).max().unwrap_or(0);
         if let Some(lasts) = outage(fault) {
@@ -277,8 +277,8 @@ fn stretch(scenario: &dyn Scenario, faults: &mut [Timed], factor: u64, heal: Nan
 }
 
 /// Returns how long a fault makes a node or a link unavailable.
-fn outage(fault: &mut Fault) -> Option<&mut Nanos> {
-    match fault {
+fn outage(fault: &mut RunFault) -> Option<&mut Nanos> {
+    match fault.plain_mut()? {
         Fault::Pause { lasts, .. }
         | Fault::Isolate { lasts, .. }
         | Fault::Sever { lasts, .. }

@@ -38,9 +38,10 @@ use crate::run::trial::Trial;
 use crate::store::bundle;
 use crate::store::target;
 use picture::{MOST_RECORDS, Picture, RunResults};
-use seedfast_sim::explanation::{Explanation, ExplanationRequest};
+use seedfast_sim::__private::{DiagnosedRun, PlanRun, RunPlan};
+use seedfast_sim::explanation::Explanation;
 use seedfast_sim::trace::Memory;
-use seedfast_sim::{Nanos, NoTrace, Outcome, Plan, RunOutput, RunRequest, Scenario, World};
+use seedfast_sim::{Nanos, NoTrace, Outcome, RunOutput, Scenario, World};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -162,12 +163,12 @@ pub(crate) fn draw_guarded(
 fn draw(
     scenario: &'static dyn Scenario,
     seed: u64,
-    plan: &Plan,
+    plan: &RunPlan,
     kind: Option<FailureKind>,
     most: usize,
 ) -> Result<Drawing, UserError> {
     let mut memory = Memory::default();
-    let request = RunRequest { events: true, history: true, ..RunRequest::whole(seed, plan) };
+    let request = PlanRun { events: true, history: true, ..PlanRun::whole(seed, plan) };
     let (RunOutput { mut outcome, events: lines, history, is_judged_at_end, .. }, writes) =
         execute::run_described(&mut World::new(), scenario, request, &mut memory)?;
     let kind = known::select(scenario, kind.as_ref(), &mut outcome);
@@ -184,7 +185,7 @@ fn draw(
     let focus = anomaly::end(&outcome).filter(|_| is_judged_at_end && scenario.executor().is_none());
     let picture = Picture::around(&ran, most, focus);
     let mut operations = operations::of_history(&history);
-    let mut explanation = explain::explain(scenario, ExplanationRequest::of(request), &mut NoTrace)?
+    let mut explanation = explain::explain(scenario, DiagnosedRun::of(request), &mut NoTrace)?
         .filter(|explanation| explanation.trace_hash == outcome.trace_hash);
     if let Some(explanation) = &mut explanation {
         if let Some(kind) = kind {
@@ -217,7 +218,7 @@ fn draw(
 pub(crate) fn head(
     scenario: &dyn Scenario,
     seed: u64,
-    plan: &Plan,
+    plan: &RunPlan,
     outcome: &Outcome,
     at_end: bool,
 ) -> Value {
@@ -255,6 +256,6 @@ pub(crate) fn head(
         "delivered": outcome.delivered,
         "effects": outcome.effects,
         "broken": broken,
-        "latencyMax": plan.schedule.network.latency_max,
+        "latencyMax": plan.schedule().network.latency_max,
     })
 }

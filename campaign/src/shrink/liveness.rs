@@ -8,8 +8,10 @@ use super::case::{CALM_NETWORK, Trial, calm_disk};
 use super::lab::TrialRunner;
 use crate::base::user_error::UserError;
 use crate::run::execute;
-use seedfast_sim::__private::{FailureClass, FailureRecord};
-use seedfast_sim::{Fault, Nanos, NoTrace, Plan, RunRequest, Scenario, Schedule, Target, Timed, World};
+use seedfast_sim::__private::{
+    FailureClass, FailureRecord, PlanRun, RunFault, RunPlan, RunSchedule, TimedFault,
+};
+use seedfast_sim::{Fault, Nanos, NoTrace, Scenario, Target, World};
 
 /// The changes after which a failure still means the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +40,7 @@ impl LivenessGuard {
         if is_witnessed || scenario.executor().is_some() {
             return Ok(Self::Off);
         }
-        let request = RunRequest::whole(case.seed, &case.plan);
+        let request = PlanRun::whole(case.seed, &case.plan);
         if failure.class != FailureClass::Deadline
             && !execute::run(&mut World::new(), scenario, request, &mut NoTrace)?.is_judged_at_end
         {
@@ -48,8 +50,8 @@ impl LivenessGuard {
     }
 
     /// Whether `simpler` is worth a run.
-    pub(super) fn permits(self, present: &Plan, simpler: &Plan) -> bool {
-        let (before, after) = (&present.schedule, &simpler.schedule);
+    pub(super) fn permits(self, present: &RunPlan, simpler: &RunPlan) -> bool {
+        let (before, after) = (present.schedule(), simpler.schedule());
         let can_recover = || after.nodes == before.nodes && keeps_recovery(before, after);
         match self {
             Self::Off | Self::DuringRun => true,
@@ -58,7 +60,7 @@ impl LivenessGuard {
                 can_recover()
                     && after.clients == before.clients
                     && after.end >= before.end
-                    && simpler.workload == present.workload
+                    && simpler.numbers() == present.numbers()
             }
         }
     }
@@ -72,10 +74,10 @@ impl LivenessGuard {
     ) -> Result<bool, UserError> {
         match self {
             Self::Stall => holds(without_faults(simpler), lab),
-            Self::DuringRun if size(&present.plan.schedule) != size(&simpler.plan.schedule) => {
+            Self::DuringRun if size(present.plan.schedule()) != size(simpler.plan.schedule()) => {
                 holds(calm(simpler), lab)
             }
-            Self::DuringRun if present.plan.workload != simpler.plan.workload => {
+            Self::DuringRun if present.plan.numbers() != simpler.plan.numbers() => {
                 Ok(holds(calm(simpler), lab)? || fails(calm(present), lab)?)
             }
             _ => Ok(true),
@@ -83,7 +85,7 @@ impl LivenessGuard {
     }
 }
 
-pub(super) fn size(schedule: &Schedule) -> (u8, u8) {
+pub(super) fn size(schedule: &RunSchedule) -> (u8, u8) {
     (schedule.nodes, schedule.clients)
 }
 
@@ -99,22 +101,23 @@ fn holds(control: Trial, lab: &mut TrialRunner) -> Result<bool, UserError> {
 /// Returns a control run that tests only the size and the settings. Lost messages alone expose many bugs.
 fn calm(case: &Trial) -> Trial {
     let mut control = without_faults(case);
-    control.plan.schedule.network = CALM_NETWORK;
-    control.plan.schedule.disk = calm_disk();
+    control.plan.schedule_mut().network = CALM_NETWORK;
+    control.plan.schedule_mut().disk = calm_disk();
     control
 }
 
 /// The heal stays, because judges measure from it. So does a permanent impairment, which a smaller cluster may not tolerate.
 fn without_faults(case: &Trial) -> Trial {
     let mut control = case.clone();
-    let faults = &mut control.plan.schedule.faults;
-    faults.retain(|timed| matches!(timed.fault, Fault::Heal | Fault::Impair { lasts: None, .. }));
+    let faults = &mut control.plan.schedule_mut().faults;
+    faults
+        .retain(|timed| matches!(timed.fault.plain(), Some(Fault::Heal | Fault::Impair { lasts: None, .. })));
     control
 }
 
 /// Whether `after` leaves as much time after its faults as `before`.
-fn keeps_recovery(before: &Schedule, after: &Schedule) -> bool {
-    let since_heal = |schedule: &Schedule| {
+fn keeps_recovery(before: &RunSchedule, after: &RunSchedule) -> bool {
+    let since_heal = |schedule: &RunSchedule| {
         let heal = schedule.faults.iter().find(|timed| timed.fault == Fault::Heal)?;
         schedule.end.checked_sub(heal.at)
     };
@@ -127,18 +130,21 @@ fn keeps_recovery(before: &Schedule, after: &Schedule) -> bool {
 }
 
 /// Returns the number of faults that outlast the run, and the time after the last of the others.
-fn recovery_without_heal(schedule: &Schedule) -> (usize, Nanos) {
+fn recovery_without_heal(schedule: &RunSchedule) -> (usize, Nanos) {
     let ends =
         schedule.faults.iter().filter_map(|timed| end_of(timed, schedule)).filter(|end| *end < schedule.end);
     (schedule.faults.len() - ends.clone().count(), schedule.end - ends.max().unwrap_or(0))
 }
 
-fn end_of(timed: &Timed, schedule: &Schedule) -> Option<Nanos> {
-    let lasts = match timed.fault {
+fn end_of(timed: &TimedFault, schedule: &RunSchedule) -> Option<Nanos> {
+    let RunFault::Plain(fault) = &timed.fault else { return Some(timed.at) };
+    let lasts = match *fault {
         Fault::Crash { target, restart_after, .. } | Fault::LoseDevices { target, restart_after } => {
             restart_after.or_else(|| {
                 schedule.faults.iter().find_map(|later| match later.fault {
-                    Fault::Restart { node } if target == Target::Node(node) => later.at.checked_sub(timed.at),
+                    RunFault::Plain(Fault::Restart { node }) if target == Target::Node(node) => {
+                        later.at.checked_sub(timed.at)
+                    }
                     _ => None,
                 })
             })?
@@ -146,7 +152,7 @@ fn end_of(timed: &Timed, schedule: &Schedule) -> Option<Nanos> {
         Fault::Partition { lasts, .. } | Fault::Impair { lasts, .. } | Fault::Unreadable { lasts, .. } => {
             lasts?
         }
-        _ => timed.fault.lasts().unwrap_or(0),
+        _ => fault.lasts().unwrap_or(0),
     };
     timed.at.checked_add(lasts)
 }

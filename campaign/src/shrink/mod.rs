@@ -24,6 +24,7 @@ use crate::base::duration::human;
 use crate::base::hint::ReplayHint;
 use crate::base::text::{Paint, abbreviated, count};
 use crate::base::user_error::UserError;
+use crate::compat::plans::{calm_numbers, pinned_keys};
 use crate::run::executor::with_reads;
 use crate::run::failure_kind::FailureKind;
 use crate::run::pool::RunPool;
@@ -35,7 +36,8 @@ use case::{Trial, TrialResult, time};
 use lab::TrialRunner;
 use liveness::{LivenessGuard, size};
 use search::{Search, SearchProgress};
-use seedfast_sim::{Fault, Outcome, Scenario, Schedule, World};
+use seedfast_sim::__private::RunSchedule;
+use seedfast_sim::{Fault, Outcome, Scenario, World};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -61,7 +63,7 @@ pub(crate) struct ShrinkResources {
 pub(crate) struct Shrunk {
     /// The seed of the original case.
     seed: u64,
-    pub(crate) before: Schedule,
+    pub(crate) before: RunSchedule,
     pub(crate) case: Trial,
     signature: FailureKind,
     pub(crate) seen: TrialResult,
@@ -127,16 +129,16 @@ pub(crate) fn shrink_case(
         }
         None => (case, seen),
     };
-    let before = case.plan.schedule.clone();
+    let before = case.plan.schedule().clone();
 
     let deadline = Instant::now() + means.limit;
     let mut lab = TrialRunner::new(pool, signature.clone(), jobs, OtherFailures::new(scenario));
     lab.others.add(&signature, &FailureKind::all(&outcome), &case);
     lab.deadline = Some(deadline + means.overtime);
-    let calm = scenario.calm();
+    let calm = calm_numbers(scenario);
     // A pinned number is its own goal, so every change of it costs more.
-    let (pinned, mut goal) = (scenario.pinned(), calm.clone());
-    goal.extend(case.plan.workload.clone().into_iter().filter(|(name, _)| pinned.contains(&name.as_str())));
+    let (pinned, mut goal) = (pinned_keys(scenario), calm.clone());
+    goal.extend(case.plan.numbers().clone().into_iter().filter(|(name, _)| pinned.contains(name)));
     let guard = match outcome.failures.first() {
         Some(failure) => LivenessGuard::of(scenario, &case, failure, &mut lab)?,
         None => LivenessGuard::Off,
@@ -157,7 +159,7 @@ pub(crate) fn shrink_case(
         best: (case.clone(), seen.clone()).into(),
         left: Duration::ZERO,
     });
-    if case.plan.schedule.faults.iter().any(|timed| drawn::is_placed(scenario, timed)) {
+    if case.plan.schedule().faults.iter().any(|timed| drawn::is_placed(scenario, timed)) {
         // The descriptions are still those of the first run.
         case = drawn::listed(scenario, &case)?.unwrap_or(case);
     }
@@ -167,7 +169,7 @@ pub(crate) fn shrink_case(
     if outcome.trace_hash != seen.hash {
         return Err(ShrinkError::Differs);
     }
-    triggers::add_deadlines(&mut case.plan.schedule, &trace);
+    triggers::add_deadlines(case.plan.schedule_mut(), &trace);
     let mut bundle = Bundle::of(scenario, case.seed, case.plan.clone(), &outcome)?
         .with_events(&trace)
         .with_machine(scenario, reads.as_ref());
@@ -176,7 +178,6 @@ pub(crate) fn shrink_case(
     bundle.variation_rate = rate::measure(&mut lab, None, means.measuring, &|number| {
         variation::shifted(scenario, &case, number)
     })?;
-    bundle.raise_format();
     Ok(Shrunk {
         seed,
         before,
@@ -200,10 +201,9 @@ fn record(scenario: &'static dyn Scenario, case: &Trial) -> Result<(Outcome, Vec
 
 impl Bundle {
     fn inherit_from(&mut self, original: &Bundle) {
-        self.set_rate(original.rate);
-        self.set_explored(original.explored);
+        self.rate = original.rate;
+        self.explored = original.explored.or(self.explored);
         self.ordinal = original.ordinal;
-        self.raise_format();
     }
 
     /// Writes the case of an interrupted search for a simpler run than `seed`. `place` gets the default file name, which
@@ -242,7 +242,7 @@ impl Shrunk {
         let mut others = self.others.clone();
         // The same is true of one that needs a cluster for which the scenario was not written.
         for (_, cases) in &mut others.met {
-            cases.retain(|case| size(&case.plan.schedule) == size(&self.before));
+            cases.retain(|case| size(case.plan.schedule()) == size(&self.before));
         }
         for case in others.met.iter_mut().flat_map(|(_, cases)| cases) {
             *case = variation::completed(scenario, case);
@@ -264,8 +264,7 @@ impl Shrunk {
         format!("{}-shrunk.repro", self.bundle.stem(self.seed))
     }
 
-    /// Writes the small bundle. It begins with a description of the faults, so that readers need not convert
-    /// nanoseconds.
+    /// Writes the small bundle. It begins with a description of the faults, in the words of the report.
     pub(crate) fn write(&self, path: &Path) -> Result<(), UserError> {
         let name =
             path.file_name().map_or_else(|| self.file_name(), |name| name.to_string_lossy().into_owned());
@@ -282,7 +281,7 @@ impl Shrunk {
 
     /// Describes how the size of the cluster has changed, if it has.
     pub(crate) fn size_change(&self) -> Option<String> {
-        let (before, after) = (&self.before, &self.case.plan.schedule);
+        let (before, after) = (&self.before, self.case.plan.schedule());
         let changes: Vec<String> =
             [(before.nodes, after.nodes, "node"), (before.clients, after.clients, "client")]
                 .into_iter()
@@ -294,7 +293,7 @@ impl Shrunk {
 
     /// Describes the case in one line.
     fn headline(&self) -> String {
-        let Schedule { nodes, clients, .. } = &self.case.plan.schedule;
+        let RunSchedule { nodes, clients, .. } = self.case.plan.schedule();
         let clients = match clients {
             0 => String::new(),
             clients => format!(", {}", count((*clients).into(), "client")),
@@ -304,7 +303,7 @@ impl Shrunk {
             self.signature.invariant,
             time(self.seen.at),
             count((*nodes).into(), "node"),
-            match self.case.plan.schedule.faults.len() {
+            match self.case.plan.schedule().faults.len() {
                 0 => "no fault".to_owned(),
                 faults => count(faults as u64, "fault"),
             }
@@ -315,7 +314,7 @@ impl Shrunk {
     pub(crate) fn summary(&self, path: Option<&Path>, paint: Paint) -> String {
         let Shrunk { bundle: Bundle { scenario, .. }, seed, before, signature, seen, .. } = self;
         let mut text = format!("{}  {scenario}, {}\n\n", paint.good("SHRUNK"), self.origin());
-        if !self.is_whole && self.case.plan.schedule.faults.len() >= before.faults.len().max(2) {
+        if !self.is_whole && self.case.plan.schedule().faults.len() >= before.faults.len().max(2) {
             text.push_str("  Nothing was gained: the time ended before any fault could be removed.\n\n");
         }
         let _ = writeln!(text, "  {}  {}", paint.bold(&signature.invariant), abbreviated(&seen.what));
@@ -330,7 +329,7 @@ impl Shrunk {
         for line in &self.settings {
             let _ = writeln!(text, "    {line}");
         }
-        let heals = |schedule: &Schedule| schedule.faults.iter().any(|timed| timed.fault == Fault::Heal);
+        let heals = |schedule: &RunSchedule| schedule.faults.iter().any(|timed| timed.fault == Fault::Heal);
         let _ = writeln!(
             text,
             "\n  original     {}{}, {}, {}, until {}",
@@ -373,7 +372,7 @@ impl Shrunk {
 
     /// Formats the result as JSON.
     pub(crate) fn json(&self, path: &Path) -> Result<Value, UserError> {
-        let Schedule { nodes, clients, end, .. } = &self.case.plan.schedule;
+        let RunSchedule { nodes, clients, end, .. } = self.case.plan.schedule();
         Ok(json!({
             "scenario": self.bundle.scenario,
             "seed": self.seed,

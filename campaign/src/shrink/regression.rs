@@ -46,7 +46,7 @@ pub fn judge_bundle(scenarios: &[&'static dyn Scenario], text: &str) -> Result<O
     bundle.plan.schedule.check().map_err(|why| {
         UserError::new(format!("the bundle's plan cannot be run: {why}; correct it by hand"))
     })?;
-    execute::execute(&mut World::new(), scenario, bundle.seed, &bundle.plan, &mut NoTrace)
+    execute::execute(&mut World::new(), scenario, bundle.seed, &bundle.run_plan(), &mut NoTrace)
 }
 
 /// Returns the source text of a test that contains the bundle.

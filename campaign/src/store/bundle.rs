@@ -15,9 +15,8 @@ use crate::run::failure_kind::{self, FailureKind};
 use crate::store::machine::MachineRecord;
 use crate::store::recorded::RecordedEvents;
 use crate::store::scenario_files;
-use seedfast_sim::__private::{FailureIdentity, FailureRecord};
-use seedfast_sim::deviation::Deviation;
-use seedfast_sim::strike::PlannedStrike;
+use crate::store::written_plan::{self, WrittenPlan};
+use seedfast_sim::__private::{FailureIdentity, FailureRecord, RunPlan};
 use seedfast_sim::{Outcome, Plan, Scenario};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -28,25 +27,20 @@ pub use crate::run::events::hash;
 pub use crate::store::inputs::ScenarioInputs;
 pub use crate::store::rate::FailureRate;
 
-/// The format that this build writes. It also reads those of all earlier builds: format 1 had no `events`.
-pub const FORMAT: i64 = 2;
-/// The format of a bundle that has a [`Bundle::rate`].
+/// The format that this build writes. It also reads those of all earlier builds.
+pub const FORMAT: i64 = 7;
+/// The first format that had a [`Bundle::rate`].
 pub const FORMAT_WITH_RATE: i64 = 3;
-/// The format of a bundle that has [`Bundle::inputs`], a [`Bundle::explored`], or a deviation, which earlier builds
-/// would send to a process.
-const FORMAT_WITH_INPUTS: i64 = 4;
-/// The format of a bundle whose inputs include the processor and all that the run read of the machine, or whose plan
-/// has a strike.
-const FORMAT_WITH_MACHINE: i64 = 5;
-/// The format of a bundle whose inputs have the lengths of files that the run did not read, or whose verdict has
-/// the identity of its failure.
-pub const NEWEST_FORMAT: i64 = 6;
+/// The first format that shows the typed plan. The earlier ones have a serialised [`Plan`].
+pub(crate) const FORMAT_WITH_TYPED_PLAN: i64 = 7;
+/// The newest format that this build reads.
+pub const NEWEST_FORMAT: i64 = FORMAT;
 
 /// Everything that is saved about a failing seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Bundle {
-    /// The oldest format from [`FORMAT`] to [`NEWEST_FORMAT`] that can express the contents.
+    /// The format of the file that it was read from, or else [`FORMAT`].
     pub format: i64,
     /// The scenario's name.
     pub scenario: String,
@@ -76,6 +70,7 @@ pub struct Bundle {
     /// The build that ran the seed.
     pub build: BuildIdentity,
     /// The plan that is run.
+    #[serde(deserialize_with = "written_plan::read_any")]
     pub plan: Plan,
     /// The cluster file, and the hashes of executables and libraries; absent if the build alone determines the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -178,23 +173,22 @@ impl Bundle {
     /// # Errors
     /// If the plan holds something that the format cannot express.
     pub fn new(scenario: &str, seed: u64, plan: Plan, outcome: Option<&Outcome>) -> Result<Self, UserError> {
-        let deviates = plan.schedule.faults.iter().any(|timed| Deviation::of(&timed.fault).is_some());
-        let has_strikes = plan.schedule.faults.iter().any(|timed| PlannedStrike::of(&timed.fault).is_some());
-        let verdict = outcome.map(SavedVerdict::of);
+        Self::of_plan(scenario, seed, &RunPlan::of_released(&plan), outcome)
+    }
+
+    pub(crate) fn of_plan(
+        scenario: &str,
+        seed: u64,
+        plan: &RunPlan,
+        outcome: Option<&Outcome>,
+    ) -> Result<Self, UserError> {
+        let plan = plan.released();
         Ok(Bundle {
-            format: if verdict.as_ref().is_some_and(|verdict| verdict.failure.is_some()) {
-                NEWEST_FORMAT
-            } else if has_strikes {
-                FORMAT_WITH_MACHINE
-            } else if deviates {
-                FORMAT_WITH_INPUTS
-            } else {
-                FORMAT
-            },
+            format: FORMAT,
             explored: None,
             scenario: scenario.to_owned(),
             seed,
-            verdict,
+            verdict: outcome.map(SavedVerdict::of),
             plan_hash: plan_hash(scenario, seed, &plan)?,
             build: BuildIdentity::current().clone(),
             plan,
@@ -211,23 +205,14 @@ impl Bundle {
     pub(crate) fn of(
         scenario: &dyn Scenario,
         seed: u64,
-        plan: Plan,
+        plan: RunPlan,
         outcome: &Outcome,
     ) -> Result<Self, UserError> {
-        Ok(Bundle::new(scenario.name(), seed, plan, Some(outcome))?.with_inputs(scenario))
+        Ok(Bundle::of_plan(scenario.name(), seed, &plan, Some(outcome))?.with_inputs(scenario))
     }
 
     pub(crate) fn with_inputs(self, scenario: &dyn Scenario) -> Self {
-        match ScenarioInputs::of(scenario) {
-            None => self,
-            Some(inputs) if !inputs.unread.is_empty() => {
-                Bundle { format: NEWEST_FORMAT, inputs: Some(inputs), ..self }
-            }
-            Some(inputs) if !(inputs.answers.is_empty() && inputs.images.is_empty()) => {
-                Bundle { format: self.format.max(FORMAT_WITH_MACHINE), inputs: Some(inputs), ..self }
-            }
-            inputs => Bundle { format: self.format.max(FORMAT_WITH_INPUTS), inputs, ..self },
-        }
+        Bundle { inputs: ScenarioInputs::of(scenario).or(self.inputs), ..self }
     }
 
     /// Adds what a run of programs has read of this machine, and of the files of its scenario.
@@ -240,9 +225,6 @@ impl Bundle {
                 *inputs = ScenarioInputs { code, ..source.inputs(Some(&reads.sources)) };
             }
             inputs.machine = Some(MachineRecord::of(executor, reads, source.map(|source| &source.private)));
-            let has_identity = self.verdict.as_ref().is_some_and(|verdict| verdict.failure.is_some());
-            self.format =
-                if inputs.unread.is_empty() && !has_identity { FORMAT_WITH_MACHINE } else { NEWEST_FORMAT };
         }
         self
     }
@@ -253,29 +235,6 @@ impl Bundle {
         let is_of_project = scenario_files::stem(&self.scenario).is_some();
         let events = if is_of_project { RecordedEvents::redacted(trace) } else { RecordedEvents::of(trace) };
         Bundle { events, ..self }
-    }
-
-    /// Sets the rate, and the format that can express it.
-    pub(crate) fn set_rate(&mut self, rate: Option<FailureRate>) {
-        self.rate = rate;
-        if self.format < FORMAT_WITH_INPUTS {
-            self.format = if rate.is_some() { FORMAT_WITH_RATE } else { FORMAT };
-        }
-    }
-
-    /// Sets the number of the schedule, and the format that can express it.
-    pub(crate) fn set_explored(&mut self, schedule: Option<u64>) {
-        if schedule.is_some() {
-            self.explored = schedule;
-            self.format = self.format.max(FORMAT_WITH_INPUTS);
-        }
-    }
-
-    /// Raises the format if the bundle has an ordinal, a rate of variations or the extent of a finding.
-    pub(crate) fn raise_format(&mut self) {
-        if self.ordinal.is_some() || self.variation_rate.is_some() || self.finding.is_some() {
-            self.format = NEWEST_FORMAT;
-        }
     }
 
     /// Returns what identifies the bundle within a campaign.
@@ -302,12 +261,21 @@ impl Bundle {
         }
     }
 
+    /// Returns the same bundle in the format that this build writes, which can hold all fields.
+    pub(crate) fn in_current_format(self) -> Result<Self, UserError> {
+        // An earlier release may have spelled a fault differently, and the hash is that of the spelling.
+        let plan = self.run_plan().released();
+        let plan_hash =
+            if self.is_edited() { self.plan_hash } else { plan_hash(&self.scenario, self.seed, &plan)? };
+        Ok(Bundle { format: FORMAT, plan, plan_hash, ..self })
+    }
+
     /// Writes the file. The replay of one seed measures no rate, so it keeps that of the same failure in the former file.
     pub(crate) fn write(&self, path: &Path) -> Result<(), UserError> {
-        let mut bundle = self.clone();
+        let mut bundle = self.clone().in_current_format()?;
         // An exploration has no rates.
         if self.explored.is_none() {
-            bundle.set_rate(self.rate.or_else(|| self.former_rate(path)));
+            bundle.rate = self.rate.or_else(|| self.former_rate(path));
         }
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         bundle.write_text(path, &bundle.text_named(&name)?)
@@ -355,7 +323,11 @@ impl Bundle {
         };
         let mut body = toml::to_string(&head).map_err(|error| unwritable(&error))?;
         body.push('\n');
-        body.push_str(&layout::table("plan", &self.plan).map_err(|error| unwritable(&error))?);
+        let plan = match self.format {
+            FORMAT_WITH_TYPED_PLAN.. => written_plan::text(&self.run_plan()),
+            _ => layout::table("plan", &self.plan),
+        };
+        body.push_str(&plan.map_err(|error| unwritable(&error))?);
         if let Some(inputs) = &self.inputs {
             body.push_str("\n# The files on which the run depended, with their hashes.\n");
             body.push_str(&section("inputs", inputs)?);
@@ -367,8 +339,8 @@ impl Bundle {
         Ok(format!(
             "# {title} of {program}. This replays it:\n\
              #     {command} replay {name}\n\
-             # [plan] may be edited: times are nanoseconds, probabilities parts per million, clock rates parts per\n\
-             # billion. Without a fault it replays the same run without that fault.\n\n{body}",
+             # [plan] may be edited: probabilities are parts per million, clock rates parts per billion, and times without a\n\
+             # unit nanoseconds. Without a fault it replays the same run without that fault.\n\n{body}",
             program = self.build.program,
             command = self.build.command(),
         ))
@@ -398,8 +370,30 @@ impl Bundle {
                 )));
             }
         }
-        toml::from_str(text)
-            .map_err(|error| UserError::new(format!("{name} cannot be replayed: {}", located(&error, text))))
+        Self::parse(text, head.format >= Some(FORMAT_WITH_TYPED_PLAN))
+            .map_err(|why| UserError::new(format!("{name} cannot be replayed: {why}")))
+    }
+
+    fn parse(text: &str, has_typed_plan: bool) -> Result<Self, String> {
+        #[derive(Deserialize)]
+        struct OnlyPlan<P> {
+            plan: P,
+        }
+        let invalid = |error: toml::de::Error| located(&error, text);
+        // Read by its format, a plan has errors with their lines.
+        let plan = match has_typed_plan {
+            true => {
+                toml::from_str::<OnlyPlan<WrittenPlan>>(text).map_err(invalid)?.plan.into_plan()?.released()
+            }
+            false => toml::from_str::<OnlyPlan<Plan>>(text).map_err(invalid)?.plan,
+        };
+        let bundle = Bundle { plan, ..toml::from_str(text).map_err(invalid)? };
+        let schedule = bundle.run_plan().into_schedule();
+        // What a scenario has drawn always replays.
+        if schedule.has_triggers() && bundle.is_edited() {
+            if has_typed_plan { schedule.check_triggers()? } else { schedule.check_detached_limits()? }
+        }
+        Ok(bundle)
     }
 
     /// Reads a bundle from a file.

@@ -14,3 +14,4 @@ pub mod scenario_files;
 mod scenario_source;
 pub(crate) mod scenarios;
 pub(crate) mod target;
+pub(crate) mod written_plan;

@@ -7,8 +7,8 @@ use crate::run::trial::Trial;
 use crate::run::{execute, variation};
 use crate::store::bundle::{located, unwritable};
 use crate::store::scenario_files;
-use seedfast_sim::__private::SuiteTest;
-use seedfast_sim::{Nanos, Plan, Scenario, Schedule};
+use seedfast_sim::__private::{RunPlan, RunSchedule};
+use seedfast_sim::{Nanos, Plan, Scenario};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 
@@ -24,6 +24,7 @@ const WORD_LENGTH: usize = 20;
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Regression {
+    /// The format stores it in its released form.
     plan: Plan,
     /// It comes last, so that a file which was cut off is not read as a plan with fewer faults.
     failure: RegressionOrigin,
@@ -67,7 +68,7 @@ impl Regression {
             warm_up,
             format: FORMAT.to_owned(),
         };
-        Regression { plan, failure }
+        Regression { plan: plan.released(), failure }
     }
 
     /// Returns the name of its scenario, if that is another.
@@ -152,7 +153,7 @@ impl Regression {
 
     /// Returns the case as it was kept.
     pub(crate) fn stored_case(&self) -> Trial {
-        Trial { seed: self.failure.seed, plan: self.plan.clone() }
+        Trial { seed: self.failure.seed, plan: RunPlan::of_released(&self.plan) }
     }
 
     /// Returns the case for the scenario as it is now, or why it no longer fits.
@@ -161,7 +162,7 @@ impl Regression {
         let present = scenario.node_names();
         let mut case = self.stored_case();
         if *nodes != present
-            && (scenario.executor().is_none() || !renumber(&mut case.plan.schedule, nodes, &present))
+            && (scenario.executor().is_none() || !renumber(case.plan.schedule_mut(), nodes, &present))
         {
             return Err(format!(
                 "its faults are for the nodes [{}], not for [{}]",
@@ -174,16 +175,18 @@ impl Regression {
         }
 
         // Numbers may have been added to the cluster, or removed.
-        case.plan.workload = execute::plan(scenario, *seed).map_err(UserError::without_advice)?.workload;
-        for (name, value) in &mut case.plan.workload {
-            *value = self.plan.workload.get(name).copied().unwrap_or(*value);
-        }
+        let mut numbers =
+            execute::plan(scenario, *seed).map_err(UserError::without_advice)?.numbers().clone();
         // The seed may draw another test of a suite by now.
-        let is_test = |name: &str| SuiteTest::of_key(name).is_some();
-        case.plan.workload.retain(|name, _| !is_test(name));
-        case.plan.workload.extend(self.plan.workload.clone().into_iter().filter(|(name, _)| is_test(name)));
+        numbers.retain(|key, _| key.test().is_none());
+        for (key, value) in case.plan.numbers() {
+            if key.test().is_some() || numbers.contains_key(key) {
+                numbers.insert(key.clone(), *value);
+            }
+        }
+        *case.plan.numbers_mut() = numbers;
         let (former, warm_up) = former.zip(variation::warm_up(scenario)).unwrap_or_default();
-        let schedule = &mut case.plan.schedule;
+        let schedule = case.plan.schedule_mut();
         for at in schedule.faults.iter_mut().map(|timed| &mut timed.at).chain([&mut schedule.end]) {
             if *at > 0 && *at >= former {
                 *at = *at - former + warm_up;
@@ -194,7 +197,7 @@ impl Regression {
 }
 
 /// Adapts a schedule to nodes that were added or reordered. Returns whether that is possible.
-fn renumber(schedule: &mut Schedule, former: &[String], present: &[String]) -> bool {
+fn renumber(schedule: &mut RunSchedule, former: &[String], present: &[String]) -> bool {
     let places = Vec::from_iter(former.iter().map_while(|name| present.iter().position(|own| own == name)));
     if places.len() != usize::from(schedule.nodes) || schedule.clients > 0 {
         return false;
@@ -203,9 +206,9 @@ fn renumber(schedule: &mut Schedule, former: &[String], present: &[String]) -> b
     let clocks = std::mem::replace(&mut schedule.clocks, vec![Default::default(); present.len()]);
     clocks.into_iter().zip(&places).for_each(|(clock, place)| schedule.clocks[*place] = clock);
     for timed in &mut schedule.faults {
-        timed
-            .fault
-            .each_endpoint(|node| *node = places.get(usize::from(*node)).map_or(*node, |place| *place as u8));
+        timed.fault.each_endpoint(&mut |node| {
+            *node = places.get(usize::from(*node)).map_or(*node, |place| *place as u8)
+        });
     }
     schedule.check().is_ok()
 }

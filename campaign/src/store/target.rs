@@ -8,14 +8,15 @@ use crate::run::execute;
 use crate::run::failure_kind::FailureKind;
 use crate::store::bundle::{Bundle, SavedVerdict};
 use crate::store::{scenario_files, scenarios};
-use seedfast_sim::{Plan, Scenario};
+use seedfast_sim::__private::RunPlan;
+use seedfast_sim::Scenario;
 use std::path::Path;
 
 /// The run to replay.
 pub(crate) struct ReplayTarget {
     pub(crate) scenario: &'static dyn Scenario,
     pub(crate) seed: u64,
-    pub(crate) plan: Plan,
+    pub(crate) plan: RunPlan,
     /// The bundle from which the run was read, if any.
     pub(crate) bundle: Option<Bundle>,
 }
@@ -71,7 +72,7 @@ fn of_bundle(scenario: &'static dyn Scenario, bundle: Bundle, what: &str) -> Res
     bundle.plan.schedule.check().map_err(|why| {
         UserError::new(format!("{what}: its plan cannot be run: {why}; correct it by hand"))
     })?;
-    Ok(ReplayTarget { scenario, seed: bundle.seed, plan: bundle.plan.clone(), bundle: Some(bundle) })
+    Ok(ReplayTarget { scenario, seed: bundle.seed, plan: bundle.run_plan(), bundle: Some(bundle) })
 }
 
 /// Prints in which parts the build and the files of a bundle differ from those here, and whether the bundle was edited.

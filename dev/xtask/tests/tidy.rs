@@ -262,19 +262,6 @@ fn core_and_sim_use_no_clock_thread_random_map_or_float() {
 }
 
 #[test]
-fn one_module_reads_and_writes_the_commands_of_faults() {
-    let sources = files(|name| {
-        ["sim/", "harness/", "campaign/", "linux/"].iter().any(|folder| name.starts_with(folder))
-            && name.contains("/src/")
-            && !name.starts_with("sim/src/decoded/")
-    });
-    let found = lines(sources, |_, code| {
-        code.contains("Fault::Control") && words(code).any(|word| word == "command")
-    });
-    none(found, "use `DecodedFault`");
-}
-
-#[test]
 fn sim_does_not_depend_on_paxos() {
     let known = ["paxos", "Ballot", "Acceptor", "StateMachine", "ChunkedMachine", "Replica"];
     let found = lines(files(|name| name.starts_with("sim/src/") && name.ends_with(".rs")), |_, code| {
@@ -422,7 +409,7 @@ fn every_invariant_has_a_test_of_its_own() {
 /// The structs with more than a dozen fields, and why each is not divided.
 const LARGE_TYPES: [(&str, &str); 6] = [
     (
-        "Bundle ExportedEvent Header JobResponse Mutant SavedCampaign SubmissionEntry Tally",
+        "Bundle ExportedEvent Header JobResponse Mutant SavedCampaign SubmissionEntry Tally TriggerRule",
         "mirrors a stored format, field by field",
     ),
     (

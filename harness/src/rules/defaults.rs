@@ -4,11 +4,12 @@
 //! often only some of their shapes (Groce et al., "Swarm Testing", 2012), so that one fault does not hide the others.
 
 use super::drawing::ScheduleDraft;
-use super::{FaultRule, FaultSurface, HostKind};
+use super::{FaultRule, HostKind, RuleSurface};
 use crate::sampler::generic::{FaultFamily, early_time};
 use crate::sampler::{Draw, Draws, MILLI, SECOND, environment};
+use seedfast_sim::__private::{RunFault, TimedFault};
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{Clock, Disk, Fault, Nanos, Network, Target, Timed};
+use seedfast_sim::{Clock, Disk, Fault, Nanos, Network, Target};
 use std::ops::Range;
 
 /// The time for which one pace holds. A longer run has more rounds, so that faults come at a rate.
@@ -32,7 +33,7 @@ fn is_outage(family: FaultFamily) -> bool {
     )
 }
 
-impl FaultSurface<'_> {
+impl RuleSurface<'_> {
     fn families_of_seed(&self, draw: &mut Draw) -> Vec<FaultFamily> {
         let mut offered = self.mix.families.to_vec();
         offered.retain(|family| !self.book.rules.iter().any(|(_, rule)| rule.replaces(*family)));
@@ -110,13 +111,13 @@ impl ScheduleDraft<'_> {
 
     pub(super) fn degrade_network(&mut self, network: Network, time: Range<Nanos>) {
         let fault = Fault::Degrade { from: None, to: None, network, lasts: time.end - time.start };
-        self.schedule.faults.push(Timed { at: time.start, fault });
+        self.schedule.faults.push(TimedFault::new(time.start, fault));
     }
 
     fn degrade_disks(&mut self, disk: Disk, time: Range<Nanos>) {
         for node in self.surface.servers(Some(FaultFamily::SlowDisks)) {
             let fault = Fault::DiskDegrade { target: Target::Node(node), disk, lasts: time.end - time.start };
-            self.schedule.faults.push(Timed { at: time.start, fault });
+            self.schedule.faults.push(TimedFault::new(time.start, fault));
         }
     }
 
@@ -160,7 +161,7 @@ impl ScheduleDraft<'_> {
     /// Draws the number of episodes in a round: a few long ones, or a storm.
     fn draw_periods(&self, rules: &[&FaultRule], length: Nanos, draw: &mut Draw) -> u64 {
         let restarts_programs =
-            self.surface.kernel_command.is_some() && rules.iter().any(|rule| rule.ends_programs());
+            self.surface.kernel_faults.is_some() && rules.iter().any(|rule| rule.ends_programs());
         // Starts are most of what a program costs, so a storm of them takes as long as several other seeds.
         if draw.percent(if restarts_programs { 75 } else { 50 }) {
             return draw.between(2, 5);
@@ -210,7 +211,7 @@ impl ScheduleDraft<'_> {
         self.schedule.faults.shared_sort_by_key(|timed| timed.at);
         let mut sums = [0; 256];
         for timed in &mut self.schedule.faults {
-            if let Fault::Step { target: Target::Node(node), by } = &mut timed.fault {
+            if let RunFault::Plain(Fault::Step { target: Target::Node(node), by }) = &mut timed.fault {
                 let sum: &mut i64 = &mut sums[usize::from(*node)];
                 if (*sum + *by).abs() > FURTHEST_STEP {
                     *by = -*by;

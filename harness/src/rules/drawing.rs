@@ -5,9 +5,10 @@ use super::shapes::{StrikeSite, shuffle};
 use super::{FaultRole, FaultRule, FaultShape, RuleTrigger, nanos};
 use crate::sampler::generic::{FaultFamily, FaultMix};
 use crate::sampler::{Draw, Draws, MILLI, environment};
+use seedfast_sim::__private::{RunFault, RunSchedule, TimedFault};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect, StrikeMoment};
-use seedfast_sim::{Fault, Nanos, Network, Schedule, Timed};
+use seedfast_sim::{Fault, Nanos, Network, Target};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -72,15 +73,21 @@ pub struct FaultHost {
 }
 
 impl FaultHost {
+    /// Describes a node that is a process.
+    pub(crate) fn of_process(node: u8, kind: HostKind) -> Self {
+        FaultHost { name: format!("n{node}"), program: "", kind }
+    }
+
     fn is_called(&self, name: &str) -> bool {
         self.name == name || self.program == name
     }
 }
 
-type KernelCommand = fn(FaultShape, &mut Draw) -> Option<String>;
+/// Draws the fault of a node for a shape that its kernel executes.
+pub type KernelFaults = Box<dyn Fn(FaultShape, Target, &mut Draw) -> Option<RunFault>>;
 
 /// All that a schedule is drawn from.
-pub struct FaultSurface<'a> {
+pub struct RuleSurface<'a> {
     /// The families and the times. Its targets are not used.
     pub mix: FaultMix<'a>,
     /// The nodes.
@@ -89,25 +96,16 @@ pub struct FaultSurface<'a> {
     pub book: &'a RuleBook,
     /// The time without faults that judges need to demand a recovery, if any does.
     pub recovery: Option<Duration>,
-    /// If the nodes run programs, draws the command for a shape that their kernels execute.
-    pub kernel_command: Option<KernelCommand>,
+    /// It is present if the nodes run programs.
+    pub kernel_faults: Option<KernelFaults>,
 }
 
-impl<'a> FaultSurface<'a> {
+impl<'a> RuleSurface<'a> {
     /// Describes nodes that are processes, named `n0` and up.
-    pub(crate) fn of_processes(mix: &FaultMix<'_>, families: &'a [FaultFamily], book: &'a RuleBook) -> Self {
+    pub(crate) fn of_processes(mix: &FaultMix<'a>, book: &'a RuleBook) -> Self {
         let kind = |node| if mix.targets.contains(&node) { HostKind::Server } else { HostKind::Bystander };
-        let hosts =
-            (0..mix.nodes).map(|node| FaultHost { name: format!("n{node}"), program: "", kind: kind(node) });
-        let hosts = hosts.collect();
-        let mix = FaultMix {
-            nodes: mix.nodes,
-            targets: &[],
-            families,
-            window: mix.window.clone(),
-            settle: mix.settle,
-        };
-        FaultSurface { mix, hosts, book, recovery: None, kernel_command: None }
+        let hosts = (0..mix.nodes).map(|node| FaultHost::of_process(node, kind(node))).collect();
+        RuleSurface { mix: mix.clone(), hosts, book, recovery: None, kernel_faults: None }
     }
 
     pub(super) fn length(&self) -> Nanos {
@@ -210,7 +208,7 @@ impl<'a> FaultSurface<'a> {
                 ));
             }
             if let Some(mistake) =
-                rule.operator_mistake(self.kernel_command.is_some()).or_else(|| self.mistake_in(rule))
+                rule.operator_mistake(self.kernel_faults.is_some()).or_else(|| self.mistake_in(rule))
             {
                 return Err(format!("the rule `{name}` {mistake}"));
             }
@@ -224,14 +222,14 @@ impl<'a> FaultSurface<'a> {
             |kind| self.targets_of(rule).iter().any(|node| self.hosts[usize::from(*node)].kind == kind);
         let has_file = rule.file.is_some() || matches!(rule.trigger, Some(RuleTrigger::File(_)));
         let mistakes = [
-            (has_file && self.kernel_command.is_none(), "names a file, which only programs have"),
+            (has_file && self.kernel_faults.is_none(), "names a file, which only programs have"),
             (
                 rule.file.is_some()
                     && (shapes.is_empty() || shapes.iter().any(|shape| shape.in_file(0).is_none())),
                 "has a `file`, which only failed_sync, damage and truncation take: for a moment, use `when_file`",
             ),
             (
-                shapes.iter().any(|shape| shape.is_of_programs()) && self.kernel_command.is_none(),
+                shapes.iter().any(|shape| shape.is_of_programs()) && self.kernel_faults.is_none(),
                 "needs connections or threads, which only programs have",
             ),
             (
@@ -303,7 +301,7 @@ impl<'a> FaultSurface<'a> {
     }
 
     /// Draws a schedule without client endpoints.
-    pub fn schedule(&self, draws: &Draws) -> Schedule {
+    pub fn schedule(&self, draws: &Draws) -> RunSchedule {
         self.schedule_with(draws, &|draft| draft.add_defaults(draws))
     }
 
@@ -312,13 +310,13 @@ impl<'a> FaultSurface<'a> {
         &self,
         draws: &Draws,
         add_defaults: &dyn Fn(&mut ScheduleDraft<'_>),
-    ) -> Schedule {
-        let schedule = Schedule {
+    ) -> RunSchedule {
+        let schedule = RunSchedule {
             nodes: self.mix.nodes,
             end: self.mix.window.end + self.mix.settle,
             network: Network::lan(),
             disk: environment::calm_disk(),
-            ..Schedule::default()
+            ..RunSchedule::default()
         };
         let phases = self.phases(&mut draws.of("phases"));
         let mut draft = ScheduleDraft { surface: self, phases: &phases, schedule };
@@ -332,19 +330,19 @@ impl<'a> FaultSurface<'a> {
         let mut schedule = draft.schedule;
         for pair in phases.windows(2) {
             let quiet = PlannedStrike::new(0, StrikeEffect::Quiet { lasts: pair[1].start - pair[0].end });
-            schedule.faults.push(Timed { at: pair[0].end, fault: quiet.fault() });
+            schedule.faults.push(TimedFault::new(pair[0].end, quiet));
         }
         schedule.faults.shared_sort_by_key(|timed| timed.at);
-        schedule.faults.push(Timed { at: self.mix.window.end, fault: Fault::Heal });
+        schedule.faults.push(TimedFault::new(self.mix.window.end, Fault::Heal));
         schedule
     }
 }
 
 /// A schedule that is being drawn.
 pub(super) struct ScheduleDraft<'a> {
-    pub(super) surface: &'a FaultSurface<'a>,
+    pub(super) surface: &'a RuleSurface<'a>,
     pub(super) phases: &'a [Range<Nanos>],
-    pub(super) schedule: Schedule,
+    pub(super) schedule: RunSchedule,
 }
 
 impl ScheduleDraft<'_> {
@@ -404,7 +402,7 @@ impl ScheduleDraft<'_> {
         let nodes = match shape {
             // No heal ends a shutdown, so a late one would use up the time that the program has for its recovery.
             Some(FaultShape::Terminate)
-                if name.is_empty() && surface.kernel_command.is_some() && self.is_late(at) =>
+                if name.is_empty() && surface.kernel_faults.is_some() && self.is_late(at) =>
             {
                 return;
             }
@@ -439,13 +437,11 @@ impl ScheduleDraft<'_> {
                 .effect(shape, draw),
             };
             let Some(effect) = effect else { continue };
-            // Scenarios of protocols edit what was drawn, and expect plain faults.
-            if name.is_empty()
-                && (surface.kernel_command.is_none() || matches!(effect, StrikeEffect::Faults(_)))
+            // Scenarios of protocols edit what was drawn, and expect plain faults where those can express it.
+            let parts = effect.parts();
+            if name.is_empty() && !parts.is_empty() && (surface.kernel_faults.is_none() || effect.is_group())
             {
-                self.schedule
-                    .faults
-                    .extend(effect.world_faults().into_iter().map(|fault| Timed { at, fault }));
+                self.schedule.faults.extend(parts.into_iter().map(|fault| TimedFault::new(at, fault)));
                 continue;
             }
             let mut strike = PlannedStrike::new(node, effect);
@@ -453,7 +449,7 @@ impl ScheduleDraft<'_> {
             strike.is_last = rule.is_last();
             strike.role = role.cloned();
             strike.moment.clone_from(&moment);
-            self.schedule.faults.push(Timed { at, fault: strike.fault() });
+            self.schedule.faults.push(TimedFault::new(at, strike));
         }
     }
 }

@@ -6,13 +6,14 @@
 
 use super::programs::{SEED_CYCLE, default_strike, default_targets, is_quiet};
 use super::shapes::shuffle;
-use super::{FaultShape, FaultSurface, HostKind};
+use super::{FaultShape, HostKind, RuleSurface};
 use crate::sampler::environment::calm_disk;
 use crate::sampler::generic::FaultFamily;
 use crate::sampler::{Draw, Draws, MILLI};
+use seedfast_sim::__private::{RunSchedule, TimedFault};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Nanos, Network, Schedule, Timed};
+use seedfast_sim::{Fault, Nanos, Network};
 use std::ops::{Range, RangeInclusive};
 
 /// The places in the cycle of the seeds with a rolling outage.
@@ -52,9 +53,9 @@ const FAR_PERCENTS: [u64; 3] = [100, 100, 50];
 /// Replaces the default faults of a schedule by a rolling outage of one of these groups of replicas, if the seed is due
 /// for one and the scenario allows it. Returns whether it did.
 pub fn add_rolling_outage(
-    surface: &FaultSurface<'_>,
+    surface: &RuleSurface<'_>,
     groups: &[Vec<u8>],
-    schedule: &mut Schedule,
+    schedule: &mut RunSchedule,
     seed: u64,
     draws: &Draws,
 ) -> bool {
@@ -68,9 +69,9 @@ pub fn add_rolling_outage(
 
 /// Does the same for any seed.
 pub(super) fn replace_by_outage(
-    surface: &FaultSurface<'_>,
+    surface: &RuleSurface<'_>,
     groups: &[Vec<u8>],
-    schedule: &mut Schedule,
+    schedule: &mut RunSchedule,
     is_fast: bool,
     draws: &Draws,
 ) -> bool {
@@ -92,10 +93,13 @@ pub(super) fn replace_by_outage(
         return false;
     }
     // Any further outage would take the majority away. Slow links and disks only prolong each step of a failover.
-    schedule.faults.retain(|timed| match PlannedStrike::of(&timed.fault) {
+    schedule.faults.retain(|timed| match timed.fault.strike() {
         Some(strike) => !strike.rule.is_empty() || matches!(strike.effect, StrikeEffect::Quiet { .. }),
         None if has_only_cuts => timed.fault == Fault::Heal,
-        None => matches!(timed.fault, Fault::Heal | Fault::Degrade { .. } | Fault::DiskDegrade { .. }),
+        None => matches!(
+            timed.fault.plain(),
+            Some(Fault::Heal | Fault::Degrade { .. } | Fault::DiskDegrade { .. })
+        ),
     });
     if has_only_cuts {
         schedule.network = Network::lan();
@@ -108,7 +112,7 @@ pub(super) fn replace_by_outage(
 
 /// Draws a cut between some replicas and the rest of their group. Clients reach both sides.
 pub fn replica_cut(
-    surface: &FaultSurface<'_>,
+    surface: &RuleSurface<'_>,
     group: &[u8],
     near: &[u8],
     lasts: Nanos,
@@ -119,7 +123,7 @@ pub fn replica_cut(
 }
 
 /// Draws the servers that some replicas do not reach: their peers, and all instances of some other programs.
-fn far_side(surface: &FaultSurface<'_>, group: &[u8], near: &[u8], draw: &mut Draw) -> Vec<u8> {
+fn far_side(surface: &RuleSurface<'_>, group: &[u8], near: &[u8], draw: &mut Draw) -> Vec<u8> {
     let percent = draw.one_of(&FAR_PERCENTS);
     let mut programs = Vec::from_iter(surface.hosts.iter().map(|host| host.program));
     programs.dedup();
@@ -133,7 +137,7 @@ fn far_side(surface: &FaultSurface<'_>, group: &[u8], near: &[u8], draw: &mut Dr
 /// A rolling outage that a scenario allows.
 #[derive(Clone)]
 struct RollingOutage<'a> {
-    surface: &'a FaultSurface<'a>,
+    surface: &'a RuleSurface<'a>,
     group: &'a [u8],
     /// Whether a turn is meant to interrupt a failover, and not to outlast it.
     is_fast: bool,
@@ -142,7 +146,7 @@ struct RollingOutage<'a> {
 }
 
 impl<'a> RollingOutage<'a> {
-    fn new(surface: &'a FaultSurface<'a>, group: &'a [u8], is_fast: bool) -> Option<Self> {
+    fn new(surface: &'a RuleSurface<'a>, group: &'a [u8], is_fast: bool) -> Option<Self> {
         let mut shapes = Vec::new();
         for &(shape, weight) in if is_fast { FAST_SHAPES } else { SLOW_SHAPES } {
             let targets = default_targets(surface, shape, HostKind::Server, &[shape.family()]);
@@ -186,7 +190,7 @@ impl<'a> RollingOutage<'a> {
         turns
     }
 
-    fn faults(&self, draw: &mut Draw) -> Vec<Timed> {
+    fn faults(&self, draw: &mut Draw) -> Vec<TimedFault> {
         let size = if draw.percent(BARE_MAJORITY_PERCENT) { ((self.group.len() - 1) / 2).max(1) } else { 1 };
         let only_shape = (!draw.percent(MIXED_PERCENT)).then(|| draw.one_of(&self.shapes));
         let mut order = self.group.to_vec();
@@ -203,10 +207,10 @@ impl<'a> RollingOutage<'a> {
             }
             for strike in self.strikes(shape, &order[..size], turn.end - turn.start, draw) {
                 // Scenarios of protocols edit what was drawn, and expect plain faults.
-                let plain = strike.effect.world_faults();
-                let is_plain = self.surface.kernel_command.is_none() || plain.len() == 1;
-                let entries = if is_plain { plain } else { vec![strike.fault()] };
-                faults.extend(entries.into_iter().map(|fault| Timed { at: turn.start, fault }));
+                let plain = strike.effect.parts();
+                let is_plain = self.surface.kernel_faults.is_none() || plain.len() == 1;
+                let entries = if is_plain { plain } else { vec![strike.into()] };
+                faults.extend(entries.into_iter().map(|fault| TimedFault::new(turn.start, fault)));
             }
             // Any of the others may lead by now, including the one that has led before.
             if self.is_fast {
@@ -222,7 +226,7 @@ impl<'a> RollingOutage<'a> {
         let &RollingOutage { surface, group, .. } = self;
         let shape = match shape {
             // Processes have no clients to keep, so one fault does the same as many cut links.
-            FaultShape::Minority if surface.kernel_command.is_none() => FaultShape::Isolation,
+            FaultShape::Minority if surface.kernel_faults.is_none() => FaultShape::Isolation,
             FaultShape::Minority => return vec![replica_cut(surface, group, near, lasts, draw)],
             // A replica that still receives follows the elections, and so can win the next one as soon as it returns.
             FaultShape::OneWay => {

@@ -1,5 +1,6 @@
 //! Rules say which faults strike, whom, when and for how long (`docs/simulating/steering.md`).
 //!
+//! - `spec` is what a scenario says about its faults
 //! - `shapes` turns a [`FaultShape`] and a node into faults
 //! - `defaults` draws the rules of a seed for the families that the scenario has not steered
 //! - `failovers` replaces those of some seeds by a rolling outage of replicas
@@ -10,26 +11,31 @@
 //! - `tracker` resolves roles and moments during a run
 
 mod defaults;
-mod drawing;
+pub(crate) mod drawing;
 pub(crate) mod failovers;
 mod operators;
 pub(crate) mod programs;
 mod reordering;
 mod shapes;
 mod shares;
+pub(crate) mod spec;
 #[cfg(test)]
 mod tests;
-mod tracker;
+pub(crate) mod tracker;
 pub(crate) mod triggers;
 
-#[doc(hidden)]
-pub use drawing::{FaultHost, FaultSurface, HostKind, RuleBook};
 pub use shapes::FaultShape;
 #[doc(hidden)]
 pub use tracker::StrikeTracker;
+#[doc(hidden)]
+pub use {
+    crate::compat::rules::FaultSurface,
+    drawing::{FaultHost, HostKind, RuleBook},
+};
 
 use crate::judges::LineSelector;
 use crate::sampler::generic::FaultFamily;
+use drawing::RuleSurface;
 use seedfast_sim::Nanos;
 use seedfast_sim::strike::StrikeEffect;
 use std::ops::RangeInclusive;
@@ -91,7 +97,7 @@ impl FaultRule {
     /// Creates a rule with a fixed effect, in which node 0 changes places with the node that is struck.
     #[doc(hidden)]
     pub fn of_effect(effect: StrikeEffect) -> Self {
-        FaultRule { effect: Some(effect), ..Self::default() }
+        FaultRule { effect: Some(crate::compat::rules::typed_effect(effect)), ..Self::default() }
     }
 
     /// Strikes a program, a host or the holder of a [role](FaultRole), instead of any server. Further calls add choices.

@@ -1,11 +1,12 @@
 //! What a cluster of programs needs to draw the default faults that protocols do not have.
 
 use super::shapes::StrikeSite;
-use super::{FaultRule, FaultShape, FaultSurface, HostKind};
+use super::{FaultRule, FaultShape, HostKind, RuleSurface};
 use crate::sampler::Draw;
 use crate::sampler::generic::FaultFamily;
+use seedfast_sim::__private::RunSchedule;
+use seedfast_sim::Nanos;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Nanos, Schedule};
 
 /// The number of consecutive seeds among which programs get each kind of plan, so that even a short campaign has them all.
 /// The first is a light one.
@@ -13,7 +14,7 @@ pub const SEED_CYCLE: u64 = 7;
 
 /// Returns the nodes of a kind that are spared none of the families. There are none if a rule replaces the shape.
 pub fn default_targets(
-    surface: &FaultSurface<'_>,
+    surface: &RuleSurface<'_>,
     shape: FaultShape,
     kind: HostKind,
     families: &[FaultFamily],
@@ -36,7 +37,7 @@ pub fn default_targets(
 
 /// Draws a strike as a rule with this shape and this duration would, unless the cluster is too small for it.
 pub fn default_strike(
-    surface: &FaultSurface<'_>,
+    surface: &RuleSurface<'_>,
     shape: FaultShape,
     node: u8,
     lasts: Nanos,
@@ -47,10 +48,10 @@ pub fn default_strike(
 }
 
 /// Whether a time lies in a stretch in which judges demand a recovery.
-pub fn is_quiet(schedule: &Schedule, at: Nanos) -> bool {
+pub fn is_quiet(schedule: &RunSchedule, at: Nanos) -> bool {
     let latest = schedule.faults.iter().rfind(|timed| timed.at <= at);
     latest.is_some_and(|timed| {
-        let effect = PlannedStrike::of(&timed.fault).map(|strike| strike.effect);
+        let effect = timed.fault.effect();
         matches!(effect, Some(StrikeEffect::Quiet { lasts }) if at < timed.at + lasts)
     })
 }

@@ -1,9 +1,8 @@
 //! The shapes of faults, and the faults of each shape around one node.
 
-use super::{FaultSurface, HostKind};
+use super::{HostKind, RuleSurface};
 use crate::sampler::generic::FaultFamily;
 use crate::sampler::{Draw, MICRO, MILLI, SECOND, environment};
-use seedfast_sim::__private::DecodedFault;
 use seedfast_sim::strike::{FileFault, ResetPoint, StrikeEffect};
 use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Place, Target};
 
@@ -155,7 +154,7 @@ impl FaultShape {
 
 /// A strike whose node and duration are drawn.
 pub(super) struct StrikeSite<'a> {
-    pub(super) surface: &'a FaultSurface<'a>,
+    pub(super) surface: &'a RuleSurface<'a>,
     pub(super) node: u8,
     pub(super) lasts: Nanos,
     /// Whether a crash falls at once and lasts as long as was drawn.
@@ -254,8 +253,10 @@ impl StrikeSite<'_> {
 
     fn crash(&self, shape: FaultShape, draw: &mut Draw) -> StrikeEffect {
         let target = Target::Node(self.node);
-        if let Some(command) = self.surface.kernel_command.and_then(|command| command(shape, draw)) {
-            return one(DecodedFault::Command(command).encode(target));
+        if let Some(fault) =
+            self.surface.kernel_faults.as_ref().and_then(|fault_of| fault_of(shape, target, draw))
+        {
+            return StrikeEffect::group(vec![fault]);
         }
         let loss = if shape.family() == FaultFamily::Crashes { Loss::Process } else { Loss::Power };
         let cut = match shape {
@@ -270,7 +271,7 @@ impl StrikeSite<'_> {
         let is_brief = !self.is_exact && self.surface.servers(None).len() == 1 && draw.percent(70);
         let lasts = if is_brief { self.lasts / 16 } else { self.lasts };
         // A kernel outlasts its process and resets the connections at once, so the world must not keep it down.
-        match (self.surface.kernel_command, loss, cut) {
+        match (&self.surface.kernel_faults, loss, cut) {
             (Some(_), Loss::Process, Cut::Now) => StrikeEffect::Kill { lasts },
             (Some(_), Loss::Process, _) => one(Fault::Crash { target, loss, cut, restart_after: Some(0) }),
             _ => one(Fault::Crash { target, loss, cut, restart_after: Some(lasts) }),
@@ -309,7 +310,7 @@ impl StrikeSite<'_> {
             },
             FaultShape::Minority => {
                 let (near, far) = order.split_at(draw.between(1, ((count - 1) / 2).max(1) as u64) as usize);
-                if surface.kernel_command.is_some() && draw.percent(60) {
+                if surface.kernel_faults.is_some() && draw.percent(60) {
                     // Other servers may be the monitors that have to notice the loss, or the proxies of the clients.
                     let mut far = far.to_vec();
                     if draw.percent(50) {

@@ -1,9 +1,9 @@
 //! The kinds of seeds of a protocol, and the share of each.
 
-use super::FaultSurface;
+use super::RuleSurface;
 use super::failovers::replace_by_outage;
 use crate::sampler::Draws;
-use seedfast_sim::Schedule;
+use seedfast_sim::__private::RunSchedule;
 
 /// How a seed draws its default faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,9 +43,9 @@ impl SeedKind {
     }
 }
 
-impl FaultSurface<'_> {
+impl RuleSurface<'_> {
     /// Draws a schedule for processes. A seed of a kind that the scenario does not allow has rounds.
-    pub(crate) fn schedule_of_processes(&self, draws: &Draws) -> Schedule {
+    pub(crate) fn schedule_of_processes(&self, draws: &Draws) -> RunSchedule {
         let kind = SeedKind::of(draws);
         let mut schedule = self.schedule_with(draws, &|draft| {
             let is_allowed = match kind {

@@ -1,13 +1,14 @@
 //! Follows roles and moments through one run, and releases the strikes that wait for them.
 
-use super::{FaultRole, FaultRule, FaultShape, FaultSurface, RuleTrigger};
+use super::{FaultRole, FaultRule, FaultShape, RuleSurface, RuleTrigger};
 use crate::__private::{ROLE_SUBJECT, RULE_SUBJECT};
+use crate::compat::rules::typed_effect;
 use crate::judges::{LineSelector, LogLine};
 use seedfast_boundary::{Instant, NodeId, PeerSet};
-use seedfast_sim::__private::DecodedFault;
+use seedfast_sim::__private::{ProgramFault, RunFault, RunSchedule};
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Cut, Fault, Nanos, Schedule};
+use seedfast_sim::{Cut, Fault, Nanos};
 use std::collections::VecDeque;
 
 struct TrackedRole {
@@ -28,7 +29,7 @@ struct TrackedRule {
     left: usize,
     strikes: u64,
     /// Its faults that have an effect only if their nodes use their disks.
-    armed: Vec<(NodeId, Fault)>,
+    armed: Vec<(NodeId, RunFault)>,
     /// The strikes that wait, after their numbers. They are of one time, because later ones replace them.
     waiting: Vec<(u32, PlannedStrike)>,
     since: Instant,
@@ -74,7 +75,10 @@ fn precondition(rule: &FaultRule) -> Option<&'static str> {
     }
 }
 
-fn needs_disk_use(fault: &Fault) -> bool {
+fn needs_disk_use(fault: &RunFault) -> bool {
+    let RunFault::Plain(fault) = fault else {
+        return matches!(fault.program(), Some(ProgramFault::CrashInWrite(_)));
+    };
     match fault {
         Fault::Crash { cut, .. } => *cut == Cut::AfterWrite,
         Fault::FailSync { .. }
@@ -82,7 +86,7 @@ fn needs_disk_use(fault: &Fault) -> bool {
         | Fault::LoseWrite { .. }
         | Fault::Misdirect { .. }
         | Fault::Rot { .. } => true,
-        _ => matches!(DecodedFault::of(fault), DecodedFault::CrashInWrite(_)),
+        _ => false,
     }
 }
 
@@ -91,7 +95,7 @@ impl StrikeTracker {
     ///
     /// # Errors
     /// If a rule has a mistake, or the schedule needs a rule or a role that the scenario lacks.
-    pub fn new(surface: &FaultSurface<'_>, schedule: &Schedule) -> Result<Self, String> {
+    pub(crate) fn of_run(surface: &RuleSurface<'_>, schedule: &RunSchedule) -> Result<Self, String> {
         surface.check()?;
         let rules = Vec::from_iter(surface.book.rules.iter().map(|(name, rule)| TrackedRule {
             name: name.clone(),
@@ -106,7 +110,7 @@ impl StrikeTracker {
         }));
         let mut times = Vec::new();
         for timed in schedule.faults.iter().filter(|timed| timed.fault != Fault::Heal) {
-            if let Some(strike) = PlannedStrike::of(&timed.fault) {
+            if let Some(strike) = timed.fault.strike() {
                 let rule = rules.iter().find(|rule| rule.name == strike.rule);
                 let lacks_role = |role: &String| rule.is_none() || surface.book.role(role).is_none();
                 if strike.role.as_ref().is_some_and(lacks_role)
@@ -173,7 +177,7 @@ impl StrikeTracker {
     /// Implements [`Scene::struck`](seedfast_sim::Scene::struck).
     pub fn struck(&mut self, strike: &PlannedStrike) {
         let Some(rule) = self.rules.iter_mut().find(|rule| rule.name == strike.rule) else { return };
-        match strike.effect.world_faults().into_iter().find(needs_disk_use) {
+        match typed_effect(strike.effect.clone()).parts().into_iter().find(needs_disk_use) {
             Some(fault) => rule.armed.push((NodeId(strike.node), fault)),
             None => rule.strikes += 1,
         }
@@ -275,7 +279,7 @@ impl StrikeTracker {
 
     /// Reports how often each rule struck and each role was taken. `has_met` returns whether a node has
     /// suffered what a fault was armed for.
-    pub fn evidence(&self, evidence: &mut Evidence, has_met: &dyn Fn(NodeId, &Fault) -> bool) {
+    pub(crate) fn add_evidence(&self, evidence: &mut Evidence, has_met: &dyn Fn(NodeId, &RunFault) -> bool) {
         const COMPARE: &str = "compare its text with what the programs print";
         for TrackedRole { name, lines, taken, .. } in &self.roles {
             evidence.of(&format!("{ROLE_SUBJECT}{name}")).count("times taken", *taken).expect(

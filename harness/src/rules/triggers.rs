@@ -8,7 +8,7 @@ mod tests;
 use super::drawing::ScheduleDraft;
 use super::programs::default_targets;
 use super::shares::SeedKind;
-use super::{FaultShape, FaultSurface, HostKind};
+use super::{FaultShape, HostKind, RuleSurface};
 use crate::sampler::generic::FaultFamily;
 use crate::sampler::{Draw, Draws, MILLI, environment};
 use distributions::{draw_rule, of_programs};
@@ -16,16 +16,16 @@ use seedfast_sim::__private::TriggerAction::{
     self, Crash, CrashAll, CrashAndDelay, CrashInWrite, Delay, Hold, Isolate, IsolateAndStall, Mute, Pause,
     Stall,
 };
-use seedfast_sim::__private::{TriggerRule, planned_triggers};
+use seedfast_sim::__private::{RunSchedule, TimedFault, TriggerRule};
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Schedule, Target, Timed};
+use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Target};
 
 /// The greatest latency, whatever the timeout is.
 const LONGEST_LATENCY: Nanos = 100 * MILLI;
 /// The longest sync, as in other seeds. One that is in flight outlasts the heal.
 const LONGEST_SYNC: Nanos = 600 * MILLI;
-/// The time from the end of the triggers to the end of their phase. Any other fault of that instant would be taken for a
-/// limit, so it is not a round number.
+/// The time from the end of the triggers to the end of their phase. A hook that edits a released schedule sees the limits at
+/// that instant, so it is not a round number at which the hook might add a fault.
 const MARGIN: Nanos = 137;
 
 /// The share of the seeds whose clocks differ, and of those whose network also loses or damages messages.
@@ -33,7 +33,7 @@ const ENVIRONMENTS: [(FaultShape, u64); 2] = [(FaultShape::ClockDrift, 45), (Fau
 /// A power loss destroys more, but only a kill lets old writes land during a recovery.
 const POWER_LOSS_PERCENT: u64 = 80;
 
-impl FaultSurface<'_> {
+impl RuleSurface<'_> {
     /// Returns the nodes that the default rules may strike with a shape.
     fn exposed_to(&self, shape: FaultShape) -> Vec<u8> {
         let family = shape.family();
@@ -88,7 +88,7 @@ impl FaultSurface<'_> {
         };
         let loss = if crash == FaultShape::Kill { Loss::Process } else { Loss::Power };
         // A kernel outlasts its program and restarts it, so the world must not keep it down.
-        let downtime = if self.kernel_command.is_some() && loss == Loss::Process { 0 } else { lasts };
+        let downtime = if self.kernel_faults.is_some() && loss == Loss::Process { 0 } else { lasts };
         add(has(&[Crash, CrashInWrite, CrashAll, CrashAndDelay]), crash, &|node| Fault::Crash {
             target: Target::Node(node),
             loss,
@@ -151,24 +151,25 @@ impl ScheduleDraft<'_> {
             }
         }
         for phase in self.phases.iter().filter(|phase| phase.end - phase.start > MARGIN) {
-            let end = phase.end - MARGIN;
-            rule.lasts = end - phase.start;
-            let limits = surface.limits(&rule, crash);
-            rule.limits = limits.len();
+            rule.lasts = phase.end - MARGIN - phase.start;
+            rule.limits = surface.limits(&rule, crash);
             let strike =
                 PlannedStrike::new(surface.servers(None)[0], StrikeEffect::Triggers(Box::new(rule.clone())));
-            self.schedule.faults.push(Timed { at: phase.start, fault: strike.fault() });
-            self.schedule.faults.extend(limits.into_iter().map(|fault| Timed { at: end, fault }));
+            self.schedule.faults.push(TimedFault::new(phase.start, strike));
         }
         true
     }
 }
 
 /// Draws a schedule for programs with triggers as its default faults, if the cluster allows any.
-pub fn triggered_schedule(surface: &FaultSurface<'_>, draws: &Draws, has_crashes: bool) -> Option<Schedule> {
+pub fn triggered_schedule(
+    surface: &RuleSurface<'_>,
+    draws: &Draws,
+    has_crashes: bool,
+) -> Option<RunSchedule> {
     let schedule = surface.schedule_with(draws, &|draft| {
         let mut draw = draws.of("triggers");
         draft.add_trigger_rule(of_programs(has_crashes, &mut draw), &mut draw);
     });
-    (!planned_triggers(&schedule).is_empty()).then_some(schedule)
+    schedule.has_triggers().then_some(schedule)
 }

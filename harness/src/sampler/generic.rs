@@ -1,10 +1,11 @@
 //! Draws schedules for clusters of any protocol or program.
 
 use super::{Draw, Draws};
-use crate::rules::{FaultSurface, RuleBook};
-use seedfast_sim::__private::DecodedFault;
+use crate::rules::RuleBook;
+use crate::rules::drawing::RuleSurface;
+use seedfast_sim::__private::{RunFault, RunSchedule};
 use seedfast_sim::scope::DeviationKind;
-use seedfast_sim::strike::StrikeEffect;
+use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{Fault, Nanos, Network, Schedule};
 use std::ops::Range;
 use std::time::Duration;
@@ -69,15 +70,19 @@ pub struct FaultMix<'a> {
 impl FaultMix<'_> {
     /// Draws a schedule without client endpoints.
     pub fn schedule(&self, draws: &Draws) -> Schedule {
-        FaultSurface::of_processes(self, self.families, &RuleBook::default()).schedule_of_processes(draws)
+        self.draw(draws).released()
+    }
+
+    fn draw(&self, draws: &Draws) -> RunSchedule {
+        RuleSurface::of_processes(self, &RuleBook::default()).schedule_of_processes(draws)
     }
 
     /// Draws a schedule with client endpoints. A partition leaves each client on one of its sides, and clients still reach
     /// an isolated node: only they can show that it serves stale data.
     pub fn schedule_with_clients(&self, draws: &Draws, clients: u8) -> Schedule {
-        let mut schedule = self.schedule(draws);
+        let mut schedule = self.draw(draws);
         add_clients(&mut schedule, draws, clients);
-        schedule
+        schedule.released()
     }
 
     /// Draws a time before the heal. Half of them are early, because a short workload may be over soon.
@@ -87,7 +92,7 @@ impl FaultMix<'_> {
 }
 
 /// Adds client endpoints as [`FaultMix::schedule_with_clients`] describes, also to the faults of rules.
-pub(crate) fn add_clients(schedule: &mut Schedule, draws: &Draws, clients: u8) {
+pub(crate) fn add_clients(schedule: &mut RunSchedule, draws: &Draws, clients: u8) {
     schedule.clients = clients;
     let endpoints = schedule.nodes..schedule.nodes.saturating_add(clients);
     let mut draw = draws.of("sides of clients");
@@ -101,12 +106,12 @@ pub(crate) fn add_clients(schedule: &mut Schedule, draws: &Draws, clients: u8) {
         _ => {}
     };
     for timed in &mut schedule.faults {
-        place_clients(&mut timed.fault);
-        if let DecodedFault::Strike(mut strike) = DecodedFault::of_process(&timed.fault)
-            && let StrikeEffect::Faults(faults) = &mut strike.effect
-        {
-            faults.iter_mut().for_each(&mut place_clients);
-            timed.fault = strike.fault();
+        match &mut timed.fault {
+            RunFault::Plain(fault) => place_clients(fault),
+            RunFault::Strike(PlannedStrike { effect: StrikeEffect::Faults(faults), .. }) => {
+                faults.iter_mut().for_each(&mut place_clients)
+            }
+            _ => {}
         }
     }
 }

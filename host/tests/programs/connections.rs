@@ -1,7 +1,7 @@
 //! Faults at one request, and the latency between regions.
 
 use super::*;
-use seedfast_sim::__private::{DecodedFault, RequestDeviation, RequestFault, RequestPlace};
+use seedfast_sim::__private::{ProgramFault, RequestDeviation, RequestFault, RequestPlace};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::time::Instant;
@@ -39,7 +39,7 @@ fn with_fault(cluster: &Cluster, fault: RequestFault, stream: u64) -> (String, b
     let caller = plan.schedule.nodes - 1;
     let place = RequestPlace { caller, server: 0, stream, request: 1, reply: 1 };
     let deviation = RequestDeviation { fault, place, label: Default::default() };
-    plan.schedule.faults.push(DecodedFault::Request(deviation).timed(0, caller));
+    plan.schedule.faults.push(ProgramFault::Request(deviation).timed(0, caller).released());
     let output = cluster.executor().unwrap().execute(RunRequest::whole(1, &plan), &mut seedfast_sim::NoTrace);
     (execute(cluster, 1, &plan).printed().join("; "), output.unwrap().outcome.activity.injected.is_some())
 }

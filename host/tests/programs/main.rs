@@ -17,6 +17,7 @@ mod mixture;
 mod names;
 mod network;
 mod outages;
+mod plans;
 mod races;
 mod refusals;
 mod reports;

@@ -15,6 +15,7 @@ mod workloads;
 use crate::cluster::run::nodes_of::OuterScenario;
 use crate::kernel::{ProgramRole, ReadySign};
 use crate::platform::{FileContents, ProgramMain};
+use seedfast_harness::__private::FaultSpec;
 use seedfast_harness::judges::{Judged, Judges};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::warnings::WarningPolicy;
@@ -73,7 +74,6 @@ pub(crate) struct ClusterTimes {
     pub(crate) boots_once: bool,
     /// The nanoseconds in which the servers had to be ready, if that shared boot has measured the warm-up.
     pub(crate) boot_limit: Option<u64>,
-    pub(crate) faults: Duration,
     pub(crate) settle: Option<Duration>,
     pub(crate) spin_limit: Duration,
 }
@@ -94,8 +94,7 @@ pub struct Cluster {
     pub(crate) name: &'static str,
     pub(crate) programs: Vec<ProgramSpec>,
     pub(crate) numbers: Vec<(&'static str, RangeInclusive<u64>)>,
-    pub(crate) families: Vec<FaultFamily>,
-    book: seedfast_harness::rules::RuleBook,
+    pub(crate) faults: FaultSpec,
     default_faults: plan::default_faults::DefaultFaults,
     regions: spec::regions::RegionSettings,
     operators: spec::operators::OperatorSettings,
@@ -157,8 +156,7 @@ impl Cluster {
             name: "cluster",
             programs: Vec::new(),
             numbers: Vec::new(),
-            families: FaultFamily::DEFAULT.to_vec(),
-            book: Default::default(),
+            faults: FaultSpec::new(Duration::from_secs(10)),
             default_faults: Default::default(),
             regions: Default::default(),
             operators: Default::default(),
@@ -179,7 +177,6 @@ impl Cluster {
                 boots_once: false,
                 boot_limit: None,
                 warm_up: Duration::from_millis(100),
-                faults: Duration::from_secs(10),
                 ends_when_ready: false,
                 settle: None,
                 spin_limit: Duration::from_secs(5),
@@ -370,13 +367,13 @@ impl Cluster {
     /// [slow threads](Self::slow_threads).
     pub fn faults(mut self, families: impl IntoIterator<Item = FaultFamily>) -> Self {
         self.has_stated_families = true;
-        self.families = families.into_iter().collect();
+        self.faults.families = families.into_iter().collect();
         self.without_preemption().resets(false)
     }
 
     /// Removes a family of faults.
     pub fn without(mut self, family: FaultFamily) -> Self {
-        self.families.retain(|other| *other != family);
+        self.faults.families.retain(|other| *other != family);
         self.default_faults.leave_out(family);
         self.changed()
     }
@@ -391,7 +388,7 @@ impl Cluster {
 
     /// Sets the time in which faults strike; 10 s by default.
     pub fn faults_for(mut self, time: Duration) -> Self {
-        self.times.faults = time;
+        self.faults.duration = time;
         self.changed()
     }
 

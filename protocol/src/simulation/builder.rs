@@ -94,19 +94,19 @@ impl<S: TypedService> Protocol<S> {
     /// If the reason or the pattern is empty.
     #[track_caller]
     pub fn known(mut self, reason: &str, pattern: &str) -> Self {
-        self.simulation.cluster = self.simulation.cluster.known(reason, pattern);
+        self.simulation.processes.known = self.simulation.processes.known.known(reason, pattern);
         self
     }
 
     /// Makes a campaign fail if it ends with a warning.
     pub fn strict(mut self) -> Self {
-        self.simulation.cluster = self.simulation.cluster.strict();
+        self.simulation.processes.warnings.is_strict = true;
         self
     }
 
     /// Leaves out the warnings of a kind, or with `"SUBJECT: KIND"` only that of one subject.
     pub fn allow_warning(mut self, warning: &'static str) -> Self {
-        self.simulation.cluster = self.simulation.cluster.allow_warning(warning);
+        self.simulation.processes.warnings.allowed.push(warning);
         self
     }
 }
@@ -115,7 +115,7 @@ impl<S: TypedService> Protocol<S> {
 impl<S: TypedService> Protocol<S> {
     /// Draws faults from these families instead of [`FaultFamily::DEFAULT`].
     pub fn faults(mut self, families: &[FaultFamily]) -> Self {
-        self.simulation.cluster = self.simulation.cluster.faults(families);
+        self.simulation.processes.faults.families = families.to_vec();
         self
     }
 
@@ -125,39 +125,38 @@ impl<S: TypedService> Protocol<S> {
     /// If it is below 100 ms.
     #[track_caller]
     pub fn faults_for(mut self, time: impl Into<Duration>) -> Self {
-        self.simulation.faults_for = nanos(time);
-        assert!(self.simulation.faults_for >= 100 * MILLI, "`faults_for` needs at least 100 ms");
+        let time = nanos(time);
+        assert!(time >= 100 * MILLI, "`faults_for` needs at least 100 ms");
+        self.simulation.processes.faults.duration = Duration::from_nanos(time);
         self
     }
 
     /// Adds a rule for faults. The nodes are named `n0` and up.
     pub fn rule(mut self, name: impl Into<String>, rule: FaultRule) -> Self {
-        self.simulation.cluster = self.simulation.cluster.rule(name, rule);
+        self.simulation.processes.faults.add_rule(name.into(), rule);
         self
     }
 
     /// Defines a role that rules can target.
     pub fn role(mut self, name: impl Into<String>, role: FaultRole) -> Self {
-        self.simulation.cluster = self.simulation.cluster.role(name, role);
+        self.simulation.processes.faults.add_role(name.into(), role);
         self
     }
 
     /// Injects faults of these families into a node only by a rule that names it.
     pub fn spare(mut self, node: &str, families: impl IntoIterator<Item = FaultFamily>) -> Self {
-        self.simulation.cluster = self.simulation.cluster.spare(node, families);
+        self.simulation.processes.faults.spare(node, families);
         self
     }
 
     /// Lets each message arrive within this time or never, for a protocol that assumes so. By default some arrive seconds late.
     pub fn max_message_delay(mut self, longest: impl Into<std::time::Duration>) -> Self {
-        self.simulation.cluster = self.simulation.cluster.max_message_delay(longest.into());
+        self.simulation.max_message_delays.push(longest.into());
         self
     }
 
     /// Changes every schedule after it was drawn, with random numbers from its seed. Faults may be added in any order.
     pub fn edit_schedule(mut self, edit: impl Fn(&mut Schedule, &mut Draw) + Send + Sync + 'static) -> Self {
-        // An edit may add any fault, so the cluster must not warn that its families have no effect.
-        self.simulation.cluster = self.simulation.cluster.edit_schedule(|_| ());
         self.simulation.edits.push(Arc::new(edit));
         self
     }
@@ -176,8 +175,8 @@ impl<S: TypedService> Protocol<S> {
 
     /// Sets the name and the description of the scenario. Its name is that of the protocol by default.
     pub fn named(mut self, name: &'static str, about: &'static str) -> Self {
-        self.simulation.name = name;
-        self.simulation.cluster = self.simulation.cluster.described(about);
+        self.simulation.processes.name = name;
+        self.simulation.processes.about = about;
         self
     }
 
@@ -198,7 +197,7 @@ impl<S: TypedService> Protocol<S> {
 
 impl<S> Judged for Protocol<S> {
     fn judges(&mut self) -> &mut Judges {
-        self.simulation.cluster.judges()
+        &mut self.simulation.processes.judges
     }
 }
 

@@ -1,6 +1,4 @@
 //! A [`Protocol`](crate::Protocol) in the simulated world: its clients, its judges and its faults.
-//!
-//! It is a front end over [`ProcessCluster`], which draws the faults and judges the logged lines.
 
 mod builder;
 mod clients;
@@ -21,7 +19,9 @@ pub use {seedfast_harness as harness, seedfast_sim as world};
 
 use clients::ClientsFactory;
 use judges::JudgeFactory;
-use seedfast_boundary::{Media, Process};
+use seedfast_boundary::Media;
+use seedfast_harness::__private::ProcessSpec;
+use seedfast_harness::sampler::generic::bound_delays;
 use seedfast_harness::sampler::{Draw, SECOND};
 use seedfast_sim::{Nanos, Probe, Scenario, Schedule};
 use std::sync::Arc;
@@ -45,12 +45,10 @@ struct ClientsSpec {
 /// What only the simulator needs of a protocol.
 #[derive(Clone)]
 pub(crate) struct SimulationSpec {
-    name: &'static str,
-    /// The faults, the judges of lines, the warnings and the known failures.
-    cluster: ProcessCluster,
+    processes: ProcessSpec,
     clients: Option<ClientsSpec>,
     judges: Vec<(&'static str, JudgeFactory)>,
-    faults_for: Nanos,
+    max_message_delays: Vec<std::time::Duration>,
     /// `None` derives it from the timeout of the clients.
     recovery: Option<Nanos>,
     device_size: u64,
@@ -63,15 +61,11 @@ pub(crate) struct SimulationSpec {
 
 impl SimulationSpec {
     pub(crate) fn new(name: &'static str) -> Self {
-        let cluster = ProcessCluster::new(name, 0, |_| -> Box<dyn Process> {
-            unreachable!("the scene of the protocol creates its processes")
-        });
         SimulationSpec {
-            name,
-            cluster: cluster.described("the protocol under seeded faults"),
+            processes: ProcessSpec::new(name, "the protocol under seeded faults"),
             clients: None,
             judges: Vec::new(),
-            faults_for: 3 * SECOND,
+            max_message_delays: Vec::new(),
             recovery: None,
             // Every restart reads the whole log, so a larger device makes seeds slower.
             device_size: 1 << 20,
@@ -79,6 +73,18 @@ impl SimulationSpec {
             edits: Vec::new(),
             probes: Vec::new(),
             others: Vec::new(),
+        }
+    }
+
+    fn has_edits(&self) -> bool {
+        !self.max_message_delays.is_empty() || !self.edits.is_empty()
+    }
+
+    fn edit(&self, schedule: &mut Schedule, draw: &mut Draw) {
+        self.max_message_delays.iter().for_each(|longest| bound_delays(schedule, *longest));
+        for edit in &self.edits {
+            edit(schedule, draw);
+            schedule.faults.sort_by_key(|timed| timed.at);
         }
     }
 

@@ -7,6 +7,7 @@ use super::nodes::RunningNodes;
 use crate::NodeConfig;
 use crate::definition::ProtocolDefinition;
 use seedfast_boundary::{Duration, Geometry, Incarnation, Instant, NodeId, ObservationKind, Process};
+use seedfast_harness::__private::ProcessObserver;
 use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::strike::PlannedStrike;
@@ -21,8 +22,7 @@ const TYPED_EVENT: ObservationKind = ObservationKind(0);
 const EXTENSION: Duration = Duration::from_millis(100);
 
 pub(super) struct ProtocolScene {
-    /// The scene of the `ProcessCluster`, which judges lines and resolves the targets of rules.
-    pub(super) inner: Box<dyn Scene>,
+    pub(super) observer: ProcessObserver,
     pub(super) has_line_judges: bool,
     pub(super) definition: ProtocolDefinition,
     pub(super) config: NodeConfig,
@@ -92,7 +92,7 @@ impl Scene for ProtocolScene {
 
     fn replacement_devices(&mut self, node: NodeId, lost: &[Geometry]) -> Formatted {
         self.running.set_broken(node);
-        self.inner.replacement_devices(node, lost)
+        lost.iter().map(|geometry| (*geometry, Vec::new())).collect()
     }
 
     fn reuses_operation_numbers(&self) -> bool {
@@ -109,9 +109,7 @@ impl Scene for ProtocolScene {
 
     fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
         if seen.kind != TYPED_EVENT {
-            if self.inner.observe(seen).is_err() {
-                self.failures.extend(self.inner.take_failures());
-            }
+            self.failures.extend(self.observer.observe(seen));
             return FailureRecord::verdict(&self.failures);
         }
         let was_read = &Cell::new(false);
@@ -138,28 +136,28 @@ impl Scene for ProtocolScene {
         self.fail(Some(failure))
     }
 
-    fn lifecycle(&mut self, at: Instant, node: NodeId, incarnation: Incarnation, up: bool) {
+    fn lifecycle(&mut self, _: Instant, node: NodeId, _: Incarnation, up: bool) {
         if !up {
             self.running.stop(node);
         }
-        self.inner.lifecycle(at, node, incarnation, up);
+        self.observer.strikes.ended(node);
     }
 
     fn aim(&mut self, at: Instant, number: u32, strike: &PlannedStrike) -> Option<NodeId> {
-        self.inner.aim(at, number, strike)
+        self.observer.aim(at, number, strike)
     }
 
     fn due_strike(&mut self) -> Option<(u32, NodeId)> {
-        self.inner.due_strike()
+        self.observer.strikes.due_strike()
     }
 
-    fn struck(&mut self, at: Instant, strike: &PlannedStrike) {
-        self.inner.struck(at, strike);
+    fn struck(&mut self, _: Instant, strike: &PlannedStrike) {
+        self.observer.strikes.struck(strike);
     }
 
     fn healed(&mut self, at: Instant) {
         self.healed = Some(at);
-        self.inner.healed(at);
+        self.observer.healed(at);
         self.running.healed();
         if let Some(clients) = &mut self.clients {
             clients.healed();
@@ -178,7 +176,7 @@ impl Scene for ProtocolScene {
         if self.failures.is_empty() { Progress::Continue } else { Progress::Done }
     }
 
-    fn finish(&mut self, at: Instant) -> Result<(), Violation> {
+    fn finish(&mut self, _: Instant) -> Result<(), Violation> {
         FailureRecord::verdict(&self.failures)?;
         // Safety comes first, because a lost write often stalls the final reads too.
         if let Some(clients) = &mut self.clients {
@@ -192,9 +190,7 @@ impl Scene for ProtocolScene {
             failure.identity.error = why;
             self.failures.push(failure);
         }
-        if self.inner.finish(at).is_err() {
-            self.failures.extend(self.inner.take_failures());
-        }
+        self.failures.extend(self.observer.final_failures());
         let outstanding = self.outstanding();
         self.fail(outstanding)
     }
@@ -203,7 +199,7 @@ impl Scene for ProtocolScene {
         std::mem::take(&mut self.failures)
     }
 
-    fn evidence(&self, at: Instant, evidence: &mut Evidence) {
+    fn evidence(&self, _: Instant, evidence: &mut Evidence) {
         self.judges.iter().for_each(|judge| judge.evidence(evidence));
         match &self.clients {
             Some(clients) => evidence.merge(clients.evidence()),
@@ -215,7 +211,7 @@ impl Scene for ProtocolScene {
             None => {}
         }
         // It comes last, because it removes the warnings that are allowed.
-        self.inner.evidence(at, evidence);
+        self.observer.evidence(evidence);
     }
 
     fn history(&self) -> String {

@@ -4,7 +4,6 @@ use crate::commands::command;
 use crate::run;
 use seedfast_harness::process_cluster::ProcessCluster;
 use seedfast_protocol::prelude::*;
-use seedfast_sim::__private::planned_triggers;
 use seedfast_typed::Typed;
 use serde::{Deserialize, Serialize};
 
@@ -66,7 +65,7 @@ fn counting(has_bug: bool) -> ProcessCluster {
 /// Returns a seed that fails after its only power loss, which is thus the cause.
 fn triggered_failure() -> u64 {
     let cluster = counting(true);
-    let has_triggers = |seed: &u64| !planned_triggers(&cluster.plan(*seed).schedule).is_empty();
+    let has_triggers = |seed: &u64| cluster.plan_typed(*seed).schedule().has_triggers();
     let fails_after_one = |seed: &u64| {
         let outcome = run(&cluster, *seed);
         outcome.broken.is_some() && outcome.effects.get("power-loss") == Some(&1)
@@ -108,4 +107,58 @@ fn a_shrunk_fault_is_injected_although_its_event_was_renamed() {
     std::fs::write(&path, renamed).unwrap();
     let replay = command(counting(true), "replay --verbose --kind fault", &path, 1);
     assert!(replay.contains("(at its deadline") && !replay.contains("right after"), "{replay}");
+}
+
+/// The fields of a rule that may isolate node 0 for two seconds, and those of its limit.
+const RULE: &str = r#"lasts = 2000000000, ticks = 1, armed = 1000000, actions = ["isolate"], interval = 300, times = { outage = 500 }"#;
+const LIMIT: &str = r#"kind = "isolate", target = { node = 0 }, clients_too = false, lasts = 1000000000"#;
+
+/// Replays a bundle with these faults, and returns the output.
+fn replay_written(format: u8, faults: &str, code: u8) -> String {
+    let stored =
+        include_str!("../fixtures/strikes-3.repro").replace("format = 5", &format!("format = {format}"));
+    let head = &stored[..stored.find("\n[plan").unwrap()];
+    let world = "nodes = 2\nclients = 0\nend = 4000000000\nturns = {}\nnetwork = { latency_min = 1, latency_max = 9 }\n\
+                 disk = { write_min = 1, write_max = 9, sync_min = 1, sync_max = 9 }";
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("written.repro").display().to_string();
+    std::fs::write(&path, format!("{head}\n[plan.schedule]\n{world}\nfault = [{faults}]")).unwrap();
+    command(counting(false), "replay --verbose --kind fault", &path, code)
+}
+
+#[test]
+fn a_rule_keeps_its_limits_wherever_it_begins_and_takes_no_other_fault_for_one() {
+    for at in ["1s", "999.999999ms"] {
+        let rule =
+            format!(r#"{{ at = "{at}", kind = "triggers", node = 0, {RULE}, limits = [{{ {LIMIT} }}] }}"#);
+        let freeze = r#"{ at = "3s", kind = "freeze", target = { node = 1 }, lasts = "1ms" }"#;
+        let replay = replay_written(7, &format!("{rule}, {freeze}"), 0);
+        assert!(replay.contains("right after n0") && replay.contains("freeze the clocks of n1"), "{replay}");
+    }
+}
+
+#[test]
+fn a_rule_that_can_inject_nothing_is_refused() {
+    let released = |at: u64| {
+        let effect = format!("effect = {{ triggers = {{ {RULE}, limits = 1 }} }}");
+        format!(
+            r#"{{ at = {at}, kind = "strike", version = 3, node = 0, {effect} }}, {{ at = 3000000000, {LIMIT} }}"#
+        )
+    };
+    assert!(replay_written(5, &released(1_000_000_000), 0).contains("right after n0"));
+    assert!(replay_written(5, &released(999_999_999), 2).contains("move them to 2999999999 ns"));
+
+    for (limit, expected) in [
+        (
+            r#"kind = "pause", target = { node = 0 }, sampled = false, lasts = "1s""#,
+            "permit none of its `actions`",
+        ),
+        (r#"kind = "heal""#, "neither the heal nor a command can be a limit"),
+        (&LIMIT.replace("node = 0", "node = 2"), "there is no node 2"),
+    ] {
+        let rule =
+            format!(r#"{{ at = "1s", kind = "triggers", node = 0, {RULE}, limits = [{{ {limit} }}] }}"#);
+        let refusal = replay_written(7, &rule, 2);
+        assert!(refusal.contains(expected), "{refusal}");
+    }
 }

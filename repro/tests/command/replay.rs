@@ -173,7 +173,7 @@ fn faults_pass_the_filter_of_the_nodes_that_they_struck() {
     let calm = edit(&bundle(&scratch), "scenario = \"broken\"", "scenario = \"pings\"");
     let cut = edit(
         &calm,
-        "kind = \"pause\", target = { node = 1 }, lasts = 20000000, sampled = false",
+        "kind = \"pause\", target = { node = 1 }, lasts = \"20ms\", sampled = false",
         "kind = \"partition\", groups = [[0], [1, 2]], lasts = 1000",
     );
     seedfast(&["replay", &cut, "--verbose", "--node", "2"]).prints("partition [[0], [1, 2]]");
@@ -202,9 +202,9 @@ fn the_first_event_that_differs_from_the_bundle_is_printed_in_both_versions() {
     let theirs = seedfast(&["replay", &foreign, "--trace", &after]);
     let checked = seedfast(&["replay", &foreign, "--check"]);
     let ours = seedfast(&["replay", &path]);
-    let text = read_text(&foreign);
-    let cut = text.split("\n# The events of the run").next().expect("it has events");
-    std::fs::write(&foreign, cut.replace("format = 3", "format = 1")).expect("a writable directory");
+    let stored = seedfast::bundle::Bundle::read(foreign.as_ref()).expect("a bundle");
+    let of_format_1 = seedfast::bundle::Bundle { format: 1, events: None, rate: None, ..stored };
+    std::fs::write(&foreign, of_format_1.to_text().expect("it fits")).expect("a writable directory");
     let old = seedfast(&["replay", &foreign]);
     crate::fakes::BUILD.store(0, std::sync::atomic::Ordering::Relaxed);
 
@@ -255,7 +255,7 @@ fn an_invalid_replay_prints_one_sentence_and_gives_exit_code_2() {
         (&["replay", &strange], "did you mean `broken`?"),
         (&["replay", &html], "is not a valid bundle"),
         (&["replay", &binary], "is not text"),
-        (&["replay", &future], "this build reads formats 1 to 6"),
+        (&["replay", &future], "this build reads formats 1 to 7"),
         (&["replay", &senseless], "plan cannot be run"),
         (&["replay", scratch.path()], "is a directory"),
         (&["replay", "pings", "1", "--trace", &under_a_file], "cannot write"),

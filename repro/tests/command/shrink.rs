@@ -196,6 +196,14 @@ fn the_printed_test_equals_the_pasted_one_and_fails_with_the_bug() {
     assert!(failed.starts_with("T1 broke at 0.004339575s, event "), "{failed}");
     let fixed = bundle.replace("toy-double-vote", "toy");
     assert_eq!(replay(&fixed), Ok(()), "the toy without the bug holds");
+    assert_eq!(replay(include_str!("../campaigns/pasted-format-2.repro")), Ok(()), "as a release printed it");
     let wrong = replay(&bundle.replace("toy-double-vote", "missing")).expect_err("there is no such scenario");
     assert!(wrong.contains("there is no scenario `missing`"), "{wrong}");
+}
+
+#[test]
+fn a_stored_campaign_of_format_7_is_merged_and_its_bundle_replays() {
+    let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/campaigns/format-7");
+    ours(&["merge", stored]).exits(1).prints("toy-double-vote");
+    ours(&["replay", &format!("{stored}/toy-double-vote-26.repro"), "--check"]).exits(1);
 }

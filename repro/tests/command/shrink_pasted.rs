@@ -8,7 +8,7 @@ fn toy_double_vote_26_t1() {
     seedfast::replay_bundle(
         &seedfast_scenarios::all(),
         r#"
-format = 2
+format = 7
 scenario = "toy"
 seed = 26
 plan_hash = "55c4911021f7fcce"
@@ -20,23 +20,22 @@ trace_hash = "ae63337f874f4920e2a245a14993b939"
 events = 80
 [build]
 program = "seedfast"
-commit = "495ea5ac21e6b34411079af8277a83ccfb9c74c2"
+commit = "187c83c965943557ab6ed60fdcfce1ae648418c8"
 dirty = true
-sources = "68805411636ac407"
-lock = "32245f52c27a24ec"
+sources = "5bfcee352ff7cfdf"
+lock = "0da44b6267507aad"
 compiler = "rustc 1.95.0 (59807616e 2026-04-14)"
 contracts = true
-[plan.workload]
 [plan.schedule]
 nodes = 3
 clients = 0
-end = 5000000
-network = { latency_min = 1000000, latency_max = 1000000, tail = 0, tail_max = 0, loss = 0, duplication = 0, reordering = 0, corruption = 0, throttle = 0 }
-disk = { write_min = 100000, write_max = 100000, sync_min = 1000000, sync_max = 1000000, stall = 0, stall_max = 0 }
-turns = { burst = 0, burst_max = 0 }
+end = "5ms"
+disk = { stall = 0, stall_max = "0s", sync_min = "1ms", sync_max = "1ms", write_min = "100us", write_max = "100us" }
+network = { loss = 0, corruption = 0, duplication = 0, latency_min = "1ms", latency_max = "1ms", reordering = 0, tail = 0, tail_max = "0s", throttle = 0 }
+turns = { burst = 0, burst_max = "0s" }
 clock = []
 fault = [
-    { at = 0, kind = "crash", target = { node = 0 }, loss = "power", cut = { after-output = 2 }, restart_after = 0 },
+    { at = "0s", kind = "crash", target = { node = 0 }, loss = "power", cut = { after-output = 2 }, restart_after = "0s" },
 ]
 "#,
     );

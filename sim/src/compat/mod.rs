@@ -1,9 +1,15 @@
-//! What release 0.1.0 offered under other names or in other forms. Everything here is deprecated and hidden, and
-//! nothing else in the crate uses it. `docs/simulating/upgrading.md` lists what has no alias.
+//! What releases offered under other names or in other forms. `docs/simulating/upgrading.md` lists what has no alias.
+//!
+//! - `plan` converts the frozen plan, `faults` and `runs` have the methods that take it, and `stored` serialises it
+//! - this file and `names` have what is deprecated
 
 #![allow(deprecated, non_upper_case_globals)]
 
+mod faults;
 pub(crate) mod names;
+pub(crate) mod plan;
+pub(crate) mod runs;
+pub(crate) mod stored;
 
 use crate::images::Medium;
 use crate::trace::TraceReader;

@@ -28,7 +28,7 @@ impl Default for Rdma {
 }
 
 impl Rdma {
-    pub(super) fn is_default(&self) -> bool {
+    pub(crate) fn is_default(&self) -> bool {
         *self == Rdma::default()
     }
 }

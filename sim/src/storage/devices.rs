@@ -5,8 +5,8 @@ use super::crash::Tear;
 use crate::context::WorldContext;
 use crate::disk::DeviceModel;
 use crate::faults::{DeviceCondition, FaultTable};
+use crate::plan::RunSchedule;
 use crate::scene::{Devices, Formatted, Scene};
-use crate::schedule::Schedule;
 use seedfast_boundary::{DeviceId, NodeId, OperationId};
 
 /// The storage of one node.
@@ -52,7 +52,7 @@ impl StorageModel {
     }
 
     /// Gives each node of a schedule the devices that the scene formats for it.
-    pub(crate) fn configure(&mut self, schedule: &Schedule, scene: &mut dyn Scene) {
+    pub(crate) fn configure(&mut self, schedule: &RunSchedule, scene: &mut dyn Scene) {
         (self.node_count, self.disk) = (usize::from(schedule.nodes), schedule.disk);
         self.counts_operations = scene.reuses_operation_numbers();
         self.nodes.resize_with(self.nodes.len().max(self.node_count), NodeStorage::default);

@@ -1,7 +1,6 @@
 //! Strikes: the entries of a schedule that [`Fault`] cannot express, such as a fault of whichever node leads.
 //!
-//! `Fault` and `Schedule` never grow, so a schedule in memory holds a strike as a [`Fault::Control`]. In a file
-//! it is a table of the kind `strike`, with a version.
+//! [`PlannedStrike::fault`] returns the entry that stands for one in a [`Schedule`](crate::Schedule).
 
 mod action;
 pub(crate) mod sentence;
@@ -9,8 +8,8 @@ pub(crate) mod triggers;
 
 pub use action::OperatorAction;
 
-use crate::decoded::DecodedFault;
-use crate::schedule::{Fault, Nanos, Schedule, Target};
+use crate::plan::RunFault;
+use crate::schedule::{Fault, Nanos};
 use serde::{Deserialize, Serialize};
 use triggers::{LateSelection, TriggerRule};
 
@@ -60,7 +59,9 @@ pub struct StrikeMoment {
     pub wait_max: Option<Nanos>,
 }
 
-/// What a strike does. The world executes the first five and the last four, and sends any other to the process of the node.
+/// What a strike does. An effect that the world does not execute is sent to the process of the node.
+// Give a new variant named fields, other than those of `PlannedStrike`: bundles show both in one table. A field that is
+// called `lasts` or `delay`, or ends in `_min` or `_max`, is shown with a unit of time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[non_exhaustive]
@@ -157,6 +158,9 @@ pub enum StrikeEffect {
     /// Further strikes are drawn during the run.
     #[doc(hidden)]
     Triggers(Box<TriggerRule>),
+    /// Like [`Faults`](Self::Faults), for a group that includes a deviation or a fault of a program.
+    #[doc(hidden)]
+    Mixed(Vec<RunFault>),
 }
 
 /// When a connection is reset. A request is what the end sends that has opened it, and a reply what the other end sends.
@@ -186,13 +190,35 @@ pub enum FileFault {
 }
 
 impl StrikeEffect {
+    /// Creates the effect in which these faults are injected together.
+    #[doc(hidden)]
+    pub fn group(parts: Vec<RunFault>) -> Self {
+        let plain: Option<Vec<Fault>> = parts.iter().map(|part| part.plain().cloned()).collect();
+        plain.map_or(Self::Mixed(parts), Self::Faults)
+    }
+
+    /// Whether it is only a [group](Self::group) of faults.
+    #[doc(hidden)]
+    pub fn is_group(&self) -> bool {
+        matches!(self, Self::Faults(_) | Self::Mixed(_))
+    }
+
     /// Returns the faults by which the world executes it.
-    pub fn world_faults(&self) -> Vec<Fault> {
+    #[doc(hidden)]
+    pub fn parts(&self) -> Vec<RunFault> {
+        match self {
+            Self::Faults(faults) => faults.iter().cloned().map(RunFault::Plain).collect(),
+            Self::Mixed(parts) => parts.clone(),
+            _ => self.link_faults().into_iter().map(RunFault::Plain).collect(),
+        }
+    }
+
+    /// Returns the faults of single links that make up a split, a hold or a ring.
+    pub(crate) fn link_faults(&self) -> Vec<Fault> {
         let mut faults = Vec::new();
         let mut cut =
             |a, b, lasts| faults.extend([(a, b), (b, a)].map(|(from, to)| Fault::Sever { from, to, lasts }));
         match self {
-            Self::Faults(faults) => return faults.clone(),
             Self::Split { sides: [near, far], lasts } => {
                 near.iter().for_each(|a| far.iter().for_each(|b| cut(*a, *b, *lasts)));
             }
@@ -219,6 +245,7 @@ impl StrikeEffect {
         }
         match self {
             Self::Faults(faults) => faults.iter_mut().filter_map(of).collect(),
+            Self::Mixed(parts) => parts.iter_mut().filter_map(RunFault::plain_mut).filter_map(of).collect(),
             Self::Split { lasts, .. }
             | Self::Ring { lasts, .. }
             | Self::Hold { lasts, .. }
@@ -249,17 +276,6 @@ impl PlannedStrike {
             delays_heal: false,
             effect,
         }
-    }
-
-    /// Returns the fault that stands for it in a schedule.
-    pub fn fault(&self) -> Fault {
-        DecodedFault::Strike(self.clone()).encode(Target::Node(self.node))
-    }
-
-    /// Returns the strike that a fault stands for, if any.
-    pub fn of(fault: &Fault) -> Option<Self> {
-        let DecodedFault::Strike(strike) = DecodedFault::of_process(fault) else { return None };
-        Some(strike)
     }
 
     /// Returns the strike of another node. The two change places everywhere, so that a partition keeps its shape.
@@ -296,18 +312,20 @@ impl PlannedStrike {
             StrikeEffect::Split { sides, .. } | StrikeEffect::Hold { sides, .. } => {
                 sides.iter_mut().flatten().for_each(visit)
             }
+            StrikeEffect::Mixed(parts) => parts.iter_mut().for_each(|part| part.each_endpoint(visit)),
+            StrikeEffect::Triggers(rule) => {
+                rule.limits.iter_mut().for_each(|limit| limit.each_plain_endpoint(visit))
+            }
             StrikeEffect::Ring { order, .. } => order.iter_mut().for_each(visit),
-            _ => {}
+            StrikeEffect::Quiet { .. }
+            | StrikeEffect::Wipe { .. }
+            | StrikeEffect::Action { .. }
+            | StrikeEffect::Kill { .. }
+            | StrikeEffect::File { .. }
+            | StrikeEffect::Reset { .. }
+            | StrikeEffect::SlowThreads { .. }
+            | StrikeEffect::Stall { .. }
+            | StrikeEffect::Late { .. } => {}
         }
-    }
-}
-
-impl Schedule {
-    /// Whether a fault of the schedule, or one within a strike, meets a condition.
-    pub fn has_fault(&self, is_wanted: &dyn Fn(&Fault) -> bool) -> bool {
-        self.faults.iter().any(|timed| match PlannedStrike::of(&timed.fault) {
-            Some(strike) => strike.effect.world_faults().iter().any(is_wanted),
-            None => is_wanted(&timed.fault),
-        })
     }
 }

@@ -2,24 +2,27 @@
 
 use super::triggers::JITTER;
 use super::{FileFault, OperatorAction, PlannedStrike, ResetPoint, StrikeEffect};
-use crate::schedule::{Fault, Nanos};
+use crate::plan::RunFault;
+use crate::schedule::Nanos;
 use seedfast_boundary::Duration;
 
 /// Marks a strike in a trace that has waited for its event in vain.
 pub const AT_DEADLINE: &str = " (at its deadline: its event did not occur)";
 
-impl PlannedStrike {
-    /// Describes it with the names of the nodes. `describe` does that for the faults that it contains.
-    pub fn sentence(&self, names: &[String], describe: &dyn Fn(&Fault) -> String) -> String {
-        strike_sentence(self, names, describe, |nanos| Duration::from_nanos(nanos).to_string())
-    }
+pub(crate) fn exact_time(nanos: Nanos) -> String {
+    Duration::from_nanos(nanos).to_string()
 }
 
-/// Returns [`PlannedStrike::sentence`] with the durations as `time` formats them.
+/// Describes a strike as a trace does.
+pub(crate) fn traced_sentence(strike: &PlannedStrike) -> String {
+    strike_sentence(strike, &[], &RunFault::to_string, exact_time)
+}
+
+/// Describes a strike with the names of the nodes. `describe` formats the faults that it contains, and `time` its durations.
 pub fn strike_sentence(
     strike: &PlannedStrike,
     names: &[String],
-    describe: &dyn Fn(&Fault) -> String,
+    describe: &dyn Fn(&RunFault) -> String,
     time: fn(Nanos) -> String,
 ) -> String {
     let name = |node: &u8| names.get(usize::from(*node)).cloned().unwrap_or_else(|| format!("n{node}"));
@@ -32,7 +35,9 @@ pub fn strike_sentence(
     let host = name(&strike.node);
     let lasts = time(strike.lasts().unwrap_or_default());
     let what = match &strike.effect {
-        StrikeEffect::Faults(faults) => Vec::from_iter(faults.iter().map(describe)).join(", and "),
+        StrikeEffect::Faults(_) | StrikeEffect::Mixed(_) => {
+            strike.effect.parts().iter().map(describe).collect::<Vec<_>>().join(", and ")
+        }
         StrikeEffect::Split { sides: [near, far], .. } => {
             let verb = if near.len() == 1 { "is" } else { "are" };
             format!("{} {verb} cut off from {} for {lasts}, but from no other host", list(near), list(far))
@@ -94,7 +99,7 @@ pub fn reset_sentence(connection: &str, point: ResetPoint) -> String {
 /// Adds to `what` a strike does why it has chosen its host and its moment.
 pub fn with_reasons(what: String, strike: &PlannedStrike, host: &str, time: fn(Nanos) -> String) -> String {
     if let Some(moment) = strike.moment.as_ref().filter(|moment| moment.class.is_some()) {
-        let is_subject = what.starts_with(&format!("{host} ")) && strike.effect.world_faults().len() == 1;
+        let is_subject = what.starts_with(&format!("{host} ")) && strike.effect.parts().len() == 1;
         let subject = if is_subject { "it" } else { host };
         return match moment.delay {
             ..JITTER => format!("{what} right after {subject} {}", moment.event),

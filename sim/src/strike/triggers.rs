@@ -1,12 +1,10 @@
 //! Triggers as a plan holds them, and as a trace records those that have fired.
-//!
-//! Scenarios edit the faults that were drawn for them, and know only plain ones. So a [`TriggerRule`] comes with *limits*:
-//! plain faults at the instant at which it ends. They never strike. A trigger strikes a node only with a fault that is among
-//! them, and for no longer. An edit that removes or shortens crashes thereby does the same to those of triggers.
 
-use super::{PlannedStrike, StrikeEffect};
-use crate::schedule::{Fault, Nanos, Ppm, Schedule, Timed};
+use super::PlannedStrike;
+use crate::plan::{RunSchedule, TimedFault};
+use crate::schedule::{Fault, Nanos, Ppm};
 use crate::sorting::SharedSort;
+use crate::trace::codec::commands::fired_strike;
 use crate::trace::{Event, EventKind};
 use serde::{Deserialize, Serialize};
 
@@ -25,8 +23,16 @@ pub(crate) const JITTER: Nanos = 1_000;
 pub struct TriggerRule {
     /// The time until it ends, and all of its faults with it.
     pub lasts: Nanos,
-    /// The number of its limits. If the plan has fewer, the scenario may count its faults, and each permits one strike.
-    pub limits: usize,
+    /// The worst faults that it may inject. A trigger gives a node only a fault that is among them, and for no longer.
+    #[serde(rename = "own_limits", skip_serializing_if = "Vec::is_empty")]
+    pub limits: Vec<Fault>,
+    /// The number of limits that were drawn and are not in that list. If an edit has removed any, the scenario may count
+    /// its faults, so each remaining limit permits only one.
+    #[serde(rename = "limits")]
+    pub removed_limits: usize,
+    /// The numbers that the limits take in a trace, if an edit has left them out of the order of time.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub limit_numbers: Vec<usize>,
     /// The timeout as a multiple of the longest timer, if that is short enough to be a tick.
     pub ticks: u8,
     /// Selects the classes of events that are armed.
@@ -117,52 +123,15 @@ pub struct LateSelection {
     pub is_copy: bool,
 }
 
-/// A [`TriggerRule`] with its place in a schedule.
-#[derive(Clone, Debug)]
-pub struct PlannedTriggers {
-    /// The time at which it begins.
-    pub at: Nanos,
-    /// The rule.
-    pub rule: TriggerRule,
-    /// The indices of its own entry and then of its limits.
-    pub entries: Vec<usize>,
-}
-
-/// Returns the triggers of a schedule.
-pub fn planned_triggers(schedule: &Schedule) -> Vec<PlannedTriggers> {
-    let mut all = Vec::new();
-    for (index, Timed { at, fault }) in schedule.faults.iter().enumerate() {
-        let Some(StrikeEffect::Triggers(rule)) = PlannedStrike::of(fault).map(|strike| strike.effect) else {
-            continue;
-        };
-        let is_limit = |index: &usize| {
-            let timed = &schedule.faults[*index];
-            timed.at == at.saturating_add(rule.lasts)
-                && !matches!(timed.fault, Fault::Heal | Fault::Control { .. })
-        };
-        let entries = [index].into_iter().chain((0..schedule.faults.len()).filter(is_limit)).collect();
-        all.push(PlannedTriggers { at: *at, rule: *rule, entries });
-    }
-    all
-}
-
-/// Removes the triggers of a schedule with their limits.
-pub fn remove_triggers(schedule: &mut Schedule) {
-    let entries: Vec<usize> =
-        planned_triggers(schedule).into_iter().flat_map(|planned| planned.entries).collect();
-    let mut indices = 0..;
-    schedule.faults.retain(|_| indices.next().is_some_and(|index| !entries.contains(&index)));
-}
-
 /// Returns the strikes that triggers have fired in a run, after their numbers in its trace. Each has the time of its event
 /// and the duration that it really had.
-pub fn fired_strikes(events: &mut dyn Iterator<Item = Event<'_>>) -> Vec<(u32, Timed)> {
+pub fn fired_strikes(events: &mut dyn Iterator<Item = Event<'_>>) -> Vec<(u32, TimedFault)> {
     let mut fired: Vec<(u32, Nanos, PlannedStrike)> = Vec::new();
     for event in events {
         let now = event.at.as_nanos();
         match event.what {
             EventKind::Fault { number, text, .. } => {
-                fired.extend(PlannedStrike::of_command(text.as_bytes()).map(|strike| (number, now, strike)));
+                fired.extend(fired_strike(text).map(|strike| (number, now, strike)));
             }
             EventKind::FaultEnded { number } => {
                 if let Some((_, began, strike)) = fired.iter_mut().find(|(own, ..)| *own == number) {
@@ -173,10 +142,10 @@ pub fn fired_strikes(events: &mut dyn Iterator<Item = Event<'_>>) -> Vec<(u32, T
         }
     }
     let entry = |(number, began, strike): (u32, Nanos, PlannedStrike)| {
-        let timed = match (&strike.moment, &strike.effect.world_faults()[..]) {
-            (Some(moment), _) => Timed { at: began - moment.delay - REACTION, fault: strike.fault() },
-            (None, [only]) => Timed { at: began, fault: only.clone() },
-            (None, _) => Timed { at: began, fault: strike.fault() },
+        let timed = match (&strike.moment, &strike.effect.parts()[..]) {
+            (Some(moment), _) => TimedFault { at: began - moment.delay - REACTION, fault: strike.into() },
+            (None, [only]) => TimedFault { at: began, fault: only.clone() },
+            (None, _) => TimedFault { at: began, fault: strike.into() },
         };
         (number, timed)
     };
@@ -184,8 +153,8 @@ pub fn fired_strikes(events: &mut dyn Iterator<Item = Event<'_>>) -> Vec<(u32, T
 }
 
 /// Replaces the triggers of a schedule by the strikes that they have fired in its run. The run stays the same.
-pub fn list_fired_strikes(schedule: &mut Schedule, events: &mut dyn Iterator<Item = Event<'_>>) {
-    remove_triggers(schedule);
+pub fn list_fired_strikes(schedule: &mut RunSchedule, events: &mut dyn Iterator<Item = Event<'_>>) {
+    schedule.remove_triggers();
     schedule.faults.extend(fired_strikes(events).into_iter().map(|(_, timed)| timed));
     schedule.faults.shared_sort_by_key(|timed| timed.at);
 }

@@ -3,6 +3,7 @@
 //! `docs/internals/trace.md` documents every record byte by byte. The hash of a run is XXH3-128 of exactly these bytes, so
 //! `xxh128sum` of a trace file prints what the run printed.
 
+pub(crate) mod codec;
 mod decode;
 pub(crate) mod encode;
 mod event;

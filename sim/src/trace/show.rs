@@ -1,8 +1,9 @@
 //! Formats each event as one aligned line. This is the only printer of inputs and outputs: traces, the picture and
 //! recordings all use it.
 
+use super::codec::commands::fired_strike;
 use super::event::{Actor, Event, EventKind, RemoteAction, SendOutcome, TracedStep, TurnCause};
-use crate::strike::PlannedStrike;
+use crate::strike::sentence::traced_sentence;
 use core::fmt;
 use seedfast_boundary::OperationId;
 
@@ -168,8 +169,8 @@ impl fmt::Display for EventKind<'_> {
             EventKind::Halt { why } => write!(f, "  halt        {}", String::from_utf8_lossy(why)),
             EventKind::Stopped { message, why } => write!(f, "stopped       #{message}: {why}"),
             EventKind::Fault { number, target, text } => {
-                match PlannedStrike::of_command(text.as_bytes()) {
-                    Some(fired) => write!(f, "fault {number:<7} {}", fired.fault())?,
+                match fired_strike(text) {
+                    Some(fired) => write!(f, "fault {number:<7} {}", traced_sentence(&fired))?,
                     None => write!(f, "fault {number:<7} {text}")?,
                 }
                 match target {

@@ -1,9 +1,9 @@
 //! The faults of a rule: scaled to the protocol's timeout, and within the limits of the plan.
 
 use super::ArmedRule;
-use crate::decoded::{AimedCrash, DecodedFault};
 use crate::deviation::Deviation;
 use crate::draw::KeyedDraws;
+use crate::plan::{AimedCrash, ProgramFault, RunFault};
 use crate::schedule::{Disk, Fault, Nanos, Network, Target};
 use crate::strike::triggers::{JITTER, LateSelection, REACTION, RelativeTime, TriggerAction};
 use crate::strike::{PlannedStrike, StrikeEffect, StrikeMoment};
@@ -15,6 +15,22 @@ impl TriggerAction {
     /// Whether it is an outage. It then ends the previous one, so that a majority can work afterwards.
     pub(crate) fn is_outage(self) -> bool {
         !matches!(self, Self::Crash | Self::CrashInWrite | Self::CrashAndDelay | Self::Delay)
+    }
+
+    /// Whether limits permit it on any of these nodes.
+    pub(crate) fn is_permitted(self, limits: &[Fault], nodes: u8) -> bool {
+        let has = |action: Self| {
+            limits.iter().any(|limit| (0..nodes).any(|node| action.is_limited_by(limit, node)))
+        };
+        // A bound on delays turns the limits that hold messages into cuts, and leaves the actions as they were drawn.
+        let has_links = || has(Self::Hold) || has(Self::Mute);
+        match self {
+            Self::CrashInWrite | Self::CrashAll => has(Self::Crash),
+            Self::Hold | Self::Delay => has_links(),
+            Self::CrashAndDelay => has(Self::Crash) && has_links(),
+            Self::IsolateAndStall => has(Self::Isolate) && has(Self::Stall),
+            _ => has(self),
+        }
     }
 
     fn is_limited_by(self, fault: &Fault, node: u8) -> bool {
@@ -36,9 +52,12 @@ impl ArmedRule {
 
     /// Returns the limit of an action on a node, shortened to a duration.
     fn limited(&mut self, action: TriggerAction, node: u8, duration: Nanos) -> Option<Fault> {
-        let index = self.limits.iter().position(|limit| action.is_limited_by(limit, node))?;
-        let mut fault =
-            if self.spends_limits { self.limits.remove(index) } else { self.limits[index].clone() };
+        let index = self.rule.limits.iter().position(|limit| action.is_limited_by(limit, node))?;
+        let mut fault = if self.rule.removed_limits > 0 {
+            self.rule.limits.remove(index)
+        } else {
+            self.rule.limits[index].clone()
+        };
         let longest = if fault.lasts().is_some() { fault.lasts_mut() } else { fault.restart_after_mut() };
         if let Some(longest) = longest {
             *longest = duration.min(*longest);
@@ -48,7 +67,7 @@ impl ArmedRule {
 
     /// Returns the worst that the network may become, and for how long.
     fn network_limit(&self) -> Option<(Network, Nanos)> {
-        self.limits.iter().find_map(|limit| match limit {
+        self.rule.limits.iter().find_map(|limit| match limit {
             Fault::Degrade { from: None, to: None, network, lasts } => Some((*network, *lasts)),
             _ => None,
         })
@@ -57,7 +76,7 @@ impl ArmedRule {
     /// Returns the longest delay of a late message. The plan has to permit both that links reorder and that they hold.
     fn lateness(&self) -> Option<Nanos> {
         let (network, _) = self.network_limit().filter(|(network, _)| network.tail > 0)?;
-        let clogs = self.limits.iter().filter(|limit| matches!(limit, Fault::Clog { .. }));
+        let clogs = self.rule.limits.iter().filter(|limit| matches!(limit, Fault::Clog { .. }));
         Some(
             clogs
                 .filter_map(Fault::lasts)
@@ -99,7 +118,7 @@ impl ArmedRule {
             }
         }
         for (node, sync) in self.nodes().zip(&self.rule.syncs) {
-            let limit = self.limits.iter().find(|limit| TriggerAction::Stall.is_limited_by(limit, node));
+            let limit = self.rule.limits.iter().find(|limit| TriggerAction::Stall.is_limited_by(limit, node));
             let fault = limit.and_then(|limit| self.slow_syncs(limit, self.nanos(*sync), left));
             strikes.extend(fault.map(|fault| PlannedStrike::new(node, StrikeEffect::Faults(vec![fault]))));
         }
@@ -181,7 +200,10 @@ impl ArmedRule {
                 };
                 let changes = draws.between(3, 0, MAX_CHANGES) as u8;
                 let crash = AimedCrash { loss, changes, is_for_next_start: false };
-                vec![DecodedFault::CrashInWrite(crash).encode(target)]
+                return Some(StrikeEffect::group(vec![RunFault::Program(
+                    target,
+                    ProgramFault::CrashInWrite(crash),
+                )]));
             }
             TriggerAction::CrashAll => {
                 self.nodes().filter_map(|node| self.limited(TriggerAction::Crash, node, downtime)).collect()
@@ -193,8 +215,9 @@ impl ArmedRule {
                     _ => Some(self.limited(TriggerAction::Crash, node, downtime)?),
                 };
                 let delays =
-                    some_peers.map(|to| Deviation::Message { from: node, to, skip: 0, delay }.fault());
-                delays.chain(crash).collect()
+                    some_peers.map(|to| Deviation::Message { from: node, to, skip: 0, delay }.into());
+                let parts: Vec<RunFault> = delays.chain(crash.map(RunFault::Plain)).collect();
+                return (!parts.is_empty()).then(|| StrikeEffect::group(parts));
             }
             TriggerAction::Isolate | TriggerAction::Pause => vec![self.limited(action, node, outage)?],
             TriggerAction::Hold => {

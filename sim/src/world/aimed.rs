@@ -4,12 +4,12 @@
 
 use super::World;
 use crate::context::QueuedEvent;
-use crate::decoded::DecodedFault;
 use crate::network::LateDelivery;
 use crate::scene::Scene;
 use crate::schedule::{Fault, Loss, Target};
-use crate::strike::sentence::AT_DEADLINE;
+use crate::strike::sentence::{AT_DEADLINE, traced_sentence};
 use crate::strike::{PlannedStrike, StrikeEffect, StrikeMoment};
+use crate::trace::codec::commands::strike_command;
 use crate::triggers::AwaitedClass;
 use seedfast_boundary::NodeId;
 
@@ -31,7 +31,7 @@ impl World {
         }
         // A command that an action starts may ask for a quiet stretch.
         self.faults.polls_scene |= matches!(strike.effect, StrikeEffect::Action { .. });
-        match scene.aim(self.cx.instant(), number, strike) {
+        match scene.aim(self.cx.instant(), number, &strike.with_encoded_parts()) {
             Some(node) => self.execute_strike(number, node, scene),
             None => self.faults.polls_scene = true,
         }
@@ -47,7 +47,7 @@ impl World {
         while !self.has_ended()
             && let Some((number, node)) = scene.due_strike()
         {
-            let moment = PlannedStrike::of(self.faults.get(number)).and_then(|strike| strike.moment);
+            let moment = self.faults.get(number).strike().and_then(|strike| strike.moment.as_ref());
             match moment.map_or(0, |moment| moment.delay) {
                 0 => self.execute_strike(number, node, scene),
                 delay => self.queue_strike(number, node.0, delay),
@@ -61,11 +61,12 @@ impl World {
         let fired = self.triggers.take_fired(number);
         let is_fired = fired.is_some();
         let is_outage = fired.as_ref().is_some_and(|fired| fired.is_outage);
-        let strike = fired.map(|fired| fired.strike).or_else(|| PlannedStrike::of(self.faults.get(number)));
-        let Some(strike) = strike else { return };
-        let strike = strike.aimed_at(node.0);
+        let Some(strike) = self.faults.get(number).strike() else { return };
+        let strike = strike.clone().aimed_at(node.0);
+        // The hooks of a scene were released with frozen faults.
+        let released = strike.with_encoded_parts();
         let is_fault = !matches!(strike.effect, StrikeEffect::Action { .. } | StrikeEffect::Quiet { .. });
-        if (is_fault && !scene.begin_fault(self.cx.instant())) || !scene.admits(&strike) {
+        if (is_fault && !scene.begin_fault(self.cx.instant())) || !scene.admits(&released) {
             return;
         }
         let has_target = !matches!(strike.effect, StrikeEffect::Quiet { .. } | StrikeEffect::Late { .. });
@@ -74,20 +75,20 @@ impl World {
         }
         let text = if is_fired {
             // No plan has this strike, so the trace needs all of it.
-            DecodedFault::Strike(strike.clone()).command()
+            strike_command(&strike)
         } else if is_overdue {
-            PlannedStrike { moment: None, ..strike.clone() }.sentence(&[], &Fault::to_string) + AT_DEADLINE
+            traced_sentence(&PlannedStrike { moment: None, ..strike.clone() }) + AT_DEADLINE
         } else {
-            strike.sentence(&[], &Fault::to_string)
+            traced_sentence(&strike)
         };
         self.cx.trace.fault(self.cx.now(), number, if has_target { node.0 } else { 255 }, &text);
-        scene.struck(self.cx.instant(), &strike);
+        scene.struck(self.cx.instant(), &released);
         match &strike.effect {
-            StrikeEffect::Faults(faults) => {
-                faults.iter().for_each(|fault| self.execute_fault(number, fault.clone(), scene));
+            StrikeEffect::Faults(_) | StrikeEffect::Mixed(_) => {
+                strike.effect.parts().into_iter().for_each(|part| self.execute_fault(number, part, scene));
             }
             StrikeEffect::Split { .. } | StrikeEffect::Ring { .. } | StrikeEffect::Hold { .. } => {
-                for cut in strike.effect.world_faults() {
+                for cut in strike.effect.link_faults() {
                     self.faults.begin(number, 0, cut, &mut self.cx);
                 }
                 self.network.apply_faults(&self.faults, &mut self.cx);
@@ -105,7 +106,7 @@ impl World {
                 self.storage.apply_faults(node.0.into(), &self.faults, scene, &mut self.cx);
                 if is_isolated {
                     let cut = Fault::Isolate { target: Target::Node(node.0), clients_too: false, lasts };
-                    self.execute_fault(number, cut, scene);
+                    self.execute_fault(number, cut.into(), scene);
                 }
             }
             &StrikeEffect::Late { messages, delay, lasts } => {
@@ -117,7 +118,12 @@ impl World {
             }
             // A rule is armed with its limits when the run begins.
             StrikeEffect::Triggers(_) => {}
-            _ => self.execute_fault(number, strike.fault(), scene),
+            // The kernel of a program executes these.
+            StrikeEffect::Action { .. }
+            | StrikeEffect::Kill { .. }
+            | StrikeEffect::File { .. }
+            | StrikeEffect::Reset { .. }
+            | StrikeEffect::SlowThreads { .. } => self.execute_fault(number, strike.into(), scene),
         }
     }
 }

@@ -2,12 +2,12 @@
 
 use super::World;
 use crate::context::QueuedEvent;
-use crate::decoded::DecodedFault;
 use crate::deviation::{CrashSeverity, Deviation};
 use crate::nodes::{CrashPosition, PendingCrash};
+use crate::plan::RunFault;
 use crate::scene::Scene;
 use crate::schedule::{Cut, Fault, Impairment, Loss, Target};
-use crate::strike::PlannedStrike;
+use crate::trace::codec::commands::{program_command, strike_command};
 use seedfast_boundary::{Buffer, Incarnation, NodeId};
 
 impl World {
@@ -23,8 +23,8 @@ impl World {
     #[cold]
     pub(super) fn inject_fault(&mut self, number: u32, scene: &mut dyn Scene) {
         let fault = self.faults.get(number).clone();
-        if let Some(strike) = PlannedStrike::of(&fault) {
-            return self.aim(number, &strike, scene);
+        if let Some(strike) = fault.strike() {
+            return self.aim(number, strike, scene);
         }
         if fault == Fault::Heal
             && let Some(later) = scene.postpone_heal(self.cx.instant())
@@ -39,8 +39,19 @@ impl World {
         self.execute_fault(number, fault, scene);
     }
 
-    pub(super) fn execute_fault(&mut self, number: u32, fault: Fault, scene: &mut dyn Scene) {
+    /// Executes a fault. Of strikes, it gets only those that the process of their node executes.
+    pub(super) fn execute_fault(&mut self, number: u32, fault: RunFault, scene: &mut dyn Scene) {
         let n = fault.target().map_or(0, |target| self.resolve_target(target, scene));
+        let command = match fault {
+            RunFault::Plain(fault) => return self.execute_plain(number, n, fault, scene),
+            RunFault::Deviation { deviation, .. } => return self.deviate(n, deviation, scene),
+            RunFault::Strike(strike) => strike_command(&strike),
+            RunFault::Program(_, fault) => program_command(&fault),
+        };
+        self.command(n, Buffer::copy_from(command.as_bytes()), scene);
+    }
+
+    fn execute_plain(&mut self, number: u32, n: usize, fault: Fault, scene: &mut dyn Scene) {
         match &fault {
             &Fault::Crash { loss, cut, restart_after, .. } => {
                 if cut != Cut::Now && self.nodes[n].is_up() {
@@ -53,10 +64,7 @@ impl World {
             Fault::Restart { node } => self.start(usize::from(*node), scene),
             Fault::Drift { drift, .. } => self.nodes[n].drift_clocks(*drift, &mut self.cx),
             Fault::Step { by, .. } => self.nodes[n].step_wall_clock(*by),
-            Fault::Control { .. } => match DecodedFault::of_process(&fault) {
-                DecodedFault::Deviation(deviation) => self.deviate(n, deviation, scene),
-                other => self.command(n, Buffer::copy_from(other.command().as_bytes()), scene),
-            },
+            Fault::Control { command, .. } => self.command(n, Buffer::copy_from(command.as_bytes()), scene),
             Fault::Heal => {
                 self.end_faults(scene);
                 scene.healed(self.cx.instant());

@@ -76,13 +76,13 @@ impl World {
     }
 
     fn fire(&mut self, strike: PlannedStrike, is_outage: bool) {
-        let number = self.faults.add(strike.fault());
+        let number = self.faults.add(strike.clone().into());
         self.queue_strike(
             number,
             strike.node,
             strike.moment.as_ref().map_or(0, |moment| moment.delay) + REACTION,
         );
-        self.triggers.fired.push(FiredStrike { number, strike, is_outage });
+        self.triggers.fired.push(FiredStrike { number, is_outage });
     }
 
     /// Queues a strike, which the end of all faults cancels.

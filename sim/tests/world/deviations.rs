@@ -2,7 +2,7 @@
 
 use crate::common::*;
 use seedfast_boundary::{Buffer, Input, NodeId, SessionId};
-use seedfast_sim::__private::DecodedFault;
+use seedfast_sim::__private::{CommandReceiver, RunFault, command_mistake};
 use seedfast_sim::deviation::{CrashSeverity, Deviation};
 use seedfast_sim::*;
 
@@ -60,7 +60,7 @@ fn a_deviation_is_read_back_and_a_wrong_one_is_refused() {
     for (command, why) in [
         ("world: lose everything", "one of the forms"),
         ("world: lose from 0 to 7 skip 0", "there is no endpoint 7"),
-        ("world: delay from 0 to 1 skip 0 nanos 18446744073709551615", "`nanos`"),
+        ("world: delay from 0 to 1 skip 0 nanos 18446744073709551615", "`delay` is"),
     ] {
         let fault = Fault::Control { target: Target::Node(0), command: command.into() };
         let refusal = with(calm(2), 0, fault).check().expect_err(command);
@@ -72,10 +72,10 @@ fn a_deviation_is_read_back_and_a_wrong_one_is_refused() {
 fn released_commands_are_decoded_and_keep_their_bytes() {
     for (command, variant) in [
         ("signal 15", "Terminate"),
-        ("signal 9", "Signal(9)"),
-        ("signal 65", "Command"),
+        ("signal 9", "Signal { number: 9 }"),
+        ("signal 65", "Control"),
         ("kill after 3", "CrashInWrite"),
-        ("kill after 256", "Command"),
+        ("kill after 256", "Control"),
         ("power off after 0 in the next start", "CrashInWrite"),
         ("tear at point 7 # a # b", "CrashAtPoint"),
         ("tear at point 0", "Malformed"),
@@ -88,10 +88,14 @@ fn released_commands_are_decoded_and_keep_their_bytes() {
         ("world: strike {}", "Malformed"),
     ] {
         let fault = Fault::Control { target: Target::Node(1), command: command.into() };
-        let decoded = DecodedFault::of(&fault);
-        assert!(format!("{decoded:?}").starts_with(variant), "{command}: {decoded:?}");
-        assert_eq!(decoded.encode(Target::Node(1)), fault);
-        let is_opaque = DecodedFault::of_process(&fault) == DecodedFault::Command(command.into());
+        let decoded = RunFault::of_released(&fault, CommandReceiver::Kernel);
+        let is_malformed = command_mistake(&fault, CommandReceiver::Kernel).is_some();
+        assert_eq!(is_malformed, variant == "Malformed", "{command}");
+        assert!(is_malformed || format!("{decoded:?}").contains(variant), "{command}: {decoded:?}");
+        assert_eq!(decoded.released(), fault);
+        assert_eq!(serde_json::from_value::<RunFault>(serde_json::json!(decoded)).unwrap(), decoded);
+        let is_opaque = RunFault::of_released(&fault, CommandReceiver::Process) == fault
+            && command_mistake(&fault, CommandReceiver::Process).is_none();
         assert_eq!(is_opaque, !command.starts_with("world: "));
     }
 }

@@ -39,7 +39,7 @@ impl FixBaseline {
         FixBaseline {
             of_seeds: bundle.rate,
             of_variations: shrunk.variation_rate.filter(|rate| rate.is_valid() && !shrunk.is_edited()),
-            case: Trial { seed: shrunk.seed, plan: shrunk.plan.clone() },
+            case: Trial { seed: shrunk.seed, plan: shrunk.run_plan() },
         }
     }
 
@@ -121,7 +121,7 @@ pub(super) fn saved_cases(bundle: &Bundle, path: &Path) -> Vec<Trial> {
         .filter(|other| {
             is_same_failure(other, bundle) && !other.is_edited() && seen.insert(other.plan_hash.clone())
         })
-        .map(|other| Trial { seed: other.seed, plan: other.plan })
+        .map(|other| Trial { seed: other.seed, plan: other.run_plan() })
         .take(SAVED_CASES)
         .collect()
 }
@@ -153,7 +153,7 @@ pub(super) fn exact_kind(bundle: &Bundle, recorded: FailureKind, watchdog: Durat
     }
     let replayed = || {
         let pool = RunPool::start(former_scenario(bundle)?, 1, watchdog).ok()?;
-        let case = Trial { seed: bundle.seed, plan: bundle.plan.clone() };
+        let case = Trial { seed: bundle.seed, plan: bundle.run_plan() };
         let mut outcome = pool.run(&[(case, None)]).ok()?.pop()?.ok()?;
         recorded.select(&mut outcome).then(|| FailureKind::of(&outcome))?
     };

@@ -92,7 +92,7 @@ impl FixCheck<'_> {
         console: &mut Console<'_>,
     ) -> Result<u8, UserError> {
         let FixCheck { scenario, ref bundle, options, jobs } = *self;
-        let mut tests = BTreeSet::from_iter(SuiteTest::selected_by(&bundle.plan));
+        let mut tests = BTreeSet::from_iter(SuiteTest::selected_by(&bundle.run_plan()));
         tests.extend(
             bundle.finding.iter().flat_map(|finding| &finding.tests).filter_map(|key| SuiteTest::of_key(key)),
         );

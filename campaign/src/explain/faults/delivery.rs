@@ -1,9 +1,9 @@
 //! Whether signals and pauses have met a process. Unlike an armed crash, they do not wait for the next one.
 
 use super::InjectedFault;
-use seedfast_sim::__private::{DecodedFault, KernelNotice};
+use seedfast_sim::__private::{KernelNotice, ProgramFault, RunFault, received_fault};
 use seedfast_sim::trace::{EventKind, TurnCause};
-use seedfast_sim::{Fault, Nanos, Target};
+use seedfast_sim::{Fault, Nanos};
 
 /// Follows the signals and pauses of one node, by their indices among the injected faults.
 #[derive(Default)]
@@ -21,9 +21,11 @@ impl FaultDelivery {
     /// Marks a fault as without effect if only later events can show one.
     pub(super) fn inject(&mut self, index: usize, fault: &mut InjectedFault) {
         match fault.what {
-            DecodedFault::Terminate | DecodedFault::Signal(_) if self.is_down => {}
-            DecodedFault::Terminate | DecodedFault::Signal(_) => self.queued.push(index),
-            DecodedFault::Plain(Fault::Pause { .. }) if self.is_down => self.pauses.push(index),
+            RunFault::Program(_, ProgramFault::Terminate | ProgramFault::Signal { .. }) if self.is_down => {}
+            RunFault::Program(_, ProgramFault::Terminate | ProgramFault::Signal { .. }) => {
+                self.queued.push(index)
+            }
+            RunFault::Plain(Fault::Pause { .. }) if self.is_down => self.pauses.push(index),
             _ => return,
         }
         fault.has_effect = false;
@@ -43,8 +45,9 @@ impl FaultDelivery {
                 }
                 self.current = None;
                 if let TurnCause::Control { bytes, .. } = reason {
-                    let fault = DecodedFault::of_command(Target::Node(node), &String::from_utf8_lossy(bytes));
-                    let place = self.queued.iter().position(|index| all[*index].what == fault);
+                    let fault = received_fault(node, bytes);
+                    let signal = fault.as_ref().and_then(RunFault::program);
+                    let place = self.queued.iter().position(|index| all[*index].what.program() == signal);
                     self.current = place.map(|place| self.queued.remove(place));
                 }
             }

@@ -16,15 +16,15 @@ use crate::base::duration::approximate;
 use crate::run::events;
 use delivery::FaultDelivery;
 use seedfast_sim::__private::{
-    AT_DEADLINE, BTreeMap, DecodedFault, KernelNotice, KillCause, RequestFault, fired_strikes,
-    planned_triggers, with_reasons,
+    AT_DEADLINE, BTreeMap, KernelNotice, KillCause, ProgramFault, RequestFault, RunFault, RunSchedule,
+    TimedFault, fired_strikes, is_overdue_record, with_reasons,
 };
 use seedfast_sim::deviation::Deviation;
 use seedfast_sim::explanation::{ActionKind, Explanation};
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::strike::{FileFault, PlannedStrike, StrikeEffect};
+use seedfast_sim::strike::{FileFault, StrikeEffect};
 use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
-use seedfast_sim::{Fault, Loss, Nanos, Scenario, Schedule, Timed};
+use seedfast_sim::{Fault, Loss, Nanos, Scenario};
 use std::collections::HashMap;
 
 /// How a fault acts.
@@ -51,7 +51,7 @@ pub(crate) struct InjectedFault {
     /// The index of its record in the trace.
     pub(crate) event: u64,
     /// What it does. For a strike that consists of one fault, it is that fault.
-    pub(crate) what: DecodedFault,
+    pub(crate) what: RunFault,
     /// The node, unless it has no single one.
     pub(crate) target: Option<u8>,
     /// The time of its record.
@@ -70,10 +70,8 @@ pub(crate) struct InjectedFault {
 
 impl InjectedFault {
     /// Returns its planned length, if it is a long outage.
-    pub(crate) fn long_outage(&self, schedule: &Schedule) -> Option<Nanos> {
-        PlannedStrike::of(&schedule.faults.get(self.index)?.fault)
-            .filter(|strike| strike.delays_heal)?
-            .lasts()
+    pub(crate) fn long_outage(&self, schedule: &RunSchedule) -> Option<Nanos> {
+        schedule.faults.get(self.index)?.fault.strike().filter(|strike| strike.delays_heal)?.lasts()
     }
 
     /// Describes its record, which has the time `recorded`.
@@ -100,14 +98,16 @@ enum AwaitedEvent {
 }
 
 impl AwaitedEvent {
-    fn by(fault: &DecodedFault) -> Option<Self> {
+    fn by(fault: &RunFault) -> Option<Self> {
         Some(match fault {
-            DecodedFault::Plain(Fault::Crash { .. } | Fault::LoseDevices { .. })
-            | DecodedFault::Deviation(Deviation::Crash { .. }) => Self::Down,
-            DecodedFault::Plain(Fault::FailSync { .. } | Fault::FailWrite { .. }) => Self::DiskError,
-            DecodedFault::CrashInWrite(crash) if crash.loss == Loss::Power => Self::PowerLossInCall,
-            DecodedFault::CrashInWrite(_) => Self::Kill,
-            DecodedFault::Strike(strike) => match strike.effect {
+            RunFault::Plain(Fault::Crash { .. } | Fault::LoseDevices { .. })
+            | RunFault::Deviation { deviation: Deviation::Crash { .. }, .. } => Self::Down,
+            RunFault::Plain(Fault::FailSync { .. } | Fault::FailWrite { .. }) => Self::DiskError,
+            RunFault::Program(_, ProgramFault::CrashInWrite(crash)) if crash.loss == Loss::Power => {
+                Self::PowerLossInCall
+            }
+            RunFault::Program(_, ProgramFault::CrashInWrite(_)) => Self::Kill,
+            RunFault::Strike(strike) => match strike.effect {
                 // It affects only a program that runs.
                 StrikeEffect::Kill { .. } => Self::Kill,
                 StrikeEffect::File { fault: FileFault::FailedSync(_), .. } => Self::FailedFileSync,
@@ -141,17 +141,17 @@ impl AwaitedEvent {
     }
 }
 
-fn course_of(fault: &DecodedFault) -> FaultCourse {
+fn course_of(fault: &RunFault) -> FaultCourse {
     match (fault, AwaitedEvent::by(fault)) {
         (_, Some(AwaitedEvent::Down | AwaitedEvent::Kill | AwaitedEvent::PowerLossInCall)) => {
             FaultCourse::Crash
         }
-        (DecodedFault::Plain(Fault::Heal), _) => FaultCourse::Heal,
-        (DecodedFault::Strike(strike), _) if matches!(strike.effect, StrikeEffect::Quiet { .. }) => {
+        (RunFault::Plain(Fault::Heal), _) => FaultCourse::Heal,
+        (RunFault::Strike(strike), _) if matches!(strike.effect, StrikeEffect::Quiet { .. }) => {
             FaultCourse::Heal
         }
-        (DecodedFault::Plain(Fault::Partition { .. }), _) => FaultCourse::Partition,
-        (DecodedFault::Plain(Fault::Impair { .. }), _) => FaultCourse::Impairment,
+        (RunFault::Plain(Fault::Partition { .. }), _) => FaultCourse::Partition,
+        (RunFault::Plain(Fault::Impair { .. }), _) => FaultCourse::Impairment,
         _ => FaultCourse::Other,
     }
 }
@@ -159,30 +159,30 @@ fn course_of(fault: &DecodedFault) -> FaultCourse {
 /// Returns the fault that an event injects, if any. `planned` has the world's faults with their indices in the schedule.
 fn begun(
     event: &Event<'_>,
-    planned: &BTreeMap<u32, (usize, DecodedFault)>,
+    planned: &BTreeMap<u32, (usize, RunFault)>,
     wording: &FaultWording<'_>,
 ) -> Option<InjectedFault> {
     let EventKind::Fault { number, target, text, .. } = event.what else { return None };
     let (index, mut what) = planned.get(&number)?.clone();
-    if let (DecodedFault::Strike(strike), Some(node)) = (&what, target) {
-        what = DecodedFault::Strike(strike.clone().aimed_at(node));
+    if let (RunFault::Strike(strike), Some(node)) = (&what, target) {
+        what = RunFault::Strike(strike.clone().aimed_at(node));
     }
-    let is_overdue = text.ends_with(AT_DEADLINE);
-    if is_overdue && let DecodedFault::Strike(strike) = &mut what {
+    let is_overdue = is_overdue_record(text);
+    if is_overdue && let RunFault::Strike(strike) = &mut what {
         strike.moment = None;
     }
     let sentence = wording.sentence(&what, target) + if is_overdue { AT_DEADLINE } else { "" };
-    if let DecodedFault::Strike(strike) = &what
-        && let [only] = &strike.effect.world_faults()[..]
+    if let RunFault::Strike(strike) = &what
+        && let [only] = &strike.effect.parts()[..]
     {
-        what = wording.decode(only);
+        what = only.clone();
     }
     let course = course_of(&what);
     let lasts = match &what {
         // It only marks the end of an exploration's window.
-        DecodedFault::LastCrashPoint => return None,
-        DecodedFault::Plain(fault) => fault.lasts(),
-        DecodedFault::Strike(strike) => strike.lasts(),
+        RunFault::Program(_, ProgramFault::LastCrashPoint) => return None,
+        RunFault::Plain(fault) => fault.lasts(),
+        RunFault::Strike(strike) => strike.lasts(),
         _ => None,
     };
     let is_endless = matches!(course, FaultCourse::Partition | FaultCourse::Impairment);
@@ -210,12 +210,12 @@ fn at_request(
     ordinal: usize,
     event: &Event<'_>,
     turn: u64,
-    schedule: &Schedule,
+    schedule: &RunSchedule,
     wording: &FaultWording<'_>,
 ) -> Option<InjectedFault> {
     let mut deviations =
-        schedule.faults.iter().enumerate().filter_map(|(index, timed)| match wording.decode(&timed.fault) {
-            DecodedFault::Request(deviation) => Some((index, deviation)),
+        schedule.faults.iter().enumerate().filter_map(|(index, timed)| match timed.fault.program()? {
+            ProgramFault::Request(deviation) => Some((index, deviation)),
             _ => None,
         });
     let (index, deviation) = deviations.nth(ordinal)?;
@@ -226,7 +226,7 @@ fn at_request(
         RequestFault::HeldReply(hold) => (deviation.place.server, hold, FaultCourse::Impairment),
         _ => (deviation.place.server, 0, FaultCourse::Other),
     };
-    let what = DecodedFault::Request(deviation);
+    let what = schedule.faults[index].fault.clone();
     Some(InjectedFault {
         index,
         number: None,
@@ -254,17 +254,31 @@ fn supersede(earlier: &mut [InjectedFault], next: &InjectedFault) {
     }
 }
 
-/// Returns the faults of a run, in the order in which they took effect.
-pub(crate) fn injected(schedule: &Schedule, trace: &[u8], wording: &FaultWording<'_>) -> Vec<InjectedFault> {
-    let decoded = schedule.faults.iter().map(|timed| wording.decode(&timed.fault));
+/// Returns the faults that a trace can name by their numbers, each after its index in the schedule.
+fn by_number(schedule: &RunSchedule, trace: &[u8]) -> BTreeMap<u32, (usize, RunFault)> {
     // A trace numbers only the faults that the world gets.
-    let mut planned: BTreeMap<_, _> =
-        (0..).zip(decoded.enumerate().filter(|(_, fault)| !fault.is_placed())).collect();
-    if !planned_triggers(schedule).is_empty() {
+    let unplaced = schedule.faults.iter().cloned().enumerate().filter(|(_, timed)| !timed.fault.is_placed());
+    let (indices, faults): (Vec<usize>, _) = unplaced.unzip();
+    let of_world = RunSchedule { faults, ..RunSchedule::default() };
+    let mut planned = BTreeMap::new();
+    for (number, index) in (0..).zip(of_world.indices_by_number()) {
+        planned.extend(index.map(|index| (number, (indices[index], of_world.faults[index].fault.clone()))));
+    }
+    if schedule.has_triggers() {
         for (number, timed) in fired_strikes(&mut events::read(trace)) {
-            planned.insert(number, (number as usize, wording.decode(&timed.fault)));
+            planned.insert(number, (number as usize, timed.fault));
         }
     }
+    planned
+}
+
+/// Returns the faults of a run, in the order in which they took effect.
+pub(crate) fn injected(
+    schedule: &RunSchedule,
+    trace: &[u8],
+    wording: &FaultWording<'_>,
+) -> Vec<InjectedFault> {
+    let planned = by_number(schedule, trace);
     let mut all: Vec<InjectedFault> = Vec::new();
     let mut armed = BTreeMap::new();
     let mut down = Vec::new();
@@ -309,7 +323,7 @@ pub(crate) fn injected(schedule: &Schedule, trace: &[u8], wording: &FaultWording
             if notice.is_some_and(KernelNotice::is_injection) {
                 fault.shown_at = turn;
             }
-            if let (Some(KernelNotice::ConnectionReset(sentence)), DecodedFault::Strike(strike)) =
+            if let (Some(KernelNotice::ConnectionReset(sentence)), RunFault::Strike(strike)) =
                 (notice, &fault.what)
             {
                 fault.sentence = with_reasons(sentence.to_owned(), strike, wording.of(node), approximate);
@@ -343,7 +357,7 @@ pub(crate) fn injected(schedule: &Schedule, trace: &[u8], wording: &FaultWording
 
 /// Returns the labels of the faults of programs, by the indices of their events. The author of a protocol needs the
 /// trace's own text, with its devices and turns.
-pub(crate) fn labels(scenario: &dyn Scenario, schedule: &Schedule, trace: &[u8]) -> HashMap<u64, String> {
+pub(crate) fn labels(scenario: &dyn Scenario, schedule: &RunSchedule, trace: &[u8]) -> HashMap<u64, String> {
     if scenario.executor().is_none() {
         return HashMap::new();
     }
@@ -352,8 +366,8 @@ pub(crate) fn labels(scenario: &dyn Scenario, schedule: &Schedule, trace: &[u8])
 }
 
 /// Whether a plan places a fault in the code and not in time, as it does a thread switch. No trace records those.
-pub(crate) fn is_placed(scenario: &dyn Scenario, timed: &Timed) -> bool {
-    scenario.executor().is_some() && DecodedFault::of(&timed.fault).is_placed()
+pub(crate) fn is_placed(scenario: &dyn Scenario, timed: &TimedFault) -> bool {
+    scenario.executor().is_some() && timed.fault.is_placed()
 }
 
 /// Gives the actions of those `faults` that took effect their wording, and hides all others by an empty text.
@@ -373,7 +387,7 @@ mod tests {
 
     #[test]
     fn a_command_of_a_protocol_is_never_placed() {
-        assert!(!is_placed(&TOY, &DecodedFault::OfferCrashPoints.timed(0, 0)));
+        assert!(!is_placed(&TOY, &ProgramFault::OfferCrashPoints.timed(0, 0)));
     }
 
     #[test]
@@ -384,11 +398,11 @@ mod tests {
             cut: Cut::AfterWrite,
             restart_after: Some(2_000_000),
         };
-        let mut plan = TOY.plan(1);
+        let mut plan = TOY.plan_typed(1);
         // A node writes only its vote, early in the run.
-        plan.schedule.faults = [1, 200_000_000].map(|at| Timed { at, fault: fault.clone() }).into();
+        plan.schedule_mut().faults = [1, 200_000_000].map(|at| TimedFault::new(at, fault.clone())).into();
         let (_, trace) = Subject { scenario: &TOY, seed: 1, plan: &plan }.record(&mut World::new()).unwrap();
-        let found = injected(&plan.schedule, &trace, &FaultWording::new(&TOY, &plan.schedule));
+        let found = injected(plan.schedule(), &trace, &FaultWording::new(&TOY, plan.schedule()));
         let [only, idle] = &found[..] else { panic!("{} faults", found.len()) };
         assert_eq!(only.sentence, "n1 loses power with a write in flight; the node is back after 2 ms");
         assert_eq!(idle.label(idle.at), "armed without effect: n1 loses power with a write in flight");

@@ -1,7 +1,7 @@
 //! Selects the faults that most likely matter, where there is no room for all. Only shrinking can prove that they do.
 
 use super::{FaultCourse, InjectedFault};
-use seedfast_sim::__private::DecodedFault;
+use seedfast_sim::__private::RunFault;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{Fault, Nanos};
 use std::mem::discriminant;
@@ -35,14 +35,14 @@ fn severity(fault: &InjectedFault) -> f64 {
     let share = |ppm: u32| (f64::from(ppm) / 1e6).sqrt();
     let length = size(fault.end - fault.at).sqrt();
     match &fault.what {
-        DecodedFault::Plain(Fault::Step { by, .. }) => size(by.unsigned_abs()),
-        DecodedFault::Plain(Fault::Drift { drift, .. }) => size(drift.unsigned_abs()),
-        DecodedFault::Plain(Fault::Slow { turn, .. }) => length * size(*turn).sqrt(),
-        DecodedFault::Plain(Fault::Degrade { network, .. }) => {
+        RunFault::Plain(Fault::Step { by, .. }) => size(by.unsigned_abs()),
+        RunFault::Plain(Fault::Drift { drift, .. }) => size(drift.unsigned_abs()),
+        RunFault::Plain(Fault::Slow { turn, .. }) => length * size(*turn).sqrt(),
+        RunFault::Plain(Fault::Degrade { network, .. }) => {
             let delay = size(network.latency_max).max(share(network.tail) * size(network.tail_max));
             length * delay.max(share(network.loss.max(network.duplication).max(network.corruption)))
         }
-        DecodedFault::Plain(Fault::DiskDegrade { disk, .. }) => {
+        RunFault::Plain(Fault::DiskDegrade { disk, .. }) => {
             let delay = size(disk.sync_max.max(disk.write_max)).max(share(disk.stall) * size(disk.stall_max));
             let errors = [
                 disk.sync_failure,
@@ -62,7 +62,7 @@ fn severity(fault: &InjectedFault) -> f64 {
 fn closeness(fault: &InjectedFault, clue: &FailureClue) -> f64 {
     let involves = |node: u8| clue.nodes.is_empty() || clue.nodes.contains(&node);
     let is_on_path = match fault.what {
-        DecodedFault::Plain(
+        RunFault::Plain(
             Fault::Sever { from, to, .. } | Fault::Flap { from, to, .. } | Fault::Clog { from, to, .. },
         ) => involves(from) || involves(to),
         _ => fault.target.is_none_or(involves),
@@ -77,11 +77,12 @@ fn closeness(fault: &InjectedFault, clue: &FailureClue) -> f64 {
 fn is_alike(one: &InjectedFault, other: &InjectedFault) -> bool {
     one.target == other.target
         && match (&one.what, &other.what) {
-            (DecodedFault::Plain(one), DecodedFault::Plain(other)) => {
-                discriminant(one) == discriminant(other)
-            }
-            (DecodedFault::Strike(one), DecodedFault::Strike(other)) => {
+            (RunFault::Plain(one), RunFault::Plain(other)) => discriminant(one) == discriminant(other),
+            (RunFault::Strike(one), RunFault::Strike(other)) => {
                 discriminant(&one.effect) == discriminant(&other.effect)
+            }
+            (RunFault::Program(_, one), RunFault::Program(_, other)) => {
+                discriminant(one) == discriminant(other)
             }
             (one, other) => discriminant(one) == discriminant(other),
         }

@@ -2,11 +2,13 @@
 
 use crate::base::duration::approximate;
 use crate::base::text::count;
-use seedfast_sim::__private::{DecodedFault, signal_name, strike_sentence, with_reasons};
+use seedfast_sim::__private::{
+    ProgramFault, RunFault, RunSchedule, signal_name, strike_sentence, with_reasons,
+};
 use seedfast_sim::deviation::{CrashSeverity, Deviation};
 use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::{
-    Clock, Cut, Disk, Fault, Impairment, Loss, Nanos, Network, PlanExecutor, Ppm, Scenario, Schedule, Target,
+    Clock, Cut, Disk, Fault, Impairment, Loss, Nanos, Network, PlanExecutor, Ppm, Scenario, Target,
 };
 
 /// Latencies and errors of clocks below this are not worth a mention.
@@ -24,7 +26,7 @@ pub struct FaultWording<'a> {
 
 impl<'a> FaultWording<'a> {
     /// Completes the names that a scenario gives to its nodes.
-    pub fn new(scenario: &'a dyn Scenario, schedule: &Schedule) -> Self {
+    pub fn new(scenario: &'a dyn Scenario, schedule: &RunSchedule) -> Self {
         let mut names = scenario.node_names();
         names.truncate(schedule.nodes.into());
         names.extend((names.len()..schedule.nodes.into()).map(|node| format!("n{node}")));
@@ -40,23 +42,19 @@ impl<'a> FaultWording<'a> {
         format!("from {} to {}", self.of(from), self.of(to))
     }
 
-    pub(super) fn decode(&self, fault: &Fault) -> DecodedFault {
-        if self.executor.is_some() { DecodedFault::of(fault) } else { DecodedFault::of_process(fault) }
-    }
-
     /// Describes a fault as its schedule has it, in one line.
-    pub fn of_planned(&self, fault: &Fault) -> String {
+    pub fn of_planned(&self, fault: &RunFault) -> String {
         let node = if let Some(Target::Node(node)) = fault.target() { Some(node) } else { None };
-        self.sentence(&self.decode(fault), node)
+        self.sentence(fault, node)
     }
 
     /// Describes a fault of a node in one line. Without a run, the node in focus is not known.
-    pub(super) fn sentence(&self, fault: &DecodedFault, node: Option<u8>) -> String {
+    pub(super) fn sentence(&self, fault: &RunFault, node: Option<u8>) -> String {
         let host = node.map_or("the node in focus", |node| self.of(node));
-        let receives = |signal: u8| format!("{host} receives {}", signal_name(signal.into()));
+
         let sentence = match fault {
-            DecodedFault::Plain(fault) => self.plain(fault, host),
-            DecodedFault::Strike(strike) => match strike.effect {
+            RunFault::Plain(fault) => self.plain(fault, host),
+            RunFault::Strike(strike) => match strike.effect {
                 // The supervisor's delay before a restart may be longer.
                 StrikeEffect::Kill { lasts: lasts @ 1.. } => {
                     let what = format!("{host} is killed and stays down for at least {}", approximate(lasts));
@@ -64,32 +62,36 @@ impl<'a> FaultWording<'a> {
                 }
                 _ => strike_sentence(strike, &self.names, &|part| self.of_planned(part), approximate),
             },
-            DecodedFault::Deviation(deviation) => self.deviation(*deviation, host),
-            DecodedFault::Command(command) | DecodedFault::Malformed { command, .. } => {
-                format!("{host} receives the command `{command}`")
-            }
-            DecodedFault::Terminate => match self.executor.zip(node) {
-                Some((executor, node)) => receives(executor.stop_signal_of(node)),
-                None => format!("{host} receives its stop signal"),
-            },
-            DecodedFault::Signal(signal) => receives(*signal),
-            DecodedFault::CrashInWrite(crash) => {
-                let start = if crash.is_for_next_start { " after a restart" } else { "" };
-                format!("{host} {} while it changes files{start}", crashes(crash.loss))
-            }
-            DecodedFault::CrashAtPoint { severity, point, .. } => {
-                format!("{host} {} at its crash point {point}", crashes_with(*severity))
-            }
-            DecodedFault::OfferCrashPoints => "the servers list their crash points".to_owned(),
-            DecodedFault::Request(deviation) => deviation.clause(&self.names),
-            DecodedFault::LastCrashPoint => format!("{host} reaches its last crash point"),
-            DecodedFault::Preemption { switch, remark } if remark.is_empty() => {
-                format!("preempt a thread of {host} for {}", approximate(switch.hold))
-            }
-            DecodedFault::Preemption { remark, .. } => remark.clone(),
+            RunFault::Deviation { deviation, .. } => self.deviation(*deviation, host),
+            RunFault::Program(_, fault) => self.of_program(fault, node, host),
         };
         // Paths and commands are the user's, and the sentence becomes a comment in bundles, scripts and tests.
         sentence.replace(char::is_control, " ")
+    }
+
+    fn of_program(&self, fault: &ProgramFault, node: Option<u8>, host: &str) -> String {
+        let receives = |signal: u8| format!("{host} receives {}", signal_name(signal.into()));
+        match fault {
+            ProgramFault::Terminate => match self.executor.zip(node) {
+                Some((executor, node)) => receives(executor.stop_signal_of(node)),
+                None => format!("{host} receives its stop signal"),
+            },
+            ProgramFault::Signal { number } => receives(*number),
+            ProgramFault::CrashInWrite(crash) => {
+                let start = if crash.is_for_next_start { " after a restart" } else { "" };
+                format!("{host} {} while it changes files{start}", crashes(crash.loss))
+            }
+            ProgramFault::CrashAtPoint { severity, point, .. } => {
+                format!("{host} {} at its crash point {point}", crashes_with(*severity))
+            }
+            ProgramFault::OfferCrashPoints => "the servers list their crash points".to_owned(),
+            ProgramFault::Request(deviation) => deviation.clause(&self.names),
+            ProgramFault::LastCrashPoint => format!("{host} reaches its last crash point"),
+            ProgramFault::Preemption { switch, remark } if remark.is_empty() => {
+                format!("preempt a thread of {host} for {}", approximate(switch.hold))
+            }
+            ProgramFault::Preemption { remark, .. } => remark.clone(),
+        }
     }
 
     fn plain(&self, fault: &Fault, host: &str) -> String {
@@ -163,7 +165,7 @@ impl<'a> FaultWording<'a> {
             Fault::Rot { device, .. } => format!("bits flip on {}", disk(*device)),
             Fault::LoseDevices { .. } => format!("{host} loses its disk"),
             Fault::Impair { how, .. } => format!("{host} {}{lasts}", self.impairment(*how)),
-            Fault::Control { .. } => self.of_planned(fault),
+            Fault::Control { command, .. } => format!("{host} receives the command `{command}`"),
             Fault::Heal => "the faults end".to_owned(),
         }
     }
@@ -204,7 +206,7 @@ impl<'a> FaultWording<'a> {
     }
 
     /// Describes what is wrong with the network, the disks and the clocks from the start of a run.
-    pub(crate) fn conditions(&self, schedule: &Schedule) -> Vec<String> {
+    pub(crate) fn conditions(&self, schedule: &RunSchedule) -> Vec<String> {
         let mut all =
             [of_network(&schedule.network, NOTICEABLE), of_disk(&schedule.disk, NOTICEABLE)].concat();
         let clocks = schedule.clocks.iter().zip(&self.names);
@@ -311,6 +313,7 @@ pub(crate) fn of_disk(disk: &Disk, least: Nanos) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use seedfast_sim::__private::CommandReceiver;
 
     #[test]
     fn faults_have_host_names_and_everyday_units() {
@@ -323,7 +326,7 @@ mod tests {
             (crash(CrashSeverity::Process), "db-0 is killed"),
             (crash(CrashSeverity::Tear), "db-0 loses power and some unsynced writes"),
             (
-                DecodedFault::Command("signal 9 # a\nb".into()).encode(Target::Focus),
+                Fault::Control { target: Target::Focus, command: "signal 9 # a\nb".into() },
                 "the node in focus receives the command `signal 9 # a b`",
             ),
             (
@@ -344,7 +347,10 @@ mod tests {
                  takes up to 500 µs",
             ),
         ] {
-            assert_eq!(wording.of_planned(&fault), expected);
+            assert_eq!(
+                wording.of_planned(&RunFault::of_released(&fault, CommandReceiver::Process)),
+                expected
+            );
         }
     }
 }

@@ -48,6 +48,7 @@ fn a_bundle_is_unchanged_by_writing_and_reading() {
     let again = Bundle::from_text(&text, "it").unwrap_or_else(|problem| panic!("{problem}\n{text}"));
     assert_eq!(again, bundle);
     assert!(!again.is_edited());
+    assert_eq!(toml::from_str::<Bundle>(&text).expect("serde reads it too"), bundle);
     for (from, to) in [
         ("loss = 9", "loss = 10"),
         ("seed = 18446744073709551615", "seed = 4"),
@@ -62,7 +63,7 @@ fn a_bundle_is_unchanged_by_writing_and_reading() {
 #[test]
 fn every_fault_is_written_on_one_line() {
     let text = Bundle::new("x", 1, plan(), None).and_then(|bundle| bundle.to_text()).expect("it fits");
-    let line = r#"    { at = 1, kind = "crash", target = { node = 2 }, loss = "power", cut = { after-output = 1 }, restart_after = 7 },"#;
+    let line = r#"    { at = "1ns", kind = "crash", target = { node = 2 }, loss = "power", cut = { after-output = 1 }, restart_after = "7ns" },"#;
     assert!(text.lines().any(|found| found == line), "{text}");
 }
 
@@ -73,7 +74,13 @@ fn invalid_bundles_are_rejected_with_one_sentence() {
         ("<html>".to_owned(), "line 1"),
         (String::new(), "is not a valid bundle"),
         ("a = 1".to_owned(), "is not a valid bundle"),
-        (text.replace("format = 2", "format = 9"), "format 9, this build reads formats 1 to 6"),
+        (text.replace("format = 7", "format = 9"), "format 9, this build reads formats 1 to 7"),
+        (text.replace("\"7ns\"", "\"7 days\""), "is \"7 days\": write a time in s, ms, us or ns"),
+        (text.replace("nodes = 3", "nodes = 300"), "[plan.schedule]: `nodes`: invalid value"),
+        (text.replace("plan.parameters", "plan.settings"), "Seedfast has no setting `commands`"),
+        (text.replace("message = 3", "message = 3, colour = 1"), "unknown field `colour`"),
+        (text.replace("\"heal\"", "\"terminate\", target = \"focus\""), "the fault at 7ns needs a program"),
+        (text.replace("\"heal\"", "\"signal\", target = \"focus\", number = 65"), "is from 1 to 64"),
         (text.replace("seed = 1", "sede = 1"), "sede"),
         (text.replace("\"heal\"", "\"hail\""), "hail"),
         (text[..text.len() / 2].to_owned(), "it"),
@@ -82,4 +89,12 @@ fn invalid_bundles_are_rejected_with_one_sentence() {
         let sentence = Bundle::from_text(&text, "it").expect_err(expected).to_string();
         assert!(sentence.contains(expected) && !sentence.contains('\n'), "{sentence}");
     }
+}
+
+#[test]
+fn a_wrong_fault_is_reported_with_its_line() {
+    let text = Bundle::new("x", 1, plan(), None).and_then(|bundle| bundle.to_text()).expect("it fits");
+    let line = 1 + text.lines().position(|line| line.contains("starve")).expect("the plan has one");
+    let error = Bundle::from_text(&text.replace("message = 3", "message = true"), "it").unwrap_err();
+    assert!(error.to_string().contains(&format!("line {line}: invalid type")), "{error}");
 }

@@ -10,10 +10,12 @@ use seedfast_boundary::{
     Buffer, DeviceId, Duration, GroupId, Input, Kind, Now, ObservationKind, Outbox, Output, PeerSet, Process,
     TimerId,
 };
-use seedfast_sim::__private::{TriggerRule, fired_strikes, list_fired_strikes, planned_triggers};
-use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
+use seedfast_sim::__private::{
+    PlanRun, RunFault, RunPlan, TimedFault, TriggerRule, fired_strikes, list_fired_strikes, run_plan,
+};
+use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::trace::{Event, EventKind, Memory, TraceReader};
-use seedfast_sim::{Fault, Loss, Nanos, Plan, Scenario, Target, Timed, World};
+use seedfast_sim::{Fault, Loss, Nanos, Scenario, Target, World};
 
 const SEEDS: u64 = 60;
 const HEARTBEAT: Kind = Kind(1);
@@ -78,10 +80,11 @@ fn beacons() -> ProcessCluster {
     with_tick(40 * MILLI)
 }
 
-fn trace_of(cluster: &ProcessCluster, seed: u64, plan: &Plan) -> Vec<u8> {
+fn trace_of(cluster: &ProcessCluster, seed: u64, plan: &RunPlan) -> Vec<u8> {
     let mut trace = Memory::default();
+    let mut scene = cluster.scene_typed(plan, seed).unwrap();
     let outcome =
-        World::new().run(seed, &plan.schedule, &mut *cluster.scene(plan, seed).unwrap(), &mut trace);
+        run_plan(&mut World::new(), PlanRun::whole(seed, plan), None, &mut *scene, &mut trace).outcome;
     assert_eq!(outcome.broken, None, "seed {seed}");
     trace.0
 }
@@ -90,42 +93,46 @@ fn events(trace: &[u8]) -> impl Iterator<Item = Event<'_>> {
     TraceReader::new(trace).unwrap().map(Result::unwrap)
 }
 
-fn plans_with_triggers(cluster: &ProcessCluster) -> Vec<(u64, Plan)> {
-    let mut plans: Vec<_> = (0..SEEDS).map(|seed| (seed, cluster.plan(seed))).collect();
-    plans.retain(|(_, plan)| !planned_triggers(&plan.schedule).is_empty());
+fn plans_with_triggers(cluster: &ProcessCluster) -> Vec<(u64, RunPlan)> {
+    let mut plans: Vec<_> = (0..SEEDS).map(|seed| (seed, cluster.plan_typed(seed))).collect();
+    plans.retain(|(_, plan)| plan.schedule().has_triggers());
     assert!(!plans.is_empty());
     plans
 }
 
-fn fired_in(cluster: &ProcessCluster, seed: u64, plan: &Plan) -> Vec<Timed> {
+fn fired_in(cluster: &ProcessCluster, seed: u64, plan: &RunPlan) -> Vec<TimedFault> {
     fired_strikes(&mut events(&trace_of(cluster, seed, plan))).into_iter().map(|(_, timed)| timed).collect()
 }
 
-fn all_fired(cluster: &ProcessCluster) -> Vec<Timed> {
+fn all_fired(cluster: &ProcessCluster) -> Vec<TimedFault> {
     plans_with_triggers(cluster).iter().flat_map(|(seed, plan)| fired_in(cluster, *seed, plan)).collect()
 }
 
 /// Returns the plain faults of an entry, or the entry itself if it has none.
-fn parts(timed: &Timed) -> Vec<Fault> {
-    let parts = PlannedStrike::of(&timed.fault).map(|strike| strike.effect.world_faults());
+fn parts(timed: &TimedFault) -> Vec<RunFault> {
+    let parts = timed.fault.strike().map(|strike| strike.effect.parts());
     parts.filter(|parts| !parts.is_empty()).unwrap_or_else(|| vec![timed.fault.clone()])
 }
 
-fn is_crash(fault: &Fault) -> bool {
-    matches!(fault, Fault::Crash { .. })
+fn is_crash(fault: &RunFault) -> bool {
+    matches!(fault.plain(), Some(Fault::Crash { .. }))
+}
+
+fn first_rule(plan: &RunPlan) -> &TriggerRule {
+    plan.schedule().faults.iter().find_map(|timed| timed.fault.triggers()).unwrap()
 }
 
 #[test]
 fn a_rare_message_is_likelier_to_be_struck_than_a_heartbeat() {
     // With a short interval, the chances of both would reach their upper bound.
-    let sparse = beacons().faults(&[FaultFamily::Partitions]).edit_schedule(|schedule| {
-        for planned in planned_triggers(schedule) {
-            let rule = TriggerRule { armed: 1_000_000, ticks: 10, interval: 1_000, ..planned.rule };
-            schedule.faults[planned.entries[0]].fault =
-                PlannedStrike::new(0, StrikeEffect::Triggers(rule.into())).fault();
+    let sparse = beacons().faults(&[FaultFamily::Partitions]);
+    let mut fired = Vec::new();
+    for (seed, mut plan) in plans_with_triggers(&sparse) {
+        for rule in plan.schedule_mut().faults.iter_mut().filter_map(|timed| timed.fault.triggers_mut()) {
+            *rule = TriggerRule { armed: 1_000_000, ticks: 10, interval: 1_000, ..rule.clone() };
         }
-    });
-    let fired = all_fired(&sparse);
+        fired.extend(fired_in(&sparse, seed, &plan));
+    }
     let after = |event| fired.iter().filter(|timed| timed.fault.to_string().contains(event)).count();
     let (rare, heartbeats) = (after("sends a message of kind 2"), after("sends a message of kind 1"));
     // Nine heartbeats are sent for each rare message.
@@ -139,8 +146,8 @@ fn the_list_of_fired_strikes_gives_the_same_run() {
         |event: &Event<'_>| !matches!(event.what, EventKind::Fault { .. } | EventKind::FaultEnded { .. });
     for (seed, mut plan) in plans_with_triggers(&cluster) {
         let drawn = trace_of(&cluster, seed, &plan);
-        list_fired_strikes(&mut plan.schedule, &mut events(&drawn));
-        assert!(planned_triggers(&plan.schedule).is_empty());
+        list_fired_strikes(plan.schedule_mut(), &mut events(&drawn));
+        assert!(!plan.schedule().has_triggers());
         let listed = trace_of(&cluster, seed, &plan);
         for (one, other) in
             events(&drawn).filter(is_of_processes).zip(events(&listed).filter(is_of_processes))
@@ -156,7 +163,10 @@ fn triggers_keep_to_the_families_and_spare_nodes() {
     assert!(!fired.is_empty());
     for fault in fired.iter().flat_map(parts) {
         assert!(
-            matches!(fault, Fault::Crash { loss: Loss::Process, target: Target::Node(0 | 2), .. }),
+            matches!(
+                fault.plain(),
+                Some(Fault::Crash { loss: Loss::Process, target: Target::Node(0 | 2), .. })
+            ),
             "{fault}"
         );
     }
@@ -169,7 +179,9 @@ fn an_edit_that_shortens_plain_faults_shortens_those_of_triggers() {
             *lasts = MILLI;
         }
     });
-    let lasts = |fault: Fault| PlannedStrike::of(&fault).map_or(fault.lasts(), |strike| strike.lasts());
+    let lasts = |fault: RunFault| {
+        fault.strike().map_or(fault.plain().and_then(Fault::lasts), |strike| strike.lasts())
+    };
     assert_eq!(all_fired(&cluster).iter().flat_map(parts).filter_map(lasts).max(), Some(MILLI));
 }
 
@@ -177,7 +189,9 @@ fn an_edit_that_shortens_plain_faults_shortens_those_of_triggers() {
 fn an_edit_that_leaves_one_crash_gets_one() {
     let cluster = beacons().edit_schedule(|schedule| {
         let mut is_first = true;
-        schedule.faults.retain(|timed| !is_crash(&timed.fault) || std::mem::take(&mut is_first));
+        schedule
+            .faults
+            .retain(|timed| !matches!(timed.fault, Fault::Crash { .. }) || std::mem::take(&mut is_first));
     });
     let crashes =
         |(seed, plan)| fired_in(&cluster, seed, &plan).iter().flat_map(parts).filter(is_crash).count();
@@ -189,11 +203,11 @@ fn nothing_is_fired_in_a_quiet_stretch_or_after_the_heal() {
     let cluster = beacons()
         .line_rule("up", LineRule::Recovers(LineSelector::text("rare"), std::time::Duration::from_secs(2)));
     for (seed, plan) in plans_with_triggers(&cluster) {
-        let calm = |timed: &Timed| match PlannedStrike::of(&timed.fault).map(|strike| strike.effect) {
+        let calm = |timed: &TimedFault| match timed.fault.effect() {
             Some(StrikeEffect::Quiet { lasts }) => Some(timed.at..timed.at + lasts),
             _ => (timed.fault == Fault::Heal).then_some(timed.at..Nanos::MAX),
         };
-        let stretches: Vec<_> = plan.schedule.faults.iter().filter_map(calm).collect();
+        let stretches: Vec<_> = plan.schedule().faults.iter().filter_map(calm).collect();
         assert!(stretches.len() > 1);
         for timed in fired_in(&cluster, seed, &plan) {
             assert!(!stretches.iter().any(|stretch| stretch.contains(&timed.at)), "seed {seed}: {timed:?}");
@@ -203,8 +217,8 @@ fn nothing_is_fired_in_a_quiet_stretch_or_after_the_heal() {
 
 #[test]
 fn latencies_follow_the_timers() {
-    let latency = |timed: Timed| match timed.fault {
-        Fault::Degrade { network, .. } => Some(network.latency_max),
+    let latency = |timed: TimedFault| match timed.fault {
+        RunFault::Plain(Fault::Degrade { network, .. }) => Some(network.latency_max),
         _ => None,
     };
     let longest = |tick| all_fired(&with_tick(tick)).into_iter().filter_map(latency).max().unwrap();
@@ -214,8 +228,8 @@ fn latencies_follow_the_timers() {
 #[test]
 fn messages_are_very_late_unless_their_delay_is_bounded() {
     let cluster = beacons().faults(&[FaultFamily::Messages, FaultFamily::Partitions]);
-    let has_very_late_message = |(seed, plan): (u64, Plan)| {
-        let rule = &planned_triggers(&plan.schedule)[0].rule;
+    let has_very_late_message = |(seed, plan): (u64, RunPlan)| {
+        let rule = first_rule(&plan);
         rule.actions == [super::Isolate]
             && events(&trace_of(&cluster, seed, &plan))
                 .any(|event| matches!(event.what, EventKind::Observe { bytes: b"very late", .. }))
@@ -226,18 +240,19 @@ fn messages_are_very_late_unless_their_delay_is_bounded() {
         .max_message_delay(std::time::Duration::from_millis(50))
         .never("late", |line| line.contains("late"));
     for seed in 0..SEEDS {
-        trace_of(&bounded, seed, &bounded.plan(seed));
+        trace_of(&bounded, seed, &bounded.plan_typed(seed));
     }
 }
 
 #[test]
 fn some_seeds_only_reorder_messages_if_the_scenario_allows_it() {
-    let only_reorders = |cluster: &ProcessCluster, seed: u64| match &cluster.plan(seed).schedule.faults[..] {
-        [Timed { at, fault: Fault::Degrade { network, lasts, .. } }, heal] => {
-            network.tail >= 300_000 && network.loss == 0 && at + lasts + network.tail_max <= heal.at
-        }
-        _ => false,
-    };
+    let only_reorders =
+        |cluster: &ProcessCluster, seed: u64| match &cluster.plan_typed(seed).schedule().faults[..] {
+            [TimedFault { at, fault: RunFault::Plain(Fault::Degrade { network, lasts, .. }) }, heal] => {
+                network.tail >= 300_000 && network.loss == 0 && at + lasts + network.tail_max <= heal.at
+            }
+            _ => false,
+        };
     let count = |cluster: ProcessCluster| (0..1_000).filter(|seed| only_reorders(&cluster, *seed)).count();
     assert!((40..80).contains(&count(beacons())));
     assert_eq!(count(beacons().faults(&[FaultFamily::Partitions, FaultFamily::Crashes])), 0);
@@ -246,7 +261,7 @@ fn some_seeds_only_reorder_messages_if_the_scenario_allows_it() {
         .max_message_delay(std::time::Duration::from_millis(50))
         .never("late", |line| line.contains("late"));
     for seed in (0..200).filter(|seed| only_reorders(&beacons(), *seed)) {
-        trace_of(&bounded, seed, &bounded.plan(seed));
+        trace_of(&bounded, seed, &bounded.plan_typed(seed));
     }
 }
 
@@ -265,13 +280,13 @@ fn a_node_that_has_returned_crashes_while_its_write_is_stalled() {
     let cluster = with_tick(10 * MILLI);
     let mut follow_ups = 0;
     for (seed, plan) in plans_with_triggers(&cluster) {
-        if planned_triggers(&plan.schedule)[0].rule.follow_up.is_none() {
+        if first_rule(&plan).follow_up.is_none() {
             continue;
         }
         let fired = fired_in(&cluster, seed, &plan);
         for pair in fired.windows(2).filter(|pair| parts(&pair[1]).iter().any(is_crash)) {
-            let [stall, crash] = [0, 1].map(|index| PlannedStrike::of(&pair[index].fault).unwrap());
-            let moment = crash.moment.unwrap();
+            let [stall, crash] = [0, 1].map(|index| pair[index].fault.strike().unwrap());
+            let moment = crash.moment.as_ref().unwrap();
             assert!(moment.event.starts_with("begins a write"), "{moment:?}");
             assert_eq!((pair[0].at, stall.node), (pair[1].at, crash.node));
             assert_eq!(stall.effect, StrikeEffect::Stall { lasts: moment.delay + 1, is_isolated: false });

@@ -2,10 +2,9 @@
 
 use super::{ClusterProgress, ClusterSettings, NodeSetup, ProgramRole};
 use seedfast_boundary::{ObservationKind, Outbox};
-use seedfast_sim::__private::{AimedCrash, DecodedFault};
+use seedfast_sim::__private::{AimedCrash, ProgramFault, offer_of};
 use seedfast_sim::Loss;
 use seedfast_sim::deviation::CrashSeverity;
-use seedfast_sim::scope::OFFERED_CRASH;
 
 /// The state of a node's crash points, which outlasts its crashes.
 #[derive(Default)]
@@ -68,11 +67,9 @@ impl CrashCounter<'_> {
             for &severity in CrashSeverity::ALL {
                 let host = &self.cluster.names[usize::from(node)];
                 let remark = format!("{host} loses {severity} at its crash point {point}");
-                let command = DecodedFault::CrashAtPoint { severity, point, remark }.command();
+                let offer = offer_of(&ProgramFault::CrashAtPoint { severity, point, remark });
                 // No judge receives a probe, so the run is the same without it.
-                self.out.observe(ObservationKind::PROBE, |to| {
-                    to.extend(OFFERED_CRASH.bytes().chain(command.bytes()))
-                });
+                self.out.observe(ObservationKind::PROBE, |to| to.extend(offer.bytes()));
             }
         }
         None

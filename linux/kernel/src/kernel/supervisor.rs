@@ -4,12 +4,13 @@ use super::CallStop::{self, Ended};
 use super::operator::FailureCount;
 use super::{CallResult, Kernel, ProgramRole, SystemCall, pseudo};
 use crate::kernel::base::MILLI;
+use seedfast_sim::__private::{
+    AimedCrash, FailureRecord, KernelNotice, KillCause, ProgramFault, QuotedLine, RunFault, SIGNAL_NAMES,
+    received_fault,
+};
 
 use crate::platform::{PANICKED, ProgramMain};
-use seedfast_sim::__private::{
-    AimedCrash, DecodedFault, FailureRecord, KernelNotice, KillCause, QuotedLine, SIGNAL_NAMES,
-};
-use seedfast_sim::{Formatted, Loss, Target, Violation};
+use seedfast_sim::{Formatted, Loss, Violation};
 
 /// The interval in which a program that waits for the heal checks for it.
 const POLL: u64 = 250 * MILLI;
@@ -225,15 +226,18 @@ impl Kernel {
         if self.progress.strikes.is_quiet.get() {
             return;
         }
+        let fault = received_fault(self.setup.node, command);
+        if let Some(RunFault::Strike(strike)) = fault {
+            return self.strike(strike);
+        }
         let command = String::from_utf8_lossy(command);
-        match DecodedFault::of_command(Target::Node(self.setup.node), &command) {
-            DecodedFault::Strike(strike) => self.strike(strike),
-            DecodedFault::CrashInWrite(crash) if crash.is_for_next_start => self.supervisor.next_crash = Some(crash),
-            DecodedFault::LastCrashPoint => self.with_files(|call| call.pass_crash_point()),
+        match fault.and_then(|fault| fault.program().cloned()) {
+            Some(ProgramFault::CrashInWrite(crash)) if crash.is_for_next_start => self.supervisor.next_crash = Some(crash),
+            Some(ProgramFault::LastCrashPoint) => self.with_files(|call| call.pass_crash_point()),
             _ if !self.supervisor.is_running => {}
-            DecodedFault::Terminate => self.signal_program(libc::SIGTERM),
-            DecodedFault::Signal(signal) => self.signal_program(signal.into()),
-            DecodedFault::CrashInWrite(crash) => self.supervisor.crash = Some(crash),
+            Some(ProgramFault::Terminate) => self.signal_program(libc::SIGTERM),
+            Some(ProgramFault::Signal { number }) => self.signal_program(number.into()),
+            Some(ProgramFault::CrashInWrite(crash)) => self.supervisor.crash = Some(crash),
             _ => self.violate(
                 "schedule",
                 &format!("`{command}` is neither `signal NUMBER` nor `kill after COUNT` nor `power off after COUNT`"),

@@ -8,11 +8,10 @@ use super::blame::{has_shape, symptom};
 use super::survey;
 use seedfast_campaign::__private::{
     ExplorationBounds, JudgedSchedule, KnownTally, NumberedSchedules, RepeatedExploration, RequestCensus,
-    RequestSurvey, RunPool, Trial, review_items, test_name,
+    RequestSurvey, RunPool, Trial, execute, review_items, test_name,
 };
-use seedfast_campaign::execute::execute;
 use seedfast_campaign::user_error::UserError;
-use seedfast_sim::__private::{RequestDeviation, RequestFault, SuiteTest, TEST_REPEATS, TestEnding};
+use seedfast_sim::__private::{PlanKey, RequestDeviation, RequestFault, RunPlan, SuiteTest, TestEnding};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{NoTrace, Scenario, World};
 use std::ops::ControlFlow;
@@ -52,7 +51,7 @@ impl FindingSchedules {
         }
         let survey = RequestSurvey {
             scenario,
-            plan: scope.plan,
+            plan: RunPlan::of_released(&scope.plan),
             bounds,
             jobs,
             threads: Default::default(),
@@ -106,7 +105,7 @@ impl RepeatedExploration for FindingSchedules {
     }
 
     fn checks_recovery(&self) -> bool {
-        self.space.baselines.iter().all(|baseline| baseline.plan.workload.contains_key(TEST_REPEATS))
+        self.space.baselines.iter().all(|baseline| baseline.plan.has(&PlanKey::TestRepeats))
     }
 
     fn may_have_moved_to(&self, trial: &Trial) -> bool {

@@ -3,14 +3,13 @@
 use super::traffic;
 use crate::wire::sessions::{contacts_of, explain_failed_test};
 use seedfast_campaign::__private::{
-    FailedStart, load_scenario_file, set_deadline, stretched, without_advice,
+    FailedStart, load_scenario_file, run, set_deadline, stretched, without_advice,
 };
-use seedfast_campaign::execute::run;
 use seedfast_campaign::executor::is_overdue;
 use seedfast_sim::__private::{
-    RECORDS_TRAFFIC, ServerContacts, SuiteTest, TEST_TURNS, TestEnding, TestExecution,
+    PlanKey, PlanRun, RunPlan, ServerContacts, SuiteTest, TestEnding, TestExecution,
 };
-use seedfast_sim::{Fault, NoTrace, Plan, RunRequest, Scenario, World};
+use seedfast_sim::{Fault, NoTrace, Scenario, World};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -26,7 +25,7 @@ const TOO_LONG: &str = "the run takes over 90 s: name fewer or shorter tests in 
 /// A cluster that has booted.
 struct CalmCluster {
     scenario: &'static dyn Scenario,
-    plan: Plan,
+    plan: RunPlan,
 }
 
 /// The result of a run, or of a boot that has failed. Secrets are not masked yet.
@@ -89,9 +88,9 @@ impl CalmCluster {
             let FailedStart { program, contacts } = *start;
             CalmRun { contacts, failure: Some(error.to_string()), unstarted: program, ..CalmRun::default() }
         })?;
-        let mut plan = scenario.exploration_scope(SEED).plan;
-        plan.schedule.faults.retain(|timed| timed.fault == Fault::Heal);
-        plan.workload.insert(RECORDS_TRAFFIC.to_owned(), 1);
+        let mut plan = RunPlan::of_released(&scenario.exploration_scope(SEED).plan);
+        plan.schedule_mut().faults.retain(|timed| timed.fault == Fault::Heal);
+        plan.set(PlanKey::RecordTraffic, 1);
         Ok(CalmCluster { scenario, plan })
     }
 
@@ -104,12 +103,12 @@ impl CalmCluster {
     fn run(&self, test: Option<&SuiteTest>, limit: Option<Duration>) -> CalmRun {
         let mut plan = self.plan.clone();
         if let Some(test) = test {
-            plan.workload.insert(test.key(), 1);
-            plan.workload.extend((!test.name.is_empty()).then(|| (TEST_TURNS.to_owned(), MAX_TURNS)));
+            plan.set(PlanKey::Test(test.clone()), 1);
+            plan.numbers_mut().extend((!test.name.is_empty()).then_some((PlanKey::TestTurns, MAX_TURNS)));
         }
         let boot = self.scenario.executor().and_then(|executor| executor.faults_begin()).unwrap_or_default();
         let until = limit.map(|limit| seedfast_boundary::Instant::from_nanos(boot + limit.as_nanos() as u64));
-        let request = RunRequest { until, ..RunRequest::whole(SEED, &plan) };
+        let request = PlanRun { until, ..PlanRun::whole(SEED, &plan) };
         set_deadline(Instant::now().checked_add(stretched(MAX_TIME)));
         let result = run(&mut World::new(), self.scenario, request, &mut NoTrace);
         let too_long = is_overdue().then(|| TOO_LONG.to_owned());

@@ -7,13 +7,12 @@ use super::traffic::SeenRequest;
 use super::{RequestSchedule, RequestSpace};
 use crate::wire::WireProtocol;
 use crate::wire::shape::DataAccess;
-use seedfast_campaign::__private::Trial;
-use seedfast_campaign::execute::execute;
+use seedfast_campaign::__private::{Trial, execute};
 use seedfast_campaign::user_error::UserError;
 use seedfast_sim::__private::RequestFault::{
     self, CallerKilled, HeldReply, LostReply, LostRequest, ServerKilled,
 };
-use seedfast_sim::__private::{ErrorOrigin, RepeatMode, TEST_REPEATS, TestEnding, TestExecution};
+use seedfast_sim::__private::{ErrorOrigin, PlanKey, RepeatMode, TestEnding, TestExecution};
 use seedfast_sim::explanation::SourceFrame;
 use seedfast_sim::{Nanos, NoTrace, Outcome, World};
 use std::ops::Range;
@@ -42,7 +41,7 @@ impl ControlRunner<'_> {
         let space = self.space;
         space.repeatable.get(baseline, || {
             let mut plan = space.baselines[baseline].plan.clone();
-            plan.workload.insert(TEST_REPEATS.to_owned(), RepeatMode::Always as u64);
+            plan.set(PlanKey::TestRepeats, RepeatMode::Always as u64);
             Ok(self.execute(&Trial { seed: space.seed, plan })?.activity.has_passed_again())
         })
     }
@@ -115,8 +114,10 @@ impl<'a> RunComparison<'a> {
         let found = space.stacks.get((schedule.baseline, deviation.place), || {
             (self.runner.before_run)();
             let Trial { seed, plan } = space.trial_with(schedule, deviation);
-            let frames =
-                space.scenario.executor().and_then(|executor| executor.locate_request(seed, &plan).ok());
+            let frames = space
+                .scenario
+                .executor()
+                .and_then(|executor| executor.locate_request_typed(seed, &plan).ok());
             Ok(frames.unwrap_or_default())
         });
         found.unwrap_or_default()

@@ -15,12 +15,13 @@ use seedfast_campaign::__private::{
 use seedfast_campaign::executor;
 use seedfast_campaign::user_error::UserError;
 use seedfast_sim::__private::{
-    NO_RECOVERY, RequestFault, RunActivity, SERVER_EXIT, SuiteTest, TEST_REPEATS, TestEnding, TestExecution,
+    NO_RECOVERY, PlanKey, RequestFault, RunActivity, RunFault, RunPlan, SERVER_EXIT, SuiteTest, TestEnding,
+    TestExecution, TimedFault,
 };
 use seedfast_sim::draw::Branch;
 use seedfast_sim::evidence::Doubt;
-use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Nanos, Outcome, Scenario, Target, Timed, World};
+use seedfast_sim::strike::StrikeEffect;
+use seedfast_sim::{Fault, Nanos, Outcome, Scenario, Target, World};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -38,9 +39,9 @@ static EXPLORED: RunCache<(usize, SuiteTest), Arc<RequestSpace>> = RunCache::new
 type DrawnVerdict = (RequestVerdict, String);
 
 /// Whether a fault only delays requests or breaks connections.
-fn disturbs_requests(fault: &Fault) -> bool {
-    match PlannedStrike::of(fault).map(|strike| strike.effect) {
-        Some(StrikeEffect::Faults(faults)) => faults.iter().all(disturbs_requests),
+fn disturbs_requests(fault: &RunFault) -> bool {
+    match fault.effect() {
+        Some(effect) if effect.is_group() => effect.parts().iter().all(disturbs_requests),
         Some(effect) => {
             matches!(
                 effect,
@@ -48,22 +49,24 @@ fn disturbs_requests(fault: &Fault) -> bool {
             )
         }
         None => matches!(
-            fault,
-            Fault::Pause { .. }
-                | Fault::Slow { .. }
-                | Fault::Partition { .. }
-                | Fault::Isolate { .. }
-                | Fault::Sever { .. }
-                | Fault::Flap { .. }
-                | Fault::Clog { .. }
-                | Fault::Degrade { .. }
-                | Fault::DiskDegrade { .. }
+            fault.plain(),
+            Some(
+                Fault::Pause { .. }
+                    | Fault::Slow { .. }
+                    | Fault::Partition { .. }
+                    | Fault::Isolate { .. }
+                    | Fault::Sever { .. }
+                    | Fault::Flap { .. }
+                    | Fault::Clog { .. }
+                    | Fault::Degrade { .. }
+                    | Fault::DiskDegrade { .. }
+            )
         ),
     }
 }
 
-fn slows_threads(fault: &Fault) -> bool {
-    PlannedStrike::of(fault).is_some_and(|strike| matches!(strike.effect, StrikeEffect::SlowThreads { .. }))
+fn slows_threads(fault: &RunFault) -> bool {
+    fault.strike().is_some_and(|strike| matches!(strike.effect, StrikeEffect::SlowThreads { .. }))
 }
 
 /// Removes the failures of tests that are no findings. If the controls have not ended by the `deadline`, a warning
@@ -162,7 +165,7 @@ fn explored(
         let survey = RequestSurvey {
             scenario,
             bounds: ExplorationBounds::of_requests(scenario, &scope, CONTROL_SEED),
-            plan: scope.plan,
+            plan: RunPlan::of_released(&scope.plan),
             jobs: 1,
             threads: Default::default(),
             watchdog: Duration::MAX,
@@ -197,7 +200,7 @@ impl<'a> ControlRunner<'a> {
             }
         }
         // Other faults, such as a signal or a failed disk, are a reason to exit.
-        let mut faults = trial.plan.schedule.faults.iter().map(|timed| &timed.fault);
+        let mut faults = trial.plan.schedule().faults.iter().map(|timed| &timed.fault);
         let is_unasked =
             faults.all(|fault| *fault == Fault::Heal || disturbs_requests(fault) || slows_threads(fault));
         let verdict = if is_unasked && self.space.baselines[0].exits.is_empty() {
@@ -274,8 +277,8 @@ impl<'a> ControlRunner<'a> {
             return Ok(None);
         }
         // A race between threads, or data that a crash has lost, may break the same assertion.
-        drawn.0.plan.workload.remove(TEST_REPEATS);
-        drawn.0.plan.schedule.faults.retain(|Timed { fault, .. }| {
+        drawn.0.plan.remove(&PlanKey::TestRepeats);
+        drawn.0.plan.schedule_mut().faults.retain(|TimedFault { fault, .. }| {
             let is_explained =
                 if slows_threads(fault) { follows_delay } else { follows_kill || disturbs_requests(fault) };
             *fault == Fault::Heal || !is_explained
@@ -299,7 +302,7 @@ impl<'a> ControlRunner<'a> {
                     clients_too: true,
                     lasts: OUTAGE,
                 };
-                trial.plan.schedule.faults.push(Timed { at: request.at, fault });
+                trial.plan.schedule_mut().faults.push(TimedFault::new(request.at, fault));
                 forgo_checkpoints(&mut trial);
                 Ok(Arc::new(RunSymptoms::of(baseline, schedule, &self.execute(&trial)?)))
             })?;

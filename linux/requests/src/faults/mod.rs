@@ -26,8 +26,7 @@ use seedfast_campaign::__private::{NumberedSchedules, RequestTally, Trial, Worke
 use seedfast_campaign::executor::is_overdue;
 use seedfast_campaign::user_error::UserError;
 use seedfast_sim::__private::{
-    BTreeMap, CHECKPOINT_TIMES, DecodedFault, HEAL_DELAY, RequestDeviation, RequestFault, RequestLabel,
-    RequestPlace, TEST_REPEATS,
+    BTreeMap, PlanKey, ProgramFault, RequestDeviation, RequestFault, RequestLabel, RequestPlace,
 };
 use seedfast_sim::explanation::SourceFrame;
 use seedfast_sim::{Fault, Outcome, Scenario, World};
@@ -108,7 +107,7 @@ impl RequestSpace {
 
     fn unrepeated_trial(&self, schedule: RequestSchedule) -> Trial {
         let mut trial = self.trial_of(schedule);
-        trial.plan.workload.remove(TEST_REPEATS);
+        trial.plan.remove(&PlanKey::TestRepeats);
         trial
     }
 
@@ -121,30 +120,30 @@ impl RequestSpace {
         let baseline = &self.baselines[schedule.baseline];
         let mut plan = baseline.plan.clone();
         if deviation.fault.is_only_twin() {
-            plan.workload.remove(TEST_REPEATS);
+            plan.remove(&PlanKey::TestRepeats);
         }
         if let RequestFault::HeldReply(hold) | RequestFault::HeldRequest(hold) = deviation.fault {
             // Judges require progress from the heal on.
             if baseline.test.is_some() {
-                plan.workload.insert(HEAL_DELAY.to_owned(), hold);
+                plan.set(PlanKey::HealDelay, hold);
             } else {
-                let heals = plan.schedule.faults.iter_mut().filter(|timed| timed.fault == Fault::Heal);
+                let heals = plan.schedule_mut().faults.iter_mut().filter(|timed| timed.fault == Fault::Heal);
                 heals.for_each(|heal| heal.at += hold);
-                plan.schedule.end += hold;
+                plan.schedule_mut().end += hold;
             }
         }
-        for (name, request) in CHECKPOINT_TIMES.into_iter().zip([0, schedule.request]) {
-            plan.workload.insert(name.to_owned(), baseline.requests[request].at);
+        for (name, request) in PlanKey::CHECKPOINT_TIMES.into_iter().zip([0, schedule.request]) {
+            plan.set(name, baseline.requests[request].at);
         }
         let caller = deviation.place.caller;
-        plan.schedule.faults.push(DecodedFault::Request(deviation).timed(0, caller));
+        plan.schedule_mut().faults.push(ProgramFault::Request(deviation).timed(0, caller));
         Trial { seed: self.seed, plan }
     }
 }
 
 /// Makes a trial run from the end of the boot.
 fn forgo_checkpoints(trial: &mut Trial) {
-    trial.plan.workload.retain(|name, _| !CHECKPOINT_TIMES.contains(&name.as_str()));
+    trial.plan.numbers_mut().retain(|name, _| !PlanKey::CHECKPOINT_TIMES.contains(name));
 }
 
 impl NumberedSchedules for RequestSpace {
@@ -155,7 +154,7 @@ impl NumberedSchedules for RequestSpace {
             None => {
                 // The survey has judged its repeat.
                 let mut plan = self.baselines[0].plan.clone();
-                plan.workload.remove(TEST_REPEATS);
+                plan.remove(&PlanKey::TestRepeats);
                 Trial { seed: self.seed, plan }
             }
         })

@@ -5,19 +5,16 @@ use super::traffic::{self, SeenRequest};
 use super::{RequestSpace, RunCache, order};
 use crate::wire::sessions::explain_failed_test;
 use seedfast_campaign::__private::{
-    Census, CensusLevel, REPEATABLE, RequestCensus, RequestSurvey, RunPool, TOO_LONG, clipped, mask,
+    Census, CensusLevel, REPEATABLE, RequestCensus, RequestSurvey, RunPool, TOO_LONG, clipped, execute, mask,
     set_deadline, short_id, stretched, test_name, without_advice,
 };
-use seedfast_campaign::execute::execute;
 use seedfast_campaign::executor::is_overdue;
 use seedfast_campaign::user_error::UserError;
-use seedfast_sim::__private::{
-    RECORDS_TRAFFIC, RepeatMode, SuiteTest, TEST_REPEATS, TEST_TURNS, TestEnding, TestExecution,
-};
+use seedfast_sim::__private::{PlanKey, RepeatMode, RunPlan, SuiteTest, TestEnding, TestExecution};
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{Fault, NoTrace, Plan, World};
+use seedfast_sim::{Fault, NoTrace, World};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::time::Instant;
@@ -35,7 +32,7 @@ const REASON_WIDTH: usize = 400;
 pub(super) struct BaselineRun {
     pub(super) test: Option<SuiteTest>,
     /// The plan to which a schedule adds its fault.
-    pub(super) plan: Plan,
+    pub(super) plan: RunPlan,
     /// The requests that get faults.
     pub(super) requests: Vec<SeenRequest>,
     /// The number of tests that its runner has reported.
@@ -105,20 +102,20 @@ pub(super) fn baseline(
     test: Option<&SuiteTest>,
 ) -> Result<BaselineRun, UserError> {
     let mut plan = survey.plan.clone();
-    plan.schedule.faults.retain(|timed| timed.fault == Fault::Heal);
-    plan.workload.insert(RECORDS_TRAFFIC.to_owned(), 1);
+    plan.schedule_mut().faults.retain(|timed| timed.fault == Fault::Heal);
+    plan.set(PlanKey::RecordTraffic, 1);
     if let Some(test) = test {
         let turns = survey.max_turns.unwrap_or(BASELINE_TURNS).min(BASELINE_TURNS);
-        plan.workload.extend([(test.key(), 1), (TEST_TURNS.to_owned(), turns)]);
-        plan.workload
-            .extend((survey.bounds.bound > 0).then(|| (TEST_REPEATS.to_owned(), RepeatMode::Once as u64)));
+        plan.numbers_mut().extend([(PlanKey::Test(test.clone()), 1), (PlanKey::TestTurns, turns)]);
+        plan.numbers_mut()
+            .extend((survey.bounds.bound > 0).then_some((PlanKey::TestRepeats, RepeatMode::Once as u64)));
     }
     let mut result = execute(world, survey.scenario, survey.bounds.seed, &plan, &mut NoTrace);
-    if plan.workload.remove(TEST_REPEATS).is_some()
+    if plan.remove(&PlanKey::TestRepeats).is_some()
         && let Ok(outcome) = &result
     {
         if outcome.broken.is_none() && outcome.activity.has_passed_again() {
-            plan.workload.insert(TEST_REPEATS.to_owned(), RepeatMode::UntilPassed as u64);
+            plan.set(PlanKey::TestRepeats, RepeatMode::UntilPassed as u64);
         } else if outcome.failures.iter().any(|failure| failure.identity.test.is_empty()) {
             // A judge of the cluster may count on the test running once.
             result = execute(world, survey.scenario, survey.bounds.seed, &plan, &mut NoTrace);
@@ -136,7 +133,7 @@ pub(super) fn baseline(
     let own = outcome.activity.conversations.iter().filter(|one| Some(one.end.caller) == runner);
     let mut run = BaselineRun {
         test: test.cloned(),
-        remains: plan.workload.get(TEST_REPEATS).and_then(|_| BaselineRemains::of(&outcome.activity)),
+        remains: plan.get(&PlanKey::TestRepeats).and_then(|_| BaselineRemains::of(&outcome.activity)),
         start_cost: own.map(|one| one.earlier_calls).min().unwrap_or(0),
         plan,
         reported_tests: outcome.activity.tests.len(),
@@ -233,7 +230,7 @@ pub(super) fn add_coverage(baselines: &[BaselineRun], evidence: &mut Evidence) {
         let subject = evidence.of(&format!("suite {suite}"));
         subject.count(
             REPEATABLE,
-            explored.clone().filter(|run| run.plan.workload.contains_key(TEST_REPEATS)).count() as u64,
+            explored.clone().filter(|run| run.plan.has(&PlanKey::TestRepeats)).count() as u64,
         );
         if 2 * left_out > all {
             let what = format!("{left_out} of {all} tests are skipped or left out");
@@ -265,6 +262,6 @@ impl BaselineRun {
         }
         self.requests.retain(|request| passed.iter().any(|test| test.time.contains(&request.at)));
         let turns = tests.iter().map(|test| test.turns).max().unwrap_or_default();
-        self.plan.workload.insert(TEST_TURNS.to_owned(), TURN_FACTOR * turns + SPARE_TURNS);
+        self.plan.set(PlanKey::TestTurns, TURN_FACTOR * turns + SPARE_TURNS);
     }
 }

@@ -3,8 +3,8 @@
 use crate::cluster::Cluster;
 use crate::cluster::plan::nanos;
 use seedfast_harness::printed::PrintedHistory;
-use seedfast_sim::__private::{BTreeMap, BTreeSet, DecodedFault, remove_triggers};
-use seedfast_sim::{Fault, Nanos, Schedule};
+use seedfast_sim::__private::{BTreeMap, BTreeSet, RunSchedule};
+use seedfast_sim::{Fault, Nanos};
 
 pub(super) struct FaultTimes {
     /// The times of the faults that were drawn for an instant.
@@ -20,22 +20,22 @@ pub(super) struct FaultTimes {
 }
 
 impl FaultTimes {
-    pub(super) fn new(cluster: &Cluster, schedule: &Schedule) -> Self {
+    pub(super) fn new(cluster: &Cluster, schedule: &RunSchedule) -> Self {
         let warm_up = nanos(cluster.times.warm_up);
         let faults = schedule.faults.iter().filter(|timed| timed.fault != Fault::Heal);
-        let mut timed_faults = schedule.clone();
-        remove_triggers(&mut timed_faults);
         // What begins exactly with the clients is the environment of the whole run. Commands accompany crashes, or are
         // the deviations of an exploration.
-        let drawn = timed_faults.faults.iter().filter(|timed| {
+        let drawn = schedule.faults.iter().filter(|timed| {
             timed.at > warm_up
                 && timed.fault != Fault::Heal
-                && matches!(DecodedFault::of(&timed.fault), DecodedFault::Plain(_) | DecodedFault::Strike(_))
+                && !timed.fault.is_command()
+                && timed.fault.deviation().is_none()
+                && timed.fault.triggers().is_none()
         });
         FaultTimes {
             drawn: drawn.map(|timed| timed.at).collect(),
             first: faults.map(|timed| timed.at).min().unwrap_or(Nanos::MAX),
-            window: nanos(cluster.times.faults),
+            window: nanos(cluster.faults.duration),
             warm_up,
             begun: BTreeMap::new(),
         }

@@ -12,9 +12,9 @@ use program::ProgramWatch;
 use seedfast_campaign::duration::human;
 use seedfast_harness::printed::PrintedHistory;
 use seedfast_harness::warnings::{FAULTS, WarningPolicy, idle_faults};
-use seedfast_sim::__private::{FailureRecord, KernelNotice};
+use seedfast_sim::__private::{FailureRecord, KernelNotice, RunSchedule};
 use seedfast_sim::evidence::{Doubt, Evidence};
-use seedfast_sim::{Nanos, Schedule, Seen};
+use seedfast_sim::{Nanos, Seen};
 use std::cell::RefCell;
 use std::process::Termination;
 use std::rc::Rc;
@@ -78,7 +78,7 @@ impl Cluster {
     }
 
     fn idle_faults(&self) -> Option<Doubt> {
-        if self.times.faults.is_zero() && !self.families.is_empty() {
+        if self.faults.duration.is_zero() && !self.faults.families.is_empty() {
             return Some(Doubt::new("they end when they begin", "raise `faults_for`"));
         }
         // Tests may start their servers themselves, and the user has asked for no particular fault.
@@ -86,7 +86,7 @@ impl Cluster {
             return None;
         }
         let is_server = |(program, _): &(&ProgramSpec, u8)| program.role == ProgramRole::Server;
-        idle_faults(&self.families, self.nodes().count(), self.nodes().filter(is_server).count())
+        idle_faults(&self.faults.families, self.nodes().count(), self.nodes().filter(is_server).count())
     }
 }
 
@@ -104,13 +104,18 @@ pub(crate) struct ClusterWatch {
 }
 
 impl ClusterWatch {
-    pub(crate) fn new(cluster: &Cluster, schedule: &Schedule) -> Self {
+    pub(crate) fn new(cluster: &Cluster, schedule: &RunSchedule) -> Self {
         ClusterWatch {
             nodes: cluster
                 .nodes()
                 .zip(0..)
                 .map(|((program, _), node)| {
-                    ProgramWatch::new(node, program, cluster.allows_panics, !cluster.book.rules.is_empty())
+                    ProgramWatch::new(
+                        node,
+                        program,
+                        cluster.allows_panics,
+                        !cluster.faults.book.rules.is_empty(),
+                    )
                 })
                 .collect(),
             faults: FaultTimes::new(cluster, schedule),

@@ -4,51 +4,60 @@ use crate::cluster::Cluster;
 use crate::cluster::judges::remedies::{DISK_ERRORS, POWER_LOSSES};
 use crate::job::messages::JobRequest;
 use seedfast_campaign::__private::{extra_run, is_same_kind};
-use seedfast_sim::__private::DecodedFault;
+use seedfast_sim::__private::{ProgramFault, RunFault, RunPlan};
 use seedfast_sim::deviation::CrashSeverity;
 use seedfast_sim::explanation::Explanation;
 use seedfast_sim::strike::{FileFault, StrikeEffect};
-use seedfast_sim::{Fault, Loss, NoTrace, Plan};
+use seedfast_sim::{Fault, Loss, NoTrace};
 
-fn is_disk_error(fault: &Fault) -> bool {
-    match DecodedFault::of(fault) {
-        DecodedFault::Plain(
+fn is_disk_error(fault: &RunFault) -> bool {
+    match fault {
+        RunFault::Plain(
             Fault::FailSync { .. }
             | Fault::FailWrite { .. }
             | Fault::DiskFull { .. }
             | Fault::Unreadable { .. },
         ) => true,
-        DecodedFault::Strike(strike) => {
+        RunFault::Strike(strike) => {
             matches!(strike.effect, StrikeEffect::File { fault: FileFault::FailedSync(_), .. })
-                || strike.effect.world_faults().iter().any(is_disk_error)
+                || strike.effect.parts().iter().any(is_disk_error)
         }
         _ => false,
     }
 }
 
 /// Turns a power loss into a kill at the same moment.
-fn keep_power(fault: &mut Fault) {
-    let Some(target) = fault.target() else { return };
-    let mut decoded = DecodedFault::of(fault);
-    match &mut decoded {
-        DecodedFault::Plain(Fault::Crash { loss, .. }) => *loss = Loss::Process,
-        DecodedFault::CrashInWrite(crash) => crash.loss = Loss::Process,
-        DecodedFault::CrashAtPoint { severity, .. } => *severity = CrashSeverity::Process,
-        DecodedFault::Strike(strike) => {
-            let StrikeEffect::Faults(parts) = &mut strike.effect else { return };
-            parts.iter_mut().for_each(keep_power);
-        }
-        _ => return,
+fn keep_power(fault: &mut RunFault) {
+    if let Some(rule) = fault.triggers_mut() {
+        return rule.limits.iter_mut().for_each(keep_power_in_crash);
     }
-    *fault = decoded.encode(target);
+    match fault {
+        RunFault::Plain(fault) => keep_power_in_crash(fault),
+        RunFault::Program(_, ProgramFault::CrashInWrite(crash)) => crash.loss = Loss::Process,
+        RunFault::Program(_, ProgramFault::CrashAtPoint { severity, .. }) => {
+            *severity = CrashSeverity::Process
+        }
+        RunFault::Strike(strike) if strike.effect.is_group() => {
+            let mut parts = strike.effect.parts();
+            parts.iter_mut().for_each(keep_power);
+            strike.effect = StrikeEffect::group(parts);
+        }
+        _ => {}
+    }
 }
 
-fn without(family: &str, plan: &Plan) -> Plan {
+fn keep_power_in_crash(fault: &mut Fault) {
+    if let Fault::Crash { loss, .. } = fault {
+        *loss = Loss::Process;
+    }
+}
+
+fn without(family: &str, plan: &RunPlan) -> RunPlan {
     let mut plan = plan.clone();
     if family == DISK_ERRORS {
-        plan.schedule.faults.retain(|timed| !is_disk_error(&timed.fault));
+        plan.schedule_mut().faults.retain(|timed| !is_disk_error(&timed.fault));
     } else {
-        plan.schedule.faults.iter_mut().for_each(|timed| keep_power(&mut timed.fault));
+        plan.schedule_mut().faults.iter_mut().for_each(|timed| keep_power(&mut timed.fault));
     }
     plan
 }

@@ -15,11 +15,9 @@ use crate::platform::leave_nodes;
 use crate::platform::sys_status::{OrExhausted, job_status};
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_campaign::execute::refusing_on_panic;
-use seedfast_sim::__private::{
-    CHECKPOINT_TIMES, DecodedFault, HEAL_DELAY, RequestDeviation, TEST_REPEATS, begin_booted, run_before,
-};
+use seedfast_sim::__private::{PlanKey, PlanRun, ProgramFault, RequestDeviation, begin_booted, run_before};
 use seedfast_sim::trace::TraceSink;
-use seedfast_sim::{Nanos, RunRequest, World};
+use seedfast_sim::{Nanos, World};
 use std::ops::ControlFlow;
 use std::sync::LazyLock;
 
@@ -114,7 +112,7 @@ fn request_of(message: &[u8]) -> JobRequest {
 impl Cluster {
     /// Returns `None` if a run has to begin at the end of the boot.
     fn shared_prefix(&self, request: &JobRequest) -> Option<SharedPrefix> {
-        let [first, own] = CHECKPOINT_TIMES.map(|name| request.plan.workload.get(name).copied());
+        let [first, own] = PlanKey::CHECKPOINT_TIMES.map(|name| request.plan.get(&name));
         let stops = [first?, own?];
         let settings = CheckpointSettings::get().ok()?;
         let is_plain =
@@ -123,17 +121,17 @@ impl Cluster {
         if !is_plain
             || self.has_functions()
             || settings.max_memory == 0
-            || request_faults(&request.plan.schedule).ok()?.len() != 1
+            || request_faults(request.plan.schedule()).ok()?.len() != 1
         {
             return None;
         }
         let mut common = request.plan.clone();
         common
-            .schedule
+            .schedule_mut()
             .faults
-            .retain(|timed| !matches!(DecodedFault::of(&timed.fault), DecodedFault::Request(_)));
-        for name in CHECKPOINT_TIMES.into_iter().chain([TEST_REPEATS, HEAL_DELAY]) {
-            common.workload.remove(name);
+            .retain(|timed| !matches!(timed.fault.program(), Some(ProgramFault::Request(_))));
+        for name in PlanKey::CHECKPOINT_TIMES.into_iter().chain([PlanKey::TestRepeats, PlanKey::HealDelay]) {
+            common.remove(&name);
         }
         let key =
             xxh3_64(&serde_json::to_vec(&(common, request.seed, request.control, request.overtime)).ok()?);
@@ -171,7 +169,7 @@ impl Cluster {
             scene.adopt(of_seed);
             begin_booted(
                 world,
-                RunRequest::whole(request.seed, &switches::for_world(&request.plan)),
+                PlanRun::whole(request.seed, &switches::for_world(&request.plan)),
                 &mut scene,
             );
             return Some(self.run_prefix(world, scene, request, prefix));

@@ -19,7 +19,7 @@ use crate::kernel::file_system::remark_on_ext4;
 use seedfast_boundary::Instant;
 use seedfast_campaign::__private::is_repetition;
 use seedfast_campaign::{CoreFiles, executor};
-use seedfast_sim::__private::SuiteTest;
+use seedfast_sim::__private::{DiagnosedRun, PlanRun, RunPlan, SuiteTest};
 use seedfast_sim::draw::Branch;
 use seedfast_sim::explanation::{Explanation, ExplanationRequest, SourceFrame};
 use seedfast_sim::sorting::CollectTree;
@@ -30,7 +30,7 @@ use std::sync::PoisonError;
 impl Cluster {
     fn run_branch(
         &self,
-        request: RunRequest<'_>,
+        request: PlanRun<'_>,
         branch: Option<Branch>,
         trace: &mut dyn TraceSink,
     ) -> Result<RunOutput, String> {
@@ -103,7 +103,7 @@ impl Cluster {
 }
 
 impl PlanExecutor for Cluster {
-    fn list_drawn_faults(&self, seed: u64, plan: &Plan) -> Result<Option<Plan>, String> {
+    fn list_drawn_faults_typed(&self, seed: u64, plan: &RunPlan) -> Result<Option<RunPlan>, String> {
         let request = JobRequest {
             seed: self.seed_of_draws(seed),
             plan: plan.clone(),
@@ -114,9 +114,14 @@ impl PlanExecutor for Cluster {
         Ok((!listed.is_empty()).then(|| switches::with_listed(plan, listed)))
     }
 
-    fn execute(&self, request: RunRequest<'_>, trace: &mut dyn TraceSink) -> Result<RunOutput, String> {
-        let mut output = self.run_branch(request, None, trace)?;
-        if !self.suites.is_empty() {
+    fn execute_typed(
+        &self,
+        request: PlanRun<'_>,
+        branch: Option<Branch>,
+        trace: &mut dyn TraceSink,
+    ) -> Result<RunOutput, String> {
+        let mut output = self.run_branch(request, branch, trace)?;
+        if branch.is_none() && !self.suites.is_empty() {
             self.complete_suite_run(request, &mut output.outcome)?;
         }
         Ok(output)
@@ -126,9 +131,9 @@ impl PlanExecutor for Cluster {
         self.suite_tests()
     }
 
-    fn explain(
+    fn explain_typed(
         &self,
-        request: ExplanationRequest<'_>,
+        request: DiagnosedRun<'_>,
         trace: &mut dyn TraceSink,
     ) -> Result<Option<Explanation>, String> {
         // A second run would start another debugger, or overwrite the copies of the files.
@@ -154,11 +159,11 @@ impl PlanExecutor for Cluster {
     }
 
     #[cfg(feature = "cluster-file")]
-    fn script(&self, seed: u64, plan: &Plan) -> Option<String> {
+    fn script_typed(&self, seed: u64, plan: &RunPlan) -> Option<String> {
         Some(crate::cluster::file::script::print(self, seed, plan))
     }
 
-    fn locate_request(&self, seed: u64, plan: &Plan) -> Result<Vec<SourceFrame>, String> {
+    fn locate_request_typed(&self, seed: u64, plan: &RunPlan) -> Result<Vec<SourceFrame>, String> {
         let request = JobRequest {
             seed: self.seed_of_draws(seed),
             plan: plan.clone(),
@@ -213,11 +218,11 @@ impl PlanExecutor for Cluster {
         if self.operators.script.is_some() {
             return None;
         }
-        let is_timed = self.outer.is_some() || self.book.has_timed_rules();
+        let is_timed = self.outer.is_some() || self.faults.book.has_timed_rules();
         (!is_timed).then_some(self.times.warm_up.as_nanos() as u64)
     }
 
-    fn shares_boot(&self, one: &Plan, other: &Plan) -> bool {
+    fn shares_boot_typed(&self, one: &RunPlan, other: &RunPlan) -> bool {
         self.boot_of(one) == self.boot_of(other)
     }
 
@@ -229,7 +234,38 @@ impl PlanExecutor for Cluster {
         self.executables.on_machine(on_node.as_ref()).display().to_string()
     }
 
+    // The released forms of the methods that take a plan.
+
+    fn execute(&self, request: RunRequest<'_>, trace: &mut dyn TraceSink) -> Result<RunOutput, String> {
+        PlanRun::of_released(request, |run| self.execute_typed(run, None, trace))
+    }
+
     fn execute_branch(&self, request: RunRequest<'_>, branch: Branch) -> Result<RunOutput, String> {
-        self.run_branch(request, Some(branch), &mut NoTrace)
+        PlanRun::of_released(request, |run| self.execute_typed(run, Some(branch), &mut NoTrace))
+    }
+
+    fn explain(
+        &self,
+        request: ExplanationRequest<'_>,
+        trace: &mut dyn TraceSink,
+    ) -> Result<Option<Explanation>, String> {
+        DiagnosedRun::of_released(request, |run| self.explain_typed(run, trace))
+    }
+
+    fn shares_boot(&self, one: &Plan, other: &Plan) -> bool {
+        self.shares_boot_typed(&RunPlan::of_released(one), &RunPlan::of_released(other))
+    }
+
+    fn list_drawn_faults(&self, seed: u64, plan: &Plan) -> Result<Option<Plan>, String> {
+        Ok(self.list_drawn_faults_typed(seed, &RunPlan::of_released(plan))?.as_ref().map(RunPlan::released))
+    }
+
+    fn locate_request(&self, seed: u64, plan: &Plan) -> Result<Vec<SourceFrame>, String> {
+        self.locate_request_typed(seed, &RunPlan::of_released(plan))
+    }
+
+    #[cfg(feature = "cluster-file")]
+    fn script(&self, seed: u64, plan: &Plan) -> Option<String> {
+        self.script_typed(seed, &RunPlan::of_released(plan))
     }
 }

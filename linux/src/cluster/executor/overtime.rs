@@ -14,9 +14,10 @@ use seedfast_campaign::duration::human;
 use seedfast_campaign::executor::is_overdue;
 use seedfast_harness::sampler::SECOND;
 use seedfast_harness::sampler::environment::calm_disk;
+use seedfast_sim::__private::{PlanKey, RunPlan};
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::trace::{NoTrace, TraceSink};
-use seedfast_sim::{Fault, Nanos, Network, Plan};
+use seedfast_sim::{Fault, Nanos, Network};
 
 /// The time by which the run without faults may exceed the usual end.
 const LONGEST_OVERTIME: Nanos = 600 * SECOND;
@@ -69,19 +70,21 @@ impl Cluster {
     }
 
     /// Returns a plan with all of the work that a seed can draw, and the actions of operators, but no fault.
-    fn longest_calm_plan(&self) -> Plan {
-        let Plan { mut workload, mut schedule } = self.draw_plan(BOOT_SEED, Default::default());
-        let is_action = |strike: PlannedStrike| matches!(strike.effect, StrikeEffect::Action { .. });
-        schedule.faults.retain(|timed| {
-            timed.fault == Fault::Heal || PlannedStrike::of(&timed.fault).is_some_and(is_action)
-        });
+    fn longest_calm_plan(&self) -> RunPlan {
+        let mut plan = self.draw_plan(BOOT_SEED, Default::default());
+        let schedule = plan.schedule_mut();
+        let is_action = |strike: &PlannedStrike| matches!(strike.effect, StrikeEffect::Action { .. });
+        schedule
+            .faults
+            .retain(|timed| timed.fault == Fault::Heal || timed.fault.strike().is_some_and(is_action));
         schedule.network = Network::lan();
         schedule.disk = calm_disk();
         schedule.clocks.clear();
         schedule.end = schedule.end.saturating_add(LONGEST_OVERTIME);
-        workload.extend(self.numbers.iter().map(|(name, range)| ((*name).to_owned(), *range.end())));
-        self.remove_drawn_faults(&mut workload);
-        Plan { workload, schedule }
+        plan.numbers_mut()
+            .extend(self.numbers.iter().map(|(name, range)| (PlanKey::named(name), *range.end())));
+        self.remove_drawn_faults(&mut plan);
+        plan
     }
 
     fn measure_calm_length(&self) -> CalmLength {
@@ -127,7 +130,7 @@ impl Cluster {
 
     /// Explains why clients were late, if the faults are not the reason.
     fn remark_on(&self, length: CalmLength) -> Option<String> {
-        let usual = nanos(self.times.faults) + self.settle_time();
+        let usual = nanos(self.faults.duration) + self.settle_time();
         match length {
             CalmLength::Endless => Some(format!(
                 "Even without faults, the clients are not done after {}. If they need longer, raise `settle`.",

@@ -6,8 +6,7 @@
 use crate::cluster::Cluster;
 use crate::job::messages::{JobRequest, JobResponse};
 use crate::kernel::settings::switches::CountingLoop;
-use seedfast_sim::__private::BTreeMap;
-use seedfast_sim::Plan;
+use seedfast_sim::__private::{BTreeMap, RunPlan};
 use seedfast_sim::trace::{Memory, TraceSink};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -20,9 +19,9 @@ type RunEnding = (u128, i64);
 #[derive(Default)]
 pub(crate) struct KnownSpins {
     /// For each seed, the last plan that has used up the whole limit.
-    endings: Mutex<BTreeMap<u64, (Plan, RunEnding)>>,
+    endings: Mutex<BTreeMap<u64, (RunPlan, RunEnding)>>,
     /// For each seed, the last plan that had [loops](super::loops) which wait for another thread.
-    pub(super) loops: Mutex<BTreeMap<u64, (Plan, Vec<CountingLoop>)>>,
+    pub(super) loops: Mutex<BTreeMap<u64, (RunPlan, Vec<CountingLoop>)>>,
 }
 
 impl Cluster {

@@ -24,7 +24,7 @@ enum NamedFault {
 fn target<'a>(cluster: &Cluster, entry: TomlEntry<'_>, name: &'a str) -> ParseResult<&'a str> {
     let hosts = cluster.node_names();
     let mut known = Vec::from_iter(cluster.programs.iter().map(|program| program.name));
-    known.extend(cluster.book.roles.iter().map(|(role, _)| role.as_str()));
+    known.extend(cluster.faults.book.roles.iter().map(|(role, _)| role.as_str()));
     known.extend(hosts.iter().map(String::as_str));
     if known.contains(&name) {
         return Ok(name);

@@ -7,13 +7,15 @@ use super::keys::keys_of;
 use super::values::{ParseResult, TomlEntry, suggestion};
 use crate::Cluster;
 use crate::cluster::plan::nanos;
-use seedfast_campaign::__private::FaultWording;
+use seedfast_campaign::__private::{FaultWording, is_time_field};
 use seedfast_harness::sampler::environment::calm_disk;
+use seedfast_sim::__private::{
+    CommandReceiver, PlanKey, PlanNumbers, RunFault, RunPlan, RunSchedule, TimedFault, is_effect_name,
+};
 use seedfast_sim::sorting::{CollectTree, SharedSort};
 use seedfast_sim::strike::{OperatorAction, PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Nanos, Network, Plan, Scenario, Schedule, Timed};
+use seedfast_sim::{Fault, Nanos, Network, Scenario};
 use serde_json::{Map, Value, json};
-use std::collections::BTreeMap;
 use toml::de::DeValue;
 
 /// The beginning of the names of the rules that are steps.
@@ -21,23 +23,8 @@ const STEP: &str = "step ";
 /// The beginning of a time that counts from the start of the run, and not from that of the faults.
 const BOOT: &str = "boot+";
 const HOST_FIELDS: [&str; 6] = ["node", "from", "to", "groups", "sides", "order"];
+/// The times that need a unit. The further ones of bundles may also be nanoseconds.
 const TIME_FIELDS: [&str; 6] = ["lasts", "restart_after", "turn", "period", "delay", "by"];
-/// The kinds that are the effects of a strike, and the fields of the strike itself.
-const EFFECTS: [&str; 12] = [
-    "faults",
-    "split",
-    "ring",
-    "hold",
-    "triggers",
-    "quiet",
-    "kill",
-    "file",
-    "action",
-    "wipe",
-    "reset",
-    "slow-threads",
-];
-const STRIKE_FIELDS: [&str; 5] = ["rule", "role", "moment", "is_last", "delays_heal"];
 
 fn is_time(field: &str) -> bool {
     TIME_FIELDS.contains(&field) || ["_min", "_max", "_offset"].iter().any(|end| field.ends_with(end))
@@ -70,20 +57,26 @@ pub(crate) struct FixedScript {
     /// The end of the run. A script that has one is complete, so the heal and test commands are among its steps.
     end: Option<StepTime>,
     /// The numbers that differ from the usual ones, if it fixes them.
-    numbers: Option<BTreeMap<String, u64>>,
-    surroundings: Schedule,
-    entries: Vec<(StepTime, Fault)>,
+    numbers: Option<PlanNumbers>,
+    surroundings: RunSchedule,
+    entries: Vec<(StepTime, RunFault)>,
 }
 
-fn calm_schedule(nodes: usize) -> Schedule {
-    Schedule { nodes: nodes as u8, end: 1, network: Network::lan(), disk: calm_disk(), ..Schedule::default() }
+fn calm_schedule(nodes: usize) -> RunSchedule {
+    RunSchedule {
+        nodes: nodes as u8,
+        end: 1,
+        network: Network::lan(),
+        disk: calm_disk(),
+        ..RunSchedule::default()
+    }
 }
 
 /// Returns the simplest numbers, with all instances.
-fn usual_numbers(cluster: &Cluster) -> BTreeMap<String, u64> {
-    let mut numbers = cluster.calm();
+fn usual_numbers(cluster: &Cluster) -> PlanNumbers {
+    let mut numbers = cluster.calm_numbers();
     // Scripts that 0.1.3 printed do not name it.
-    numbers.insert(crate::cluster::plan::UNSYNCED_BOOT.to_owned(), 1);
+    numbers.insert(PlanKey::UnsyncedBoot, 1);
     let programs = cluster.programs.iter();
     numbers.extend(
         programs.map(|program| (crate::cluster::plan::instances_key(program), program.instances.into())),
@@ -92,9 +85,28 @@ fn usual_numbers(cluster: &Cluster) -> BTreeMap<String, u64> {
 }
 
 impl FixedScript {
-    pub(crate) fn apply(&self, cluster: &Cluster, plan: &mut Plan) {
-        let mut faults = std::mem::take(&mut plan.schedule.faults);
-        faults.retain(|timed| match PlannedStrike::of(&timed.fault) {
+    /// Returns the schedule of the steps that are entries, as they were written.
+    fn schedule(&self, cluster: &Cluster) -> RunSchedule {
+        let faults = self
+            .entries
+            .iter()
+            .map(|(at, fault)| TimedFault::new(at.in_run(cluster), fault.clone()))
+            .collect();
+        RunSchedule { faults, ..self.surroundings.clone() }
+    }
+
+    fn check_triggers(&self, cluster: &Cluster) -> Result<(), String> {
+        let mut schedule = self.schedule(cluster);
+        schedule.clone().without_released_forms(CommandReceiver::Kernel).check_detached_limits()?;
+        // Rules whose limits are further steps were released without the other checks.
+        schedule.faults.retain(|timed| timed.fault.triggers().is_none_or(|rule| rule.removed_limits == 0));
+        schedule.end = self.end.unwrap_or(StepTime::InFaults(nanos(cluster.faults.duration))).in_run(cluster);
+        schedule.check_triggers()
+    }
+
+    pub(crate) fn apply(&self, cluster: &Cluster, plan: &mut RunPlan) {
+        let mut faults = std::mem::take(&mut plan.schedule_mut().faults);
+        faults.retain(|timed| match timed.fault.strike() {
             Some(PlannedStrike {
                 effect: StrikeEffect::Action { action: OperatorAction::Test(_), .. },
                 ..
@@ -103,15 +115,13 @@ impl FixedScript {
             None => timed.fault == Fault::Heal && self.end.is_none(),
         });
         // Draws are keyed by the numbers of faults, so these keep their places.
-        let entries =
-            self.entries.iter().map(|(at, fault)| Timed { at: at.in_run(cluster), fault: fault.clone() });
-        faults.splice(0..0, entries);
-        let end = self.end.map_or(plan.schedule.end, |end| end.in_run(cluster));
-        plan.schedule = Schedule { end, faults, ..self.surroundings.clone() };
+        faults.splice(0..0, self.schedule(cluster).without_released_forms(CommandReceiver::Kernel).faults);
+        let end = self.end.map_or(plan.schedule().end, |end| end.in_run(cluster));
+        *plan.schedule_mut() = RunSchedule { end, faults, ..self.surroundings.clone() };
         // An epilogue would drop the later steps.
-        plan.workload.remove(crate::cluster::run::ending::OUTLAST_CLIENTS);
+        plan.remove(&PlanKey::OutlastClients);
         if let Some(numbers) = &self.numbers {
-            plan.workload = usual_numbers(cluster).into_iter().chain(numbers.clone()).collect_map();
+            *plan.numbers_mut() = usual_numbers(cluster).into_iter().chain(numbers.clone()).collect_map();
         }
     }
 }
@@ -128,7 +138,7 @@ pub(super) fn add(mut cluster: Cluster, table: TomlEntry<'_>) -> ParseResult<Clu
             "end" => script.end = Some(StepTime::read(entry)?),
             "numbers" => {
                 let numbers = entry.entries("{ ORDERS = 2 }")?.into_iter();
-                let numbers = numbers.map(|one| Ok((one.key.to_owned(), one.number(0..=u64::MAX)?)));
+                let numbers = numbers.map(|one| Ok((PlanKey::named(one.key), one.number(0..=u64::MAX)?)));
                 script.numbers = Some(numbers.collect::<ParseResult<_>>()?);
             }
             "steps" => {
@@ -154,6 +164,7 @@ pub(super) fn add(mut cluster: Cluster, table: TomlEntry<'_>) -> ParseResult<Clu
             }
         }
     }
+    script.check_triggers(&cluster).map_err(|why| table.mistake(why))?;
     cluster.operators.script = Some(script);
     Ok(cluster.changed())
 }
@@ -177,39 +188,36 @@ fn stored(entry: TomlEntry<'_>, hosts: &[String]) -> ParseResult<Value> {
             let node = hosts.iter().position(|host| *host == name);
             node.ok_or_else(|| entry.mistake(format!("there is no host `{name}`; {}", advice())))?.into()
         }
-        _ if is_time(entry.key) => {
+        _ if is_time(entry.key)
+            || (entry.value.is_str() && is_time_field(entry.key) && entry.key != "at") =>
+        {
             let text = entry.word()?;
             let time = humantime::parse_duration(text.trim_start_matches('-'));
             let time = nanos(time.map_err(|_| entry.needs("a time with its unit, such as \"1.5s\""))?) as i64;
             (if text.starts_with('-') { -time } else { time }).into()
         }
         DeValue::Integer(number) => {
-            let number = i64::from_str_radix(number.as_str(), number.radix());
-            number.map_err(|_| entry.needs("a smaller number"))?.into()
+            let number = i128::from_str_radix(number.as_str(), number.radix()).ok();
+            number
+                .and_then(serde_json::Number::from_i128)
+                .ok_or_else(|| entry.needs("a smaller number"))?
+                .into()
         }
         DeValue::Boolean(truth) => (*truth).into(),
         _ => entry.word()?.into(),
     })
 }
 
-fn read_fault(step: TomlEntry<'_>, hosts: &[String]) -> ParseResult<Fault> {
+fn read_fault(step: TomlEntry<'_>, hosts: &[String]) -> ParseResult<RunFault> {
     let mut fields = fields_of(stored(step, hosts)?);
     fields.remove("at");
-    let fault = match EFFECTS.into_iter().find(|effect| fields["kind"] == *effect) {
-        None => serde_json::from_value(fields.into()),
-        Some(effect) => {
-            fields.remove("kind");
-            let mut strike =
-                Value::from_iter(STRIKE_FIELDS.iter().filter_map(|field| fields.remove_entry(*field)));
-            strike["node"] = fields
-                .remove("target")
-                .ok_or_else(|| step.mistake("this step needs its host in `on`"))?["node"]
-                .clone();
-            strike["effect"] = json!({ effect: fields.remove("faults").unwrap_or_else(|| fields.into()) });
-            serde_json::from_value(strike).map(|strike: PlannedStrike| strike.fault())
-        }
-    };
-    fault.map_err(|why| step.mistake(format!("this step is not valid: {why}")))
+    if fields["kind"].as_str().is_some_and(is_effect_name) {
+        let target =
+            fields.remove("target").ok_or_else(|| step.mistake("this step needs its host in `on`"))?;
+        fields.insert("node".to_owned(), target["node"].clone());
+    }
+    serde_json::from_value(fields.into())
+        .map_err(|why| step.mistake(format!("this step is not valid: {why}")))
 }
 
 fn fields_of(table: Value) -> Map<String, Value> {
@@ -217,23 +225,19 @@ fn fields_of(table: Value) -> Map<String, Value> {
 }
 
 /// Returns the fields of the step that [`read_fault`] turns into this fault, or into one that does the same.
-fn step_of(fault: &Fault) -> Value {
-    let Some(mut strike) = PlannedStrike::of(fault) else { return json!(fault) };
+fn step_of(fault: &RunFault) -> Value {
+    let Some(mut strike) = fault.strike().cloned() else { return json!(fault) };
     // Only a role and a moment need their rule.
     if strike.role.is_none() && strike.moment.is_none() {
         strike.rule.clear();
-        if let StrikeEffect::Faults(faults) = &strike.effect
-            && let ([only], false) = (&faults[..], strike.is_last || strike.delays_heal)
-        {
+        if let ([only], false) = (&strike.effect.parts()[..], strike.is_last || strike.delays_heal) {
             return json!(only);
         }
     }
-    let mut fields = fields_of(json!(strike));
+    let target = json!(fault.target());
+    let mut fields = fields_of(json!(RunFault::Strike(strike)));
     fields.remove("node");
-    for (kind, effect) in fields_of(fields.remove("effect").unwrap_or_default()) {
-        fields.extend(fields_of(json!({ "kind": kind, "target": { "node": strike.node } })));
-        fields.extend(fields_of(if effect.is_array() { json!({ "faults": effect }) } else { effect }));
-    }
+    fields.insert("target".to_owned(), target);
     fields.into()
 }
 
@@ -273,7 +277,7 @@ fn written(field: &str, value: &Value, hosts: &[String]) -> String {
 }
 
 /// Returns the table with which a cluster runs exactly this seed and plan.
-pub(crate) fn print(cluster: &Cluster, seed: u64, plan: &Plan) -> String {
+pub(crate) fn print(cluster: &Cluster, seed: u64, plan: &RunPlan) -> String {
     let hosts = cluster.node_names();
     let time = |at: Nanos| match at.checked_sub(nanos(cluster.times.warm_up)) {
         Some(since) => json!(exact_time(since as i64)),
@@ -283,19 +287,19 @@ pub(crate) fn print(cluster: &Cluster, seed: u64, plan: &Plan) -> String {
     let number =
         |number: u64| if i64::try_from(number).is_ok() { json!(number) } else { json!(number.to_string()) };
     let mut lines = vec!["[script]".to_owned(), "steps = [".to_owned()];
-    let wording = FaultWording::new(cluster, &plan.schedule);
-    for timed in &plan.schedule.faults {
+    let wording = FaultWording::new(cluster, plan.schedule());
+    for timed in &plan.schedule().faults {
         let mut step = step_of(&timed.fault);
         step["at"] = time(timed.at);
         lines.push(format!("    {},  # {}", written("", &step, &hosts), wording.of_planned(&timed.fault)));
     }
-    lines.push(format!("]\nend = {}", time(plan.schedule.end)));
-    let [own, calm] = [&plan.schedule, &calm_schedule(hosts.len())].map(|schedule| json!(schedule));
+    lines.push(format!("]\nend = {}", time(plan.schedule().end)));
+    let [own, calm] = [plan.schedule(), &calm_schedule(hosts.len())].map(|schedule| json!(schedule));
     for key in keys_of("script").into_iter().filter(|key| *key != "end" && own[key] != calm[key]) {
         lines.push(format!("{key} = {}", written(key, &own[key], &hosts)));
     }
     let usual = usual_numbers(cluster);
-    let numbers = plan.workload.iter().filter(|(name, value)| usual.get(*name) != Some(value));
+    let numbers = plan.numbers_by_name().into_iter().filter(|(name, value)| usual.get(*name) != Some(value));
     let numbers =
         Vec::from_iter(numbers.map(|(name, value)| format!(" {} = {}", json!(name), number(*value))));
     lines.push(format!("numbers = {{{} }}", numbers.join(",")));

@@ -6,11 +6,10 @@ use crate::kernel::file_system::{CrashRules, FileSystem};
 use crate::platform::ProgramMain;
 use seedfast_harness::rules::FaultShape;
 use seedfast_harness::sampler::{Draw, Draws};
-use seedfast_sim::__private::planned_triggers;
-use seedfast_sim::__private::{AimedCrash, BTreeMap, DecodedFault};
+use seedfast_sim::__private::{AimedCrash, BTreeMap, ProgramFault, RunFault, RunSchedule, TimedFault};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::StrikeEffect;
-use seedfast_sim::{Fault, Loss, Schedule, Timed};
+use seedfast_sim::{Fault, Loss, Schedule, Target};
 use std::process::Termination;
 
 /// The share of the seeds in which the files of the first boot are not durable when the faults begin.
@@ -34,38 +33,38 @@ pub(crate) struct CrashSettings {
 }
 
 /// Draws a crash for a start, which makes a few changes in some programs and dozens in others.
-fn crash_in_start(loss: Loss, is_for_next_start: bool, draw: &mut Draw) -> DecodedFault {
+fn crash_in_start(loss: Loss, is_for_next_start: bool, draw: &mut Draw) -> ProgramFault {
     let most = draw.one_of(&[4, 8, 16, 64]);
-    DecodedFault::CrashInWrite(AimedCrash { loss, changes: draw.between(1, most) as u8, is_for_next_start })
+    ProgramFault::CrashInWrite(AimedCrash { loss, changes: draw.between(1, most) as u8, is_for_next_start })
 }
 
-/// Draws the command for a shape that falls within a call, or that the program can react to.
-pub(crate) fn kernel_command(shape: FaultShape, draw: &mut Draw) -> Option<String> {
+/// Draws the fault for a shape that falls within a call, or that the program can react to.
+pub(crate) fn kernel_fault(shape: FaultShape, target: Target, draw: &mut Draw) -> Option<RunFault> {
     let loss = match shape {
-        FaultShape::Terminate => return Some(DecodedFault::Terminate.command()),
+        FaultShape::Terminate => return Some(RunFault::Program(target, ProgramFault::Terminate)),
         FaultShape::KillInWrite => Loss::Process,
         FaultShape::PowerLossInWrite => Loss::Power,
         _ => return None,
     };
     let most = draw.one_of(&[3, 6, 6, 16]);
-    Some(crash_in_write(loss, most, draw).command())
+    Some(RunFault::Program(target, crash_in_write(loss, most, draw)))
 }
 
 /// Returns what is lost, if a fault is a crash of the default rules.
-pub(crate) fn loss_of(fault: &Fault) -> Option<Loss> {
-    match DecodedFault::of(fault) {
-        DecodedFault::Strike(strike) if strike.rule.is_empty() => {
+pub(crate) fn loss_of(fault: &RunFault) -> Option<Loss> {
+    match fault {
+        RunFault::Strike(strike) if strike.rule.is_empty() => {
             matches!(strike.effect, StrikeEffect::Kill { .. }).then_some(Loss::Process)
         }
-        DecodedFault::Plain(Fault::Crash { loss, .. })
-        | DecodedFault::CrashInWrite(AimedCrash { loss, .. }) => Some(loss),
+        RunFault::Plain(Fault::Crash { loss, .. })
+        | RunFault::Program(_, ProgramFault::CrashInWrite(AimedCrash { loss, .. })) => Some(*loss),
         _ => None,
     }
 }
 
 /// Draws a crash of the running program after at most `most` changes.
-fn crash_in_write(loss: Loss, most: u64, draw: &mut Draw) -> DecodedFault {
-    DecodedFault::CrashInWrite(AimedCrash {
+fn crash_in_write(loss: Loss, most: u64, draw: &mut Draw) -> ProgramFault {
+    ProgramFault::CrashInWrite(AimedCrash {
         loss,
         changes: draw.between(0, most) as u8,
         is_for_next_start: false,
@@ -121,9 +120,6 @@ impl Cluster {
 
     /// Adds a signal or an aimed kill for each crash of a process in the schedule of another scenario.
     pub(crate) fn add_kills(&self, schedule: &mut Schedule, draw: &mut Draw) {
-        if self.outer.is_none() {
-            return;
-        }
         let servers =
             self.nodes().zip(0..u8::MAX).filter(|((program, _), _)| program.role == ProgramRole::Server);
         let targets = Vec::from_iter(servers.map(|(_, node)| node));
@@ -133,10 +129,10 @@ impl Cluster {
             if let Fault::Crash { loss: Loss::Process, restart_after, .. } = &mut timed.fault {
                 *restart_after = Some(0);
                 let fault = match draw.between(0, 2) {
-                    0 => DecodedFault::Terminate,
+                    0 => ProgramFault::Terminate,
                     _ => crash_in_write(Loss::Process, 6, draw),
                 };
-                commands.push(fault.timed(timed.at / 2, draw.one_of(&targets)));
+                commands.push(fault.timed(timed.at / 2, draw.one_of(&targets)).released());
             }
         }
         schedule.faults.splice(0..0, commands);
@@ -144,14 +140,14 @@ impl Cluster {
     }
 
     /// Draws the time from the end of a program to its restart, short enough for it to work between its crashes.
-    pub(crate) fn draw_restart_millis(&self, schedule: &Schedule, draw: &mut Draw) -> u64 {
+    pub(crate) fn draw_restart_millis(&self, schedule: &RunSchedule, draw: &mut Draw) -> u64 {
         // Triggers may crash it many times.
-        if self.outer.is_none() && !planned_triggers(schedule).is_empty() {
+        if self.outer.is_none() && schedule.has_triggers() {
             return 10;
         }
         let crashes = schedule.faults.iter().filter(|timed| loss_of(&timed.fault).is_some()).count() as u64;
         let fits = |millis: &u64| {
-            self.outer.is_some() || u128::from(millis * crashes) <= self.times.faults.as_millis() / 2
+            self.outer.is_some() || u128::from(millis * crashes) <= self.faults.duration.as_millis() / 2
         };
         let drawn = draw.one_of(&[10, 100, 1_000]);
         [drawn, drawn.min(100)].into_iter().find(fits).unwrap_or(10)
@@ -160,7 +156,7 @@ impl Cluster {
     /// Adds crashes in a first start and in recoveries, of the kinds that the schedule already has.
     pub(crate) fn add_crashes_in_starts(
         &self,
-        schedule: &mut Schedule,
+        schedule: &mut RunSchedule,
         has_unsynced_boot: bool,
         draws: &Draws,
     ) {
@@ -177,13 +173,19 @@ impl Cluster {
         let (mut draw, mut commands) = (draws.of("starts"), Vec::new());
         if draw.percent(FIRST_START_PERCENT) && has_unsynced_boot && !self.crashes.spares_first_start {
             let (_, target, loss) = draw.one_of(&crashes);
-            commands.push(Timed { at: 1, fault: crash_in_start(loss, false, &mut draw).encode(target) });
+            commands.push(TimedFault {
+                at: 1,
+                fault: RunFault::Program(target, crash_in_start(loss, false, &mut draw)),
+            });
         }
         let percent = draw.one_of(&RECOVERY_PERCENTS);
         for &(at, target, _) in &crashes {
             if draw.percent(percent) {
                 let (.., loss) = draw.one_of(&crashes);
-                commands.push(Timed { at, fault: crash_in_start(loss, true, &mut draw).encode(target) });
+                commands.push(TimedFault {
+                    at,
+                    fault: RunFault::Program(target, crash_in_start(loss, true, &mut draw)),
+                });
             }
         }
         schedule.faults.splice(0..0, commands);

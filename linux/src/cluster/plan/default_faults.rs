@@ -7,14 +7,16 @@ use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::ProgramRole;
 use crate::platform::ProgramMain;
 use seedfast_harness::__private::{
-    SEED_CYCLE, add_rolling_outage, default_strike, default_targets, demands_lines, is_quiet, replica_cut,
+    RuleSurface, SEED_CYCLE, add_rolling_outage, default_strike, default_targets, demands_lines, is_quiet,
+    replica_cut,
 };
-use seedfast_harness::rules::{FaultShape, FaultSurface, HostKind};
+use seedfast_harness::rules::{FaultShape, HostKind};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{Draw, Draws, SECOND};
+use seedfast_sim::__private::{RunSchedule, TimedFault};
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Nanos, Schedule, Timed};
+use seedfast_sim::strike::StrikeEffect;
+use seedfast_sim::{Fault, Nanos};
 use std::time::Duration;
 
 /// The shares of the seeds with resets, and with slow threads.
@@ -97,12 +99,12 @@ impl Cluster {
 
     pub(crate) fn add_default_faults(
         &self,
-        schedule: &mut Schedule,
-        surface: FaultSurface<'_>,
+        schedule: &mut RunSchedule,
+        surface: RuleSurface<'_>,
         seed: u64,
         draws: &Draws,
     ) {
-        if self.outer.is_some() || self.times.faults.is_zero() {
+        if self.outer.is_some() || self.faults.duration.is_zero() {
             return;
         }
         // The faults of a suite are fitted into one test, which ends sooner than a failover.
@@ -118,7 +120,7 @@ impl Cluster {
             // Other faults would hide its effect. An earlier one disconnects a driver, and a later one restarts it.
             schedule.faults.retain(|timed| {
                 timed.fault == Fault::Heal
-                    || PlannedStrike::of(&timed.fault).is_some_and(|strike| !strike.rule.is_empty())
+                    || timed.fault.strike().is_some_and(|strike| !strike.rule.is_empty())
             });
             schedule.faults.push(outage);
         } else {
@@ -128,7 +130,7 @@ impl Cluster {
         schedule.faults.shared_sort_by_key(|timed| timed.at);
     }
 
-    fn add_resets(&self, schedule: &mut Schedule, surface: &FaultSurface<'_>, draw: &mut Draw) {
+    fn add_resets(&self, schedule: &mut RunSchedule, surface: &RuleSurface<'_>, draw: &mut Draw) {
         let targets = default_targets(surface, FaultShape::Reset, HostKind::Server, &RESET_FAMILIES);
         let is_possible = self.default_faults.has_resets && !targets.is_empty() && surface.hosts.len() > 1;
         let is_for_suite = !self.suites.is_empty();
@@ -142,24 +144,24 @@ impl Cluster {
             if is_for_suite && let StrikeEffect::Reset { skip, .. } = &mut strike.effect {
                 *skip = 0;
             }
-            (!is_quiet(schedule, at)).then(|| Timed { at, fault: strike.fault() })
+            (!is_quiet(schedule, at)).then(|| TimedFault::new(at, strike))
         }));
         schedule.faults.extend(resets);
     }
 
-    fn add_slow_threads(&self, schedule: &mut Schedule, surface: &FaultSurface<'_>, draw: &mut Draw) {
+    fn add_slow_threads(&self, schedule: &mut RunSchedule, surface: &RuleSurface<'_>, draw: &mut Draw) {
         let tests = default_targets(surface, FaultShape::SlowThreads, HostKind::Test, &[FaultFamily::Pauses]);
         if !self.default_faults.has_slow_threads || tests.is_empty() || !draw.percent(SLOW_PERCENT) {
             return;
         }
         // The faults of a suite are fitted into the usual time of its test, which the first stall could use up.
         let window = &surface.mix.window;
-        let end = window.end.max(window.start + nanos(self.times.faults));
+        let end = window.end.max(window.start + nanos(self.faults.duration));
         schedule.faults.iter_mut().filter(|timed| timed.fault == Fault::Heal).for_each(|heal| heal.at = end);
         schedule.end += end - window.end;
         for node in tests {
             let strike = default_strike(surface, FaultShape::SlowThreads, node, end - window.start, draw);
-            schedule.faults.extend(strike.map(|strike| Timed { at: window.start, fault: strike.fault() }));
+            schedule.faults.extend(strike.map(|strike| TimedFault::new(window.start, strike)));
         }
     }
 
@@ -182,12 +184,12 @@ impl Cluster {
         self.programs.iter().any(is_reliant) || self.has_operators() || limits.iter().any(Option::is_some)
     }
 
-    fn draw_outage(&self, surface: &FaultSurface<'_>, draw: &mut Draw) -> Option<Timed> {
+    fn draw_outage(&self, surface: &RuleSurface<'_>, draw: &mut Draw) -> Option<TimedFault> {
         let targets_of =
             |shape: FaultShape| default_targets(surface, shape, HostKind::Server, &[shape.family()]);
-        let possible = OUTAGES
-            .into_iter()
-            .filter(|(shape, _)| self.families.contains(&shape.family()) && !targets_of(*shape).is_empty());
+        let possible = OUTAGES.into_iter().filter(|(shape, _)| {
+            self.faults.families.contains(&shape.family()) && !targets_of(*shape).is_empty()
+        });
         let shapes = Vec::from_iter(possible.flat_map(|(shape, weight)| vec![shape; weight]));
         let longest = self.default_faults.longest_outage.map(nanos);
         let has_peer = surface.hosts.iter().filter(|host| host.kind != HostKind::Idle).count() > 1;
@@ -220,13 +222,13 @@ impl Cluster {
         let mut groups = self.replica_groups();
         groups.retain(|group| group.iter().all(|node| targets_of(FaultShape::Minority).contains(node)));
         if !groups.is_empty()
-            && self.families.contains(&FaultFamily::Partitions)
+            && self.faults.families.contains(&FaultFamily::Partitions)
             && draw.percent(REPLICA_CUT_PERCENT)
         {
             let group = draw.one_of(&Vec::from_iter(&groups));
             strike = replica_cut(surface, group, &[draw.one_of(group)], lasts, draw);
         }
         strike.delays_heal = true;
-        Some(Timed { at, fault: strike.fault() })
+        Some(TimedFault::new(at, strike))
     }
 }

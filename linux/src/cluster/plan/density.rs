@@ -6,16 +6,17 @@
 use crate::cluster::Cluster;
 use crate::cluster::plan::crashes::loss_of;
 use crate::platform::ProgramMain;
-use seedfast_harness::__private::{SEED_CYCLE, default_strike, default_targets, is_quiet};
+use seedfast_harness::__private::{RuleSurface, SEED_CYCLE, default_strike, default_targets, is_quiet};
 use seedfast_harness::rules::FaultShape::{
     self, Isolation, Kill, KillInWrite, Minority, Pause, PowerLoss, PowerLossInWrite,
 };
-use seedfast_harness::rules::{FaultSurface, HostKind};
+use seedfast_harness::rules::HostKind;
 use seedfast_harness::sampler::environment::calm_disk;
 use seedfast_harness::sampler::{Draw, Draws, MILLI};
+use seedfast_sim::__private::{RunFault, RunSchedule, TimedFault};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Network, Schedule, Target, Timed};
+use seedfast_sim::{Fault, Network, Target};
 use std::collections::BTreeMap;
 
 /// What a seed may spend on restarts.
@@ -89,12 +90,12 @@ fn rotated<T>(mut items: Vec<T>, draw: &mut Draw) -> Vec<T> {
     items
 }
 
-fn is_crash(fault: &Fault) -> bool {
+fn is_crash(fault: &RunFault) -> bool {
     loss_of(fault).is_some()
 }
 
-fn is_disk_error(fault: &Fault) -> bool {
-    matches!(fault, Fault::FailWrite { .. } | Fault::FailSync { .. } | Fault::DiskFull { .. })
+fn is_disk_error(fault: &RunFault) -> bool {
+    matches!(fault.plain(), Some(Fault::FailWrite { .. } | Fault::FailSync { .. } | Fault::DiskFull { .. }))
 }
 
 /// Removes the faults of one kind beyond the number that each node is allowed. Other nodes keep all of theirs.
@@ -102,8 +103,8 @@ fn is_disk_error(fault: &Fault) -> bool {
 /// Those that remain follow each other from a drawn one on, so that crashes still overlap and meet recoveries. Faults of
 /// one instant, such as a blackout, are kept or removed together.
 fn thin(
-    schedule: &mut Schedule,
-    is_kind: fn(&Fault) -> bool,
+    schedule: &mut RunSchedule,
+    is_kind: fn(&RunFault) -> bool,
     mut allowed: BTreeMap<u8, u64>,
     draw: &mut Draw,
 ) {
@@ -127,15 +128,15 @@ impl Cluster {
     /// Whether seeds differ in density. A seed of functions takes milliseconds, however many faults it has.
     pub(super) fn varies_density(&self) -> bool {
         self.outer.is_none()
-            && !self.times.faults.is_zero()
+            && !self.faults.duration.is_zero()
             && self.programs.iter().any(|program| matches!(program.main, ProgramMain::Executable(_)))
     }
 
     /// Replaces the default faults of a light seed, and returns whether it is one.
     pub(crate) fn lighten(
         &self,
-        schedule: &mut Schedule,
-        surface: &FaultSurface<'_>,
+        schedule: &mut RunSchedule,
+        surface: &RuleSurface<'_>,
         seed: u64,
         draws: &Draws,
     ) -> bool {
@@ -153,12 +154,10 @@ impl Cluster {
             (!faults.is_empty()).then_some((*light, faults))
         });
         let Some((light, faults)) = drawn else { return false };
-        let stays = |strike: PlannedStrike| {
+        let stays = |strike: &PlannedStrike| {
             !strike.rule.is_empty() || matches!(strike.effect, StrikeEffect::Quiet { .. })
         };
-        schedule
-            .faults
-            .retain(|timed| timed.fault == Fault::Heal || PlannedStrike::of(&timed.fault).is_some_and(stays));
+        schedule.faults.retain(|timed| timed.fault == Fault::Heal || timed.fault.strike().is_some_and(stays));
         schedule.network = Network::lan();
         schedule.clocks.clear();
         // A slow disk widens the time in which a crash loses data.
@@ -174,13 +173,14 @@ impl Cluster {
     fn draw_light_faults(
         &self,
         light: LightFaults,
-        surface: &FaultSurface<'_>,
+        surface: &RuleSurface<'_>,
         draw: &mut Draw,
-    ) -> Vec<Timed> {
+    ) -> Vec<TimedFault> {
         let targets_of =
             |shape: FaultShape| default_targets(surface, shape, HostKind::Server, &[shape.family()]);
         let mut shapes = rotated(light.shapes().to_vec(), draw);
-        shapes.retain(|shape| self.families.contains(&shape.family()) && !targets_of(*shape).is_empty());
+        shapes
+            .retain(|shape| self.faults.families.contains(&shape.family()) && !targets_of(*shape).is_empty());
         let Some(first_shape) = shapes.first() else { return Vec::new() };
         let mut nodes = rotated(targets_of(*first_shape), draw);
         if light == LightFaults::Crashes {
@@ -204,7 +204,7 @@ impl Cluster {
                 offset >>= draw.between(0, MAX_HALVINGS);
             }
             let strike = default_strike(surface, shape, node, lasts.max(MILLI), draw)?;
-            Some(Timed { at: window.start + index * part + offset, fault: plain_fault(&strike) })
+            Some(TimedFault { at: window.start + index * part + offset, fault: plain_fault(strike) })
         }))
     }
 
@@ -216,12 +216,12 @@ impl Cluster {
     }
 
     /// Removes the default faults whose restarts exceed the seed's budget. Those of rules and scripts stay.
-    pub(crate) fn limit_restarts(&self, schedule: &mut Schedule, seed: u64, draws: &Draws) {
+    pub(crate) fn limit_restarts(&self, schedule: &mut RunSchedule, seed: u64, draws: &Draws) {
         if !self.varies_density() || seed % UNLIMITED_PERIOD == UNLIMITED_PLACE {
             return;
         }
         let (_, budget) = CYCLE[(seed % SEED_CYCLE) as usize];
-        let budgets = (self.times.faults.as_secs() / BUDGET_SECONDS).clamp(1, MAX_BUDGETS);
+        let budgets = (self.faults.duration.as_secs() / BUDGET_SECONDS).clamp(1, MAX_BUDGETS);
         let costs = &self.crashes.start_costs;
         let mut allowed = BTreeMap::new();
         for (node, cost) in costs {
@@ -237,9 +237,9 @@ impl Cluster {
 }
 
 /// Returns a strike in the form that the default rules give it, by which crashes are recognised.
-fn plain_fault(strike: &PlannedStrike) -> Fault {
-    match &strike.effect {
-        StrikeEffect::Faults(faults) if faults.len() == 1 => faults[0].clone(),
-        _ => strike.fault(),
+fn plain_fault(strike: PlannedStrike) -> RunFault {
+    match &strike.effect.parts()[..] {
+        [only] => only.clone(),
+        _ => strike.into(),
     }
 }

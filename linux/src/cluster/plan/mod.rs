@@ -5,6 +5,7 @@ pub(super) mod crashes;
 pub(super) mod damage;
 pub(super) mod default_faults;
 pub(super) mod density;
+mod numbers;
 pub(super) mod replicas;
 pub(super) mod rules;
 pub(super) mod switches;
@@ -12,42 +13,28 @@ pub(super) mod test_templates;
 mod triggers;
 pub(super) mod variables;
 
-use crate::cluster::plan::test_templates::OPENING;
-use crate::cluster::plan::variables::NAMED_TIME_ZONE;
-use crate::cluster::run::ending::OUTLAST_CLIENTS;
 use crate::cluster::run::nodes_of::ProgramsAsNodes;
 use crate::cluster::run::scene::{PreparedRun, ProgramScene, RunVariant};
-use crate::cluster::spec::disks::BEFORE_DAMAGE;
 use crate::cluster::spec::executables::USUAL_PATH;
 use crate::cluster::suites::{DrawnTests, PINNED_NUMBERS};
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::judging::JUDGE_PATHS;
-use crate::kernel::settings::switches::{PREEMPT, REACH, REACHES_WAKES, SwitchPlan};
+use crate::kernel::settings::switches::SwitchPlan;
 use crate::kernel::{
     ClusterProgress, ClusterSettings, FileSettings, NodeSetup, ProgramRole, SupervisionRules,
 };
 use crate::platform::{FileContents, Launch, ProgramMain};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{Draws, MILLI};
-use seedfast_sim::__private::{CHECKPOINT_TIMES, RECORDS_TRAFFIC};
+use seedfast_sim::__private::{CommandReceiver, PlanKey, RunPlan, RunSchedule, named_numbers, typed_numbers};
 use seedfast_sim::KnownFailures;
 use seedfast_sim::scope::ExplorationScope;
-use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::{Nanos, Plan, PlanExecutor, Probe, Scenario, Scene};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-/// The time from the end of a program to its restart.
-const RESTART: &str = "restart-millis";
-/// The share of writes to a stream that arrive in two pieces.
-const SPLIT: &str = "split-percent";
-/// Whether recent data can reach the disk without a sync; 0 stands for never. Stored plans have a delay here.
-const WRITE_BACK: &str = "write-back-micros";
-/// Whether the files of the first boot are as the programs left them, and not durable. Plans of 0.1.3 lack it, and mean 1.
-pub(super) const UNSYNCED_BOOT: &str = "unsynced-boot";
 const MOST_NODES: usize = 64;
 /// The time that a run gains for its judge programs, if they start only when it would have ended.
 const JUDGE_TIME: Nanos = 60_000 * MILLI;
@@ -56,8 +43,8 @@ pub(crate) fn nanos(time: Duration) -> Nanos {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX).min(1 << 60)
 }
 
-pub(super) fn instances_key(program: &ProgramSpec) -> String {
-    format!("instances.{}", program.name)
+pub(super) fn instances_key(program: &ProgramSpec) -> PlanKey {
+    PlanKey::Instances(program.name.to_owned())
 }
 
 impl Cluster {
@@ -79,35 +66,6 @@ impl Cluster {
     /// Returns the time from the heal to the end of a run.
     pub(crate) fn settle_time(&self) -> Nanos {
         self.recovery_time() + if self.has_judge_programs() && !self.has_clients() { JUDGE_TIME } else { 0 }
-    }
-
-    /// Returns every number of the workload with its range.
-    fn ranges(&self) -> BTreeMap<String, RangeInclusive<u64>> {
-        let openings = self.tests().openings.len() as u64;
-        let own = [
-            (RESTART, 1..=60_000),
-            (SPLIT, 0..=100),
-            (PREEMPT, 0..=100),
-            (REACH, 0..=REACHES_WAKES),
-            (WRITE_BACK, 0..=60_000_000),
-            (UNSYNCED_BOOT, 0..=1),
-            (OUTLAST_CLIENTS, 0..=1),
-        ];
-        let named =
-            own.into_iter().chain(self.numbers.iter().cloned()).map(|(name, range)| (name.to_owned(), range));
-        named
-            .chain(self.programs.iter().map(|program| (instances_key(program), 1..=program.instances.into())))
-            .chain(self.workload_numbers().map(|(name, most)| (name, 1..=most)))
-            .chain((openings > 0).then(|| (OPENING.to_owned(), 0..=openings)))
-            .chain(self.time_zone_number().map(|name| (name, 1..=1)))
-            .collect_map()
-    }
-
-    /// Sets the numbers of a plan that stand for faults to their usual values.
-    pub(crate) fn remove_drawn_faults(&self, workload: &mut BTreeMap<String, u64>) {
-        let calm = [(PREEMPT, 0), (REACH, 0), (RESTART, 100), (SPLIT, 0), (WRITE_BACK, 1)];
-        workload.extend(calm.map(|(name, value)| (name.to_owned(), value)));
-        workload.remove(OUTLAST_CLIENTS);
     }
 
     /// Checks the names of the programs, and the number of their instances.
@@ -136,7 +94,7 @@ impl Cluster {
         Ok(())
     }
 
-    fn check(&self, plan: &Plan) -> Result<(), String> {
+    fn check(&self, plan: &RunPlan) -> Result<(), String> {
         self.check_names()?;
         self.check_order()?;
         self.check_disks()?;
@@ -144,30 +102,14 @@ impl Cluster {
         self.check_workloads()?;
         self.check_suites()?;
         let nodes = self.nodes().count();
-        if usize::from(plan.schedule.nodes) != nodes || (plan.schedule.clients != 0 && self.outer.is_none()) {
+        if usize::from(plan.schedule().nodes) != nodes
+            || (plan.schedule().clients != 0 && self.outer.is_none())
+        {
             return Err(format!(
                 "the schedule needs {nodes} nodes and no client endpoints, like the cluster"
             ));
         }
-        let ranges = self.ranges();
-        if let Some(name) = plan.workload.keys().find(|name| {
-            !ranges.contains_key(*name)
-                && ![BEFORE_DAMAGE, RECORDS_TRAFFIC].contains(&name.as_str())
-                && !CHECKPOINT_TIMES.contains(&name.as_str())
-                && !self.is_suite_number(name)
-        }) {
-            return Err(format!("the cluster has no number `{name}`"));
-        }
-        match ranges.iter().find(|(name, range)| {
-            !plan.workload.get(*name).map_or(
-                [PREEMPT, REACH, OPENING, UNSYNCED_BOOT, OUTLAST_CLIENTS, NAMED_TIME_ZONE]
-                    .contains(&name.as_str()),
-                |value| range.contains(value),
-            )
-        }) {
-            Some((name, range)) => Err(format!("the number `{name}` needs a value in {range:?}")),
-            None => Ok(()),
-        }
+        self.check_numbers(plan)
     }
 
     fn host_name(&self, node: u8, program: &ProgramSpec, instance: u8) -> String {
@@ -176,7 +118,7 @@ impl Cluster {
 
     fn node_setup(
         &self,
-        plan: &Plan,
+        plan: &RunPlan,
         node: u8,
         program: &ProgramSpec,
         instance: u8,
@@ -215,7 +157,9 @@ impl Cluster {
         environment.extend(is_executable.then(|| ("PYTHONUNBUFFERED", "1".to_owned())));
         environment
             .extend(program.image_environment().iter().map(|(name, value)| (name.as_str(), value.clone())));
-        environment.extend(self.numbers.iter().map(|(name, _)| (*name, plan.workload[*name].to_string())));
+        environment.extend(
+            self.numbers.iter().map(|(name, _)| (*name, plan.numbers()[&PlanKey::named(name)].to_string())),
+        );
         environment.extend(program.environment.iter().map(|(name, value)| (name.as_str(), expand(value))));
         // Some programs behave differently whenever this variable exists, so a test has to be able to remove it.
         environment.retain(|name, value| *name != "ANTITHESIS_OUTPUT_DIR" || !value.is_empty());
@@ -260,7 +204,7 @@ impl Cluster {
             }
             _ => behind_entrypoint(arguments),
         };
-        let is_present = u64::from(instance) < plan.workload[&instances_key(program)];
+        let is_present = u64::from(instance) < plan.numbers()[&instances_key(program)];
         let audit = self.crashes.audits.get(program.name).filter(|_| is_present);
         let absolute = |path: &String| program.directory().join(path).display().to_string();
         Ok(NodeSetup {
@@ -288,7 +232,7 @@ impl Cluster {
     /// Returns the scene of a plan, with the parts that are examined after the run.
     pub(crate) fn prepared_run(
         &self,
-        plan: &Plan,
+        plan: &RunPlan,
         seed: u64,
         variant: RunVariant<'_>,
     ) -> Result<PreparedRun, String> {
@@ -301,17 +245,18 @@ impl Cluster {
             return Err("`boot_once` cannot be combined with `as_nodes_of`: remove one of them".into());
         }
         let ranges = self.ranges();
-        let (own, other) = plan.workload.clone().into_iter().partition(|(name, _)| ranges.contains_key(name));
-        let with = |workload| Plan { workload, schedule: plan.schedule.clone() };
+        let (own, other) =
+            plan.numbers().clone().into_iter().partition(|(name, _)| ranges.contains_key(name));
+        let with = |numbers| RunPlan::new(plan.schedule().clone(), numbers);
         let (programs, scene) =
-            (self.program_scene(&with(own), seed, variant)?, outer.scenario.scene(&with(other), seed)?);
+            (self.program_scene(&with(own), seed, variant)?, outer.scenario.scene_typed(&with(other), seed)?);
         let (progress, kernels) = (programs.progress.clone(), programs.kernels.clone());
         Ok((Box::new(ProgramsAsNodes::new(programs, scene, outer.device)), progress, kernels))
     }
 
     pub(crate) fn program_scene(
         &self,
-        plan: &Plan,
+        plan: &RunPlan,
         seed: u64,
         variant: RunVariant<'_>,
     ) -> Result<ProgramScene, String> {
@@ -336,11 +281,11 @@ impl Cluster {
                 machine_paths: self.visible_paths()?,
                 stated_paths: self.stated_paths()?,
                 root_certificates: self.root_certificates.clone(),
-                has_write_back: plan.workload[WRITE_BACK] > 0,
+                has_write_back: plan.numbers()[&PlanKey::WriteBack] > 0,
                 has_durable_boot: self
                     .crashes
                     .durable_boot
-                    .unwrap_or(plan.workload.get(UNSYNCED_BOOT) == Some(&0)),
+                    .unwrap_or(plan.get(&PlanKey::UnsyncedBoot) == Some(0)),
                 file_system: self.crashes.file_system,
                 crash_rules: self.crash_rules(variant.crash_model.unwrap_or(self.crashes.file_system)),
                 crash_points,
@@ -351,7 +296,7 @@ impl Cluster {
                 needs_test_driver: self.has_test_driver(plan),
                 judge_delay: if self.has_clients() { 0 } else { self.recovery_time() },
                 warm_up: variant.boot_limit.unwrap_or(nanos(self.times.warm_up)),
-                restart_delay: plan.workload[RESTART] * MILLI,
+                restart_delay: plan.numbers()[&PlanKey::RestartMillis] * MILLI,
                 // No longer than a drawn delay, and short enough for a crash loop to show before the run ends.
                 longest_backoff: (1_000 * MILLI).min(self.recovery_time() / 8),
                 overtime: variant.overtime,
@@ -362,9 +307,9 @@ impl Cluster {
             },
             starts: variant.starts,
             logs_starts: std::env::var_os("SEEDFAST_LOG_STARTS").is_some(),
-            request_faults: crate::cluster::spec::network::request_faults(&plan.schedule)?,
-            calendar: self.calendar(&plan.schedule)?,
-            network: self.network_settings(plan.workload[SPLIT]),
+            request_faults: crate::cluster::spec::network::request_faults(plan.schedule())?,
+            calendar: self.calendar(plan.schedule())?,
+            network: self.network_settings(plan.numbers()[&PlanKey::SplitPercent]),
             switches: SwitchPlan {
                 loops: variant.loops.to_vec(),
                 is_recorded: variant.records_switches,
@@ -374,22 +319,28 @@ impl Cluster {
         let operations = self.operations(plan, &nodes);
         let progress = ClusterProgress { readiness, operations, ..ClusterProgress::default() };
         let scene = ProgramScene::new(self, settings, progress, nodes, adapters, suites, plan)?;
-        if plan.workload.get(RECORDS_TRAFFIC) == Some(&1) {
+        if plan.get(&PlanKey::RecordTraffic) == Some(1) {
             let log = Rc::default();
             scene.kernels.iter().for_each(|kernel| kernel.borrow_mut().log_conversations(Rc::clone(&log)));
         }
         Ok(scene)
     }
 
-    pub(super) fn draw_plan(&self, seed: u64, tests: DrawnTests) -> Plan {
+    pub(super) fn draw_plan(&self, seed: u64, tests: DrawnTests) -> RunPlan {
         let draws = Draws::new("cluster", seed);
         let mut surface = self.fault_surface();
-        let Plan { mut workload, mut schedule } = match &self.outer {
-            Some(outer) => outer.scenario.plan(seed),
-            None => Plan { schedule: tests.schedule(&mut surface, &draws), workload: tests.numbers },
-        };
         let mut draw = draws.of("programs");
-        self.add_kills(&mut schedule, &mut draw);
+        let (mut schedule, mut workload) = match &self.outer {
+            Some(outer) => {
+                let mut plan = outer.scenario.plan(seed);
+                self.add_kills(&mut plan.schedule, &mut draw);
+                (
+                    RunSchedule::of_released(&plan.schedule, CommandReceiver::Kernel),
+                    typed_numbers(&plan.workload),
+                )
+            }
+            None => (tests.schedule(&mut surface, &draws), tests.numbers),
+        };
         let has_unsynced_boot = self.draw_unsynced_boot(&draws);
         let has_triggers = self.replace_by_triggers(&mut schedule, &surface, seed, &draws);
         let is_light = has_triggers || self.lighten(&mut schedule, &surface, seed, &draws);
@@ -406,12 +357,12 @@ impl Cluster {
         if !is_light {
             self.add_default_faults(&mut schedule, surface, seed, &draws);
         }
-        let splits = self.families.contains(&FaultFamily::Messages);
+        let splits = self.faults.families.contains(&FaultFamily::Messages);
         workload.extend([
-            (RESTART.to_owned(), self.draw_restart_millis(&schedule, &mut draw)),
-            (SPLIT.to_owned(), if splits { draw.one_of(&[0, 0, 5, 50]) } else { 0 }),
-            (WRITE_BACK.to_owned(), draw.one_of(&[0, 1, 1, 1, 1])),
-            (UNSYNCED_BOOT.to_owned(), has_unsynced_boot.into()),
+            (PlanKey::RestartMillis, self.draw_restart_millis(&schedule, &mut draw)),
+            (PlanKey::SplitPercent, if splits { draw.one_of(&[0, 0, 5, 50]) } else { 0 }),
+            (PlanKey::WriteBack, draw.one_of(&[0, 1, 1, 1, 1])),
+            (PlanKey::UnsyncedBoot, has_unsynced_boot.into()),
         ]);
         workload
             .extend(self.programs.iter().map(|program| (instances_key(program), program.instances.into())));
@@ -421,9 +372,9 @@ impl Cluster {
         workload.extend(self.time_zone_number().map(|name| (name, 1)));
         for (name, range) in self.numbers.iter().filter(|(_, range)| !range.is_empty()) {
             let span = (range.end() - range.start()).min(u64::MAX - 1);
-            workload.insert((*name).to_owned(), range.start() + draws.of(name).between(0, span));
+            workload.insert(PlanKey::named(name), range.start() + draws.of(name).between(0, span));
         }
-        self.with_operators(Plan { workload, schedule }, seed, &draws)
+        self.with_operators(RunPlan::new(schedule, workload), seed, &draws)
     }
 }
 
@@ -439,11 +390,16 @@ impl Scenario for Cluster {
     }
 
     fn plan(&self, seed: u64) -> Plan {
+        self.plan_typed(seed).released()
+    }
+
+    fn plan_typed(&self, seed: u64) -> RunPlan {
         self.draw_plan(seed, self.draw_suite_tests(seed))
     }
 
     fn pinned(&self) -> Vec<&'static str> {
-        [OPENING].into_iter().chain(PINNED_NUMBERS).collect()
+        let keys = [PlanKey::TestTemplate].into_iter().chain(PINNED_NUMBERS);
+        keys.map(|key| seedfast_campaign::names::kept(&key.to_string())).collect()
     }
 
     fn known_failures(&self) -> KnownFailures {
@@ -454,19 +410,15 @@ impl Scenario for Cluster {
         if !self.suites.is_empty() {
             return self.suite_scope(seed);
         }
-        let mut plan = self.plan(seed);
-        self.remove_drawn_faults(&mut plan.workload);
+        let mut plan = self.plan_typed(seed);
+        self.remove_drawn_faults(&mut plan);
         // An exploration has to reach every state that a crash can leave.
-        plan.workload.insert(UNSYNCED_BOOT.to_owned(), (self.crashes.durable_boot != Some(true)).into());
-        self.scope_of(plan)
+        plan.set(PlanKey::UnsyncedBoot, (self.crashes.durable_boot != Some(true)).into());
+        self.scope_of(&plan)
     }
 
     fn calm(&self) -> BTreeMap<String, u64> {
-        let mut calm: BTreeMap<_, _> =
-            self.ranges().into_iter().map(|(name, range)| (name, *range.start())).collect_map();
-        calm.insert(RESTART.to_owned(), 100);
-        calm.extend(self.outer.iter().flat_map(|outer| outer.scenario.calm()));
-        calm
+        named_numbers(&self.calm_numbers())
     }
 
     fn probes(&self) -> Vec<Probe> {
@@ -488,6 +440,10 @@ impl Scenario for Cluster {
     }
 
     fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
+        self.scene_typed(&RunPlan::of_released(plan), seed)
+    }
+
+    fn scene_typed(&self, plan: &RunPlan, seed: u64) -> Result<Box<dyn Scene>, String> {
         Ok(self.prepared_run(plan, seed, RunVariant::default())?.0)
     }
 }

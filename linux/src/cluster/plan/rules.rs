@@ -1,7 +1,7 @@
 //! Steers the faults of a cluster (`docs/simulating/steering.md`), and connects its rules to a run.
 
 use crate::cluster::Cluster;
-use crate::cluster::plan::crashes::kernel_command;
+use crate::cluster::plan::crashes::kernel_fault;
 use crate::cluster::plan::damage::DamageQuota;
 use crate::cluster::plan::nanos;
 use crate::cluster::plan::test_templates::RequestedQuiet;
@@ -10,35 +10,36 @@ use crate::kernel::strikes::names_file;
 use crate::kernel::{ClusterProgress, NodeSetup, ProgramEvent, ProgramRole};
 use crate::platform::leave_nodes;
 use seedfast_boundary::{Instant, NodeId, PeerSet};
+use seedfast_harness::__private::{RuleSurface, add_rule_evidence, strike_tracker};
 use seedfast_harness::judges::LogLine;
-use seedfast_harness::rules::{FaultHost, FaultRole, FaultRule, FaultSurface, HostKind, StrikeTracker};
-use seedfast_harness::sampler::generic::{FaultFamily, FaultMix};
-use seedfast_sim::__private::{DecodedFault, KernelNotice, NOTICE};
+use seedfast_harness::rules::{FaultHost, FaultRole, FaultRule, HostKind, StrikeTracker};
+use seedfast_harness::sampler::generic::FaultFamily;
+use seedfast_sim::__private::{KernelNotice, NOTICE, ProgramFault, RunFault, RunSchedule};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::strike::{FileFault, PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Nanos, Scenario, Schedule, Seen};
+use seedfast_sim::{Fault, Nanos, Scenario, Seen};
 use std::collections::BTreeMap;
 
 impl Cluster {
     /// Adds a rule, which strikes in every seed whatever the [families](Self::faults) are.
     pub fn rule(mut self, name: impl Into<String>, rule: FaultRule) -> Self {
-        self.book.rules.push((name.into(), rule));
+        self.faults.add_rule(name.into(), rule);
         self.changed()
     }
 
     /// Defines a role, such as the leader, that rules can strike.
     pub fn role(mut self, name: impl Into<String>, role: FaultRole) -> Self {
-        self.book.roles.push((name.into(), role));
+        self.faults.add_role(name.into(), role);
         self.changed()
     }
 
     /// Lets these families strike a program or a host only by a rule that names it. It still shares the network.
     pub fn spare(mut self, name: &str, families: impl IntoIterator<Item = FaultFamily>) -> Self {
-        self.book.spared.extend(families.into_iter().map(|family| (name.to_owned(), family)));
+        self.faults.spare(name, families);
         self.changed()
     }
 
-    pub(crate) fn fault_surface(&self) -> FaultSurface<'_> {
+    pub(crate) fn fault_surface(&self) -> RuleSurface<'_> {
         let hosts = Vec::from_iter(self.nodes().zip(self.node_names()).zip(0..).map(
             |(((program, _), name), node)| {
                 let kind = match program.role {
@@ -52,15 +53,9 @@ impl Cluster {
             },
         ));
         let start = nanos(self.times.warm_up);
-        let mix = FaultMix {
-            nodes: hosts.len() as u8,
-            targets: &[],
-            families: &self.families,
-            window: start..start + nanos(self.times.faults),
-            settle: self.settle_time(),
-        };
-        let recovery = self.judges.longest_recovery();
-        FaultSurface { mix, hosts, book: &self.book, recovery, kernel_command: Some(kernel_command) }
+        let window = start..start + nanos(self.faults.duration);
+        let surface = self.faults.surface(hosts, window, self.settle_time(), &self.judges);
+        RuleSurface { kernel_faults: Some(Box::new(kernel_fault)), ..surface }
     }
 }
 
@@ -76,13 +71,17 @@ pub(crate) struct RunSteering {
 }
 
 impl RunSteering {
-    pub(crate) fn new(cluster: &Cluster, nodes: &[NodeSetup], schedule: &Schedule) -> Result<Self, String> {
+    pub(crate) fn new(
+        cluster: &Cluster,
+        nodes: &[NodeSetup],
+        schedule: &RunSchedule,
+    ) -> Result<Self, String> {
         let clients = nodes.iter().filter(|setup| setup.role == ProgramRole::Client);
         Ok(RunSteering {
             quiet: RequestedQuiet::default(),
             last: LastStrikes::default(),
             latencies: cluster.link_latencies()?,
-            tracker: StrikeTracker::new(&cluster.fault_surface(), schedule)?,
+            tracker: strike_tracker(&cluster.fault_surface(), schedule)?,
             damage: DamageQuota::new(cluster, nodes, schedule.disk.atlas),
             clients: clients.map(|setup| NodeId(setup.node)).collect(),
         })
@@ -135,9 +134,11 @@ impl RunSteering {
 
     pub(crate) fn evidence(&self, progress: &ClusterProgress, evidence: &mut Evidence) {
         let board = &progress.strikes;
-        self.tracker.evidence(evidence, &|node, fault| match DecodedFault::of(fault) {
-            DecodedFault::CrashInWrite(_) => board.crashed_in_calls.get().contains(node),
-            DecodedFault::Plain(Fault::FailSync { .. } | Fault::FailWrite { .. }) => {
+        add_rule_evidence(&self.tracker, evidence, &|node, fault| match fault {
+            RunFault::Program(_, ProgramFault::CrashInWrite(_)) => {
+                board.crashed_in_calls.get().contains(node)
+            }
+            RunFault::Plain(Fault::FailSync { .. } | Fault::FailWrite { .. }) => {
                 board.failed_disks.get().contains(node)
             }
             _ => self.damage.has_struck(node),

@@ -2,10 +2,10 @@
 
 use crate::cluster::Cluster;
 use crate::kernel::settings::crashes::CrashPointPlan;
-use crate::kernel::settings::switches::{PREEMPT, REACH, REACHES_WAKES, SwitchPlan};
+use crate::kernel::settings::switches::{REACHES_WAKES, SwitchPlan};
 use seedfast_harness::sampler::Draws;
-use seedfast_sim::__private::DecodedFault;
-use seedfast_sim::{Plan, Target, Timed};
+use seedfast_sim::__private::{CommandReceiver, PlanKey, ProgramFault, RunPlan, TimedFault, command_mistake};
+use seedfast_sim::Target;
 use std::borrow::Cow;
 
 const PERCENTS: [u64; 6] = [0, 25, 35, 50, 70, 100];
@@ -36,42 +36,42 @@ impl Cluster {
         self.changed()
     }
 
-    pub(crate) fn draw_preemption(&self, draws: &Draws) -> [(String, u64); 2] {
-        let percent = if self.preempts { draws.of(PREEMPT).one_of(&PERCENTS) } else { 0 };
-        let reach = if percent > 0 { draws.of(REACH).between(1, REACHES_WAKES) } else { 0 };
-        [(PREEMPT.to_owned(), percent), (REACH.to_owned(), reach)]
+    pub(crate) fn draw_preemption(&self, draws: &Draws) -> [(PlanKey, u64); 2] {
+        let percent = if self.preempts { draws.of("preempt-percent").one_of(&PERCENTS) } else { 0 };
+        let reach = if percent > 0 { draws.of("preempt-reach").between(1, REACHES_WAKES) } else { 0 };
+        [(PlanKey::PreemptPercent, percent), (PlanKey::PreemptReach, reach)]
     }
 
     /// Returns the faults that the kernels read from a plan themselves.
-    pub(crate) fn placed_faults(&self, plan: &Plan) -> Result<(SwitchPlan, CrashPointPlan), String> {
+    pub(crate) fn placed_faults(&self, plan: &RunPlan) -> Result<(SwitchPlan, CrashPointPlan), String> {
         let stepped =
             self.nodes().zip(0..).filter(|((program, _), _)| self.stepped_programs.contains(&program.name));
         let mut switches = SwitchPlan {
-            percent: plan.workload.get(PREEMPT).copied().unwrap_or_default(),
-            reach: plan.workload.get(REACH).copied().unwrap_or_default(),
+            percent: plan.get(&PlanKey::PreemptPercent).unwrap_or_default(),
+            reach: plan.get(&PlanKey::PreemptReach).unwrap_or_default(),
             stepped_nodes: stepped.map(|(_, node)| node).collect(),
             ..SwitchPlan::default()
         };
         let mut points = CrashPointPlan::default();
-        for Timed { at, fault } in &plan.schedule.faults {
+        for TimedFault { at, fault } in &plan.schedule().faults {
             let node = match fault.target() {
-                Some(Target::Node(node)) if *at == 0 && node < plan.schedule.nodes => Some(node),
+                Some(Target::Node(node)) if *at == 0 && node < plan.schedule().nodes => Some(node),
                 _ => None,
             };
-            match (DecodedFault::of(fault), node) {
-                (DecodedFault::Malformed { advice, .. }, _) => {
-                    return Err(format!("cannot {fault}: {advice}"));
-                }
-                (decoded, None) if decoded.is_placed() => {
-                    return Err(format!("cannot {fault}: send it at time 0, to a node that exists"));
-                }
-                (DecodedFault::Preemption { switch, .. }, _) => {
-                    _ = switches.listed.insert(switch.trigger, switch)
-                }
-                (DecodedFault::CrashAtPoint { severity, point, .. }, Some(node)) => {
+            if let Some(advice) =
+                fault.plain().and_then(|plain| command_mistake(plain, CommandReceiver::Kernel))
+            {
+                return Err(format!("cannot {fault}: {advice}"));
+            }
+            let Some(placed) = fault.program().filter(|own| own.is_placed()) else { continue };
+            let node =
+                node.ok_or_else(|| format!("cannot {fault}: send it at time 0, to a node that exists"))?;
+            match *placed {
+                ProgramFault::Preemption { switch, .. } => _ = switches.listed.insert(switch.trigger, switch),
+                ProgramFault::CrashAtPoint { severity, point, .. } => {
                     _ = points.crashes.insert((node, point), severity)
                 }
-                (DecodedFault::OfferCrashPoints, _) => points.offers = true,
+                ProgramFault::OfferCrashPoints => points.offers = true,
                 _ => {}
             }
         }
@@ -81,11 +81,11 @@ impl Cluster {
 
 /// Returns a plan without its listed switches and crash points, which the kernels read themselves. As inputs they would cause turns that
 /// a run with the same switches, drawn, does not have.
-pub(crate) fn for_world(plan: &Plan) -> Cow<'_, Plan> {
-    let is_listed = |timed: &Timed| DecodedFault::of(&timed.fault).is_placed();
-    if plan.schedule.faults.iter().any(is_listed) {
+pub(crate) fn for_world(plan: &RunPlan) -> Cow<'_, RunPlan> {
+    let is_listed = |timed: &TimedFault| timed.fault.is_placed();
+    if plan.schedule().faults.iter().any(is_listed) {
         let mut plan = plan.clone();
-        plan.schedule.faults.retain(|timed| !is_listed(timed));
+        plan.schedule_mut().faults.retain(|timed| !is_listed(timed));
         Cow::Owned(plan)
     } else {
         Cow::Borrowed(plan)
@@ -94,12 +94,12 @@ pub(crate) fn for_world(plan: &Plan) -> Cow<'_, Plan> {
 
 /// Returns the plan that lists exactly these switches and draws none. They come last, so that the other faults keep
 /// their numbers.
-pub(crate) fn with_listed(plan: &Plan, switches: Vec<Timed>) -> Plan {
+pub(crate) fn with_listed(plan: &RunPlan, switches: Vec<TimedFault>) -> RunPlan {
     let mut plan = plan.clone();
-    plan.workload.entry(PREEMPT.to_owned()).and_modify(|percent| *percent = 0);
-    plan.schedule
+    plan.numbers_mut().entry(PlanKey::PreemptPercent).and_modify(|percent| *percent = 0);
+    plan.schedule_mut()
         .faults
-        .retain(|timed| !matches!(DecodedFault::of(&timed.fault), DecodedFault::Preemption { .. }));
-    plan.schedule.faults.extend(switches);
+        .retain(|timed| !matches!(timed.fault.program(), Some(ProgramFault::Preemption { .. })));
+    plan.schedule_mut().faults.extend(switches);
     plan
 }

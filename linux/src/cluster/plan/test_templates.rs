@@ -9,15 +9,14 @@ use crate::kernel::{ANTITHESIS_PATH, NodeSetup, ProgramRole, ReadySign};
 use crate::platform::{FileContents, ProgramMain};
 use seedfast_boundary::NodeId;
 use seedfast_harness::sampler::Draws;
+use seedfast_sim::__private::{PlanKey, RunPlan};
 use seedfast_sim::strike::OperatorAction;
-use seedfast_sim::{Nanos, Plan, Seen};
+use seedfast_sim::{Nanos, Seen};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The number of a plan that selects an [opening](TestCatalogue::openings), from 1.
-pub(crate) const OPENING: &str = "test-template";
 /// The number of consecutive seeds with the same opening. Another `first_` command needs another boot.
 const SEEDS_OF_OPENING: u64 = 4;
 
@@ -66,13 +65,16 @@ impl TestCatalogue {
         self.templates.values().flatten()
     }
 
-    fn opening(&self, plan: &Plan) -> Option<&(String, Option<TestCommand>)> {
-        self.openings.get(plan.workload.get(OPENING)?.checked_sub(1)? as usize)
+    fn opening(&self, plan: &RunPlan) -> Option<&(String, Option<TestCommand>)> {
+        self.openings.get(plan.get(&PlanKey::TestTemplate)?.checked_sub(1)? as usize)
     }
 
     /// Returns the opening with which a plan boots. Those without a `first_` command share 0.
-    pub(crate) fn boot_number(&self, plan: &Plan) -> Option<(String, u64)> {
-        self.opening(plan)?.1.as_ref().map(|_| (OPENING.to_owned(), plan.workload[OPENING]))
+    pub(crate) fn boot_number(&self, plan: &RunPlan) -> Option<(PlanKey, u64)> {
+        self.opening(plan)?
+            .1
+            .as_ref()
+            .map(|_| (PlanKey::TestTemplate, plan.numbers()[&PlanKey::TestTemplate]))
     }
 }
 
@@ -154,17 +156,17 @@ impl Cluster {
             && nodes.any(|((program, _), other)| program.role == ProgramRole::Server && !is_such(other))
     }
 
-    pub(crate) fn draw_tests(&self, plan: &mut Plan, seed: u64, draws: &Draws) {
+    pub(crate) fn draw_tests(&self, plan: &mut RunPlan, seed: u64, draws: &Draws) {
         let tests = self.tests();
         let Some(opening) = (seed / SEEDS_OF_OPENING).checked_rem(tests.openings.len() as u64) else {
             return;
         };
-        plan.workload.insert(OPENING.to_owned(), opening + 1);
+        plan.set(PlanKey::TestTemplate, opening + 1);
         let all = &tests.templates[&tests.openings[opening as usize].0];
         let of = |kinds: &[TestKind]| Vec::from_iter(all.iter().filter(|one| kinds.contains(&one.kind)));
-        let mut draw = draws.of(OPENING);
+        let mut draw = draws.of("test-template");
         let start = nanos(self.times.warm_up);
-        let end = start + nanos(self.times.faults);
+        let end = start + nanos(self.faults.duration);
         let mut requests = Vec::new();
         let mut drivers = of(&[TestKind::Parallel, TestKind::Serial]);
         let singletons = of(&[TestKind::Singleton]);
@@ -198,10 +200,10 @@ impl Cluster {
         let strikes = requests
             .into_iter()
             .map(|(at, command)| action_at(at, command.node, OperatorAction::Test(command.name.clone())));
-        plan.schedule.faults.splice(0..0, strikes);
+        plan.schedule_mut().faults.splice(0..0, strikes);
     }
 
-    pub(crate) fn composer(&self, plan: &Plan, nodes: &[NodeSetup]) -> TestComposer {
+    pub(crate) fn composer(&self, plan: &RunPlan, nodes: &[NodeSetup]) -> TestComposer {
         let tests = self.tests();
         let servers = nodes.iter().filter(|setup| {
             setup.role.is_in_boot() && setup.launch.is_some() && !setup.lifecycle.policy.is_standby
@@ -218,7 +220,7 @@ impl Cluster {
     }
 
     /// Whether the template that a plan has chosen has a driver.
-    pub(crate) fn has_test_driver(&self, plan: &Plan) -> bool {
+    pub(crate) fn has_test_driver(&self, plan: &RunPlan) -> bool {
         let tests = self.tests();
         tests.opening(plan).is_some_and(|(template, _)| {
             tests.templates[template].iter().any(|command| command.kind.is_driver())

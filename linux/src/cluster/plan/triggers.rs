@@ -1,10 +1,9 @@
 //! Selects the seeds of executables whose default faults are triggers (`docs/protocols/search.md`).
 
 use crate::cluster::{Cluster, ProgramSpec};
-use seedfast_harness::__private::{SEED_CYCLE, triggered_schedule};
-use seedfast_harness::rules::FaultSurface;
+use seedfast_harness::__private::{RuleSurface, SEED_CYCLE, triggered_schedule};
 use seedfast_harness::sampler::Draws;
-use seedfast_sim::Schedule;
+use seedfast_sim::__private::RunSchedule;
 
 /// The places of these seeds within two cycles. The first cycle has none, so that it has all other kinds of plans.
 const CRASH_PLACES: [u64; 2] = [SEED_CYCLE + 2, SEED_CYCLE + 3];
@@ -16,8 +15,8 @@ impl Cluster {
     /// Replaces the default faults by triggers if the seed is due for them, and returns whether it did.
     pub(super) fn replace_by_triggers(
         &self,
-        schedule: &mut Schedule,
-        surface: &FaultSurface<'_>,
+        schedule: &mut RunSchedule,
+        surface: &RuleSurface<'_>,
         seed: u64,
         draws: &Draws,
     ) -> bool {

@@ -5,24 +5,21 @@ use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::settings::container::NodeContainer;
 use crate::kernel::{ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, WORKING_DIRECTORY};
 use crate::platform::ProgramMain;
-use seedfast_sim::Plan;
+use seedfast_sim::__private::{PlanKey, RunPlan};
 use std::collections::BTreeMap;
 
-/// It is 1 if executables get `TZ=UTC`. Plans of 0.1.4 lack it and keep `UTC0`, with which programs make other calls.
-pub(crate) const NAMED_TIME_ZONE: &str = "named-time-zone";
-
 impl Cluster {
-    /// Returns the name of that number, if the cluster's plans have it.
-    pub(super) fn time_zone_number(&self) -> Option<String> {
+    /// Returns the setting of the time zone, if the cluster's plans have it.
+    pub(super) fn time_zone_number(&self) -> Option<PlanKey> {
         let is_executable = |program: &ProgramSpec| matches!(program.main, ProgramMain::Executable(_));
-        self.programs.iter().any(is_executable).then(|| NAMED_TIME_ZONE.to_owned())
+        self.programs.iter().any(is_executable).then_some(PlanKey::NamedTimeZone)
     }
 }
 
 impl ProgramSpec {
     pub(super) fn default_variables(
         &self,
-        plan: &Plan,
+        plan: &RunPlan,
         instance: u8,
         host: &str,
         container: &NodeContainer,
@@ -36,7 +33,7 @@ impl ProgramSpec {
         ]);
         let is_executable = matches!(self.main, ProgramMain::Executable(_));
         // Many runtimes accept only the name of a zone. Functions share one libc, which must not cache a zone's file.
-        let zone = if is_executable && plan.workload.contains_key(NAMED_TIME_ZONE) { "UTC" } else { "UTC0" };
+        let zone = if is_executable && plan.has(&PlanKey::NamedTimeZone) { "UTC" } else { "UTC0" };
         environment.extend(container.root.is_none().then(|| ("TZ", zone.to_owned())));
         environment
     }

@@ -7,11 +7,9 @@ use crate::cluster::Cluster;
 use crate::kernel::ProgramRole;
 use seedfast_harness::__private::demands_lines;
 use seedfast_harness::sampler::Draws;
-use seedfast_sim::Plan;
+use seedfast_sim::__private::{PlanKey, RunPlan};
 use std::cell::Cell;
 
-/// Whether a run has an epilogue. A plan without this number has none.
-pub(crate) const OUTLAST_CLIENTS: &str = "outlast-clients";
 /// The line that ends an epilogue early. The world asks a scene whether it is done only after an observation.
 pub(crate) const END_OF_EPILOGUE: &[u8] = b"[seedfast] the run ends, because the clients are done";
 const EPILOGUE_PERCENT: u64 = 33;
@@ -20,9 +18,9 @@ const EPILOGUE_TURNS: u32 = 2_000;
 
 impl Cluster {
     /// Returns the number of a plan that asks for an epilogue, if the seed has one.
-    pub(crate) fn draw_epilogue(&self, draws: &Draws) -> Option<(String, u64)> {
+    pub(crate) fn draw_epilogue(&self, draws: &Draws) -> Option<(PlanKey, u64)> {
         let has_servers = self.programs.iter().any(|program| program.role == ProgramRole::Server);
-        let has_faults = self.preempts || !self.families.is_empty();
+        let has_faults = self.preempts || !self.faults.families.is_empty();
         // A deadline may need the load of the clients, a limit is meant for the usual length of a run, and an operator
         // may still have to undo an action.
         let limits = [self.growth.descriptors, self.growth.threads, self.growth.memory, self.growth.output];
@@ -32,8 +30,8 @@ impl Cluster {
             || !self.suites.is_empty()
             || self.outer.is_some();
         let is_possible = has_servers && self.has_clients() && has_faults && !relies_on_end;
-        (is_possible && draws.of(OUTLAST_CLIENTS).percent(EPILOGUE_PERCENT))
-            .then(|| (OUTLAST_CLIENTS.to_owned(), 1))
+        (is_possible && draws.of("outlast-clients").percent(EPILOGUE_PERCENT))
+            .then_some((PlanKey::OutlastClients, 1))
     }
 }
 
@@ -48,7 +46,7 @@ pub(crate) struct EndConditions {
 }
 
 impl EndConditions {
-    pub(crate) fn new(cluster: &Cluster, plan: &Plan, has_clients: bool) -> Self {
+    pub(crate) fn new(cluster: &Cluster, plan: &RunPlan, has_clients: bool) -> Self {
         let has_demanding_judge = demands_lines(&cluster.judges) || !cluster.judges.longest_wait().is_zero();
         EndConditions {
             has_clients,
@@ -56,7 +54,7 @@ impl EndConditions {
                 || has_demanding_judge
                 || cluster.has_clients()
                 || cluster.has_operators(),
-            has_epilogue: Cell::new(plan.workload.get(OUTLAST_CLIENTS) == Some(&1)),
+            has_epilogue: Cell::new(plan.get(&PlanKey::OutlastClients) == Some(1)),
             turns_left: Cell::new(None),
         }
     }

@@ -25,11 +25,11 @@ use seedfast_boundary::{
 };
 use seedfast_harness::judges::LogJudge;
 use seedfast_harness::sampler::SECOND;
-use seedfast_sim::__private::FailureRecord;
+use seedfast_sim::__private::{FailureRecord, RunPlan};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Damage, Formatted, Nanos, Plan, Progress, Scene, Seen, Violation};
+use seedfast_sim::{Damage, Formatted, Nanos, Progress, Scene, Seen, Violation};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -115,9 +115,9 @@ impl ProgramScene {
         nodes: Vec<NodeSetup>,
         adapters: Vec<Rc<AdapterDriver>>,
         suites: Vec<Rc<SuiteDriver>>,
-        plan: &Plan,
+        plan: &RunPlan,
     ) -> Result<Self, String> {
-        let schedule = &plan.schedule;
+        let schedule = plan.schedule();
         let steering = RunSteering::new(cluster, &nodes, schedule)?;
         let clients = nodes
             .iter()

@@ -4,12 +4,10 @@ use crate::cluster::plan::damage::has_damage;
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::settings::DiskSetup;
 use crate::platform::{FileContents, FileOrigin, PAGE};
-use seedfast_sim::Plan;
+use seedfast_sim::__private::{PlanKey, RunPlan};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The key in the workload of a boot after which damage may strike.
-pub(crate) const BEFORE_DAMAGE: &str = "boot-before-damage";
 const SMALLEST_DISK: u64 = 64 << 10;
 
 /// The settings of a cluster that concern space, in bytes.
@@ -30,12 +28,12 @@ impl DiskSettings {
         self.sizes_by_program.get(program.name).copied().unwrap_or(self.size)
     }
 
-    pub(crate) fn setup(&self, program: &ProgramSpec, plan: &Plan) -> DiskSetup {
+    pub(crate) fn setup(&self, program: &ProgramSpec, plan: &RunPlan) -> DiskSetup {
         DiskSetup {
             size: self.size_of(program),
             shared_size: self.size,
             max_file_data: self.max_file_data,
-            may_be_damaged: has_damage(&plan.schedule) || plan.workload.contains_key(BEFORE_DAMAGE),
+            may_be_damaged: has_damage(plan.schedule()) || plan.has(&PlanKey::BootBeforeDamage),
         }
     }
 }

@@ -143,7 +143,7 @@ impl ProgramSpec {
             health_check: self.health_command().map(launch),
             upgrade,
             commands: actions.chain(tests).collect(),
-            has_start: cluster.book.orders(&OperatorAction::Start, self.name, instance),
+            has_start: cluster.faults.book.orders(&OperatorAction::Start, self.name, instance),
         }
     }
 }

@@ -4,15 +4,15 @@ use crate::Cluster;
 use crate::kernel::NetworkSettings;
 use seedfast_harness::sampler::SECOND;
 use seedfast_harness::sampler::generic::FaultFamily;
-use seedfast_sim::__private::{DecodedFault, RequestDeviation, RequestFault, RequestPlace};
-use seedfast_sim::{Nanos, Schedule};
+use seedfast_sim::__private::{ProgramFault, RequestDeviation, RequestFault, RequestPlace, RunSchedule};
+use seedfast_sim::Nanos;
 
 const LONGEST_HOLD: Nanos = 366 * 86_400 * SECOND;
 
-pub(crate) fn request_faults(schedule: &Schedule) -> Result<Vec<(RequestFault, RequestPlace)>, String> {
+pub(crate) fn request_faults(schedule: &RunSchedule) -> Result<Vec<(RequestFault, RequestPlace)>, String> {
     let mut faults = Vec::new();
     for timed in &schedule.faults {
-        let DecodedFault::Request(RequestDeviation { fault, place, .. }) = DecodedFault::of(&timed.fault)
+        let Some(&ProgramFault::Request(RequestDeviation { fault, place, .. })) = timed.fault.program()
         else {
             continue;
         };
@@ -39,7 +39,7 @@ impl Cluster {
 
     pub(crate) fn network_settings(&self, split_percent: u64) -> NetworkSettings {
         NetworkSettings {
-            reorders: self.families.contains(&FaultFamily::Messages),
+            reorders: self.faults.families.contains(&FaultFamily::Messages),
             split_percent,
             ..self.network
         }

@@ -7,10 +7,11 @@ use crate::kernel::progress::{LastFaults, RunOperations, TestKind};
 use crate::kernel::{ClusterProgress, NodeSetup, ProgramRole};
 use crate::platform::ProgramMain;
 use seedfast_harness::sampler::{Draws, SECOND};
+use seedfast_sim::__private::{RunPlan, TimedFault};
+use seedfast_sim::Nanos;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{OperatorAction, PlannedStrike, StrikeEffect};
-use seedfast_sim::{Nanos, Plan, Timed};
 use std::collections::VecDeque;
 use std::process::Termination;
 use std::sync::OnceLock;
@@ -28,8 +29,8 @@ pub(crate) struct OperatorSettings {
     pub(crate) script: Option<crate::cluster::file::script::FixedScript>,
 }
 
-pub(crate) fn action_at(at: Nanos, node: u8, action: OperatorAction) -> Timed {
-    Timed { at, fault: PlannedStrike::new(node, StrikeEffect::Action { action, lasts: None }).fault() }
+pub(crate) fn action_at(at: Nanos, node: u8, action: OperatorAction) -> TimedFault {
+    TimedFault { at, fault: PlannedStrike::new(node, StrikeEffect::Action { action, lasts: None }).into() }
 }
 
 impl Cluster {
@@ -78,7 +79,7 @@ impl Cluster {
 
     pub(crate) fn has_operators(&self) -> bool {
         self.programs.iter().any(|program| program.own_actions().next().is_some())
-            || self.book.rules.iter().any(|(_, rule)| rule.is_of_operator())
+            || self.faults.book.rules.iter().any(|(_, rule)| rule.is_of_operator())
             || !self.tests().openings.is_empty()
     }
 
@@ -91,7 +92,7 @@ impl Cluster {
     pub(crate) fn operator_time(&self) -> Nanos {
         let restarts = self.nodes().filter(|(program, instance)| {
             program.lifecycle.upgrade.is_some()
-                || self.book.orders(&OperatorAction::Restart, program.name, *instance)
+                || self.faults.book.orders(&OperatorAction::Restart, program.name, *instance)
         });
         if self.has_operators() {
             self.patience().saturating_mul(1 + restarts.count() as u64).min(1 << 60)
@@ -102,7 +103,7 @@ impl Cluster {
 
     /// Checks that the targets of each rule have its action.
     pub(crate) fn check_actions(&self) -> Result<(), String> {
-        for (name, rule) in &self.book.rules {
+        for (name, rule) in &self.faults.book.rules {
             let reads_finally =
                 |program: &ProgramSpec| matches!(program.role, ProgramRole::AfterHeal | ProgramRole::Judge);
             if rule.is_last()
@@ -144,13 +145,13 @@ impl Cluster {
     }
 
     /// Adds the actions that no rule orders and the commands of a test template to a plan, and applies a script.
-    pub(crate) fn with_operators(&self, mut plan: Plan, seed: u64, draws: &Draws) -> Plan {
+    pub(crate) fn with_operators(&self, mut plan: RunPlan, seed: u64, draws: &Draws) -> RunPlan {
         if self.times.ends_when_ready {
             return plan;
         }
         let start = nanos(self.times.warm_up);
-        let end = start + nanos(self.times.faults);
-        let before = plan.schedule.faults.len();
+        let end = start + nanos(self.faults.duration);
+        let before = plan.schedule().faults.len();
         let firsts = self
             .nodes()
             .zip(0..u8::MAX)
@@ -158,7 +159,8 @@ impl Cluster {
         for ((program, _), first) in firsts {
             let all = Vec::from_iter(first..first.saturating_add(program.instances));
             for action in program.own_actions().filter(|action| {
-                !(0..program.instances).any(|instance| self.book.orders(action, program.name, instance))
+                !(0..program.instances)
+                    .any(|instance| self.faults.book.orders(action, program.name, instance))
             }) {
                 let mut draw = draws.of(&format!("{action} of {}", program.name));
                 let nodes = match action {
@@ -176,12 +178,12 @@ impl Cluster {
                 };
                 let strikes =
                     nodes.into_iter().map(|node| action_at(draw.between(start, end), node, action.clone()));
-                plan.schedule.faults.splice(0..0, strikes);
+                plan.schedule_mut().faults.splice(0..0, strikes);
             }
         }
         self.draw_tests(&mut plan, seed, draws);
-        if plan.schedule.faults.len() > before {
-            plan.schedule.faults.shared_sort_by_key(|timed| timed.at);
+        if plan.schedule().faults.len() > before {
+            plan.schedule_mut().faults.shared_sort_by_key(|timed| timed.at);
         }
         #[cfg(feature = "cluster-file")]
         if let Some(script) = &self.operators.script {
@@ -199,7 +201,7 @@ impl Cluster {
         seed
     }
 
-    pub(crate) fn operations(&self, plan: &Plan, nodes: &[NodeSetup]) -> RunOperations {
+    pub(crate) fn operations(&self, plan: &RunPlan, nodes: &[NodeSetup]) -> RunOperations {
         let actions = self
             .programs
             .iter()

@@ -27,25 +27,16 @@ use seedfast_harness::sampler::SECOND;
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_languages::__private::suites::compiled::TestCompiler;
 use seedfast_languages::__private::suites::{HOOKS_DIRECTORY, SHELL, hook_files};
-use seedfast_sim::__private::{HEAL_DELAY, SuiteTest, TEST_REPEATS, TEST_TURNS};
-use seedfast_sim::{Fault, Nanos, Plan};
+use seedfast_sim::__private::{PlanKey, RunPlan, SuiteTest};
+use seedfast_sim::{Fault, Nanos};
 use std::rc::Rc;
 use std::time::Duration;
 
 /// The name for any runner that writes JUnit XML.
 pub(super) const JUNIT: &str = "junit";
-/// The number of a plan whose run only lists the tests, or the methods of the one that it selects.
-const LISTS_TESTS: &str = "lists-tests";
-/// With this number too, the runner exits after its list, and the run lists the tests of any further runner.
-const LISTS_OTHERS: &str = "lists-other-runners";
-/// The number that marks a plan whose tests a seed has drawn. Stored plans fix its name, and its value has no meaning.
-const DRAWN_TESTS: &str = "test-error-mentions";
-/// The number of a plan that counts the tests which a suite without `select` reports without faults. Its name follows.
-const REPORTED_TESTS: &str = "reported-tests:";
 /// The numbers that shrinking has to keep.
-pub(super) const PINNED_NUMBERS: [&str; 4] = [TEST_TURNS, TEST_REPEATS, HEAL_DELAY, DRAWN_TESTS];
-/// The beginning of the numbers that name a test which fails without faults. They are 0, so shrinking keeps them.
-const LEFT_OUT: &str = "left-out:";
+pub(super) const PINNED_NUMBERS: [PlanKey; 4] =
+    [PlanKey::TestTurns, PlanKey::TestRepeats, PlanKey::HealDelay, PlanKey::DrawnTests];
 /// The families that are no default with a suite. Tests rightly assume that their data stays and that clocks agree.
 const OPT_IN_FAMILIES: [FaultFamily; 4] =
     [FaultFamily::Crashes, FaultFamily::PowerLosses, FaultFamily::Clocks, FaultFamily::DiskErrors];
@@ -67,12 +58,14 @@ impl Default for SuiteSpec {
     }
 }
 
-pub(super) fn heal_delay(plan: &Plan) -> Nanos {
-    plan.workload.get(HEAL_DELAY).copied().unwrap_or(0)
+pub(super) fn heal_delay(plan: &RunPlan) -> Nanos {
+    plan.get(&PlanKey::HealDelay).unwrap_or(0)
 }
 
-fn left_out_by(plan: &Plan) -> impl Iterator<Item = SuiteTest> {
-    plan.workload.keys().filter_map(|key| SuiteTest::of_key(key.strip_prefix(LEFT_OUT)?))
+fn left_out_by(plan: &RunPlan) -> impl Iterator<Item = SuiteTest> {
+    plan.numbers()
+        .keys()
+        .filter_map(|key| if let PlanKey::LeftOut(test) = key { Some(test.clone()) } else { None })
 }
 
 /// Returns the index of the script in the words of a command such as `sh -c SCRIPT`.
@@ -103,7 +96,7 @@ impl Cluster {
         let name = program.name;
         self.suites.entry(name).or_default();
         if !self.has_stated_families {
-            self.families.retain(|family| !OPT_IN_FAMILIES.contains(family));
+            self.faults.families.retain(|family| !OPT_IN_FAMILIES.contains(family));
         }
         let install = |cluster: Self, (path, text)| cluster.file(format!("{HOOKS_DIRECTORY}/{path}"), text);
         hook_files().fold(self, install).once().boot_once()
@@ -186,33 +179,32 @@ impl Cluster {
     }
 
     /// Whether a number of a plan concerns a suite of this cluster.
-    pub(super) fn is_suite_number(&self, name: &str) -> bool {
-        let test = SuiteTest::of_key(name.strip_prefix(LEFT_OUT).unwrap_or(name));
-        [LISTS_TESTS, LISTS_OTHERS].contains(&name)
-            || PINNED_NUMBERS.contains(&name)
-            || name.starts_with(REPORTED_TESTS)
-            || test.is_some_and(|test| self.suites.contains_key(&*test.suite))
+    pub(super) fn is_suite_number(&self, key: &PlanKey) -> bool {
+        match key {
+            PlanKey::Test(test) | PlanKey::LeftOut(test) => self.suites.contains_key(&*test.suite),
+            PlanKey::ListsTests | PlanKey::ListsOtherRunners | PlanKey::ReportedTests(_) => true,
+            _ => PINNED_NUMBERS.contains(key),
+        }
     }
 
-    fn suite_selection(&self, suite: &str, plan: &Plan) -> Result<SuiteSelection, String> {
+    fn suite_selection(&self, suite: &str, plan: &RunPlan) -> Result<SuiteSelection, String> {
         let own = |test: SuiteTest| (test.suite == suite).then_some(test.name);
         let mut selected = Vec::from_iter(SuiteTest::selected_by(plan).into_iter().filter_map(own));
         if selected.len() > 1 {
             return Err(format!("a run has only one test of the suite `{suite}`: remove the other numbers"));
         }
-        let heal = plan.schedule.faults.iter().find(|timed| timed.fault == Fault::Heal);
+        let heal = plan.schedule().faults.iter().find(|timed| timed.fault == Fault::Heal);
         Ok(SuiteSelection {
-            lists: plan.workload.contains_key(LISTS_TESTS),
+            lists: plan.has(&PlanKey::ListsTests),
             test: selected.pop(),
-            lists_others: plan.workload.contains_key(LISTS_OTHERS),
-            is_drawn: plan.workload.contains_key(DRAWN_TESTS),
+            lists_others: plan.has(&PlanKey::ListsOtherRunners),
+            is_drawn: plan.has(&PlanKey::DrawnTests),
             repeats: repeats::mode_of(plan),
             reported_tests: plan
-                .workload
-                .get(&format!("{REPORTED_TESTS}{suite}"))
-                .map_or(0, |tests| *tests as usize),
+                .get(&PlanKey::ReportedTests(suite.to_owned()))
+                .map_or(0, |tests| tests as usize),
             left_out: left_out_by(plan).filter_map(own).collect(),
-            max_turns: plan.workload.get(TEST_TURNS).copied().filter(|turns| *turns > 0).unwrap_or(u64::MAX),
+            max_turns: plan.get(&PlanKey::TestTurns).filter(|turns| *turns > 0).unwrap_or(u64::MAX),
             heal_delay: heal_delay(plan),
             faults_for: heal.map_or(0, |heal| heal.at.saturating_sub(nanos(self.times.warm_up))),
         })
@@ -221,7 +213,7 @@ impl Cluster {
     /// Returns the driver of each suite, and puts the command of its node under the shell that reports to that.
     pub(super) fn suite_drivers(
         &self,
-        plan: &Plan,
+        plan: &RunPlan,
         nodes: &mut [NodeSetup],
     ) -> Result<Vec<Rc<SuiteDriver>>, String> {
         let mut drivers = Vec::new();

@@ -16,15 +16,15 @@ use seedfast_harness::__private::WorkloadSource;
 use seedfast_harness::printed::ModelJudge;
 use seedfast_harness::sampler::Draws;
 use seedfast_harness::workloads::ReadyWorkload;
-use seedfast_sim::Plan;
+use seedfast_sim::__private::{PlanKey, RunPlan};
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
 /// Returns the names of two numbers of a plan: how many operations are drawn, and how many of the last of those are kept.
 /// By lowering them, shrinking removes operations from both ends.
-fn operations_keys(program: &ProgramSpec) -> [String; 2] {
-    ["drawn", "kept"].map(|which| format!("operations-{which}.{}", program.name))
+fn operations_keys(program: &ProgramSpec) -> [PlanKey; 2] {
+    [PlanKey::OperationsDrawnBy, PlanKey::OperationsKeptBy].map(|key| key(program.name.to_owned()))
 }
 
 impl Cluster {
@@ -55,7 +55,7 @@ impl Cluster {
     }
 
     /// Returns the numbers that workloads add to a plan, with the values that they have before shrinking.
-    pub(crate) fn workload_numbers(&self) -> impl Iterator<Item = (String, u64)> {
+    pub(crate) fn workload_numbers(&self) -> impl Iterator<Item = (PlanKey, u64)> {
         self.workloads()
             .flat_map(|(program, workload)| operations_keys(program).map(|key| (key, workload.operations)))
     }
@@ -75,12 +75,12 @@ impl Cluster {
     }
 
     /// Returns the driver of each adapter that a plan has.
-    pub(crate) fn adapters(&self, plan: &Plan, seed: u64) -> Vec<Rc<AdapterDriver>> {
+    pub(crate) fn adapters(&self, plan: &RunPlan, seed: u64) -> Vec<Rc<AdapterDriver>> {
         let mut adapters = Vec::new();
         for (program, workload) in self.workloads() {
-            let clients = plan.workload[&instances_key(program)] as usize;
-            let [drawn, kept] = operations_keys(program).map(|key| plan.workload[&key] as usize);
-            let window = nanos(self.times.faults);
+            let clients = plan.numbers()[&instances_key(program)] as usize;
+            let [drawn, kept] = operations_keys(program).map(|key| plan.numbers()[&key] as usize);
+            let window = nanos(self.faults.duration);
             let draws = Draws::new(&format!("workload {}", program.name), seed);
             let run = Rc::new(RefCell::new(WorkloadRun {
                 name: program.name,

@@ -185,3 +185,14 @@ fn a_stored_rate_determines_the_seeds_of_a_fix_and_without_one_it_is_undecided()
     fixed(&mended.replace("[rate]\nfailed = 1\nseeds = 27\n", "")).exits(2).prints("UNDECIDED  under 0.23 %");
     fixed(&mended.replace("failed = 1", "failed = 0")).exits(2).notes("`failed` of its rate");
 }
+
+#[test]
+fn a_bundle_of_format_7_keeps_the_meaning_of_every_kind_of_fault() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/campaigns/bundle-format-7.repro");
+    let bundle = seedfast::bundle::Bundle::read(path.as_ref()).unwrap();
+    // The hash covers every field of every fault.
+    let again =
+        seedfast::bundle::Bundle::new(&bundle.scenario, bundle.seed, bundle.plan.clone(), None).unwrap();
+    assert_eq!(again.plan_hash, bundle.plan_hash);
+    assert_eq!(seedfast::bundle::Bundle::from_text(&again.to_text().unwrap(), "it").unwrap(), again);
+}

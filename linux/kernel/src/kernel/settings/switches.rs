@@ -4,11 +4,6 @@ use seedfast_sim::__private::BTreeMap;
 pub(crate) use seedfast_sim::__private::{SwitchTrigger, ThreadSwitch};
 use serde::{Deserialize, Serialize};
 
-/// The number of the workload that sets how often switches are drawn. A plan without it draws none.
-pub const PREEMPT: &str = "preempt-percent";
-/// The number that allows switches between the calls of executables and, from [`REACHES_WAKES`], after the wakes of
-/// functions. A plan without it has neither.
-pub const REACH: &str = "preempt-reach";
 pub const REACHES_WAKES: u64 = 2;
 /// The first point of those switches. The address of a breakpoint or the kind of an event is added to it. After an event,
 /// the depth of a trigger is the number of that event, and its pass the number of steps or sites since.

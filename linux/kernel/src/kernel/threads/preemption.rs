@@ -9,7 +9,7 @@ use super::ThreadState;
 use crate::kernel::base::arguments::Dependent;
 use crate::kernel::calls::calls;
 use crate::kernel::{CallState, Kernel, SystemCall, pseudo};
-use seedfast_sim::__private::{BTreeMap, DecodedFault};
+use seedfast_sim::__private::{BTreeMap, ProgramFault};
 
 use crate::kernel::settings::switches::{SwitchTrigger, ThreadSwitch};
 use crate::platform::{CodeOrigin, CodeSite, SiteKind};
@@ -398,6 +398,6 @@ impl Kernel {
             .switches
             .borrow_mut()
             .recorded
-            .push(DecodedFault::Preemption { switch, remark }.timed(0, switch.trigger.node));
+            .push(ProgramFault::Preemption { switch, remark }.timed(0, switch.trigger.node));
     }
 }

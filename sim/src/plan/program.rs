@@ -1,18 +1,10 @@
-//! Every entry of a schedule as a typed value.
-//!
-//! [`Fault`] never grows, so a schedule holds all newer faults as the text of a [`Fault::Control`]. Only this module
-//! reads and writes that text (`commands.rs`), and the table that stands for a strike in a file (`stored.rs`).
-//! `notices.rs` does the same for the lines in which a kernel reports what has happened.
+//! The faults that only programs have, and that their kernels execute.
 
-mod commands;
-pub(crate) mod notices;
-pub(crate) mod places;
-pub(crate) mod stored;
-
-use crate::deviation::{CrashSeverity, Deviation};
+use super::{RunFault, TimedFault};
+use crate::deviation::CrashSeverity;
 use crate::requests::RequestDeviation;
-use crate::schedule::{Fault, Loss};
-use crate::strike::PlannedStrike;
+use crate::schedule::{Loss, Nanos, Target};
+use serde::{Deserialize, Serialize};
 
 /// The names of the signals of Linux without `SIG`, from number 1 on.
 pub const SIGNAL_NAMES: &str = "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT CHLD \
@@ -26,28 +18,17 @@ pub fn signal_name(signal: i32) -> String {
     }
 }
 
-/// What an entry of a schedule does. The variants from `Terminate` on exist only for programs.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum DecodedFault {
-    /// A fault that is not a command.
-    Plain(Fault),
-    /// A fault whose node or moment may be chosen during the run. New kinds of faults are its effects.
-    Strike(PlannedStrike),
-    /// A fault of exactly one message, timer or output.
-    Deviation(Deviation),
-    /// A command that only the process of the node interprets.
-    Command(String),
-    /// A command with a reserved beginning and an invalid rest.
-    Malformed {
-        /// The text.
-        command: String,
-        /// What it should be.
-        advice: &'static str,
-    },
+/// What a kernel does to its program. Traces fix the text of each of these, so a new fault is an effect of a strike.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub enum ProgramFault {
     /// The program receives its stop signal.
     Terminate,
-    /// The program receives this signal.
-    Signal(u8),
+    /// The program receives another signal.
+    Signal {
+        /// Its number.
+        number: u8,
+    },
     /// The program crashes at a later change of a file.
     CrashInWrite(AimedCrash),
     /// The program crashes at a point that an exploration has found.
@@ -57,6 +38,7 @@ pub enum DecodedFault {
         /// The number of the point, from 1 and through all starts of the program.
         point: u64,
         /// A comment for readers of the schedule.
+        #[serde(default)]
         remark: String,
     },
     /// The kernels offer their crash points in the trace.
@@ -64,17 +46,36 @@ pub enum DecodedFault {
     /// A crash point by itself. No call follows a program's last change, which may be the unsynced one.
     LastCrashPoint,
     /// A fault is injected at one request.
+    #[serde(rename = "at-request")]
     Request(RequestDeviation),
     /// A thread is preempted.
     Preemption {
         /// Where, and for how long.
         switch: ThreadSwitch,
         /// The thread and its line of code, which only the recording run could name.
+        #[serde(default)]
         remark: String,
     },
 }
 
-impl DecodedFault {
+impl ProgramFault {
+    /// Returns its entry of a schedule.
+    pub fn timed(self, at: Nanos, node: u8) -> TimedFault {
+        TimedFault { at, fault: RunFault::Program(Target::Node(node), self) }
+    }
+
+    /// Checks the values that a file has given it.
+    pub(super) fn check(&self) -> Result<(), &'static str> {
+        match self {
+            Self::Signal { number: 0 | 65.. } => Err("the `number` of a signal is from 1 to 64"),
+            Self::CrashAtPoint { point: 0, .. } => Err("`point` counts from 1"),
+            Self::Preemption { switch, .. } if u32::try_from(switch.hold).is_err() => {
+                Err("`hold` is too long: give it at most 4 s")
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Whether it has a place in the code instead of a time. Kernels read such entries from the plan, and the world
     /// does not get them: as inputs they would cause turns, and so change the run.
     pub fn is_placed(&self) -> bool {
@@ -86,7 +87,8 @@ impl DecodedFault {
 }
 
 /// A crash within a call that changes a file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct AimedCrash {
     /// What is lost.
     pub loss: Loss,
@@ -97,9 +99,11 @@ pub struct AimedCrash {
 }
 
 /// When a switch happens. It names no thread and no time, so that it stays valid when shrinking changes those.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct SwitchTrigger {
-    /// The node.
+    /// The node, which is the target of the fault.
+    #[serde(skip)]
     pub node: u8,
     /// Which start of the node's program it is, from 1. Only those with a second thread count.
     pub start: u64,
@@ -112,7 +116,8 @@ pub struct SwitchTrigger {
 }
 
 /// The preemption of a thread.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct ThreadSwitch {
     /// When it happens.
     pub trigger: SwitchTrigger,

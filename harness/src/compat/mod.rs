@@ -3,6 +3,8 @@
 //! A struct with named fields gets a type alias, for which the compiler warns. Everything else is imported under its
 //! former name, because an alias is no constructor and `use Alias::*` finds no variants.
 
+pub(crate) mod rules;
+
 pub(crate) mod history {
     #[doc(hidden)]
     #[deprecated = "renamed to `OperationEnd`"]

@@ -1,4 +1,4 @@
-//! How a file holds a strike: as a table with a version.
+//! How a serialised [`Schedule`](crate::Schedule) holds a strike: as a table with a version.
 
 use crate::schedule::Fault;
 use crate::strike::{PlannedStrike, StrikeEffect};
@@ -6,7 +6,7 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
 
-/// The newest version of the table. Any change of its fields or of their meaning after a release needs the next one.
+/// The last version of the table. A strike that none can hold is stored as its command, which earlier releases refuse.
 const VERSION: u64 = 3;
 const KIND: &str = "strike";
 
@@ -19,26 +19,32 @@ struct StoredStrike {
 }
 
 /// Returns the first version that can hold a strike, so that earlier releases read all that they can execute.
-fn version_of(strike: &PlannedStrike) -> u64 {
-    if matches!(
-        strike.effect,
-        StrikeEffect::Hold { .. }
-            | StrikeEffect::Stall { .. }
-            | StrikeEffect::Late { .. }
-            | StrikeEffect::Triggers(_)
-    ) || strike.is_triggered()
-    {
-        return 3;
-    }
-    let has_new_effect =
-        matches!(strike.effect, StrikeEffect::Reset { .. } | StrikeEffect::SlowThreads { .. });
-    if has_new_effect || strike.delays_heal { 2 } else { 1 }
+fn version_of(strike: &PlannedStrike) -> Option<u64> {
+    use StrikeEffect::*;
+    let of_effect = match &strike.effect {
+        Faults(_)
+        | Split { .. }
+        | Ring { .. }
+        | Quiet { .. }
+        | Wipe { .. }
+        | Action { .. }
+        | Kill { .. }
+        | File { .. } => 1,
+        Reset { .. } | SlowThreads { .. } => 2,
+        Hold { .. } | Stall { .. } | Late { .. } => 3,
+        Triggers(rule) if rule.limits.is_empty() => 3,
+        _ => return None,
+    };
+    let of_fields = if strike.is_triggered() { 3 } else { 1 + u64::from(strike.delays_heal) };
+    Some(of_fields.max(of_effect))
 }
 
 pub(crate) fn serialize<S: Serializer>(fault: &Fault, to: S) -> Result<S::Ok, S::Error> {
     match PlannedStrike::of(fault) {
-        Some(strike) => StoredStrike { kind: KIND, version: version_of(&strike), strike }.serialize(to),
-        None => fault.serialize(to),
+        Some(strike) if let Some(version) = version_of(&strike) => {
+            StoredStrike { kind: KIND, version, strike }.serialize(to)
+        }
+        _ => fault.serialize(to),
     }
 }
 

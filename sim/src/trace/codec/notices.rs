@@ -2,8 +2,8 @@
 //!
 //! They are part of the trace, and users' judges match them, so their bytes are a format.
 
-use super::signal_name;
 use crate::explanation::{ActionKind, ActionVerb};
+use crate::plan::signal_name;
 use core::fmt;
 use seedfast_boundary::ObservationKind;
 

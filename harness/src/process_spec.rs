@@ -1,0 +1,174 @@
+//! What `ProcessCluster` and `Protocol` have in common: their faults, their settings, and the judges of logged lines.
+
+use crate::judges::{Judges, LogJudge, LogLine};
+use crate::rules::drawing::RuleSurface;
+use crate::rules::spec::FaultSpec;
+use crate::rules::{FaultHost, HostKind, StrikeTracker};
+use crate::sampler::{Draws, MILLI, SECOND};
+use crate::warnings::{FAULTS, WarningPolicy, idle_faults};
+use seedfast_boundary::{Instant, NodeId, ObservationKind};
+use seedfast_sim::__private::{FailureRecord, PlanKey, PlanNumbers, RunPlan};
+use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::scope::ExplorationScope;
+use seedfast_sim::sorting::CollectTree;
+use seedfast_sim::strike::PlannedStrike;
+use seedfast_sim::{KnownFailures, Seen};
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+/// The ranges from which each seed draws the user's settings.
+pub type SettingRanges = BTreeMap<&'static str, RangeInclusive<u64>>;
+
+/// The description of a scenario of processes, apart from the processes.
+#[derive(Clone)]
+pub struct ProcessSpec {
+    /// The name of the scenario, which is also a key of its draws.
+    pub name: &'static str,
+    /// Its line in the list of scenarios.
+    pub about: &'static str,
+    /// Its faults.
+    pub faults: FaultSpec,
+    /// The judges of logged lines.
+    pub judges: Judges,
+    /// The warnings that it allows.
+    pub warnings: WarningPolicy,
+    /// The failures that campaigns only count.
+    pub known: KnownFailures,
+}
+
+impl ProcessSpec {
+    /// Describes a scenario with three seconds of default faults, and no judges.
+    pub fn new(name: &'static str, about: &'static str) -> Self {
+        ProcessSpec {
+            name,
+            about,
+            faults: FaultSpec::new(Duration::from_secs(3)),
+            judges: Judges::default(),
+            warnings: WarningPolicy::default(),
+            known: KnownFailures::default(),
+        }
+    }
+
+    fn surface(&self, nodes: u8) -> RuleSurface<'_> {
+        let hosts = (0..nodes).map(|node| FaultHost::of_process(node, HostKind::Server)).collect();
+        let settle = self.judges.longest_wait().as_nanos() as u64 + SECOND;
+        // A quiet stretch does not count towards the time of the faults.
+        let heal = self.faults.duration + self.judges.longest_recovery().unwrap_or_default();
+        self.faults.surface(hosts, MILLI..heal.as_nanos() as u64, settle, &self.judges)
+    }
+
+    /// Draws a plan without clients.
+    pub fn plan(&self, nodes: u8, settings: &SettingRanges, seed: u64) -> RunPlan {
+        let draws = Draws::new(self.name, seed);
+        let mut schedule = self.surface(nodes).schedule_of_processes(&draws);
+        // A process that halts after an error of its disk is restarted, as a service manager would do.
+        schedule.restart_halted_after = Some(100 * MILLI);
+        let parameters = settings.iter().map(|(name, range)| {
+            (PlanKey::named(name), draws.of(&format!("setting {name}")).between(*range.start(), *range.end()))
+        });
+        RunPlan::new(schedule, parameters.chain([(PlanKey::OwnDiskDraws, 1)]).collect_map())
+    }
+
+    /// Returns the numbers towards which shrinking moves those of a plan.
+    pub fn calm(settings: &SettingRanges) -> PlanNumbers {
+        let parameters = settings.iter().map(|(name, range)| (PlanKey::named(name), *range.start()));
+        parameters.chain([(PlanKey::OwnDiskDraws, 1)]).collect_map()
+    }
+
+    /// Returns the known failures, under the policy for warnings.
+    pub fn known_failures(&self) -> KnownFailures {
+        self.warnings.apply_to_known(self.known.clone())
+    }
+
+    /// Returns the deviations from a plan that its families allow.
+    pub fn exploration_scope(&self, plan: &RunPlan) -> ExplorationScope {
+        let mut scope = ExplorationScope::without_faults(plan.released());
+        scope.kinds = self.faults.deviations();
+        scope
+    }
+
+    /// Prepares one run.
+    ///
+    /// # Errors
+    /// If the plan lacks a setting, or does not fit the rules.
+    pub fn observer(
+        &self,
+        nodes: u8,
+        settings: &SettingRanges,
+        has_edits: bool,
+        plan: &RunPlan,
+    ) -> Result<ProcessObserver, String> {
+        for (name, range) in settings {
+            if !plan.get(&PlanKey::named(name)).is_some_and(|value| range.contains(&value)) {
+                return Err(format!("the setting `{name}` must be in {range:?}"));
+            }
+        }
+        let running = plan.schedule().nodes.into();
+        Ok(ProcessObserver {
+            strikes: StrikeTracker::of_run(&self.surface(nodes), plan.schedule())?,
+            judge: LogJudge::new(&self.judges),
+            end: Instant::from_nanos(plan.schedule().end),
+            // An edit may add any fault.
+            idle_faults: idle_faults(&self.faults.families, running, running).filter(|_| !has_edits),
+            warnings: self.warnings.clone(),
+        })
+    }
+}
+
+/// The part of a scene that follows logged lines, for its judges and for its rules.
+pub struct ProcessObserver {
+    /// The state of the rules.
+    pub strikes: StrikeTracker,
+    judge: LogJudge,
+    end: Instant,
+    idle_faults: Option<Doubt>,
+    warnings: WarningPolicy,
+}
+
+impl ProcessObserver {
+    /// Follows an observation, and returns the failures that it shows.
+    pub fn observe(&mut self, seen: Seen<'_>) -> Vec<FailureRecord> {
+        let Seen { at, node, incarnation, kind: ObservationKind::LOG, bytes, .. } = seen else {
+            return Vec::new();
+        };
+        // The strict conversion is much faster on ASCII.
+        let text =
+            str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes).into_owned(), str::to_owned);
+        let line = LogLine { at, node, name: node.to_string(), incarnation, text };
+        self.strikes.line(&line);
+        self.judge.failures_by(line)
+    }
+
+    /// Implements [`Scene::aim`](seedfast_sim::Scene::aim).
+    pub fn aim(&mut self, at: Instant, number: u32, strike: &PlannedStrike) -> Option<NodeId> {
+        if let Some(lasts) = self.strikes.quiet_time(at, strike) {
+            self.judge.quiet(at, lasts);
+        }
+        self.strikes.aim(at, number, strike)
+    }
+
+    /// Implements [`Scene::healed`](seedfast_sim::Scene::healed).
+    pub fn healed(&mut self, at: Instant) {
+        self.strikes.cancel();
+        self.judge.healed(at);
+    }
+
+    /// Judges the end of the run.
+    pub fn final_failures(&self) -> Vec<FailureRecord> {
+        let mut failures = Vec::new();
+        self.judge.add_final_failures(self.end, &mut failures);
+        failures
+    }
+
+    /// Adds its evidence, and then removes all warnings that the scenario allows.
+    pub fn evidence(&self, evidence: &mut Evidence) {
+        self.judge.evidence(evidence);
+        // A scene does not see the operations of devices.
+        self.strikes.add_evidence(evidence, &|_, _| true);
+        if let Some(doubt) = &self.idle_faults {
+            evidence.of(FAULTS).warn("idle-faults", doubt.clone());
+        }
+        self.warnings.apply(evidence);
+    }
+}

@@ -1,0 +1,168 @@
+//! The interface of scenarios that run their plans elsewhere.
+
+use crate::draw::Branch;
+use crate::explanation::{Explanation, ExplanationRequest, FileCopyRequest, SourceFrame, StopPoint};
+use crate::plan::RunPlan;
+use crate::suite::SuiteTest;
+use crate::world::PlanRun;
+use crate::{Plan, RunOutput, RunRequest, TraceSink};
+
+/// A diagnostic replay.
+#[derive(Clone, Copy, Debug)]
+#[allow(missing_docs, reason = "`ExplanationRequest` documents the fields of the same names")]
+pub struct DiagnosedRun<'a> {
+    pub run: PlanRun<'a>,
+    pub environment: &'a [(String, String)],
+    pub stop: Option<StopPoint>,
+    pub files: Option<&'a FileCopyRequest>,
+}
+
+impl<'a> DiagnosedRun<'a> {
+    /// Requests the explanation of a run as it is.
+    pub fn of(run: PlanRun<'a>) -> Self {
+        DiagnosedRun { run, environment: &[], stop: None, files: None }
+    }
+}
+
+/// Runs the plans of a scenario whose worlds cannot share a process, such as one of whole programs.
+#[doc(hidden)]
+pub trait PlanExecutor {
+    /// Returns why no plan can run on the platform that this was built for. Tests are then skipped.
+    fn unsupported_platform(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// Runs a plan as `World::run_branch` does, without keeping its trace.
+    ///
+    /// # Errors
+    /// One sentence that says why the plan cannot be run.
+    fn execute_branch(&self, _request: RunRequest<'_>, _branch: Branch) -> Result<RunOutput, String> {
+        Err("its executor cannot change the draws in the middle of a run".to_owned())
+    }
+
+    /// Returns the time from which faults are drawn, if they may strike at any time from then until the heal.
+    fn faults_begin(&self) -> Option<crate::Nanos> {
+        None
+    }
+
+    /// Whether a job that has run one plan can run the other without booting again.
+    fn shares_boot(&self, _one: &Plan, _other: &Plan) -> bool {
+        true
+    }
+
+    /// Runs a plan as `World::run_plan` does.
+    ///
+    /// # Errors
+    /// One sentence that says why the plan cannot be run.
+    fn execute(&self, request: RunRequest<'_>, trace: &mut dyn TraceSink) -> Result<RunOutput, String>;
+
+    /// Returns a plan for the same run whose schedule lists the faults that are otherwise drawn during the run, so that
+    /// shrinking can remove them one by one. Returns `None` if there are no such faults.
+    ///
+    /// # Errors
+    /// As [`execute`](Self::execute).
+    fn list_drawn_faults(&self, _seed: u64, _plan: &Plan) -> Result<Option<Plan>, String> {
+        Ok(None)
+    }
+
+    /// Runs a plan with the same trace as [`execute`](Self::execute), and collects what the trace does not contain.
+    /// Returns `None` if there is nothing of that kind.
+    ///
+    /// # Errors
+    /// As [`execute`](Self::execute).
+    fn explain(
+        &self,
+        _request: ExplanationRequest<'_>,
+        _trace: &mut dyn TraceSink,
+    ) -> Result<Option<Explanation>, String> {
+        Ok(None)
+    }
+
+    /// Returns the tests of all suites, in the order of their runners. There are none without a suite.
+    ///
+    /// # Errors
+    /// Why a suite cannot list its tests, or has none.
+    fn list_tests(&self) -> Result<Vec<SuiteTest>, String> {
+        Ok(Vec::new())
+    }
+
+    /// Returns the stack that sends the request at which a plan injects its fault, the innermost frame first.
+    ///
+    /// # Errors
+    /// As [`execute`](Self::execute).
+    fn locate_request(&self, _seed: u64, _plan: &Plan) -> Result<Vec<SourceFrame>, String> {
+        Ok(Vec::new())
+    }
+
+    /// Removes the warnings that the scenario allows, from evidence to which a campaign has added.
+    fn filter_warnings(&self, _evidence: &mut crate::evidence::Evidence) {}
+
+    /// Returns the signal that asks the program of a node to stop; by default SIGTERM.
+    fn stop_signal_of(&self, _node: u8) -> u8 {
+        15
+    }
+
+    /// Returns the text that makes the scenario's file run exactly this seed and plan, if it has such a file.
+    fn script(&self, _seed: u64, _plan: &Plan) -> Option<String> {
+        None
+    }
+
+    /// Returns the name and the contents of each input on which runs depend beside their seeds and plans.
+    fn inputs(&self) -> Vec<(String, Vec<u8>)> {
+        Vec::new()
+    }
+
+    /// Returns the executables and libraries that runs are known to use so far, by their paths on a node.
+    fn code_files(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Returns the path on the real machine of one of those files.
+    fn machine_path_of(&self, on_node: &str) -> String {
+        on_node.to_owned()
+    }
+
+    // The engine calls only the following forms of the methods that take a plan. By default they call the released ones.
+
+    /// Does what [`execute`](Self::execute) does, or with a branch [`execute_branch`](Self::execute_branch).
+    fn execute_typed(
+        &self,
+        run: PlanRun<'_>,
+        branch: Option<Branch>,
+        trace: &mut dyn TraceSink,
+    ) -> Result<RunOutput, String> {
+        run.with_released(|request| match branch {
+            Some(branch) => self.execute_branch(request, branch),
+            None => self.execute(request, trace),
+        })
+    }
+
+    /// Does what [`explain`](Self::explain) does.
+    fn explain_typed(
+        &self,
+        run: DiagnosedRun<'_>,
+        trace: &mut dyn TraceSink,
+    ) -> Result<Option<Explanation>, String> {
+        run.with_released(|request| self.explain(request, trace))
+    }
+
+    /// Does what [`shares_boot`](Self::shares_boot) does.
+    fn shares_boot_typed(&self, one: &RunPlan, other: &RunPlan) -> bool {
+        self.shares_boot(&one.released(), &other.released())
+    }
+
+    /// Does what [`list_drawn_faults`](Self::list_drawn_faults) does.
+    fn list_drawn_faults_typed(&self, seed: u64, plan: &RunPlan) -> Result<Option<RunPlan>, String> {
+        Ok(self.list_drawn_faults(seed, &plan.released())?.as_ref().map(RunPlan::of_released))
+    }
+
+    /// Does what [`locate_request`](Self::locate_request) does.
+    fn locate_request_typed(&self, seed: u64, plan: &RunPlan) -> Result<Vec<SourceFrame>, String> {
+        self.locate_request(seed, &plan.released())
+    }
+
+    /// Does what [`script`](Self::script) does.
+    fn script_typed(&self, seed: u64, plan: &RunPlan) -> Option<String> {
+        self.script(seed, &plan.released())
+    }
+}

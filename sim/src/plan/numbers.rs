@@ -1,0 +1,144 @@
+//! The numbers of a plan: the engine's settings, and the user's parameters. Shrinking lowers both alike.
+
+use crate::suite::SuiteTest;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// The settings and the parameters of a plan.
+pub type PlanNumbers = BTreeMap<PlanKey, u64>;
+
+/// Defines the keys with their names in files. A key with a subject, such as a program, has that after its name.
+macro_rules! keys {
+    (
+        single { $($(#[$doc:meta])* $key:ident $name:literal,)* }
+        with_subject { $($(#[$subject_doc:meta])* $with_subject:ident($subject:ty) $prefix:literal,)* }
+    ) => {
+        /// What a number of a plan stands for. All but [`Parameter`](Self::Parameter) are settings of the engine.
+        #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+        #[serde(from = "String", into = "String")]
+        pub enum PlanKey {
+            /// A number that the user's scenario defines. Create it with [`named`](Self::named).
+            Parameter(String),
+            $($(#[$doc])* $key,)*
+            $($(#[$subject_doc])* $with_subject($subject),)*
+        }
+
+        impl PlanKey {
+            /// Returns the key for a name that a user or a file gives.
+            pub fn named(name: &str) -> Self {
+                match name {
+                    $($name => Self::$key,)*
+                    $(_ if let Some(Ok(subject)) = name.strip_prefix($prefix).map(str::parse) => {
+                        Self::$with_subject(subject)
+                    })*
+                    _ => Self::Parameter(name.to_owned()),
+                }
+            }
+        }
+
+        impl fmt::Display for PlanKey {
+            fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
+                match self {
+                    Self::Parameter(name) => to.write_str(name),
+                    $(Self::$key => to.write_str($name),)*
+                    $(Self::$with_subject(subject) => write!(to, "{}{subject}", $prefix),)*
+                }
+            }
+        }
+    };
+}
+
+// Stored plans fix these names. The released `Plan` has one map for all numbers, so begin a new name with `seedfast-`,
+// or it could take the place of a user's parameter.
+keys! {
+    single {
+        /// 1 if each storage operation has its own draws, even if a process reuses their numbers.
+        OwnDiskDraws "own-disk-draws",
+        /// 1 if the devices of a protocol are NVM.
+        DeviceIsNvm "device-is-nvm",
+        /// The number of records after which a log asks for a checkpoint. With 0, it asks only when it fills.
+        LogCheckpointInterval "log-checkpoint-interval",
+        /// The number of operations that the clients of a protocol draw.
+        OperationsDrawn "operations-drawn",
+        /// The number of those that they run, counted from the last.
+        OperationsKept "operations-kept",
+
+        /// The time from the end of a program to its restart.
+        RestartMillis "restart-millis",
+        /// The share of writes to a stream that arrive in two pieces.
+        SplitPercent "split-percent",
+        /// Above 0 if recent data can reach the disk without a sync. Stored plans have a delay here.
+        WriteBack "write-back-micros",
+        /// 1 if the files of the first boot are as the programs left them, and not durable. Its absence means 1.
+        UnsyncedBoot "unsynced-boot",
+        /// How often thread switches are drawn.
+        PreemptPercent "preempt-percent",
+        /// From 1, threads also switch between the calls of executables, and from 2 after the wakes of functions.
+        PreemptReach "preempt-reach",
+        /// 1 if the run has an epilogue, in which faults continue after the clients.
+        OutlastClients "outlast-clients",
+        /// Present if executables get `TZ=UTC`. Plans of 0.1.4 keep `UTC0`, with which programs make other calls.
+        NamedTimeZone "named-time-zone",
+        /// Present in the plan of a boot after which disks may be damaged.
+        BootBeforeDamage "boot-before-damage",
+        /// Selects an Antithesis test template and its `first_` command, from 1.
+        TestTemplate "test-template",
+
+        /// 1 if the run reports the traffic of its connections. It has no effect on the trace.
+        RecordTraffic "record-traffic",
+        /// The time of the test's first request, before which a job may take a checkpoint. It has no effect on the trace.
+        FirstRequestAt "first-request-at",
+        /// The same for the request with the fault.
+        RequestAt "request-at",
+        /// The time by which the heal and the deadline of a test are postponed once they are due. Unlike a later heal in
+        /// the schedule, it leaves the run before them unchanged.
+        HealDelay "heal-delay",
+        /// The maximum number of turns of each test; 0 for no bound.
+        TestTurns "test-turns",
+        /// The `RepeatMode` of the test. Without it, a test runs once.
+        TestRepeats "test-repeats",
+        /// Present if the run only lists the tests, or the methods of the one that it selects.
+        ListsTests "lists-tests",
+        /// Present if the runner then exits, and the run lists the tests of any further runner.
+        ListsOtherRunners "lists-other-runners",
+        /// Present if a seed has drawn the tests.
+        DrawnTests "test-error-mentions",
+    }
+    with_subject {
+        /// The number of instances of a program that run.
+        Instances(String) "instances.",
+        /// The number of operations that the workload of a program draws.
+        OperationsDrawnBy(String) "operations-drawn.",
+        /// The number of those that it runs, counted from the last.
+        OperationsKeptBy(String) "operations-kept.",
+        /// 1 if this test runs. A plan with such numbers runs no other test.
+        Test(SuiteTest) "test:",
+        /// Present if this test fails without faults. It is 0, so that shrinking keeps it.
+        LeftOut(SuiteTest) "left-out:test:",
+        /// The number of tests that a suite without `select` reports without faults.
+        ReportedTests(String) "reported-tests:",
+    }
+}
+
+impl PlanKey {
+    /// The times before which a job may take checkpoints, in their order.
+    pub const CHECKPOINT_TIMES: [PlanKey; 2] = [Self::FirstRequestAt, Self::RequestAt];
+
+    /// Returns the test that it selects, if any.
+    pub fn test(&self) -> Option<&SuiteTest> {
+        if let Self::Test(test) = self { Some(test) } else { None }
+    }
+}
+
+impl From<String> for PlanKey {
+    fn from(name: String) -> Self {
+        Self::named(&name)
+    }
+}
+
+impl From<PlanKey> for String {
+    fn from(key: PlanKey) -> Self {
+        key.to_string()
+    }
+}
