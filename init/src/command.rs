@@ -100,6 +100,7 @@ impl DraftWriter<'_> {
                 survey.correct(run);
                 is_outdated(survey)
             });
+            survey.leave_out_unstarted(&report);
             if is_outdated(survey) {
                 report.failure = Some(format!("the last of {MAX_TRIALS} corrections is untried"));
                 continue;
@@ -153,7 +154,8 @@ impl DraftWriter<'_> {
         // The user's command may work without what seems to be missing.
         let can_run = !self.steps.command.is_empty() || survey.draft(true).lacks.is_empty();
         let report = (self.steps.tries_draft && can_run).then(|| self.try_suites(&mut survey)).transpose()?;
-        if report.as_ref().is_some_and(|report| report.requests > 0 || report.is_complete()) {
+        if let Some(report) = report.as_ref().filter(|report| report.requests > 0 || report.is_complete()) {
+            survey.leave_out_missing(report);
             survey.needs.lacks.clear();
         } else if !survey.suites.is_empty() && survey.servers.iter().all(|server| !server.is_used) {
             survey.guess_servers();

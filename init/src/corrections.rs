@@ -3,6 +3,7 @@
 use super::migrations;
 use super::project::ProjectSurvey;
 use super::servers::{self, ENGINES, ProjectServer, ServerEngine, is_table_name};
+use super::trial::TrialReport;
 use seedfast_requests::__private::CalmRun;
 use seedfast_sim::__private::{MissingEndpoint, MissingObject, ServerSession, TestEnding};
 
@@ -21,6 +22,24 @@ impl ProjectSurvey<'_> {
                 errors.extend(&run.failure);
             }
             self.spare.supply(&errors, &mut self.variables);
+        }
+    }
+
+    /// Leaves out the servers that tests only probe for, if they are why a trial has not started.
+    pub(super) fn leave_out_unstarted(&mut self, report: &TrialReport) {
+        for server in self.servers.iter_mut().filter(|server| server.is_optional) {
+            if server.name == report.unstarted {
+                server.left_out = Some("does not start");
+            }
+        }
+    }
+
+    /// Leaves out the servers that are not installed, if the last trial has worked without them.
+    pub(super) fn leave_out_missing(&mut self, report: &TrialReport) {
+        for server in &mut self.servers {
+            if server.is_missing() && (server.is_optional || !report.has_failure()) {
+                server.left_out = Some("is not installed");
+            }
         }
     }
 
@@ -57,6 +76,13 @@ impl ProjectSurvey<'_> {
                     "no server has the Unix socket {path}: let the tests connect to 127.0.0.1, since only TCP gets faults"
                 )),
             }
+        }
+        for server in self.servers.iter_mut().filter(|_| !has_failed) {
+            server.is_optional |= run.contacts.unreached.iter().any(|endpoint| match endpoint {
+                MissingEndpoint::Port { port, .. } => *port == server.port,
+                MissingEndpoint::Socket(path) => path.ends_with(&format!(".{}", server.port)),
+                MissingEndpoint::Name(name) => *name == server.name,
+            });
         }
         run.contacts.sessions.iter().filter(|_| has_failed).for_each(|session| self.correct_server(session));
     }

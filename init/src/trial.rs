@@ -91,6 +91,10 @@ impl TrialReport {
         self.failure.is_none() && self.listed > 0 && self.count(TestEnding::Passed) == self.listed
     }
 
+    pub(super) fn has_failure(&self) -> bool {
+        self.failure.is_some() || self.tests.values().any(|test| test.ending.is_failure())
+    }
+
     /// Describes the result, as an error if the file cannot be explored yet.
     pub(super) fn summary(&self) -> Result<String, String> {
         let TrialReport { listed, tests, requests, .. } = self;

@@ -30,6 +30,10 @@ pub(super) struct ProjectServer<'a> {
     pub(super) is_used: bool,
     /// Whether a trial has shown its port.
     pub(super) is_reached: bool,
+    /// Whether a test has tried to reach it in vain, and has passed.
+    pub(super) is_optional: bool,
+    /// Why its table is only a comment.
+    pub(super) left_out: Option<&'static str>,
 }
 
 /// Adds a server under a name that no other table has.
@@ -95,6 +99,13 @@ impl ProjectServer<'_> {
         self.engine.map_or("", |engine| engine.scheme)
     }
 
+    /// Whether it has neither a program nor an image, so that trials run without it.
+    pub(super) fn is_missing(&self) -> bool {
+        self.engine.is_some_and(|engine| {
+            engine.program().is_err_and(|program| self.keys_with_image(engine, &program).is_none())
+        })
+    }
+
     pub(super) fn is_sql(&self) -> bool {
         matches!(self.scheme(), "postgres" | "mysql")
     }
@@ -125,6 +136,15 @@ impl ProjectServer<'_> {
             return false;
         };
         let ServerEngine { title, package, .. } = engine;
+        if let Some(why) = self.left_out {
+            let keys = (engine.keys)(self, &engine.program().unwrap_or_else(|program| program));
+            draft.tables += &format!("\n# {title} {why}, and tests pass without it.\n# [server.{name}]\n");
+            draft.tables.extend(keys.lines().map(|line| format!("# {line}\n")));
+            draft.notes.push(format!(
+                "{title} {why}, and tests pass without it: for those that use it, uncomment [server.{name}]"
+            ));
+            return false;
+        }
         let lack = format!("{title} is not installed: install the package {package}");
         let keys = match engine.program() {
             Ok(program) => (engine.keys)(self, &program),

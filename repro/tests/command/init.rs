@@ -147,6 +147,15 @@ fn the_trial_finds_the_name_the_port_and_the_protocol_of_a_server() {
 }
 
 #[test]
+fn a_missing_server_is_only_a_comment_unless_a_test_needs_it() {
+    let probe = "true </dev/tcp/127.0.0.1/27017";
+    let needed = tried(probe, &[]);
+    assert!(needed.contains("\n[server.mongodb]"), "{needed}");
+    let optional = tried(&format!("{probe}; true"), &[]);
+    assert_eq!(optional.contains("\n# [server.mongodb]"), needed.contains("is not installed"), "{optional}");
+}
+
+#[test]
 fn an_unknown_server_gets_a_table_to_complete_and_the_tests_stay() {
     let compose = [("compose.yaml", "services: { bus: { image: 'nats:2', ports: ['4222:4222'] } }")];
     let text = tried("read </dev/tcp/127.0.0.1/4222", &compose);
