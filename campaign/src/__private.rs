@@ -18,7 +18,9 @@ pub use crate::explore::requests::{
 pub use crate::run::events::matches_words;
 pub use crate::run::extra_runs::extra_run;
 pub use crate::run::failure_kind::{FailureKind, is_same_kind};
-pub use crate::run::known::{AMQP, KnownTally, MONGODB, TO_REVIEW, review_items, short_id, was_unnamed};
+pub use crate::run::known::{
+    AMQP, ITEM_MARK, KnownTally, MONGODB, TO_REVIEW, former_stream_key, review_items, short_id, was_unnamed,
+};
 pub use crate::run::monitor::{
     ProgramUsage, ProgressPhase, ProgressPosition, RunMonitor, RunUsage, is_repetition,
 };

@@ -74,6 +74,8 @@ pub struct EvidenceWarning<'a> {
     pub seed: u64,
     /// The doubt as that seed described it.
     pub doubt: &'a Doubt,
+    /// The sum of what weighs for it: after [`SubjectEvidence::warn`], how often it was raised.
+    pub weight: u64,
 }
 
 impl Doubt {
@@ -211,7 +213,7 @@ impl Evidence {
         self.subjects.iter().flat_map(|(subject, evidence)| {
             evidence.doubts.iter().filter_map(move |(kind, WeighedDoubt(doubtful, sound, text))| {
                 let (seed, doubt) = text.as_ref().filter(|_| doubtful > sound)?;
-                Some(EvidenceWarning { subject, kind, seed: *seed, doubt })
+                Some(EvidenceWarning { subject, kind, seed: *seed, doubt, weight: *doubtful })
             })
         })
     }

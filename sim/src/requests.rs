@@ -222,6 +222,10 @@ pub struct Conversation {
     pub bytes: [Vec<u8>; 2],
     /// The writes of the caller and of the server.
     pub writes: [Vec<StreamWrite>; 2],
+    /// The numbers of bytes that the caller and the server have read.
+    pub read: [u64; 2],
+    /// Whether the caller has received a reset.
+    pub is_reset: bool,
     /// When the caller closed its socket.
     pub closed: Option<Nanos>,
     /// The number of system calls of all nodes between the boot and the caller's first write after it.

@@ -128,7 +128,8 @@ pub struct TestExecution {
     pub error: String,
     /// The file and the line of the error, if they are known.
     pub line: String,
-    /// The error as data. Its causes are only those that were passed on deliberately.
+    /// The error as data. Its causes are only those that were passed on deliberately. A test that hangs has
+    /// the failed assertion that never reached its runner, if there is one.
     pub exception: ProgramError,
     /// Where that error comes from.
     pub origin: ErrorOrigin,
@@ -154,6 +155,8 @@ pub struct RunActivity {
     pub contacts: ServerContacts,
     /// When the fault at a request was injected, if the run reached its place.
     pub injected: Option<Nanos>,
+    /// Whether the server that this fault has killed has read its data from its files again.
+    pub has_reloaded: bool,
     /// Nodes with the cost of their latest start, in system calls.
     pub start_costs: Vec<(u8, u64)>,
     /// The nodes that run PostgreSQL, MySQL or Redis, of whose connections nothing remains but committed writes.

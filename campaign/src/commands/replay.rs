@@ -155,7 +155,8 @@ pub(crate) fn replay(
     };
     let mut replayed = replayed?;
     let mut mismatch = recover_trace(&case, options, &mut replayed)?;
-    let kind = known::select(scenario, case.kind().as_ref(), &mut replayed.outcome);
+    let item = known::reviewed_failure(&replayed.outcome).filter(|_| recorded(&case).is_none());
+    let kind = known::select(scenario, item.as_ref().or(case.kind().as_ref()), &mut replayed.outcome);
     if case.bundle.is_none() && kind.is_some() && !replayed.outcome.activity.tests.is_empty() {
         console.note(&format!(
             "note: a replay shows every failed test; `run --seeds {seed}..{}` decides whether that is a finding\n",
@@ -204,7 +205,12 @@ pub(crate) fn replay(
             .print(&format!("  every event  {}\n", again.with_flags(scenario.name(), seed, " --verbose")))?;
     }
 
-    console.print(&report::kinds::of_run(scenario, &replayed.outcome))?;
+    match item {
+        Some(_) => {
+            console.note("note: a replay shows every failed test; only `explore` decides on findings\n")
+        }
+        None => console.print(&report::kinds::of_run(scenario, &replayed.outcome))?,
+    }
     if let Some(code) = interruption("the verdict above is that of the whole run", console)? {
         return Ok(code);
     }

@@ -296,7 +296,8 @@ fn cover(
     let Some((space, census)) = &setting.explored else { return Vec::new() };
     let (span, scenario) = (setting.campaign.span, setting.campaign.scenarios[0].name());
     let named = conclusion.named_runs();
-    // A number cannot be replayed as a seed can, so a schedule that is stuck, refused or unrepeatable needs a bundle too.
+    // A number cannot be replayed as a seed can, so a schedule that is stuck, refused, unrepeatable or to review
+    // needs a bundle too.
     bundles.put_quickest(&conclusion.findings.signatures);
     for &number in &named {
         let file = schedule_stem(scenario, number) + ".repro";
@@ -305,7 +306,7 @@ fn cover(
         }
         let space = space.clone();
         let trial = crate::base::watchdog::guarded(setting.campaign.watchdog.max(WATCHDOG), move || {
-            space.trial(&mut World::new(), number)
+            space.shown_trial(&mut World::new(), number)
         });
         if let Ok(Some(Ok(trial))) = trial
             && let Ok(mut bundle) = Bundle::new(scenario, trial.seed, trial.plan, None)

@@ -28,6 +28,11 @@ pub trait NumberedSchedules: Send + Sync {
     /// Returns the seed and the plan of a schedule. Others may have to run in `world` for that.
     fn trial(&self, world: &mut World, number: u64) -> Result<Trial, UserError>;
 
+    /// Returns the trial for the bundle of a schedule without a finding. It includes what [`Self::judge`] runs only if necessary.
+    fn shown_trial(&self, world: &mut World, number: u64) -> Result<Trial, UserError> {
+        self.trial(world, number)
+    }
+
     /// Returns the threads on which the schedules are to run.
     fn threads(&self) -> WorkerThreads {
         WorkerThreads::default()

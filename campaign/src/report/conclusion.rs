@@ -121,6 +121,8 @@ impl Conclusion {
         numbers.extend(mismatches.iter().map(|mismatch| mismatch.seed));
         numbers.extend(stuck.map(|stuck| stuck.seed));
         numbers.extend(self.refusals.first().map(|(_, refused)| refused.seed));
+        let items = report::review::items(self);
+        numbers.extend(items.iter().filter(|item| item.known.is_none()).map(|item| item.raised.seed));
         numbers
     }
 

@@ -108,7 +108,7 @@ fn suite(conclusion: &Conclusion, name: &str, tally: &Tally) -> Suite {
     for item in report::review::items(conclusion).iter().filter(|item| item.scenario == name) {
         let text = item.text(Paint(false));
         let outcome = match item.is_strict {
-            true => JunitOutcome::Failed(item.raised.doubt.what.clone(), "review".to_owned(), text),
+            true => JunitOutcome::Failed(item.headline().to_owned(), "review".to_owned(), text),
             false => JunitOutcome::Skipped(text.trim().to_owned()),
         };
         cases.push(JunitCase { name: format!("to review: {}", item.raised.subject), outcome });

@@ -55,7 +55,7 @@ pub(crate) fn problems(conclusion: &Conclusion) -> String {
 }
 
 fn failures(conclusion: &Conclusion, is_verbose: bool, paint: Paint) -> String {
-    let mut text = review::text(conclusion, paint) + &irregular_seeds(conclusion, paint);
+    let mut text = review::text(conclusion, is_verbose, paint) + &irregular_seeds(conclusion, paint);
     for (_, signature) in conclusion.findings.new_kinds() {
         text += &failure::report(conclusion, signature, paint);
         let has_details = is_verbose && conclusion.findings.test_finding(signature).is_none();

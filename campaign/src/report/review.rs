@@ -2,13 +2,16 @@
 
 use super::conclusion::Conclusion;
 use super::kinds::known_line;
-use crate::base::text::{Paint, clipped};
+use crate::base::text::{Paint, clipped, count};
 use crate::run::known::{KnownTally, review_items};
+use seedfast_sim::__private::NO_TIMEOUT;
 use seedfast_sim::evidence::{Evidence, EvidenceWarning};
 use serde_json::{Value, json};
 
 /// Maximum number of characters of a sentence.
 const WIDTH: usize = 360;
+/// Maximum number of missing timeouts that a summary lists. One setting of a client usually causes all of them.
+const MAX_WAITS: usize = 3;
 
 /// The runs with one reason to review one place.
 pub(crate) struct ReviewItem<'a> {
@@ -19,6 +22,8 @@ pub(crate) struct ReviewItem<'a> {
     pub(crate) known: Option<&'a str>,
     /// Whether it fails the campaign.
     pub(crate) is_strict: bool,
+    /// The command that replays its first run.
+    pub(crate) replay: Option<String>,
 }
 
 impl<'a> ReviewItem<'a> {
@@ -29,29 +34,48 @@ impl<'a> ReviewItem<'a> {
     ) -> impl Iterator<Item = Self> {
         review_items(evidence).map(move |(kind, raised)| {
             let known = known.reason(&kind);
-            ReviewItem { scenario, raised, known, is_strict: evidence.is_strict() && known.is_none() }
+            ReviewItem {
+                scenario,
+                raised,
+                known,
+                is_strict: evidence.is_strict() && known.is_none(),
+                replay: None,
+            }
         })
     }
 
     pub(crate) fn text(&self, paint: Paint) -> String {
-        let EvidenceWarning { subject, doubt, .. } = self.raised;
-        match self.known {
-            Some(reason) => format!("  {}{subject}  ({reason})\n", paint.bold("reviewed     ")),
-            None => format!(
-                "{}  {}\n  advice       {}\n  if known     {}\n\n",
-                paint.bold("TO REVIEW"),
-                clipped(&doubt.what, WIDTH),
-                doubt.remedy,
-                known_line(self.scenario, subject)
-            ),
+        let EvidenceWarning { subject, doubt, weight, .. } = self.raised;
+        if let Some(reason) = self.known {
+            return format!("  {}{subject}  ({reason})\n", paint.bold("reviewed     "));
         }
+        let mut text = format!(
+            "{}  {} ({})\n",
+            paint.bold("TO REVIEW"),
+            clipped(self.headline(), WIDTH),
+            count(weight, "run")
+        );
+        text.extend(doubt.what.lines().skip(1).map(|line| format!("{:15}{}\n", "", clipped(line, WIDTH))));
+        text += &format!("  advice       {}\n", doubt.remedy);
+        text.extend(self.replay.iter().map(|command| format!("  replay it    {command}\n")));
+        text + &format!("  if known     {}\n\n", known_line(self.scenario, subject))
+    }
+
+    pub(super) fn headline(&self) -> &str {
+        self.raised.doubt.what.lines().next().unwrap_or_default()
+    }
+
+    /// Whether a caller has only waited. The failure of a test would add a line.
+    fn is_mere_wait(&self) -> bool {
+        self.raised.subject.contains(&format!(" ({NO_TIMEOUT})")) && self.headline() == self.raised.doubt.what
     }
 
     pub(crate) fn json(&self) -> Value {
-        let EvidenceWarning { subject, doubt, seed, .. } = self.raised;
+        let EvidenceWarning { subject, doubt, seed, weight, .. } = self.raised;
         json!({
-            "scenario": self.scenario, "kind": subject, "what": doubt.what, "advice": doubt.remedy, "seed": seed,
+            "scenario": self.scenario, "kind": subject, "what": self.headline(), "advice": doubt.remedy, "seed": seed,
             "known": self.known, "known_line": known_line(self.scenario, subject), "strict": self.is_strict,
+            "details": doubt.what.lines().skip(1).collect::<Vec<_>>(), "runs": weight, "replay": self.replay,
         })
     }
 }
@@ -61,10 +85,26 @@ pub(crate) fn items(conclusion: &Conclusion) -> Vec<ReviewItem<'_>> {
     let scenarios = conclusion.findings.scenarios.iter();
     let mut items: Vec<_> =
         scenarios.flat_map(|(name, tally)| ReviewItem::all_of(name, &tally.evidence, &tally.known)).collect();
+    for item in items.iter_mut().filter(|item| item.known.is_none()) {
+        item.replay = Some(conclusion.hint().command(item.scenario, item.raised.seed));
+    }
     items.sort_by_cached_key(|item| (item.known.is_some(), item.raised.seed));
     items
 }
 
-pub(super) fn text(conclusion: &Conclusion, paint: Paint) -> String {
-    items(conclusion).iter().map(|item| item.text(paint)).collect()
+pub(super) fn text(conclusion: &Conclusion, is_whole: bool, paint: Paint) -> String {
+    let items = items(conclusion);
+    let (waits, others): (Vec<_>, Vec<_>) =
+        items.iter().partition(|item| item.is_mere_wait() && item.known.is_none());
+    let (shown, omitted) = waits.split_at(if is_whole { waits.len() } else { waits.len().min(MAX_WAITS) });
+    let mut text: String = shown.iter().map(|item| item.text(paint)).collect();
+    if !omitted.is_empty() {
+        let more = count(omitted.len() as u64, "more call");
+        text += &format!(
+            "{}  {more} without a timeout, in tests that pass; --verbose lists them\n\n",
+            paint.bold("TO REVIEW")
+        );
+    }
+    text.extend(others.iter().map(|item| item.text(paint)));
+    text
 }

@@ -66,7 +66,7 @@ fn advice(usage: &RunUsage, own: Duration, name: &str, program: &ProgramUsage) -
         )
     } else {
         format!(
-            "{name} is busy without restarts: send it fewer requests, let it poll less often, or shorten `faults_for`"
+            "{name} is busy without restarts: send it fewer requests, or let it and its clients poll less often"
         )
     }
 }

@@ -3,13 +3,16 @@
 use crate::base::secrets::mask_within_names;
 use crate::base::user_error::UserError;
 use crate::run::failure_kind::FailureKind;
-use seedfast_sim::__private::KEY_MARK;
+use seedfast_sim::__private::{KEY_MARK, NO_RECOVERY};
 use seedfast_sim::evidence::{Doubt, Evidence, EvidenceWarning};
 use seedfast_sim::{KnownFailures, Outcome, Scenario, Violation};
 use serde::{Deserialize, Serialize};
 
 /// The kind of the doubts that are items to review. As evidence they add up over seeds and shards.
 pub const TO_REVIEW: &str = "to-review";
+
+/// What precedes the fault in the kind of an item. In 0.1.5, the kind ended there.
+pub const ITEM_MARK: &str = "; fault: ";
 
 /// The first words of the names of those requests that had no name in 0.1.4.
 pub const AMQP: &str = "AMQP";
@@ -18,6 +21,14 @@ pub const MONGODB: &str = "MongoDB";
 /// Whether 0.1.4 had no name for a request.
 pub fn was_unnamed(request: &str) -> bool {
     matches!(request.split_once(' '), Some((AMQP | MONGODB, _)))
+}
+
+/// Returns the option that 0.1.5 took for the key of an `XREAD` or an `XREADGROUP`, if a shape or a kind ends in one.
+pub fn former_stream_key(name: &str) -> Option<&str> {
+    let (request, key) = name.split_once(KEY_MARK)?;
+    let is_option =
+        ["BLOCK", "COUNT", "GROUP", "STREAMS"].iter().any(|option| option.eq_ignore_ascii_case(key));
+    (request.contains("XREAD") && is_option).then_some(key)
 }
 
 /// Returns a kind as 0.1.4 printed it. A pattern from then stands for all keys, and for all requests without a name.
@@ -51,9 +62,20 @@ pub(crate) struct KnownEntry {
 
 impl KnownEntry {
     pub(crate) fn matches(&self, kind: &FailureKind) -> bool {
+        let keyless = former_name(&kind.name);
+        let with_option = former_stream_key(self.pattern.trim_end_matches('$'))
+            .map(|key| format!("{keyless}{KEY_MARK}{key}"));
+        // Only a pattern with a fault is matched against the details of an item. Words of its error would otherwise
+        // match the pattern of a finding.
+        let name = match kind.name.split_once(ITEM_MARK) {
+            Some((start, _)) if kind.invariant.is_empty() && !self.pattern.contains(ITEM_MARK) => {
+                return matches(&self.pattern, start);
+            }
+            _ => &kind.name,
+        };
         // No result of a run that may not repeat can be trusted.
         kind.invariant != Violation::NONDETERMINISM
-            && (matches(&self.pattern, &kind.name) || matches(&self.pattern, &former_name(&kind.name)))
+            && [name, &keyless].into_iter().chain(&with_option).any(|name| matches(&self.pattern, name))
     }
 }
 
@@ -161,6 +183,13 @@ pub(crate) fn select(
     FailureKind::of(outcome)
 }
 
+/// Returns the failure that the replay of an item is about, if a test has had a fault at a request. A lasting one matters most.
+pub(crate) fn reviewed_failure(outcome: &Outcome) -> Option<FailureKind> {
+    outcome.activity.injected.and(outcome.activity.tests.first())?;
+    let failure = outcome.failures.iter().min_by_key(|failure| failure.identity.rule != NO_RECOVERY)?;
+    Some(FailureKind::of_identity(&failure.identity))
+}
+
 /// Fails if a run has failures, but none of the `wanted` kind.
 pub(crate) fn require(wanted: Option<&FailureKind>, outcome: &Outcome) -> Result<(), UserError> {
     match (wanted, FailureKind::of(outcome)) {
@@ -197,6 +226,16 @@ mod tests {
         let kinds = ["MongoDB update orders", "AMQP basic.ack", "INCR"]
             .map(|name| format!("tests (fault at a request): {name} at pay in shop.py"));
         assert_eq!(kinds.map(|kind| entry.matches(&FailureKind::named("tests", &kind))), [true, true, false]);
+    }
+
+    #[test]
+    fn a_pattern_with_an_option_as_its_key_matches_any_stream() {
+        let kind = |key: &str| format!("tests (fault at a request): XREAD at take in a.py, on key {key}");
+        let covers = |key| {
+            let entry = KnownEntry { reason: "ours".into(), pattern: format!("^{}$", kind(key)), seeds: 0 };
+            entry.matches(&FailureKind::named("tests", &kind("jobs")))
+        };
+        assert_eq!(["BLOCK", "jobs", "mails"].map(covers), [true, true, false]);
     }
 
     #[test]

@@ -69,8 +69,8 @@ fn words_of_all(list: fn(&Language) -> &'static str) -> impl Iterator<Item = &'s
 #[doc(hidden)]
 pub mod __private {
     pub use crate::errors::printed::PrintedError;
-    pub use crate::errors::watch::{FailedExit, RuntimeErrors};
-    pub use crate::errors::words::{HINTS, is_io_error, is_marked};
+    pub use crate::errors::watch::{FailedExit, RuntimeErrors, refuses_service};
+    pub use crate::errors::words::{HINTS, is_marked};
     pub use crate::errors::{ErrorReport, last_error, read_errors};
     pub use crate::frames::{
         FrameOwner, OwnedFrame, TOP_FRAMES, function_name, native_frame, portable, script_frame, source_frame,

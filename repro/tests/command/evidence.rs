@@ -21,17 +21,17 @@ fn a_first_failure_is_judged_by_its_role_and_its_last_lines() {
     let scratch = Scratch::new("evidence-failures");
     for (role, output, status, expected) in [
         ("server", &*format!("panic: out of range{STACK}"), 2, "crash"),
-        ("server", &format!("panic: connection refused{STACK}"), 2, "exception"),
+        ("server", &format!("panic: connection refused{STACK}"), 2, "crash"),
         ("server", "fatal error: no configuration", 2, "failed-exit"),
         ("server", r"thread 'main' panicked at connection.rs:1:2:\nEOF mark lost", 101, "crash"),
         ("server", &format!("{TRACE}OSError: odd"), 1, "exception"),
         ("server", &format!("{TRACE}KeyError: 1"), 0, "exception"),
         ("server", &format!(r"{TRACE}KeyError: 1\nDuring handling of the above exception"), 0, ""),
         ("client", "AssertionError: lost", 1, "assertion"),
-        ("client", "AssertionError: timeout", 1, "failed-exit"),
+        ("client", "AssertionError: timeout", 1, "assertion"),
         ("test", "test result: good", 0, ""),
         ("client", "lost", 1, "failed-exit"),
-        ("client", "Connection refused", 1, ""),
+        ("client", "Connection refused", 1, "failed-exit"),
         ("test", "Connection refused", 1, "it"),
         ("test", "=== 2 passed, 1 skipped in 0.01s ===", 0, ""),
         ("test", "2 skipped in 0.01s", 0, "it"),
@@ -44,15 +44,10 @@ fn a_first_failure_is_judged_by_its_role_and_its_last_lines() {
         ("test", r"[INFO] No tests to run.\n[INFO] Tests run: 1, Failures: 0, Time elapsed: 1 s", 0, ""),
         ("test", r"Test Suites: 1 failed, 1 passed\nTests:       1 passed, 1 total", 0, "hidden-failure"),
         ("test", r"FAIL\tshop [build failed]", 0, "hidden-failure"),
-        ("client", r"timed out\nAssertionError", 1, "exception"),
-        (
-            "server",
-            r"thread 'a' panicked at a:\nBrokenPipe\nthread 'b' panicked at b:\nAny",
-            101,
-            "exception",
-        ),
+        ("client", r"timed out\nAssertionError", 1, "assertion"),
+        ("server", r"thread 'a' panicked at a:\nBrokenPipe\nthread 'b' panicked at b:\nAny", 101, "crash"),
         ("server", "NameError: name 'timeout' is not defined", 0, "exception"),
-        ("client", "TypeError: fetch failed", 0, ""),
+        ("client", "TypeError: fetch failed", 0, "exception"),
         ("test", r"# pass 1\n# fail 1", 0, "hidden-failure"),
     ] {
         let command = format!("[ -e seen ] && exit; : >seen; printf \"{output}\\n\"; exit {status}");
@@ -65,13 +60,62 @@ fn a_first_failure_is_judged_by_its_role_and_its_last_lines() {
 fn an_exception_that_reports_a_failed_call_is_no_mistake() {
     let scratch = Scratch::new("evidence-injected");
     for (file, message, expected) in [
-        ("/dev/full", "commit lost", ""),
-        ("/dev/null", "commit lost", "exception"),
-        ("/dev/full", "undefined has no rows", "exception"),
+        ("/dev/full", "TypeError: commit lost", ""),
+        ("/dev/null", "TypeError: commit lost", "exception"),
+        ("/dev/full", "ReferenceError: connection", "exception"),
     ] {
-        let text = format!("faults = []\nclient.it.command = 'echo x >{file}; echo TypeError: {message}'");
+        let text = format!("faults = []\nclient.it.command = 'echo x >{file}; echo {message}'");
         assert_eq!(result(&scratch, &text), expected, "{text}");
     }
+}
+
+#[test]
+fn only_a_failed_call_excuses_an_exit_whatever_its_message() {
+    const REFUSED: &str = ": 2>/dev/null <>/dev/tcp/store/1";
+    const OPEN: &str = "exec 3<>/dev/tcp/store/7000";
+    let scratch = Scratch::new("evidence-reworded");
+    scratch.put("store.py", include_str!("requests/store.py"));
+    let is_broken = |role: &str, calls: &str, error: &str, status: u8| {
+        scratch.put(
+            "it.sh",
+            format!(
+                "[ -e seen ] && exec sleep 9; : >seen; sleep 1; {calls}; printf \"{error}\\n\"; exit {status}"
+            ),
+        );
+        let text = format!(
+            "faults = []\nserver.store = {{ command = 'python3 -S store.py', files = 'store.py' }}
+            client.idle.command = 'sleep 8'\n{role}.it = {{ command = 'bash it.sh', files = 'it.sh' }}"
+        );
+        result(&scratch, &text).ends_with(if role == "server" { "crash" } else { "assertion" })
+    };
+    let rust = r"thread 'main' panicked at a.rs:1:2:\nWORDS";
+    let errors = [
+        ("server", rust, 101),
+        ("server", r"panic: WORDS\n\ngoroutine 1 [running]:", 2),
+        ("client", "AssertionError: WORDS", 1),
+    ];
+    for (calls, has_failed) in [
+        (":", false),
+        (REFUSED, true),
+        (&format!("{REFUSED}; sleep 1"), false),
+        (&format!("for _ in 1 2 3; do {REFUSED}; sleep 1; done"), true),
+        (&format!("{REFUSED}; {OPEN}; echo GET a >&3; cat <&3"), false),
+        // The store closes the connection after a malformed request, and waits for the rest of an incomplete one.
+        (&format!("{OPEN}; echo >&3; cat <&3"), true),
+        (&format!("{OPEN}; printf GET >&3; read -t 1 <&3; exec 3>&-"), true),
+        (&format!("{OPEN}; for _ in 1 2; do printf a >&3; sleep 1; done; exec 3>&-"), false),
+    ] {
+        // Each message suggests the opposite of what has happened.
+        let words = if has_failed { "applied <= commit" } else { "unreachable: connection timeout" };
+        for (role, error, status) in errors {
+            assert_eq!(
+                is_broken(role, calls, &error.replace("WORDS", words), status),
+                !has_failed,
+                "{calls}; {error}"
+            );
+        }
+    }
+    assert!(is_broken("server", REFUSED, &rust.replace("WORDS", "attempt to add with overflow"), 101));
 }
 
 #[test]

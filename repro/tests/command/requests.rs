@@ -5,6 +5,7 @@ mod checkpoints;
 use crate::cluster_file::in_directory;
 use crate::fakes::{Scratch, read_text};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 const STORE: &str = r#"parameters.fix = 0
 server.store = { command = "python3 -S store.py", files = ["store.py"] }
@@ -27,6 +28,13 @@ fn shop(name: &str, tables: &str) -> Scratch {
 
 pub(crate) fn strings<'a>(array: &'a Value, field: &str) -> Vec<&'a str> {
     array.as_array().unwrap().iter().filter_map(|one| one[field].as_str()).collect()
+}
+
+/// Returns the distinct kinds of the items to review, without their faults and places.
+pub(crate) fn item_subjects(found: &Value) -> Vec<&str> {
+    let kinds = strings(&found["review"], "kind").into_iter();
+    let subjects: BTreeSet<_> = kinds.map(|kind| kind.split_once("; fault: ").unwrap().0).collect();
+    subjects.into_iter().collect()
 }
 
 #[test]
@@ -62,7 +70,7 @@ fn each_test_gets_its_verdict_whatever_the_jobs_and_shards() {
         .prints(&format!("FINDING  {CHARGED_TWICE} (2 tests)"))
         .prints("tests-0 -> store-0 (a)  INCR charges  => 1  THE REPLY IS LOST")
         .prints("if the reply to `RPUSH` at shop.py:10 is lost, it is executed twice (1 test)")
-        .prints("^tests (swallowed error): succeeds in shop.py$");
+        .prints("^tests (swallowed error): succeeds in shop.py; fault: lost reply, AssertionError at test_shop.py:");
 }
 
 #[test]
@@ -116,10 +124,7 @@ fn a_swallowed_error_is_found_however_the_test_waits_and_logging_it_is_no_fix() 
             "tests (fault at a request): PUT at succeeds in shop.py, on key job"
         ]
     );
-    assert!(
-        strings(&found["review"], "kind")
-            .contains(&"tests (replaced error): UnboundLocalError at take in shop.py")
-    );
+    assert!(item_subjects(&found).contains(&"tests (replaced error): UnboundLocalError at take in shop.py"));
     let logging = include_str!("requests/shop.py").replace("return False", "print('connection lost')");
     scratch.put("shop.py", logging);
     let bundle = strings(&found["signatures"], "bundle")[0];
@@ -216,7 +221,7 @@ class Jobs(unittest.TestCase):
     def test_report(self): assert jobs.report() == driver.retry('GET a')";
     scratch.put("check_test.py", tests);
     let found = in_directory(&scratch, "explore c.toml -j 1 --rerun 0 --json").exits(0).json();
-    let items = strings(&found["review"], "kind");
+    let items = item_subjects(&found);
     assert!(items.contains(&"tests (swallowed error): swallow in jobs.py"), "{items:?}");
     assert!(items.contains(&"tests (replaced error): RuntimeError at report in jobs.py"), "{items:?}");
 }

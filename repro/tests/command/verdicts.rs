@@ -2,7 +2,7 @@
 
 use crate::cluster_file::in_directory;
 use crate::fakes::{Scratch, read_text};
-use crate::requests::strings;
+use crate::requests::{item_subjects, strings};
 use seedfast_core::random::Random;
 use serde_json::Value;
 
@@ -79,8 +79,7 @@ fn no_verdict_depends_on_messages_log_lines_or_names() {
             "tests (no recovery): INCR at migrate in app.py, on key lock",
         ];
         assert_eq!(strings(&found["signatures"], "kind"), findings, "seed {seed}");
-        let mut items = strings(&found["review"], "kind");
-        items.sort_unstable();
+        let items = item_subjects(&found);
         let expected = [
             "tests (leftover): tests to store",
             "tests (no timeout): tests to store",
@@ -101,7 +100,7 @@ fn an_item_is_in_every_report_and_fails_only_strictly_until_it_is_known() {
     explore("--html r.html")
         .exits(0)
         .prints("TO REVIEW")
-        .prints("1 item to review; tried 4 of 4 faults in 1 of 1 test")
+        .prints("4 items to review; tried 4 of 4 faults in 1 of 1 test")
         .prints("nothing-decided");
     assert!(read_text(scratch.file("r.html")).contains("TO REVIEW"));
     let found = explore("--test wrap --strict --json --junit j.xml").exits(1).json();
@@ -124,10 +123,107 @@ fn drawn_faults_find_a_logged_retry_and_a_leak_and_accept_a_lease() {
         matches!(kinds[..], [leak, charge] if leak.contains("(no recovery)") && leak.contains("leak") && charge.contains("charge")),
         "{kinds:?}"
     );
-    assert_eq!(strings(&found["review"], "kind"), ["tests (swallowed error): attempt in app.py"]);
+    assert_eq!(item_subjects(&found), ["tests (swallowed error): attempt in app.py"]);
     for bundle in strings(&found["signatures"], "bundle") {
         in_directory(&scratch, &format!("fixed {bundle} -j1")).exits(1).prints("NOT FIXED");
     }
+}
+
+#[test]
+fn no_verdict_of_drawn_faults_depends_on_words() {
+    let [one, other] = ["ECONNRESET timed out", "OK"].map(|words| {
+        let scratch = project("verdicts-drawn-reworded", UNITTEST, || words.to_owned());
+        put_tests(&scratch, &[&format!("assert app.charge() == 1, '{words}'; app.take(); app.wrap()")]);
+        let found =
+            in_directory(&scratch, "run c.toml --seeds 0..80 -j1 --rerun 0 --keep-going --no-shrink --json")
+                .exits(1)
+                .json();
+        (found["signatures"][0]["seeds"].as_u64().unwrap(), item_subjects(&found).join("\n"))
+    });
+    assert_eq!(one, other);
+}
+
+#[test]
+fn an_item_is_replayed_and_covers_only_itself_unless_its_pattern_has_no_fault() {
+    let scratch = plain("verdicts-split", UNITTEST);
+    let first = "assert app.attempt('SET a') and app.attempt('SET b'), 'unsaved'";
+    put_tests(&scratch, &[first]);
+    let found = in_directory(&scratch, &format!("{EXPLORE} --json")).exits(0).json();
+    let item = &found["review"][0];
+    assert_eq!(
+        item["kind"],
+        "tests (swallowed error): attempt in app.py; fault: lost reply, AssertionError at test_app.py:3"
+    );
+    assert_eq!(item["runs"], 2);
+    let (_, bundle) = item["replay"].as_str().unwrap().rsplit_once(" replay ").unwrap();
+    in_directory(&scratch, &format!("replay {bundle}")).prints("unsaved").prints("timeline");
+
+    make_known(&scratch, &found["review"]);
+    put_tests(&scratch, &[first, "assert app.attempt('SET c'), 'forgotten'"]);
+    in_directory(&scratch, EXPLORE).prints("forgotten (1 run)").prints("4 items to review");
+    let released = "\nold = '^tests (swallowed error): attempt in app.py$'";
+    scratch.put("c.toml", read_text(scratch.file("c.toml")) + released);
+    assert!(!in_directory(&scratch, EXPLORE).exits(0).out.contains("TO REVIEW"));
+}
+
+/// Explores one test of a client that keeps its connection, and returns the faults of its findings.
+fn faults_of_findings(name: &str, journal: &str, body: &str) -> Vec<String> {
+    let scratch = plain(name, UNITTEST);
+    for file in ["store.py", "app.py"] {
+        scratch.put(file, include_str!("verdicts/sessions.py").replace("JOURNAL", journal));
+    }
+    put_tests(&scratch, &[body]);
+    let found = in_directory(&scratch, &format!("{EXPLORE} --json")).json();
+    let groups = found["exploration"]["requests"]["groups"].as_array().unwrap().iter();
+    let faults = groups
+        .filter(|group| group["outcome"] == "finding")
+        .flat_map(|group| group["faults"].as_array().unwrap());
+    faults.map(|fault| fault.as_str().unwrap().to_owned()).collect()
+}
+
+#[test]
+fn a_write_that_is_sent_again_after_a_timeout_is_a_finding_unless_only_time_matters() {
+    let faults = |body| faults_of_findings("verdicts-resent", "data", body);
+    assert_eq!(faults("assert app.insist('INCR') == 1"), ["held reply"]);
+    assert_eq!(faults("assert app.insist('SET') == 1"), [""; 0]);
+    assert_eq!(
+        faults("import time; start = time.time(); app.insist('INCR'); assert time.time() < start + 30"),
+        [""; 0]
+    );
+}
+
+#[test]
+fn a_lasting_failure_after_a_restart_is_a_finding_if_the_server_keeps_its_data() {
+    let faults = |journal| faults_of_findings("verdicts-restart", journal, "assert app.run_script()");
+    assert_eq!(faults("data"), ["server killed"]);
+    assert_eq!(faults("/dev/null"), [""; 0]);
+}
+
+#[test]
+fn a_reader_that_notices_how_its_connection_ends_has_no_finding() {
+    let body = "\n        end = app.read()\n        assert end != 'reset'\n        assert end != 'closed'";
+    assert_eq!(faults_of_findings("verdicts-reader", "data", body), [""; 0]);
+}
+
+#[test]
+fn a_hang_after_an_assertion_in_a_callback_is_no_finding() {
+    let body = "app.read_locked(lambda end: self.assertEqual(end, 'reply'))";
+    assert_eq!(faults_of_findings("verdicts-callback", "data", body), [""; 0]);
+}
+
+#[test]
+fn an_error_of_a_compiled_driver_is_handled() {
+    let scratch = plain("verdicts-compiled", &format!("{UNITTEST}\nenv.PYTHONPATH = 'site-packages'"));
+    scratch.put("c.toml", read_text(scratch.file("c.toml")).replace("'app.py'", "'app.py', 'site-packages'"));
+    std::fs::create_dir(scratch.file("site-packages")).unwrap();
+    scratch.put(
+        "site-packages/driver.py",
+        include_str!("verdicts/app.py").to_owned()
+            + "\nexec(compile('def get(): return attempt(\"SET a\") or {}[0]', 'driver/wait.pyx', 'exec'))",
+    );
+    scratch.put("app.py", "import driver\ndef get(): return driver.get()");
+    put_tests(&scratch, &["app.get()"]);
+    in_directory(&scratch, EXPLORE).exits(0).prints("4 handled, 0 to review");
 }
 
 #[test]
@@ -225,10 +321,7 @@ while True:
     put_tests(&scratch, &[&reports, &hides, &exits]);
     let found = in_directory(&scratch, &format!("{EXPLORE} --json")).exits(1).json();
     assert_eq!(strings(&found["signatures"], "kind"), ["tests (exit): SET at attempt in app.py, on key a"]);
-    assert_eq!(
-        strings(&found["review"], "kind"),
-        ["tests (swallowed error): status 401 after a call from api to store"]
-    );
+    assert_eq!(item_subjects(&found), ["tests (swallowed error): status 401 after a call from api to store"]);
     put_tests(&scratch, &[&exits]);
     in_directory(&scratch, "run c.toml --seeds 0..100 -j1 --no-shrink --keep-going")
         .exits(1)

@@ -12,12 +12,14 @@ use crate::options::commands::DEFAULT_DIRECTORY;
 use crate::report::requests::outcomes;
 use crate::report::review::ReviewItem;
 use crate::run::failure_kind::FailureKind;
-use crate::run::known::{KnownTally, short_id};
+use crate::run::known::{KnownTally, review_items, short_id};
 use crate::run::trial::Trial;
-use crate::store::other_failures::{OtherFailures, SavedFailure, save_failure};
+use crate::store::bundle::Bundle;
+use crate::store::other_failures::{OtherFailures, SavedFailure, save_failure, write_bundle};
 use seedfast_sim::__private::{BTreeSet, NO_RECOVERY, RequestDeviation, SuiteTest};
 use seedfast_sim::evidence::Evidence;
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::Instant;
@@ -35,6 +37,8 @@ struct RequestEvidence {
     is_undecided: bool,
     /// It has the items to review of such schedules.
     nearest: Evidence,
+    /// The first run of each of those, by its kind.
+    reviewed: BTreeMap<String, Trial>,
 }
 
 impl RequestEvidence {
@@ -107,7 +111,7 @@ impl FixCheck<'_> {
             })?;
         let evidence = self.run_schedules(&*again, kind, console)?;
         let known = KnownTally::of(scenario);
-        let items = ReviewItem::all_of(scenario.name(), &evidence.nearest, &known);
+        let mut items: Vec<_> = ReviewItem::all_of(scenario.name(), &evidence.nearest, &known).collect();
         let identity = bundle.verdict.as_ref().and_then(|verdict| verdict.failure.as_ref());
         let (verdict, reason) =
             evidence.verdict(&*again, identity.is_some_and(|identity| identity.rule == NO_RECOVERY));
@@ -116,6 +120,12 @@ impl FixCheck<'_> {
         let directory = options.out.as_deref().unwrap_or(Path::new(DEFAULT_DIRECTORY));
         let stem = bundle.stem(bundle.seed);
         let others = evidence.others.save(scenario, directory, &stem, options.watchdog)?;
+        for item in items.iter_mut().filter(|item| item.known.is_none()) {
+            let Trial { seed, plan } = evidence.reviewed[item.raised.subject].clone();
+            let path = directory.join(format!("{stem}-item-{}.repro", short_id(item.raised.subject)));
+            write_bundle(&Bundle::new(scenario.name(), seed, plan, None)?.with_inputs(scenario), &path)?;
+            item.replay = Some(ReplayHint::Seed.replay_of(&path));
+        }
         let path = directory.join(format!("{stem}-unfixed.repro"));
         let found = match &evidence.same {
             Some(trial) => {
@@ -129,12 +139,12 @@ impl FixCheck<'_> {
                 "verdict": verdict.to_lowercase(), "reason": reason,
                 "requests": { "tests": again.census().tests, "schedules": again.schedules(), "verdicts": evidence.tally.verdicts },
                 "failure": found.map(|found| json!({ "what": violation(&found), "bundle": path })),
-                "other_kinds": others, "review": items.map(|item| item.json()).collect::<Vec<_>>(),
+                "other_kinds": others, "review": items.iter().map(|item| item.json()).collect::<Vec<_>>(),
             });
             return console.print_json(&format!("{object}\n")).map(|()| code);
         }
         let headline = |bundle| abbreviated(violation(bundle).lines().next().unwrap_or_default());
-        let mut text: String = items.map(|item| item.text(console.paint())).collect();
+        let mut text: String = items.iter().map(|item| item.text(console.paint())).collect();
         text +=
             &format!("  old failure  {}\n  faults       {}\n", headline(bundle), outcomes(&evidence.tally));
         if let Some(found) = &found {
@@ -167,6 +177,9 @@ impl FixCheck<'_> {
                 if evidence.schedules() <= again.nearest() {
                     evidence.is_undecided |= remainder.is_some();
                     evidence.nearest.merge(&outcome.evidence);
+                    for (kind, _) in review_items(&outcome.evidence) {
+                        evidence.reviewed.entry(kind.name).or_insert_with(|| trial.clone());
+                    }
                 }
                 if kind.is_in(&outcome) {
                     evidence.same = Some(trial);

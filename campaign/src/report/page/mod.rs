@@ -77,7 +77,7 @@ pub(crate) fn file(conclusion: &Conclusion, pictures: &CampaignPictures) -> Stri
         ("properties", "Properties", properties(conclusion)),
         ("warnings", "Warnings", warnings(conclusion)),
         ("failures", "Failures", failures(conclusion, pictures)),
-        ("review", "To review", preformatted(&super::review::text(conclusion, PLAIN))),
+        ("review", "To review", preformatted(&super::review::text(conclusion, true, PLAIN))),
         ("requests", "Tests and requests", preformatted(&super::requests::details(conclusion, PLAIN))),
         ("sample", "One of the runs", sample),
         ("behaviours", "Behaviours", conclusion.behaviours.as_ref().map(curve::figure).unwrap_or_default()),

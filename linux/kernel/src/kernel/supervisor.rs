@@ -370,6 +370,7 @@ impl Kernel {
         self.with_files(|call| call.release_files());
         self.end_bridges();
         self.close_all();
+        self.note_closed_connections(restarts);
         self.note_end();
         self.discard_processes();
         let restarts = restarts && !self.setup.is_driven;

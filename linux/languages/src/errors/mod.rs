@@ -25,6 +25,8 @@ pub(crate) struct ErrorFormat {
     pub(crate) confirm: fn(message: &str, line: &str) -> Option<ErrorSeverity>,
     /// The classes that stand for a mistake in the program even if a framework has caught them.
     pub(crate) mistakes: &'static str,
+    /// Those of them with which programs also report a failed call.
+    pub(crate) reporting_classes: &'static str,
     /// The classes whose messages quote names in the program, which may be `connection` or `timeout`.
     pub(crate) naming_classes: &'static str,
     /// The classes that add nothing to the message of a failed connection.
@@ -40,6 +42,7 @@ impl ErrorFormat {
         sign: |_| None,
         confirm: |_, _| None,
         mistakes: "",
+        reporting_classes: "",
         naming_classes: "",
         general_classes: "",
         trailers: &[],

@@ -1,6 +1,6 @@
 //! Recognises the errors that only say that a peer was out of reach. The fault decides their wording.
 //!
-//! `is_io_error` excuses a program and so accepts much. A match here joins failures, and so has to be certain.
+//! `is_io_error` only ranks lines, and so accepts much. A match here joins failures, and so has to be certain.
 
 use super::words::exception_class;
 use crate::words_of_all;

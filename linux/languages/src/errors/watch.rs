@@ -2,18 +2,14 @@
 //!
 //! Go and Rust end a process that has panicked with an ordinary status, and so do Python, Java and Node after an
 //! exception. Only the text distinguishes that from an orderly failure. A text alone is never a crash, because programs
-//! also log the errors that they have handled: the process that printed it has to fail too.
+//! also log the errors that they have handled: the process that printed it has to fail too. Nor does a message excuse
+//! anything: only the kernel knows whether a call has failed.
 
-use super::read_errors;
-use super::words::{exception_class, is_io_error};
-use crate::{LANGUAGES, words_of_all};
+use super::words::exception_class;
+use crate::{LANGUAGES, Language, words_of_all};
 
 /// Maximum time from an error's text to the exit that it explains, in nanoseconds.
 const LONGEST_SHUTDOWN: u64 = 1_000_000_000;
-/// Maximum time from a failed call to the exception that reports it, in nanoseconds.
-const MAX_REPORT_DELAY: u64 = 100_000_000;
-/// Beginnings of the words in messages that may report a failed call. Others may be mistakes in its handler.
-const FAILURE_WORDS: &str = "abort closed database disk error fail lost network reset terminated unable";
 
 /// What an error means if its process fails.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -43,6 +39,8 @@ pub(crate) enum ErrorSign {
     Handled,
     /// The runtime has detected a mistake, and goes on.
     Mistake,
+    /// A library has recovered from a panic that the program has raised itself.
+    Recovered,
 }
 
 /// The circumstances in which a process exits with a failure.
@@ -51,6 +49,7 @@ pub struct FailedExit {
     pub status: i32,
     pub is_of_server: bool,
     pub follows_disk_error: bool,
+    pub follows_failed_call: bool,
     /// Whether a crash only ends its process.
     pub allows_crashes: bool,
 }
@@ -62,6 +61,7 @@ struct RuntimeError {
     message: String,
     /// Whether the message follows on the next line that is not indented.
     is_incomplete: bool,
+    follows_failed_call: bool,
 }
 
 impl RuntimeError {
@@ -76,8 +76,8 @@ pub struct RuntimeErrors {
     latest: Option<RuntimeError>,
     /// The process of which a thread has panicked over an I/O error. `join` and poisoned locks pass that panic on.
     failing_process: Option<i32>,
-    /// When a call last failed with an error of the disk or the network.
-    pub failed_io_at: Option<u64>,
+    /// Whether a failed call explains the latest failed exit of a process.
+    pub is_exit_excused: bool,
     /// Whether the node's disk has been damaged or lost, which no call reports.
     pub has_damage: bool,
     /// The number of processes that an exception has ended.
@@ -90,14 +90,17 @@ pub struct RuntimeErrors {
 
 impl RuntimeErrors {
     /// Examines a line that a process has printed at the time `now`, and that is not indented.
-    pub fn line(&mut self, process: i32, now: u64, line: &str) {
+    pub fn line(&mut self, process: i32, now: u64, line: &str, follows_failed_call: &dyn Fn() -> bool) {
         let class = exception_class(line);
         let sign = LANGUAGES.iter().find_map(|language| (language.errors.sign)(line));
-        let is_mistake =
-            |class| words_of_all(|language| language.errors.mistakes).any(|mistake| mistake == class);
-        if class.is_some_and(|class| is_mistake(class) && !self.wraps_failed_io(now, class, line))
-            || sign == Some(ErrorSign::Mistake)
-        {
+        let is_among = |list: fn(&Language) -> &'static str| {
+            class.is_some_and(|class| words_of_all(list).any(|listed| listed == class))
+        };
+        let may_report_call =
+            is_among(|language| language.errors.reporting_classes) || sign == Some(ErrorSign::Recovered);
+        let is_mistake = is_among(|language| language.errors.mistakes)
+            || matches!(sign, Some(ErrorSign::Mistake | ErrorSign::Recovered));
+        if is_mistake && !(may_report_call && follows_failed_call()) {
             self.note_mistake(line);
         }
         if let (Some(ErrorSign::Handled), Some(handled)) = (sign, &self.latest) {
@@ -109,7 +112,9 @@ impl RuntimeErrors {
         let (severity, message, is_incomplete) = match sign {
             Some(ErrorSign::Message(severity)) => (severity, line, false),
             Some(ErrorSign::Unhandled(severity)) => {
-                self.note_mistake(line);
+                if severity != ErrorSeverity::Exception || !follows_failed_call() {
+                    self.note_mistake(line);
+                }
                 (severity, line, false)
             }
             Some(ErrorSign::ThreadEnd(severity)) => (severity, line, true),
@@ -117,19 +122,14 @@ impl RuntimeErrors {
             _ if class.is_some() => (ErrorSeverity::Unconfirmed, line, false),
             _ => return,
         };
-        self.latest =
-            Some(RuntimeError { severity, process, at: now, message: message.to_owned(), is_incomplete });
-    }
-
-    /// Whether an exception only passes on the error of a call, in a class that its runtime uses for anything.
-    fn wraps_failed_io(&self, now: u64, class: &str, line: &str) -> bool {
-        let message = line.to_ascii_lowercase();
-        self.failed_io_at.is_some_and(|at| now.saturating_sub(at) <= MAX_REPORT_DELAY)
-            && words_of_all(|language| language.errors.general_classes).any(|general| general == class)
-            && message
-                .split([' ', '('])
-                .any(|word| FAILURE_WORDS.split(' ').any(|stem| word.starts_with(stem)))
-            && !message.contains(" is not ")
+        self.latest = Some(RuntimeError {
+            severity,
+            process,
+            at: now,
+            message: message.to_owned(),
+            is_incomplete,
+            follows_failed_call: follows_failed_call(),
+        });
     }
 
     /// Returns whether a line belongs to the error that its process is printing.
@@ -144,18 +144,20 @@ impl RuntimeErrors {
             } else {
                 // It has ended a thread, so nothing has handled it.
                 error.message = format!("{} {line}", error.message);
-                if is_io_error(line) {
+                // A check of the runtime itself, such as that of an index, reports no failed call.
+                error.follows_failed_call &= confirm(&error.message, line).is_none();
+                if error.follows_failed_call {
                     self.failing_process = Some(process);
+                } else {
+                    let message = error.message.clone();
+                    self.note_mistake(&message);
                 }
-                let message = error.message.clone();
-                self.note_mistake(&message);
             }
         } else if error.severity == ErrorSeverity::Unconfirmed
-            && let Some(severity) =
-                LANGUAGES.iter().find_map(|language| (language.errors.confirm)(&error.message, line))
+            && let Some(severity) = confirm(&error.message, line)
         {
             error.severity = severity;
-            if severity != ErrorSeverity::Exception {
+            if severity != ErrorSeverity::Exception && !error.follows_failed_call {
                 let message = error.message.clone();
                 self.note_mistake(&message);
             }
@@ -167,7 +169,7 @@ impl RuntimeErrors {
     }
 
     fn note_mistake(&mut self, message: &str) {
-        if self.first_mistake.is_none() && !reports_io_error(message) {
+        if self.first_mistake.is_none() {
             self.first_mistake = Some(message.to_owned());
         }
     }
@@ -176,7 +178,6 @@ impl RuntimeErrors {
     pub fn discard_latest(&mut self) {
         self.latest = None;
         self.failing_process = None;
-        self.failed_io_at = None;
     }
 
     /// Returns what the runtime of a process printed before it aborted.
@@ -186,8 +187,11 @@ impl RuntimeErrors {
 
     /// Notes that a process exits with a failure. Returns the message of its runtime if that is a crash.
     pub fn fatal_error(&mut self, process: i32, now: u64, exit: FailedExit) -> Option<String> {
-        let RuntimeError { severity, message, .. } =
+        self.is_exit_excused = exit.follows_failed_call;
+        let RuntimeError { severity, message, follows_failed_call, .. } =
             self.latest.take_if(|error| error.is_recent(process, now))?;
+        // What a runtime does while it shuts down is not the cause of its error.
+        self.is_exit_excused = follows_failed_call;
         let is_crash = match severity {
             ErrorSeverity::Unconfirmed => return None,
             ErrorSeverity::Exception => false,
@@ -198,7 +202,7 @@ impl RuntimeErrors {
                     && !exit.follows_disk_error
                     && !self.has_damage
                     && self.failing_process != Some(process)
-                    && !reports_io_error(&message)
+                    && !follows_failed_call
             }
             ErrorSeverity::Fatal => true,
             ErrorSeverity::FatalUnlessDiskFailed => !exit.follows_disk_error,
@@ -215,10 +219,15 @@ impl RuntimeErrors {
     }
 }
 
-/// Ignores a place in the line, whose file may be `connection.rs`.
-fn reports_io_error(line: &str) -> bool {
-    match read_errors(&[line]).pop() {
-        Some(report) => is_io_error(&format!("{} {}", report.error.class, report.error.message)),
-        None => is_io_error(line),
+fn confirm(message: &str, line: &str) -> Option<ErrorSeverity> {
+    LANGUAGES.iter().find_map(|language| (language.errors.confirm)(message, line))
+}
+
+/// Whether a reply has the code by which HTTP, Redis or PostgreSQL reports that it cannot serve at the moment.
+pub fn refuses_service(reply: &[u8]) -> bool {
+    match reply {
+        [b'H', b'T', b'T', b'P', b'/', _, _, _, b' ', b'5', ..] => true,
+        [b'E', 0, 0, fields @ ..] => fields.windows(6).take(32).any(|field| field == b"\0C57P0"),
+        _ => reply.starts_with(b"-LOADING "),
     }
 }

@@ -41,8 +41,8 @@ pub fn is_marked(line: &str) -> bool {
         })
 }
 
-/// Whether a message names an error of the network or of a disk, after which a correct program may give up.
-pub fn is_io_error(message: &str) -> bool {
+/// Whether a message names an error of the network or of a disk. It only selects the line that labels a failure.
+pub(super) fn is_io_error(message: &str) -> bool {
     let plain = message.to_ascii_lowercase().replace(' ', "");
     IO_ERRORS.split(' ').any(|part| plain.contains(part))
         && !words_of_all(|language| language.errors.naming_classes).any(|class| message.contains(class))

@@ -30,7 +30,9 @@ fn sign(line: &str) -> Option<ErrorSign> {
         }
         (class, _) if CLASSES.contains(&class) => Some(ErrorSign::Message(ErrorSeverity::Unconfirmed)),
         ("WARNING", "DATA RACE") => Some(ErrorSign::Mistake),
-        _ => line.contains("http: panic serving").then_some(ErrorSign::Mistake),
+        _ if !line.contains("http: panic serving") => None,
+        _ if RUNTIME_PANICS.iter().any(|start| line.contains(start)) => Some(ErrorSign::Mistake),
+        _ => Some(ErrorSign::Recovered),
     }
 }
 

@@ -14,6 +14,7 @@ pub(super) const FORMAT: ErrorFormat = ErrorFormat {
     sign,
     confirm: |_, line| line.starts_with(VERSION).then_some(ErrorSeverity::Exception),
     mistakes: "AssertionError RangeError ReferenceError TypeError",
+    reporting_classes: "AssertionError TypeError",
     naming_classes: "ReferenceError",
     general_classes: "Error TypeError",
     trailers: &["Emitted 'error' event", VERSION, "npm ", "error Command failed"],

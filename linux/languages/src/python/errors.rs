@@ -16,6 +16,7 @@ pub(super) const FORMAT: ErrorFormat = ErrorFormat {
     sign,
     mistakes: "AssertionError AttributeError IndexError KeyError NameError RecursionError RuntimeError TypeError \
         UnboundLocalError ValueError ZeroDivisionError",
+    reporting_classes: "AssertionError RuntimeError",
     naming_classes: "AttributeError KeyError NameError UnboundLocalError",
     general_classes: "Exception OSError IOError URLError TimeoutError ConnectionError ConnectionRefusedError \
         ConnectionResetError ConnectionAbortedError BrokenPipeError",

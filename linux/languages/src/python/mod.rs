@@ -74,6 +74,10 @@ fn of_script<'a>(function: &str, path: &'a str) -> Option<LibraryFile<'a>> {
     if let Some((_, file)) = path.split_once("/lib/python").and_then(|(_, rest)| rest.split_once('/')) {
         return Some((FrameOwner::Runtime, file));
     }
+    // Cython keeps the path that a file had when its package was built.
+    if !path.starts_with('/') && [".pyx", ".pxd", ".pxi"].iter().any(|ending| path.ends_with(ending)) {
+        return Some((FrameOwner::Dependency, path));
+    }
     // pip writes such a script for each command of a package.
     let is_launcher = function == "<module>"
         && path.rsplit_once("bin/").is_some_and(|(_, name)| !name.contains(['.', '/']));

@@ -14,13 +14,30 @@ const PANIC: &str = " panicked at ";
 const BACKTRACE: &str = "stack backtrace:";
 /// Maximum number of further lines of a message. `assert_eq!` has two.
 const MAX_MESSAGE_LINES: usize = 8;
+/// Parts of the panics that only the compiler's checks raise.
+const RUNTIME_PANICS: [&str; 4] = [
+    "index out of bounds: the len is ",
+    " out of range for slice of length ",
+    " with overflow",
+    "attempt to divide by zero",
+];
 
-pub(super) const FORMAT: ErrorFormat =
-    ErrorFormat { read, sign, trailers: &["note: ", BACKTRACE, "error: test failed"], ..ErrorFormat::NONE };
+pub(super) const FORMAT: ErrorFormat = ErrorFormat {
+    read,
+    sign,
+    confirm,
+    trailers: &["note: ", BACKTRACE, "error: test failed"],
+    ..ErrorFormat::NONE
+};
 
 fn sign(line: &str) -> Option<ErrorSign> {
     let sign = if line.ends_with(':') { ErrorSign::ThreadEnd } else { ErrorSign::Message };
     (line.starts_with("thread '") && line.contains(PANIC)).then(|| sign(ErrorSeverity::Panic(PANICKED)))
+}
+
+fn confirm(message: &str, line: &str) -> Option<ErrorSeverity> {
+    let is_of_runtime = message.contains(PANIC) && RUNTIME_PANICS.iter().any(|part| line.contains(part));
+    is_of_runtime.then_some(ErrorSeverity::Panic(PANICKED))
 }
 
 /// Reads `3: shop::pay` and the line below it, such as `at ./src/lib.rs:12:5`.

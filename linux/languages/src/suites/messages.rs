@@ -67,6 +67,8 @@ pub enum HookMessage<'a> {
     /// The fixtures are about to be torn down.
     End,
     Verdict(RunnerVerdict),
+    /// An assertion has failed where the runner may not notice it.
+    StrayAssertion(ProgramError),
     /// The fixtures are torn down, and the test is about to run again.
     Pause {
         is_clean: bool,
@@ -96,6 +98,10 @@ impl<'a> HookMessage<'a> {
                 error: format!("its verdict cannot be read: {why}"),
                 ..RunnerVerdict::default()
             })),
+            "stray" => {
+                let verdict: RunnerVerdict = serde_json::from_str(value).ok()?;
+                Self::StrayAssertion(ProgramError { message: verdict.error, ..verdict.exception? })
+            }
             "pause" => Self::Pause { is_clean: value.parse().ok()? },
             "report" => Self::Report,
             "exit" => Self::Exit(value.parse().ok()?),

@@ -143,7 +143,7 @@ impl RepeatedExploration for FindingSchedules {
             let known = KnownTally::of(space.scenario);
             let new =
                 review_items(&outcome.evidence).find(|(kind, _)| may_remain && known.reason(kind).is_none());
-            let remainder = new.map(|(_, item)| item.doubt.what.clone());
+            let remainder = new.map(|(_, item)| item.doubt.what.replace('\n', "; "));
             Ok(JudgedSchedule { trial, outcome, tally, remainder })
         };
         let jobs = self.survey.jobs.min(last as usize).max(1);

@@ -1,17 +1,16 @@
 //! Applies a verdict to its run: names the request and its sender, keeps the failures that are findings, and counts it.
 
 use super::comparison::RunComparison;
-use super::judge::{self, RequestVerdict, ReviewReason};
+use super::judge::{self, RequestVerdict};
 use super::symptoms::{are_alike, is_of_test};
 use super::{story, traffic};
 use crate::wire::shape::DataAccess;
 use seedfast_campaign::__private::{
-    FINDING, FailureKind, RequestGroup, RequestTally, TO_REVIEW, Trial, mask, short_id, was_unnamed,
+    FINDING, FailureKind, RequestGroup, RequestTally, Trial, former_stream_key, mask, short_id, was_unnamed,
 };
 use seedfast_campaign::user_error::UserError;
 use seedfast_sim::__private::{
-    FAULT_AT_REQUEST, FailureIdentity, NO_RECOVERY, NO_TIMEOUT, RequestDeviation, RequestFault, RequestLabel,
-    SuiteTest, TestEnding, TestExecution,
+    RequestDeviation, RequestFault, RequestLabel, SuiteTest, TestEnding, TestExecution,
 };
 use seedfast_sim::evidence::Doubt;
 use seedfast_sim::{Nanos, Outcome};
@@ -43,21 +42,6 @@ pub(super) fn restate(outcome: &mut Outcome) {
     }
 }
 
-impl ReviewReason {
-    /// Adds an item to the evidence of a run, and returns its kind. `subject` distinguishes the items with this reason.
-    pub(super) fn raise(self, suite: &str, subject: String, sentence: &str, outcome: &mut Outcome) -> String {
-        let identity = FailureIdentity {
-            invariant: suite.to_owned(),
-            rule: self.rule.to_owned(),
-            program: mask(&subject),
-            ..FailureIdentity::default()
-        };
-        let kind = FailureKind::of_identity(&identity).name;
-        outcome.evidence.of(&kind).warn(TO_REVIEW, Doubt::new(headline(sentence), self.advice));
-        kind
-    }
-}
-
 fn headline(sentence: &str) -> String {
     mask(sentence.lines().next().unwrap_or_default())
 }
@@ -73,7 +57,6 @@ impl RunComparison<'_> {
         let verdict = judge::decide(&mut self)?;
         let space = self.runner.space;
         let names = space.scenario.node_names();
-        let plain = space.deviation(self.schedule);
         // The kind, the sentence and the timeline of each group.
         let mut groups = Vec::new();
         let name = match verdict {
@@ -103,20 +86,12 @@ impl RunComparison<'_> {
                 name
             }
             RequestVerdict::Review(reason) => {
-                let rule = match verdict {
-                    judge::WAITED => NO_TIMEOUT,
-                    judge::LEFTOVER => NO_RECOVERY,
-                    _ => FAULT_AT_REQUEST,
-                };
-                let clause = self.labelled(self.schedule.request).clause(&names);
-                let sentence = match outcome.failures.drain(..).find(|failure| failure.identity.rule == rule)
-                {
-                    Some(failure) => failure.what.replacen(&plain.clause(&names), &clause, 1),
-                    None => format!("if {clause}, the run has no verdict"),
-                };
-                let suite = self.baseline().test.as_ref().map_or("requests", |test| &test.suite);
-                let kind = reason.raise(suite, self.subject(verdict), &sentence, outcome);
-                groups.push((kind, sentence, Vec::new()));
+                let deviation =
+                    space.reviewed.get(self.schedule, || Ok(self.labelled(self.schedule.request)))?;
+                let (kind, sentence) = self.raise_item(reason, &deviation, outcome)?;
+                let requests = traffic::requests(&outcome.activity.conversations);
+                let end = if verdict == judge::LEFTOVER { Nanos::MAX } else { self.run.test.time.end };
+                groups.push((kind, sentence, story::rows(&requests, &deviation, end, &names)));
                 reason.json
             }
         };
@@ -152,34 +127,8 @@ impl RunComparison<'_> {
         Ok(tally)
     }
 
-    /// Returns the place that an item asks to review: as near to the handler of the error as the runs show.
-    pub(super) fn subject(&self, verdict: RequestVerdict) -> String {
-        let names = self.runner.space.scenario.node_names();
-        let place = self.request().place;
-        let programs = [place.caller, place.server].map(|node| {
-            let name = &names[usize::from(node)];
-            name.rsplit_once('-').map_or(name.as_str(), |(program, _)| program)
-        });
-        let route = programs.join(" to ");
-        match (verdict, self.run.raiser(), self.run.status()) {
-            (judge::REPLACED, Some(frame), _) => {
-                let label = RequestLabel {
-                    line: frame.place.clone(),
-                    function: frame.function.clone(),
-                    ..RequestLabel::default()
-                };
-                format!("{} at {}", self.run.test.exception.class, label.caller().unwrap_or(route))
-            }
-            (judge::SWALLOWED, _, Some(status @ 300..)) => {
-                format!("status {status} after a call from {route}")
-            }
-            (judge::SWALLOWED, ..) => self.labelled(self.schedule.request).label.caller().unwrap_or(route),
-            _ => route,
-        }
-    }
-
     /// Returns the fault of this run with the label of a request.
-    fn labelled(&self, request: usize) -> RequestDeviation {
+    pub(super) fn labelled(&self, request: usize) -> RequestDeviation {
         let space = self.runner.space;
         let sender = self.sender(request);
         let request = &self.baseline().requests[request];
@@ -194,7 +143,12 @@ impl RunComparison<'_> {
         let mut label = RequestLabel { shape, line: sender.line, function: sender.function, symptom };
         // A finding that is explored again keeps its kind, or it would count as fixed.
         if !space.former.as_ref().is_some_and(|former| former.label.predates_keys()) {
-            label.add_key(&request.shape.subject);
+            let former = space.former.as_ref().filter(|former| has_shape(&former.label, &label.shape));
+            label.add_key(
+                former
+                    .and_then(|former| former_stream_key(&former.label.shape))
+                    .unwrap_or(&request.shape.subject),
+            );
         } else if was_unnamed(&label.shape) {
             label.shape.clear();
         }

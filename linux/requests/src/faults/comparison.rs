@@ -144,6 +144,52 @@ impl<'a> RunComparison<'a> {
         sender.is_in_tests || (sender.line.is_empty() && calls_own_app)
     }
 
+    /// Whether the test hangs at a request that it has sent itself, as it does if it has no handler for the error.
+    pub(super) fn hangs_at_own_request(&self) -> bool {
+        if self.run.test.ending != TestEnding::Hung {
+            return false;
+        }
+        // A service is under test too, and may be what hangs in a later request.
+        self.is_sent_by_test()
+            || (self.request().protocol == WireProtocol::Http
+                && self.is_client_of_test()
+                && !self.run.has_later_request)
+    }
+
+    /// Whether the repeat hangs after the test has thrown an error in a callback, which cuts short the cleanup of its caller.
+    pub(super) fn hangs_after_interruption(&self) -> bool {
+        let test = &self.run.test;
+        let Some((repeat, is_answered)) = &self.run.relapse else { return false };
+        if repeat.last.ending != TestEnding::Hung {
+            return false;
+        }
+        let frames = &test.exception.frames;
+        let is_of_test = |frame: &&SourceFrame| frame.is_own && is_test_frame(frame);
+        if test.origin == ErrorOrigin::Uncaught {
+            return !is_answered && frames.iter().find(|frame| frame.is_own).is_none_or(is_test_frame);
+        }
+        let stack = self.stack();
+        // The first frame may be the runtime's, which calls every test.
+        let drivers: Vec<_> = stack.iter().skip(1).take_while(|frame| !frame.is_own).map(package).collect();
+        let caller = frames.iter().skip_while(|frame| !is_of_test(frame)).find(|frame| !is_of_test(frame));
+        test.ending == TestEnding::Failed
+            && caller.is_some_and(|frame| frame.is_own || drivers.contains(&package(frame)))
+    }
+
+    /// Whether a library's error has come out of the very line that has sent the request. A driver in C has no frames.
+    fn is_raised_by_call(&self) -> bool {
+        let test = &self.run.test;
+        test.ending == TestEnding::Raised
+            && self.stack().first().is_some_and(|sent| {
+                let mut chain = [&test.exception].into_iter().chain(&test.exception.causes);
+                chain.any(|error| {
+                    // A hook names the module of a class, unless that is the language's own.
+                    (error.class.contains('.') || test.origin == ErrorOrigin::Unknown)
+                        && error.own_frame().is_some_and(|frame| frame.place == sent.place)
+                })
+            })
+    }
+
     /// Whether the test has failed in the statement that has sent the request. `None` if the stacks do not show that.
     fn fails_in_call(&self) -> Option<bool> {
         let failed = self.run.test.exception.frames.iter().rfind(|frame| frame.is_own)?;
@@ -164,6 +210,7 @@ impl<'a> RunComparison<'a> {
             (ErrorOrigin::Uncaught, _) => return false,
             (ErrorOrigin::Network | ErrorOrigin::ServerError, _) => return true,
             (_, Some(answer)) if answer.is_error || answer.status.is_some() => return answer.is_error,
+            _ if self.is_raised_by_call() => return true,
             _ => {}
         }
         let Some(frames) = library_error(test) else {
@@ -222,14 +269,21 @@ impl<'a> RunComparison<'a> {
         }
     }
 
-    /// Whether the twin passes or fails elsewhere.
+    /// Whether the twin passes or fails elsewhere, although the caller has seen the same.
     pub(super) fn differs_from_twin(&mut self) -> Result<bool, UserError> {
         if !self.request().has_reply {
             return Ok(false);
         }
         let twin = self.control(self.schedule.request, self.schedule.fault.twin())?;
+        // With several requests in flight, one twin may deliver replies that the other loses. A long transaction is
+        // acknowledged in parts, but those say nothing about its effect.
+        let shape = &self.request().shape;
+        let is_atomic = shape.is_transaction() && shape.access >= DataAccess::Write;
+        let is_distinct = matches!(self.schedule.fault, LostRequest | LostReply | ServerKilled)
+            && !is_atomic
+            && twin.seen != self.run.seen;
         Ok(match twin.test.ending {
-            _ if twin.injected.is_none() => false,
+            _ if twin.injected.is_none() || is_distinct => false,
             TestEnding::Passed => true,
             // An opaque runner may name a later failure, and a driver has several errors for one broken connection.
             TestEnding::Failed | TestEnding::Raised => {
@@ -256,8 +310,16 @@ impl<'a> RunComparison<'a> {
         let has_status = self.run.answer.is_some_and(|answer| answer.is_error);
         if !self.differs_from_twin()? {
             // Code that retries claims to have recovered. It may have repeated other requests too, in both twins.
-            let is_reset = matches!(self.schedule.fault, LostRequest | LostReply);
-            return Ok(is_reset && self.run.is_retried && !self.is_reported());
+            let keeps_data = match self.schedule.fault {
+                LostRequest | LostReply => true,
+                ServerKilled => self.run.has_reloaded && self.request().shape.access >= DataAccess::Write,
+                _ => false,
+            };
+            // If nothing is written and each reply is right, the test can only have noticed the error itself.
+            let is_harmless = self.baseline().requests.iter().all(|one| one.shape.access <= DataAccess::Read)
+                && !self.run.has_new_reply
+                && !self.run.repeats_others;
+            return Ok(keeps_data && self.run.is_retried && !is_harmless && !self.is_reported());
         }
         // It is right to report a broken connection, and any error if the request has had no effect.
         let is_right = match self.fails_in_call() {
@@ -312,7 +374,7 @@ impl<'a> RunComparison<'a> {
             }
             _ if !is_answered => self.may_hold_resource(&repeat.last),
             // A killed program may have had the data of the fixtures only in its memory.
-            ServerKilled => Ok(true),
+            ServerKilled if !run.has_reloaded => Ok(true),
             CallerKilled if repeat.last.ending != TestEnding::Hung => Ok(true),
             // The test may not have checked the status of its cleanup.
             _ if run.test.ending == TestEnding::Passed => {

@@ -5,9 +5,10 @@
 
 use super::blame::restate;
 use super::comparison::{ControlRunner, RunComparison};
+use super::items::ItemIdentity;
 use super::judge::{self, RequestVerdict};
 use super::survey;
-use super::symptoms::{RunSymptoms, are_alike, library_error};
+use super::symptoms::{RunSymptoms, are_alike, library_error, without_words};
 use super::{RequestSchedule, RequestSpace, RunCache, forgo_checkpoints};
 use seedfast_campaign::__private::{
     ExplorationBounds, FailureKind, PooledRun, RequestSurvey, Trial, before_deadline, run_one, test_name,
@@ -34,8 +35,8 @@ const OUTAGE: Nanos = 300_000_000_000;
 /// The explored tests, by the address of their scenario.
 static EXPLORED: RunCache<(usize, SuiteTest), Arc<RequestSpace>> = RunCache::new();
 
-/// A verdict that is no finding, and the subject of its item.
-type DrawnVerdict = (RequestVerdict, String);
+/// A verdict that is no finding, and its item.
+type DrawnVerdict = (RequestVerdict, ItemIdentity);
 
 /// Whether a fault only delays requests or breaks connections.
 fn disturbs_requests(fault: &Fault) -> bool {
@@ -85,7 +86,9 @@ pub(crate) fn apply_controls(
             && let RequestVerdict::Review(reason) = judge::UNDECIDED
         {
             let sentence = format!("{}: {}", test_name(&stopped.test), stopped.error);
-            reason.raise(&selected.suite, String::new(), &sentence, outcome);
+            let mut item = ItemIdentity::of_drawn("");
+            item.add_failure(stopped);
+            item.raise(reason, &selected.suite, &sentence, outcome);
         }
         for rule in [SERVER_EXIT, NO_RECOVERY, ""] {
             let failures = std::mem::take(&mut outcome.failures).into_iter();
@@ -100,11 +103,10 @@ pub(crate) fn apply_controls(
             let Some(failure) = own.first() else { continue };
             let test = SuiteTest { name: failure.identity.test.clone(), ..selected.clone() };
             let run = (trial.clone(), branch);
+            let failed = outcome.activity.tests.iter().find(|one| one.test == test);
+            let ending = failed.map(|failed| failed.ending);
             let controls = || {
-                let failed = outcome.activity.tests.iter().find(|one| one.test == test);
-                if failed
-                    .is_some_and(|failed| matches!(failed.ending, TestEnding::Hung | TestEnding::Crashed))
-                {
+                if ending == Some(TestEnding::Crashed) {
                     return None;
                 }
                 // A control that cannot be run excuses nothing.
@@ -114,16 +116,22 @@ pub(crate) fn apply_controls(
                 match rule {
                     SERVER_EXIT => runner.judge_exit(trial),
                     NO_RECOVERY => runner.judge_relapse(&outcome.activity),
-                    _ => runner.judge_failure(run, failed?),
+                    _ => runner.judge_failure(run, &without_words(failed?)),
                 }
                 .ok()?
             };
             let subject = format!("test {}", test_name(&test));
             let suite = format!("suite {}", test.suite);
             let sentence = failure.headline.as_ref().unwrap_or(&failure.what);
-            match before_deadline(deadline, controls) {
-                Some(Some((RequestVerdict::Review(reason), place))) => {
-                    reason.raise(&test.suite, place, sentence, outcome);
+            // A hang is a finding unless the controls excuse it in time.
+            match before_deadline(deadline, controls).or((ending == Some(TestEnding::Hung)).then_some(None)) {
+                Some(Some((RequestVerdict::Review(reason), mut item))) => {
+                    let repeat = outcome.activity.repeats.first().filter(|_| rule == NO_RECOVERY);
+                    match repeat.map(|repeat| &repeat.last).or(failed).filter(|_| rule != SERVER_EXIT) {
+                        Some(test) => item.add_failure(test),
+                        None => item.details.push(failure.identity.error.clone()),
+                    }
+                    item.raise(reason, &test.suite, sentence, outcome);
                     outcome
                         .evidence
                         .of(&subject)
@@ -187,7 +195,7 @@ impl<'a> ControlRunner<'a> {
         let runner = ControlRunner { space: self.space, world: self.world, before_run: self.before_run };
         let mut comparison = RunComparison { runner, schedule, run };
         let verdict = judge::decide(&mut comparison)?;
-        Ok((verdict, comparison.subject(verdict)))
+        Ok((verdict, comparison.item(verdict)))
     }
 
     fn judge_exit(&mut self, trial: &Trial) -> Result<Option<DrawnVerdict>, UserError> {
@@ -205,7 +213,7 @@ impl<'a> ControlRunner<'a> {
         } else {
             judge::REPORTED
         };
-        Ok(Some((verdict, SERVER_EXIT.to_owned())))
+        Ok(Some((verdict, ItemIdentity::of_drawn(SERVER_EXIT))))
     }
 
     fn judge_relapse(&mut self, activity: &RunActivity) -> Result<Option<DrawnVerdict>, UserError> {
@@ -217,7 +225,7 @@ impl<'a> ControlRunner<'a> {
         // A pool may survive one leak, and not several.
         let is_stuck =
             repeat.is_some_and(|repeat| matches!(repeat.last.ending, TestEnding::Hung | TestEnding::Crashed));
-        let mut item = (!is_decidable || !is_stuck).then_some((judge::LEFTOVER, String::new()));
+        let mut item = (!is_decidable || !is_stuck).then_some((judge::LEFTOVER, ItemIdentity::of_drawn("")));
         for schedule in self.schedules().filter(|_| is_decidable) {
             let run = self.symptoms(schedule)?;
             match run.relapse.is_some().then(|| self.verdict(schedule, run)).transpose()? {
@@ -251,11 +259,12 @@ impl<'a> ControlRunner<'a> {
             match self.verdict(schedule, run)? {
                 (judge::WRONG_RESULT, _) if is_alike => return Ok(None),
                 (judge::REPORTED | judge::LEFTOVER, _) if is_of_driver => {
-                    return Ok(Some((judge::REPORTED, String::new())));
+                    return Ok(Some((judge::REPORTED, ItemIdentity::of_drawn(""))));
                 }
+                (judge::EXITED, _) if failed.ending == TestEnding::Hung => return Ok(None),
                 // The repeat and the exits of the drawn run have verdicts of their own.
                 (judge::LEFTOVER | judge::UNRECOVERED | judge::EXITED | RequestVerdict::Handled(_), _) => {
-                    found.get_or_insert((judge::REPORTED, String::new()));
+                    found.get_or_insert((judge::REPORTED, ItemIdentity::of_drawn("")));
                 }
                 item @ (RequestVerdict::Review(_), _)
                     if !matches!(found, Some((RequestVerdict::Review(_), _))) =>
@@ -265,10 +274,13 @@ impl<'a> ControlRunner<'a> {
                 _ => {}
             }
         }
-        if found.is_none() && (is_of_library || self.fails_in_outage(failed)?) {
+        if found.is_none()
+            && failed.ending != TestEnding::Hung
+            && (is_of_library || self.fails_in_outage(failed)?)
+        {
             follows_kill = true;
             follows_delay = true;
-            found = Some((judge::OUTAGE, failed.exception.class.clone()));
+            found = Some((judge::OUTAGE, ItemIdentity::of_drawn(&failed.exception.class)));
         }
         if found.is_none() || executor::is_overdue() {
             return Ok(None);
@@ -282,7 +294,9 @@ impl<'a> ControlRunner<'a> {
         });
         (self.before_run)();
         let undisturbed = run_one(self.world, self.space.scenario, &drawn)?;
-        Ok(found.filter(|_| !undisturbed.activity.tests.iter().any(|test| are_alike(test, failed))))
+        Ok(found.filter(|_| {
+            !undisturbed.activity.tests.iter().any(|test| are_alike(&without_words(test), failed))
+        }))
     }
 
     /// Whether the test fails alike while a server is unreachable. Code that survives any one fault gives up then.

@@ -105,13 +105,14 @@ pub(super) const OUTAGE: RequestVerdict = review(
 type RowCondition = fn(&mut RunComparison<'_>) -> Result<bool, UserError>;
 
 /// The first row that applies decides. A condition makes the further runs that it needs.
-const TABLE: [(RowCondition, RequestVerdict); 21] = [
+const TABLE: [(RowCondition, RequestVerdict); 24] = [
     // Nothing excuses these.
     (|it| Ok(it.run.breaks_cluster), VIOLATED),
     (|it| Ok(it.run.injected.is_none()), MISSED),
     (|it| Ok(it.run.has_exit), EXITED),
     // While the application loads, no test can receive the error. Only a hook shows when that has ended.
     (|it| it.exits_before_tests(), NOT_STARTED),
+    (|it| Ok(it.hangs_at_own_request()), SENT_BY_TEST),
     (|it| Ok(matches!(it.run.test.ending, Hung | Crashed)), WRONG_RESULT),
     // Without a runner around it, the service would have crashed before its answer.
     (
@@ -124,9 +125,11 @@ const TABLE: [(RowCondition, RequestVerdict); 21] = [
     ),
     // The result depends on what the caller cannot know, and the test is not to blame.
     (|it| Ok(it.has_wrong_result()? && !it.is_sent_by_test() && !it.fails_when_slow()?), WRONG_RESULT),
+    (|it| Ok(it.fails_by_resend()? && !it.is_sent_by_test()), WRONG_RESULT),
+    (|it| Ok(it.hangs_after_interruption() && it.fails_again()?), LEFTOVER),
     (|it| Ok(it.fails_again()? && !it.may_be_leftover()?), UNRECOVERED),
     // A test that has waited so long may fail for the time alone.
-    (|it| Ok(it.run.has_waited && !it.is_client_of_test()), WAITED),
+    (|it| Ok(it.run.lacks_timeout() && !it.is_client_of_test()), WAITED),
     (|it| Ok(it.run.has_waited && it.run.test.ending != Passed), TIMING),
     (|it| Ok(matches!(it.run.test.ending, Skipped | TimedOut | Busy)), UNDECIDED),
     // The test has passed, or has received the error.

@@ -13,9 +13,11 @@ mod call_site;
 pub(crate) mod calm;
 mod comparison;
 pub(crate) mod drawn;
+mod items;
 mod judge;
 mod order;
 mod remains;
+mod resends;
 mod story;
 pub(crate) mod survey;
 mod symptoms;
@@ -86,6 +88,8 @@ pub(crate) struct RequestSpace {
     outages: RunCache<RequestSchedule, Arc<RunSymptoms>>,
     /// The stacks that send requests, by baseline and place.
     stacks: RunCache<(usize, RequestPlace), Vec<SourceFrame>>,
+    /// The faults of the items to review, with their call sites.
+    reviewed: RunCache<RequestSchedule, RequestDeviation>,
     /// Whether the test of a baseline passes all of its repeats.
     repeatable: RunCache<usize, bool>,
 }
@@ -159,6 +163,14 @@ impl NumberedSchedules for RequestSpace {
                 Trial { seed: self.seed, plan }
             }
         })
+    }
+
+    fn shown_trial(&self, world: &mut World, number: u64) -> Result<Trial, UserError> {
+        let Some(schedule) = self.schedule(number) else { return self.trial(world, number) };
+        let deviation = self.reviewed.known(&schedule).unwrap_or_else(|| self.deviation(schedule));
+        let mut trial = self.trial_with(schedule, deviation);
+        forgo_checkpoints(&mut trial);
+        Ok(trial)
     }
 
     fn threads(&self) -> WorkerThreads {

@@ -215,6 +215,7 @@ pub(super) fn number(
         unrepeated: RunCache::new(),
         outages: RunCache::new(),
         stacks: RunCache::new(),
+        reviewed: RunCache::new(),
         repeatable: RunCache::new(),
     };
     (space, Census { bounds: survey.bounds.clone(), levels, requests: Some(found) })

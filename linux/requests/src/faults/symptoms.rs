@@ -2,16 +2,18 @@
 
 use super::RequestSchedule;
 use super::call_site::is_test_frame;
+use super::resends::RequestResend;
 use super::survey::BaselineRun;
 use super::traffic::{self, SeenRequest};
 use crate::wire::WireProtocol;
 use crate::wire::shape::DataAccess;
 use seedfast_sim::__private::{
-    Conversation, ErrorOrigin, FAULT_AT_REQUEST, FailureRecord, NO_RECOVERY, NO_TIMEOUT, RequestPlace,
-    RunActivity, SERVER_EXIT, TestEnding, TestExecution, TestRepeat,
+    Conversation, ErrorOrigin, FAULT_AT_REQUEST, FailureRecord, NO_RECOVERY, NO_TIMEOUT, RequestFault,
+    RequestPlace, RunActivity, SERVER_EXIT, TestEnding, TestExecution, TestRepeat,
 };
 use seedfast_sim::explanation::SourceFrame;
 use seedfast_sim::{Nanos, Outcome};
+use std::collections::BTreeMap;
 
 /// What one run shows by itself.
 pub(super) struct RunSymptoms {
@@ -27,8 +29,20 @@ pub(super) struct RunSymptoms {
     pub(super) answer: Option<ServiceAnswer>,
     /// Whether the request was sent once more than without the fault, and not refused.
     pub(super) is_retried: bool,
+    /// How the request was sent again after its reply was held.
+    pub(super) resend: Option<RequestResend>,
+    /// Whether a request has had a reply that it never has without the fault.
+    pub(super) has_new_reply: bool,
+    /// Whether any other request was sent more often than without the fault.
+    pub(super) repeats_others: bool,
+    /// How many bytes the caller has read from the connection with the fault, and whether that was reset.
+    pub(super) seen: Option<(u64, bool)>,
+    /// Whether a killed server has kept its data.
+    pub(super) has_reloaded: bool,
     /// Whether any other connection had a reply between the fault and the end of the test.
     pub(super) has_later_reply: bool,
+    /// Whether the caller has sent anything in that time.
+    pub(super) has_later_request: bool,
     /// The last repeat of the test, if that has failed, and whether the server has replied in it.
     pub(super) relapse: Option<(TestRepeat, bool)>,
     /// The time from the fault to the caller's next connection to that server, or else to the end of the test.
@@ -56,6 +70,7 @@ pub(super) fn is_of_test(failure: &FailureRecord) -> bool {
 pub(super) fn are_alike(one: &TestExecution, other: &TestExecution) -> bool {
     (&one.test, &one.line, &one.exception.class) == (&other.test, &other.line, &other.exception.class)
         && one.ending.is_failure() == other.ending.is_failure()
+        && (one.ending == TestEnding::Hung) == (other.ending == TestEnding::Hung)
 }
 
 /// Returns the frames of the error of a test, or of a cause of it, that a library has raised.
@@ -65,8 +80,19 @@ pub(super) fn library_error(test: &TestExecution) -> Option<&[SourceFrame]> {
     stacks.find(|frames| frames.first().is_some_and(|frame| !frame.is_own))
 }
 
-fn without_words(test: &TestExecution) -> TestExecution {
+/// Returns what is compared of a test.
+pub(super) fn without_words(test: &TestExecution) -> TestExecution {
     let mut test = TestExecution { error: String::new(), output: String::new(), ..test.clone() };
+    // It hangs only because its runner has missed the failed assertion.
+    let is_stray = test.ending == TestEnding::Hung && test.exception.own_frame().is_some_and(is_test_frame);
+    if is_stray {
+        test.ending = TestEnding::Failed;
+        test.origin = ErrorOrigin::Code;
+    }
+    let is_in_library = test.exception.frames.iter().any(|frame| !frame.is_own && frame.place == test.line);
+    if let Some(frame) = test.exception.own_frame().filter(|_| is_stray || is_in_library) {
+        test.line = frame.place.clone();
+    }
     test.exception.message.clear();
     test.exception.causes.iter_mut().for_each(|cause| cause.message.clear());
     test
@@ -74,9 +100,9 @@ fn without_words(test: &TestExecution) -> TestExecution {
 
 impl RunSymptoms {
     pub(super) fn of(baseline: &BaselineRun, schedule: RequestSchedule, outcome: &Outcome) -> Self {
-        let request = schedule.request;
+        let own = &baseline.requests[schedule.request];
         let activity = &outcome.activity;
-        let place = baseline.requests[request].place;
+        let place = own.place;
         let compared = activity
             .tests
             .iter()
@@ -103,6 +129,8 @@ impl RunSymptoms {
             .filter(|one| (one.end.caller, one.end.stream) != (place.caller, place.stream));
         let has_later_reply =
             others.flat_map(|one| &one.writes[1]).any(|write| (injected..=test.time.end).contains(&write.at));
+        let [usual, replies] =
+            [&baseline.requests, &requests].map(|all| replies_by_request(all, test.time.start));
         let has_rule = |rule| outcome.failures.iter().any(|failure| failure.identity.rule == rule);
         RunSymptoms {
             injected: activity.injected,
@@ -111,9 +139,26 @@ impl RunSymptoms {
             has_exit: has_rule(SERVER_EXIT)
                 && activity.exits.iter().any(|node| !baseline.exits.contains(node)),
             has_waited: has_rule(NO_TIMEOUT),
-            answer: service_answer(activity, &requests, test.node, &baseline.requests[request]),
-            is_retried: is_retried(&baseline.requests, &baseline.requests[request], &requests),
+            answer: service_answer(activity, &requests, test.node, own),
+            is_retried: is_retried(&baseline.requests, own, &requests),
+            resend: match schedule.fault {
+                RequestFault::HeldReply(_) => {
+                    RequestResend::find(&baseline.requests, own, &requests, injected)
+                }
+                _ => None,
+            },
+            has_new_reply: replies.iter().any(|(digest, all)| {
+                usual.get(digest).is_some_and(|known| all.iter().any(|reply| !known.contains(reply)))
+            }),
+            repeats_others: replies.iter().any(|(digest, all)| {
+                *digest != own.digest && usual.get(digest).is_some_and(|known| all.len() > known.len())
+            }),
+            seen: activity.conversation(place).map(|own| (own.read[0], own.is_reset)),
+            has_reloaded: activity.has_reloaded,
             has_later_reply,
+            has_later_request: requests
+                .iter()
+                .any(|one| one.at > injected && one.place.caller == place.caller),
             relapse,
             pause: starts.fold(test.time.end, Nanos::min).saturating_sub(injected),
             closed: activity.conversation(place).and_then(|own| own.closed),
@@ -136,9 +181,25 @@ impl RunSymptoms {
         self.test.exception.own_frame().filter(|frame| !is_test_frame(frame))
     }
 
+    pub(super) fn lacks_timeout(&self) -> bool {
+        self.has_waited && !self.resend.is_some_and(|resend| resend.shares_connection)
+    }
+
     pub(super) fn status(&self) -> Option<u16> {
         self.answer?.status
     }
+}
+
+/// Returns the digests of the replies from a time on, by those of their requests.
+fn replies_by_request(requests: &[SeenRequest], since: Nanos) -> BTreeMap<u64, Vec<u64>> {
+    let mut replies = BTreeMap::<_, Vec<_>>::new();
+    for one in requests
+        .iter()
+        .filter(|one| one.at >= since && one.has_reply && one.shape.access != DataAccess::Routine)
+    {
+        replies.entry(one.digest).or_default().push(one.reply_digest);
+    }
+    replies
 }
 
 fn service_answer(

@@ -1,5 +1,6 @@
 //! Finds the requests in the traffic of a run: by the decoder of their protocol, or else by the turns of a conversation.
 
+use super::resends::MARGIN;
 use crate::wire::shape::{DataAccess, RequestShape};
 use crate::wire::{
     self, ExchangeTraits, ScriptNames, TrafficDecoder, TypedRequest, WireExchange, WireMessage, WireProtocol,
@@ -20,6 +21,7 @@ pub(super) struct SeenRequest {
     pub(super) script_name: String,
     /// A hash of its text.
     pub(super) digest: u64,
+    pub(super) reply_digest: u64,
     pub(super) has_reply: bool,
     pub(super) traits: ExchangeTraits,
     pub(super) protocol: WireProtocol,
@@ -72,7 +74,16 @@ fn of_conversation(conversation: &Conversation, scripts: &mut ScriptNames) -> Ve
     }
     let batches =
         exchanges.chunk_by(|one, next| last_write(conversation, one) == last_write(conversation, next));
-    let mut requests = Vec::from_iter(batches.filter_map(|batch| of_batch(conversation, protocol, batch)));
+    let mut requests = Vec::new();
+    let mut answered = 0;
+    for batch in batches {
+        requests.extend(of_batch(conversation, protocol, batch, answered));
+        answered = batch
+            .iter()
+            .rev()
+            .find_map(|one| one.reply.as_ref())
+            .map_or(answered, |reply| reply.range.end as u64);
+    }
     requests.split_inclusive_mut(|request| !request.traits.is_in_transaction).for_each(name_commit);
     requests
 }
@@ -98,7 +109,13 @@ fn turns(conversation: &Conversation, from: u64) -> Vec<WireExchange> {
         let text = conversation.bytes[side].get(range.clone()).map(printable).unwrap_or_default();
         (start < end).then_some(WireMessage { range, text })
     };
-    let turns = conversation.writes[0].chunk_by(|one, next| one.read == next.read);
+    // After a timeout, the caller may write a request again without having read anything.
+    let is_repeated = |one: &StreamWrite, next: &StreamWrite| {
+        let halves = conversation.bytes[0].split_at_checked(next.written as usize);
+        one.at + MARGIN <= next.at
+            && halves.is_some_and(|(before, after)| after.starts_with(&before[one.written as usize..]))
+    };
+    let turns = conversation.writes[0].chunk_by(|one, next| one.read == next.read && !is_repeated(one, next));
     let starts = turns.map(|turn| turn[0].written).filter(|start| *start >= from);
     let bounds = Vec::from_iter(starts.chain([conversation.end.request]));
     let exchange = |pair: &[u64]| WireExchange {
@@ -125,17 +142,24 @@ fn shape_of(exchange: &WireExchange) -> Option<RequestShape> {
     Some(shape)
 }
 
+/// `answered` is where the replies to the earlier requests end.
 fn of_batch(
     conversation: &Conversation,
     protocol: WireProtocol,
     batch: &[WireExchange],
+    answered: u64,
 ) -> Option<SeenRequest> {
     let last = batch.last()?;
     let request = batch[0].request.as_ref()?.range.start as u64;
     // A decoder counts to a reply what precedes it, such as the end of the last one. A fault there would be too early.
     let earliest = written_before(conversation, last.request.as_ref()?.range.end as u64);
-    let reply = last.reply.as_ref().map(|reply| match reply.range.contains(&(earliest as usize)) {
-        true => earliest,
+    // A pipeline loses all of its replies, as it does if its requests are lost. Those of a transaction precede its result.
+    let first = match shape_of(&batch[0])?.is_transaction() {
+        true => answered,
+        false => batch.iter().find_map(|one| one.reply.as_ref()).map_or(0, |reply| reply.range.start as u64),
+    };
+    let reply = last.reply.as_ref().map(|reply| match earliest < reply.range.end as u64 {
+        true => earliest.max(first),
         false => reply.range.start as u64,
     });
     // The delivery after an acknowledgement is no reply, but a fault there shows how a consumer handles redeliveries.
@@ -155,6 +179,7 @@ fn of_batch(
         shape,
         script_name: String::new(),
         digest: hash(&texts[0]),
+        reply_digest: hash(&texts[1]),
         has_reply: reply.is_some(),
         traits: last.traits,
         protocol,
@@ -190,10 +215,18 @@ mod tests {
     }
 
     #[test]
-    fn a_pipeline_is_one_request_whose_last_reply_is_lost() {
+    fn a_pipeline_is_one_request_whose_replies_are_all_lost() {
         let found =
             places(&[(0, b"*1\r\n$4\r\nTIME\r\n*2\r\n$4\r\nINCR\r\n$1\r\na\r\n"), (1, b":7\r\n:1\r\n")]);
-        assert_eq!(found, [("INCR".into(), 0, Some(4))]);
+        assert_eq!(found, [("INCR".into(), 0, Some(0))]);
+    }
+
+    #[test]
+    fn a_transaction_loses_the_acknowledgements_of_its_commands_too() {
+        let sent = (0, &b"*1\r\n$5\r\nMULTI\r\n*2\r\n$4\r\nINCR\r\n$1\r\na\r\n*1\r\n$4\r\nEXEC\r\n"[..]);
+        let replied = (1, &b"+OK\r\n+QUEUED\r\n*1\r\n:1\r\n"[..]);
+        let found = places(&[sent, replied, sent, replied]);
+        assert_eq!([found[0].2, found[1].2], [Some(0), Some(22)]);
     }
 
     #[test]

@@ -112,6 +112,10 @@ impl TypedRequest {
         let target = match &*word(0).to_ascii_uppercase() {
             _ if word(1).starts_with('/') => word(1).to_owned(),
             "HINCRBY" | "HINCRBYFLOAT" => format!("{} {}", word(1), word(2)),
+            "XREAD" | "XREADGROUP" => {
+                let streams = words.iter().position(|word| word.eq_ignore_ascii_case("STREAMS"));
+                streams.map_or("", |index| word(index + 1)).to_owned()
+            }
             "FCALL" | "FCALL_RO" if word(2) != "0" => format!("{} {}", word(1), word(3)),
             _ => word(1).to_owned(),
         };

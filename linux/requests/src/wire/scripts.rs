@@ -8,8 +8,20 @@ use seedfast_sim::__private::BTreeMap;
 /// Maximum number of characters of a name.
 const MAX_NAME: usize = 48;
 /// The beginnings of comments that do not describe their script as a whole, in lower case.
-const NO_TITLES: [&str; 9] =
-    ["argv", "args", "copyright", "input", "key", "licen", "luacheck", "output", "spdx"];
+const NO_TITLES: [&str; 12] = [
+    "argv",
+    "args",
+    "copyright",
+    "input",
+    "key",
+    "licen",
+    "luacheck",
+    "output",
+    "spdx",
+    "this file",
+    "author",
+    "all rights",
+];
 
 /// The script that a command loads or runs.
 #[derive(Clone, Default)]
@@ -28,7 +40,10 @@ fn title(source: &str) -> Option<&str> {
         if comment.starts_with('[') { comment.trim_start_matches(['[', '=']).trim_start() } else { comment };
     let line = comment.split(['\n', ']']).next()?.trim_matches(|c: char| !c.is_alphanumeric());
     let lower = line.to_ascii_lowercase();
-    (!line.is_empty() && !NO_TITLES.iter().any(|start| lower.starts_with(start))).then_some(line)
+    // A notice of copyright may begin with the name of its project.
+    let is_notice = ["part of ", "copyright", "license", "licence"].iter().any(|part| lower.contains(part));
+    (!line.is_empty() && !is_notice && !NO_TITLES.iter().any(|start| lower.starts_with(start)))
+        .then_some(line)
 }
 
 /// Lists the commands that a script calls, each once.
@@ -105,6 +120,7 @@ mod tests {
             ("--[[\n  Adds a job.\n\n  Input: ]] return 1", "Adds a job"),
             ("#!lua flags=no-writes\n-- unlock.lua\nreturn 1", "unlock.lua"),
             ("-- KEYS[1]: a lock\nredis.call('get', a) redis.pcall( \"DEL\") rcall('GET')", "GET, DEL"),
+            ("-- This file is a part of Shop.\n--\n-- Copyright\nredis.call('del')", "DEL"),
             ("--\nreturn redis.call(name)", ""),
         ] {
             assert_eq!(super::RedisScript::of_source(source.as_bytes()).name, name);

@@ -90,6 +90,11 @@ impl RequestShape {
         shape
     }
 
+    /// Whether it is a transaction of Redis.
+    pub(crate) fn is_transaction(&self) -> bool {
+        self.name.starts_with("MULTI ..")
+    }
+
     /// Returns the shape of requests that are sent together. The first of those that change most gives it its name.
     pub(crate) fn of_batch(parts: impl Iterator<Item = Self>) -> Self {
         let mut main = RequestShape { access: DataAccess::Routine, ..Self::default() };

@@ -83,3 +83,10 @@ fn the_details_whose_hash_is_in_stored_kinds_stay() {
     assert_eq!(redis("multi|set,job:17,a|set,job:4,b|del,my lock|exec").detail, "SET job:#;DEL 'my;");
     assert_eq!(redis(&format!("evalsha,{},0", "a".repeat(40))).detail, format!("evalsha {}", "a".repeat(32)));
 }
+
+#[test]
+fn the_key_of_a_read_of_streams_follows_its_options() {
+    for command in ["XREAD BLOCK 5 STREAMS jobs 0", "xreadgroup group a b count 1 streams jobs >"] {
+        assert_eq!(RequestShape::of(&super::TypedRequest::of_unknown(command.as_bytes())).subject, "jobs");
+    }
+}

@@ -152,7 +152,7 @@ impl ClusterWatch {
             // A client that only sleeps after its last request is not at work.
             work.end = at.saturating_sub(kernel.borrow().time_since_network_use()).max(work.start);
         }
-        node.notice(at, notice, at < self.faults.first)
+        node.notice(at, notice, at < self.faults.first, kernel.borrow().runtime_errors())
     }
 
     pub(crate) fn has_started(&self, node: u8) -> bool {

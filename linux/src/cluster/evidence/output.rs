@@ -1,8 +1,8 @@
 //! The last lines of a program, and the part of them that explains its failure.
 
+use seedfast_languages::__private::PrintedError;
 use seedfast_languages::__private::suites::failed_tests::failed_tests;
 use seedfast_languages::__private::suites::results::begins_failure;
-use seedfast_languages::__private::{PrintedError, is_io_error};
 use seedfast_sim::__private::FailureRecord;
 
 /// The number of bytes that are kept at least: of a test, and of another program.
@@ -25,7 +25,7 @@ pub(super) struct OutputTail {
     /// The number of lines since the last pause.
     recent: usize,
     /// True time of the last line, in nanoseconds.
-    pub(super) last_at: u64,
+    last_at: u64,
 }
 
 fn is_assertion(line: &str) -> bool {
@@ -73,24 +73,9 @@ impl OutputTail {
         self.text.lines().rfind(|line| !line.starts_with([' ', '\t'])).or(self.last_line())
     }
 
-    /// Whether the last line reports an error of the network or a disk, and no assertion.
-    pub(super) fn ends_in_io_error(&self) -> bool {
-        self.last_line().is_some_and(|line| is_io_error(line) && !is_assertion(line))
-    }
-
-    /// Returns the line of a failed assertion, unless an error of the network or a disk is named with it or later.
+    /// Returns the last line in which a runtime reports a failed assertion.
     pub(super) fn failed_assertion(&self) -> Option<&str> {
-        // Frames of a stack are indented, and may be in a function such as `listOnTimeout`.
-        let is_error = |line: &str| !line.starts_with([' ', '\t']) && is_io_error(line);
-        if self.text.lines().rev().take(self.recent).any(is_error) {
-            return None;
-        }
-        self.text
-            .lines()
-            .rev()
-            .take_while(|line| !is_error(line))
-            .find(|line| is_assertion(line))
-            .map(str::trim)
+        self.text.lines().rfind(|line| is_assertion(line)).map(str::trim)
     }
 
     /// Returns the error with which the output ends.

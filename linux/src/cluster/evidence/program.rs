@@ -4,7 +4,6 @@ use super::output::OutputTail;
 use crate::cluster::ProgramSpec;
 use crate::kernel::{NetworkUse, ProgramRole, ReadySign};
 use crate::platform::ProgramMain;
-use seedfast_harness::sampler::MILLI;
 use seedfast_languages::__private::suites::results::RunnerResults;
 use seedfast_languages::__private::{PrintedError, RuntimeErrors};
 use seedfast_sim::__private::{FailureRecord, KernelNotice, KillCause, QuotedLine};
@@ -12,8 +11,6 @@ use seedfast_sim::Nanos;
 use seedfast_sim::evidence::{Doubt, SubjectEvidence};
 use std::ops::Range;
 
-/// Maximum time from a line about an error to the exit that it explains.
-const EXPLAINS_FOR: Nanos = 50 * MILLI;
 /// The ends of a program that `timeout` or a broken connection has stopped.
 const ENDS_BY_FAULTS: [KernelNotice<'_>; 3] = [
     KernelNotice::Exited(124),
@@ -161,6 +158,7 @@ impl ProgramWatch {
         at: Nanos,
         notice: KernelNotice<'_>,
         is_calm: bool,
+        errors: &RuntimeErrors,
     ) -> Vec<FailureRecord> {
         match notice {
             KernelNotice::Http(response) if response.starts_with(['4', '5']) => {
@@ -187,7 +185,7 @@ impl ProgramWatch {
             KernelNotice::StoppedForAudit => self.phase = ProgramPhase::Audit,
             KernelNotice::Killed(cause) if self.program.is_exposed && ENDS_BY_RULES.contains(&cause) => {}
             KernelNotice::Killed(_) if self.program.role == ProgramRole::Server => {}
-            KernelNotice::Exited(_) | KernelNotice::Killed(_) => return self.end(at, notice, is_calm),
+            KernelNotice::Exited(_) | KernelNotice::Killed(_) => return self.end(notice, is_calm, errors),
             _ => {}
         }
         Vec::new()
@@ -201,7 +199,7 @@ impl ProgramWatch {
         notice == SUCCESS && self.phase == ProgramPhase::Main
     }
 
-    fn end(&mut self, at: Nanos, end: KernelNotice<'_>, is_calm: bool) -> Vec<FailureRecord> {
+    fn end(&mut self, end: KernelNotice<'_>, is_calm: bool, errors: &RuntimeErrors) -> Vec<FailureRecord> {
         let WatchedProgram { name, role, runs_once, is_executable, allows_panics, .. } = self.program;
         let failed = |invariant: &str, what: &str, error: PrintedError| {
             let mut failure = FailureRecord::new(invariant, what);
@@ -240,7 +238,9 @@ impl ProgramWatch {
             return tests;
         }
         // A client may assert that a request succeeds, and rely on its restart if a fault prevents that.
-        let has_met_fault = ENDS_BY_FAULTS.contains(&end) || (self.http.is_server_failing && !is_calm);
+        let has_met_fault = ENDS_BY_FAULTS.contains(&end)
+            || (self.http.is_server_failing && !is_calm)
+            || (matches!(end, KernelNotice::Exited(_)) && errors.is_exit_excused);
         // A program that runs after the heal may assert what only becomes true in a later attempt.
         if role == ProgramRole::Client
             && is_executable
@@ -262,9 +262,7 @@ impl ProgramWatch {
             self.failures.first_line = self.output.last_message().map(str::to_owned);
         }
         let is_server = role == ProgramRole::Server && self.phase == ProgramPhase::Main;
-        let is_explained = (is_server && !is_calm)
-            || has_met_fault
-            || (at - self.output.last_at <= EXPLAINS_FOR && self.output.ends_in_io_error());
+        let is_explained = (is_server && !is_calm) || has_met_fault;
         if !is_explained && !allows_panics {
             self.failures.unexplained.get_or_insert_with(described);
         }

@@ -67,17 +67,20 @@ fn waiting_test<'a>(deviation: &RequestDeviation, activity: &'a RunActivity) -> 
     })
 }
 
-/// Whether another connection has the same bytes between the fault and `end`.
+/// Whether the caller writes the same bytes between the fault and `end`: on another connection, or before it has the reply.
 fn is_sent_again(deviation: &RequestDeviation, activity: &RunActivity, end: u64) -> Option<bool> {
     let own = activity.conversation(deviation.place)?;
     let last = own.writes[0].iter().rfind(|write| write.written <= deviation.place.request)?;
-    let request = own.bytes[0].get(last.written as usize..).filter(|bytes| !bytes.is_empty())?;
-    let mut others = activity.conversations.iter().filter(|other| other.end != own.end);
-    Some(others.any(|other| {
+    let next =
+        own.writes[0].iter().find(|write| Some(write.at) > activity.injected && write.written > last.written);
+    let length = next.map_or(own.bytes[0].len(), |next| next.written as usize);
+    let request = own.bytes[0].get(last.written as usize..length).filter(|bytes| !bytes.is_empty())?;
+    Some(activity.conversations.iter().any(|other| {
         let mut later =
             other.writes[0].iter().filter(|write| Some(write.at) >= activity.injected && write.at <= end);
         later.any(|write| {
-            other.bytes[0].get(write.written as usize..).is_some_and(|rest| rest.starts_with(request))
+            (other.end != own.end || (write.at > last.at && write.read <= deviation.place.reply))
+                && other.bytes[0].get(write.written as usize..).is_some_and(|rest| rest.starts_with(request))
         })
     }))
 }
@@ -88,6 +91,9 @@ fn consequence(test: &TestExecution) -> String {
     let short =
         &name[name.split(['[', ' ']).next().and_then(|path| path.rfind("::")).map_or(0, |at| at + 2)..];
     let mut text = match test.ending {
+        TestEnding::Hung if !test.exception.message.is_empty() => {
+            format!("{short} hangs after {}", test.exception.message)
+        }
         TestEnding::Hung => format!("{short} hangs"),
         TestEnding::Crashed => format!("{short} crashes: {}", test.error),
         _ => format!("{short} fails: {}", test.error),

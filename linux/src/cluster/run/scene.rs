@@ -301,6 +301,7 @@ impl Scene for ProgramScene {
         self.progress.strikes.is_quiet.set(is_quiet);
         if !is_quiet {
             self.healing.has_faults = true;
+            self.progress.recovery.has_had_fault.set(true);
             self.watch.fault_begins(at.as_nanos(), &self.kernels);
         }
         !is_quiet

@@ -1,7 +1,7 @@
 //! Drives the runner of one suite: starts it in the boot, selects a test when that ends, and waits for the verdict.
 
 use super::repeats::TestAttempts;
-use super::verdicts::EndedTest;
+use super::verdicts::{EndedTest, clipped};
 use super::{SuiteSpec, aliases, junit};
 use crate::kernel::{DrivenProgram, ProgramDriver, ProgramStart};
 use seedfast_campaign::duration::human;
@@ -10,7 +10,7 @@ use seedfast_languages::__private::suites::messages::{HookMessage, ListedTest, R
 use seedfast_languages::__private::suites::{
     HOOKS_DIRECTORY, RunnerHooks, binary_message, crash, is_go_suite, is_method, started_subtest,
 };
-use seedfast_sim::__private::{RepeatMode, SuiteTest, TestEnding, TestExecution};
+use seedfast_sim::__private::{ProgramError, RepeatMode, SuiteTest, TestEnding, TestExecution};
 use seedfast_sim::Nanos;
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
@@ -28,9 +28,8 @@ const SECOND_RUNNER_TURNS: u64 = 5_000;
 /// A repeat may take this multiple of the turns of a run that has passed, and these spare ones.
 const REPEAT_FACTOR: u64 = 4;
 const SPARE_TURNS: u64 = 3_000;
-/// The number of a test's last lines that are kept, and the bytes of each.
+/// The number of a test's last lines that are kept.
 const KEPT_LINES: usize = 400;
-const LONGEST_LINE: usize = 500;
 
 /// What a plan asks of a suite.
 #[derive(Clone, Default)]
@@ -80,6 +79,7 @@ struct RunningTest {
     output: VecDeque<String>,
     reports: Vec<Vec<u8>>,
     verdict: Option<RunnerVerdict>,
+    stray: Option<ProgramError>,
     /// Whether a hook runs it again in the same process.
     is_in_hook: bool,
 }
@@ -219,6 +219,7 @@ impl SuiteDriver {
             }
             HookMessage::End => state.test.end = state.test.end.or(Some(state.now)),
             HookMessage::Verdict(verdict) => state.test.verdict = Some(verdict),
+            HookMessage::StrayAssertion(error) => _ = state.test.stray.get_or_insert(error),
             HookMessage::Report => state.test.reports.push(Vec::new()),
             HookMessage::Exit(status) => state.status = Some(status),
         }
@@ -452,6 +453,7 @@ impl SuiteDriver {
         let error = verdict.error.lines().next().unwrap_or_default();
         let line =
             verdict.line.strip_prefix(&format!("{}/", self.directory.display())).unwrap_or(&verdict.line);
+        let stray = state.test.stray.clone().filter(|_| verdict.ending == TestEnding::Hung);
         let execution = TestExecution {
             test: SuiteTest { suite: self.name.to_owned(), name: name.to_owned() },
             node: self.node,
@@ -460,7 +462,7 @@ impl SuiteDriver {
             turns: state.test.turns,
             error: clipped(error),
             line: line.to_owned(),
-            exception: verdict.exception.unwrap_or_default(),
+            exception: verdict.exception.or(stray).unwrap_or_default(),
             origin: verdict.origin,
             lacks_report: self.spec.junit.is_some()
                 && state.test.reports.is_empty()
@@ -483,13 +485,4 @@ fn find_listed<'a>(tests: &'a [ListedTest], name: &'a str) -> Option<(&'a Listed
     }
     let test = &tests[aliases::resolve(name, tests.iter().map(|test| test.name.as_str()))?];
     Some((test, &test.name))
-}
-
-/// Shortens a line between two words, because a part of a secret would not be masked.
-fn clipped(line: &str) -> String {
-    if line.len() <= LONGEST_LINE {
-        return line.to_owned();
-    }
-    let end = line[..line.floor_char_boundary(LONGEST_LINE)].rfind(' ').unwrap_or(0);
-    format!("{} ..", &line[..end])
 }

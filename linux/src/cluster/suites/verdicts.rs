@@ -12,6 +12,8 @@ use seedfast_sim::evidence::{Doubt, Evidence};
 
 /// The number of a test's last lines that a failure quotes.
 const QUOTED_LINES: usize = 12;
+/// The number of bytes that are kept of a line.
+const LONGEST_LINE: usize = 500;
 /// With fewer decided runs than this for each undecided one, there is a warning.
 const DECIDED_RATIO: u64 = 4;
 
@@ -34,6 +36,15 @@ pub(super) fn ending_clause(execution: &TestExecution) -> String {
         TestEnding::Busy => "was stopped",
     };
     if line.is_empty() { format!("{verb}: {error}") } else { format!("{verb} at {line}: {error}") }
+}
+
+/// Shortens a line between two words, because a part of a secret would not be masked.
+pub(super) fn clipped(line: &str) -> String {
+    if line.len() <= LONGEST_LINE {
+        return line.to_owned();
+    }
+    let end = line[..line.floor_char_boundary(LONGEST_LINE)].rfind(' ').unwrap_or(0);
+    format!("{} ..", &line[..end])
 }
 
 pub(super) fn last_lines(execution: &TestExecution) -> Vec<String> {

@@ -1,32 +1,47 @@
 //! Passes what processes print to the readers of errors, which distinguish a runtime's crash from an orderly failure.
 
 use crate::kernel::console::without_colours;
-use crate::kernel::{Kernel, ProgramRole};
-use libc::{ECONNREFUSED, ECONNRESET, EHOSTUNREACH, EIO, ENOSPC, EPIPE};
+use crate::kernel::{ClusterProgress, Kernel, ProgramRole};
 use seedfast_languages::__private::{FailedExit, RuntimeErrors};
 
 /// The number of bytes of a line that are examined.
 const LONGEST_MESSAGE: usize = 400;
-/// The errors that faults cause.
-const INJECTED_ERRORS: [i32; 6] = [EIO, ENOSPC, ECONNRESET, ECONNREFUSED, EHOSTUNREACH, EPIPE];
 
 /// Examines a line that a process has printed at the time `now`.
-pub(in crate::kernel) fn watch_line(errors: &mut RuntimeErrors, process: i32, now: u64, line: &[u8]) {
+pub(in crate::kernel) fn watch_line(
+    errors: &mut RuntimeErrors,
+    process: i32,
+    now: u64,
+    line: &[u8],
+    follows_failed_call: &dyn Fn() -> bool,
+) {
     if line.first().is_some_and(|first| !b" \t\n[{".contains(first)) {
         let mut plain = Vec::new();
         without_colours(line[..line.len().min(LONGEST_MESSAGE)].trim_ascii_end(), &mut plain);
-        errors.line(process, now, &String::from_utf8_lossy(&plain));
+        errors.line(process, now, &String::from_utf8_lossy(&plain), follows_failed_call);
+    }
+}
+
+impl ClusterProgress {
+    pub(in crate::kernel) fn has_faults(&self) -> bool {
+        self.recovery.has_had_fault.get() || self.activity.borrow().injected.is_some()
     }
 }
 
 impl Kernel {
+    /// Notes the end of the program. Its failed calls excuse no later start, but its death excuses its peers.
+    pub(in crate::kernel) fn note_closed_connections(&mut self, has_died: bool) {
+        self.network.usage.failed_calls = Default::default();
+        self.progress
+            .readiness
+            .availability
+            .update(self.setup.node, |program| program.deaths += u32::from(has_died));
+    }
+
     /// Notes what a call of an executable returns.
     #[inline]
     pub(in crate::kernel) fn note_result(&mut self, result: i64) {
         self.files.note_result(result);
-        if result < 0 && INJECTED_ERRORS.iter().any(|error| result == -i64::from(*error)) {
-            self.console.errors.failed_io_at = Some(self.caller.now());
-        }
     }
 
     /// Returns what the runtime of the current process printed before it aborted.
@@ -40,6 +55,7 @@ impl Kernel {
             status,
             is_of_server: self.setup.role == ProgramRole::Server,
             follows_disk_error: self.files.has_met_disk_error(),
+            follows_failed_call: self.network.follows_failed_call(&self.caller, self.progress.has_faults()),
             allows_crashes: self.allows_crashes(),
         };
         self.console.errors.fatal_error(self.caller.process.id(), self.caller.now(), exit)

@@ -75,6 +75,7 @@ impl Kernel {
     /// Attempts a call of a thread.
     #[inline]
     pub(super) fn dispatch(&mut self, thread: usize, call: &SystemCall) -> CallResult {
+        self.network.usage.failed_calls.thread = thread;
         let result = match HANDLERS.get(call.number as usize) {
             Some(Some(handler)) => handler(self, thread, &call.arguments),
             _ => Err(self.undeclared(thread, call)),
@@ -95,6 +96,10 @@ impl Kernel {
                         Err(CallStop::Errno(error))
                     },
                 )
+            }
+            Err(CallStop::Errno(error)) => {
+                self.network.usage.failed_calls.note_error(&self.caller, error);
+                result
             }
             _ => result,
         }

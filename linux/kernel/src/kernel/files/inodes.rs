@@ -287,6 +287,7 @@ impl FileCall<'_> {
 
     /// Notes a read, as the mount option `relatime` does.
     pub(super) fn note_access(&mut self, inode: InodeId, open_flags: i32) {
+        self.note_reload(inode);
         let now = i128::from(self.caller.wall_clock());
         let Inode { times, flags, .. } = self.files.inode_mut(inode);
         if open_flags & O_NOATIME == 0

@@ -19,6 +19,7 @@ pub(in crate::kernel) struct CrashRemains {
     pub(super) torn_pid_files: BTreeSet<InodeId>,
     /// The last of the inodes that the test and the setup have created, which are never cleaned up.
     pub(super) last_installed: InodeId,
+    pub(super) data: super::reloads::DataFiles,
 }
 
 impl NodeFiles {

@@ -25,6 +25,7 @@ mod names;
 mod open;
 mod paths;
 mod power;
+mod reloads;
 mod requests;
 mod root;
 mod shared;
@@ -158,6 +159,7 @@ impl NodeFiles {
     }
 
     pub(super) fn mark_prepared(&mut self) {
+        self.remains.data = Default::default();
         self.first_boot.is_prepared = true;
         self.remains.last_installed = self.last_inode;
         // An image may have no `sync` for the preparation to end with.

@@ -174,6 +174,7 @@ impl FileCall<'_> {
         self.files.inode_mut(inode).opens += 1;
         if flags & O_PATH == 0 {
             self.notify_use(inode, IN_OPEN);
+            self.note_open(inode, flags);
         }
         Ok(fd)
     }

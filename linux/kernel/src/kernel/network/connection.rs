@@ -8,7 +8,7 @@
 //! to two minutes, so that a correct program recovers within the time that a run allows after the heal.
 
 use super::activity::ActivityEntry;
-use super::http::HttpExchange;
+use super::failed_calls::ReplyWatch;
 use super::{
     DialResult, FROM_ACCEPTOR, FROM_MULTIPATH_ACCEPTOR, FROM_OPENER, InternetSocket, NetworkStack, RemoteEnd,
     SECOND, SocketSlot, UNREACHABLE_AFTER, node_address,
@@ -79,7 +79,7 @@ pub(super) struct TcpConnection {
     pub(super) key: ConnectionKey,
     pub(super) pipe: Pipe,
     pub(super) owner: ConnectionOwner,
-    pub(super) http: HttpExchange,
+    pub(super) watch: ReplyWatch,
     /// Whether `connect` has yet to report its result.
     pub(super) is_connecting: bool,
     /// Whether it has ended, in order or not.
@@ -229,7 +229,7 @@ impl SocketCall<'_> {
             key,
             pipe,
             owner,
-            http: HttpExchange::default(),
+            watch: ReplyWatch::new(self.progress.readiness.availability.of(key.host()).deaths),
             is_connecting: key.is_opener,
             is_over: false,
             closed_first: false,
@@ -390,6 +390,7 @@ impl SocketCall<'_> {
         if let Some(error) = error {
             let kind = if error == ETIMEDOUT { TrafficKind::TimedOut } else { TrafficKind::Reset };
             self.network.tap_stream(slot, kind, &[]);
+            self.note_lost_connection(slot, true);
         }
         let socket = &mut self.network.sockets[slot];
         (socket.options.error, socket.is_read_shut, socket.is_write_shut) = (error, true, true);
@@ -407,6 +408,7 @@ impl SocketCall<'_> {
     /// Closes a socket as Linux does: in order, unless bytes were not read or it lingers for no time.
     pub(super) fn close_connection(&mut self, slot: SocketSlot) {
         self.network.tap_stream(slot, TrafficKind::Closed, &[]);
+        self.note_lost_connection(slot, false);
         // A reset is a reply.
         if self.network.sockets[slot].is_udp() || self.network.sockets[slot].open_connection().is_some() {
             self.network.usage.requests.note_close(slot);

@@ -14,8 +14,6 @@ const STREAM_WRITES: usize = 100_000;
 #[derive(Default)]
 struct LoggedConnection {
     conversation: Conversation,
-    /// The numbers of bytes that the caller and the server have read.
-    read: [u64; 2],
     /// Whether the caller has written since the boot.
     is_used: bool,
 }
@@ -52,7 +50,7 @@ impl ConversationLog {
             let conversation = Conversation { end: start, port, ..Conversation::default() };
             self.connections.insert(start, LoggedConnection { conversation, ..LoggedConnection::default() });
         }
-        let Some(LoggedConnection { conversation, read, is_used }) = self.connections.get_mut(&start) else {
+        let Some(LoggedConnection { conversation, is_used }) = self.connections.get_mut(&start) else {
             return;
         };
         let side = usize::from(!is_opener);
@@ -71,7 +69,11 @@ impl ConversationLog {
                         && (written..*length).contains(&place.request)
                 });
                 if conversation.writes[side].len() < STREAM_WRITES {
-                    conversation.writes[side].push(StreamWrite { at: self.now, written, read: read[side] });
+                    conversation.writes[side].push(StreamWrite {
+                        at: self.now,
+                        written,
+                        read: conversation.read[side],
+                    });
                     let kept = &mut conversation.bytes[side];
                     if kept.len() as u64 == written
                         && kept.len() < STREAM_BYTES
@@ -82,7 +84,8 @@ impl ConversationLog {
                     }
                 }
             }
-            TrafficKind::Received => read[side] += bytes.len() as u64,
+            TrafficKind::Received => conversation.read[side] += bytes.len() as u64,
+            TrafficKind::Reset if is_opener && conversation.closed.is_none() => conversation.is_reset = true,
             TrafficKind::Closed if is_opener => _ = conversation.closed.get_or_insert(self.now),
             _ => {}
         }

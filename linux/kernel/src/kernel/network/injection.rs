@@ -115,7 +115,12 @@ impl SocketCall<'_> {
         match self.take_fault(slot, StreamSide::Receiver, start..end) {
             None => return false,
             // The bytes stay unread, so the peer gets a reset when the socket is closed.
-            Some((RequestFault::CallerKilled | RequestFault::ServerKilledEarly, _)) => self.request_kill(),
+            Some((RequestFault::CallerKilled, _)) => self.request_kill(),
+            // Its twin has read the request, so the caller has to see the same orderly end.
+            Some((RequestFault::ServerKilledEarly, _)) => {
+                self.network.sockets[slot].open_connection().expect("it was open above").pipe.unread.clear();
+                self.request_kill();
+            }
             Some((_, offset)) => {
                 let pipe = &mut self.network.sockets[slot].open_connection().expect("it was open above").pipe;
                 pipe.unread.truncate(pipe.unread.len() - (end - offset) as usize);

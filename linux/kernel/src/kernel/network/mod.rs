@@ -8,6 +8,7 @@ mod connection;
 mod conversations;
 mod datagrams;
 mod error_queue;
+mod failed_calls;
 mod http;
 mod injection;
 mod listing;
@@ -162,6 +163,7 @@ pub struct NetworkUse {
     /// When they last connected, sent a request or received anything, by the node's monotonic clock.
     pub last_at: Option<u64>,
     requests: requests::SocketRequests,
+    pub(super) failed_calls: failed_calls::FailedCalls,
     /// The latest hostname that did not resolve, until it is recorded as a symptom.
     pub(super) unknown_name: Option<String>,
     /// Only a diagnostic replay has one.

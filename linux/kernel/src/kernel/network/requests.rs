@@ -58,6 +58,12 @@ impl NetworkStack {
         requests[slot] = (peer != self.node).then_some((peer, now));
     }
 
+    /// Returns when the datagrams without a reply were sent.
+    pub(super) fn unanswered_datagrams(&self) -> impl Iterator<Item = u64> {
+        let requests = self.sockets.iter().zip(&self.usage.requests.pending);
+        requests.filter_map(|(socket, request)| Some(request.filter(|_| socket.is_udp())?.1))
+    }
+
     pub(in crate::kernel) fn unanswered_requests(&self) -> impl Iterator<Item = UnansweredRequest> {
         self.sockets.iter().zip(&self.usage.requests.pending).filter_map(|(socket, request)| {
             let (peer, since) = (*request)?;

@@ -238,7 +238,7 @@ impl SocketCall<'_> {
         let connection = self.network.sockets[slot].open_connection().ok_or(Errno(EPIPE))?;
         let key = connection.key;
         if key.is_opener {
-            connection.http.written(&self.caller.scratch);
+            connection.watch.http.written(&self.caller.scratch);
             self.network.usage.last_at = Some(self.caller.now());
         }
         if self.may_inject() {
@@ -247,6 +247,9 @@ impl SocketCall<'_> {
         // A write at which its connection is reset still succeeds, because only a later call can report that.
         if let Some(connection) = self.network.sockets[slot].open_connection() {
             connection.pipe.write(&mut self.caller.scratch);
+            if key.is_opener {
+                connection.watch.note_request(self.caller.now());
+            }
         }
         if key.is_opener {
             self.network.note_request(slot, key.host(), self.caller.now());
@@ -303,10 +306,12 @@ impl SocketCall<'_> {
         let (pipe, offset) = (&mut connection.pipe, socket.options.peek_offset);
         let skipped = offset.filter(|_| flags.has(MSG_PEEK)).unwrap_or(0);
         if pipe.unread.len() <= skipped {
-            if !pipe.ended {
-                socket.options.report_error()?;
+            if pipe.ended {
+                self.note_end_of_stream(slot);
+                return Ok(());
             }
-            return if pipe.ended || socket.is_read_shut { Ok(()) } else { Err(Errno(EAGAIN)) };
+            socket.options.report_error()?;
+            return if socket.is_read_shut { Ok(()) } else { Err(Errno(EAGAIN)) };
         }
         if flags.has(MSG_PEEK) {
             // An offset moves with each attempt, so that the call must not be attempted again.
@@ -320,13 +325,14 @@ impl SocketCall<'_> {
             self.network.activity.mark_busy(slot, connection);
         }
         socket.options.peek_offset = offset.map(|offset| offset.saturating_sub(count));
-        connection.http.read(&self.caller.scratch, |status, request| {
+        connection.watch.http.read(&self.caller.scratch, |status, request| {
             let parts = KernelNotice::http_line(status, request);
             self.out
                 .observe(ObservationKind::LOG, |to| parts.iter().for_each(|part| to.extend_from_slice(part)));
         });
         let is_loopback = connection.key.peer == RemoteEnd::Node(self.network.node);
         self.network.tap_stream(slot, TrafficKind::Received, &self.caller.scratch);
+        self.note_received(slot);
         if is_loopback {
             self.flush(slot);
             self.deliver_loopback();

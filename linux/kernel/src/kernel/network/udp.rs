@@ -231,6 +231,7 @@ impl SocketCall<'_> {
             socket.datagrams.charged -= queued.datagram.charge();
             if let Some(queued) = socket.datagrams.received.pop_front() {
                 self.network.tap_datagram(&queued.datagram, self.network.node, TrafficKind::Received);
+                self.note_received(slot);
             }
         }
         Ok(())

@@ -53,6 +53,8 @@ pub struct SwitchLog {
 #[derive(Default)]
 pub struct RunRecovery {
     pub is_healed: Cell<bool>,
+    /// Whether a fault of the schedule has begun.
+    pub has_had_fault: Cell<bool>,
     /// Whether the heal is over, and no deadline is late any more because a wall clock was wrong.
     pub has_settled: Cell<bool>,
     /// Whether so little is left of the time for recovery that a missing dependency excuses no failure any more.

@@ -49,6 +49,8 @@ impl RunReadiness {
 pub(crate) struct ProgramAvailability {
     /// The number of times that it has ended before its work was done.
     pub(crate) ends: u32,
+    /// The number of times that it was killed, stopped or has failed, which closes its connections.
+    pub(crate) deaths: u32,
     /// Whether it is a server that has ended, and has not been ready since.
     pub(crate) is_recovering: bool,
     /// The dependencies that were unavailable at its latest failure.

@@ -49,6 +49,7 @@ impl Kernel {
             self.objects.wakeups.begin_round();
             self.sockets().deliver_loopback();
             if self.network.take_due_kill() {
+                self.files.await_reload(self.caller.now());
                 self.inject_kill();
             }
             if !self.objects.owners.is_empty() {

@@ -14,7 +14,7 @@ const { exit } = process;
 const TIMEOUT = /^(Test|Hook) timed out in \d+ms\.\nIf this is a long-running/;
 const FRAME = /^ +at (?:async )?(?:(.*?) \()?(?:file:\/\/)?(.*):(\d+):\d+\)?$/gm;
 const SOCKET_CALLS = ['connect', 'getaddrinfo', 'read', 'write'];
-/** The number of times that the driver may have a test run. */
+/** Maximum runs of a test. */
 const MAX_RUNS = 4;
 /** The current run of the test. `pause` has the seconds before the next one, once this one has its verdict. */
 let run = { pause: NaN, isClean: true, hasUncaught: false };
@@ -38,7 +38,7 @@ function nameOf(file, titles = []) {
   return wellFormed([relative(directory, file), ...titles].join(' > '));
 }
 
-/** @returns {(name: string) => string} A function that numbers the names which it has seen before. */
+/** @returns {(name: string) => string} A function that numbers repeated names. */
 function numbering() {
   const counts = new Map();
   return (name) => {
@@ -66,11 +66,12 @@ function receive() {
   return JSON.parse(buffer.toString('utf8', 0, length));
 }
 
-/** Notes uncaught errors. A listener would change what the process does after one. */
+/** Notes uncaught errors. A listener would change their effects. */
 function watchUncaught() {
   const { emit } = process;
   /** @type {any} */ (process).emit = (/** @type {any[]} */ ...event) => {
     if (['uncaughtExceptionMonitor', 'unhandledRejection'].includes(event[0]) && !isAssertion(event[1])) run.hasUncaught = true;
+    if (event[0] === 'unhandledRejection' && isAssertion(event[1])) send('stray', verdictOf(event[1]));
     return Reflect.apply(emit, process, event);
   };
 }
@@ -164,7 +165,7 @@ function pause() {
   return new Promise((resolve) => setTimeout(resolve, seconds * 1000));
 }
 
-/** Reports a failure after which the runner cannot continue, and never returns. @param {any[]} errors @param {boolean} [isSkipped] */
+/** Reports a fatal failure, and never returns. @param {any[]} errors @param {boolean} [isSkipped] */
 function finish(errors, isSkipped = false) {
   for (;;) {
     report(errors, isSkipped);

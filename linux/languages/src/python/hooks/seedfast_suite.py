@@ -153,13 +153,35 @@ def frames_of(error: BaseException) -> list[tuple[str, str, int]]:
     return [(code.co_name, code.co_filename, line or 0) for code, line in frames[::-1][:MAX_FRAMES]]
 
 
+def is_of_cython(path: str) -> bool:
+    return path.endswith((".pyx", ".pxd", ".pxi")) and not path.startswith("/")
+
+
+def is_from_raise(error: BaseException) -> bool:
+    """Whether an error comes from a statement `raise`, and not out of a call."""
+    last = error.__traceback__
+    while last and last.tb_next:
+        last = last.tb_next
+    return not last or last.tb_frame.f_code.co_code[last.tb_lasti :][:1] == bytes([opcode.opmap["RAISE_VARARGS"]])
+
+
+def compiled_frames(error: BaseException) -> list[tuple[str, str, int]]:
+    """Returns a frame for the installed package whose compiled code has raised an error, because C leaves none."""
+    package = sys.modules.get(type(error).__module__.split(".")[0])
+    home = getattr(package, "__file__", None) or ""
+    is_in_project = any(is_own(path) and not is_of_cython(path) for _, path, _ in frames_of(error)[:1])
+    return [("", home, 0)] if is_in_project and "-packages/" in home and not is_from_raise(error) else []
+
+
 def chain_of(error: BaseException) -> list[BaseException]:
     """Returns an error and its causes. What the project raises in a handler has none, unless it says `from`."""
     chain = [error]
     for link in chain:
         # The outermost frame of an error is the one that has caught it.
         handlers = frames_of(link)[:1] + frames_of(link.__context__ or link)[-1:]
-        keeps_context = not any(is_own(path) for _, path, _ in handlers)
+        keeps_context = not any(is_own(path) and not is_of_cython(path) for _, path, _ in handlers)
+        # A compiled driver may fail again in the rollback after its first error.
+        keeps_context |= [] != compiled_frames(link) == compiled_frames(link.__context__ or link)
         members = getattr(link, "exceptions", ())
         cause = link.__cause__ or (link.__context__ if keeps_context else None)
         causes = [cause, *(members if isinstance(members, tuple) else ())]
@@ -174,12 +196,8 @@ def is_of_socket(error: BaseException) -> bool:
         return False
     if error.errno in (errno.EHOSTUNREACH, errno.ENETUNREACH, errno.ETIMEDOUT):
         return True
-    last = error.__traceback__
-    while last and last.tb_next:
-        last = last.tb_next
     # A deadline of the test has the class of a socket's timeout, but comes from a statement `raise`.
-    is_raised = not last or opcode.opname[last.tb_frame.f_code.co_code[last.tb_lasti]] == "RAISE_VARARGS"
-    return isinstance(error, socket.timeout) and not is_raised
+    return isinstance(error, socket.timeout) and not is_from_raise(error)
 
 
 def report(ending: str, error: BaseException | None = None) -> None:
@@ -194,7 +212,7 @@ def report(ending: str, error: BaseException | None = None) -> None:
         log_chain(error, set())
         chain = chain_of(error)
         verdict["error"] = describe(error)[:LONGEST_ERROR]
-        verdict["chain"] = [(class_of(link), frames_of(link)) for link in chain]
+        verdict["chain"] = [(class_of(link), compiled_frames(link) + frames_of(link)) for link in chain]
         if ending == "Raised" and any(map(is_of_socket, chain)):
             verdict["origin"] = "Network"
         else:
