@@ -29,4 +29,43 @@ ends_with() {
     tail -n 1 stdout | grep -Eq -e "$1" || fail "end with a line like $1"
 }
 
+# eventually COMMAND..: it succeeds within a minute.
+eventually() {
+    command=$*
+    deadline=$(($(date +%s) + 60))
+    until "$@" >stdout 2>stderr; do
+        [ "$(date +%s)" -lt $deadline ] || fail "succeed within a minute"
+        sleep 0.1
+    done
+}
+
+# port N: prints one of the free ports of loopback, which count from 0.
+port() {
+    echo "$PORTS" | cut -d ' ' -f $(($1 + 1))
+}
+# member ID: prints the addresses of a node as in --cluster. Ids 0 to 5 have the ports ID and ID + 6.
+member() {
+    echo "$1=127.0.0.1:$(port "$1")/$(port $(($1 + 6)))"
+}
+
+# start NAME COMMAND..: runs a server until `stop NAME`, or until the script ends.
+start() {
+    server=$1
+    shift
+    "$@" >>"$server.log" 2>&1 &
+    echo $! >"$server.server"
+}
+stop() {
+    kill -9 "$(cat "$1.server")" || true
+    wait "$(cat "$1.server")" || true
+    rm "$1.server"
+} 2>/dev/null
+stop_all() {
+    for file in *.server; do
+        [ ! -e "$file" ] || stop "${file%.server}"
+    done
+}
+trap stop_all EXIT
+trap 'exit 2' INT TERM
+
 . "$1"

@@ -1,7 +1,7 @@
 //! The folders of the libraries. Users depend on them by path, so they are part of a release's interface.
 
 use super::items::libraries;
-use super::{RELEASES, Release, entries, file, scratch};
+use super::{RELEASES, Release, differences, entries, scratch};
 use crate::{TaskResult, failed, shell};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -14,12 +14,13 @@ fn of(tree: &Path) -> TaskResult<BTreeMap<String, String>> {
 
 /// Returns the listing of the workspace in `tree`.
 pub(super) fn record(tree: &Path) -> TaskResult<String> {
-    Ok(of(tree)?.iter().map(|(package, folder)| format!("{package} {folder}\n")).collect())
+    let stable = libraries(tree)?.into_values().filter(|library| library.is_stable());
+    Ok(stable.map(|library| format!("{} {}\n", library.package, library.folder)).collect())
 }
 
 /// Returns the lines of a manifest that depend on all libraries of this tree, each where the release had it.
 pub(super) fn dependencies(release: &Release) -> TaskResult<String> {
-    let listing = shell::read(&file(&format!("{}.folders", release.version)))?;
+    let listing = differences::read(release.version, "folders")?;
     // With the later libraries too, all releases have the same features, and share their builds.
     let mut folders = of(shell::root())?;
     let released = entries(&listing).filter_map(|line| line.split_once(' '));

@@ -4,7 +4,7 @@ use super::compare::compare;
 use super::crates::{Crates, each, text};
 use super::exceptions::Exceptions;
 use super::listing::ItemListing;
-use super::{RELEASES, file, json, none};
+use super::{RELEASES, differences, file, json, none};
 use crate::{TaskResult, cannot, shell};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,12 +15,21 @@ const OLDEST_FORMAT: u64 = 57;
 pub(super) const RUSTDOC_FLAGS: &str =
     "-Zunstable-options --output-format json --document-hidden-items --cap-lints allow";
 
+/// The packages without a stable interface. New listings omit them.
+const UNSTABLE: &[&str] = &["seedfast-kernel", "seedfast-languages", "seedfast-node", "seedfast-replay"];
+
 /// A package of Seedfast that has a library.
 pub(super) struct Library {
     pub(super) package: String,
     /// Its path in the workspace.
     pub(super) folder: String,
     features: Vec<String>,
+}
+
+impl Library {
+    pub(super) fn is_stable(&self) -> bool {
+        !UNSTABLE.contains(&&*self.package)
+    }
 }
 
 /// Returns the libraries of the workspace in `tree` by their crate names, without the examples.
@@ -71,9 +80,13 @@ impl DocumentedTree {
     }
 
     fn listing(&self, release: &ItemListing) -> ItemListing {
-        let roots: Vec<String> = self.libraries.keys().cloned().collect();
+        let listed = self
+            .libraries
+            .iter()
+            .filter(|(name, library)| library.is_stable() || release.0.contains_key(*name));
+        let roots: Vec<String> = listed.clone().map(|(name, _)| name.clone()).collect();
         let mut listing = ItemListing::of(&self.crates, &roots, release);
-        for (name, library) in &self.libraries {
+        for (name, library) in listed {
             listing.0.entry(name.clone()).or_default().extend(library.features.iter().cloned());
         }
         listing
@@ -87,7 +100,7 @@ pub(super) fn record(tree: &Path) -> TaskResult<String> {
 
 /// Reads the checked-in listing of a release.
 pub(super) fn released(version: &str) -> TaskResult<ItemListing> {
-    shell::read(&file(&format!("{version}.items"))).map(|text| ItemListing::parse(&text))
+    differences::read(version, "items").map(|text| ItemListing::parse(&text))
 }
 
 /// Fails if this tree is incompatible with a release in a way that `exceptions` does not list.

@@ -2,9 +2,11 @@
 
 mod compare;
 mod crates;
+mod differences;
 mod exceptions;
 mod folders;
 mod items;
+mod linked;
 mod listing;
 mod names;
 mod programs;
@@ -32,13 +34,14 @@ impl Release {
     }
 }
 
-/// The releases, from the oldest. Each has the listings `VERSION.folders`, `VERSION.items` and `VERSION.names`.
-pub(crate) const RELEASES: [Release; 5] = [
+/// The releases, from the oldest. Each has its listings in `dev/xtask/interface/`.
+pub(crate) const RELEASES: [Release; 6] = [
     Release { version: "0.1.0", commit: "edcd701" },
     Release { version: "0.1.1", commit: "29cd609" },
     Release { version: "0.1.2", commit: "057c2a2" },
     Release { version: "0.1.3", commit: "26a0dbd" },
     Release { version: "0.1.4", commit: "5f68f71" },
+    Release { version: "0.1.5", commit: "fef672f" },
 ];
 
 /// A check: its name and its function.
@@ -89,13 +92,13 @@ pub(crate) fn run(args: &InterfaceArgs) -> TaskResult {
     }
     let tree = shell::root().join(args.tree.clone().unwrap_or_default());
     if is_chosen("folders") {
-        shell::write(&file(&format!("{version}.folders")), folders::record(&tree)?)?;
+        differences::write(version, "folders", &folders::record(&tree)?)?;
     }
     if is_chosen("items") {
-        shell::write(&file(&format!("{version}.items")), items::record(&tree)?)?;
+        differences::write(version, "items", &items::record(&tree)?)?;
     }
     if is_chosen("names") {
-        shell::write(&file(&format!("{version}.names")), names::record(&args.binaries()?)?)?;
+        differences::write(version, "names", &names::record(&args.binaries()?)?)?;
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Lists the names that the binaries accept and print, by running them, and compares them with those of each release.
 
 use super::crates::each;
-use super::{RELEASES, entries, file, json, none, scratch, server};
+use super::{RELEASES, differences, entries, json, none, scratch, server};
 use crate::{TaskResult, failed, shell};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -210,7 +210,7 @@ pub(super) fn record(binaries: &Path) -> TaskResult<String> {
 pub(super) fn check(binaries: &Path) -> TaskResult {
     let (today, mut problems) = (collect(binaries)?, Vec::new());
     for release in &RELEASES {
-        let listing = shell::read(&file(&format!("{}.names", release.version)))?;
+        let listing = differences::read(release.version, "names")?;
         println!("{}: {} names", release.version, entries(&listing).count());
         let is_kept = |name: &&str| {
             today.names.contains(*name) || name.strip_prefix("flag ").is_some_and(|flag| today.accepts(flag))

@@ -4,13 +4,13 @@
 
 use super::items::released;
 use super::{RELEASES, Release, entries, file, folders, scratch};
-use crate::{TaskResult, failed, shell};
+use crate::{TaskResult, failed, lines, shell};
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 /// Extracts the tree of a release. Returns false, and reports it, if this clone lacks the commit.
-fn extract(Release { version, commit }: &Release, into: &Path) -> TaskResult<bool> {
+pub(super) fn extract(Release { version, commit }: &Release, into: &Path) -> TaskResult<bool> {
     if shell::text(shell::command("git").args(["cat-file", "-e", commit])).is_err() {
         let what = format!(
             "the programs of {version}: this clone lacks commit {commit}; run `git fetch --unshallow`"
@@ -87,6 +87,9 @@ pub(super) fn check() -> TaskResult {
                 shell::write(&tree.join(example).join("Cargo.toml"), format!("{package}{dependencies}"))?;
                 let _ = writeln!(own, "{name} = {{ path = {example:?} }}");
             } else {
+                if let Some(folder) = path.strip_suffix("/main.rs") {
+                    empty_private_modules(&tree.join(folder))?;
+                }
                 let kind = if path.contains("/tests/") { "test" } else { "example" };
                 let _ = writeln!(manifest, "[[{kind}]]\nname = \"program{number}\"\npath = {path:?}");
             }
@@ -97,6 +100,16 @@ pub(super) fn check() -> TaskResult {
         members.push(tree);
     }
     members.iter().try_for_each(|tree| compile(tree))
+}
+
+/// Empties the modules of a test program that use `__private`, so that its other modules are checked.
+fn empty_private_modules(folder: &Path) -> TaskResult {
+    for module in lines::files(folder, "rs") {
+        if !module.ends_with("main.rs") && shell::read(&module)?.contains("::__private") {
+            shell::write(&module, "")?;
+        }
+    }
+    Ok(())
 }
 
 fn package(name: &str, version: &str) -> String {
