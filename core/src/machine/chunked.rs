@@ -22,6 +22,7 @@ pub struct TimeStep {
     /// has passed since that command was sent. It is less after an outage.
     pub elapsed: Duration,
     /// The wall time, if the clocks of the voters agreed on one. Unlike a timestamp, it decreases if they are set back.
+    /// While they disagree, it is the time that a majority has reached, if the elapsed time may have fallen behind that.
     pub wall: Option<WallTime>,
 }
 

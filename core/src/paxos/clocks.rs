@@ -142,20 +142,23 @@ impl Acceptor {
         all.filter(move |clock| voters.contains(clock.node) && now.monotonic.since(clock.asked) < max_age)
     }
 
+    /// The clocks that count for the time.
+    fn usable_clocks(&self, now: Now) -> impl Iterator<Item = ClockReading> + Clone {
+        self.clocks(now, MAX_AGE).filter(move |clock| !clock.precedes_jump(now))
+    }
+
     /// Returns the wall time and whether it is agreed, unless too few clocks are read.
     pub(crate) fn estimate(&self, now: Now) -> Option<(WallTime, bool)> {
-        let clocks = || self.clocks(now, MAX_AGE).filter(|clock| !clock.precedes_jump(now));
+        let clocks = || self.usable_clocks(now);
         let majority = self.config.voters.majority();
         // Usually a majority is close to the own clock. Then so are both bounds, which take quadratic time to find.
         if clocks().filter(|clock| clock.is_close(now)).take(majority).count() == majority {
             return Some((now.wall, true));
         }
         // A delayed reply moves both bounds outwards, so it can prevent an agreement but never cause one.
-        let lower = clocks().map(|clock| clock.earliest(now));
         let upper = clocks().map(|clock| clock.latest(now));
-        let is_reached = |time: &WallTime| lower.clone().filter(|other| other >= time).count() >= majority;
         let is_ahead = |time: &WallTime| upper.clone().filter(|other| other <= time).count() >= majority;
-        let Some(earliest) = lower.clone().filter(is_reached).max() else {
+        let Some(earliest) = self.reached_time(now) else {
             // Older builds report no clocks.
             let is_old = self.clock.version.max(self.config.least_version) < WITH_CLOCKS;
             return (is_old && self.clocks(now, MAX_AGE).count() < majority).then_some((now.wall, true));
@@ -170,6 +173,14 @@ impl Acceptor {
         let guess = if is_set_back { latest } else { earliest };
         let expected = self.clock.agreed.map_or(guess, |then| carried_forward(then, now));
         Some((expected.clamp(earliest, latest), lead(latest, earliest) <= TOLERANCE))
+    }
+
+    /// Returns the latest time that the clocks of a majority have certainly reached, unless too few are read.
+    pub(crate) fn reached_time(&self, now: Now) -> Option<WallTime> {
+        let majority = self.config.voters.majority();
+        let lower = self.usable_clocks(now).map(|clock| clock.earliest(now));
+        let is_reached = |time: &WallTime| lower.clone().filter(|other| other >= time).count() >= majority;
+        lower.clone().filter(is_reached).max()
     }
 
     /// Returns the time for timestamps. An unknown one is 0, which advances nothing.

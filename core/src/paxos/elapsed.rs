@@ -6,10 +6,10 @@
 //! their commands. A stamp therefore names a hash of the prefix of the log, and counts only behind that prefix.
 
 use super::acceptor::Acceptor;
-use super::batch::{BatchStamp, prefix_after};
+use super::batch::{BatchStamp, prefix_after, step_of};
 use super::{Ballot, Slot};
 use crate::machine::{ChunkedMachine, TimeStep};
-use crate::time::{Duration, Instant, Now};
+use crate::time::{Duration, Instant, Now, WallTime};
 
 /// The interval at which an idle leader logs the time while a deadline depends on it. A restart loses no more.
 const CHECKPOINT: Duration = Duration::from_secs(1);
@@ -23,19 +23,30 @@ pub(crate) struct Stopwatch {
     pub(crate) next: Slot,
     pub(crate) prefix: u64,
     pub(crate) since: Instant,
+    /// The last wall time in those slots, plus the elapsed time after it. A snapshot states none, so it then counts from 0.
+    pub(crate) wall: WallTime,
+}
+
+impl Stopwatch {
+    fn wall_after(&self, elapsed: Duration) -> WallTime {
+        WallTime(self.wall.0.saturating_add_unsigned(elapsed.as_nanos()))
+    }
 }
 
 impl Acceptor {
     /// Returns the stopwatch after the slots below `end`, which are decided or were proposed under the `own` ballot.
     pub(crate) fn stopwatch_at(&self, end: Slot, own: Option<Ballot>, now: Now) -> Stopwatch {
         self.log.range(self.stopwatch.next, end).fold(self.stopwatch, |watch, cell| {
-            let prefix = prefix_after(watch.prefix, &cell.chosen.as_ref().unwrap_or(&cell.vote).bytes);
+            let value = &cell.chosen.as_ref().unwrap_or(&cell.vote).bytes;
+            let prefix = prefix_after(watch.prefix, value);
+            let step = step_of(value, watch.prefix);
+            let wall = step.wall.unwrap_or(watch.wall_after(step.elapsed));
             // A value of another leader may have been made at any time until now.
             let is_own = Some(cell.ballot) == own && cell.learned().is_none();
             let held = if is_own { cell.proposed } else { now.monotonic };
             // A value that leaves the hash as it is has no command, and has counted no time.
             let since = if prefix == watch.prefix { watch.since } else { watch.since.max(held) };
-            Stopwatch { next: end, prefix, since, ..watch }
+            Stopwatch { next: end, prefix, since, wall, ..watch }
         })
     }
 
@@ -44,7 +55,12 @@ impl Acceptor {
         let Stopwatch { is_running, prefix, since, .. } = watch;
         let elapsed = if prefix == 0 { Duration::ZERO } else { now.monotonic.since(since).min(MAX_STEP) };
         let elapsed = if self.config.has_leases() { self.config.on_other_clock(elapsed) } else { elapsed };
-        is_running.then(|| BatchStamp { prefix, step: TimeStep::new(elapsed, self.agreed_time(now)) })
+        is_running.then(|| {
+            // Without a wall time, machines continue theirs by the elapsed time, which omits outages. So clocks that
+            // disagree still move it ahead to what a majority has reached. They do not set it back, as one could alone.
+            let reached = || self.reached_time(now).filter(|time| *time > watch.wall_after(elapsed));
+            BatchStamp { prefix, step: TimeStep::new(elapsed, self.agreed_time(now).or_else(reached)) }
+        })
     }
 
     /// Whether a slot with the present time would change the reply to `query` or, without one, has work to do.

@@ -448,7 +448,7 @@ impl Running {
         );
         observe(out, || Observation::Install { slot, digest });
         self.paxos.acceptor.stopwatch =
-            Stopwatch { is_running: false, next: slot, prefix: head.prefix, since: now.monotonic };
+            Stopwatch { next: slot, prefix: head.prefix, since: now.monotonic, ..Stopwatch::default() };
         self.apply(service, now, out)
     }
 

@@ -155,3 +155,43 @@ fn a_costly_transaction_is_refused_even_if_its_value_is_still_in_flight() {
     assert_eq!(group.call(&[Command::set(b"key", &vec![0; 100_000]), digests]), Err(WORK_UNKNOWN.into()));
     assert_eq!(group.call(&[digests]), Err(TOO_COSTLY.into()));
 }
+
+#[test]
+fn after_an_outage_a_date_passes_by_the_earlier_of_two_clocks_and_a_lock_by_neither() {
+    let date = Expiry::At(EPOCH / 1_000_000 + 3_600_000);
+    for (expiry, clocks, is_free) in [
+        (date, [7_200, 7_202, 0], true),
+        (date, [90_000, 7_200, 0], true),
+        (date, [7_200, 60, 0], false),
+        (date, [-90_000, 7_200, 0], false),
+        (Expiry::After(60_000), [7_200, 7_202, 0], false),
+    ] {
+        // Timestamps that are far ahead must not matter, nor an agreement that replica 0 has carried forward.
+        for (earlier_error, first_down) in [(0, 0), (0, 1), (900_000, 0)] {
+            let mut group = LockGroup::new(5);
+            for (error, expiry) in [(earlier_error, Expiry::After(1)), (0, expiry)] {
+                group.set_clocks([error; 3]);
+                group.wait(6);
+                assert_eq!(group.lock(expiry), Ok(true));
+            }
+            (first_down..3).for_each(|id| group.0.crash(id));
+            group.wait(6);
+            group.set_clocks(clocks);
+            (first_down..2).for_each(|id| group.0.start(id));
+            group.wait(3);
+            assert_eq!(group.lock(Expiry::Never), Ok(is_free), "{clocks:?} {earlier_error} {first_down}");
+        }
+    }
+}
+
+#[test]
+fn one_of_two_clocks_that_is_set_back_does_not_delay_a_date() {
+    let mut group = LockGroup::new(5);
+    assert_eq!(group.lock(Expiry::At(EPOCH / 1_000_000 + 20_000)), Ok(true));
+    group.0.crash(2);
+    group.set_clocks([0, -3_600, 0]);
+    for (seconds, is_free) in [(15, false), (7, true)] {
+        group.wait(seconds);
+        assert_eq!(group.lock(Expiry::Never), Ok(is_free));
+    }
+}

@@ -60,6 +60,8 @@ pub(super) struct ClockAudit {
     has_applied: bool,
     /// Whether a slot with elapsed time was applied.
     has_stamps: bool,
+    /// The wall time of a machine after the applied slots, if one of them has stated it since the last snapshot.
+    logged: Option<i64>,
     has_proposed: bool,
     has_installed: bool,
 }
@@ -96,9 +98,8 @@ impl ClockAudit {
             self.applied_at = turn.now.monotonic;
         }
         judge_admission(turn, outputs)?;
-        if !std::mem::take(&mut self.has_installed)
-            && (has_proposed || matches!(turn.input, Input::Request { .. }))
-        {
+        let has_installed = std::mem::take(&mut self.has_installed);
+        if !has_installed && (has_proposed || matches!(turn.input, Input::Request { .. })) {
             let most = self.known.max(turn.now.wall).0.saturating_add(TICKS);
             require!(
                 "I50",
@@ -116,7 +117,11 @@ impl ClockAudit {
                 Output::Send { to, kind: ClockFrame::KIND, frame, .. } => {
                     self.judge_sent(turn, wall, *to, frame)?
                 }
-                Output::Observe { kind: TIME_STEP, .. } => self.has_stamps = true,
+                Output::Observe { kind: TIME_STEP, bytes } => {
+                    self.has_stamps = true;
+                    let continued = self.logged.map(|time| time.saturating_add_unsigned(long(bytes, 0)));
+                    self.logged = (bytes.len() > 8).then(|| long(bytes, 8).cast_signed()).or(continued);
+                }
                 // A request for the next part of a promise follows an earlier prepare.
                 Output::Send { to, kind: kind::PREPARE, .. }
                     if !matches!(turn.input, Input::Receive { .. }) =>
@@ -126,6 +131,7 @@ impl ClockAudit {
                 _ => {}
             }
         }
+        self.logged.take_if(|_| has_installed);
         let is_timer = turn.is_timer(Timer::Election) || turn.is_timer(Timer::Heartbeat);
         let is_due = is_timer || has_proposed || !prepared.is_empty();
         if !is_due
@@ -202,7 +208,8 @@ impl ClockAudit {
         clocks.retain(|(node, ..)| {
             self.samples.get(node).is_none_or(|sample| !sample.precedes_jump(turn, wall))
         });
-        judge_time(turn, &clocks, self.agreed)
+        judge_time(turn, &clocks, self.agreed)?;
+        judge_date(turn, &clocks, self.logged)
     }
 
     fn judge_sent(
@@ -400,5 +407,27 @@ fn judge_time(
     require!("I50", "time-not-ahead", !is_ahead, "a minority of the clocks moves the time ahead");
     let is_behind = most_have_reached(time + 1) || (time < expected && !most_are_before(time));
     require!("I50", "time-not-behind", !is_behind, "a minority of the clocks holds the time back");
+    Ok(())
+}
+
+/// While clocks disagree, a date passes when a majority of them has reached it, and no minority moves it either way.
+fn judge_date(
+    turn: &AuditedTurn<'_, impl ChunkedMachine>,
+    clocks: &[ClockBounds],
+    logged: Option<i64>,
+) -> Verdict {
+    let Some((logged, step)) =
+        logged.filter(|_| agreed(turn).is_none()).and_then(|time| Some((time, turn.time_step()?)))
+    else {
+        return Ok(());
+    };
+    let majority = turn.members.voters.majority();
+    let most_have_reached = |time| clocks.iter().filter(|(_, least, _)| *least >= time).count() >= majority;
+    let continued = logged.saturating_add_unsigned(step.elapsed.as_nanos());
+    let date = step.wall.map_or(continued, |wall| wall.0);
+    let is_justified = date == continued || (date > continued && most_have_reached(date));
+    require!("I50", "date-justified", is_justified, "a minority of the clocks moves absolute deadlines");
+    let is_overdue = most_have_reached(date.saturating_add(TOLERANCE));
+    require!("I50", "date-passes", !is_overdue, "a deadline that most clocks have reached would not pass");
     Ok(())
 }

@@ -71,7 +71,7 @@ pub(super) struct ModelledStore {
     flushed: u64,
     /// Number of keys that a legacy store had at its migration.
     migrated: u64,
-    /// Whether the last slot had no agreed time, so that the clocks may be behind the true time.
+    /// Whether the last slot had no wall time, so that the clocks may be behind the true time.
     is_undated: bool,
 }
 
