@@ -14,7 +14,7 @@
 //! | command | effect |
 //! |---|---|
 //! | `repair` | a replica that [awaits it](super::Replica::awaits_repair) fetches the state of a peer. Copy its device first |
-//! | `repair manually` | in this incarnation, a replica with damaged memory awaits `repair` too |
+//! | `repair manually` | in this incarnation, a replica that is outvoted or has damaged memory awaits `repair` without a time limit |
 //! | `adopt N` | once voter `N` has replied, the replica responds, discards its state and fetches that one |
 //! | `adopt` with its own id | a quarantined replica uses its stored state again from its next start on |
 

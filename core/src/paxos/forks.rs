@@ -23,6 +23,9 @@ use core::ops::Range;
 pub(crate) struct LogCheck {
     /// The last peer whose log differed, and when that was found.
     pub(crate) conflict: Option<(NodeId, Instant)>,
+    /// Since when this incarnation would have found a conflict in any slot that it holds. Conflicts are not stored, and after
+    /// a restart the peers may have trimmed the slots that differ.
+    pub(crate) watched_since: Option<Instant>,
     /// A follower with slots that this leader has not proposed, and the round that would show that no successor has.
     ahead: Option<(NodeId, Ballot, u64)>,
     /// The slot that the log has to reach before a peer with a longer history can be repaired, and vote again.
@@ -69,6 +72,9 @@ impl Paxos {
             (DigestPurpose::Log, _) => {
                 let theirs = Slot(frame.window)..frame.slot;
                 let common = theirs.start.max(acceptor.log.base())..theirs.end.min(decided);
+                if common.start == acceptor.log.base() && !common.is_empty() {
+                    logs.watched_since.get_or_insert(now.monotonic);
+                }
                 if common == theirs && fingerprint(acceptor, &common) != frame.area.1 {
                     logs.report(acceptor, now, from, frame.slot, out);
                 } else if common != theirs && !common.is_empty() {

@@ -2,7 +2,7 @@
 //!
 //! It is then like a replica whose snapshot is damaged. It still votes, because votes do not depend on the state. It
 //! applies nothing, serves no client and does not campaign until it has installed the snapshot of a peer. An
-//! outvoted state may be the only copy of acknowledged writes, so its repair waits for [a command](super::control) (I54).
+//! outvoted state may be the only copy of acknowledged writes, so its repair [is held](super::repairs) at first (I54).
 
 use super::Slot;
 use super::digests::frame_of_peer;
@@ -126,6 +126,7 @@ impl Running {
         standing.is_held = cause == QuarantineCause::Outvoted
             || (repairs.is_manual && cause == QuarantineCause::DamagedMemory);
         repairs.since = now.monotonic;
+        paxos.digests.logs.watched_since = Some(now.monotonic);
         paxos.digests.discard_reports(paxos.acceptor.me);
         paxos.cancel_deferred();
         turn.step(|turn| paxos.step_down(turn));

@@ -1,4 +1,4 @@
-//! The [commands](super::control) that steer a repair (I54, I55).
+//! The [commands](super::control) that steer a repair (I54, I55), and what a replica does without one.
 
 use super::Slot;
 use super::control::RepairCommand;
@@ -11,7 +11,10 @@ use crate::client::Status;
 use crate::id::{NodeId, PeerSet};
 use crate::machine::ChunkedMachine;
 use crate::outbox::Outbox;
-use crate::time::{Instant, Now};
+use crate::time::{Duration, Instant, Now};
+
+/// The time that a driver has to preserve an outvoted state, or to send `repair manually`.
+const HOLD: Duration = Duration::from_secs(60);
 
 const BUSY: (Status, &str) =
     (Status::Overloaded, "this replica is fetching a snapshot, or busy with an earlier choice: try again");
@@ -19,7 +22,7 @@ const BUSY: (Status, &str) =
 /// What an operator has requested in this incarnation.
 #[derive(Default)]
 pub(crate) struct RepairRequests {
-    /// Whether the repair of damaged memory is held too.
+    /// Whether the repair of an outvoted state or of damaged memory is held until the command `repair`.
     pub(super) is_manual: bool,
     /// Since when the present quarantine waits for an offer.
     pub(super) since: Instant,
@@ -81,6 +84,17 @@ impl Running {
             }
         };
         waiter.respond(status, self.paxos.leader, refusal.as_bytes(), out);
+    }
+
+    /// Permits the repair of an outvoted state whose log agrees, because a driver need not send any command. The peers
+    /// have all writes of such a log.
+    pub(super) fn end_hold_if_due(&mut self, now: Now) {
+        let digests = &mut self.paxos.digests;
+        let is_due = digests.logs.watched_since.is_some_and(|since| since + HOLD <= now.monotonic);
+        let is_steered = self.repairs.is_manual || digests.standing.is_released;
+        if is_due && !is_steered && digests.logs.conflict.is_none() {
+            digests.standing.is_held = false;
+        }
     }
 
     /// Decides on a command `adopt` once its source has replied, or is overdue.

@@ -106,6 +106,7 @@ impl Running {
                 Some(Timer::Rest) => turn.storage.on_idle_timer(turn.out),
                 Some(Timer::Snapshot) => {
                     snapshots.on_timer(paxos, turn);
+                    self.end_hold_if_due(now);
                     return self.check_repair(now);
                 }
                 Some(timer) => turn.step(|turn| on_timer(paxos, service, turn, timer)),

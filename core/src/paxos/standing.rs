@@ -66,7 +66,7 @@ pub fn stores_quarantine(field: u32) -> bool {
 pub(crate) struct Standing {
     /// Why this replica has given up its state.
     pub(crate) quarantine: Option<QuarantineCause>,
-    /// Whether the repair waits for a command, so that the journal keeps the state (I54).
+    /// Whether the repair is held, so that the journal keeps the state (I54).
     pub(crate) is_held: bool,
     /// The lowest slot of a snapshot that ends the quarantine. The cause may lie in the log below it.
     pub(crate) repair_from: Slot,

@@ -6,6 +6,7 @@ mod clocks;
 mod common;
 mod control;
 mod decided;
+mod forks;
 mod implausible;
 mod lab;
 mod leases;

@@ -1,8 +1,9 @@
-//! Repairs of one group. The replica keeps an outvoted state until it gets a command, and this module sends that command
-//! only after the state is [preserved](crate::preserved) (I54).
+//! Repairs of one group. This module makes the replica wait for a command, which it sends for an outvoted state
+//! only after that is [preserved](crate::preserved) (I54).
 
 use super::group::{GroupAdmin, STARTING};
 use crate::cli::RepairMode;
+use seedfast_core::paxos::QuarantineCause;
 use seedfast_core::runtime::Runtime;
 use seedfast_core::{Duration, NodeId};
 use std::path::PathBuf;
@@ -21,14 +22,17 @@ impl GroupAdmin {
         while !self.replica.began() {
             self.pause().await;
         }
-        if mode == RepairMode::Manual {
-            self.exchange("repair manually").await;
-        }
+        // Otherwise the replica would go ahead after a while, even if its state cannot be preserved.
+        self.exchange("repair manually").await;
         let mut marked = None;
         // The last run may have ended between the marker and its backup.
         let mut owes_backup = self.has_conflict() && !self.has_backups();
         loop {
             self.pause().await;
+            // The journal is intact and agrees with the peers, so there is nothing to preserve.
+            if mode == RepairMode::Automatic && self.is_held_for(QuarantineCause::DamagedMemory) {
+                self.exchange("repair").await;
+            }
             if self.has_conflict() || self.has_backups() {
                 self.list_preserved();
             }
@@ -46,7 +50,10 @@ impl GroupAdmin {
             if owes_backup {
                 result = self.preserve().await.map(drop);
                 owes_backup = result.is_err();
-            } else if mode == RepairMode::Automatic && self.awaits_repair() && !self.needs_choice() {
+            } else if mode == RepairMode::Automatic
+                && self.is_held_for(QuarantineCause::Outvoted)
+                && !self.needs_choice()
+            {
                 result = self.repair().await;
             }
             self.report(mode, result).await;
@@ -138,6 +145,10 @@ impl GroupAdmin {
 
     fn awaits_repair(&self) -> bool {
         self.replica.get().awaits_repair()
+    }
+
+    fn is_held_for(&self, cause: QuarantineCause) -> bool {
+        self.awaits_repair() && self.replica.get().quarantine() == Some(cause)
     }
 
     /// Whether the repair waits until an operator has chosen a history. It does not if too few voters with a state remain
