@@ -60,7 +60,7 @@
 //! |---|---|
 //! | `cli` | the module `cli`: the commands `run`, `explore`, `replay`, `shrink`, `show`, `play`, `why`, `fixed`, `keep` and `merge` for your scenarios |
 //! | `commands` | the same without `check` and `completions` |
-//! | `jepsen` | the command `check`, and histories in EDN |
+//! | `jepsen` | the command `check` |
 //! | `programs` | the decoders, timelines and faults at requests that `seedfast-host` needs |
 //! | `typed` | `TypedProcess` and the rest of `seedfast-typed` in the prelude |
 //! | `contracts` | the evaluation of `requires!`, `ensures!` and `invariant!` of `seedfast-boundary` |

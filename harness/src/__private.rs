@@ -1,19 +1,23 @@
 //! What only the crates of Seedfast need of this one. It may change in any release.
 
+use crate::checkers::ClientHistory;
 use crate::judges::{Judges, LogJudge, LogLine};
+use crate::printed::PrintedHistory;
 use crate::process_cluster::ProcessCluster;
 use crate::sampler::Draws;
 use seedfast_boundary::Instant;
 use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::{Nanos, Schedule};
+use std::ops::Range;
 
+pub use crate::checkers::history::OperationWording;
+pub use crate::checkers::jepsen::syntax::history_value;
+pub use crate::checkers::verdict::{ModelJudge, check_history};
 pub use crate::rules::failovers::{add_rolling_outage, replica_cut};
 pub use crate::rules::programs::{SEED_CYCLE, default_strike, default_targets, is_quiet};
 pub use crate::rules::triggers::triggered_schedule;
-#[cfg(feature = "checkers")]
-pub use checkers::*;
-#[cfg(feature = "formats")]
-pub use formats::*;
+pub use crate::workloads::ending::{EndingProgress, WorkloadEnding};
+pub use crate::workloads::source::WorkloadSource;
 
 /// Whether a judge can fail at the end of a run because a line is missing.
 pub fn demands_lines(judges: &Judges) -> bool {
@@ -53,36 +57,17 @@ pub const RULE_SUBJECT: &str = "rule ";
 /// The beginning of the subject of the evidence about a role.
 pub const ROLE_SUBJECT: &str = "role ";
 
-#[cfg(feature = "checkers")]
-mod checkers {
-    use crate::checkers::ClientHistory;
-
-    pub use crate::checkers::history::OperationWording;
-    pub use crate::checkers::verdict::{ModelJudge, check_history};
-    pub use crate::workloads::ending::{EndingProgress, WorkloadEnding};
-    pub use crate::workloads::source::WorkloadSource;
-
-    /// Makes the sentences about an operation use the words of its protocol.
-    pub fn set_wording(history: &mut ClientHistory, operation: u32, wording: OperationWording) {
-        history.wording.insert(operation, wording);
-    }
+/// Makes the sentences about an operation use the words of its protocol.
+pub fn set_wording(history: &mut ClientHistory, operation: u32, wording: OperationWording) {
+    history.wording.insert(operation, wording);
 }
 
-#[cfg(feature = "formats")]
-mod formats {
-    use crate::printed::PrintedHistory;
-    use seedfast_sim::__private::FailureRecord;
-    use std::ops::Range;
+/// Returns the node and the times of each operation that has completed.
+pub fn operation_times(history: &PrintedHistory) -> Vec<(u16, Range<u64>)> {
+    history.operation_times()
+}
 
-    pub use crate::checkers::jepsen::syntax::history_value;
-
-    /// Returns the node and the times of each operation that has completed.
-    pub fn operation_times(history: &PrintedHistory) -> Vec<(u16, Range<u64>)> {
-        history.operation_times()
-    }
-
-    /// Judges a history as [`PrintedHistory::judge`] does, and returns the anomalies that each judge finds.
-    pub fn history_failures(history: &mut PrintedHistory) -> Vec<FailureRecord> {
-        history.failures()
-    }
+/// Judges a history as [`PrintedHistory::judge`] does, and returns the anomalies that each judge finds.
+pub fn history_failures(history: &mut PrintedHistory) -> Vec<FailureRecord> {
+    history.failures()
 }

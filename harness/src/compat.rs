@@ -40,7 +40,6 @@ pub(crate) mod linearizable_models {
 }
 
 #[allow(deprecated)]
-#[cfg(feature = "checkers")]
 pub(crate) mod workloads {
     use crate::__private::{EndingProgress, WorkloadSource};
     use crate::checkers::{CompletionType, Datum};

@@ -56,7 +56,6 @@ impl From<clap::Error> for UsageText {
 #[derive(Subcommand)]
 enum HelpCommand {
     /// Print a script with which a shell completes commands and flags
-    #[cfg(feature = "completions")]
     Completions {
         /// The shell
         shell: clap_complete::Shell,
@@ -90,7 +89,6 @@ pub fn parse(program: Command, examples: &[&str], arguments: Vec<OsString>) -> R
         return Ok(matches);
     }
     let text = match HelpCommand::from_arg_matches(&matches)? {
-        #[cfg(feature = "completions")]
         HelpCommand::Completions { shell } => {
             let mut program = program;
             let mut script = Vec::new();

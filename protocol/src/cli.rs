@@ -89,7 +89,6 @@ impl<S: TypedService> Protocol<S> {
 fn missing_feature(command: &str) -> Option<&'static str> {
     let (feature, is_enabled) = match command {
         "check" => ("jepsen", cfg!(feature = "jepsen")),
-        "completions" => ("completions", cfg!(feature = "completions")),
         _ if SIM_COMMANDS.contains(&command) => ("sim", cfg!(feature = "sim")),
         _ if SERVE_COMMANDS.contains(&command) => ("serve", cfg!(feature = "serve")),
         _ => return None,

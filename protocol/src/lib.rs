@@ -82,8 +82,7 @@
 //! | `serve` (default) | the commands `local`, `format`, `serve` and `call`; `Client` |
 //! | `recordings` (default) | `replay` and `show` for the recordings of real nodes |
 //! | `transactions` (default) | the workloads `list_append` and `rw_registers` |
-//! | `jepsen` | the command `check`, and histories in EDN |
-//! | `completions` | the command `completions` |
+//! | `jepsen` | the command `check` |
 //! | `tls` | TLS between nodes, and for clients |
 #![forbid(unsafe_code)]
 // Parts of the definition serve only one of the two worlds. The default build still finds dead code.

@@ -23,7 +23,6 @@ use crate::run::trial::Trial;
 use crate::store::bundle::{self, Bundle, SavedVerdict, ScenarioInputs};
 use crate::store::recorded::{Comparison, RecordedEvents};
 use crate::store::target::{ReplayTarget, find, recorded, warn};
-#[cfg(feature = "jepsen")]
 use seedfast_harness::checkers::json_lines_to_edn;
 use seedfast_sim::explanation::Explanation;
 use seedfast_sim::trace::{EventKind, NoTrace};
@@ -479,9 +478,4 @@ fn check_in_time(case: &ReplayTarget, options: &ReplayArgs) -> Result<Option<Mis
     let (scenario, seed, plan) = (case.scenario, case.seed, case.plan.clone());
     guarded(options.watchdog * 4, move || check(scenario, seed, &plan))?
         .ok_or_else(|| UserError::new("the check took too long; use a longer --watchdog"))?
-}
-
-#[cfg(not(feature = "jepsen"))]
-fn json_lines_to_edn(_lines: &str) -> Result<String, &'static str> {
-    Err("this build lacks the feature `jepsen`")
 }

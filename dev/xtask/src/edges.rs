@@ -69,7 +69,7 @@ const WITHOUT_PROGRAMS: [&[&str]; 2] =
 /// The crates, and the features of crates, that these leave out.
 const ONLY_FOR_PROGRAMS: &str = "campaign/programs linux kernel languages containers init compcol sha1_smol";
 /// What a protocol leaves out besides. `seedfast` was released with these commands in every build.
-const FURTHER_COMMANDS: &str = "campaign/jepsen harness/formats clap_complete";
+const FURTHER_COMMANDS: &str = "campaign/jepsen";
 
 /// All dependencies of the core: crates that are `no_std`.
 const CORE_DEPENDENCIES: [&str; 3] = ["seedfast-boundary", "seedfast-runtime", "twox-hash"];

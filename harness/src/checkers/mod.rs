@@ -13,11 +13,8 @@ mod analysis;
 mod datum;
 mod export;
 pub(crate) mod history;
-#[cfg(feature = "formats")]
 pub(crate) mod jepsen;
-#[cfg(feature = "models")]
 mod kafka;
-#[cfg(feature = "models")]
 mod maelstrom;
 mod model;
 mod numbers;
@@ -30,10 +27,8 @@ mod sets;
 mod streams;
 #[cfg(test)]
 mod tests;
-#[cfg(feature = "models")]
 mod transactions;
 pub(crate) mod verdict;
-#[cfg(feature = "models")]
 mod visibility;
 
 pub use analysis::{Analysis, Anomaly};
@@ -41,10 +36,8 @@ pub use datum::Datum;
 pub use history::{
     ClientHistory, ClientOperation, CompletionType, EntrySource, EntryStamp, MalformedHistory, OTHER_VALUE,
 };
-#[cfg(feature = "formats")]
 pub use jepsen::{HistoryFile, JepsenEntry, json_lines_to_edn};
 pub use model::{ConsistencyModel, HistoryKind};
-#[cfg(feature = "models")]
 pub use transactions::generate_transactions;
 
 use object::{KeyHistory, has_keys_in_values, with_keys_extracted};
@@ -94,12 +87,6 @@ pub fn check_with(
         _ => model,
     };
     let kind = model.kind();
-    if !cfg!(feature = "models") && (kind == HistoryKind::Transactions || has_no_workload(model)) {
-        let what =
-            format!("this build lacks the model {model}; enable the feature `models` of seedfast-harness");
-        return Err(MalformedHistory { operation: None, what });
-    }
-    #[cfg(feature = "models")]
     if kind == HistoryKind::Transactions {
         // Plain reads and writes count as transactions of one step.
         let has_tuples = HistoryKind::of(history) != Some(kind) && has_keys_in_values(history);
@@ -112,14 +99,11 @@ pub fn check_with(
     let extracted = has_keys_in_values(history).then(|| with_keys_extracted(history));
     for object in &KeyHistory::split(extracted.as_ref().unwrap_or(history)) {
         match kind {
-            #[cfg(feature = "models")]
-            _ if has_no_workload(model) => match model {
-                ConsistencyModel::Comments => visibility::comments(object, &mut analysis),
-                ConsistencyModel::Sequential => visibility::sequential(object, &mut analysis),
-                ConsistencyModel::PnCounter => maelstrom::pn_counter(object, &mut analysis),
-                ConsistencyModel::Kafka => kafka::check(object, &mut analysis),
-                _ => maelstrom::echo(object, &mut analysis),
-            },
+            _ if model == ConsistencyModel::Comments => visibility::comments(object, &mut analysis),
+            _ if model == ConsistencyModel::Sequential => visibility::sequential(object, &mut analysis),
+            _ if model == ConsistencyModel::PnCounter => maelstrom::pn_counter(object, &mut analysis),
+            _ if model == ConsistencyModel::Kafka => kafka::check(object, &mut analysis),
+            HistoryKind::Echo => maelstrom::echo(object, &mut analysis),
             HistoryKind::Register | HistoryKind::Mutex => {
                 registers::check(object, model, &settings.initial_value, &mut analysis)
             }
@@ -130,18 +114,12 @@ pub fn check_with(
             HistoryKind::UniqueIds => numbers::unique_ids(object, &mut analysis),
             HistoryKind::Bank => numbers::bank(object, settings, &mut analysis),
             HistoryKind::Stream => streams::check(object, &mut analysis),
-            HistoryKind::Transactions | HistoryKind::Echo => unreachable!("{model} was checked above"),
+            HistoryKind::Transactions => unreachable!("{model} was checked above"),
         }?;
     }
     let unchecked = why_unchecked(kind, settings, &analysis).map(String::from).or(analysis.unchecked.take());
     analysis.unchecked = unchecked.filter(|_| analysis.anomalies.is_empty());
     Ok(analysis)
-}
-
-/// Whether a model has a checker of its own that no ready workload uses.
-fn has_no_workload(model: ConsistencyModel) -> bool {
-    use ConsistencyModel::{Comments, Echo, Kafka, PnCounter, Sequential};
-    matches!(model, Comments | Sequential | PnCounter | Kafka | Echo)
 }
 
 /// Refuses a function that the model does not have, because to skip it could hide a misspelt read.
