@@ -222,6 +222,10 @@ pub(crate) struct Serve {
     /// than this many parts per million
     #[arg(long, value_name = "PPM", value_parser = clap::value_parser!(u32).range(1..=250_000))]
     pub(crate) clock_drift: Option<u32>,
+    /// Start an election after between this time and twice as long without a leader, 300ms to 10s; leases need the default
+    /// [default: 300ms]
+    #[arg(long, value_name = "TIME", value_parser = crate::election::parse_timeout)]
+    pub(crate) election_timeout: Option<seedfast_core::Duration>,
     /// The data directory
     #[arg(long, value_name = "DIR")]
     pub(crate) data: PathBuf,
@@ -235,7 +239,7 @@ pub(crate) struct Serve {
     /// use the next ports
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) native: Option<HostPort>,
-    /// Listen address for /livez, /readyz and /metrics over HTTP
+    /// Listen address for /livez, /readyz, /stoppable and /metrics over HTTP
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) metrics: Option<HostPort>,
     /// Take over from leaders with a lower priority, 0 to 255 [default: 0, and 1 in an equal share of several groups]

@@ -87,6 +87,7 @@ mod blank;
 mod cli;
 pub mod client;
 mod cluster_id;
+mod election;
 mod ending;
 mod format;
 mod identity;

@@ -1,4 +1,4 @@
-//! Readiness: whether another replica may be stopped, because this one votes, has its state and has caught up.
+//! Readiness: whether this replica votes, has its state and has caught up, and whether its group can spare a voter.
 //!
 //! Under load a replica never has everything that is decided, so lag is measured in time: it is the age of the latest
 //! report of the leader whose decided prefix is applied. A replica becomes ready with a short lag and stays ready up to
@@ -7,11 +7,11 @@
 use seedfast_core::paxos::{Members, QuarantineCause, ReplicaProgress, Slot};
 use seedfast_core::{Duration, Instant, NodeId, PeerSet};
 
-/// Maximum lag with which a replica becomes ready: the shortest election timeout.
+/// Maximum lag with which a replica becomes ready: the shortest default election timeout.
 const CLOSE: Duration = Duration::from_millis(300);
 /// Maximum lag with which a replica stays ready, and maximum time for which its device may keep a write waiting.
 pub(crate) const FAR: Duration = Duration::from_secs(2);
-/// Maximum time between two reports of a leader that is reachable: the longest election timeout.
+/// Maximum time between two reports of a leader that is reachable: the longest default election timeout.
 const SILENCE: Duration = Duration::from_millis(600);
 /// How long reports are disregarded after a silence. They may have waited in socket buffers while this process was
 /// paused or cut off, and would show a replica that is far behind as up to date.
@@ -97,20 +97,21 @@ pub(crate) fn check_member(
     }
 }
 
-/// Checks that a stop would not leave a majority that needs one of the `stateless` voters. They trim no log, so writes
-/// would stall when it is full (I55).
+/// Checks that a majority of the voters would run and have a state after a stop. The `stateless` ones trim no log, so
+/// writes would stall when it is full (I55).
 ///
 /// # Errors
-/// A sentence that names them.
+/// A sentence that names a voter which does not count.
 pub(crate) fn check_peers(voters: PeerSet, running: PeerSet, stateless: PeerSet) -> Result<(), String> {
-    if stateless.is_empty() || voters.and(running).len() - stateless.len() > voters.majority() {
+    let is_healthy = |voter: &NodeId| running.contains(*voter) && !stateless.contains(*voter);
+    if voters.iter().filter(is_healthy).count() > voters.majority() {
         return Ok(());
     }
-    let ids: Vec<_> = stateless.iter().map(|peer| peer.0.to_string()).collect();
-    Err(format!(
-        "replica {} waits for the state of a peer, so stopping another one could stall writes",
-        ids.join(" and ")
-    ))
+    let Some(voter) = voters.iter().find(|voter| !is_healthy(voter)) else {
+        return Err("there are fewer than three voters, so any stop interrupts writes".into());
+    };
+    let state = if running.contains(voter) { "waits for the state of a peer" } else { "is not connected" };
+    Err(format!("replica {} {state}, so stopping another one could stall writes", voter.0))
 }
 
 /// Returns why a quarantined replica is not ready. `obstacle` is what prevents an automatic repair.
@@ -143,6 +144,22 @@ mod tests {
             lag.current_as_of.is_some()
         };
         time.step_by(10).map(&mut burst).collect()
+    }
+
+    #[test]
+    fn a_stop_has_to_leave_a_majority_that_runs_and_has_a_state() {
+        let check = |voters, running, stateless| {
+            check_peers(PeerSet::first(voters), PeerSet::first(running), PeerSet::first(stateless))
+        };
+        assert_eq!([check(3, 3, 0), check(5, 4, 0), check(5, 5, 1)], [Ok(()), Ok(()), Ok(())]);
+        for (result, reason) in [
+            (check(3, 2, 0), "replica 2 is not connected"),
+            (check(3, 4, 1), "replica 0 waits"),
+            (check(5, 4, 1), "replica 0 waits"),
+            (check(2, 2, 0), "fewer than three"),
+        ] {
+            assert!(result.is_err_and(|why| why.contains(reason)), "{reason}");
+        }
     }
 
     #[test]

@@ -4,6 +4,7 @@ use crate::access::{Access, RespConnection};
 use crate::admin::{IN_DOUBT, NOT_LEADER};
 use crate::cli::{AnyReplica, LeaderCommand};
 use crate::exit_error::ExitError;
+use crate::machine::ServedMachine;
 use crate::roster::{GroupDocument, MemberDocument, StatusDocument};
 use crate::unfinished::{self, ChangeRequest};
 use seedfast_core::groups::MAX_GROUPS;
@@ -16,6 +17,8 @@ use std::time::{Duration, Instant};
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum time to wait until every group has a leader. Each change of the members is followed by an election.
 const ELECTION: Duration = Duration::from_secs(3);
+/// The version from which the store distinguishes relative deadlines from absolute ones.
+const WITH_ELAPSED_TIME: u8 = 5;
 /// What an error states if a request may have arrived.
 const NO_REPLY: &str = "did not reply";
 
@@ -38,11 +41,19 @@ pub(crate) fn move_leader(LeaderCommand::Move { at, to, group }: LeaderCommand) 
 ///
 /// # Errors
 /// A leader cannot be reached, or a replica may still run an older build.
-pub(crate) fn upgrade(at: &AnyReplica, force: bool) -> Result<(), ExitError> {
+pub(crate) fn upgrade(at: &AnyReplica, force: bool, machine: &ServedMachine) -> Result<(), ExitError> {
     let words: &[&str] = if force { &["UPGRADE", "FORCE"] } else { &["UPGRADE"] };
     let status = status_at_leaders(at)?;
     unfinished::check(&status.progress(), ChangeRequest::Upgrade).map_err(ExitError::wrong)?;
-    in_groups(at, &groups_where(&status, |_| true), words)
+    in_groups(at, &groups_where(&status, |_| true), words)?;
+    if machine.name.is_none() && status.groups.iter().any(|group| group.version < WITH_ELAPSED_TIME) {
+        // Scripts compare the standard output.
+        eprintln!(
+            "note: from version {WITH_ELAPSED_TIME} on, existing deadlines do not count the time of an outage, even those of \
+             EXAT and EXPIREAT: repeat EXPIREAT for keys that must be gone by a date"
+        );
+    }
+    Ok(())
 }
 
 /// Prints the status document of a replica.

@@ -9,6 +9,7 @@ use crate::blank;
 use crate::cli;
 use crate::cluster::{Cluster, ClusterMember};
 use crate::directory;
+use crate::election;
 use crate::ending::{self, AfterRun};
 use crate::exit_error::ExitError;
 use crate::format::{config, limits};
@@ -45,6 +46,7 @@ use tracing::{error_span, info};
 /// The replica cannot start, or cannot continue.
 pub(crate) fn run(options: cli::Serve, machine: ServedMachine) -> Result<(), ExitError> {
     options.log.begin();
+    election::check_lease(options.election_timeout, options.clock_drift)?;
     let identity = DirectoryIdentity::read(&options.data)?;
     machine.check(&identity, &options.data)?;
     directory::sync(&options.data)?;
@@ -90,7 +92,14 @@ fn lost_journal(options: &cli::Serve, cluster: &Cluster, identity: &DirectoryIde
 fn shared_flags(options: &cli::Serve) -> Vec<String> {
     let drift = options.clock_drift.map(|drift| ["--clock-drift".into(), drift.to_string()]);
     let rdma = (options.rdma != RdmaUse::Never).then(|| ["--rdma".into(), crate::log::word(options.rdma)]);
-    options.security.for_serve().into_iter().chain(drift.into_iter().chain(rdma).flatten()).collect()
+    let millis = options.election_timeout.map(|timeout| timeout.as_nanos() / 1_000_000);
+    let timeout = millis.map(|millis| ["--election-timeout".into(), format!("{millis}ms")]);
+    options
+        .security
+        .for_serve()
+        .into_iter()
+        .chain([drift, timeout, rdma].into_iter().flatten().flatten())
+        .collect()
 }
 
 /// Checks that the data directory belongs to the requested replica, and that its journal has its full length.
@@ -205,7 +214,10 @@ async fn node(
     let (mut replicas, mut processes) = (Vec::new(), Vec::new());
     for GroupSlots { id: group, .. } in identity.slot_map().iter() {
         let (clock_drift, limits) = (options.clock_drift.unwrap_or(0), limits(identity.size));
+        let election_min = options.election_timeout.unwrap_or(election::DEFAULT_TIMEOUT);
         let config = Config {
+            election_min,
+            election_max: election_min.times(2),
             clock_drift,
             least_version: identity.least_version(),
             ..config(identity.size, group, founders)

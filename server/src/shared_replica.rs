@@ -7,7 +7,7 @@ use crate::roster::{self, Roster};
 use crate::unfinished::GroupProgress;
 use seedfast_core::machine::BoxedMachine;
 use seedfast_core::paxos::{ClockStatus, Members, QuarantineCause, Replica, ReplicaProgress, ReplicaStatus};
-use seedfast_core::{Duration, GroupId, Input, Instant, NodeId, Now, Outbox, Process};
+use seedfast_core::{Duration, GroupId, Input, Instant, NodeId, Now, Outbox, PeerSet, Process};
 use seedfast_kv::Store;
 use seedfast_kv::server::RespService;
 use std::cell::{Cell, Ref, RefCell, RefMut};
@@ -164,12 +164,12 @@ impl SharedReplica {
         let replica = self.get();
         let Some(members) = replica.members() else { return Ok(()) };
         // Under an older leader, no comparison may come that shows the end of a repair.
-        if replica.leader().and_then(|leader| replica.version_of(leader)).is_some_and(|version| version < 4) {
-            return Ok(());
-        }
+        let stateless = match replica.leader().and_then(|leader| replica.version_of(leader)) {
+            Some(..4) => PeerSet::EMPTY,
+            _ => replica.stateless_peers(),
+        };
         let running = self.0.roster.mesh.connected_peers().with(self.0.service.settings().node);
-        readiness::check_peers(members.voters, running, replica.stateless_peers().and(running))
-            .map_err(|why| self.labelled(&why))
+        readiness::check_peers(members.voters, running, stateless).map_err(|why| self.labelled(&why))
     }
 
     /// Checks that the replica is not quarantined.

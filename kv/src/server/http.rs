@@ -1,5 +1,5 @@
-//! Monitoring over HTTP/1.1: `GET` or `HEAD` of `/live`, `/ready` (or `/livez`, `/readyz`, as in Kubernetes) or
-//! `/metrics`.
+//! Monitoring over HTTP/1.1: `GET` or `HEAD` of `/live`, `/ready` (or `/livez`, `/readyz`, as in Kubernetes),
+//! `/stoppable` or `/metrics`.
 //!
 //! Each connection serves one request. Any other request, and any request longer than 8 KiB, gets an error status.
 
@@ -72,6 +72,13 @@ impl HttpResponse {
     fn plain(status: &'static str, text: &str) -> Self {
         HttpResponse { status, kind: PLAIN, body: [text, "\n"].concat(), head_only: false }
     }
+
+    fn of_probe(result: Result<(), String>, state: &str) -> Self {
+        match result {
+            Ok(()) => Self::plain("200 OK", state),
+            Err(why) => Self::plain("503 Service Unavailable", &["not ", state, ": ", &why].concat()),
+        }
+    }
 }
 
 fn answer(head: &[u8], service: &RespService) -> HttpResponse {
@@ -105,31 +112,27 @@ fn answer(head: &[u8], service: &RespService) -> HttpResponse {
     let path = target.split('?').next().unwrap_or_default();
     let reply = match path {
         "/live" | "/livez" => HttpResponse::plain("200 OK", "live"),
-        "/ready" | "/readyz" => {
-            match if path == "/ready" { service.ready() } else { service.may_stop_another() } {
-                Ok(()) => HttpResponse::plain("200 OK", "ready"),
-                Err(why) => HttpResponse::plain("503 Service Unavailable", &["not ready: ", &why].concat()),
-            }
-        }
+        "/ready" | "/readyz" => HttpResponse::of_probe(service.ready(), "ready"),
+        "/stoppable" => HttpResponse::of_probe(service.may_stop(), "stoppable"),
         "/metrics" => HttpResponse {
             status: "200 OK",
             kind: "text/plain; version=0.0.4; charset=utf-8",
             body: info::metrics(service),
             head_only: false,
         },
-        _ => HttpResponse::plain("404 Not Found", "there are /live, /ready and /metrics"),
+        _ => HttpResponse::plain("404 Not Found", "there are /live, /ready, /stoppable and /metrics"),
     };
     HttpResponse { head_only: method == "HEAD", ..reply }
 }
 
 impl RespService {
-    /// Sets the condition under which the cluster can spare a node. Only `/readyz` checks it, because this node serves
+    /// Sets the condition under which the cluster can spare a node. Only `/stoppable` checks it, because this node serves
     /// its clients either way.
     pub fn set_spare_check(&self, check: impl Fn() -> Result<(), String> + 'static) {
         *self.0.spare.borrow_mut() = Some(Box::new(check));
     }
 
-    fn may_stop_another(&self) -> Result<(), String> {
+    fn may_stop(&self) -> Result<(), String> {
         self.ready()?;
         self.0.spare.borrow().as_ref().map_or(Ok(()), |check| check())
     }

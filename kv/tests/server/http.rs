@@ -56,7 +56,7 @@ fn live_and_ready_report_the_state() {
 #[test]
 fn other_requests_are_refused() {
     let service = service(Limits::DEFAULT);
-    let other = "there are /live, /ready and /metrics\n";
+    let other = "there are /live, /ready, /stoppable and /metrics\n";
     check(&service, "GET / HTTP/1.1\r\nHost: a\r\n\r\n", "404 Not Found", other);
     check(&service, "GET /live/ HTTP/1.1\r\nHost: a\r\n\r\n", "404 Not Found", other);
     let method = "only GET and HEAD are answered here\n";

@@ -20,7 +20,7 @@ use tracing::info;
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// Maximum time to wait for a snapshot before the reply asks the operator to check again later.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
-/// Maximum time to wait for another leader. The replica gives up a transfer sooner.
+/// Maximum time to wait for another leader. With the default election timeout, the replica gives up a transfer sooner.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum time to wait until a change of the members is decided and the new configuration has a leader.
 pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -189,7 +189,13 @@ impl GroupAdmin {
     /// Waits for the end of a transfer, and returns the leader.
     async fn next_leader(&self) -> Result<Option<NodeId>, String> {
         let is_over = |status: &ReplicaStatus| status.leader.is_some() && !status.steering.is_transferring;
-        Ok(self.wait(TRANSFER_TIMEOUT, is_over).await?.leader)
+        let status = self.wait(TRANSFER_TIMEOUT, is_over).await?;
+        if status.leads.is_some() && status.steering.is_transferring && !status.steering.is_drained {
+            return Err(format!(
+                "the transfer still waits for a successor, and {IN_DOUBT}: check the status"
+            ));
+        }
+        Ok(status.leader)
     }
 
     /// Returns the replica's status as soon as `is_done` holds for it, or after `timeout`.

@@ -12,7 +12,6 @@ use crate::size;
 use seedfast_core::journal::Metadata;
 use seedfast_core::storage::Range;
 use std::io;
-use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Makes a backup, reads it back, and prints a summary.
@@ -21,7 +20,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 /// The directory is not a data directory, is in use, or has no complete state to save; or the file exists or cannot be
 /// written.
 pub(crate) fn run(options: &cli::Backup, machine: &ServedMachine) -> Result<(), ExitError> {
-    let cli::Backup { data, to, preserved } = options;
+    let cli::Backup { data, to, preserved, .. } = options;
     let at = data.display();
     let identity = DirectoryIdentity::read(data)?;
     machine.check(&identity, data)?;
@@ -35,7 +34,7 @@ pub(crate) fn run(options: &cli::Backup, machine: &ServedMachine) -> Result<(), 
     };
     let identity = subject.identity.clone().unwrap_or(identity);
     let groups: Vec<SavedGroup> = (0..subject.groups())
-        .map(|index| examine(&subject, index, data, machine))
+        .map(|index| examine(&subject, index, options, machine))
         .collect::<Result<_, _>>()?;
     let ranges: Vec<Range> = groups.iter().flat_map(|group| group.ranges.clone()).collect();
     // The identity file records an upgrade only once all groups have it. An older build would restore the newer
@@ -87,23 +86,29 @@ struct SavedGroup {
 fn examine(
     subject: &InspectedJournal,
     index: usize,
-    data: &Path,
+    options: &cli::Backup,
     machine: &ServedMachine,
 ) -> Result<SavedGroup, ExitError> {
+    let at = options.data.display();
     let mut examination = subject.examine(index, None::<Listing>, &mut |_| ());
     subject.try_to_start(index, &mut examination, machine);
     let report = examination.report;
     // The other replicas have the same log, so the advice below would not help.
     let is_ambiguous = report.start.as_ref().is_some_and(StartReport::is_ambiguous);
-    let start = report.start.filter(|start| start.ready && start.halted.is_none());
+    let start = report.start.filter(|start| start.is_complete() && start.halted.is_none());
     let (Some(metadata), Some(found), Some(start)) = (examination.metadata, report.journal, start) else {
         let why = report.problems.first().map_or("its state must come from a peer first", String::as_str);
-        let at = data.display();
         return Err(ExitError::wrong(match report.has_unknown_format || is_ambiguous {
             true => format!("{at} cannot be backed up by this program: {why}"),
             false => format!("{at} has no complete state to back up: {why}; back up another replica"),
         }));
     };
+    // A script that saves a majority has to go on to the next replica, because `restore` merges this state with no other.
+    if let Some(cause) = start.quarantine.filter(|_| !options.outvoted && options.preserved.is_none()) {
+        return Err(ExitError::wrong(format!(
+            "{at} is quarantined, because {cause}: back up another replica, or add --outvoted to examine this state alone"
+        )));
+    }
     report.problems.iter().for_each(|problem| eprintln!("{}: {problem}", machine.program()));
     let (mut ranges, GroupJournal(_, whole)) = (counts(&metadata, found.log.used), subject.journal(index).1);
     ranges.iter_mut().for_each(|range| range.at += whole.at);

@@ -43,7 +43,7 @@ pub(crate) struct Verify {
 #[derive(Args)]
 #[command(
     after_help = "The file contains the parts of one journal that are in use, with checksums. It is verified at the end. \
-                        Exit codes: 0 done; 1 the journal has no complete state, as the output describes; 2 wrong \
+                        Exit codes: 0 done; 1 the journal has no complete state or is quarantined, as the output describes; 2 wrong \
                         usage, or a replica uses the directory. The data directory is not changed.\n\nA backup of one \
                         replica contains the state of this replica. Backups of a majority, restored together, contain \
                         every write that was acknowledged before the first of them was made. See docs/operating/backup.md."
@@ -59,6 +59,9 @@ pub(crate) struct Backup {
     #[arg(long, value_name = "N")]
     #[expect(clippy::option_option, reason = "the flag is optional, and so is its value")]
     pub(crate) preserved: Option<Option<u32>>,
+    /// Save the state even if the replica is quarantined; `restore` takes such a file only alone
+    #[arg(long)]
+    pub(crate) outvoted: bool,
 }
 
 /// The arguments of `restore`.

@@ -175,7 +175,7 @@ impl InspectedJournal {
         }));
         match &start.halted {
             Some(why) => report.problems.push(format!("a replica that starts from it ends at once: {why}")),
-            None if !start.ready => {
+            None if !start.is_complete() => {
                 // Damage to the snapshot was reported already.
                 let list = if report.sound { &mut report.problems } else { &mut report.notes };
                 let cause = start

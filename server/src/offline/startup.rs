@@ -11,7 +11,7 @@ use seedfast_core::journal::Metadata;
 use seedfast_core::journal::frame::HEADER;
 use seedfast_core::machine::BoxedMachine;
 use seedfast_core::paxos::__private::stores_quarantine;
-use seedfast_core::paxos::{Ballot, QuotaStatus, Replica, ReplicaStatus};
+use seedfast_core::paxos::{Ballot, QuarantineCause, QuotaStatus, Replica, ReplicaStatus};
 use seedfast_core::{
     self as core, Incarnation, Input, Instant, Now, Outbox, Output, PeerSet, Process, WallTime,
 };
@@ -27,16 +27,17 @@ pub(crate) fn start(source: &dyn JournalSource, metadata: &Metadata, machine: &S
     let began = quietly(|| {
         let (mut replica, mut status) = OfflineReplica::begin(Shielded::new(source), metadata, machine)?;
         let stored_cause = replica.replica.quarantine();
-        // A state that was given up may be the only copy of some writes, so it can be backed up like any other (I54).
+        // A state that was given up may be the only copy of some writes, so it can be backed up on request (I54).
         if stores_quarantine(metadata.epoch) {
             let bytes = format!("adopt {}", metadata.identity.node.0).into_bytes().into();
             replica
                 .process(Input::Control(core::ControlCommand { connection: core::ConnectionId(0), bytes }))?;
             (replica, status) = OfflineReplica::begin(replica.end(), metadata, machine)?;
         }
+        let quarantine = replica.replica.quarantine().or(stored_cause);
         Ok(StartReport {
-            ready: status.applied == status.decided && replica.replica.quarantine().is_none(),
-            quarantine: replica.replica.quarantine().or(stored_cause),
+            ready: status.applied == status.decided && quarantine.is_none(),
+            quarantine,
             halted: None,
             promised: status.promised.to_string(),
             decided: status.decided.0,
@@ -54,6 +55,13 @@ pub(crate) fn start(source: &dyn JournalSource, metadata: &Metadata, machine: &S
 }
 
 impl StartReport {
+    /// Whether the journal has a whole state, even one that its replica has given up.
+    pub(crate) fn is_complete(&self) -> bool {
+        let is_given_up =
+            matches!(self.quarantine, Some(QuarantineCause::Outvoted | QuarantineCause::Discarded));
+        self.ready || (is_given_up && self.applied == self.decided)
+    }
+
     /// Whether the replica halted at a command that an earlier release may have executed or refused.
     pub(crate) fn is_ambiguous(&self) -> bool {
         self.halted.as_ref().is_some_and(|why| why.contains("the log does not show"))

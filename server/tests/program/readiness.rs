@@ -1,4 +1,4 @@
-//! `/readyz` on real processes: 200 means that the next replica may be stopped.
+//! `/readyz` on real processes: 200 means that the replica votes, has its state and has caught up.
 
 use crate::common::{Cluster, ask, free_ports, get, new_node, signal, until};
 

@@ -82,9 +82,13 @@ fn saved_owner(cluster: &Cluster, flags: &str) -> String {
 }
 
 fn wait_until_unready(cluster: &Cluster, index: usize, reason: &str) {
+    wait_for_probe(cluster, index, "/readyz", "503", reason);
+}
+
+fn wait_for_probe(cluster: &Cluster, index: usize, path: &str, code: &str, reason: &str) {
     wait_until(reason, || {
-        get(cluster.nodes[index].metrics, "/readyz")
-            .is_ok_and(|(status, why)| status.contains("503") && why.contains(reason))
+        get(cluster.nodes[index].metrics, path)
+            .is_ok_and(|(status, why)| status.contains(code) && why.contains(reason))
     });
 }
 
@@ -131,18 +135,19 @@ fn an_operator_ends_a_dispute_with_a_source_that_replies() {
 fn logs_that_differ_wait_for_an_operator_and_their_alarm_outlasts_a_restart() {
     let mut cluster = with_owners(&["the only copy", "other", "other"]);
     wait_until_unready(&cluster, 0, "the logs differ");
-    wait_until_unready(&cluster, 1, "replica 1 waits for the state");
-    wait_until("a probe for clients", || {
-        get(cluster.nodes[1].metrics, "/ready").is_ok_and(|(status, _)| status.contains("200"))
-    });
+    wait_for_probe(&cluster, 1, "/stoppable", "503", "replica 1 waits for the state");
+    wait_for_probe(&cluster, 1, "/ready", "200", "ready");
+    wait_for_probe(&cluster, 1, "/readyz", "200", "ready");
     wait_for_flag(&cluster.nodes[0].data, OUTVOTED);
     cluster.kill(0);
-    assert_eq!(saved_owner(&cluster, ""), "the only copy");
+    wait_for_probe(&cluster, 1, "/stoppable", "503", "replica 1 is not connected");
+    assert_eq!(saved_owner(&cluster, " --outvoted"), "the only copy");
     cluster.serve(0);
     wait_until_unready(&cluster, 0, "the logs differ");
     assert_contains(&operate(&cluster, 0, &["SNAPSHOT"]), &["-ERR", "is quarantined"]);
     adopt(&cluster, &["2"]);
     assert_eq!(repaired_owner(&cluster, 0), "other");
+    (0..3).for_each(|index| wait_for_probe(&cluster, index, "/stoppable", "200", "stoppable"));
     cluster.kill(0);
     cluster.serve(0);
     wait_until("the alarm", || operate(&cluster, 0, &["JSON"]).contains("logs_differ"));
@@ -256,6 +261,7 @@ fn stored_quarantines_and_snapshots_of_damaged_memory_are_named_and_only_an_inta
             .part(name)
             .unpack(data.as_ref());
         command("verify {}", &[&data]).ended(1).with(cause);
-        command("backup {} --to {}", &[&data, &directory.path("backup")]).ended(code).with(cause);
+        command("backup {} --to {}", &[&data, &directory.path("backup")]).ended(1).with(cause);
+        command("backup {} --to {} --outvoted", &[&data, &directory.path("backup")]).ended(code).with(cause);
     }
 }
