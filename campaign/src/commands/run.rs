@@ -35,7 +35,7 @@ use seedfast_harness::inert;
 use seedfast_sim::{Scenario, World};
 use serde_json::{Value, json};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
 use std::path::Path;
 use std::sync::Arc;
@@ -139,7 +139,13 @@ pub(crate) fn conduct(
     let no_bundles = BTreeMap::new();
     let hint = if setting.explored.is_some() { ReplayHint::Schedules(&no_bundles) } else { ReplayHint::Seed };
     let mut state_file = opened.state_file;
-    let regressions = campaign.try_regressions(&setting.regressions, directory)?;
+    // Each scenario reads the same unrelated directories.
+    let mut skipped = BTreeSet::new();
+    let regressions = campaign.try_regressions(&setting.regressions, directory, &mut |error| {
+        if skipped.insert(error.to_string()) {
+            console.note(&format!("warning: skipped {error}\n"));
+        }
+    })?;
     if let Some(state_file) = &mut state_file {
         state_file.set_regressions(&regressions);
     }

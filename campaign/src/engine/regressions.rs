@@ -125,10 +125,11 @@ impl Campaign {
         &self,
         directories: &[RegressionDirectories],
         out: &Path,
+        skip: &mut dyn FnMut(UserError),
     ) -> Result<Vec<TriedRegression>, UserError> {
         let mut tried = Vec::new();
         for (&scenario, directories) in self.scenarios.iter().zip(directories) {
-            let all = directories.read(scenario)?;
+            let all = directories.read(scenario, skip)?;
             if all.is_empty() {
                 continue;
             }

@@ -18,6 +18,8 @@ pub(crate) struct RegressionDirectories {
     own: PathBuf,
     /// Those of which only the files that name the scenario count.
     others: Vec<PathBuf>,
+    /// Whether `others` may belong to any scenario, so that a file which cannot be read need not concern this one.
+    may_be_unrelated: bool,
 }
 
 impl RegressionDirectories {
@@ -25,24 +27,33 @@ impl RegressionDirectories {
     pub(crate) fn of_program(scenario: &dyn Scenario) -> Self {
         let own = regression::directory_of(scenario.name());
         if scenario_files::stem(scenario.name()).is_some() {
-            return RegressionDirectories { own, others: Vec::new() };
+            return RegressionDirectories { own, others: Vec::new(), may_be_unrelated: false };
         }
         let entries = Path::new(DIRECTORY).read_dir().into_iter().flatten().flatten();
         let mut others: Vec<PathBuf> =
             entries.map(|entry| entry.path()).filter(|path| path.is_dir() && *path != own).collect();
         others.shared_sort();
-        RegressionDirectories { own, others }
+        RegressionDirectories { own, others, may_be_unrelated: true }
     }
 
     /// Returns those of a test: its `own`, and the scenario's in its package or in a workspace around that.
     pub(crate) fn of_test(scenario: &dyn Scenario, own: &Path) -> Self {
         let roots = own.ancestors().filter(|directory| directory.join("Cargo.toml").exists());
         let others = roots.map(|root| root.join(regression::directory_of(scenario.name())));
-        RegressionDirectories { own: own.to_owned(), others: others.filter(|path| path != own).collect() }
+        RegressionDirectories {
+            own: own.to_owned(),
+            others: others.filter(|path| path != own).collect(),
+            may_be_unrelated: false,
+        }
     }
 
-    /// Reads the regressions. One that was kept in two directories is returned once.
-    pub(crate) fn read(&self, scenario: &dyn Scenario) -> Result<Vec<(PathBuf, Regression)>, UserError> {
+    /// Reads the regressions. One that was kept in two directories is returned once. `skip` gets what cannot be read in
+    /// a directory that may be unrelated.
+    pub(crate) fn read(
+        &self,
+        scenario: &dyn Scenario,
+        skip: &mut dyn FnMut(UserError),
+    ) -> Result<Vec<(PathBuf, Regression)>, UserError> {
         let own = visible_files(&self.own)?;
         // A bundle here was meant to be tried. In another directory, it may only be stored.
         if let Some(bundle) = own.iter().find(|path| path.extension().unwrap_or_default() == "repro") {
@@ -52,8 +63,21 @@ impl RegressionDirectories {
             )));
         }
         let mut all = Regression::read_all(own)?;
+        let mut tolerate = |error| {
+            if !self.may_be_unrelated {
+                return Err(error);
+            }
+            skip(error);
+            Ok(())
+        };
         for directory in &self.others {
-            let mut shared = Regression::read_all(visible_files(directory)?)?;
+            let mut shared = Vec::new();
+            for file in visible_files(directory).or_else(|error| tolerate(error).map(|()| Vec::new()))? {
+                match Regression::read_all(vec![file]) {
+                    Ok(read) => shared.extend(read),
+                    Err(error) => tolerate(error)?,
+                }
+            }
             shared.retain(|(path, regression)| {
                 regression.names(scenario)
                     && all.iter().all(|(other, _)| other.file_name() != path.file_name())

@@ -251,7 +251,8 @@ impl Check {
         let name = self.name();
         let again = ReplayHint::Test(&command(&name));
         let directory = directory(&name);
-        let regressions = campaign.try_regressions(regressions, &directory)?;
+        // A test reads no unrelated directory, so it skips no file.
+        let regressions = campaign.try_regressions(regressions, &directory, &mut drop)?;
         let state = campaign
             .proceed_after(&regressions, campaign.start(), &mut |_| {}, &mut |_| ControlFlow::Continue(()));
         let mut conclusion = Conclusion::of(

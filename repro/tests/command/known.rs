@@ -382,7 +382,11 @@ fn a_program_tries_what_a_test_has_kept_for_its_scenario() {
     keep();
     run("run toy-double-vote --seeds 0..1").exits(1).prints("1 of 1 regression");
     scratch.put("seedfast-regressions/a_test/merged.regression", "<<<<<<< ours");
-    run("run toy-double-vote --seeds 0..1").exits(2).notes("merged.regression");
+    run("run toy --seeds 0..1")
+        .exits(0)
+        .notes("warning: skipped seedfast-regressions/a_test/merged.regression");
+    std::fs::remove_dir_all(scratch.file("seedfast-regressions/toy-double-vote")).unwrap();
+    run("run toy-double-vote --seeds 0..1").exits(1).prints("1 of 1 regression").notes("merged.regression");
 }
 
 #[test]
