@@ -410,3 +410,12 @@ fn caches_and_reports_reach_no_node() {
         assert_ne!(hash(), clean, "{files}");
     }
 }
+
+#[test]
+fn a_named_directory_and_a_pattern_for_backups_include_them() {
+    for (files, code) in [("data", 0), ("data/*~", 0), (".", 1)] {
+        let cluster = format!("faults = []\ntest.t = {{ files = ['{files}'], command = 'cat data/a~' }}");
+        let scratch = project(&[("c.toml", &cluster), ("data/a~", "")]);
+        run(&scratch, "run c.toml --seeds 0..1 -j1 --no-shrink").exits(code);
+    }
+}

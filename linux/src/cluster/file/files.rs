@@ -12,9 +12,11 @@ use std::io::Read;
 use std::path::Path;
 
 /// What changes without a change of the project: the output of campaigns, and what tools and editors leave behind.
-pub(super) const VOLATILE: &str = "seedfast-failures seedfast-regressions *.repro __pycache__ .pytest_cache .mypy_cache \
-    .ruff_cache .hypothesis .coverage .ipynb_checkpoints .eslintcache .nyc_output .phpunit.cache .phpunit.result.cache \
-    .rspec_status .DS_Store Thumbs.db .idea .*.sw? .#* #*# *~";
+pub(super) const VOLATILE: &str = "seedfast-failures seedfast-regressions __pycache__ .pytest_cache .mypy_cache \
+    .ruff_cache .hypothesis .ipynb_checkpoints .eslintcache .nyc_output .phpunit.cache .phpunit.result.cache \
+    .rspec_status .*.sw? .#*";
+/// Only the project and patterns leave these out. In a directory that is named by itself they may be a test's data.
+const LEFTOVERS: &str = "*.repro .coverage .DS_Store Thumbs.db .idea #*# *~";
 /// Only the project and patterns leave these out. A directory that is named by itself may be a test's repository.
 pub(super) const REPOSITORIES: [&str; 3] = [".git", ".hg", ".jj"];
 const REPORT_MARKS: [&str; 2] = [r#"<testsuites name="seedfast""#, r#"name="generator" content="seedfast"#];
@@ -174,7 +176,9 @@ fn walk(top: &Path, prefix: &str, steps: &[&str], is_project: bool, names: &mut 
         let name = entry.file_name().to_string_lossy().into_owned();
         let path = entry.path();
         let is_volatile = || {
-            VOLATILE.split(' ').any(|volatile| matches(volatile, &name))
+            let mut patterns = VOLATILE.split(' ').chain(LEFTOVERS.split(' ').filter(|_| is_project));
+            // A step such as `*.conf~` asks for these files.
+            patterns.any(|volatile| matches(volatile, &name) && !matches(volatile, step))
                 || is_output(&path)
                 || (is_project && REPOSITORIES.contains(&&*name))
         };

@@ -28,6 +28,8 @@ pub(super) fn conceal_env_file(path: &str, source: &mut ScenarioSource) {
 pub(super) fn conceal_if_env_file(path: &str, source: &mut ScenarioSource) {
     let is_env_file = |path: &Path| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
+        // An editor's backup has the same secrets.
+        let name = name.trim_matches(['~', '#']);
         let is_sample = ["example", "sample", "template"].iter().any(|end| name.ends_with(end));
         let has_name = name.ends_with(".env") || name.starts_with(".env") || name == ".flaskenv";
         (has_name || path.iter().any(|step| step == ".envs")) && !is_sample
