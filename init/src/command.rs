@@ -1,5 +1,6 @@
 //! Writes the files of a draft, and reports what was found, what is missing, and the next command.
 
+use super::machine::in_path;
 use super::project::ProjectSurvey;
 use super::settings::ProjectSettings;
 use super::sources::{ProjectFolder, mentions, read};
@@ -63,6 +64,20 @@ fn command_line(words: &[String]) -> Option<String> {
         None => shell_word(word),
     };
     Some(words.iter().map(quote).collect::<Vec<_>>().join(" ")).filter(|line| !line.trim().is_empty())
+}
+
+/// Whether the only word after `--` is a directory, which need not exist, and no line for a shell.
+fn names_directory(word: &str) -> bool {
+    let is_program = |name: &str| {
+        let local = [".", ".venv/bin", "venv/bin", "node_modules/.bin", "vendor/bin"];
+        local
+            .iter()
+            .map(|folder| Path::new(folder).join(name))
+            .chain(in_path(name))
+            .any(|path| path.is_file())
+    };
+    let is_line = word.is_empty() || word.contains(|c: char| c.is_whitespace() || ";&|<>$`".contains(c));
+    Path::new(word).is_dir() || !(is_line || is_program(word))
 }
 
 /// Writes the drafts of one command to the cluster file that it has created, and tries them.
@@ -196,12 +211,16 @@ impl DraftWriter<'_> {
                 let has_service =
                     compose.is_some() || program.as_ref().is_some_and(|program| program.service.is_some());
                 let (draft, report) = self.of_project(survey)?;
-                let is_offline =
-                    report.as_ref().is_some_and(|report| report.is_complete() && report.requests == 0);
+                let is_offline = match &report {
+                    Some(report) => report.is_complete() && report.requests == 0,
+                    None => !self.steps.tries_draft && compose.is_some() && !draft.has_servers,
+                };
                 if command.is_some() || !is_offline || !has_service {
                     return Ok((draft, report));
                 }
-                note = "the tests reach no server, so they are not drafted";
+                if report.is_some() {
+                    note = "the tests reach no server, so they are not drafted";
+                }
             }
         }
         let (mut draft, report) = match (compose, program) {
@@ -235,7 +254,7 @@ pub fn run_with(
     // Release 0.1.4 read the word after `--` as the directory.
     if let [word] = steps.command
         && directory == "."
-        && Path::new(word).is_dir()
+        && names_directory(word)
     {
         return run_with(word.as_ref(), schema, InitSteps { command: &[], ..steps }, console);
     }

@@ -175,6 +175,7 @@ impl<'a> ProjectSurvey<'a> {
             self.service.as_ref().map(|name| self.add_service(name, &variables, &dependencies, &mut draft));
         if let Some(ProjectSuite { command, keys, file, .. }) = self.suites.first() {
             draft.has_suite = true;
+            draft.has_servers = !used.is_empty();
             draft.has_report = keys.contains("junit =");
             draft.found.extend((!command.is_empty()).then(|| format!("tests, which `{command}` runs")));
             draft.files.extend(*file);

@@ -165,6 +165,8 @@ fn tests_go_before_compose_and_are_never_dropped_silently() {
         .exits(0)
         .prints("the Compose project");
     finds(&[compose, package, ("images.tar", "")], &["compose =", "the tests are not drafted"]);
+    let without_database = ("compose.yaml", "services: { api: { image: api, ports: [9000] } }");
+    finds(&[without_database, package], &["compose =", "the tests are not drafted"]);
     finds(&[package, ("Shop.csproj", "")], &["a .NET project", "# junit =", "tests of Node are not drafted"]);
     finds(
         &[package, ("composer.json", r#"{ "require": { "predis/predis": "1" } }"#), ("tests/ATest.php", "")],
@@ -351,4 +353,13 @@ class Shop(unittest.TestCase):
     let draft = read_text(scratch.file("api/cluster.toml"));
     assert_in_order(&draft, &["../.env", r#"MAIL_MODE = "console""#, r#"SECRET_KEY = "placeholder"#]);
     assert!(!draft.contains("private") && !draft.contains(".envrc"), "{draft}");
+}
+
+#[test]
+fn one_word_after_the_dashes_is_a_directory_unless_it_is_a_program() {
+    for (word, directory) in [("new", "new"), ("-a/b", "-a/b"), ("sh", "."), ("./all", "."), ("own", ".")] {
+        let scratch = project(&[("all", "#!/bin/sh"), (".venv/bin/own", "#!/bin/sh")]);
+        in_directory(&scratch, &format!("init --no-trial -- {word}")).exits(0);
+        assert!(scratch.0.join(directory).join("cluster.toml").exists(), "{word}");
+    }
 }
