@@ -69,6 +69,7 @@ const STEPS: &[CiStep] = &[
     ("arm64", Heavy(|| task("arm64"))),
     ("macOS", Heavy(crate::macos::run)),
     ("tests as in a container", Heavy(crate::confined::tests)),
+    ("tests of the examples", Heavy(|| task("examples --test"))),
 ];
 
 /// Tasks that only compute. They run beside the steps, in the time in which those wait or use one processor.
@@ -210,15 +211,23 @@ fn clippy() -> TaskResult {
     Ok(())
 }
 
-/// Runs clippy over the workspaces that the root excludes, and compiles their released forms.
-pub(crate) fn examples(only_changed: bool) -> TaskResult {
+/// Runs clippy over the workspaces that the root excludes, and compiles their released forms. Or runs their tests.
+pub(crate) fn examples(only_changed: bool, runs_tests: bool) -> TaskResult {
     let manifest: toml::Table =
         shell::read(&shell::root().join("Cargo.toml"))?.parse().expect("cargo has read the manifest");
     let excluded =
         manifest["workspace"]["exclude"].as_array().into_iter().flatten().filter_map(toml::Value::as_str);
     for path in excluded.filter(|path| path.starts_with("examples/")) {
-        if only_changed && crate::interface::is_as_released(path) {
+        if only_changed && crate::interface::builds_as_released(path)? {
             println!("left out: {path}, which is as in the last release");
+            continue;
+        }
+        if runs_tests {
+            // They keep their own profiles, because campaigns need the optimiser.
+            let mut cargo = shell::cargo();
+            cargo.current_dir(shell::root().join(path)).args(["test", "--quiet", "--locked"]);
+            cargo.args((path == "examples/deep-bugs").then_some("--release"));
+            shell::run(cargo.env("CARGO_TARGET_DIR", shell::target().join("example-tests")))?;
             continue;
         }
         shell::run(in_example("clippy", Path::new(path)).args(["--locked", "--", "-D", "warnings"]))?;

@@ -75,9 +75,12 @@ enum DevelopmentTask {
     Tidy,
     /// Runs clippy over the examples that are workspaces of their own
     Examples {
-        /// Omit those that are as in the last release
+        /// Omit those that are as in the last release, with all libraries that they use
         #[arg(long)]
         changed: bool,
+        /// Run their tests instead
+        #[arg(long)]
+        test: bool,
     },
     /// Runs a command without privileges, under a system call filter like Docker's default
     Confined {
@@ -203,7 +206,7 @@ fn run(line: CommandLine) -> TaskResult {
         DevelopmentTask::Ci { steps, all } => ci::run(&steps, all),
         DevelopmentTask::Edges => edges::run(),
         DevelopmentTask::Tidy => ci::tidy(),
-        DevelopmentTask::Examples { changed } => ci::examples(changed),
+        DevelopmentTask::Examples { changed, test } => ci::examples(changed, test),
         DevelopmentTask::Confined { command } => confined::run(&command),
         DevelopmentTask::Crates(args) => crates::run(&args),
         DevelopmentTask::Executables(args) => executables::run(&args),

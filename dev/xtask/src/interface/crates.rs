@@ -50,6 +50,12 @@ impl Crates {
         Crates { definitions: definitions.collect(), documents }
     }
 
+    /// Exchanges the documentation of a library with `document`.
+    pub(super) fn swap(&mut self, library: &str, document: &mut Value) {
+        std::mem::swap(self.documents.entry(library.to_owned()).or_default(), document);
+        *self = Crates::new(std::mem::take(&mut self.documents));
+    }
+
     pub(super) fn contains(&self, library: &str) -> bool {
         self.documents.contains_key(library)
     }

@@ -3,6 +3,7 @@
 use super::compare::compare;
 use super::crates::{Crates, each, text};
 use super::exceptions::Exceptions;
+use super::features::LeanBuild;
 use super::listing::ItemListing;
 use super::{RELEASES, differences, file, json, none};
 use crate::{TaskResult, cannot, shell};
@@ -27,6 +28,10 @@ pub(super) struct Library {
 }
 
 impl Library {
+    pub(super) fn declared_features(&self) -> impl Iterator<Item = &str> {
+        self.features.iter().filter_map(|fact| fact.strip_prefix("feature "))
+    }
+
     pub(super) fn is_stable(&self) -> bool {
         !UNSTABLE.contains(&&*self.package)
     }
@@ -62,11 +67,14 @@ struct DocumentedTree {
 }
 
 impl DocumentedTree {
-    fn of(tree: &Path) -> TaskResult<Self> {
+    fn of(tree: &Path, lean: &[LeanBuild]) -> TaskResult<Self> {
         let mut cargo = shell::cargo();
         cargo.current_dir(tree).args(["doc", "--quiet", "--locked", "--workspace", "--lib", "--no-deps"]);
         cargo.env("CARGO_TARGET_DIR", shell::target()).env("RUSTDOC", file("rustdoc"));
-        shell::run(cargo.env("RUSTDOCFLAGS", RUSTDOC_FLAGS))?;
+        shell::run(cargo.env(
+            "RUSTDOCFLAGS",
+            RUSTDOC_FLAGS.to_owned() + &String::from_iter(lean.iter().map(LeanBuild::flag)),
+        ))?;
         let (libraries, mut documents) = (libraries(tree)?, BTreeMap::new());
         for name in libraries.keys() {
             let path = shell::target().join(format!("doc/{name}.json"));
@@ -77,6 +85,22 @@ impl DocumentedTree {
             documents.insert(name.clone(), document);
         }
         Ok(DocumentedTree { libraries, crates: Crates::new(documents) })
+    }
+
+    /// Returns a line for each item that one of these builds should have, and lacks.
+    fn missing_in(&mut self, builds: &[LeanBuild]) -> TaskResult<Vec<String>> {
+        let full = self.listing(&ItemListing::default());
+        let mut missing = Vec::new();
+        for build @ LeanBuild { library, feature, .. } in builds {
+            let path = shell::target().join(format!("doc/{feature}/{library}.json"));
+            let mut document = json(&shell::read(&path)?, &shell::name(&path))?;
+            self.crates.swap(library, &mut document);
+            let lost = compare(&full, &self.listing(&full)).into_iter().filter(|lost| build.needs(lost));
+            missing.extend(lost.map(|lost| format!("{} with {feature}: `{}`", lost.item, lost.fact)));
+            self.crates.swap(library, &mut document);
+        }
+        println!("{} builds without default features", builds.len());
+        Ok(missing)
     }
 
     fn listing(&self, release: &ItemListing) -> ItemListing {
@@ -95,7 +119,7 @@ impl DocumentedTree {
 
 /// Returns the listing of the workspace in `tree`.
 pub(super) fn record(tree: &Path) -> TaskResult<String> {
-    Ok(DocumentedTree::of(tree)?.listing(&ItemListing::default()).to_string())
+    Ok(DocumentedTree::of(tree, &[])?.listing(&ItemListing::default()).to_string())
 }
 
 /// Reads the checked-in listing of a release.
@@ -105,7 +129,8 @@ pub(super) fn released(version: &str) -> TaskResult<ItemListing> {
 
 /// Fails if this tree is incompatible with a release in a way that `exceptions` does not list.
 pub(super) fn check() -> TaskResult {
-    let tree = DocumentedTree::of(shell::root())?;
+    let lean = LeanBuild::all()?;
+    let mut tree = DocumentedTree::of(shell::root(), &lean)?;
     let text = shell::read(&file("exceptions"))?;
     let mut exceptions = Exceptions::parse(&text)?;
     let mut problems = Vec::new();
@@ -133,5 +158,9 @@ pub(super) fn check() -> TaskResult {
     none(
         &exceptions.problems(&notes),
         "correct dev/xtask/interface/exceptions or docs/simulating/upgrading.md",
+    )?;
+    none(
+        &tree.missing_in(&lean)?,
+        "these items need a further feature; only new ones may, with a line in dev/xtask/interface/gates",
     )
 }

@@ -4,6 +4,7 @@ mod compare;
 mod crates;
 mod differences;
 mod exceptions;
+mod features;
 mod folders;
 mod items;
 mod linked;
@@ -47,8 +48,9 @@ pub(crate) const RELEASES: [Release; 6] = [
 /// A check: its name and its function.
 type InterfaceCheck = (&'static str, fn(&InterfaceArgs) -> TaskResult);
 
-const CHECKS: [InterfaceCheck; 5] = [
+const CHECKS: [InterfaceCheck; 6] = [
     ("folders", |_| folders::check()),
+    ("features", |_| features::check()),
     ("items", |_| items::check()),
     ("programs", |_| programs::check()),
     ("names", |args| names::check(&args.binaries()?)),
@@ -94,6 +96,9 @@ pub(crate) fn run(args: &InterfaceArgs) -> TaskResult {
     if is_chosen("folders") {
         differences::write(version, "folders", &folders::record(&tree)?)?;
     }
+    if is_chosen("features") {
+        differences::write(version, "features", &features::record(&tree)?)?;
+    }
     if is_chosen("items") {
         differences::write(version, "items", &items::record(&tree)?)?;
     }
@@ -106,6 +111,16 @@ pub(crate) fn run(args: &InterfaceArgs) -> TaskResult {
 /// Whether a folder is as in the last release, apart from lock files and pages.
 pub(crate) fn is_as_released(folder: &str) -> bool {
     RELEASES.last().is_some_and(|release| release.has_same(folder))
+}
+
+/// Whether an example's workspace, and all libraries in its lock file, are as in the last release.
+pub(crate) fn builds_as_released(example: &str) -> TaskResult<bool> {
+    let lock = shell::read(&shell::root().join(example).join("Cargo.lock"))?;
+    let libraries = items::libraries(shell::root())?.into_values();
+    let mut used = libraries.filter(|library| lock.contains(&format!("name = {:?}", library.package)));
+    // The libraries inherit their dependencies from the root.
+    Ok(is_as_released(example)
+        && used.all(|library| is_as_released(&library.folder) && is_as_released("Cargo.toml")))
 }
 
 /// Returns the path of a checked-in file of this task.

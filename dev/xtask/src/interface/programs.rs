@@ -112,10 +112,11 @@ fn empty_private_modules(folder: &Path) -> TaskResult {
     Ok(())
 }
 
+/// Returns the beginning of a manifest. The tests of `seedfast` need its feature.
 fn package(name: &str, version: &str) -> String {
     format!(
         "[package]\nname = \"{name}\"\nversion = \"{version}\"\nedition = \"2024\"\nautotests = false\nautobins = false\n\
-         autoexamples = false\n[lints.rust]\nwarnings = \"allow\"\n"
+         autoexamples = false\n[features]\ndefault = [\"executables\"]\nexecutables = []\n[lints.rust]\nwarnings = \"allow\"\n"
     )
 }
 

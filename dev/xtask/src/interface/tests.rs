@@ -33,7 +33,7 @@ fn listing(test: &str, inner: &str, outer: &str, release: &ItemListing) -> ItemL
         let run = |program: &std::path::Path, flags: &str| {
             let mut command = shell::command(program);
             command.current_dir(&directory).arg(format!("{name}.rs")).args(flags.split(' '));
-            command.args(["--edition=2024", "--crate-type=lib", "--out-dir=.", "-L."]);
+            command.args(["--edition=2024", "--crate-type=lib", "-L."]);
             command.args((name == "outer" && !inner.is_empty()).then_some("--extern=inner"));
             shell::text(&mut command).expect("the crate compiles");
         };
