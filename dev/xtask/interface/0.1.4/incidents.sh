@@ -1,4 +1,4 @@
-# Probes and exit codes while a replica is quarantined or down. This release stored the cluster, with replica 0 outvoted.
+# Probes and exit codes while a replica is quarantined or down. In the stored cluster, of version 4, replica 0 is outvoted.
 tar -xzf quarantined.tar.gz
 
 exits 1 seedfast-kv verify r0 --json
@@ -38,6 +38,7 @@ majority_serves
 # By then the peers have received the quarantined replica's request for a state.
 sleep 3
 majority_serves
+[ "$(seedfast-kv --version)" = "seedfast-kv 0.1.4" ] || exits 0 answers 0 /readyz 503
 exits 2 seedfast-kv backup r1 --to running.backup
 
 stop r0
