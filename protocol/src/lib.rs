@@ -83,7 +83,6 @@
 //! | `recordings` (default) | `replay` and `show` for the recordings of real nodes |
 //! | `transactions` (default) | the workloads `list_append` and `rw_registers` |
 //! | `jepsen` | the command `check` |
-//! | `completions` | the command `completions` |
 //! | `tls` | TLS between nodes, and for clients |
 #![forbid(unsafe_code)]
 // Parts of the definition serve only one of the two worlds. The default build still finds dead code.

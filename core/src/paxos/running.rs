@@ -106,6 +106,7 @@ impl Running {
                 Some(Timer::Rest) => turn.storage.on_idle_timer(turn.out),
                 Some(Timer::Snapshot) => {
                     snapshots.on_timer(paxos, turn);
+                    self.end_hold_if_due(now);
                     return self.check_repair(now);
                 }
                 Some(timer) => turn.step(|turn| on_timer(paxos, service, turn, timer)),
@@ -448,7 +449,7 @@ impl Running {
         );
         observe(out, || Observation::Install { slot, digest });
         self.paxos.acceptor.stopwatch =
-            Stopwatch { is_running: false, next: slot, prefix: head.prefix, since: now.monotonic };
+            Stopwatch { next: slot, prefix: head.prefix, since: now.monotonic, ..Stopwatch::default() };
         self.apply(service, now, out)
     }
 

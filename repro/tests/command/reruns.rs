@@ -155,6 +155,8 @@ impl PlanExecutor for EndlessControls {
 
 #[test]
 fn the_time_limit_cuts_control_runs_and_leaves_a_warning() {
+    // A real suite is in a cluster, which does this.
+    seedfast_requests::__private::install();
     let test = SuiteTest { suite: "tests".to_owned(), name: "pays".to_owned() };
     let scenario = &*Box::leak(Box::new(EndlessControls(test, Mutex::new(false))));
     let ran =

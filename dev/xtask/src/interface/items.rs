@@ -3,8 +3,9 @@
 use super::compare::compare;
 use super::crates::{Crates, each, text};
 use super::exceptions::Exceptions;
+use super::features::LeanBuild;
 use super::listing::ItemListing;
-use super::{RELEASES, file, json, none};
+use super::{RELEASES, differences, file, json, none};
 use crate::{TaskResult, cannot, shell};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,12 +16,26 @@ const OLDEST_FORMAT: u64 = 57;
 pub(super) const RUSTDOC_FLAGS: &str =
     "-Zunstable-options --output-format json --document-hidden-items --cap-lints allow";
 
+/// The packages without a stable interface. New listings omit them.
+const UNSTABLE: &[&str] =
+    &["seedfast-kernel", "seedfast-languages", "seedfast-node", "seedfast-replay", "seedfast-requests"];
+
 /// A package of Seedfast that has a library.
 pub(super) struct Library {
     pub(super) package: String,
     /// Its path in the workspace.
     pub(super) folder: String,
     features: Vec<String>,
+}
+
+impl Library {
+    pub(super) fn declared_features(&self) -> impl Iterator<Item = &str> {
+        self.features.iter().filter_map(|fact| fact.strip_prefix("feature "))
+    }
+
+    pub(super) fn is_stable(&self) -> bool {
+        !UNSTABLE.contains(&&*self.package)
+    }
 }
 
 /// Returns the libraries of the workspace in `tree` by their crate names, without the examples.
@@ -53,11 +68,14 @@ struct DocumentedTree {
 }
 
 impl DocumentedTree {
-    fn of(tree: &Path) -> TaskResult<Self> {
+    fn of(tree: &Path, lean: &[LeanBuild]) -> TaskResult<Self> {
         let mut cargo = shell::cargo();
         cargo.current_dir(tree).args(["doc", "--quiet", "--locked", "--workspace", "--lib", "--no-deps"]);
         cargo.env("CARGO_TARGET_DIR", shell::target()).env("RUSTDOC", file("rustdoc"));
-        shell::run(cargo.env("RUSTDOCFLAGS", RUSTDOC_FLAGS))?;
+        shell::run(cargo.env(
+            "RUSTDOCFLAGS",
+            RUSTDOC_FLAGS.to_owned() + &String::from_iter(lean.iter().map(LeanBuild::flag)),
+        ))?;
         let (libraries, mut documents) = (libraries(tree)?, BTreeMap::new());
         for name in libraries.keys() {
             let path = shell::target().join(format!("doc/{name}.json"));
@@ -70,10 +88,30 @@ impl DocumentedTree {
         Ok(DocumentedTree { libraries, crates: Crates::new(documents) })
     }
 
+    /// Returns a line for each item that one of these builds should have, and lacks.
+    fn missing_in(&mut self, builds: &[LeanBuild]) -> TaskResult<Vec<String>> {
+        let full = self.listing(&ItemListing::default());
+        let mut missing = Vec::new();
+        for build @ LeanBuild { library, feature, .. } in builds {
+            let path = shell::target().join(format!("doc/{feature}/{library}.json"));
+            let mut document = json(&shell::read(&path)?, &shell::name(&path))?;
+            self.crates.swap(library, &mut document);
+            let lost = compare(&full, &self.listing(&full)).into_iter().filter(|lost| build.needs(lost));
+            missing.extend(lost.map(|lost| format!("{} with {feature}: `{}`", lost.item, lost.fact)));
+            self.crates.swap(library, &mut document);
+        }
+        println!("{} builds without default features", builds.len());
+        Ok(missing)
+    }
+
     fn listing(&self, release: &ItemListing) -> ItemListing {
-        let roots: Vec<String> = self.libraries.keys().cloned().collect();
+        let listed = self
+            .libraries
+            .iter()
+            .filter(|(name, library)| library.is_stable() || release.0.contains_key(*name));
+        let roots: Vec<String> = listed.clone().map(|(name, _)| name.clone()).collect();
         let mut listing = ItemListing::of(&self.crates, &roots, release);
-        for (name, library) in &self.libraries {
+        for (name, library) in listed {
             listing.0.entry(name.clone()).or_default().extend(library.features.iter().cloned());
         }
         listing
@@ -82,17 +120,18 @@ impl DocumentedTree {
 
 /// Returns the listing of the workspace in `tree`.
 pub(super) fn record(tree: &Path) -> TaskResult<String> {
-    Ok(DocumentedTree::of(tree)?.listing(&ItemListing::default()).to_string())
+    Ok(DocumentedTree::of(tree, &[])?.listing(&ItemListing::default()).to_string())
 }
 
 /// Reads the checked-in listing of a release.
 pub(super) fn released(version: &str) -> TaskResult<ItemListing> {
-    shell::read(&file(&format!("{version}.items"))).map(|text| ItemListing::parse(&text))
+    differences::read(version, "items").map(|text| ItemListing::parse(&text))
 }
 
 /// Fails if this tree is incompatible with a release in a way that `exceptions` does not list.
 pub(super) fn check() -> TaskResult {
-    let tree = DocumentedTree::of(shell::root())?;
+    let lean = LeanBuild::all()?;
+    let mut tree = DocumentedTree::of(shell::root(), &lean)?;
     let text = shell::read(&file("exceptions"))?;
     let mut exceptions = Exceptions::parse(&text)?;
     let mut problems = Vec::new();
@@ -120,5 +159,9 @@ pub(super) fn check() -> TaskResult {
     none(
         &exceptions.problems(&notes),
         "correct dev/xtask/interface/exceptions or docs/simulating/upgrading.md",
+    )?;
+    none(
+        &tree.missing_in(&lean)?,
+        "these items need a further feature; only new ones may, with a line in dev/xtask/interface/gates",
     )
 }

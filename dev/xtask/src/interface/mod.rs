@@ -2,9 +2,12 @@
 
 mod compare;
 mod crates;
+mod differences;
 mod exceptions;
+mod features;
 mod folders;
 mod items;
+mod linked;
 mod listing;
 mod names;
 mod programs;
@@ -32,20 +35,22 @@ impl Release {
     }
 }
 
-/// The releases, from the oldest. Each has the listings `VERSION.folders`, `VERSION.items` and `VERSION.names`.
-pub(crate) const RELEASES: [Release; 5] = [
+/// The releases, from the oldest. Each has its listings in `dev/xtask/interface/`.
+pub(crate) const RELEASES: [Release; 6] = [
     Release { version: "0.1.0", commit: "edcd701" },
     Release { version: "0.1.1", commit: "29cd609" },
     Release { version: "0.1.2", commit: "057c2a2" },
     Release { version: "0.1.3", commit: "26a0dbd" },
     Release { version: "0.1.4", commit: "5f68f71" },
+    Release { version: "0.1.5", commit: "fef672f" },
 ];
 
 /// A check: its name and its function.
 type InterfaceCheck = (&'static str, fn(&InterfaceArgs) -> TaskResult);
 
-const CHECKS: [InterfaceCheck; 5] = [
+const CHECKS: [InterfaceCheck; 6] = [
     ("folders", |_| folders::check()),
+    ("features", |_| features::check()),
     ("items", |_| items::check()),
     ("programs", |_| programs::check()),
     ("names", |args| names::check(&args.binaries()?)),
@@ -89,13 +94,16 @@ pub(crate) fn run(args: &InterfaceArgs) -> TaskResult {
     }
     let tree = shell::root().join(args.tree.clone().unwrap_or_default());
     if is_chosen("folders") {
-        shell::write(&file(&format!("{version}.folders")), folders::record(&tree)?)?;
+        differences::write(version, "folders", &folders::record(&tree)?)?;
+    }
+    if is_chosen("features") {
+        differences::write(version, "features", &features::record(&tree)?)?;
     }
     if is_chosen("items") {
-        shell::write(&file(&format!("{version}.items")), items::record(&tree)?)?;
+        differences::write(version, "items", &items::record(&tree)?)?;
     }
     if is_chosen("names") {
-        shell::write(&file(&format!("{version}.names")), names::record(&args.binaries()?)?)?;
+        differences::write(version, "names", &names::record(&args.binaries()?)?)?;
     }
     Ok(())
 }
@@ -103,6 +111,16 @@ pub(crate) fn run(args: &InterfaceArgs) -> TaskResult {
 /// Whether a folder is as in the last release, apart from lock files and pages.
 pub(crate) fn is_as_released(folder: &str) -> bool {
     RELEASES.last().is_some_and(|release| release.has_same(folder))
+}
+
+/// Whether an example's workspace, and all libraries in its lock file, are as in the last release.
+pub(crate) fn builds_as_released(example: &str) -> TaskResult<bool> {
+    let lock = shell::read(&shell::root().join(example).join("Cargo.lock"))?;
+    let libraries = items::libraries(shell::root())?.into_values();
+    let mut used = libraries.filter(|library| lock.contains(&format!("name = {:?}", library.package)));
+    // The libraries inherit their dependencies from the root.
+    Ok(is_as_released(example)
+        && used.all(|library| is_as_released(&library.folder) && is_as_released("Cargo.toml")))
 }
 
 /// Returns the path of a checked-in file of this task.
