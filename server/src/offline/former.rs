@@ -172,7 +172,7 @@ mod tests {
             format::make(&DirectoryIdentity { cluster: CLUSTER, ..founder }, &data)?;
             fs::write(journal(&data), bytes).expect("it is written");
             backups.push(to.clone());
-            backup(&cli::Backup { data, to, preserved: None }, &machine)?;
+            backup(&cli::Backup { data, to, preserved: None, outvoted: false }, &machine)?;
         }
         let options = cli::Restore {
             backups,
