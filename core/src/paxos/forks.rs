@@ -72,7 +72,9 @@ impl Paxos {
             (DigestPurpose::Log, _) => {
                 let theirs = Slot(frame.window)..frame.slot;
                 let common = theirs.start.max(acceptor.log.base())..theirs.end.min(decided);
-                if common.start == acceptor.log.base() && !common.is_empty() {
+                // What a replica was outvoted for before its restart may lie within its snapshot.
+                let hides_nothing = acceptor.has_state || acceptor.log.base() == Slot(0);
+                if common.start == acceptor.log.base() && !common.is_empty() && hides_nothing {
                     logs.watched_since.get_or_insert(now.monotonic);
                 }
                 if common == theirs && fingerprint(acceptor, &common) != frame.area.1 {

@@ -126,7 +126,6 @@ impl Running {
         standing.is_held = cause == QuarantineCause::Outvoted
             || (repairs.is_manual && cause == QuarantineCause::DamagedMemory);
         repairs.since = now.monotonic;
-        paxos.digests.logs.watched_since = Some(now.monotonic);
         paxos.digests.discard_reports(paxos.acceptor.me);
         paxos.cancel_deferred();
         turn.step(|turn| paxos.step_down(turn));

@@ -90,7 +90,8 @@ impl Running {
     /// have all writes of such a log.
     pub(super) fn end_hold_if_due(&mut self, now: Now) {
         let digests = &mut self.paxos.digests;
-        let is_due = digests.logs.watched_since.is_some_and(|since| since + HOLD <= now.monotonic);
+        let agreed_since = digests.logs.watched_since.map(|since| since.max(self.repairs.since));
+        let is_due = agreed_since.is_some_and(|since| since + HOLD <= now.monotonic);
         let is_steered = self.repairs.is_manual || digests.standing.is_released;
         if is_due && !is_steered && digests.logs.conflict.is_none() {
             digests.standing.is_held = false;
