@@ -183,6 +183,10 @@ impl Acceptor {
         lower.clone().filter(is_reached).max()
     }
 
+    pub(crate) fn is_reached_by_any(&self, time: WallTime, now: Now) -> bool {
+        self.usable_clocks(now).any(|clock| clock.latest(now) >= time)
+    }
+
     /// Returns the time for timestamps. An unknown one is 0, which advances nothing.
     #[inline]
     pub(crate) fn time(&self, now: Now) -> WallTime {

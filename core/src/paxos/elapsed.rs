@@ -25,6 +25,8 @@ pub(crate) struct Stopwatch {
     pub(crate) since: Instant,
     /// The last wall time in those slots, plus the elapsed time after it. A snapshot states none, so it then counts from 0.
     pub(crate) wall: WallTime,
+    /// The last timestamp of that snapshot, until a slot has a wall time.
+    pub(crate) snapshot_time: Option<WallTime>,
 }
 
 impl Stopwatch {
@@ -46,7 +48,8 @@ impl Acceptor {
             let held = if is_own { cell.proposed } else { now.monotonic };
             // A value that leaves the hash as it is has no command, and has counted no time.
             let since = if prefix == watch.prefix { watch.since } else { watch.since.max(held) };
-            Stopwatch { next: end, prefix, since, wall, ..watch }
+            let snapshot_time = watch.snapshot_time.filter(|_| step.wall.is_none());
+            Stopwatch { next: end, prefix, since, wall, snapshot_time, ..watch }
         })
     }
 
@@ -58,7 +61,12 @@ impl Acceptor {
         is_running.then(|| {
             // Without a wall time, machines continue theirs by the elapsed time, which omits outages. So clocks that
             // disagree still move it ahead to what a majority has reached. They do not set it back, as one could alone.
-            let reached = || self.reached_time(now).filter(|time| *time > watch.wall_after(elapsed));
+            let reached = || {
+                // A timestamp that no clock has reached stems from wrong clocks.
+                let floor = watch.snapshot_time.filter(|time| self.is_reached_by_any(*time, now));
+                self.reached_time(now)
+                    .filter(|time| *time > watch.wall_after(elapsed) && Some(*time) >= floor)
+            };
             BatchStamp { prefix, step: TimeStep::new(elapsed, self.agreed_time(now).or_else(reached)) }
         })
     }

@@ -448,8 +448,13 @@ impl Running {
              `digest` must be the same in every process and build"
         );
         observe(out, || Observation::Install { slot, digest });
-        self.paxos.acceptor.stopwatch =
-            Stopwatch { next: slot, prefix: head.prefix, since: now.monotonic, ..Stopwatch::default() };
+        self.paxos.acceptor.stopwatch = Stopwatch {
+            next: slot,
+            prefix: head.prefix,
+            since: now.monotonic,
+            snapshot_time: Some(head.time),
+            ..Stopwatch::default()
+        };
         self.apply(service, now, out)
     }
 

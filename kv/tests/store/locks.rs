@@ -195,3 +195,18 @@ fn one_of_two_clocks_that_is_set_back_does_not_delay_a_date() {
         assert_eq!(group.lock(Expiry::Never), Ok(is_free));
     }
 }
+
+#[test]
+fn a_clock_that_is_set_back_does_not_delay_a_date_after_a_restart_from_a_snapshot() {
+    let mut group = LockGroup::new(5);
+    assert_eq!(group.lock(Expiry::At(EPOCH / 1_000_000 + 60_000)), Ok(true));
+    group.0.crash(2);
+    group.set_clocks([0, -3_600, 0]);
+    group.wait(10);
+    for _ in 0..30 {
+        assert_eq!(group.lock(Expiry::Never), Ok(false));
+    }
+    (0..2).for_each(|id| group.0.restart_with(id, |_| ()));
+    group.wait(60);
+    assert_eq!(group.lock(Expiry::Never), Ok(true));
+}
