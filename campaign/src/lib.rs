@@ -59,7 +59,7 @@
 //! | feature, all on by default | adds |
 //! |---|---|
 //! | `cli` | the module `cli`: the commands `run`, `explore`, `replay`, `shrink`, `show`, `play`, `why`, `fixed`, `keep` and `merge` for your scenarios |
-//! | `commands` | the same without `check` and `completions` |
+//! | `commands` | the same without `check` |
 //! | `jepsen` | the command `check` |
 //! | `programs`, `http2` | the same as `jepsen`; every cluster of programs has all decoders |
 //! | `typed` | `TypedProcess` and the rest of `seedfast-typed` in the prelude |

@@ -2,7 +2,7 @@
 
 use crate::base::secrets::{self, Secrecy, is_secret_name, looks_generated};
 use base64::prelude::{BASE64_STANDARD_NO_PAD, Engine};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// What ends the first line of a key in PEM, OpenSSH, PGP, SSH2 and OpenVPN, and what begins one of PuTTY and age.
 const KEY_MARKS: [&str; 7] = [
@@ -28,7 +28,7 @@ const FILE_NAMES: &str = ".boto .dockercfg .dockerconfigjson .git-credentials .h
 const STEMS: &str = ".secrets client_secret credentials secret secrets";
 const SETTINGS_EXTENSIONS: &str = "cfg conf csv ini json properties toml txt xml yaml yml";
 const EXTENSIONS: &str = "key kubeconfig secret tfstate tfvars token";
-const DIRECTORIES: &str = ".aws .azure .git .gnupg .kube .secrets .ssh";
+const DIRECTORIES: &str = ".aws .azure .git .gnupg .idea .kube .secrets .ssh";
 const PATH_ENDS: [&str; 3] = [".docker/config.json", ".m2/settings.xml", "gh/hosts.yml"];
 
 /// The extensions of the code and the output that builds and runs leave behind. What follows `token:` there is no secret.
@@ -111,8 +111,16 @@ pub(super) fn add_private_keys(text: &str) -> bool {
     !keys.is_empty()
 }
 
+/// Returns the path of the file that an editor's backup or swap file is a copy of, or else `path`.
+fn original_of(path: &Path) -> PathBuf {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let stem = [".bak", ".orig", ".swo", ".swp"].iter().find_map(|end| name.strip_suffix(end));
+    path.with_file_name(stem.unwrap_or(&name).trim_matches(['~', '#']))
+}
+
 /// Whether tools keep credentials in a file with such a path.
 pub(super) fn is_well_known(path: &Path) -> bool {
+    let path = original_of(path);
     is_among(path.file_name(), FILE_NAMES)
         || is_among(path.extension(), EXTENSIONS)
         || (is_among(path.file_stem(), STEMS) && is_among(path.extension(), SETTINGS_EXTENSIONS))
@@ -122,6 +130,7 @@ pub(super) fn is_well_known(path: &Path) -> bool {
 
 /// Adds the secrets in such a file.
 pub(super) fn add_well_known(path: &Path, text: &str) {
+    let path = &original_of(path);
     add_secrets(path, text, Secrecy::Credential);
     let words = Vec::from_iter(text.split_whitespace());
     if is_among(path.file_name(), ".netrc _netrc") {
@@ -151,4 +160,17 @@ fn add_secrets(path: &Path, text: &str, secrecy: Secrecy) {
         secrets::add_value(whole, secrecy);
     }
     text.lines().for_each(|line| secrets::add_settings(line.trim(), secrecy));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backup_of_credentials_has_credentials() {
+        for name in ["a/.pgpass~", "#secrets.yml#", ".netrc.swp", "tls.key.bak", ".idea/dataSources.xml"] {
+            assert!(is_well_known(Path::new(name)), "{name}");
+        }
+        assert!(!is_well_known(Path::new("main.py~")));
+    }
 }
