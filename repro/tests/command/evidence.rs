@@ -116,6 +116,9 @@ fn only_a_failed_call_excuses_an_exit_whatever_its_message() {
         }
     }
     assert!(is_broken("server", REFUSED, &rust.replace("WORDS", "attempt to add with overflow"), 101));
+    assert!(!is_broken("server", REFUSED, &rust.replace("WORDS", "the pool failed with overflow"), 101));
+    let wrapped = format!("({REFUSED}; echo AssertionError: refused; sleep 0.3; exit 1)");
+    assert!(!is_broken("client", &wrapped, "", 1));
 }
 
 #[test]

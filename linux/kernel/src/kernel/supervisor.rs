@@ -4,12 +4,11 @@ use super::CallStop::{self, Ended};
 use super::operator::FailureCount;
 use super::{CallResult, Kernel, ProgramRole, SystemCall, pseudo};
 use crate::kernel::base::MILLI;
+use crate::platform::{PANICKED, ProgramMain};
 use seedfast_sim::__private::{
     AimedCrash, FailureRecord, KernelNotice, KillCause, ProgramFault, QuotedLine, RunFault, SIGNAL_NAMES,
     received_fault,
 };
-
-use crate::platform::{PANICKED, ProgramMain};
 use seedfast_sim::{Formatted, Loss, Violation};
 
 /// The interval in which a program that waits for the heal checks for it.

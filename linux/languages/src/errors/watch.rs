@@ -78,6 +78,8 @@ pub struct RuntimeErrors {
     failing_process: Option<i32>,
     /// Whether a failed call explains the latest failed exit of a process.
     pub is_exit_excused: bool,
+    /// When a process has last ended with an excused error. A shell that wraps it passes its status on.
+    excused_at: Option<u64>,
     /// Whether the node's disk has been damaged or lost, which no call reports.
     pub has_damage: bool,
     /// The number of processes that an exception has ended.
@@ -178,6 +180,7 @@ impl RuntimeErrors {
     pub fn discard_latest(&mut self) {
         self.latest = None;
         self.failing_process = None;
+        self.excused_at = None;
     }
 
     /// Returns what the runtime of a process printed before it aborted.
@@ -187,11 +190,13 @@ impl RuntimeErrors {
 
     /// Notes that a process exits with a failure. Returns the message of its runtime if that is a crash.
     pub fn fatal_error(&mut self, process: i32, now: u64, exit: FailedExit) -> Option<String> {
-        self.is_exit_excused = exit.follows_failed_call;
+        self.is_exit_excused =
+            exit.follows_failed_call || self.excused_at.is_some_and(|at| now <= at + LONGEST_SHUTDOWN);
         let RuntimeError { severity, message, follows_failed_call, .. } =
             self.latest.take_if(|error| error.is_recent(process, now))?;
         // What a runtime does while it shuts down is not the cause of its error.
         self.is_exit_excused = follows_failed_call;
+        self.excused_at = follows_failed_call.then_some(now);
         let is_crash = match severity {
             ErrorSeverity::Unconfirmed => return None,
             ErrorSeverity::Exception => false,

@@ -14,12 +14,15 @@ const PANIC: &str = " panicked at ";
 const BACKTRACE: &str = "stack backtrace:";
 /// Maximum number of further lines of a message. `assert_eq!` has two.
 const MAX_MESSAGE_LINES: usize = 8;
-/// Parts of the panics that only the compiler's checks raise.
-const RUNTIME_PANICS: [&str; 4] = [
-    "index out of bounds: the len is ",
-    " out of range for slice of length ",
-    " with overflow",
-    "attempt to divide by zero",
+/// The start and a later part of each panic that only the checks of the language raise.
+const RUNTIME_PANICS: [(&str, &str); 7] = [
+    ("index out of bounds: the len is ", " but the index is "),
+    ("range ", " out of range for slice of length "),
+    ("slice index starts at ", " but ends at "),
+    ("", " is not a char boundary; it is inside "),
+    ("attempt to ", " with overflow"),
+    ("attempt to divide", " by zero"),
+    ("attempt to calculate the remainder", " with a divisor of zero"),
 ];
 
 pub(super) const FORMAT: ErrorFormat = ErrorFormat {
@@ -36,7 +39,8 @@ fn sign(line: &str) -> Option<ErrorSign> {
 }
 
 fn confirm(message: &str, line: &str) -> Option<ErrorSeverity> {
-    let is_of_runtime = message.contains(PANIC) && RUNTIME_PANICS.iter().any(|part| line.contains(part));
+    let is_of_runtime = message.contains(PANIC)
+        && RUNTIME_PANICS.iter().any(|(start, part)| line.starts_with(start) && line.contains(part));
     is_of_runtime.then_some(ErrorSeverity::Panic(PANICKED))
 }
 

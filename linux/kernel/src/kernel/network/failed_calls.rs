@@ -8,13 +8,13 @@ use super::http::HttpExchange;
 use super::{NetworkStack, SocketSlot};
 use crate::kernel::caller::Caller;
 use crate::kernel::sockets::SocketCall;
-use libc::{EADDRINUSE, ECONNABORTED, ECONNREFUSED, ECONNRESET, EHOSTUNREACH, EIO, ENOSPC, EPIPE};
+use libc::{EADDRINUSE, ECONNABORTED, ECONNREFUSED, ECONNRESET, EHOSTUNREACH, EIO, ENOSPC};
 use seedfast_languages::__private::refuses_service;
 use seedfast_sim::Nanos;
 
-/// The errors that faults cause.
-const INJECTED_ERRORS: [i32; 8] =
-    [EIO, ENOSPC, ECONNRESET, ECONNREFUSED, ECONNABORTED, EHOSTUNREACH, EPIPE, EADDRINUSE];
+/// The errors that faults cause. `EPIPE` is one only on a socket.
+const INJECTED_ERRORS: [i32; 7] =
+    [EIO, ENOSPC, ECONNRESET, ECONNREFUSED, ECONNABORTED, EHOSTUNREACH, EADDRINUSE];
 /// Maximum time from a failed call to the error that reports it.
 const MAX_REPORT_DELAY: Nanos = 100_000_000;
 /// The longest pause between two attempts of one loop.
@@ -151,10 +151,15 @@ impl SocketCall<'_> {
         calls.latest.iter_mut().for_each(|call| call.is_superseded = true);
     }
 
+    /// Whether an unanswered last write is more likely a `QUIT` than a request: the peer does reply, and nothing has failed.
+    fn is_farewell(&self, connection: &TcpConnection) -> bool {
+        connection.watch.has_replies && !self.progress.has_faults()
+    }
+
     /// Notes a read at the end of a stream. It has failed if a reply is missing, or the peer's program has died.
     pub(super) fn note_end_of_stream(&mut self, slot: SocketSlot) {
         if let Some(connection) = &self.network.sockets[slot].connection
-            && (connection.watch.asked_at.is_some()
+            && ((connection.watch.asked_at.is_some() && !self.is_farewell(connection))
                 || connection.watch.peer_deaths
                     != self.progress.readiness.availability.of(connection.key.host()).deaths)
         {

@@ -124,6 +124,9 @@ impl SocketCall<'_> {
     #[inline]
     pub(in crate::kernel) fn try_send(&mut self, id: ObjectId, message: &OutgoingMessage) -> CallResult {
         let result = self.handle(id)?.send(self, message);
+        if matches!(result, Err(Errno(EPIPE))) {
+            self.network.usage.failed_calls.note_error(self.caller, libc::ECONNRESET);
+        }
         if matches!(result, Err(Errno(EPIPE)))
             && !message.flags.has(MSG_NOSIGNAL)
             && self.caller.call.transferred == 0

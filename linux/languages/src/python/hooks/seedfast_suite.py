@@ -162,7 +162,8 @@ def is_from_raise(error: BaseException) -> bool:
     last = error.__traceback__
     while last and last.tb_next:
         last = last.tb_next
-    return not last or last.tb_frame.f_code.co_code[last.tb_lasti :][:1] == bytes([opcode.opmap["RAISE_VARARGS"]])
+    raising = bytes([opcode.opmap["RAISE_VARARGS"]])
+    return not last or last.tb_frame.f_code.co_code[last.tb_lasti :][:1] == raising
 
 
 def compiled_frames(error: BaseException) -> list[tuple[str, str, int]]:
