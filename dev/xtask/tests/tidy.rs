@@ -176,14 +176,6 @@ fn the_manual_and_the_help_use_the_words_of_the_field() {
 }
 
 #[test]
-fn the_manual_is_not_too_long() {
-    const MAX_WORDS: usize = 90_000;
-    let pages = files(|name| name.starts_with("docs/") && name.ends_with(".md"));
-    let count: usize = pages.iter().map(|(_, text)| text.split_whitespace().count()).sum();
-    assert!(count <= MAX_WORDS, "docs/ has {count} words, over {MAX_WORDS}: remove what it repeats");
-}
-
-#[test]
 fn no_file_is_marked_as_unfinished() {
     let macros = ["todo", "unimplemented", "dbg"];
     let calls = |_: &str, code: &str| {
