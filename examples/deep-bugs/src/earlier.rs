@@ -30,6 +30,9 @@ pub fn build(commit: &str) -> Result<PathBuf, Error> {
         output(Command::new("tar").arg("-xf").arg(&archive).arg("-C").arg(&tree))?;
         fs::remove_file(archive)?;
     }
+    if !tree.join("protocol").exists() {
+        return Err(format!("{hash} has no `Protocol`: compare with 0.1.5 (fef672fd) or later").into());
+    }
     // Both builds share their third-party crates in one directory, so the binaries need different names.
     let binary = format!("deep-bugs-{hash}");
     for name in output(git().args(["ls-files", "--cached", "--others", "--exclude-standard"]))?.lines() {
@@ -45,6 +48,9 @@ pub fn build(commit: &str) -> Result<PathBuf, Error> {
     }
     let mut cargo = Command::new("cargo");
     cargo.current_dir(copy).args(["build", "--quiet", "--release", "--target-dir"]).arg(&target);
+    if !tree.join("harness/src/assumptions").exists() {
+        cargo.arg("--no-default-features");
+    }
     cargo.args(FEATURES.iter().filter(|(_, is_on)| *is_on).flat_map(|(name, _)| ["--features", name]));
     output(&mut cargo)?;
     Ok(target.join("release").join(binary))

@@ -204,7 +204,7 @@ impl SmallPaxos {
         self.store.extend(decree);
     }
 
-    fn on_request(&mut self, request: BenchRequest, reply: ReplyTo, cx: &mut Context<Self>) {
+    pub fn on_request(&mut self, request: BenchRequest, reply: ReplyTo, cx: &mut Context<Self>) {
         let decree = match request {
             BenchRequest::Put(key, value) => Some((key, value)),
             BenchRequest::Get(_) => None,

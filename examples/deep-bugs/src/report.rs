@@ -78,9 +78,14 @@ pub fn print_means(rows: &[SubjectRow]) {
     for family in families {
         print_against_commit(family, &|subject| subject.family == family);
     }
-    // `raft-logs` repeats the bugs of `raft`.
-    print_against_commit("all", &|subject| subject.family != "raft-logs");
-    print_against_commit("set aside", &|subject| subject.family != "raft-logs" && subject.is_set_aside);
+    for suite in ["scenarios", "assumptions", "ported"] {
+        // `raft-logs` repeats the bugs of `raft`.
+        let is_counted = |subject: &BenchSubject| subject.suite == suite && subject.family != "raft-logs";
+        print_against_commit(&format!("suite {suite}"), &is_counted);
+        print_against_commit(&format!("suite {suite}, set aside"), &|subject| {
+            is_counted(subject) && subject.is_set_aside
+        });
+    }
     for baseline in BASELINES {
         let pairs = bugs().filter(|row| row.subject.family == baseline).filter_map(|theirs| {
             let name = format!("raft/{}", theirs.subject.variant);

@@ -1,16 +1,16 @@
 //! The list of subjects, and the rule that sets a third of them aside.
 
 use crate::clients::WithClients;
-use crate::naive;
 use crate::paxos::{self, PaxosBug, SmallPaxos};
 use crate::raft::{self, RaftBug, SmallRaft};
 use crate::zab::{self, SmallZab};
+use crate::{full_raft, leaderless, naive, protocols, vr};
 use seedfast_boundary::checksum::xxh3_64_with_seed;
 use seedfast_boundary::{PeerSet, Process};
 use seedfast_harness::judges::Judged;
 use seedfast_harness::process_cluster::ProcessCluster;
 use seedfast_sim::trace::NoTrace;
-use seedfast_sim::{RunRequest, Scenario, World};
+use seedfast_sim::{Outcome, Scenario, World};
 use seedfast_typed::{Typed, TypedProcess};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -34,6 +34,7 @@ pub struct SeedResult {
 
 /// One variant of a protocol on one simulator.
 pub struct BenchSubject {
+    pub suite: &'static str,
     pub family: &'static str,
     pub variant: &'static str,
     pub is_set_aside: bool,
@@ -71,7 +72,67 @@ pub fn all() -> Vec<BenchSubject> {
     // Without clients there are no reads, and without time there is no check of liveness.
     let undetectable = ["raft-logs/local-read", "raft-logs/reused-read-id", "naive/commit-stall"];
     all.retain(|subject| !undetectable.contains(&subject.name().as_str()));
+    all.extend(with_assumptions().into_iter().map(|subject| BenchSubject {
+        suite: "assumptions",
+        is_set_aside: false,
+        ..subject
+    }));
+    all.extend(ported().into_iter().map(|subject| BenchSubject { suite: "ported", ..subject }));
+    let unseen = planted("leaderless", &leaderless::BUGS, |bug| on_seedfast(protocols::leaderless(bug)));
+    all.extend(unseen.into_iter().map(|subject| BenchSubject {
+        suite: "unseen",
+        is_set_aside: !subject.is_control(),
+        ..subject
+    }));
+    #[cfg(feature = "examples")]
+    all.extend(examples().into_iter().map(|subject| BenchSubject { suite: "examples", ..subject }));
     all
+}
+
+/// These bugs prompted the assumptions, so none of them is set aside.
+fn with_assumptions() -> Vec<BenchSubject> {
+    let mut all = planted("vr", &vr::BUGS, |bug| {
+        let runner = on_seedfast(protocols::vr(bug));
+        // Without `max_down`, two crashes rightly stall it.
+        if cfg!(feature = "assumptions") {
+            runner
+        } else {
+            counting_only(&["panic", "linearizable", "one operation"], runner)
+        }
+    });
+    let rafts: [(_, &[_], _, _); 3] = [
+        ("full-raft", &full_raft::BUGS, false, false),
+        ("leases", &full_raft::LEASE_BUGS, true, false),
+        ("members", &full_raft::MEMBER_BUGS, false, true),
+    ];
+    for (name, bugs, leases, changes) in rafts {
+        all.extend(planted(name, bugs, |bug| {
+            on_seedfast(protocols::full_raft(full_raft::Options { bug, leases, changes }))
+        }));
+    }
+    all
+}
+
+/// The small protocols once more, as a user would test them.
+fn ported() -> Vec<BenchSubject> {
+    let mut all = planted("ported-raft", &raft::BUGS, |bug| {
+        on_seedfast(protocols::small_store(move |batch| SmallRaft::new(bug, batch, false)))
+    });
+    all.extend(planted("ported-paxos", &paxos::BUGS, |bug| {
+        on_seedfast(protocols::small_store(move |batch| SmallPaxos::new(bug, batch)))
+    }));
+    all.extend(planted("ported-zab", &zab::BUGS, |bug| on_seedfast(protocols::small_zab(bug))));
+    all
+}
+
+/// The examples of this tree, which have no bugs.
+#[cfg(feature = "examples")]
+fn examples() -> Vec<BenchSubject> {
+    let runners = [
+        ("example-raft", on_seedfast(::raft::simulation::simulated(::raft::protocol()))),
+        ("example-craq", on_seedfast(example_craq::simulation::unsteered())),
+    ];
+    runners.into_iter().flat_map(|(name, runner)| family(name, vec![(CORRECT, runner)])).collect()
 }
 
 #[cfg(feature = "raft-rs")]
@@ -125,7 +186,6 @@ fn craq() -> Vec<BenchSubject> {
 }
 
 /// Ignores violations of other invariants, because a library has all its defects at once.
-#[cfg(any(feature = "raft-rs", feature = "omnipaxos"))]
 fn counting_only(invariants: &'static [&str], runner: SeedRunner) -> SeedRunner {
     Box::new(move |world, seed| {
         let mut result = runner(world, seed);
@@ -175,8 +235,13 @@ fn family(family: &'static str, variants: Vec<(&'static str, SeedRunner)>) -> Ve
     aside.retain(|name| !NEVER_SET_ASIDE.contains(name));
     aside.sort_by_key(|name| xxh3_64_with_seed(name.as_bytes(), 0));
     aside.truncate(third);
-    let subject =
-        |(variant, run)| BenchSubject { family, variant, is_set_aside: aside.contains(&variant), run };
+    let subject = |(variant, run)| BenchSubject {
+        suite: "scenarios",
+        family,
+        variant,
+        is_set_aside: aside.contains(&variant),
+        run,
+    };
     variants.into_iter().map(subject).collect()
 }
 
@@ -184,10 +249,24 @@ fn on_seedfast(scenario: impl Scenario + 'static) -> SeedRunner {
     Box::new(move |world, seed| run_seed(&scenario, world, seed))
 }
 
-fn run_seed(scenario: &dyn Scenario, world: &mut World, seed: u64) -> SeedResult {
+/// Runs a seed as a campaign does, without the conversion to a released plan.
+#[cfg(feature = "assumptions")]
+fn outcome_of(scenario: &dyn Scenario, world: &mut World, seed: u64) -> Outcome {
+    use seedfast_sim::__private::{PlanRun, run_plan};
+    let plan = scenario.plan_typed(seed);
+    let mut scene = scenario.scene_typed(&plan, seed).expect("a scenario accepts its own plans");
+    run_plan(world, PlanRun::whole(seed, &plan), None, &mut *scene, &mut NoTrace).outcome
+}
+
+#[cfg(not(feature = "assumptions"))]
+fn outcome_of(scenario: &dyn Scenario, world: &mut World, seed: u64) -> Outcome {
     let plan = scenario.plan(seed);
     let mut scene = scenario.scene(&plan, seed).expect("a scenario accepts its own plans");
-    let outcome = world.run_plan(RunRequest::whole(seed, &plan), &mut *scene, &mut NoTrace).outcome;
+    world.run_plan(seedfast_sim::RunRequest::whole(seed, &plan), &mut *scene, &mut NoTrace).outcome
+}
+
+fn run_seed(scenario: &dyn Scenario, world: &mut World, seed: u64) -> SeedResult {
+    let outcome = outcome_of(scenario, world, seed);
     let violation =
         outcome.broken.map(|broken| format!("{}: {}", broken.violation.invariant, broken.violation.what));
     SeedResult { violation, events: outcome.events }

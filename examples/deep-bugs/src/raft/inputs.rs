@@ -145,7 +145,7 @@ impl TypedProcess for SmallRaft {
 
     fn input(&mut self, input: Input, cx: RaftTurn) {
         if let Some((request, reply)) = ReplyTo::request(&input) {
-            return self.request(request, reply, cx);
+            return self.on_request(request, reply, cx);
         } else if let Some(reply) = ReplyTo::of(&input) {
             return reply.respond(&BenchResponse::Refused(None), cx.out);
         }

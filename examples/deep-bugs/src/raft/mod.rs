@@ -254,7 +254,7 @@ impl SmallRaft {
         Self::wait_for_leader(cx);
     }
 
-    fn request(&mut self, request: BenchRequest, reply: ReplyTo, cx: RaftTurn) {
+    pub fn on_request(&mut self, request: BenchRequest, reply: ReplyTo, cx: RaftTurn) {
         match request {
             BenchRequest::Put(key, value) if self.leads(cx) => {
                 self.writes.insert(self.log.len() + 1, reply);

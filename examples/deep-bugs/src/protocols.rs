@@ -1,0 +1,127 @@
+//! The subjects that use `Protocol`, with their judges and their true assumptions. A bug changes neither.
+
+use crate::clients::{BenchRequest, BenchResponse};
+use crate::full_raft::{self, FullRaft, FullRaftBug, Options};
+use crate::leaderless::{CasPaxos, LeaderlessBug};
+use crate::paxos::SmallPaxos;
+use crate::raft::SmallRaft;
+use crate::registers;
+use crate::vr::{VrBug, VrReplica};
+use crate::zab::{SmallZab, ZabBug};
+use seedfast_protocol::prelude::*;
+
+/// Adds assumptions, unless the build is for a commit that has none.
+macro_rules! assuming {
+    ($protocol:ident $($calls:tt)*) => {{
+        #[cfg(feature = "assumptions")]
+        let $protocol = $protocol $($calls)*;
+        $protocol
+    }};
+}
+
+/// Its view changes have no pre-vote, so it tolerates no node that can send but not receive.
+pub fn vr(bug: VrBug) -> Protocol<VrReplica> {
+    let vr = Protocol::new("vr", 3, move |_| VrReplica::new(bug))
+        .clients(3, registers::workload())
+        .agree("one operation at an index", |line| line.after(" at index "));
+    assuming!(
+        vr.max_down(NodeLimit::AtMost(1), VrReplica::is_recovering)
+            .tolerates(NodeLimit::Minority, &[LastingFault::Down, LastingFault::CannotSend])
+            .safe_with_any_timing()
+    )
+}
+
+pub fn full_raft(options: Options) -> Protocol<FullRaft> {
+    // These bugs need five nodes, which a commit without `sizes` would never draw.
+    let nodes = if matches!(
+        options.bug,
+        FullRaftBug::DoubleVote | FullRaftBug::StaleMatch | FullRaftBug::EarlyChange
+    ) {
+        5
+    } else {
+        3
+    };
+    let raft = Protocol::new("raft", nodes, move |config| FullRaft::new(options, config))
+        .clients(3, registers::workload())
+        .unique("one leader in a term", |line| line.after("leads term "))
+        .invariant("commits agree", full_raft::commits_agree)
+        .converges("members catch up", full_raft::members_caught_up);
+    let raft = assuming!(raft.sizes([3, 5]));
+    // Its members can shrink to a single one, which must not fail.
+    let raft =
+        assuming!(raft.tolerates(NodeLimit::Minority, if options.changes { &[] } else { LastingFault::ALL }));
+    if options.leases { raft } else { assuming!(raft.safe_with_any_timing()) }
+}
+
+pub fn leaderless(bug: LeaderlessBug) -> Protocol<CasPaxos> {
+    let paxos = Protocol::new("leaderless", 3, move |_| CasPaxos::new(bug)).clients(3, registers::workload());
+    assuming!(paxos.tolerates(NodeLimit::Minority, LastingFault::ALL).safe_with_any_timing())
+}
+
+/// Describes one of the small protocols, whose logs begin on blank devices and have no checkpoints.
+fn small<S: TypedService>(new: impl Fn(usize) -> S + Send + Sync + 'static) -> Protocol<S> {
+    let small = Protocol::new("small", 3, move |config| new(config.setting("batch") as usize))
+        .formatted_with(|_, _, _| Ok::<_, String>(Vec::new()))
+        .device_size(16 << 20)
+        .setting("batch", 8, 1..=8)
+        .unique("one-leader", |line| line.after("leads term "))
+        .agree("one-entry", |line| line.after(" at index "));
+    assuming!(small.safe_with_any_timing())
+}
+
+pub fn small_store<S>(new: impl Fn(usize) -> S + Send + Sync + 'static) -> Protocol<S>
+where
+    S: TypedService<Request = BenchRequest, Response = BenchResponse>,
+{
+    let workload = ClientWorkload::registers(
+        |key, value| BenchRequest::Put(key as u16, value),
+        |key| BenchRequest::Get(key as u16),
+        |response| match response {
+            BenchResponse::Value(value) => Returned::Value(*value),
+            _ => Returned::Done,
+        },
+    );
+    small(new).clients(3, workload)
+}
+
+pub fn small_zab(bug: ZabBug) -> Protocol<SmallZab> {
+    small(move |batch| SmallZab::new(bug, batch))
+        .eventually("commits", |log| log.since_heal().iter().any(|line| line.contains("applies")))
+        .within(Duration::from_secs(5))
+}
+
+macro_rules! serves_registers {
+    ($node:ty) => {
+        impl TypedService for $node {
+            type Request = BenchRequest;
+            type Response = BenchResponse;
+
+            fn request(&mut self, request: BenchRequest, reply: ReplyTo, cx: &mut Context<'_, Self>) {
+                self.on_request(request, reply, cx);
+            }
+
+            fn disposition(response: &BenchResponse) -> Disposition {
+                match response {
+                    BenchResponse::Refused(leader) => Disposition::Redirect(leader.map(NodeId)),
+                    BenchResponse::InDoubt => Disposition::InDoubt,
+                    _ => Disposition::Completed,
+                }
+            }
+
+            fn is_idempotent(request: &BenchRequest) -> bool {
+                matches!(request, BenchRequest::Get(_))
+            }
+        }
+    };
+}
+
+serves_registers!(SmallRaft);
+serves_registers!(SmallPaxos);
+
+/// Its leader proposes by itself.
+impl TypedService for SmallZab {
+    type Request = ();
+    type Response = ();
+
+    fn request(&mut self, (): (), _: ReplyTo, _: &mut Context<'_, Self>) {}
+}

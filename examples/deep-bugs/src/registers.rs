@@ -1,0 +1,63 @@
+//! The requests of a store of registers, with their workload.
+
+use seedfast_protocol::prelude::*;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum RegisterRequest {
+    Put(u64, u64),
+    Get(u64),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum RegisterResponse {
+    Written,
+    Value(Option<u64>),
+    Refused(Option<u8>),
+    InDoubt,
+}
+
+#[derive(Default)]
+pub struct RegisterMap(BTreeMap<u64, u64>);
+
+impl RegisterMap {
+    pub fn apply(&mut self, request: RegisterRequest) -> RegisterResponse {
+        match request {
+            RegisterRequest::Get(key) => RegisterResponse::Value(self.0.get(&key).copied()),
+            RegisterRequest::Put(key, value) => {
+                self.0.insert(key, value);
+                RegisterResponse::Written
+            }
+        }
+    }
+}
+
+pub fn workload() -> ClientWorkload<RegisterRequest, RegisterResponse> {
+    ClientWorkload::registers(RegisterRequest::Put, RegisterRequest::Get, |response| match response {
+        RegisterResponse::Value(value) => Returned::Value(*value),
+        _ => Returned::Done,
+    })
+}
+
+/// Defines the types and the rules of retries in an implementation of `TypedService`.
+macro_rules! service {
+    () => {
+        type Request = RegisterRequest;
+        type Response = RegisterResponse;
+
+        fn disposition(response: &RegisterResponse) -> Disposition {
+            match response {
+                RegisterResponse::Refused(leader) => Disposition::Redirect(leader.map(NodeId)),
+                RegisterResponse::InDoubt => Disposition::InDoubt,
+                _ => Disposition::Completed,
+            }
+        }
+
+        fn is_idempotent(request: &RegisterRequest) -> bool {
+            matches!(request, RegisterRequest::Get(_))
+        }
+    };
+}
+
+pub(crate) use service;
