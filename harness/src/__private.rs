@@ -10,15 +10,20 @@ use seedfast_sim::__private::{FailureRecord, RunFault, RunSchedule};
 use seedfast_sim::evidence::Evidence;
 use std::ops::Range;
 
+pub use crate::assumptions::budget::{FaultBudget, ImpairedNodes};
+pub use crate::assumptions::declared::FaultAssumptions;
 pub use crate::checkers::history::OperationWording;
 pub use crate::checkers::jepsen::syntax::history_value;
 pub use crate::checkers::verdict::{ModelJudge, check_history};
 pub use crate::process_spec::{ProcessObserver, ProcessSpec, SettingRanges};
 pub use crate::rules::drawing::{KernelFaults, RuleSurface};
 pub use crate::rules::failovers::{add_rolling_outage, replica_cut};
+pub use crate::rules::lasting::draw_impairment;
 pub use crate::rules::programs::{SEED_CYCLE, default_strike, default_targets, is_quiet};
+pub use crate::rules::search::ProtocolSearch;
 pub use crate::rules::spec::FaultSpec;
 pub use crate::rules::triggers::triggered_schedule;
+pub use crate::timers::{TimerProfile, time_stretch};
 pub use crate::workloads::ending::{EndingProgress, WorkloadEnding};
 pub use crate::workloads::source::WorkloadSource;
 

@@ -172,7 +172,7 @@ impl Scenario for ProcessCluster {
     }
 
     fn plan_typed(&self, seed: u64) -> RunPlan {
-        let mut plan = self.spec.plan(self.nodes, &self.settings, seed);
+        let mut plan = self.spec.plan(self.nodes, &self.settings, None, seed);
         if !self.edits.is_empty() {
             plan.schedule_mut()
                 .edit_released(&mut |schedule| self.edits.iter().for_each(|edit| edit(schedule)));

@@ -2,19 +2,20 @@
 
 use crate::judges::{Judges, LogJudge, LogLine};
 use crate::rules::drawing::RuleSurface;
+use crate::rules::search::ProtocolSearch;
 use crate::rules::spec::FaultSpec;
 use crate::rules::{FaultHost, HostKind, StrikeTracker};
 use crate::sampler::{Draws, MILLI, SECOND};
 use crate::warnings::{FAULTS, WarningPolicy, idle_faults};
-use seedfast_boundary::{Instant, NodeId, ObservationKind};
+use seedfast_boundary::{Instant, NodeId, ObservationKind, PeerSet};
 use seedfast_sim::__private::{FailureRecord, PlanKey, PlanNumbers, RunPlan};
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::strike::PlannedStrike;
-use seedfast_sim::{KnownFailures, Seen};
+use seedfast_sim::{KnownFailures, Nanos, Seen};
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
 /// The ranges from which each seed draws the user's settings.
@@ -51,17 +52,37 @@ impl ProcessSpec {
     }
 
     fn surface(&self, nodes: u8) -> RuleSurface<'_> {
+        self.surface_during(nodes, MILLI..self.faults.duration.as_nanos() as u64)
+    }
+
+    fn surface_during(&self, nodes: u8, window: Range<Nanos>) -> RuleSurface<'_> {
         let hosts = (0..nodes).map(|node| FaultHost::of_process(node, HostKind::Server)).collect();
         let settle = self.judges.longest_wait().as_nanos() as u64 + SECOND;
         // A quiet stretch does not count towards the time of the faults.
-        let heal = self.faults.duration + self.judges.longest_recovery().unwrap_or_default();
-        self.faults.surface(hosts, MILLI..heal.as_nanos() as u64, settle, &self.judges)
+        let heal = window.end + self.judges.longest_recovery().unwrap_or_default().as_nanos() as u64;
+        self.faults.surface(hosts, window.start..heal, settle, &self.judges)
+    }
+
+    /// Whether the rules are valid with another time of the faults.
+    pub fn allows_window(&self, nodes: u8, window: Range<Nanos>) -> bool {
+        self.surface_during(nodes, window).check().is_ok()
     }
 
     /// Draws a plan without clients.
-    pub fn plan(&self, nodes: u8, settings: &SettingRanges, seed: u64) -> RunPlan {
+    pub fn plan(
+        &self,
+        nodes: u8,
+        settings: &SettingRanges,
+        search: Option<&ProtocolSearch<'_>>,
+        seed: u64,
+    ) -> RunPlan {
         let draws = Draws::new(self.name, seed);
-        let mut schedule = self.surface(nodes).schedule_of_processes(&draws);
+        let mut schedule = match search {
+            Some(search) => {
+                self.surface_during(nodes, search.window.clone()).schedule_of_protocol(search, &draws)
+            }
+            None => self.surface(nodes).schedule_of_processes(&draws),
+        };
         // A process that halts after an error of its disk is restarted, as a service manager would do.
         schedule.restart_halted_after = Some(100 * MILLI);
         let parameters = settings.iter().map(|(name, range)| {
@@ -152,6 +173,11 @@ impl ProcessObserver {
     pub fn healed(&mut self, at: Instant) {
         self.strikes.cancel();
         self.judge.healed(at);
+    }
+
+    /// Shows the judges which nodes have a lasting fault.
+    pub fn set_impaired(&mut self, nodes: PeerSet) {
+        self.judge.set_impaired(nodes);
     }
 
     /// Judges the end of the run.

@@ -11,6 +11,7 @@ pub use {
         ClientWorkload, ClusterState, ObservedEvent, ReferenceModel, RequestDraw, RequestId, Returned,
         StateJudge, TxnStep,
     },
+    seedfast_harness::assumptions::{LastingFault, NodeLimit},
     seedfast_harness::checkers::ConsistencyModel,
     seedfast_harness::judges::{Judged, LineRule, LineSelector},
     seedfast_harness::rules::{FaultRole, FaultRule, FaultShape},

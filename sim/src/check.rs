@@ -75,6 +75,8 @@ impl RunSchedule {
                 "its `limits` permit none of its `actions`; add a limit"
             } else if rule.armed == 0 || rule.lasts == 0 {
                 "`armed` or `lasts` is 0; raise it"
+            } else if rule.timeout == Some(0) {
+                "`timeout` is 0; raise it"
             } else if index == 0 && end <= at {
                 "it begins after the heal or the end; move it"
             } else {
@@ -174,6 +176,7 @@ impl RunSchedule {
                 check_probability("share", messages.share)?;
             }
             StrikeEffect::Triggers(rule) => {
+                bounded("timeout", rule.timeout.unwrap_or_default())?;
                 check_probability("armed", rule.armed)?;
                 check_probability("chance", rule.follow_up.map_or(0, |follow_up| follow_up.chance))?;
                 check_probability("share", rule.late.map_or(0, |late| late.share))?;

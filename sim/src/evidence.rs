@@ -32,6 +32,8 @@ pub struct Evidence {
     subjects: BTreeMap<String, SubjectEvidence>,
     #[serde(skip_serializing_if = "is_default")]
     strict: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    untested: Option<String>,
 }
 
 /// The evidence about one judge, program or other subject.
@@ -185,6 +187,16 @@ impl Evidence {
         self.strict
     }
 
+    /// Says in one line what the scenario leaves untested, and how to ask for it. That is no warning.
+    pub fn set_untested(&mut self, line: String) {
+        self.untested = Some(line);
+    }
+
+    /// Returns what the scenario leaves untested.
+    pub fn untested(&self) -> Option<&str> {
+        self.untested.as_deref()
+    }
+
     /// Removes the doubts of which `is_allowed` accepts the subject and the kind.
     pub fn allow(&mut self, is_allowed: impl Fn(&str, &str) -> bool) {
         for (name, subject) in &mut self.subjects {
@@ -203,6 +215,7 @@ impl Evidence {
     /// Adds the evidence of other runs.
     pub fn merge(&mut self, other: &Evidence) {
         self.strict |= other.strict;
+        keep_lowest(&mut self.untested, &other.untested);
         for (name, subject) in &other.subjects {
             self.of(name).merge(subject);
         }

@@ -3,6 +3,7 @@
 use crate::disk::DeviceModel;
 use crate::evidence::Evidence;
 use crate::failure::FailureRecord;
+use crate::plan::RunFault;
 use crate::schedule::Schedule;
 use crate::strike::PlannedStrike;
 use seedfast_boundary::{
@@ -374,6 +375,12 @@ pub trait Scene {
     /// Announces a fault, and returns whether it strikes. The heal and the actions of operators always do.
     #[doc(hidden)]
     fn begin_fault(&mut self, _at: Instant) -> bool {
+        true
+    }
+
+    /// Whether a fault that is due keeps within the scene's assumptions. Otherwise it has no effect, and is not traced.
+    #[doc(hidden)]
+    fn tolerates(&mut self, _fault: &RunFault) -> bool {
         true
     }
 

@@ -17,6 +17,8 @@ use crate::strike::triggers::{RelativeTime, TriggerAction, TriggerRule};
 
 /// The most strikes of one rule, so that their list can be shrunk.
 const MAX_STRIKES: usize = 128;
+/// A rule that is renewed gains one more strike in each period of this length.
+const RENEWAL: Nanos = 25_000_000;
 /// The most classes of one node. Lines can have values that look like words.
 const MAX_CLASSES: usize = 128;
 /// A timer says nothing about the pace of a protocol unless this many fit into the time of a rule.
@@ -159,6 +161,9 @@ impl ArmedRule {
 
     /// Estimates the time after which the protocol reacts to a failure.
     fn timeout(&self) -> Nanos {
+        if let Some(timeout) = self.rule.timeout {
+            return timeout;
+        }
         let longest_guess = self.rule.lasts / FEWEST_TIMEOUTS;
         match self.longest_timer {
             0 => longest_guess,
@@ -179,7 +184,8 @@ impl ArmedRule {
         draws: KeyedDraws,
     ) -> Option<TriggerAction> {
         let silence = self.record(n, event, now);
-        if now < self.pending_until || self.strikes >= MAX_STRIKES {
+        let renewed = if self.rule.is_renewed { (now - self.start) / RENEWAL } else { 0 };
+        if now < self.pending_until || self.strikes >= MAX_STRIKES + renewed as usize {
             return None;
         }
         if let Some(follow_up) = self.rule.follow_up

@@ -266,7 +266,16 @@ impl RunAccount<'_> {
             PlanKey::LogCheckpointInterval => {
                 Some(format!("`needs_checkpoint()` is true after {}", count(*value, "record")))
             }
-            PlanKey::OperationsDrawn => None,
+            PlanKey::OperationsDrawn
+            | PlanKey::OperationsFactor
+            | PlanKey::WorkloadMillis
+            | PlanKey::TimeoutMillis
+            | PlanKey::LongestTimerMillis => None,
+            PlanKey::AwaitsFailover => {
+                Some("clients write to a new leader at once, and then read from the old one".to_owned())
+            }
+            PlanKey::EndsIdle => Some("no client sends a request after the faults".to_owned()),
+            PlanKey::EndsSteady => Some("one client keeps writing after the workload".to_owned()),
             PlanKey::OperationsKept => Some(format!("the clients run up to {}", count(*value, "operation"))),
             PlanKey::Instances(program) => Some(format!("{value} instances of {program} run")),
             _ => Some(format!("{name} = {value}")),

@@ -32,6 +32,9 @@ pub(super) fn text(conclusion: &Conclusion, paint: Paint) -> String {
     if let Some(curve) = &conclusion.behaviours {
         let _ = writeln!(text, "  behaviours: {}", super::behaviours::sentence(curve));
     }
+    if let Some(line) = super::summary::untested(conclusion) {
+        let _ = writeln!(text, "  not tested: {line}");
+    }
     let _ = writeln!(text, "  {}", super::summary::extent(conclusion));
     let _ = writeln!(
         text,

@@ -165,6 +165,7 @@ fn tally(tally: &Tally, wall: Duration, former: FormerName) -> Value {
         "probes": probes,
         "efficacy": efficacy,
         "evidence": evidence::json(&tally.evidence),
+        "not_tested": tally.evidence.untested(),
     })
 }
 

@@ -67,7 +67,8 @@ pub(super) fn text(conclusion: &Conclusion, paint: Paint) -> String {
         }
         let curve = conclusion.behaviours.iter().map(behaviours::sentence).collect();
         lines.extend(labelled("behaviours", curve, paint));
-        let unreached = labelled("not reached", unreached(conclusion), paint);
+        let mut unreached = labelled("not reached", unreached(conclusion), paint);
+        unreached.extend(labelled("not tested", Vec::from_iter(untested(conclusion)), paint));
         let room = SUMMARY_LINES - 1 - lines.len() - unreached.len() - warnings.len();
         lines.extend(labelled("checked", checked(conclusion, room), paint));
         lines.extend(unreached);
@@ -88,6 +89,14 @@ fn faults(conclusion: &Conclusion) -> Vec<String> {
         return vec!["no effect on a node, a link, a clock or a disk was counted".to_owned()];
     }
     wrapped(&items, FAULT_LINES)
+}
+
+/// Returns what the first scenario that lacks an assumption leaves untested. An exploration states its own scope.
+pub(super) fn untested(conclusion: &Conclusion) -> Option<String> {
+    let scenarios = &conclusion.findings.scenarios;
+    let (name, line) = scenarios.iter().find_map(|(name, tally)| Some((name, tally.evidence.untested()?)))?;
+    let place = if scenarios.len() > 1 { format!(" ({name})") } else { String::new() };
+    conclusion.coverage.is_none().then(|| format!("{line}{place}"))
 }
 
 fn unreached(conclusion: &Conclusion) -> Vec<String> {

@@ -405,7 +405,7 @@ const LARGE_TYPES: [(&str, &str); 6] = [
         "mirrors a stored format, field by field",
     ),
     (
-        "Cluster Config Disk Options ProgramSpec ReplayArgs Serve TortureSettings TestCluster",
+        "Cluster Config Disk Options ProgramSpec ReplayArgs Serve SimulationSpec TortureSettings TestCluster",
         "independent settings, which users set by name",
     ),
     (
@@ -413,7 +413,7 @@ const LARGE_TYPES: [(&str, &str); 6] = [
         "results that are printed, one field for each item",
     ),
     (
-        "DutyTurn Judge Kernel LoneReplica PaxosScene Machine MeshState NodeFiles ServiceState",
+        "DutyTurn Judge Kernel LoneReplica PaxosScene ProtocolScene Machine MeshState NodeFiles ServiceState",
         "owns parts that have their own types and methods",
     ),
     (

@@ -86,6 +86,7 @@ pub struct RunLog {
     before_heal: Option<usize>,
     /// The markers that the current judge has passed to `values`.
     markers: Arc<AskedMarkers>,
+    impaired: seedfast_boundary::PeerSet,
 }
 
 /// Markers, and whether a line had each. They are behind a lock because a predicate gets only a shared reference.
@@ -99,6 +100,11 @@ impl AskedMarkers {
 }
 
 impl RunLog {
+    /// Whether a node has a lasting fault that its `Protocol` tolerates, so that it need not keep up.
+    pub fn is_impaired(&self, node: NodeId) -> bool {
+        self.impaired.contains(node)
+    }
+
     /// Returns all lines.
     pub fn lines(&self) -> &[LogLine] {
         &self.lines

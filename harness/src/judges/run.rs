@@ -3,7 +3,7 @@
 use super::numbers::PrintedNumber;
 use super::selector::{LineMatcher, LineSelector, SelectedLine};
 use super::{AskedMarkers, Judges, KeyScope, LineRule, LogLine, LogPredicate, LogRule, RunLog};
-use seedfast_boundary::{Incarnation, Instant, NodeId};
+use seedfast_boundary::{Incarnation, Instant, NodeId, PeerSet};
 use seedfast_sim::__private::{BTreeMap, BTreeSet, FailureClass, FailureRecord, KernelNotice, QuotedLine};
 use seedfast_sim::Violation;
 use seedfast_sim::evidence::Evidence;
@@ -234,6 +234,10 @@ impl LogJudge {
             self.evaluate_liveness();
         }
         failures
+    }
+
+    pub(crate) fn set_impaired(&mut self, nodes: PeerSet) {
+        self.log.impaired = nodes;
     }
 
     /// Notes that all faults have ended.

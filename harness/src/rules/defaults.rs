@@ -207,7 +207,7 @@ impl ScheduleDraft<'_> {
         }
     }
 
-    fn bound_steps(&mut self) {
+    pub(super) fn bound_steps(&mut self) {
         self.schedule.faults.shared_sort_by_key(|timed| timed.at);
         let mut sums = [0; 256];
         for timed in &mut self.schedule.faults {

@@ -284,7 +284,7 @@ impl<'a> RuleSurface<'a> {
     }
 
     /// Draws the times in which faults strike. Between two of them, judges demand a recovery.
-    fn phases(&self, draw: &mut Draw) -> Vec<Range<Nanos>> {
+    pub(super) fn phases(&self, draw: &mut Draw) -> Vec<Range<Nanos>> {
         let Range { mut start, end } = self.mix.window;
         let mut phases = Vec::new();
         if let Some(quiet) = self.recovery.map(|time| nanos(time) + MILLI) {

@@ -6,16 +6,21 @@
 //! - `failovers` replaces those of some seeds by a rolling outage of replicas
 //! - `triggers` draws faults that follow rare events instead, and `shares` says how many seeds of a protocol get which
 //! - `reordering` only delays messages, in some of those seeds
+//! - `search` adds to those what the assumptions and timers of a protocol allow: `combined`, `early_timers` and `lasting`
 //! - `programs` lets a cluster of programs add default faults of its own
 //! - `drawing` turns rules into the entries of a schedule
 //! - `tracker` resolves roles and moments during a run
 
+mod combined;
 mod defaults;
 pub(crate) mod drawing;
+mod early_timers;
 pub(crate) mod failovers;
+pub(crate) mod lasting;
 mod operators;
 pub(crate) mod programs;
 mod reordering;
+pub(crate) mod search;
 mod shapes;
 mod shares;
 pub(crate) mod spec;

@@ -5,6 +5,7 @@ mod distributions;
 #[cfg(test)]
 mod tests;
 
+use super::defaults::ROUND;
 use super::drawing::ScheduleDraft;
 use super::programs::default_targets;
 use super::shares::SeedKind;
@@ -35,7 +36,7 @@ const POWER_LOSS_PERCENT: u64 = 80;
 
 impl RuleSurface<'_> {
     /// Returns the nodes that the default rules may strike with a shape.
-    fn exposed_to(&self, shape: FaultShape) -> Vec<u8> {
+    pub(super) fn exposed_to(&self, shape: FaultShape) -> Vec<u8> {
         let family = shape.family();
         let needs_peers = matches!(family, FaultFamily::Partitions | FaultFamily::Messages);
         if !self.mix.families.contains(&family) || (needs_peers && self.mix.nodes < 2) {
@@ -51,7 +52,7 @@ impl RuleSurface<'_> {
     }
 
     /// Whether messages may be very late. Timeouts in a test without partitions may rely on a bound.
-    fn allows_late_messages(&self) -> bool {
+    pub(super) fn allows_late_messages(&self) -> bool {
         self.allows_latency() && self.exposed_to(FaultShape::Clog) == self.servers(None)
     }
 
@@ -152,6 +153,8 @@ impl ScheduleDraft<'_> {
         }
         for phase in self.phases.iter().filter(|phase| phase.end - phase.start > MARGIN) {
             rule.lasts = phase.end - MARGIN - phase.start;
+            // Each restart of a program costs real time.
+            rule.is_renewed = rule.lasts > ROUND && surface.kernel_faults.is_none();
             rule.limits = surface.limits(&rule, crash);
             let strike =
                 PlannedStrike::new(surface.servers(None)[0], StrikeEffect::Triggers(Box::new(rule.clone())));

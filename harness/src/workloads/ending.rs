@@ -149,8 +149,7 @@ impl WorkloadEnding {
 
     /// Returns the next operation of a client's final write, or `None` if that is over.
     pub fn next_write(&mut self, client: usize) -> Option<WorkloadRequest> {
-        let EndingSession { write_step, setbacks, ref carried, .. } = self.sessions[client];
-        let carried = carried.clone();
+        let write_step = self.sessions[client].write_step;
         // In these kinds every operation changes the store, so a read-only replica is of no use.
         let has_reads =
             !matches!(self.kind, WorkloadKind::Queue | WorkloadKind::UniqueIds | WorkloadKind::FencedLock);
@@ -161,6 +160,18 @@ impl WorkloadEnding {
             session.setbacks = 0;
             return None;
         };
+        Some(self.write_request(client, f))
+    }
+
+    /// Returns one more write, which depends on no earlier one. No checker expects it, so it must follow the history.
+    pub fn extra_write(&mut self, client: usize) -> WorkloadRequest {
+        let f = self.write_steps().iter().find(|f| **f != "read").expect("a final write writes");
+        self.write_request(client, f)
+    }
+
+    fn write_request(&mut self, client: usize, f: &'static str) -> WorkloadRequest {
+        let EndingSession { setbacks, ref carried, .. } = self.sessions[client];
+        let carried = carried.clone();
         let key = self.first_key + client as u64;
         let value = match (f, self.kind) {
             ("read" | "dequeue" | "generate" | "acquire", _) => Datum::Null,
@@ -174,12 +185,12 @@ impl WorkloadEnding {
             ("transfer", _) => {
                 // An account may be empty, so each attempt takes another. The amounts differ, so that they rarely cancel.
                 let from = (client as u64 + u64::from(setbacks)) % ACCOUNTS;
-                return Some(WorkloadRequest::transfer(from, u64::from(from == 0), 1 + client as u64 % 7));
+                return WorkloadRequest::transfer(from, u64::from(from == 0), 1 + client as u64 % 7);
             }
             _ => self.unused_value(),
         };
         let has_key = matches!(self.kind, WorkloadKind::Register | WorkloadKind::CasRegister);
-        Some(WorkloadRequest { f, key: has_key.then_some(key), value })
+        WorkloadRequest { f, key: has_key.then_some(key), value }
     }
 
     /// Whether a client has read a bank, and has to wait for the reads that its own is compared with.

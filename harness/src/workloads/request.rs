@@ -70,7 +70,7 @@ impl WorkloadRequest {
     }
 
     /// Whether a read-only replica would refuse it.
-    pub(super) fn is_write(&self) -> bool {
+    pub fn is_write(&self) -> bool {
         match self.f {
             "txn" => steps(&self.value).any(|[f, ..]| f.as_text() != Some("r")),
             f => !matches!(f, "read" | "poll"),

@@ -31,6 +31,7 @@ impl<S: TypedService> Protocol<S> {
         self.simulation.clients = Some(ClientsSpec {
             count,
             operations: workload.settings.operations,
+            may_grow: workload.may_grow(),
             timeout: nanos(workload.settings.timeout),
             factory: Arc::new(move |setup| Ok(Box::new(ProtocolClients::<S>::new(&workload, setup)?))),
         });
@@ -48,6 +49,7 @@ impl<S: TypedService> Protocol<S> {
     }
 
     /// Requires that `holds` becomes true of the running nodes of one type, once the faults and the clients have ended.
+    /// It does not get the nodes that are [impaired](Self::tolerates).
     pub fn converges<T: TypedProcess + 'static, V: IntoVerdict>(
         self,
         name: &'static str,
@@ -76,7 +78,7 @@ impl<S: TypedService> Protocol<S> {
     }
 
     /// Sets the maximum time without progress once the faults have ended. It should span several
-    /// [timeouts](ClientWorkload::timeout) of the clients. The default is five of them, and at least 10 s.
+    /// [timeouts](ClientWorkload::timeout) of the clients. The default follows those and the protocol's timers, and is at least 10 s.
     pub fn recovers_within(mut self, time: impl Into<Duration>) -> Self {
         self.simulation.recovery = Some(nanos(time));
         self
@@ -119,7 +121,7 @@ impl<S: TypedService> Protocol<S> {
         self
     }
 
-    /// Sets the time for which faults are injected; 3 s by default. It should span several of the protocol's timeouts.
+    /// Sets the time for which faults are injected. By default it is 3 s, and longer for timers of seconds and in a few seeds.
     ///
     /// # Panics
     /// If it is below 100 ms.
@@ -128,6 +130,7 @@ impl<S: TypedService> Protocol<S> {
         let time = nanos(time);
         assert!(time >= 100 * MILLI, "`faults_for` needs at least 100 ms");
         self.simulation.processes.faults.duration = Duration::from_nanos(time);
+        self.simulation.has_own_duration = true;
         self
     }
 
@@ -163,7 +166,7 @@ impl<S: TypedService> Protocol<S> {
 
     /// Sets the size in bytes of each simulated device; 1 MiB by default.
     pub fn device_size(mut self, bytes: u64) -> Self {
-        self.simulation.device_size = bytes;
+        self.simulation.device_size = Some(bytes);
         self
     }
 

@@ -1,8 +1,10 @@
 //! The simulated clients. Each has one request at a time, and sends it until it has a result or gives up.
 
+use super::failover::FailoverWatch;
 use super::nanos;
 use super::nodes::RequestArrivals;
-use super::workload::{ClientWorkload, NextRequest, OperationLog, RequestEnd, RequestSource};
+use super::phases::RunPhases;
+use super::workload::{ClientWorkload, NextRequest, OperationLog, POLL, RequestEnd, RequestSource};
 use crate::retry::{AttemptFailure, RequestAttempts};
 use seedfast_boundary::{Instant, NodeId, PeerSet, SessionId};
 use seedfast_harness::__private::{OperationWording, set_wording};
@@ -29,8 +31,7 @@ pub(super) struct ClientsSetup {
     pub(super) nodes: u8,
     pub(super) servers: PeerSet,
     pub(super) clients: usize,
-    /// The time over which the operations are spread.
-    pub(super) window: Nanos,
+    pub(super) phases: RunPhases,
     /// The numbers of the operations that shrinking has left.
     pub(super) operations: Range<usize>,
     pub(super) arrivals: RequestArrivals,
@@ -51,7 +52,11 @@ pub(super) trait SimulatedClients {
         input: ClientInput,
         out: &mut dyn ClientOutbox,
     ) -> ClientVerdict;
-    fn healed(&mut self);
+    /// Notes that the faults have ended, except that these nodes stay cut off from the others.
+    fn healed(&mut self, cut_off: PeerSet);
+    /// Whether the clients wait after the heal, until the nodes have converged.
+    fn is_idle(&self) -> bool;
+    fn resume(&mut self, now: Nanos);
     /// Returns when the workload last came closer to its end.
     fn last_progress(&self) -> Nanos;
     /// Describes what a client still waits for, unless the workload has ended.
@@ -94,8 +99,8 @@ struct CurrentRequest {
     /// Its place in [`ProtocolClients::issued`].
     index: usize,
     attempts: RequestAttempts,
-    /// The time after which no further attempt begins.
-    deadline: Nanos,
+    began: Nanos,
+    is_read: bool,
     /// The sequence number of the attempt in flight; `None` during a pause.
     awaited: Option<u64>,
 }
@@ -116,6 +121,7 @@ pub(super) struct ProtocolClients<S: TypedService> {
     /// The place in `issued` of the request that ended last.
     last_ended: Option<usize>,
     servers: PeerSet,
+    failover: Option<FailoverWatch>,
     arrivals: RequestArrivals,
     timeout: Nanos,
     last_sequence: u64,
@@ -141,19 +147,23 @@ impl<S: TypedService> ProtocolClients<S> {
         });
         Ok(ProtocolClients {
             source: workload.begin(&setup)?,
-            log: OperationLog::new(setup.nodes, setup.clients),
+            log: OperationLog::new(setup.nodes, setup.clients, setup.phases.ends_idle),
+            failover: setup.phases.awaits_failover.then(|| FailoverWatch::new(setup.phases.timeout)),
             clients: clients.collect(),
             issued: Vec::new(),
             last_ended: None,
             servers: setup.servers,
             arrivals: setup.arrivals,
-            timeout: nanos(workload.settings.timeout),
+            timeout: nanos(workload.settings_for(&setup.phases).timeout),
             last_sequence: 0,
             evidence: Evidence::default(),
         })
     }
 
     fn begin_request(&mut self, id: usize, now: Nanos, out: &mut dyn ClientOutbox) {
+        if self.is_idle() {
+            return wake(now + POLL, out);
+        }
         let client = &mut self.clients[id];
         match self.source.next(id, now, &mut self.log) {
             NextRequest::Wait(until) => wake(until, out),
@@ -163,13 +173,19 @@ impl<S: TypedService> ProtocolClients<S> {
                 if client.draw.percent(ROAMING_PERCENT) && !self.log.is_healed {
                     client.server = any_of(self.servers, &mut client.draw);
                 }
+                // Such a node may respond, but with a state that stays behind.
+                if self.log.cut_off.contains(client.server) {
+                    client.server = any_of(PeerSet(self.servers.0 & !self.log.cut_off.0), &mut client.draw);
+                }
+                let is_read = self.source.is_reading(id).unwrap_or_else(|| S::is_idempotent(&request));
+                if let Some(watch) = &self.failover {
+                    let successor =
+                        watch.successors(self.servers, 0).map(|others| any_of(others, &mut client.draw));
+                    client.server = if is_read { watch.former() } else { successor }.unwrap_or(client.server);
+                }
                 let attempts = RequestAttempts::new(self.servers, client.server, S::is_idempotent(&request));
-                let current = CurrentRequest {
-                    index: self.issued.len(),
-                    attempts,
-                    deadline: now + self.timeout,
-                    awaited: None,
-                };
+                let current =
+                    CurrentRequest { index: self.issued.len(), attempts, began: now, is_read, awaited: None };
                 self.issued.push(IssuedRequest {
                     client: id,
                     operation: self.log.pending(id),
@@ -192,6 +208,7 @@ impl<S: TypedService> ProtocolClients<S> {
     ) {
         self.last_sequence += 1;
         current.awaited = Some(self.last_sequence);
+        self.log.retried_for = now - current.began;
         let issued = &mut self.issued[current.index];
         issued.sequences.push(self.last_sequence);
         issued.server = current.attempts.target();
@@ -218,8 +235,17 @@ impl<S: TypedService> ProtocolClients<S> {
         if failure != AttemptFailure::InDoubt {
             self.issued[current.index].sequences.pop();
         }
-        let retry = current.attempts.fail(failure).map(|pause| now + pause.as_nanos());
-        if let Some(at) = retry.filter(|at| *at < current.deadline) {
+        let mut retry = current.attempts.fail(failure).map(|pause| now + pause.as_nanos());
+        if let Some(watch) =
+            self.failover.as_ref().filter(|_| !current.is_read && !current.attempts.is_in_doubt())
+            && let Some(others) = watch.successors(self.servers, now - current.began)
+        {
+            let is_idempotent = S::is_idempotent(&self.issued[current.index].request);
+            current.attempts =
+                RequestAttempts::new(self.servers, any_of(others, &mut self.clients[id].draw), is_idempotent);
+            retry = Some(now + watch.pause());
+        }
+        if let Some(at) = retry.filter(|at| *at < current.began + self.timeout && !self.is_idle()) {
             self.clients[id].current = Some(current);
             wake(at, out);
             return Ok(());
@@ -242,6 +268,9 @@ impl<S: TypedService> ProtocolClients<S> {
             _ => RequestEnd::NotExecuted,
         };
         self.last_ended = Some(current.index);
+        if let Some(watch) = self.failover.as_mut().filter(|_| is_completed && !current.is_read) {
+            watch.written(issued.server);
+        }
         let pause = self
             .source
             .end(id, now, end, &mut self.log)
@@ -312,6 +341,9 @@ impl<S: TypedService> SimulatedClients for ProtocolClients<S> {
             }
             ClientInput::Start { .. } | ClientInput::Timer { .. } => match self.clients[id].current.take() {
                 None => self.begin_request(id, now, out),
+                Some(paused) if paused.awaited.is_none() && self.is_idle() => {
+                    self.end_request(id, &paused, false, now, out)?
+                }
                 Some(paused) if paused.awaited.is_none() => self.begin_attempt(id, paused, now, out),
                 Some(timed_out) => {
                     out.close(timed_out.attempts.target());
@@ -322,8 +354,19 @@ impl<S: TypedService> SimulatedClients for ProtocolClients<S> {
         Ok(())
     }
 
-    fn healed(&mut self) {
+    fn healed(&mut self, cut_off: PeerSet) {
         self.log.is_healed = true;
+        self.log.cut_off = cut_off;
+        self.failover = None;
+    }
+
+    fn is_idle(&self) -> bool {
+        self.log.is_healed && self.log.awaits_convergence
+    }
+
+    fn resume(&mut self, now: Nanos) {
+        self.log.awaits_convergence = false;
+        self.log.last_progress = now;
     }
 
     fn last_progress(&self) -> Nanos {
@@ -347,7 +390,7 @@ impl<S: TypedService> SimulatedClients for ProtocolClients<S> {
             .filter(|(_, response)| matches!(S::disposition(response), Disposition::Completed))
             .map(|(sequence, _)| sequence)
             .collect();
-        for issued in &self.issued {
+        for issued in self.issued.iter().filter(|_| self.arrivals.keeps_responses.get()) {
             if issued.sequences.iter().any(|sequence| completed.contains(sequence)) {
                 self.log.executed.extend(issued.operation);
             }

@@ -1,11 +1,12 @@
 //! Judges of the typed state of the nodes.
 
 use super::ClusterState;
-use seedfast_boundary::{Instant, NodeId};
+use seedfast_boundary::{Instant, NodeId, PeerSet};
 use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_typed::{TypedProcess, decode};
 use serde::de::DeserializeOwned;
+use smallvec::SmallVec;
 use std::cell::Cell;
 use std::fmt::Display;
 use std::sync::Arc;
@@ -36,10 +37,16 @@ pub struct ObservedEvent<'a> {
     /// The node that reported it.
     pub node: NodeId,
     pub(super) bytes: &'a [u8],
+    pub(super) impaired: PeerSet,
     pub(super) was_read: &'a Cell<bool>,
 }
 
 impl ObservedEvent<'_> {
+    /// Whether a node is [impaired](ClusterState::is_impaired) at the time of the event.
+    pub fn is_impaired(&self, node: NodeId) -> bool {
+        self.impaired.contains(node)
+    }
+
     /// Returns the value.
     ///
     /// # Panics
@@ -96,9 +103,17 @@ impl NodesJudge {
         holds: F,
     ) -> Box<dyn Fn() -> Self + Send + Sync> {
         let holds: ClusterCondition = Arc::new(move |cluster| {
-            let nodes: Vec<&T> = cluster.nodes().map(|(_, state)| state).collect();
+            let mut nodes = SmallVec::<[&T; 8]>::new();
+            let mut has_excused = false;
+            for (node, state) in cluster.nodes() {
+                if when == CheckedWhen::Settled && cluster.is_impaired(node) {
+                    has_excused = true;
+                } else {
+                    nodes.push(state);
+                }
+            }
             // While all nodes of the type are down, an invariant has no state to violate it.
-            if nodes.is_empty() && when == CheckedWhen::AfterEveryTurn {
+            if nodes.is_empty() && (when == CheckedWhen::AfterEveryTurn || has_excused) {
                 return Ok(());
             }
             holds(&nodes).into_verdict()

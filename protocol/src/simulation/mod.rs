@@ -1,9 +1,13 @@
 //! A [`Protocol`](crate::Protocol) in the simulated world: its clients, its judges and its faults.
 
+mod assumptions;
 mod builder;
 mod clients;
+mod failover;
 mod judges;
 mod nodes;
+mod phases;
+mod pilot;
 mod scenario;
 mod scene;
 mod workload;
@@ -17,19 +21,16 @@ pub use seedfast_runtime_sim::{AsyncNode, SimRuntime};
 pub use workload::{ClientWorkload, ReferenceModel, RequestDraw, RequestId, Returned, TxnStep};
 pub use {seedfast_harness as harness, seedfast_sim as world};
 
+use assumptions::RecoveringNodes;
 use clients::ClientsFactory;
 use judges::JudgeFactory;
+use pilot::PilotCache;
 use seedfast_boundary::Media;
-use seedfast_harness::__private::ProcessSpec;
+use seedfast_harness::__private::{FaultAssumptions, ProcessSpec};
 use seedfast_harness::sampler::generic::bound_delays;
 use seedfast_harness::sampler::{Draw, SECOND};
 use seedfast_sim::{Nanos, Probe, Scenario, Schedule};
 use std::sync::Arc;
-
-/// The default time without progress that is a stall, unless the clients have a long timeout.
-const DEFAULT_RECOVERY: Nanos = 10 * SECOND;
-/// A correct protocol may leave a few requests without a response while it recovers, and each costs a whole timeout.
-const TIMEOUTS_PER_RECOVERY: u64 = 5;
 
 type SeededEdit = Arc<dyn Fn(&mut Schedule, &mut Draw) + Send + Sync>;
 
@@ -38,6 +39,8 @@ type SeededEdit = Arc<dyn Fn(&mut Schedule, &mut Draw) + Send + Sync>;
 struct ClientsSpec {
     count: u8,
     operations: u64,
+    /// Whether a long seed may have more operations.
+    may_grow: bool,
     timeout: Nanos,
     factory: ClientsFactory,
 }
@@ -46,12 +49,18 @@ struct ClientsSpec {
 #[derive(Clone)]
 pub(crate) struct SimulationSpec {
     processes: ProcessSpec,
+    assumptions: FaultAssumptions,
+    recovering: Vec<RecoveringNodes>,
+    pilot: PilotCache,
+    /// Whether the user has set the time of the faults.
+    has_own_duration: bool,
     clients: Option<ClientsSpec>,
     judges: Vec<(&'static str, JudgeFactory)>,
     max_message_delays: Vec<std::time::Duration>,
-    /// `None` derives it from the timeout of the clients.
+    /// `None` derives it from the timers, and from the timeout of the clients.
     recovery: Option<Nanos>,
-    device_size: u64,
+    /// `None` derives it from the length of the run.
+    device_size: Option<u64>,
     /// `None` draws it for each seed.
     media: Option<Media>,
     edits: Vec<SeededEdit>,
@@ -63,12 +72,15 @@ impl SimulationSpec {
     pub(crate) fn new(name: &'static str) -> Self {
         SimulationSpec {
             processes: ProcessSpec::new(name, "the protocol under seeded faults"),
+            assumptions: FaultAssumptions::default(),
+            recovering: Vec::new(),
+            pilot: PilotCache::default(),
+            has_own_duration: false,
             clients: None,
             judges: Vec::new(),
             max_message_delays: Vec::new(),
             recovery: None,
-            // Every restart reads the whole log, so a larger device makes seeds slower.
-            device_size: 1 << 20,
+            device_size: None,
             media: None,
             edits: Vec::new(),
             probes: Vec::new(),
@@ -86,12 +98,6 @@ impl SimulationSpec {
             edit(schedule, draw);
             schedule.faults.sort_by_key(|timed| timed.at);
         }
-    }
-
-    /// Returns the maximum time without progress once the faults have ended.
-    fn recovery(&self) -> Nanos {
-        let timeout = self.clients.as_ref().map_or(0, |clients| clients.timeout);
-        self.recovery.unwrap_or(DEFAULT_RECOVERY.max(TIMEOUTS_PER_RECOVERY * timeout))
     }
 }
 

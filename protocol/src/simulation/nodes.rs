@@ -2,36 +2,38 @@
 
 use crate::definition::InspectableProcess;
 use crate::log::{DamageFilter, is_write};
-use seedfast_boundary::{Buffer, Geometry, Input, Kind, NodeId, Now, Outbox, Output, Process};
+use seedfast_boundary::{Buffer, Geometry, Input, Kind, NodeId, Now, Outbox, Output, PeerSet, Process};
 use seedfast_sim::Damage;
 use seedfast_typed::TypedProcess;
+use smallvec::SmallVec;
 use std::cell::{Cell, Ref, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 /// Number of halts without a fault from which a node is in a restart loop. The first may follow from the last fault.
 const RESTART_LOOP: usize = 3;
 
+type BorrowedProcess<'a> = Ref<'a, Box<dyn InspectableProcess>>;
 type SharedProcess = Rc<RefCell<Box<dyn InspectableProcess>>>;
 
 /// The order in which requests have reached a process, by their sequence numbers, which are unique within a run.
 #[derive(Clone, Default)]
 pub(super) struct RequestArrivals {
-    ranks: Rc<RefCell<BTreeMap<u64, usize>>>,
+    /// The sequence numbers in the order of their arrival.
+    order: Rc<RefCell<Vec<u64>>>,
+    /// Whether `responses` is filled. Only a user's model needs them, and keeping them takes their buffers from the pool.
+    pub(super) keeps_responses: Rc<Cell<bool>>,
     /// All responses that were sent, including those that no client has received.
     pub(super) responses: Rc<RefCell<Vec<Buffer>>>,
 }
 
 impl RequestArrivals {
     fn record(&self, sequence: u64) {
-        let mut ranks = self.ranks.borrow_mut();
-        let rank = ranks.len();
-        ranks.insert(sequence, rank);
+        self.order.borrow_mut().push(sequence);
     }
 
     /// Returns how many requests arrived before this one, or `None` if it has not arrived.
     pub(super) fn rank(&self, sequence: u64) -> Option<usize> {
-        self.ranks.borrow().get(&sequence).copied()
+        self.order.borrow().iter().rposition(|own| *own == sequence)
     }
 }
 
@@ -51,6 +53,8 @@ pub(super) struct RunningNodes {
     /// In the order of their ids. It is read after every turn, for which a map is too slow.
     processes: Vec<(NodeId, SharedProcess)>,
     pub(super) arrivals: RequestArrivals,
+    /// The nodes with a lasting fault that the protocol tolerates.
+    pub(super) impaired: PeerSet,
 }
 
 impl RunningNodes {
@@ -65,6 +69,7 @@ impl RunningNodes {
             records: (0..nodes).map(|_| Rc::new(record().into())).collect(),
             processes: Vec::new(),
             arrivals: RequestArrivals::default(),
+            impaired: PeerSet::EMPTY,
         }
     }
 
@@ -112,15 +117,21 @@ impl RunningNodes {
     }
 
     /// Borrows all nodes, which is possible between turns.
+    #[inline(always)]
     pub(super) fn state(&self) -> ClusterState<'_> {
-        let nodes = self.processes.iter().map(|(node, process)| (*node, process.borrow())).collect();
-        ClusterState { nodes, was_read: Cell::new(false) }
+        let mut state =
+            ClusterState { nodes: SmallVec::new(), impaired: self.impaired, was_read: Cell::new(false) };
+        for (node, process) in &self.processes {
+            state.nodes.push((*node, process.borrow()));
+        }
+        state
     }
 }
 
 /// The typed state of all running nodes.
 pub struct ClusterState<'a> {
-    nodes: Vec<(NodeId, Ref<'a, Box<dyn InspectableProcess>>)>,
+    nodes: SmallVec<[(NodeId, BorrowedProcess<'a>); 5]>,
+    impaired: PeerSet,
     /// Whether a judge has found a node of the type that it asked for.
     pub(super) was_read: Cell<bool>,
 }
@@ -133,6 +144,16 @@ impl ClusterState<'_> {
             self.was_read.set(true);
             Some((*node, state))
         })
+    }
+
+    /// Whether a node has a lasting fault that the protocol [tolerates](crate::Protocol::tolerates), so that it need not
+    /// keep up. That is true of both ends of a cut link.
+    pub fn is_impaired(&self, node: NodeId) -> bool {
+        self.impaired.contains(node)
+    }
+
+    pub(super) fn running(&self) -> PeerSet {
+        self.nodes.iter().map(|(node, _)| *node).collect()
     }
 
     /// Returns the beginning of the state of each node that describes it, one on a line.
@@ -159,9 +180,14 @@ impl Process for WatchedProcess {
         let mut record = self.record.borrow_mut();
         record.damage_filter.before_turn(&input);
         self.process.borrow_mut().turn(now, input, out);
+        if out.outputs().is_empty() {
+            return;
+        }
         record.damage_filter.after_turn(out.outputs());
         for output in out.outputs() {
-            if let Output::Respond { bytes, .. } = output {
+            if let Output::Respond { bytes, .. } = output
+                && self.arrivals.keeps_responses.get()
+            {
                 self.arrivals.responses.borrow_mut().push(bytes.clone());
             }
         }

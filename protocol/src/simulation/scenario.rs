@@ -3,10 +3,11 @@
 use super::clients::ClientsSetup;
 use super::judges::RunningJudge;
 use super::nodes::RunningNodes;
+use super::phases::{PINNED, RunPhases};
 use super::scene::ProtocolScene;
 use crate::{NodeConfig, Protocol};
 use seedfast_boundary::{Geometry, Media, NodeId, PeerSet};
-use seedfast_harness::__private::{ProcessSpec, SettingRanges, add_clients};
+use seedfast_harness::__private::{FaultBudget, ProcessSpec, ProtocolSearch, SettingRanges, add_clients};
 use seedfast_harness::sampler::{Draws, environment};
 use seedfast_runtime::transport;
 use seedfast_sim::__private::{PlanKey, RunPlan, named_numbers};
@@ -33,9 +34,10 @@ impl<S> Protocol<S> {
 
     fn simulated_geometry(&self, plan: &RunPlan) -> Geometry {
         let drawn = if number(plan, PlanKey::DeviceIsNvm) == 0 { Media::Disk } else { Media::Nvm };
+        let size = RunPhases::of(&self.simulation, plan).device_size;
         match self.simulation.media.unwrap_or(drawn) {
-            Media::Disk => Geometry::disk(self.simulation.device_size),
-            media => Geometry { media, ..Geometry::nvm(self.simulation.device_size) },
+            Media::Disk => Geometry::disk(size),
+            media => Geometry { media, ..Geometry::nvm(size) },
         }
     }
 
@@ -51,6 +53,35 @@ impl<S> Protocol<S> {
             format!("the device of {node} cannot be formatted ({why}): check `device_size`")
         })?;
         Ok(vec![(geometry, writes)])
+    }
+
+    pub(super) fn unedited_plan(&self, nodes: u8, search: Option<&ProtocolSearch<'_>>, seed: u64) -> RunPlan {
+        let spec = &self.simulation;
+        let draws = Draws::new(spec.processes.name, seed);
+        let mut plan = spec.processes.plan(nodes, &self.setting_ranges(), search, seed);
+        let mut draw = draws.of("devices");
+        plan.set(PlanKey::LogCheckpointInterval, draw.one_of(&CHECKPOINT_INTERVALS));
+        if spec.media.is_none() {
+            plan.set(PlanKey::DeviceIsNvm, draw.percent(NVM_PERCENT).into());
+        }
+        if let Some(clients) = &spec.clients {
+            add_clients(plan.schedule_mut(), &draws, clients.count);
+            plan.set(PlanKey::OperationsDrawn, clients.operations);
+            plan.set(PlanKey::OperationsKept, clients.operations);
+        }
+        let schedule = plan.schedule_mut();
+        // A message that a real node would drop must not pass here.
+        schedule.frame_limit = transport::Limits::DEFAULT.frame;
+        schedule.turns = environment::turns(&mut draws.of("turns"));
+        plan
+    }
+
+    fn edit_plan(&self, plan: &mut RunPlan, seed: u64) {
+        let spec = &self.simulation;
+        if spec.has_edits() {
+            let mut draw = Draws::new(spec.processes.name, seed).of("edits");
+            plan.schedule_mut().edit_released(&mut |schedule| spec.edit(schedule, &mut draw));
+        }
     }
 }
 
@@ -75,36 +106,28 @@ impl<S> Scenario for Protocol<S> {
         named_numbers(&ProcessSpec::calm(&self.setting_ranges()))
     }
 
+    fn pinned(&self) -> Vec<&'static str> {
+        PINNED.to_vec()
+    }
+
     fn plan(&self, seed: u64) -> Plan {
         self.plan_typed(seed).released()
     }
 
     fn plan_typed(&self, seed: u64) -> RunPlan {
         let spec = &self.simulation;
-        let draws = Draws::new(spec.processes.name, seed);
-        let mut plan = spec.processes.plan(self.definition.size() as u8, &self.setting_ranges(), seed);
-        let mut draw = draws.of("devices");
-        plan.set(PlanKey::LogCheckpointInterval, draw.one_of(&CHECKPOINT_INTERVALS));
-        if spec.media.is_none() {
-            plan.set(PlanKey::DeviceIsNvm, draw.percent(NVM_PERCENT).into());
-        }
-        if let Some(clients) = &spec.clients {
-            add_clients(plan.schedule_mut(), &draws, clients.count);
-            plan.set(PlanKey::OperationsDrawn, clients.operations);
-            plan.set(PlanKey::OperationsKept, clients.operations);
-        }
-        let schedule = plan.schedule_mut();
-        // A message that a real node would drop must not pass here.
-        schedule.frame_limit = transport::Limits::DEFAULT.frame;
-        schedule.turns = environment::turns(&mut draws.of("turns"));
-        if spec.has_edits() {
-            schedule.edit_released(&mut |schedule| spec.edit(schedule, &mut draws.of("edits")));
-        }
+        // An edit that was written for an earlier release knows only the faults and the times of that release.
+        let mut plan = match spec.assumptions.is_empty() && !spec.edits.is_empty() {
+            true => self.unedited_plan(self.definition.size() as u8, None, seed),
+            false => self.searching_plan(seed),
+        };
+        self.edit_plan(&mut plan, seed);
         plan
     }
 
     fn exploration_scope(&self, seed: u64) -> ExplorationScope {
-        let mut plan = self.plan_typed(seed);
+        let mut plan = self.unedited_plan(self.usual_size(), None, seed);
+        self.edit_plan(&mut plan, seed);
         plan.schedule_mut().turns = Turns::default();
         if let Some(drawn) = plan.get(&PlanKey::OperationsDrawn) {
             plan.set(PlanKey::OperationsDrawn, drawn.min(EXPLORED_OPERATIONS));
@@ -118,14 +141,14 @@ impl<S> Scenario for Protocol<S> {
 
     fn scene_typed(&self, plan: &RunPlan, seed: u64) -> Result<Box<dyn Scene>, String> {
         let spec = &self.simulation;
-        self.definition.check_size(plan.schedule().nodes.into())?;
+        self.check_sizes(plan.schedule())?;
+        let phases = RunPhases::of(spec, plan);
+        let largest = spec.assumptions.sizes.iter().copied().max();
+        let size = if largest.is_some() { plan.schedule().nodes } else { self.definition.size() as u8 };
+        // A family that has no effect on this plan may have one after an edit, or in a larger cluster.
+        let has_other_faults = spec.has_edits() || largest > Some(size);
         // It also checks that the plan has every setting.
-        let observer = spec.processes.observer(
-            self.definition.size() as u8,
-            &self.setting_ranges(),
-            spec.has_edits(),
-            plan,
-        )?;
+        let observer = spec.processes.observer(size, &self.setting_ranges(), has_other_faults, plan)?;
         let nodes = PeerSet::first(plan.schedule().nodes.into());
         let settings = self
             .definition
@@ -135,13 +158,14 @@ impl<S> Scenario for Protocol<S> {
 
         let running = RunningNodes::new(nodes.len(), &self.simulated_geometry(plan));
         let clients = spec.clients.as_ref().filter(|_| plan.schedule().clients > 0).map(|clients| {
-            let drawn = number(plan, PlanKey::OperationsDrawn).min(clients.operations);
+            let drawn = number(plan, PlanKey::OperationsDrawn)
+                .min(clients.operations.saturating_mul(phases.operations_factor));
             (clients.factory)(ClientsSetup {
                 draws: Draws::new(spec.processes.name, seed),
                 nodes: plan.schedule().nodes,
                 servers: self.definition.servers(nodes),
                 clients: plan.schedule().clients.into(),
-                window: super::nanos(spec.processes.faults.duration),
+                phases,
                 operations: drawn.saturating_sub(number(plan, PlanKey::OperationsKept)) as usize
                     ..drawn as usize,
                 arrivals: running.arrivals.clone(),
@@ -156,7 +180,10 @@ impl<S> Scenario for Protocol<S> {
             running,
             clients: clients.transpose()?,
             judges: spec.judges.iter().map(|(name, factory)| RunningJudge::new(name, factory)).collect(),
-            recovery: spec.recovery(),
+            budget: FaultBudget::new(spec.assumptions.clone(), self.node_groups(plan.schedule().nodes)),
+            recovering: spec.recovering.clone(),
+            untested: spec.assumptions.untested(self.definition.groups.len() == 1),
+            recovery: phases.recovery,
             healed: None,
             failures: Vec::new(),
         }))

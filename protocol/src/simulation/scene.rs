@@ -1,14 +1,17 @@
 //! One run of a protocol: connects its nodes, clients and judges to the world, and decides when the run is over.
 
 use super::ObservedEvent;
+use super::assumptions::RecoveringNodes;
 use super::clients::SimulatedClients;
 use super::judges::RunningJudge;
 use super::nodes::RunningNodes;
 use crate::NodeConfig;
 use crate::definition::ProtocolDefinition;
-use seedfast_boundary::{Duration, Geometry, Incarnation, Instant, NodeId, ObservationKind, Process};
-use seedfast_harness::__private::ProcessObserver;
-use seedfast_sim::__private::FailureRecord;
+use seedfast_boundary::{
+    Duration, Geometry, Incarnation, Instant, NodeId, ObservationKind, PeerSet, Process,
+};
+use seedfast_harness::__private::{FaultBudget, ProcessObserver};
+use seedfast_sim::__private::{FailureRecord, RunFault};
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::strike::PlannedStrike;
 use seedfast_sim::{
@@ -31,6 +34,10 @@ pub(super) struct ProtocolScene {
     pub(super) running: RunningNodes,
     pub(super) clients: Option<Box<dyn SimulatedClients>>,
     pub(super) judges: Vec<RunningJudge>,
+    pub(super) budget: FaultBudget,
+    pub(super) recovering: Vec<RecoveringNodes>,
+    /// What no seed tests for lack of a declaration.
+    pub(super) untested: Option<String>,
     pub(super) recovery: Nanos,
     pub(super) healed: Option<Instant>,
     pub(super) failures: Vec<FailureRecord>,
@@ -41,12 +48,21 @@ impl ProtocolScene {
     fn outstanding(&mut self) -> Option<FailureRecord> {
         self.healed?;
         let recovery = std::time::Duration::from_nanos(self.recovery);
-        if let Some(what) = self.clients.as_ref().and_then(|clients| clients.unfinished()) {
+        let impaired: Vec<String> = self.running.impaired.iter().map(|node| node.to_string()).collect();
+        let lasting =
+            (!impaired.is_empty()).then(|| format!("with only {} impaired", impaired.join(" and ")));
+        if let Some(what) = self
+            .clients
+            .as_ref()
+            .filter(|clients| !clients.is_idle())
+            .and_then(|clients| clients.unfinished())
+        {
             let nodes = match self.config.nodes.len() {
                 1 => "the node".to_owned(),
                 count => format!("the cluster of {count} nodes"),
             };
-            let mut what = format!("{nodes} stalled for {recovery:?} without any fault: {what}");
+            let faults = lasting.as_deref().unwrap_or("without any fault");
+            let mut what = format!("{nodes} stalled for {recovery:?} {faults}: {what}");
             if !self.running.has_written() {
                 what +=
                     "; no node has written to its device (a log needs `open` in `start`, and every input)";
@@ -58,7 +74,9 @@ impl ProtocolScene {
             .judges
             .iter_mut()
             .find_map(|judge| judge.check(&state.was_read, |judge| judge.converged(&state)))?;
-        failure.what = format!("after {recovery:?} without faults or requests, {}", failure.what);
+        let calm =
+            lasting.map_or("without faults or requests".to_owned(), |faults| faults + " and no requests");
+        failure.what = format!("after {recovery:?} {calm}, {}", failure.what);
         Some(failure)
     }
 
@@ -113,7 +131,13 @@ impl Scene for ProtocolScene {
             return FailureRecord::verdict(&self.failures);
         }
         let was_read = &Cell::new(false);
-        let event = ObservedEvent { at: seen.at, node: seen.node, bytes: seen.bytes, was_read };
+        let event = ObservedEvent {
+            at: seen.at,
+            node: seen.node,
+            bytes: seen.bytes,
+            impaired: self.running.impaired,
+            was_read,
+        };
         let failure =
             self.judges.iter_mut().find_map(|judge| judge.check(was_read, |judge| judge.observe(&event)));
         self.fail(failure.map(|failure| FailureRecord { node: Some(seen.node.0), ..failure }))
@@ -139,8 +163,26 @@ impl Scene for ProtocolScene {
     fn lifecycle(&mut self, _: Instant, node: NodeId, _: Incarnation, up: bool) {
         if !up {
             self.running.stop(node);
+            self.budget.stopped(node);
         }
         self.observer.strikes.ended(node);
+    }
+
+    fn tolerates(&mut self, fault: &RunFault) -> bool {
+        let down = || {
+            let state = self.running.state();
+            let stopped = self.config.nodes.0 & !state.running().0;
+            PeerSet(self.recovering.iter().fold(stopped, |down, recovering| down | recovering(&state).0))
+        };
+        self.budget.admit(fault, &down)
+    }
+
+    fn impaired(&mut self, _: Instant, _: NodeId, _: bool) {
+        let impaired = self.budget.impaired().all;
+        self.running.impaired = impaired;
+        self.observer.set_impaired(impaired);
+        // A node may halt because it reaches no other, or because its device does not respond.
+        impaired.iter().for_each(|node| self.running.set_broken(node));
     }
 
     fn aim(&mut self, at: Instant, number: u32, strike: &PlannedStrike) -> Option<NodeId> {
@@ -160,12 +202,15 @@ impl Scene for ProtocolScene {
         self.observer.healed(at);
         self.running.healed();
         if let Some(clients) = &mut self.clients {
-            clients.healed();
+            clients.healed(self.budget.impaired().cut_off);
         }
     }
 
     // The end of the plan sets no deadline, so shrinking cannot cause a stall by shortening the run.
     fn later_end(&mut self, at: Instant) -> Option<Instant> {
+        if self.clients.as_ref().is_some_and(|clients| clients.is_idle()) && self.outstanding().is_none() {
+            self.clients.as_mut()?.resume(at.as_nanos());
+        }
         let last_progress = self.clients.as_ref().map_or(0, |clients| clients.last_progress());
         let deadline = Instant::from_nanos(self.healed?.as_nanos().max(last_progress) + self.recovery);
         self.outstanding().map(|_| deadline.min(at + EXTENSION))
@@ -209,6 +254,10 @@ impl Scene for ProtocolScene {
                 evidence.of("judges").warn("no-judges", doubt);
             }
             None => {}
+        }
+        self.budget.evidence(evidence);
+        if let Some(line) = &self.untested {
+            evidence.set_untested(line.clone());
         }
         // It comes last, because it removes the warnings that are allowed.
         self.observer.evidence(evidence);

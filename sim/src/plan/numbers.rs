@@ -63,6 +63,20 @@ keys! {
         OperationsDrawn "operations-drawn",
         /// The number of those that they run, counted from the last.
         OperationsKept "operations-kept",
+        /// The time over which those are spread, if it is not the protocol's usual time of the faults.
+        WorkloadMillis "seedfast-workload-millis",
+        /// The factor by which a long seed has more operations.
+        OperationsFactor "seedfast-operations-factor",
+        /// The protocol's main timeout, to which the times of its clients are scaled.
+        TimeoutMillis "seedfast-timeout-millis",
+        /// Its longest timer with an effect, to which the default time for a recovery is scaled.
+        LongestTimerMillis "seedfast-longest-timer-millis",
+        /// 1 if writes wait for a failover, and reads then go to the former server.
+        AwaitsFailover "seedfast-awaits-failover",
+        /// 1 if the nodes have to converge before the clients continue after the heal.
+        EndsIdle "seedfast-ends-idle",
+        /// 1 if the cluster has to serve steadily after the workload.
+        EndsSteady "seedfast-ends-steady",
 
         /// The time from the end of a program to its restart.
         RestartMillis "restart-millis",

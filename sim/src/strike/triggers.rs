@@ -8,7 +8,7 @@ use crate::trace::codec::commands::fired_strike;
 use crate::trace::{Event, EventKind};
 use serde::{Deserialize, Serialize};
 
-/// A time in thousandths of the protocol's timeout, which the world learns from its timers.
+/// A time in thousandths of the protocol's [timeout](TriggerRule::timeout).
 pub type RelativeTime = u16;
 
 /// The time from an event to a strike without a delay. The instant of the event thus ends first.
@@ -35,6 +35,12 @@ pub struct TriggerRule {
     pub limit_numbers: Vec<usize>,
     /// The timeout as a multiple of the longest timer, if that is short enough to be a tick.
     pub ticks: u8,
+    /// The timeout, if the plan has chosen it. Otherwise the rule learns it from the timers of the run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timeout: Option<Nanos>,
+    /// Whether its maximum number of strikes grows with the time, so that it lasts to the end of a long run.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_renewed: bool,
     /// Selects the classes of events that are armed.
     pub salt: u32,
     /// The share of the classes that are armed.

@@ -31,7 +31,7 @@ impl World {
         {
             return self.cx.timeline.push(later.as_nanos(), QueuedEvent::Fault(number));
         }
-        if fault != Fault::Heal && !scene.begin_fault(self.cx.instant()) {
+        if fault != Fault::Heal && !(scene.begin_fault(self.cx.instant()) && scene.tolerates(&fault)) {
             return;
         }
         let target = fault.target().map(|target| self.resolve_target(target, scene));

@@ -2,7 +2,9 @@
 
 use super::search::{ObservedCall, SearchResult, linearize};
 use super::source::POLL;
-use super::{ClientWorkload, NextRequest, OperationLog, RequestEnd, RequestSource, SourceFactory};
+use super::{
+    ClientWorkload, FixedSettings, NextRequest, OperationLog, RequestEnd, RequestSource, SourceFactory,
+};
 use crate::simulation::clients::ClientsSetup;
 use seedfast_boundary::random::Random;
 use seedfast_harness::checkers::{CompletionType, Datum};
@@ -83,7 +85,10 @@ impl<Q: Clone + Debug + 'static, R: Clone + Debug + 'static> ClientWorkload<Q, R
     }
 
     fn generated(generate: RequestGenerator<Q, R>, check: Option<ModelCheck<Q, R>>) -> Self {
+        // A longer history could exceed the budget of the search.
+        let fixed = FixedSettings { operations: check.is_some(), ..FixedSettings::default() };
         let factory: SourceFactory<Q, R> = Box::new(move |settings, setup| {
+            setup.arrivals.keeps_responses.set(check.is_some());
             Box::new(GeneratedSource {
                 generate: generate.clone(),
                 check: check.clone(),
@@ -97,7 +102,7 @@ impl<Q: Clone + Debug + 'static, R: Clone + Debug + 'static> ClientWorkload<Q, R
             })
         });
         // Registers have the same defaults, and are checked for linearizability too.
-        ClientWorkload { settings: ReadyWorkload::new(WorkloadKind::Register), factory }
+        ClientWorkload { settings: ReadyWorkload::new(WorkloadKind::Register), fixed, factory }
     }
 }
 
@@ -116,7 +121,7 @@ fn plan_requests(operations: u64, setup: &ClientsSetup) -> VecDeque<PlannedReque
             burst = number..number + draw.between(1, MAX_BURST);
         }
         PlannedRequest {
-            due: setup.window / operations * burst.start,
+            due: setup.phases.window / operations * burst.start,
             unique: number + 1,
             seed: draw.between(0, u64::MAX),
         }
@@ -138,12 +143,24 @@ struct GeneratedSource<Q, R> {
     last_unique: u64,
     /// Number of requests in doubt that a model has to explain.
     doubts: u32,
-    /// The operations of the history, by their numbers.
+    /// The operations of the history, by their numbers, and then the extra requests.
     calls: Vec<GeneratedCall<Q, R>>,
     /// For each client, since the end of the faults.
     completed_in_a_row: Vec<u32>,
     /// The highest value that `completed_in_a_row` has had for each client.
     longest_row: Vec<u32>,
+}
+
+impl<Q: Clone, R> GeneratedSource<Q, R> {
+    fn call(&mut self, client: usize, unique: u64, seed: u64) -> Q {
+        let previous =
+            self.calls.iter().rfind(|call| call.client == client).and_then(|call| call.response.as_ref());
+        let mut draw =
+            RequestDraw { client: client as u64, unique, random: Random::from_seed(seed), previous };
+        let request = (self.generate)(&mut draw);
+        self.calls.push(GeneratedCall { client, request: request.clone(), response: None });
+        request
+    }
 }
 
 fn text(value: &impl Debug) -> Datum {
@@ -165,13 +182,9 @@ impl<Q: Clone + Debug, R: Clone + Debug> RequestSource<Q, R> for GeneratedSource
                 self.planned.front().map_or(Nanos::MAX, |planned| planned.due).min(now + POLL),
             );
         };
-        let previous =
-            self.calls.iter().rfind(|call| call.client == client).and_then(|call| call.response.as_ref());
-        let mut draw =
-            RequestDraw { client: client as u64, unique, random: Random::from_seed(seed), previous };
-        let request = (self.generate)(&mut draw);
+
+        let request = self.call(client, unique, seed);
         log.invoke(client, now, "call", Datum::Null, text(&request));
-        self.calls.push(GeneratedCall { client, request: request.clone(), response: None });
         NextRequest::Send(request)
     }
 
@@ -205,6 +218,16 @@ impl<Q: Clone + Debug, R: Clone + Debug> RequestSource<Q, R> for GeneratedSource
         }
         self.completed_in_a_row[client] = 0;
         Ok(POLL)
+    }
+
+    fn extra(&mut self, client: usize) -> Q {
+        self.last_unique += 1;
+        let seed = self.final_draw.between(0, u64::MAX);
+        self.call(client, self.last_unique, seed)
+    }
+
+    fn extra_completed(&mut self, response: &R) {
+        self.calls.last_mut().expect("it has a request").response = Some(response.clone());
     }
 
     fn awaited(&self) -> String {

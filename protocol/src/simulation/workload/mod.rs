@@ -2,19 +2,22 @@
 //!
 //! - `kinds` maps the ready workloads to a protocol's types, and `ready` runs them
 //! - `generated` runs a user's own requests, and `search` checks them against the user's model
-//! - `source` is what both have in common
+//! - `source` is what both have in common, and `steady` follows either in some seeds
 
 mod generated;
 mod kinds;
 mod ready;
 mod search;
 mod source;
+mod steady;
 
 pub use generated::{ReferenceModel, RequestDraw};
 pub use kinds::{Returned, TxnStep};
-pub(super) use source::{NextRequest, OperationLog, RequestEnd, RequestSource};
+pub(super) use source::{NextRequest, OperationLog, POLL, RequestEnd, RequestSource};
 
 use super::clients::ClientsSetup;
+use super::phases::RunPhases;
+use seedfast_harness::__private::time_stretch;
 use seedfast_harness::checkers::ConsistencyModel;
 use seedfast_harness::workloads::ReadyWorkload;
 use seedfast_sim::__private::FailureRecord;
@@ -22,6 +25,7 @@ use seedfast_sim::Nanos;
 use seedfast_sim::evidence::Evidence;
 use std::sync::Arc;
 use std::time::Duration;
+use steady::SteadySource;
 
 type SourceFactory<Q, R> =
     Box<dyn Fn(ReadyWorkload, &ClientsSetup) -> Box<dyn RequestSource<Q, R>> + Send + Sync>;
@@ -30,7 +34,16 @@ type SourceFactory<Q, R> =
 #[must_use = "pass it to `Protocol::clients`"]
 pub struct ClientWorkload<Q, R> {
     pub(super) settings: ReadyWorkload,
+    fixed: FixedSettings,
     factory: SourceFactory<Q, R>,
+}
+
+/// The settings that no seed may scale, because the user has chosen them.
+#[derive(Clone, Copy, Default)]
+struct FixedSettings {
+    operations: bool,
+    timeout: bool,
+    final_read_after: bool,
 }
 
 /// Identifies a request within a run. All attempts of a request have the same id.
@@ -47,6 +60,7 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
     /// Sets the number of operations of all clients together; by default 200, or 1,000 transactions.
     pub fn operations(mut self, operations: u64) -> Self {
         self.settings.operations = operations;
+        self.fixed.operations = true;
         self
     }
 
@@ -54,6 +68,7 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
     /// fortieth to a half of it.
     pub fn timeout(mut self, timeout: impl Into<Duration>) -> Self {
         self.settings.timeout = timeout.into();
+        self.fixed.timeout = true;
         self
     }
 
@@ -66,6 +81,7 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
     /// Sets the time that replicas get to converge before the final reads of a ready workload; 1 s by default.
     pub fn final_read_after(mut self, time: impl Into<Duration>) -> Self {
         self.settings.final_read_after = time.into();
+        self.fixed.final_read_after = true;
         self
     }
 
@@ -79,12 +95,28 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
             let inner = (self.factory)(settings, setup);
             Box::new(IdentifiedSource { inner, combine: combine.clone(), sequences: vec![0; setup.clients] })
         });
-        ClientWorkload { settings: self.settings, factory }
+        ClientWorkload { settings: self.settings, fixed: self.fixed, factory }
     }
 
     pub(super) fn begin(&self, setup: &ClientsSetup) -> Result<Box<dyn RequestSource<Q, R>>, String> {
         self.settings.check().map_err(|why| format!("in the workload of the clients, {why}"))?;
-        Ok((self.factory)(self.settings, setup))
+        let source = (self.factory)(self.settings_for(&setup.phases), setup);
+        Ok(if setup.phases.ends_steady { Box::new(SteadySource::new(source, setup)) } else { source })
+    }
+
+    /// Whether a long seed may have more operations. The check of a single object may be a search with a budget.
+    pub(super) fn may_grow(&self) -> bool {
+        !self.fixed.operations
+            && !matches!(self.settings.model, ConsistencyModel::FifoQueue | ConsistencyModel::LinearizableSet)
+    }
+
+    /// Returns the settings of one run.
+    pub(super) fn settings_for(&self, phases: &RunPhases) -> ReadyWorkload {
+        let stretch = |is_fixed| if is_fixed { 1 } else { time_stretch(phases.timeout) as u32 };
+        self.settings
+            .operations(self.settings.operations * phases.operations_factor)
+            .timeout(self.settings.timeout * stretch(self.fixed.timeout))
+            .final_read_after(self.settings.final_read_after * stretch(self.fixed.final_read_after))
     }
 }
 
@@ -95,14 +127,17 @@ struct IdentifiedSource<P, Q, R> {
     sequences: Vec<u64>,
 }
 
+impl<P, Q, R> IdentifiedSource<P, Q, R> {
+    fn identified(&mut self, client: usize, request: Q) -> P {
+        self.sequences[client] += 1;
+        (self.combine)(RequestId { client: client as u64, sequence: self.sequences[client] }, request)
+    }
+}
+
 impl<P, Q, R> RequestSource<P, R> for IdentifiedSource<P, Q, R> {
     fn next(&mut self, client: usize, now: Nanos, log: &mut OperationLog) -> NextRequest<P> {
         match self.inner.next(client, now, log) {
-            NextRequest::Send(request) => {
-                self.sequences[client] += 1;
-                let id = RequestId { client: client as u64, sequence: self.sequences[client] };
-                NextRequest::Send((self.combine)(id, request))
-            }
+            NextRequest::Send(request) => NextRequest::Send(self.identified(client, request)),
             NextRequest::Wait(until) => NextRequest::Wait(until),
             NextRequest::Done => NextRequest::Done,
         }
@@ -116,6 +151,19 @@ impl<P, Q, R> RequestSource<P, R> for IdentifiedSource<P, Q, R> {
         log: &mut OperationLog,
     ) -> Result<Nanos, String> {
         self.inner.end(client, now, end, log)
+    }
+
+    fn is_reading(&self, client: usize) -> Option<bool> {
+        self.inner.is_reading(client)
+    }
+
+    fn extra(&mut self, client: usize) -> P {
+        let request = self.inner.extra(client);
+        self.identified(client, request)
+    }
+
+    fn extra_completed(&mut self, response: &R) {
+        self.inner.extra_completed(response);
     }
 
     fn awaited(&self) -> String {

@@ -59,7 +59,7 @@ impl<Q, R> ReadySource<Q, R> {
             settings,
             &setup.draws,
             setup.clients,
-            setup.window,
+            setup.phases.window,
             setup.operations.clone(),
         );
         let phase =
@@ -203,6 +203,14 @@ impl<Q, R> RequestSource<Q, R> for ReadySource<Q, R> {
             }
         }
         Ok(0)
+    }
+
+    fn is_reading(&self, client: usize) -> Option<bool> {
+        self.clients[client].pending.as_ref().map(|request| !request.is_write())
+    }
+
+    fn extra(&mut self, client: usize) -> Q {
+        (self.mapping.request)(&self.source.ending.extra_write(client))
     }
 
     fn awaited(&self) -> String {

@@ -1,5 +1,6 @@
 //! The interface between the clients of a run and their workload.
 
+use seedfast_boundary::PeerSet;
 use seedfast_harness::checkers::{ClientHistory, CompletionType, Datum, EntrySource};
 use seedfast_harness::sampler::MILLI;
 use seedfast_sim::__private::FailureRecord;
@@ -8,7 +9,7 @@ use seedfast_sim::evidence::Evidence;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The interval at which a client checks whether the faults or the other clients have ended.
-pub(super) const POLL: Nanos = 50 * MILLI;
+pub(crate) const POLL: Nanos = 50 * MILLI;
 
 /// What an idle client does next.
 pub(crate) enum NextRequest<Q> {
@@ -40,6 +41,17 @@ pub(crate) trait RequestSource<Q, R> {
         log: &mut OperationLog,
     ) -> Result<Nanos, String>;
 
+    /// Whether the pending request of a client only reads, if the workload knows.
+    fn is_reading(&self, _client: usize) -> Option<bool> {
+        None
+    }
+
+    /// Returns a further request, if possible a write, once all clients are done. It is no part of the history.
+    fn extra(&mut self, client: usize) -> Q;
+
+    /// Takes the response to that request.
+    fn extra_completed(&mut self, _response: &R) {}
+
     /// Describes what keeps the workload from ending.
     fn awaited(&self) -> String;
 
@@ -52,6 +64,12 @@ pub(crate) struct OperationLog {
     pub(crate) history: ClientHistory,
     /// Whether the faults have ended.
     pub(crate) is_healed: bool,
+    /// The nodes that stay cut off from all others then.
+    pub(crate) cut_off: PeerSet,
+    /// Whether the clients wait then until the nodes have converged.
+    pub(crate) awaits_convergence: bool,
+    /// The time that the request of the latest attempt has spent on earlier attempts.
+    pub(crate) retried_for: Nanos,
     /// Whether attempts wait for the whole timeout during the faults too.
     pub(crate) is_patient: bool,
     /// The time from which a stall counts. A workload raises it whenever it comes closer to its end.
@@ -68,13 +86,16 @@ pub(crate) struct OperationLog {
 }
 
 impl OperationLog {
-    pub(crate) fn new(nodes: u8, clients: usize) -> Self {
+    pub(crate) fn new(nodes: u8, clients: usize, awaits_convergence: bool) -> Self {
         let mut history = ClientHistory::default();
         history.node_names.extend((0..nodes).map(|node| format!("n{node}")));
         history.node_names.extend((0..clients).map(|client| format!("c{client}")));
         OperationLog {
             history,
             is_healed: false,
+            cut_off: PeerSet::EMPTY,
+            awaits_convergence,
+            retried_for: 0,
             is_patient: false,
             last_progress: 0,
             arrivals: BTreeMap::new(),

@@ -1,6 +1,7 @@
 //! Draws impairments: faults of some nodes while clients continue and the other nodes have to serve them.
 
 use super::{Draw, MILLI, SECOND, Sketch};
+use seedfast_harness::__private::draw_impairment;
 use seedfast_sim::{Fault, Impairment, Nanos, Target, Timed};
 use std::ops::Range;
 
@@ -14,16 +15,7 @@ pub fn minority(sketch: &mut Sketch, draw: &mut Draw, when: &Range<Nanos>) {
     for number in 0..draw.between(1, most) {
         let leader = number == 0 && draw.percent(50);
         let target = if leader { Target::Focus } else { Target::Node(draw.node(sketch.nodes)) };
-        let how = match draw.between(0, 14) {
-            0 => Impairment::Down,
-            1..=2 => Impairment::CannotSend,
-            3..=4 => Impairment::CannotReceive,
-            5..=6 => Impairment::DevicesHang,
-            7..=8 => Impairment::DevicesSlow(100),
-            9..=11 => Impairment::CannotReceiveFrom(draw.node(sketch.nodes)),
-            12..=13 => Impairment::CutOffFrom(draw.node(sketch.nodes)),
-            _ => Impairment::FarAway { latency: 100 * MILLI, throttle: draw.between(100_000, 1_000_000) },
-        };
+        let how = draw_impairment(draw, sketch.nodes);
         let lasts = draw.percent(20).then(|| draw.between(1_500, 4_000) * MILLI);
         // An operation that began before the end of an impairment delays the recovery, by a second at most.
         let operation = sketch.disk.write_max + sketch.disk.sync_max;

@@ -1,0 +1,197 @@
+//! The timers of a protocol, as the trace of one run shows them. Seeds scale their faults and their phases to these.
+
+use crate::sampler::{Draw, MILLI, SECOND};
+use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::Nanos;
+use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
+use std::ops::RangeInclusive;
+
+/// The timeout for which the default times of a run are made.
+const USUAL_TIMEOUT: Nanos = 400 * MILLI;
+/// What stands for the timeout of a protocol that has none.
+const ASSUMED_TIMEOUT: Nanos = 300 * MILLI;
+/// Shorter timers only defer work, and longer ones would make a run too expensive.
+const LENGTHS: RangeInclusive<Nanos> = MILLI..=120 * SECOND;
+/// The multiples of a short timer that may be the timeout, because it may be a tick.
+const TICKS: [u64; 4] = [1, 4, 10, 20];
+
+/// Returns the factor by which the default times of a run grow for a timeout.
+pub fn time_stretch(timeout: Nanos) -> u64 {
+    (timeout.min(*LENGTHS.end()) / USUAL_TIMEOUT).max(1)
+}
+
+/// What a timer is for. The number is its weight in the draws.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum TimerPurpose {
+    /// It fires without any output.
+    Idle = 1,
+    /// It fires, and the node acts, as for a heartbeat.
+    Action = 3,
+    /// It is put off while the cluster works, so it detects failures.
+    Timeout = 16,
+}
+
+/// All timers of one length.
+#[derive(Clone, Debug)]
+struct TimerClass {
+    length: Nanos,
+    purpose: TimerPurpose,
+    ids: Vec<u16>,
+}
+
+/// What all nodes have done with one id.
+#[derive(Default)]
+struct TimerUse {
+    lengths: Vec<Nanos>,
+    put_off: u64,
+    fired: u64,
+    has_acted: bool,
+    /// The times between the actions of an isolated node, if it has fired without one meanwhile. It is a tick then.
+    counted: Vec<Nanos>,
+}
+
+/// One timer of one node.
+#[derive(Default)]
+struct NodeTimer {
+    due: Option<Nanos>,
+    acted_at: Nanos,
+    fired_since: u64,
+}
+
+/// The timers of a protocol. There is at least one that is not idle.
+#[derive(Clone, Debug)]
+pub struct TimerProfile(Vec<TimerClass>);
+
+/// Returns the top of a random range, but not that of a backoff. It has one digit, so that an edit of the protocol seldom
+/// changes it, and with it all plans.
+fn typical(mut lengths: Vec<Nanos>) -> Option<Nanos> {
+    lengths.retain(|length| LENGTHS.contains(length));
+    lengths.shared_sort();
+    let length = *lengths.get(lengths.len() * 4 / 5)?;
+    Some(length.next_multiple_of(10_u64.pow(length.ilog10())))
+}
+
+fn timer_uses(events: &mut dyn Iterator<Item = Event<'_>>, isolated_at: Nanos) -> BTreeMap<u16, TimerUse> {
+    let mut uses = BTreeMap::<u16, TimerUse>::new();
+    let mut timers = BTreeMap::<(u8, u16), NodeTimer>::new();
+    // The clock of the current turn, and the timer that has begun its burst.
+    let (mut now, mut firing) = (0, None);
+    for event in events {
+        let Actor::Node(node) = event.who else { continue };
+        match event.what {
+            EventKind::Turn { reason: TurnCause::EndOfBurst, .. } => {}
+            EventKind::Turn { local, reason } => {
+                now = local.monotonic.as_nanos();
+                firing = if let TurnCause::Timer { id } = reason { Some(id) } else { None };
+                if let Some(id) = firing {
+                    uses.entry(id).or_default().fired += 1;
+                    let timer = timers.entry((node, id)).or_default();
+                    timer.due = None;
+                    timer.fired_since += 1;
+                }
+            }
+            EventKind::SetTimer { id, due } => {
+                let due = due.map(|due| due.as_nanos());
+                let former = std::mem::replace(&mut timers.entry((node, id)).or_default().due, due);
+                if former != due {
+                    let used = uses.entry(id).or_default();
+                    used.put_off += u64::from(former.is_some());
+                    used.lengths.extend(due.map(|due| due.saturating_sub(now)));
+                }
+            }
+            EventKind::Send { .. }
+            | EventKind::Submit { .. }
+            | EventKind::Respond { .. }
+            | EventKind::Observe { .. } => {
+                let Some(id) = firing.take() else { continue };
+                let (used, timer) = (uses.entry(id).or_default(), timers.entry((node, id)).or_default());
+                used.has_acted = true;
+                if timer.fired_since > 1 && timer.acted_at > isolated_at {
+                    used.counted.push(event.at.as_nanos() - timer.acted_at);
+                }
+                timer.acted_at = event.at.as_nanos();
+                timer.fired_since = 0;
+            }
+            _ => {}
+        }
+    }
+    uses
+}
+
+impl TimerProfile {
+    /// Reads a run whose only fault is that all nodes are isolated from some time on.
+    pub fn of_trace(events: &mut dyn Iterator<Item = Event<'_>>, isolated_at: Nanos) -> Self {
+        let mut profile = TimerProfile(Vec::new());
+        for (id, used) in timer_uses(events, isolated_at) {
+            // A change of roles also puts off a heartbeat, but seldom.
+            let purpose = match used {
+                _ if used.put_off > used.fired / 8 => TimerPurpose::Timeout,
+                TimerUse { has_acted: true, .. } => TimerPurpose::Action,
+                TimerUse { fired: 1.., .. } => TimerPurpose::Idle,
+                _ => continue,
+            };
+            profile.add(typical(used.lengths), purpose, Some(id));
+            profile.add(typical(used.counted), TimerPurpose::Timeout, None);
+        }
+        if profile.active().next().is_none() {
+            profile.add(Some(ASSUMED_TIMEOUT), TimerPurpose::Timeout, None);
+        }
+        profile
+    }
+
+    fn add(&mut self, length: Option<Nanos>, purpose: TimerPurpose, id: Option<u16>) {
+        let Some(length) = length else { return };
+        match self.0.iter_mut().find(|class| class.length == length) {
+            Some(class) => {
+                class.purpose = class.purpose.max(purpose);
+                class.ids.extend(id);
+            }
+            None => self.0.push(TimerClass { length, purpose, ids: id.into_iter().collect() }),
+        }
+    }
+
+    fn active(&self) -> impl Iterator<Item = &TimerClass> {
+        self.0.iter().filter(|class| class.purpose != TimerPurpose::Idle)
+    }
+
+    /// Returns the likeliest time after which the protocol reacts to a failure. A timeout that is far longer than its
+    /// other timers is rather that of a session.
+    pub fn main(&self) -> Nanos {
+        let rank = |class: &&TimerClass| {
+            ((class.purpose as u64).pow(2) * 1000 / time_stretch(class.length), class.length)
+        };
+        self.active().max_by_key(rank).map_or(ASSUMED_TIMEOUT, |class| class.length)
+    }
+
+    /// Returns the longest timer for which a recovery may have to wait.
+    pub fn longest(&self) -> Nanos {
+        self.active().map(|class| class.length).max().unwrap_or(ASSUMED_TIMEOUT)
+    }
+
+    /// Draws a timer of at most some length. Those that need a longer run get as many times fewer seeds.
+    fn draw(&self, longest: Nanos, draw: &mut Draw) -> Option<&TimerClass> {
+        let usual = time_stretch(self.main());
+        let weight =
+            |class: &TimerClass| class.purpose as u64 * 1000 * usual / time_stretch(class.length).max(usual);
+        let mut classes = self.0.iter().filter(|class| class.length <= longest);
+        let mut rest = draw.between(0, classes.clone().map(weight).sum::<u64>().checked_sub(1)?);
+        classes.find(|class| rest.checked_sub(weight(class)).map(|less| rest = less).is_none())
+    }
+
+    /// Draws the time to which a seed scales its faults. If the user has fixed their duration, it fits into that.
+    pub fn draw_timeout(&self, fixed: Option<Nanos>, draw: &mut Draw) -> Nanos {
+        let guess = fixed.map_or(ASSUMED_TIMEOUT * time_stretch(self.main()), |duration| duration / 10);
+        match self.draw(fixed.map_or(Nanos::MAX, |duration| duration / 2), draw) {
+            Some(timer) => (timer.length * draw.one_of(&TICKS)).min(guess).max(timer.length),
+            None => guess,
+        }
+    }
+
+    /// Draws a timer to fire early, unless the protocol counts ticks for it, or uses ever new ids.
+    pub(crate) fn draw_id(&self, draw: &mut Draw) -> Option<u16> {
+        const MAX_IDS: usize = 8;
+        let ids = &self.draw(Nanos::MAX, draw)?.ids;
+        (1..=MAX_IDS).contains(&ids.len()).then(|| draw.one_of(ids))
+    }
+}

@@ -1,0 +1,107 @@
+//! The methods with which a [`Protocol`] states what it tolerates.
+
+use super::ClusterState;
+use crate::Protocol;
+use crate::definition::NodeGroup;
+use seedfast_boundary::PeerSet;
+use seedfast_boundary::id::MAX_NODES;
+use seedfast_harness::assumptions::{LastingFault, NodeLimit};
+use seedfast_sim::__private::RunSchedule;
+use seedfast_typed::{TypedProcess, TypedService};
+use std::sync::Arc;
+
+/// Returns the nodes of one type that run, but have not recovered yet.
+pub(super) type RecoveringNodes = Arc<dyn Fn(&ClusterState<'_>) -> PeerSet + Send + Sync>;
+
+/// Assumptions (`docs/protocols/assumptions.md`). Seeds use all the freedom that they give, and no more. They need the feature `sim`.
+impl<S: TypedService> Protocol<S> {
+    /// States that the protocol works with each of these numbers of nodes. Each seed draws one, and shrinking tries no other.
+    ///
+    /// # Panics
+    /// Unless there is a size, and all are from 1 to 64.
+    #[track_caller]
+    pub fn sizes(mut self, sizes: impl IntoIterator<Item = u8>) -> Self {
+        let sizes: Vec<u8> = sizes.into_iter().collect();
+        let is_valid = |size: &u8| (1..=MAX_NODES).contains(&usize::from(*size));
+        assert!(
+            !sizes.is_empty() && sizes.iter().all(is_valid),
+            "`sizes` is {sizes:?}: give it numbers from 1 to {MAX_NODES}"
+        );
+        self.simulation.assumptions.sizes = sizes;
+        self
+    }
+
+    /// States that the other nodes serve steadily while some have one of these faults permanently, and that they
+    /// [converge](Self::converges) without further requests. With an empty list, it states both of a healthy cluster.
+    pub fn tolerates(mut self, nodes: NodeLimit, faults: &[LastingFault]) -> Self {
+        self.simulation.assumptions.lasting = Some((nodes, faults.to_vec()));
+        self
+    }
+
+    /// States that only so many nodes may be down, impaired or recovering at once, as for a protocol whose state is in
+    /// memory. A fault that would exceed the limit is not injected. Call it once for each type of node that recovers.
+    ///
+    /// # Panics
+    /// If an earlier call had another limit.
+    #[track_caller]
+    pub fn max_down<T: TypedProcess + 'static>(
+        mut self,
+        nodes: NodeLimit,
+        is_recovering: impl Fn(&T) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        let earlier = self.simulation.assumptions.max_down.replace(nodes).unwrap_or(nodes);
+        assert!(
+            earlier == nodes,
+            "`max_down` has both {earlier:?} and {nodes:?}: give all calls the same limit"
+        );
+        self.simulation.recovering.push(Arc::new(move |cluster| {
+            cluster.nodes().filter(|(_, state)| is_recovering(state)).map(|(node, _)| node).collect()
+        }));
+        self
+    }
+
+    /// States that no timer and no clock matters for safety, which is false of a protocol with leases. Timers then fire
+    /// early in some seeds.
+    pub fn safe_with_any_timing(mut self) -> Self {
+        self.simulation.assumptions.is_safe_with_any_timing = true;
+        self
+    }
+}
+
+impl<S> Protocol<S> {
+    /// Returns the size with which the protocol was created, unless it declares only others.
+    pub(super) fn usual_size(&self) -> u8 {
+        let (size, assumptions) = (self.definition.size() as u8, &self.simulation.assumptions);
+        if assumptions.allows_size(size) { size } else { assumptions.sizes[0] }
+    }
+
+    /// Returns the nodes of each type.
+    pub(super) fn node_groups(&self, nodes: u8) -> Vec<PeerSet> {
+        let nodes_of = |group: &NodeGroup| {
+            let all = PeerSet::first(nodes.into()).iter();
+            all.filter(|node| std::ptr::eq(self.definition.group_of(*node), group)).collect()
+        };
+        self.definition.groups.iter().map(nodes_of).collect()
+    }
+
+    /// Checks the size of a plan. It checks all declared sizes too, so that the first seed reports a mistake in any.
+    pub(super) fn check_sizes(&self, schedule: &RunSchedule) -> Result<(), String> {
+        let assumptions = &self.simulation.assumptions;
+        let RunSchedule { nodes, clients, .. } = *schedule;
+        for &size in assumptions.sizes.iter().chain([&nodes]) {
+            self.definition.check_size(size.into())?;
+            if usize::from(size) + usize::from(clients) > MAX_NODES {
+                return Err(format!(
+                    "{size} nodes and {clients} clients are more than {MAX_NODES} endpoints: lower either number"
+                ));
+            }
+        }
+        if !assumptions.allows_size(nodes) {
+            return Err(format!(
+                "it has {nodes} nodes, and the protocol declares {:?}: add that number to `sizes`",
+                assumptions.sizes
+            ));
+        }
+        Ok(())
+    }
+}

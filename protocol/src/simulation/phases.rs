@@ -1,0 +1,158 @@
+//! The course of a run: how long its phases last, how its clients behave, and how it ends.
+//!
+//! A seed draws these into numbers of its plan, and a scene reads them from there. A plan without them runs as in 0.1.5.
+
+use super::{SimulationSpec, nanos};
+use crate::Protocol;
+use seedfast_harness::__private::{ProtocolSearch, time_stretch};
+use seedfast_harness::sampler::{Draws, MILLI, SECOND};
+use seedfast_sim::__private::{PlanKey, RunPlan};
+use seedfast_sim::Nanos;
+use std::ops::Range;
+use std::time::Duration;
+
+/// The share of the seeds that are long, and the factor by which they are. They find leaks, and what grows with the log.
+const LONG_PERCENT: u64 = 1;
+const LONG_FACTOR: u64 = 16;
+/// The share of the long seeds whose faults come only at the end, because a restart or an election resets what has leaked.
+const AGED_PERCENT: u64 = 40;
+/// The shares of the seeds with each ending, for a protocol that has stated what it tolerates.
+const STEADY_PERCENT: u64 = 12;
+const IDLE_PERCENT: u64 = 25;
+/// The share of the seeds whose clients wait for a failover.
+const FAILOVER_PERCENT: u64 = 12;
+
+/// The least default time without progress that is a stall.
+const DEFAULT_RECOVERY: Nanos = 10 * SECOND;
+/// A correct protocol may need a few of its longest timers to recover, and leave a few requests without a response meanwhile.
+const TIMEOUTS_PER_RECOVERY: u64 = 5;
+/// Every restart reads the whole log, so a larger device makes seeds slower.
+const DEFAULT_DEVICE_SIZE: u64 = 1 << 20;
+
+/// The numbers that shrinking keeps. Lower ones would move all requests, or give a correct protocol too little time.
+pub(super) const PINNED: [&str; 4] = [
+    "seedfast-workload-millis",
+    "seedfast-operations-factor",
+    "seedfast-timeout-millis",
+    "seedfast-longest-timer-millis",
+];
+
+/// The course of one run, as its plan gives it.
+#[derive(Clone, Copy)]
+pub(super) struct RunPhases {
+    /// The time over which the operations are spread.
+    pub(super) window: Nanos,
+    pub(super) operations_factor: u64,
+    /// The main timeout of the protocol.
+    pub(super) timeout: Nanos,
+    /// The maximum time without progress once the faults have ended.
+    pub(super) recovery: Nanos,
+    pub(super) device_size: u64,
+    pub(super) awaits_failover: bool,
+    pub(super) ends_idle: bool,
+    pub(super) ends_steady: bool,
+}
+
+impl RunPhases {
+    pub(super) fn of(spec: &SimulationSpec, plan: &RunPlan) -> Self {
+        let time = |key| plan.get(&key).map(|millis| nanos(Duration::from_millis(millis)));
+        let is_set = |key| plan.get(&key).is_some_and(|number| number > 0);
+        let usual = nanos(spec.processes.faults.duration);
+        let stretched = time(PlanKey::WorkloadMillis);
+        let window = stretched.unwrap_or(usual);
+        // A shorter one is probably a tick.
+        let timeout = time(PlanKey::TimeoutMillis).unwrap_or_default().max(100 * MILLI);
+        let longest_wait =
+            time(PlanKey::LongestTimerMillis).max(spec.clients.as_ref().map(|clients| clients.timeout));
+        let recovery = (DEFAULT_RECOVERY * time_stretch(timeout))
+            .max(TIMEOUTS_PER_RECOVERY * longest_wait.unwrap_or_default())
+            // A backoff may have doubled throughout the faults.
+            .max(2 * stretched.unwrap_or_default());
+        let is_declared = spec.assumptions.lasting.is_some();
+        RunPhases {
+            window,
+            operations_factor: plan.get(&PlanKey::OperationsFactor).unwrap_or(1).clamp(1, LONG_FACTOR),
+            timeout,
+            recovery: spec.recovery.unwrap_or(recovery),
+            // A protocol without checkpoints must not run out of space only because a seed is long.
+            device_size: spec
+                .device_size
+                .unwrap_or(DEFAULT_DEVICE_SIZE * (window / usual).clamp(1, LONG_FACTOR)),
+            awaits_failover: is_set(PlanKey::AwaitsFailover),
+            ends_idle: is_declared && is_set(PlanKey::EndsIdle),
+            ends_steady: is_declared && is_set(PlanKey::EndsSteady),
+        }
+    }
+}
+
+impl SimulationSpec {
+    /// Returns the time of the faults if no seed may change it. An edit may rely on the time of the heal.
+    fn fixed_duration(&self) -> Option<Nanos> {
+        (self.has_own_duration || !self.edits.is_empty()).then(|| nanos(self.processes.faults.duration))
+    }
+
+    /// Draws the time of the faults, and whether the seed is long.
+    fn draw_window(&self, nodes: u8, timeout: Nanos, draws: &Draws) -> (Range<Nanos>, bool) {
+        let usual = nanos(self.processes.faults.duration);
+        let length = usual * time_stretch(timeout);
+        // A user's deadlines and devices are made for runs of the usual length.
+        let has_bounds = self.recovery.is_some()
+            || self.device_size.is_some()
+            || !self.processes.judges.longest_wait().is_zero();
+        let mut draw = draws.of("long seed");
+        let is_long = draw.percent(LONG_PERCENT) && !has_bounds;
+        let end = if is_long { LONG_FACTOR * length } else { length };
+        let window = MILLI + if draw.percent(AGED_PERCENT) { end - length } else { 0 }..end;
+        if self.fixed_duration().is_some() || !self.processes.allows_window(nodes, window.clone()) {
+            return (MILLI..usual, false);
+        }
+        (window, is_long)
+    }
+}
+
+impl<S> Protocol<S> {
+    /// Draws a plan that follows the assumptions and the timers.
+    pub(super) fn searching_plan(&self, seed: u64) -> RunPlan {
+        let (spec, timers) = (&self.simulation, self.timers());
+        let draws = Draws::new(spec.processes.name, seed);
+        let nodes = spec.assumptions.size(self.definition.size() as u8, &mut draws.of("size"));
+        let timeout = timers.draw_timeout(spec.fixed_duration(), &mut draws.of("timeout"));
+        let (window, is_long) = spec.draw_window(nodes, timeout.max(timers.main()), &draws);
+        let is_declared = spec.assumptions.lasting.is_some();
+        let search = ProtocolSearch {
+            assumptions: &spec.assumptions,
+            groups: &self.node_groups(nodes),
+            max_message_delay: spec.max_message_delays.iter().copied().min().map(nanos),
+            timers,
+            timeout,
+            window,
+            ends_steady: is_declared && draws.of("steady ending").percent(STEADY_PERCENT),
+        };
+        let mut plan = self.unedited_plan(nodes, Some(&search), seed);
+        plan.set(PlanKey::TimeoutMillis, timers.main() / MILLI);
+        plan.set(PlanKey::LongestTimerMillis, timers.longest() / MILLI);
+        if search.window.end != nanos(spec.processes.faults.duration) {
+            plan.set(PlanKey::WorkloadMillis, search.window.end / MILLI);
+        }
+        let Some(clients) = &spec.clients else { return plan };
+        // A program of an earlier release may rely on the number of operations, as for the type of its keys.
+        if is_long && clients.may_grow && !spec.assumptions.is_empty() {
+            plan.set(PlanKey::OperationsFactor, LONG_FACTOR);
+            plan.set(PlanKey::OperationsDrawn, LONG_FACTOR * clients.operations);
+            plan.set(PlanKey::OperationsKept, LONG_FACTOR * clients.operations);
+        }
+        // A judge of lines with a deadline may wait for the effect of a request.
+        let may_idle =
+            is_declared && !spec.judges.is_empty() && spec.processes.judges.longest_wait().is_zero();
+        let may_fail_over = nodes > 1 && !is_long && !spec.processes.faults.families.is_empty();
+        let choices = [
+            (PlanKey::EndsSteady, search.ends_steady),
+            (PlanKey::EndsIdle, may_idle && draws.of("idle ending").percent(IDLE_PERCENT)),
+            (PlanKey::AwaitsFailover, may_fail_over && draws.of("failover").percent(FAILOVER_PERCENT)),
+        ];
+        for (key, _) in choices.into_iter().filter(|(_, is_chosen)| *is_chosen) {
+            plan.set(key, 1);
+        }
+        plan
+    }
+}

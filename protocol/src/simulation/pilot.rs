@@ -1,0 +1,74 @@
+//! The pilot run, which shows the timers of a protocol before its first plan is drawn.
+//!
+//! It has a fixed seed and no judges, so its result depends only on the program. The cluster works for a while, and then
+//! each node is isolated, so that its timeouts expire. Plans store all that follows from it, so a bundle needs no pilot run.
+
+use crate::Protocol;
+use seedfast_boundary::Instant;
+use seedfast_harness::__private::TimerProfile;
+use seedfast_harness::sampler::{SECOND, environment};
+use seedfast_sim::__private::{PlanRun, TimedFault, run_plan};
+use seedfast_sim::trace::{TraceReader, TraceSink};
+use seedfast_sim::{Fault, Nanos, Network, Scenario, Target, Turns, World};
+use std::ops::ControlFlow;
+use std::sync::OnceLock;
+
+const ISOLATED_AT: Nanos = 20 * SECOND;
+const END: Nanos = 60 * SECOND;
+/// The length of the trace at which the run ends early. A protocol that is so busy has shown its short timers by then.
+const MAX_TRACE: usize = 2 << 20;
+
+/// The result of the pilot run, once a plan has needed it.
+#[derive(Default)]
+pub(super) struct PilotCache(OnceLock<TimerProfile>);
+
+// A copy of a protocol may get other nodes or clients.
+impl Clone for PilotCache {
+    fn clone(&self) -> Self {
+        Self::default()
+    }
+}
+
+struct PilotTrace(Vec<u8>);
+
+impl TraceSink for PilotTrace {
+    fn write(&mut self, bytes: &[u8]) -> ControlFlow<()> {
+        self.0.extend_from_slice(bytes);
+        if self.0.len() < MAX_TRACE { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    }
+}
+
+impl<S> Protocol<S> {
+    pub(super) fn timers(&self) -> &TimerProfile {
+        self.simulation.pilot.0.get_or_init(|| {
+            let trace = self.pilot_trace();
+            let mut events = TraceReader::new(&trace).into_iter().flatten().map_while(Result::ok);
+            TimerProfile::of_trace(&mut events, ISOLATED_AT)
+        })
+    }
+
+    fn pilot_trace(&self) -> Vec<u8> {
+        let mut unjudged = self.clone();
+        unjudged.simulation.judges.clear();
+        unjudged.simulation.processes.judges = Default::default();
+        let nodes = self.usual_size();
+
+        let mut plan = unjudged.unedited_plan(nodes, None, 0);
+        let isolate = |node| Fault::Isolate { target: Target::Node(node), clients_too: false, lasts: END };
+        let schedule = plan.schedule_mut();
+        schedule.faults = (0..nodes).map(|node| TimedFault::new(ISOLATED_AT, isolate(node))).collect();
+        schedule.end = END;
+        schedule.network = Network::lan();
+        schedule.disk = environment::calm_disk();
+        schedule.turns = Turns::default();
+        schedule.clocks.clear();
+
+        let mut trace = PilotTrace(Vec::new());
+        // The first seed reports what is wrong with a protocol that cannot run.
+        if let Ok(mut scene) = unjudged.scene_typed(&plan, 0) {
+            let request = PlanRun { until: Some(Instant::from_nanos(END)), ..PlanRun::whole(0, &plan) };
+            run_plan(&mut World::new(), request, None, &mut *scene, &mut trace);
+        }
+        trace.0
+    }
+}
