@@ -52,6 +52,12 @@ fn transient(members: u8) -> Protocol<ChainMember> {
         .probe("last-member-returned", "the chain resumed after all members had failed")
 }
 
+/// Returns the chain under the default search alone. It tolerates only slow nodes there, because no chain survives the loss
+/// of its last serving member.
+pub fn unsteered() -> Protocol<ChainMember> {
+    judged(3).tolerates(NodeLimit::Minority, &[LastingFault::SlowLinks, LastingFault::SlowDisk])
+}
+
 fn broken() -> Protocol<ChainMember> {
     judged(4).named("craq-broken", "one node of seven fails permanently").edit_schedule(break_one_node)
 }

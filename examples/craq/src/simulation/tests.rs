@@ -1,6 +1,6 @@
 //! The simulation under `cargo test`: a campaign, and runs of plans that are written by hand.
 
-use super::{broken, judged, transient};
+use super::{broken, judged, transient, unsteered};
 use crate::messages::{CraqRequest, CraqResponse};
 use crate::protocol;
 use seedfast::boundary::{Buffer, BufferMut, SessionId};
@@ -21,6 +21,11 @@ fn the_chain_is_linearizable_and_recovers() -> impl Scenario {
 #[seedfast::test(seeds = 20)]
 fn the_chain_continues_without_a_broken_node() -> impl Scenario {
     broken()
+}
+
+#[seedfast::test(seeds = 20)]
+fn the_chain_holds_under_the_default_search() -> impl Scenario {
+    unsteered()
 }
 
 /// Runs a scenario with at most one fault, at [`FORMED`]. The head then also receives `requests`, with sequence number 0.
