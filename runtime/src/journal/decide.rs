@@ -38,9 +38,10 @@ pub(super) fn overlaps(bad: &[Range], range: Range) -> bool {
 /// The log area: one lap.
 pub(super) enum LogBytes<'a> {
     Whole(&'a [u8]),
-    /// Each segment by itself. One that holds only zeros is empty here, and `zeros` takes its place.
+    /// Each segment by itself, with the offset from which it holds only zeros. One that holds nothing else is empty here,
+    /// and `zeros` takes its place.
     Sparse {
-        segments: Vec<&'a [u8]>,
+        segments: Vec<(&'a [u8], usize)>,
         zeros: &'a [u8],
     },
 }
@@ -104,21 +105,24 @@ impl<'v> LogView<'v> {
         [end, self.layout.padded(end), end.next_multiple_of(self.layout.segment)]
     }
 
-    /// The bytes from `position` to the end of its segment.
+    /// The bytes from `position` to the end of its segment. Of a blank segment, two units are returned.
     #[inline]
     pub(super) fn rest(&self, position: u64) -> &'v [u8] {
         let (at, segment) = ((position % self.layout.lap()) as usize, self.layout.segment as usize);
         match self.bytes {
             LogBytes::Whole(bytes) => &bytes[at..at + segment - at % segment],
-            LogBytes::Sparse { zeros, .. } if self.is_blank(position) => &zeros[at % segment..],
-            LogBytes::Sparse { ref segments, .. } => &segments[at / segment][at % segment..],
+            LogBytes::Sparse { ref segments, zeros } => match segments[at / segment] {
+                ([], _) => &zeros[..zeros.len().min(segment - at % segment)],
+                (bytes, _) => &bytes[at % segment..],
+            },
         }
     }
 
-    /// Whether the segment in which `position` lies is known to hold only zeros.
-    fn is_blank(&self, position: u64) -> bool {
-        let LogBytes::Sparse { segments, .. } = &self.bytes else { return false };
-        segments[(position % self.layout.lap() / self.layout.segment) as usize].is_empty()
+    /// Number of bytes from `position` on after which its segment is known to hold only zeros.
+    fn used(&self, position: u64) -> usize {
+        let LogBytes::Sparse { segments, .. } = &self.bytes else { return usize::MAX };
+        let (_, used) = segments[(position % self.layout.lap() / self.layout.segment) as usize];
+        used.next_multiple_of(GRAIN as usize).saturating_sub((position % self.layout.segment) as usize)
     }
 
     /// The frame at `position`, unless a part of it could not be read.
@@ -350,28 +354,15 @@ impl Scan<'_, '_> {
     fn scan(&mut self, from: u64, to: u64) -> Result<(), Refusal> {
         let mut at = from;
         while at < to {
-            // One segment at a time, so that the inner loop is a walk over a slice.
+            // Most of a ring holds no further records, so each step finds the next magic number within one segment.
+            let end = to.min((at + 1).next_multiple_of(self.view.layout.segment));
             let rest = self.view.rest(at);
-            let rest = &rest[..rest.len().min((to - at) as usize)];
-            let is_blank = self.view.bad.is_empty() && self.view.is_blank(at);
-            let mut skip = if is_blank { rest.len() } else { 0 };
-            while skip < rest.len() {
-                // Most of a ring holds no further records. Without medium errors, only a magic number matters.
-                if self.view.bad.is_empty() {
-                    let Some(distance) = frame::find(&rest[skip..]) else { break };
-                    skip += distance;
-                }
-                let length = if frame::begins(&rest[skip..]) {
-                    self.meet(at + skip as u64)?
-                } else {
-                    if !self.view.bad.is_empty() {
-                        self.note_bad(at + skip as u64);
-                    }
-                    GRAIN
-                };
-                skip += length as usize;
-            }
-            at += rest.len() as u64;
+            let length = (end - at) as usize;
+            let found = frame::find(&rest[..length.min(self.view.used(at))])
+                .filter(|skip| frame::begins(&rest[*skip..length]));
+            let next = found.map_or(end, |skip| at + skip as u64);
+            self.note_bad(at..next);
+            at = if found.is_some() { next + self.meet(next)? } else { end };
         }
         Ok(())
     }
@@ -382,11 +373,13 @@ impl Scan<'_, '_> {
         }
     }
 
-    /// Records a position without a magic number as torn if it could not be read.
-    fn note_bad(&mut self, position: u64) {
-        let range = Range { at: self.view.layout.offset(position), length: GRAIN };
-        if overlaps(self.view.bad, range) {
-            self.note(position, ScanFinding::Torn);
+    /// Records the expected positions among these, which have no magic number, as torn if they could not be read.
+    fn note_bad(&mut self, positions: core::ops::Range<u64>) {
+        for position in self.expected.into_iter().filter(|position| positions.contains(position)) {
+            let range = Range { at: self.view.layout.offset(position), length: GRAIN };
+            if overlaps(self.view.bad, range) {
+                self.note(position, ScanFinding::Torn);
+            }
         }
     }
 

@@ -15,8 +15,10 @@ pub(super) struct DeviceImage {
     parts: Vec<ImagePart>,
     /// The first read. If it holds the whole journal, there are no other ranges.
     pub(super) front: Buffer,
-    /// As many zeros as a segment has bytes.
+    /// Stands for any part of a blank segment.
     zeros: Vec<u8>,
+    /// The last bytes that were found blank. A runtime may return one buffer for all unwritten ranges.
+    last_blank: Buffer,
     /// The ranges that could not be read.
     pub(super) bad: Vec<Range>,
 }
@@ -26,6 +28,8 @@ struct ImagePart {
     /// Whether this is a segment of the log. Most segments of a new log are blank, and then take no memory.
     is_segment: bool,
     bytes: PartBytes,
+    /// The offset from which all bytes are zero.
+    used: usize,
 }
 
 enum PartBytes {
@@ -53,9 +57,7 @@ impl ImagePart {
     /// Stores `bytes` at `offset` within this part.
     fn store(&mut self, offset: usize, bytes: Buffer) {
         let length = self.range.length as usize;
-        if self.is_segment && is_blank(&bytes) {
-            return;
-        }
+        self.used = self.used.max(offset + bytes.len());
         if bytes.len() == length {
             self.bytes = PartBytes::Shared(bytes);
             return;
@@ -79,7 +81,8 @@ impl DeviceImage {
 
     /// Adds the segments of the log.
     pub(super) fn add_log(&mut self, layout: &Layout) {
-        self.zeros = vec![0; layout.segment as usize];
+        // In a blank segment, recovery reads at most a header, or the unit that it erases.
+        self.zeros = vec![0; 2 * layout.unit as usize];
         for number in 0..u64::from(layout.segments) {
             self.insert(Range { at: layout.log() + number * layout.segment, length: layout.segment }, true);
         }
@@ -87,8 +90,10 @@ impl DeviceImage {
 
     fn insert(&mut self, range: Range, is_segment: bool) {
         if range.length > 0 {
-            self.parts
-                .insert(self.index_of(range.at), ImagePart { range, is_segment, bytes: PartBytes::Blank });
+            self.parts.insert(
+                self.index_of(range.at),
+                ImagePart { range, is_segment, bytes: PartBytes::Blank, used: 0 },
+            );
         }
     }
 
@@ -108,10 +113,13 @@ impl DeviceImage {
         let (first, end) = (self.index_of(at), at + bytes.len() as u64);
         for part in self.parts[first..].iter_mut().take_while(|part| part.range.at < end) {
             let (from, to) = (at.max(part.range.at), end.min(part.end()));
-            part.store(
-                (from - part.range.at) as usize,
-                bytes.slice((from - at) as usize, (to - at) as usize),
-            );
+            let bytes = bytes.slice((from - at) as usize, (to - at) as usize);
+            // A buffer does not change while it is shared.
+            if part.is_segment && (core::ptr::eq(&*bytes, &*self.last_blank) || is_blank(&bytes)) {
+                self.last_blank = bytes;
+            } else {
+                part.store((from - part.range.at) as usize, bytes);
+            }
         }
     }
 
@@ -157,7 +165,8 @@ impl DeviceImage {
         if self.parts.is_empty() {
             return LogBytes::Whole(self.range(layout.log(), layout.lap()));
         }
-        let segments = self.parts.iter().filter(|part| part.is_segment).map(ImagePart::bytes).collect();
+        let segments = self.parts.iter().filter(|part| part.is_segment);
+        let segments = segments.map(|part| (part.bytes(), part.used)).collect();
         LogBytes::Sparse { segments, zeros: &self.zeros }
     }
 }
