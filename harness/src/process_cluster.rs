@@ -223,6 +223,10 @@ impl Scene for ProcessClusterScene {
         (self.factory)(&self.setup)
     }
 
+    fn forbids_storms(&self) -> bool {
+        true
+    }
+
     fn devices(&mut self, _node: NodeId) -> Formatted {
         vec![(Geometry::disk(CAPACITY), Vec::new())]
     }

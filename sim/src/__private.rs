@@ -3,7 +3,13 @@
 pub use crate::behaviours::{BehaviourId, BehaviourSet, FLAT_SEEDS, MAX_BEHAVIOURS};
 pub use crate::compat::plan::{named_numbers, typed_numbers};
 pub use crate::contacts::{MissingEndpoint, MissingObject, ServerContacts, ServerSession};
+pub use crate::context::states::StateChange;
+pub use crate::context::storms::STORM;
 pub use crate::context::writes::DescribedWrite;
+pub use crate::costs::{
+    CostEvidence, LatencyHistogram, MeasuredSize, NodeTraffic, RunCosts, SeedMaximum, SizeEvidence,
+    SizedItem, add_costs, add_size, costs_of, sizes_of,
+};
 pub use crate::executor::DiagnosedRun;
 pub use crate::failure::program_error::{LoggedError, ProgramError};
 pub use crate::failure::sentence::{is_broken_contract, names_node, reporting_client};
@@ -36,7 +42,7 @@ pub use crate::trees::{BTreeMap, BTreeSet, TreeEntry};
 pub use crate::world::boot::{continue_boot, wake_all_nodes};
 pub use crate::world::run::{PlanRun, begin_boot, run_booted, run_plan};
 pub use crate::world::steps::{begin_booted, begin_run, run_before, run_rest};
-pub use crate::world::{with_described_writes, with_new_behaviours};
+pub use crate::world::{with_described_writes, with_new_behaviours, with_state_changes};
 
 /// The name of a program's first thread in a snapshot.
 pub const MAIN_THREAD: &str = "thread main";

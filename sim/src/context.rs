@@ -2,13 +2,16 @@
 
 mod event;
 mod queue;
+pub(crate) mod states;
 mod status;
+pub(crate) mod storms;
 mod timeline;
 pub(crate) mod writes;
 
 pub(crate) use event::{MessageInTransit, QueuedEvent, StreamPayload};
 
 use crate::behaviours::BehaviourTracker;
+use crate::costs::NodeTraffic;
 use crate::draw::SeedKeys;
 use crate::effects::EffectCounters;
 use crate::outcome::Broken;
@@ -17,6 +20,7 @@ use crate::scene::Violation;
 use crate::trace::encode::Trace;
 use seedfast_boundary::{Instant, Outbox};
 use status::RunStatus;
+use storms::StormDetector;
 use timeline::Timeline;
 
 /// The services that the world lends to a part for one call. Each of them keeps its own invariants.
@@ -25,11 +29,15 @@ pub(crate) struct WorldContext {
     pub(crate) keys: SeedKeys,
     pub(crate) trace: Trace,
     pub(crate) effects: EffectCounters,
+    pub(crate) traffic: NodeTraffic,
+    pub(crate) storms: StormDetector,
     pub(crate) status: RunStatus,
     /// The outputs of the current turn, and the pool of all buffers.
     pub(crate) out: Outbox,
     /// `None` unless the descriptions of writes are collected.
     pub(crate) writes: Option<Vec<writes::DescribedWrite>>,
+    /// `None` unless the states of processes are collected too.
+    pub(crate) states: Option<states::StateLog>,
     /// `None` unless behaviours are counted.
     pub(crate) behaviours: Option<BehaviourTracker>,
 }
@@ -41,9 +49,12 @@ impl WorldContext {
             keys: SeedKeys::new(0),
             trace: Trace::new(),
             effects: EffectCounters::new(),
+            traffic: NodeTraffic::default(),
+            storms: StormDetector::default(),
             status: RunStatus::default(),
             out: Outbox::new(true),
             writes: None,
+            states: None,
             behaviours: None,
         }
     }
@@ -54,6 +65,8 @@ impl WorldContext {
         self.keys = SeedKeys::new(seed);
         self.trace.begin(seed, nodes, clients, end);
         self.effects = EffectCounters::new();
+        self.traffic = NodeTraffic::default();
+        self.storms = StormDetector::default();
         self.status = RunStatus::default();
         // A panic can have left outputs behind.
         self.out.outputs_mut().clear();

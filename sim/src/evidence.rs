@@ -19,6 +19,7 @@
 //! assert_eq!(sum.warnings().count(), 0);
 //! ```
 
+use crate::costs::{CostEvidence, SizeEvidence, SizedItem};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -34,6 +35,10 @@ pub struct Evidence {
     strict: bool,
     #[serde(skip_serializing_if = "is_default")]
     untested: Option<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) costs: Option<Box<CostEvidence>>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) sizes: BTreeMap<SizedItem, SizeEvidence>,
 }
 
 /// The evidence about one judge, program or other subject.
@@ -206,6 +211,8 @@ impl Evidence {
 
     /// Marks the examples and doubts of one run with its seed, before they are added to a sum.
     pub fn set_seed(&mut self, seed: u64) {
+        self.costs.iter_mut().for_each(|costs| costs.set_seed(seed));
+        self.sizes.values_mut().for_each(|size| size.largest.seed = seed);
         for subject in self.subjects.values_mut() {
             let doubts = subject.doubts.values_mut().filter_map(|doubt| Some(&mut doubt.2.as_mut()?.0));
             doubts.chain(subject.example.as_mut().map(|(seed, _)| seed)).for_each(|place| *place = seed);
@@ -216,6 +223,8 @@ impl Evidence {
     pub fn merge(&mut self, other: &Evidence) {
         self.strict |= other.strict;
         keep_lowest(&mut self.untested, &other.untested);
+        other.costs.iter().for_each(|costs| self.merge_costs(costs));
+        other.sizes.iter().for_each(|(item, size)| self.merge_size(*item, *size));
         for (name, subject) in &other.subjects {
             self.of(name).merge(subject);
         }

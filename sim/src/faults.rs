@@ -48,6 +48,33 @@ pub(crate) struct LinkCondition {
     pub(crate) flapping: bool,
 }
 
+/// The links on which a fault acts.
+#[derive(Clone, Copy)]
+pub(crate) enum AffectedLinks {
+    One { from: usize, to: usize },
+    OfEndpoint(usize),
+    All,
+}
+
+impl Active {
+    fn links(&self) -> Option<AffectedLinks> {
+        Some(match self.fault {
+            Fault::Sever { from, to, .. }
+            | Fault::Flap { from, to, .. }
+            | Fault::Clog { from, to, .. }
+            | Fault::Degrade { from: Some(from), to: Some(to), .. } => {
+                AffectedLinks::One { from: from.into(), to: to.into() }
+            }
+            Fault::Degrade { from: Some(end), .. } | Fault::Degrade { to: Some(end), .. } => {
+                AffectedLinks::OfEndpoint(end.into())
+            }
+            Fault::Isolate { .. } | Fault::Impair { .. } => AffectedLinks::OfEndpoint(self.target),
+            Fault::Partition { .. } | Fault::Degrade { .. } => AffectedLinks::All,
+            _ => return None,
+        })
+    }
+}
+
 /// A directed link that is cut in every other period, beginning with the first.
 pub(crate) struct FlappingLink {
     ends: (usize, usize),
@@ -66,6 +93,8 @@ impl FlappingLink {
 pub(crate) struct FaultTable {
     faults: Vec<RunFault>,
     active: Vec<Active>,
+    /// The links of each fault that has begun or ended, in that order.
+    link_changes: Vec<AffectedLinks>,
     heals: u32,
     /// Whether the scene may have a strike to release, or a request for a quiet stretch.
     pub(crate) polls_scene: bool,
@@ -75,6 +104,7 @@ impl FaultTable {
     pub(crate) fn clear(&mut self) {
         self.faults.clear();
         self.active.clear();
+        self.link_changes.clear();
         self.heals = 0;
         self.polls_scene = false;
     }
@@ -102,7 +132,9 @@ impl FaultTable {
         if let Some(lasts) = fault.lasts() {
             cx.timeline.push(cx.now().saturating_add(lasts), QueuedEvent::FaultEnd(number));
         }
-        self.active.push(Active { number, target, since: cx.now(), fault, is_stall: false });
+        let active = Active { number, target, since: cx.now(), fault, is_stall: false };
+        self.link_changes.extend(active.links());
+        self.active.push(active);
     }
 
     /// Stalls the devices of a node. Unlike an impairment, that ends with the heal.
@@ -124,9 +156,13 @@ impl FaultTable {
                 && active.fault.lasts().is_some_and(|lasts| cx.now() - active.since >= lasts)
         };
         let ended = self.active.remove(self.active.iter().position(is_due)?);
+        self.link_changes.extend(ended.links());
         if matches!(ended.fault, Fault::Sever { .. }) {
-            // All links are recomputed anyway, and a split may have cut hundreds.
-            self.active.retain(|active| !(is_due(active) && matches!(active.fault, Fault::Sever { .. })));
+            // A split may have cut hundreds of links, which return together.
+            let cuts = self
+                .active
+                .extract_if(.., |active| is_due(active) && matches!(active.fault, Fault::Sever { .. }));
+            self.link_changes.extend(cuts.filter_map(|cut| cut.links()));
         }
         if self.active.iter().all(|active| active.number != number) {
             cx.trace.fault_ended(cx.now(), number);
@@ -148,6 +184,7 @@ impl FaultTable {
     /// Ends all faults except impairments.
     pub(crate) fn heal(&mut self) {
         self.heals += 1;
+        self.link_changes.push(AffectedLinks::All);
         self.active.retain(|active| matches!(active.fault, Fault::Impair { .. }));
     }
 
@@ -245,6 +282,10 @@ impl FaultTable {
             }
         }
         LinkCondition { network, cut, clogged, flapping }
+    }
+
+    pub(crate) fn link_changes(&self) -> &[AffectedLinks] {
+        &self.link_changes
     }
 
     pub(crate) fn flapping(&self) -> impl Iterator<Item = FlappingLink> {

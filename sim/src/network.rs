@@ -15,7 +15,7 @@ use crate::FRAME_LIMIT;
 use crate::context::{MessageInTransit, QueuedEvent, WorldContext};
 use crate::draw::{KeyedDraws, Purpose, SeedKeys};
 use crate::effects::Effect;
-use crate::faults::{FaultTable, FlappingLink};
+use crate::faults::{AffectedLinks, FaultTable, FlappingLink};
 use crate::plan::RunSchedule;
 use crate::scene::{Scene, Violation};
 use crate::schedule::Network;
@@ -24,6 +24,7 @@ use crate::trace::{fate, stop};
 use intercept::{Interception, Interceptor};
 use link::{Delivery, Link, LinkDecision, damage};
 use seedfast_boundary::{Buffer, GroupId, Kind, NodeId, PeerSet};
+use std::ops::Range;
 
 /// The links between all endpoints: the nodes, and after them the clients.
 #[derive(Default)]
@@ -38,6 +39,8 @@ pub(crate) struct NetworkModel {
     links: Vec<Link>,
     /// Messages held by clogged links, in order, each with its link.
     held: Vec<(usize, QueuedEvent)>,
+    /// Number of the [changes](FaultTable::link_changes) that the links reflect.
+    applied_changes: usize,
     flapping: Vec<FlappingLink>,
     interceptor: Interceptor,
     late: Option<LateDelivery>,
@@ -58,6 +61,7 @@ impl NetworkModel {
     pub(crate) fn clear(&mut self) {
         (self.node_count, self.endpoints, self.messages, self.delivered) = (0, 0, 0, 0);
         self.held.clear();
+        self.applied_changes = 0;
         self.late = None;
         self.interceptor = Interceptor::default();
         self.flapping.clear();
@@ -147,6 +151,9 @@ impl NetworkModel {
                 cx.trace.fate(fate::NO_RECEIVER, 0, 0);
                 continue;
             }
+            cx.traffic.messages += 1;
+            cx.traffic.bytes += frame.len() as u64;
+            cx.storms.sent(from, id);
             let index = self.link(from, to);
             let draws = self.links[index].identify(cx.now());
             if (self.links[index].is_faulty() || !self.starved.is_empty())
@@ -304,6 +311,9 @@ impl NetworkModel {
             return Err(record_stop(message.id, Effect::ArrivedAtDead, stop::NODE_DOWN, cx));
         }
         self.delivered += 1;
+        if let Some(storm) = cx.storms.delivered(to, message.id, &cx.timeline) {
+            cx.violate(storm);
+        }
         if self.links[index].record_delivery(message.id) && message.flags & MessageInTransit::COPY == 0 {
             cx.effects.count(Effect::Reordered);
         }
@@ -351,14 +361,30 @@ impl NetworkModel {
         self.starved.extend(faults.starved());
         self.flapping.clear();
         self.flapping.extend(faults.flapping());
-        for from in 0..self.endpoints {
-            for to in 0..self.endpoints {
+        let all = 0..self.endpoints;
+        for change in &faults.link_changes()[self.applied_changes..] {
+            match *change {
+                AffectedLinks::One { from, to } => self.update_links(from..from + 1, to..to + 1, faults),
+                AffectedLinks::OfEndpoint(end) => {
+                    self.update_links(end..end + 1, all.clone(), faults);
+                    self.update_links(all.clone(), end..end + 1, faults);
+                }
+                AffectedLinks::All => self.update_links(all.clone(), all.clone(), faults),
+            }
+        }
+        self.applied_changes = faults.link_changes().len();
+        for (_, event) in self.held.extract_if(.., |(link, _)| !self.links[*link].is_clogged()) {
+            cx.timeline.push(cx.now(), event);
+        }
+    }
+
+    fn update_links(&mut self, senders: Range<usize>, receivers: Range<usize>, faults: &FaultTable) {
+        // A fault that is injected into a running world has not been checked.
+        for from in senders.start..senders.end.min(self.endpoints) {
+            for to in receivers.start..receivers.end.min(self.endpoints) {
                 let condition = faults.link_condition(from, to, self.node_count, self.settings);
                 self.links[from * self.endpoints + to].set_condition(&condition);
             }
-        }
-        for (_, event) in self.held.extract_if(.., |(link, _)| !self.links[*link].is_clogged()) {
-            cx.timeline.push(cx.now(), event);
         }
     }
 

@@ -405,6 +405,16 @@ pub trait Scene {
         Progress::Continue
     }
 
+    /// Whether messages that multiply without end fail the run.
+    #[doc(hidden)]
+    fn forbids_storms(&self) -> bool {
+        false
+    }
+
+    /// Reports what the nodes have sent and synced, right before [`finish`](Self::finish).
+    #[doc(hidden)]
+    fn traffic_counted(&mut self, _traffic: crate::costs::NodeTraffic) {}
+
     /// Runs the final check, when the run is over at true time `at`.
     ///
     /// # Errors

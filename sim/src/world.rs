@@ -37,6 +37,7 @@ pub use run::RunOutput;
 
 use crate::behaviours::{BehaviourId, BehaviourSet, BehaviourTracker};
 use crate::clients::ClientModel;
+use crate::context::states::{StateChange, StateLog};
 use crate::context::writes::DescribedWrite;
 use crate::context::{QueuedEvent, WorldContext};
 use crate::deviation::Deviation;
@@ -103,6 +104,14 @@ pub fn with_described_writes<T>(
     (result, world.cx.writes.take().unwrap_or_default())
 }
 
+/// Calls `run`, which runs one plan [with described writes](with_described_writes), and also returns the turns that have
+/// changed how a process describes its state.
+pub fn with_state_changes<T>(world: &mut World, run: impl FnOnce(&mut World) -> T) -> (T, Vec<StateChange>) {
+    world.cx.states = Some(StateLog::default());
+    let result = run(world);
+    (result, world.cx.states.take().unwrap_or_default().changes)
+}
+
 /// Calls `run`, which runs one plan, adds its behaviours to `seen`, and also returns those that are new.
 pub fn with_new_behaviours<T>(
     world: &mut World,
@@ -155,6 +164,9 @@ impl World {
         self.nodes.configure(schedule, &self.cx.keys);
         self.network.configure(schedule, &self.cx.keys);
         self.network.set_distances(scene);
+        if scene.forbids_storms() {
+            self.cx.storms.watch(schedule.nodes);
+        }
         self.clients.configure(schedule);
         self.storage.configure(schedule, scene);
 
@@ -345,6 +357,7 @@ impl World {
     }
 
     fn judge(&mut self, scene: &mut dyn Scene) {
+        scene.traffic_counted(self.cx.traffic);
         if self.broken().is_none()
             && let Err(violation) = scene.finish(self.cx.instant())
         {

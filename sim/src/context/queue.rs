@@ -102,6 +102,10 @@ impl<T> Queue<T> {
         Queue { wheel, heap: BinaryHeap::new(), slab: Vec::new(), free: Vec::new(), pushed: 0 }
     }
 
+    pub(crate) fn backlog(&self) -> usize {
+        self.slab.len() - self.free.len()
+    }
+
     /// Removes all entries and keeps the allocated memory.
     pub(crate) fn clear(&mut self) {
         (self.wheel.ticks, self.wheel.words, self.wheel.begin) = ([0; WORD], 0, 0);

@@ -68,6 +68,11 @@ impl RunStatus {
         self.running = node;
     }
 
+    /// Returns the node whose code is running.
+    pub(super) fn running(&self) -> Option<u8> {
+        self.running
+    }
+
     /// Records a panic as the failure of the run, unless it has one.
     pub(super) fn fail_by_panic(&mut self, panic: CaughtPanic, at: u64, event: u64) {
         let who = self.running.map_or("the scene".to_string(), |node| format!("n{node}"));

@@ -45,6 +45,11 @@ impl Timeline {
         self.queue.push_with(at, event);
     }
 
+    /// Returns the number of queued events.
+    pub(super) fn backlog(&self) -> usize {
+        self.queue.backlog()
+    }
+
     /// The entry of the next event.
     #[inline(always)]
     pub(crate) fn first(&self) -> Option<QueueEntry> {

@@ -29,6 +29,9 @@ impl WorldContext {
         let event = self.trace.records();
         let described = described_writes(&mut self.out, |out| turn(process, now, input, halt_on_panic, out));
         self.writes.get_or_insert_default().extend(described.into_iter().map(|(op, text)| (event, op, text)));
+        if let (Some(states), Some(node)) = (&mut self.states, self.status.running()) {
+            states.add_turn(event, node, process);
+        }
     }
 }
 

@@ -16,16 +16,16 @@ pub(super) fn written_in(
     written.map(move |page| (page * PAGE).max(first)..(page * PAGE + PAGE).min(last))
 }
 
-/// Extends `image`, which has an element for every `unit` bytes, to `length` elements. Only the written pages
+/// Resizes `image`, which has an element for every `unit` bytes, to `length` elements. Only the written pages
 /// are copied, so that the others need not be touched.
 #[cold]
-fn grow<T: Copy + Default>(image: &mut Vec<T>, length: usize, written: &[bool], unit: usize) {
-    let mut grown = vec![T::default(); length];
-    for place in written_in(written, 0, image.len() * unit) {
+fn reallocate<T: Copy + Default>(image: &mut Vec<T>, length: usize, written: &[bool], unit: usize) {
+    let mut moved = vec![T::default(); length];
+    for place in written_in(written, 0, image.len().min(length) * unit) {
         let units = place.start / unit..place.end.div_ceil(unit);
-        grown[units.clone()].copy_from_slice(&image[units]);
+        moved[units.clone()].copy_from_slice(&image[units]);
     }
-    *image = grown;
+    *image = moved;
 }
 
 impl DeviceModel {
@@ -51,11 +51,11 @@ impl DeviceModel {
         let length = |former: u64| self.extent.max(self.geometry().capacity.min(2 * former));
         let (bytes, ordered) = (length(self.visible.len() as u64), length(self.orders.len() as u64 * unit));
         if self.extent > self.visible.len() as u64 {
-            grow(&mut self.visible, bytes as usize, &self.written, 1);
-            grow(&mut self.durable, bytes as usize, &self.written, 1);
+            reallocate(&mut self.visible, bytes as usize, &self.written, 1);
+            reallocate(&mut self.durable, bytes as usize, &self.written, 1);
         }
         if self.extent / unit > self.orders.len() as u64 {
-            grow(&mut self.orders, ordered.div_ceil(unit) as usize, &self.written, unit as usize);
+            reallocate(&mut self.orders, ordered.div_ceil(unit) as usize, &self.written, unit as usize);
         }
         let pages = at as usize / PAGE..(end as usize).div_ceil(PAGE);
         if pages.end > self.written.len() {
@@ -64,6 +64,23 @@ impl DeviceModel {
         if !pages.is_empty() {
             self.written[pages].fill(true);
         }
+    }
+
+    /// Returns the bytes of memory that former devices have left, and that this run cannot use.
+    pub(crate) fn spare_memory(&self, is_in_use: bool) -> u64 {
+        let Some(geometry) = self.geometry else { return 0 };
+        let capacity = if is_in_use { geometry.capacity } else { 0 };
+        let images = (self.visible.len() as u64).saturating_sub(capacity);
+        let orders = (self.orders.len() as u64).saturating_sub(capacity.div_ceil(self.unit()));
+        2 * images + 8 * orders
+    }
+
+    /// Frees the memory beyond what was written.
+    pub(crate) fn release_memory(&mut self) {
+        let (extent, unit) = (self.extent as usize, self.unit() as usize);
+        reallocate(&mut self.visible, extent, &self.written, 1);
+        reallocate(&mut self.durable, extent, &self.written, 1);
+        reallocate(&mut self.orders, extent / unit, &self.written, unit);
     }
 
     /// Resets the visible contents to the durable ones.

@@ -9,6 +9,10 @@ use crate::plan::RunSchedule;
 use crate::scene::{Devices, Formatted, Scene};
 use seedfast_boundary::{DeviceId, NodeId, OperationId};
 
+/// Maximum number of bytes that a world keeps for devices which its run does not have. Reusing memory saves page faults,
+/// but without a limit each device would stay as large as the largest of any seed.
+const MAX_SPARE_MEMORY: u64 = 32 << 20;
+
 /// The storage of one node.
 #[derive(Default)]
 pub(super) struct NodeStorage {
@@ -63,6 +67,23 @@ impl StorageModel {
             (node.tear, node.survival) = (None, None);
             node.install_devices(&scene.devices(NodeId(n as u8)));
         }
+        if self.spare_memory() > MAX_SPARE_MEMORY {
+            self.nodes.truncate(self.node_count);
+            for node in &mut self.nodes {
+                node.devices.truncate(node.device_count);
+                node.devices.iter_mut().for_each(DeviceModel::release_memory);
+            }
+        }
+    }
+
+    fn spare_memory(&self) -> u64 {
+        let mut spare = 0;
+        for (n, node) in self.nodes.iter().enumerate() {
+            for (d, device) in node.devices.iter().enumerate() {
+                spare += device.spare_memory(n < self.node_count && d < node.device_count);
+            }
+        }
+        spare
     }
 
     pub(crate) fn devices(&self, n: usize) -> &[DeviceModel] {
@@ -124,6 +145,37 @@ impl StorageModel {
         self.disk = self.disk.sound();
         for node in &mut self.nodes[..self.node_count] {
             node.devices().iter_mut().for_each(DeviceModel::end_transient_errors);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use seedfast_boundary::{Geometry, Process};
+
+    /// Gives each node a disk of this size, whose last byte is 7.
+    struct SizedDisks(u64);
+
+    impl Scene for SizedDisks {
+        fn process(&mut self, _: NodeId) -> Box<dyn Process> {
+            unreachable!("no node starts")
+        }
+
+        fn devices(&mut self, _: NodeId) -> Formatted {
+            vec![(Geometry::disk(self.0), vec![(self.0 - 1, vec![7])])]
+        }
+    }
+
+    #[test]
+    fn the_memory_of_former_devices_is_kept_only_up_to_a_limit() {
+        for (former, is_kept) in [(1 << 20, true), (8 << 20, false)] {
+            let mut storage = StorageModel::default();
+            for (nodes, size) in [(3, former), (1, 1024)] {
+                storage.configure(&RunSchedule { nodes, ..RunSchedule::default() }, &mut SizedDisks(size));
+            }
+            assert_eq!(storage.spare_memory() > 0, is_kept);
+            assert_eq!(storage.view(0).contents(DeviceId(0)), [&[0; 1023][..], &[7]].concat());
         }
     }
 }

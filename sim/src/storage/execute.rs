@@ -225,6 +225,7 @@ impl StorageModel {
     fn trace_fence(&mut self, s: usize, step: usize, cx: &mut WorldContext) {
         let submission = &mut self.submissions[s];
         submission.fenced = true;
+        cx.traffic.syncs += 1;
         let before = &submission.chain[..step.min(submission.chain.len())];
         let barrier = before.iter().rposition(|step| matches!(step, Step::Barrier | Step::Persist(_)));
         let ends = step >= submission.chain.len() && submission.durable;

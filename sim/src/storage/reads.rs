@@ -20,12 +20,21 @@ const MOST_BUFFERS: usize = 8;
 pub(super) struct LongReads {
     /// The buffers of the last reads, which processes may still hold, and the parts of each that are not zero.
     lent: Vec<(Buffer, Vec<core::ops::Range<usize>>)>,
+    /// The result of all reads of unwritten ranges. Recovery recognises a buffer that it has found blank before.
+    zeros: Buffer,
+    /// The length and the hash of the last such read.
+    last_blank: (usize, u64),
 }
 
 impl LongReads {
     /// Reads as [`DeviceModel::read`] does, and returns the hash of the bytes, and the bytes.
     fn read(&mut self, device: &DeviceModel, range: Range, landed: impl Fn(u64) -> bool) -> (u64, Buffer) {
         let length = range.length as usize;
+        let mut is_blank = true;
+        device.read(range, &landed, |_, _| is_blank = false);
+        if is_blank {
+            return self.read_blank(length);
+        }
         // The buffer that was used last is the most likely one to be in the processor's caches.
         let free = self
             .lent
@@ -46,6 +55,17 @@ impl LongReads {
         }
         self.lent.push((buffer, parts));
         (hash, read)
+    }
+
+    fn read_blank(&mut self, length: usize) -> (u64, Buffer) {
+        if self.zeros.len() < length {
+            self.zeros = vec![0; length].into();
+        }
+        let read = self.zeros.slice(0, length);
+        if self.last_blank.0 != length {
+            self.last_blank = (length, sparse_hash(&read, &[]));
+        }
+        (self.last_blank.1, read)
     }
 }
 

@@ -64,6 +64,7 @@ impl World {
             self.nodes[endpoint].check_timer(slot, incarnation, &mut self.cx)
         {
             let carried = Carried { id: u64::from(generation), changed: false };
+            self.cx.storms.prompted(endpoint);
             self.arrive(endpoint, Input::Timer { id }, carried, scene);
         }
     }
@@ -72,6 +73,7 @@ impl World {
     fn stream_arrives(&mut self, id: u64, connection: u64, payload: StreamPayload, scene: &mut dyn Scene) {
         let World { clients, nodes, network, cx, .. } = self;
         if let Some((n, input)) = clients.stream_arrives(id, connection, payload, scene, nodes, network, cx) {
+            self.cx.storms.prompted(n);
             self.arrive(n, input, Carried { id, changed: false }, scene);
         }
     }
