@@ -1,11 +1,12 @@
 //! The `keep` command: turns the bundles of failures into regressions.
 
+use super::reliability;
 use crate::base::parameters;
 use crate::base::text::Console;
 use crate::base::user_error::UserError;
 use crate::run::trial::Trial;
 use crate::store::bundle::Bundle;
-use crate::store::regression::{self, Regression};
+use crate::store::regression::{self, Regression, RegressionSearch};
 use crate::store::{scenario_files, scenarios};
 use seedfast_sim::Scenario;
 use std::path::{Path, PathBuf};
@@ -30,10 +31,16 @@ pub(crate) fn keep(
             .or_else(|_| scenarios::find(scenarios, &bundle.scenario))?;
         let directory = own.map_or_else(|| regression::directory_of(scenario.name()), Path::to_owned);
         let case = Trial { seed: bundle.seed, plan: bundle.run_plan() };
-        let regression = Regression::new(scenario, kind.name.clone(), case);
+        let mut regression = Regression::new(scenario, kind.name.clone(), case);
+        let mut account = String::new();
+        if let Some(relatives) = bundle.relatives(scenario) {
+            let runs;
+            (runs, account) = reliability::plan_search(&relatives, &bundle, &kind, console);
+            regression.set_search(RegressionSearch { unshrunk: relatives.unshrunk, runs });
+        }
         let written = regression.write(&directory)?;
         console.print(&format!(
-            "{}  {kind}\n  commit it    {}\n",
+            "{}  {kind}\n{account}  commit it    {}\n",
             console.paint().good("KEPT"),
             written.display()
         ))?;

@@ -9,6 +9,7 @@ pub(crate) mod fixed;
 mod fresh;
 pub(crate) mod keep;
 pub(crate) mod merge;
+mod reliability;
 pub mod replay;
 pub(crate) mod run;
 pub(crate) mod shrink;

@@ -82,6 +82,7 @@ pub(crate) fn shrink(
     };
     if let Some(bundle) = &case.bundle {
         shrunk.inherit_rate(bundle);
+        shrunk.measure_relatives(scenario, means);
     }
     let path = place(shrunk.file_name())?;
     shrunk.write(&path)?;

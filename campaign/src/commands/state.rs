@@ -19,6 +19,7 @@ use crate::engine::regressions::TriedRegression;
 use crate::explore::census::Census;
 use crate::store::bundle;
 use crate::store::inputs::{self, FileHashes, ScenarioInputs};
+use seedfast_sim::__private::{costs_of, sizes_of};
 use seedfast_sim::Scenario;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -45,7 +46,7 @@ const FORMAT_WITH_EVIDENCE: &str = "seedfast campaign, format 4";
 const FORMAT_WITH_KINDS: &str = "seedfast campaign, format 5";
 /// The format that adds `behaviours`.
 const FORMAT_WITH_BEHAVIOURS: &str = "seedfast campaign, format 6";
-/// The format whose failures have bundles of format 7.
+/// The format that adds costs and sizes, and whose failures have bundles of format 7.
 const NEWEST_FORMAT: &str = "seedfast campaign, format 7";
 /// Minimum time between two saves.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
@@ -158,7 +159,10 @@ impl SavedCampaign {
             || !self.regressions.is_empty();
         let of_failures = Vec::from_iter(failures.filter_map(|failure| failure.bundle.inputs.as_ref()));
         let has_evidence = self.sums.tallies.iter().any(|tally| !tally.evidence.is_empty());
-        let format = if bundle_format >= Some(bundle::FORMAT_WITH_TYPED_PLAN) {
+        let mut evidence = self.sums.tallies.iter().map(|tally| &tally.evidence);
+        let has_costs =
+            evidence.any(|evidence| costs_of(evidence).is_some() || !sizes_of(evidence).is_empty());
+        let format = if has_costs || bundle_format >= Some(bundle::FORMAT_WITH_TYPED_PLAN) {
             NEWEST_FORMAT
         } else if !self.behaviours.is_empty() {
             FORMAT_WITH_BEHAVIOURS

@@ -9,12 +9,13 @@ use crate::run::executor::EXHAUSTED;
 use crate::run::failure_kind::FailureKind;
 use crate::run::known::{KnownTally, short_id};
 use crate::run::pool::RunPool;
+use crate::run::relatives::FailureRelatives;
 use crate::run::trial::Trial;
 use crate::run::variation;
 use crate::run::{events, execute};
 use crate::store::bundle::{Bundle, file_stem};
 use crate::store::other_failures::{RepeatedFailure, repeat_failure, write_bundle};
-use crate::store::regression::Regression;
+use crate::store::regression::{Regression, RegressionSearch};
 use crate::store::regression_directories::RegressionDirectories;
 use seedfast_sim::__private::{PlanKey, RequestDeviation, SuiteTest};
 use seedfast_sim::sorting::SharedSort;
@@ -27,8 +28,8 @@ use std::path::{Path, PathBuf};
 const REDRAWN: u64 = 2;
 const SHIFTED: u64 = 6;
 const MIN_RUNS: u64 = 1 + REDRAWN + SHIFTED;
-/// After an edit, a protocol's bug may recur in only a few of a hundred runs. These are cheap, so they continue up to either
-/// limit. A limit of time would make the verdict depend on the machine.
+/// The regression of a protocol without a search continues up to either limit, because its runs are cheap.
+/// A limit of time would make the verdict depend on the machine.
 const MAX_PROTOCOL_RUNS: u64 = 256;
 const MAX_PROTOCOL_EVENTS: u64 = 2_000_000;
 /// The kind and the invariant of a regression that the watchdog gave up on.
@@ -211,11 +212,15 @@ impl Campaign {
             Ok(case) => case,
             Err(why) => return Ok(RegressionResult::Stale { why }),
         };
-        match self.try_case(scenario, pool, &case, bundle)? {
-            // The range of a number may have been narrowed.
-            RegressionResult::Stale { .. } => {
-                self.try_case(scenario, pool, &variation::clamped(scenario, case), bundle)
-            }
+        match self.try_case(scenario, pool, &case, regression.search.as_ref(), bundle)? {
+            // A number may have been added, or its range narrowed.
+            RegressionResult::Stale { .. } => self.try_case(
+                scenario,
+                pool,
+                &variation::clamped(scenario, case),
+                regression.search.as_ref(),
+                bundle,
+            ),
             result => Ok(result),
         }
     }
@@ -225,19 +230,25 @@ impl Campaign {
         scenario: &'static dyn Scenario,
         pool: &RunPool,
         case: &Trial,
+        search: Option<&RegressionSearch>,
         bundle: &Path,
     ) -> Result<RegressionResult, UserError> {
         let is_protocol = scenario.executor().is_none();
         // The limit of events applies between batches, so their size must not depend on the jobs.
         let (max_runs, batch_size) =
             if is_protocol { (MAX_PROTOCOL_RUNS, MIN_RUNS as usize) } else { (MIN_RUNS, self.jobs.max(1)) };
-        let numbers: Vec<u64> = (0..max_runs).collect();
+        let mut runs: Box<dyn Iterator<Item = Trial>> = match search {
+            Some(search) => Box::new(searched(scenario, case, search)),
+            None => Box::new((0..max_runs).map(|number| varied(scenario, case, number))),
+        };
         let known = KnownTally::of(scenario);
         let mut seen = Vec::new();
         let mut events = 0;
-        for numbers in numbers.chunks(batch_size).take_while(|_| interrupt::received().is_none()) {
-            let batch: Vec<_> =
-                numbers.iter().map(|number| (varied(scenario, case, *number), None)).collect();
+        while interrupt::received().is_none() {
+            let batch: Vec<_> = runs.by_ref().take(batch_size).map(|trial| (trial, None)).collect();
+            if batch.is_empty() {
+                break;
+            }
             let results = match pool.run(&batch) {
                 Ok(results) => results,
                 Err(problem) => return Ok(RegressionResult::Failed(RegressionFailure::stuck(&problem))),
@@ -258,7 +269,7 @@ impl Campaign {
                 seen.extend(kinds.into_iter().map(|kind| kind.name));
                 events += outcome.events;
             }
-            if is_protocol && events >= MAX_PROTOCOL_EVENTS {
+            if is_protocol && search.is_none() && events >= MAX_PROTOCOL_EVENTS {
                 break;
             }
         }
@@ -346,7 +357,30 @@ fn is_plan_refused(scenario: &dyn Scenario, trial: &Trial, problem: &UserError) 
     !problem.to_string().contains(EXHAUSTED) && execute::scene(scenario, trial.seed, &trial.plan).is_err()
 }
 
-/// Returns run `number` of a regression. The first is the case itself.
+/// Returns the runs of a regression with a search: both cases as they were, and then their relatives in turns.
+fn searched(
+    scenario: &'static dyn Scenario,
+    case: &Trial,
+    search: &RegressionSearch,
+) -> impl Iterator<Item = Trial> {
+    let mut unshrunk = search.unshrunk.clone();
+    if execute::scene(scenario, unshrunk.seed, &unshrunk.plan).is_err() {
+        unshrunk = variation::clamped(scenario, unshrunk);
+    }
+    let stored = [case.clone(), unshrunk.clone()];
+    let relatives = FailureRelatives { scenario, shrunk: case.clone(), unshrunk };
+    let turns = 0..search.runs.values().copied().max().unwrap_or(0);
+    let numbered = turns.flat_map(|number| {
+        search
+            .runs
+            .iter()
+            .filter(move |(_, runs)| number < **runs)
+            .map(move |(relation, _)| (*relation, number))
+    });
+    stored.into_iter().chain(numbered.map(move |(relation, number)| relatives.get(relation, number.into())))
+}
+
+/// Returns run `number` of a regression without one. The first is the case itself.
 fn varied(scenario: &dyn Scenario, case: &Trial, number: u64) -> Trial {
     let Some(number) = number.checked_sub(1) else { return case.clone() };
     let shifted = number.checked_sub(REDRAWN).and_then(|number| variation::shifted(scenario, case, number));

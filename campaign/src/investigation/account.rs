@@ -8,6 +8,7 @@ use crate::run::events;
 use crate::run::failure_kind::FailureKind;
 use crate::run::trial::Trial;
 use crate::show;
+use crate::show::picture::PictureUse;
 use crate::shrink::Shrunk;
 use seedfast_sim::__private::{FailureRecord, PlanKey, ProgramFault, names_node};
 use seedfast_sim::explanation::Explanation;
@@ -25,6 +26,7 @@ const SHRUNK_VIOLATION_LINES: usize = 5;
 const FAULT_LINES: usize = 7;
 const CONDITION_LINES: usize = 2;
 const HALT_LINES: usize = 3;
+const STATE_LINES: usize = 6;
 /// Maximum number of characters of the line of a fault.
 const WIDTH: usize = 220;
 /// Number of records, the last ones, in which the story of a protocol is sought.
@@ -70,6 +72,7 @@ impl RunAccount<'_> {
                 self.trial.clone(),
                 self.kind.clone(),
                 STORY_RECORDS,
+                PictureUse::Timeline,
                 self.watchdog,
             )
         });
@@ -101,7 +104,11 @@ impl RunAccount<'_> {
             );
         }
         let mut lines = halts(events::halts(self.trace));
-        lines.extend(self.faults(&struck, &names, what, during));
+        let ended = match &drawing {
+            Some(Ok(drawing)) => drawing.outcome.sim_nanos,
+            _ => events::read(self.trace).last().map_or(0, |event| event.at.as_nanos()),
+        };
+        lines.extend(self.faults(&struck, &names, what, during.unwrap_or(ended..=ended), ended));
         if let Some(end) = end.filter(|_| later > 0) {
             let faults = count(later as u64, "later fault");
             lines.push(format!(
@@ -110,11 +117,16 @@ impl RunAccount<'_> {
             ));
         }
 
+        if let Some(Ok(drawing)) = &drawing {
+            lines.extend(section("the nodes at the panic", at_most(drawing.states_at_panic(), STATE_LINES)));
+        }
         let room = most.saturating_sub(lines.len());
         if let Some(explanation) = &self.explanation {
             lines.extend(explain::sections(explanation, room));
         } else if let Some(drawing) = drawing {
-            match drawing.map(|drawing| drawing.story(what, room.saturating_sub(HEADING_LINES))) {
+            let is_listed =
+                |fault: &InjectedFault| lines.iter().any(|line| line.ends_with(&fault_row(fault)));
+            match drawing.map(|drawing| drawing.story(what, &is_listed, room.saturating_sub(HEADING_LINES))) {
                 Ok(story) => {
                     lines.extend(section("timeline of what led to it (`..`: after an omission)", story))
                 }
@@ -130,7 +142,8 @@ impl RunAccount<'_> {
         struck: &[InjectedFault],
         names: &FaultWording<'_>,
         what: &str,
-        during: Option<RangeInclusive<Nanos>>,
+        during: RangeInclusive<Nanos>,
+        end: Nanos,
     ) -> Vec<String> {
         let schedule = self.trial.plan.schedule();
         let placed = schedule.faults.iter().filter(|timed| faults::is_placed(self.scenario, timed));
@@ -151,21 +164,17 @@ impl RunAccount<'_> {
         for (line, label) in wrapped(&conditions, CONDITION_LINES).iter().zip(["throughout", ""]) {
             rows.push(format!("{label:10}  {line}"));
         }
-        rows.extend(self.lasting_conditions(struck, names));
+        rows.extend(self.lasting_conditions(struck, names, end));
         if let Some(Shrunk { seen, .. }) = self.shrunk {
             let what = self.failure().and_then(|failure| failure.headline.as_ref()).unwrap_or(&seen.what);
             let what = if seen.what == self.what { "as above" } else { what.as_str() };
             rows.extend(folded(
                 &format!("{:>10}  violation: {what}", seconds(seen.at)),
-                SHRUNK_VIOLATION_LINES,
+                if self.explanation.is_some() { SHRUNK_VIOLATION_LINES } else { STATE_LINES },
             ));
         }
         let heading = self.heading(number);
         if rows.is_empty() { vec![String::new(), format!("  {heading}")] } else { section(&heading, rows) }
-    }
-
-    fn end(&self) -> u64 {
-        events::read(self.trace).last().map_or(0, |event| event.at.as_nanos())
     }
 
     /// Lists faults in at most `most` lines: all of them, or those that are closest to the story.
@@ -174,15 +183,13 @@ impl RunAccount<'_> {
         struck: &[InjectedFault],
         names: &FaultWording<'_>,
         what: &str,
-        during: Option<RangeInclusive<Nanos>>,
+        during: RangeInclusive<Nanos>,
         most: usize,
     ) -> Vec<String> {
-        let row =
-            |fault: &InjectedFault| format!("{:>10}  {}", seconds(fault.at), clipped(&fault.sentence, WIDTH));
         let faults = struck.iter().filter(|fault| struck.len() <= most || fault.course != FaultCourse::Heal);
         let all = faults.clone().count();
         if all <= most {
-            return faults.map(row).collect();
+            return faults.map(fault_row).collect();
         }
         let clues = match self.explanation.as_ref().zip(self.failure()) {
             Some((explanation, failure)) => FailureStory::new(explanation, failure).clues(),
@@ -190,18 +197,12 @@ impl RunAccount<'_> {
                 // A protocol's scene names the nodes only in its sentence.
                 let is_named = |node: &u8| names_node(what, names.of(*node));
                 let nodes = (0..self.trial.plan.schedule().nodes).filter(is_named).collect();
-                let end = self.end();
-                vec![FailureClue {
-                    nodes,
-                    during: during.unwrap_or(end..=end),
-                    is_troubled: false,
-                    weight: 1.0,
-                }]
+                vec![FailureClue { nodes, during, is_troubled: false, weight: 1.0 }]
             }
         };
         let kept = faults::most_relevant(struck, &clues, most - 1);
         let rest = format!("{:10}  and {} more that seem to matter less", "", all - kept.len());
-        kept.into_iter().map(row).chain([rest]).collect()
+        kept.into_iter().map(fault_row).chain([rest]).collect()
     }
 
     fn failure(&self) -> Option<&FailureRecord> {
@@ -209,7 +210,12 @@ impl RunAccount<'_> {
     }
 
     /// Returns the rows on the first boot, and on what still acts at the violation.
-    fn lasting_conditions(&self, struck: &[InjectedFault], names: &FaultWording<'_>) -> Vec<String> {
+    fn lasting_conditions(
+        &self,
+        struck: &[InjectedFault],
+        names: &FaultWording<'_>,
+        end: Nanos,
+    ) -> Vec<String> {
         let plan = &self.trial.plan;
         let mut rows = Vec::new();
         let has_crashes = struck.iter().any(|fault| fault.course == FaultCourse::Crash);
@@ -221,7 +227,6 @@ impl RunAccount<'_> {
                 "outage      if the programs need not survive one this long, set `longest_outage`".to_owned(),
             );
         }
-        let end = self.end();
         let mut acting = faults::wrong_clocks(plan.schedule(), struck, names);
         let lasting = struck.iter().filter(|fault| fault.acts_at(end));
         acting.extend(lasting.map(|fault| clipped(&fault.sentence, WIDTH)));
@@ -282,6 +287,10 @@ impl RunAccount<'_> {
         };
         unusual.filter_map(clause).collect()
     }
+}
+
+fn fault_row(fault: &InjectedFault) -> String {
+    format!("{:>10}  {}", seconds(fault.at), clipped(&fault.sentence, WIDTH))
 }
 
 /// Returns the time from the first to the last of the operations that contradict each other. One without a completion

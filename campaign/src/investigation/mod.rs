@@ -139,7 +139,11 @@ impl Investigator<'_> {
             watchdog: self.campaign.watchdog,
         };
         let kind = Some(self.failure.kind());
-        let result = pace::shrink_attended(self.scenario, &self.original(), kind, resources, console);
+        let mut result = pace::shrink_attended(self.scenario, &self.original(), kind, resources, console);
+        if let Ok(shrunk) = &mut result {
+            shrunk.inherit_rate(&self.failure.bundle);
+            shrunk.measure_relatives(self.scenario, resources);
+        }
         result.map_err(|error| match error {
             ShrinkError::Interrupted(None) => UserError::new("the search was interrupted"),
             ShrinkError::Interrupted(Some(mut best)) => {
@@ -159,7 +163,6 @@ impl Investigator<'_> {
     }
 
     fn keep(&mut self, mut shrunk: Shrunk, findings: &Findings, directory: &Path) {
-        shrunk.inherit_rate(&self.failure.bundle);
         let path = directory.join(shrunk.file_name());
         match shrunk.write(&path) {
             Ok(()) => self.found.shrunk_bundle = Some(path),

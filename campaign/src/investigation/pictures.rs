@@ -11,6 +11,7 @@ use crate::run::failure_kind::FailureKind;
 use crate::run::known::KnownTally;
 use crate::run::trial::Trial;
 use crate::run::{events, execute};
+use crate::show::picture::PictureUse;
 use crate::show::{self, Drawing};
 use crate::store::bundle::Bundle;
 use crate::store::scenarios;
@@ -117,6 +118,6 @@ impl Illustrator<'_> {
         trial: Trial,
         kind: Option<FailureKind>,
     ) -> Result<Drawing, UserError> {
-        show::draw_guarded(scenario, trial, kind, RECORDS, self.watchdog)
+        show::draw_guarded(scenario, trial, kind, RECORDS, PictureUse::Page, self.watchdog)
     }
 }

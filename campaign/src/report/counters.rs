@@ -29,6 +29,7 @@ pub(super) fn text(conclusion: &Conclusion, paint: Paint) -> String {
         let of = if scenarios.len() > 1 { format!(" in {scenario}") } else { String::new() };
         text += &evidence::table(&format!("what was checked{of}"), examined, conclusion.noun(), paint);
     }
+    text.extend(super::costs::lines(conclusion, usize::MAX, paint).into_iter().map(|line| line + "\n"));
     if let Some(curve) = &conclusion.behaviours {
         let _ = writeln!(text, "  behaviours: {}", super::behaviours::sentence(curve));
     }

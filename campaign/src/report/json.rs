@@ -7,7 +7,7 @@ use crate::engine::tally::{Frequency, Tally};
 use crate::engine::worker::FailedSeed;
 use crate::report::conclusion::Conclusion;
 use crate::report::evidence::{self, ScenarioWarning};
-use crate::report::{Saved, kinds};
+use crate::report::{Saved, costs, kinds};
 use crate::store::bundle;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -166,6 +166,8 @@ fn tally(tally: &Tally, wall: Duration, former: FormerName) -> Value {
         "efficacy": efficacy,
         "evidence": evidence::json(&tally.evidence),
         "not_tested": tally.evidence.untested(),
+        "cost": costs::cost_json(&tally.evidence),
+        "sizes": costs::sizes_json(&tally.evidence),
     })
 }
 

@@ -4,6 +4,7 @@
 pub(crate) mod annotate;
 mod behaviours;
 pub(crate) mod conclusion;
+mod costs;
 mod counters;
 mod effects;
 pub(crate) mod evidence;

@@ -1,7 +1,7 @@
 //! A campaign on one screen: what ran, which faults struck, what was checked, and the warnings.
 
 use super::conclusion::Conclusion;
-use super::{behaviours, effects, evidence, regressions, requests};
+use super::{behaviours, costs, effects, evidence, regressions, requests};
 use crate::base::duration::human;
 use crate::base::text::{Paint, clipped, count, grouped, wrapped};
 use crate::engine::campaign::Findings;
@@ -13,6 +13,8 @@ const SUMMARY_LINES: usize = 19;
 const FAULT_LINES: usize = 3;
 const UNREACHED_LINES: usize = 2;
 const WARNING_LINES: usize = 7;
+/// Maximum number of further lines for the costs and sizes of protocols.
+const COST_LINES: usize = 5;
 /// Maximum number of characters of a row.
 const WIDTH: usize = 200;
 
@@ -71,6 +73,7 @@ pub(super) fn text(conclusion: &Conclusion, paint: Paint) -> String {
         unreached.extend(labelled("not tested", Vec::from_iter(untested(conclusion)), paint));
         let room = SUMMARY_LINES - 1 - lines.len() - unreached.len() - warnings.len();
         lines.extend(labelled("checked", checked(conclusion, room), paint));
+        lines.extend(costs::lines(conclusion, COST_LINES, paint));
         lines.extend(unreached);
     }
     lines.push(String::new());

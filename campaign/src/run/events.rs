@@ -204,16 +204,41 @@ pub(crate) fn last_before(trace: &[u8], end: u64, count: usize, words: &Descript
         if event.index > end {
             break;
         }
-        formatter.add_event(&event);
         if last.len() == count {
             faults.extend(last.pop_front().filter(|event| matches!(event.what, EventKind::Fault { .. })));
         }
         last.push_back(event);
     }
+    // Storing all messages of a long run would take longer than the run.
+    let received: Vec<u64> = last.iter().filter_map(|event| named_message(&event.what)).collect();
+    let oldest = received.iter().copied().min().unwrap_or(u64::MAX);
+    for event in read(trace).take(if received.is_empty() { 0 } else { end as usize }) {
+        let newest = match &event.what {
+            EventKind::Send { messages, .. } => messages.last(),
+            EventKind::ClientRequest { sent, .. } | EventKind::Respond { sent, .. } => Some(sent),
+            _ => continue,
+        };
+        if newest.is_some_and(|sent| sent.message >= oldest) {
+            formatter.add_event(&event);
+        }
+    }
     let line = |event| shortened(&formatter.format_event(event));
     let earlier = faults[faults.len().saturating_sub(EARLIER_FAULTS)..].iter().map(line);
     let gap = (!faults.is_empty()).then(|| format!("{:>13}", "..."));
     earlier.chain(gap).chain(last.iter().map(line)).collect()
+}
+
+/// Returns the id of the message that a record refers to.
+pub(crate) fn named_message(what: &EventKind<'_>) -> Option<u64> {
+    match what {
+        EventKind::Turn {
+            reason: TurnCause::Receive { message, .. } | TurnCause::Request { message, .. },
+            ..
+        }
+        | EventKind::ClientResponse { message, .. }
+        | EventKind::Stopped { message, .. } => Some(*message),
+        _ => None,
+    }
 }
 
 fn shortened(line: &str) -> String {

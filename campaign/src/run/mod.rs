@@ -12,6 +12,7 @@ pub(crate) mod known;
 pub(crate) mod monitor;
 #[doc(hidden)]
 pub(crate) mod pool;
+pub(crate) mod relatives;
 pub(crate) mod replayed;
 pub mod rerun;
 mod submissions;

@@ -67,9 +67,7 @@ pub(crate) fn run(
     let mut sink = ReplayTrace { kept, ends_run: scenario.executor().is_none() };
     let (RunOutput { outcome, history, events, is_cut, .. }, writes) =
         execute::run_described(&mut world, scenario, request, &mut sink)?;
-    // A process that has panicked may panic again.
-    let state = |node| panics::quietly(|| world.process(NodeId(node))?.describe_state()).ok()?;
-    let states = (0..plan.schedule().nodes).map(state).collect();
+    let states = final_states(&world, plan);
     Ok(Replayed {
         outcome,
         trace: sink.kept.bytes.unwrap_or_default(),
@@ -79,4 +77,11 @@ pub(crate) fn run(
         states,
         writes,
     })
+}
+
+/// Returns how each process describes its state after a run.
+pub(crate) fn final_states(world: &World, plan: &RunPlan) -> Vec<Option<String>> {
+    // A process that has panicked may panic again.
+    let state = |node| panics::quietly(|| world.process(NodeId(node))?.describe_state()).ok()?;
+    (0..plan.schedule().nodes).map(state).collect()
 }

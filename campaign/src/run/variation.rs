@@ -86,11 +86,15 @@ fn sampled_plans(scenario: &dyn Scenario) -> impl Iterator<Item = RunPlan> {
     (0..SAMPLED_PLANS).filter_map(move |seed| execute::plan(scenario, seed).ok())
 }
 
-/// Returns a case whose numbers lie between those that the scenario uses now.
+/// Returns a case whose numbers lie between those that the scenario uses now, and that has its new parameters.
 pub(crate) fn clamped(scenario: &dyn Scenario, mut case: Trial) -> Trial {
     let usual = Vec::from_iter(
         sampled_plans(scenario).map(|plan| plan.numbers().clone()).chain([calm_numbers(scenario)]),
     );
+    let drawn = execute::plan(scenario, case.seed).unwrap_or_default();
+    for (name, value) in drawn.numbers().iter().filter(|(name, _)| matches!(name, PlanKey::Parameter(_))) {
+        case.plan.numbers_mut().entry(name.clone()).or_insert(*value);
+    }
     for (name, value) in case.plan.numbers_mut() {
         let values = usual.iter().filter_map(|workload| workload.get(name).copied());
         *value = (*value).clamp(values.clone().min().unwrap_or(0), values.max().unwrap_or(u64::MAX));
@@ -276,9 +280,13 @@ fn stretch(scenario: &dyn Scenario, faults: &mut [TimedFault], factor: u64, heal
     }
 }
 
-/// Returns how long a fault makes a node or a link unavailable.
 fn outage(fault: &mut RunFault) -> Option<&mut Nanos> {
-    match fault.plain_mut()? {
+    plain_outage(fault.plain_mut()?)
+}
+
+/// Returns how long a fault makes a node or a link unavailable.
+pub(super) fn plain_outage(fault: &mut Fault) -> Option<&mut Nanos> {
+    match fault {
         Fault::Pause { lasts, .. }
         | Fault::Isolate { lasts, .. }
         | Fault::Sever { lasts, .. }

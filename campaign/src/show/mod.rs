@@ -8,6 +8,7 @@ mod actions;
 pub(crate) mod anomaly;
 mod causes;
 pub(crate) mod columns;
+mod decisions;
 mod excerpt;
 pub(crate) mod messages;
 pub(crate) mod page;
@@ -34,16 +35,21 @@ use crate::run::events::{self, Descriptions};
 use crate::run::execute;
 use crate::run::failure_kind::FailureKind;
 use crate::run::known;
+use crate::run::replayed::final_states;
 use crate::run::trial::Trial;
 use crate::store::bundle;
 use crate::store::target;
-use picture::{MOST_RECORDS, Picture, RunResults};
-use seedfast_sim::__private::{DiagnosedRun, PlanRun, RunPlan};
+use picture::{MOST_RECORDS, Picture, PictureUse, RunResults};
+use seedfast_boundary::ObservationKind;
+use seedfast_sim::__private::{DiagnosedRun, PlanRun, RunPlan, STORM, StateChange, with_state_changes};
 use seedfast_sim::explanation::Explanation;
-use seedfast_sim::trace::Memory;
+use seedfast_sim::trace::{EventKind, Memory};
 use seedfast_sim::{Nanos, NoTrace, Outcome, RunOutput, Scenario, World};
 use serde_json::{Value, json};
 use std::time::Duration;
+
+/// Number of records that a timeline examines of a storm or a stall, which only repeat themselves.
+const REPEATING_RECORDS: usize = 3_000;
 
 /// Writes the picture and returns the exit code: 0, whatever the verdict on the run.
 pub(crate) fn show(
@@ -96,12 +102,15 @@ pub(crate) fn show(
 pub(crate) struct Drawing {
     pub(crate) outcome: Outcome,
     pub(crate) is_judged_at_end: bool,
-    /// The distinct times of all events, also of those that the picture leaves out.
+    /// The distinct times of all events, also of those that the picture leaves out. A timeline has none.
     pub(crate) instants: Vec<Nanos>,
     picture: Picture,
     /// What the programs did; `None` for a protocol.
     explanation: Option<Explanation>,
     names: Vec<String>,
+    state_changes: Vec<StateChange>,
+    /// How each process describes its state at the end.
+    states: Vec<Option<String>>,
     pub(crate) operations: Vec<PlottedOperation>,
     pub(crate) title: String,
     head: Value,
@@ -112,7 +121,7 @@ impl Drawing {
     pub(crate) fn of(case: &target::ReplayTarget, watchdog: Duration) -> Result<Self, UserError> {
         let (scenario, seed, plan) = (case.scenario, case.seed, case.plan.clone());
         let kind = case.kind();
-        watchdog::guarded(watchdog, move || draw(scenario, seed, &plan, kind, MOST_RECORDS))?.ok_or_else(|| {
+        watchdog::guarded(watchdog, move || draw(scenario, seed, &plan, kind, MOST_RECORDS, PictureUse::Page))?.ok_or_else(|| {
             UserError::new(format!(
                 "seed {seed} of scenario `{}` took longer than {watchdog:?}, so there is no complete run to draw; use \
                  a longer --watchdog, or see how far it gets with replay --until",
@@ -150,10 +159,12 @@ pub(crate) fn draw_guarded(
     trial: Trial,
     kind: Option<FailureKind>,
     most: usize,
+    purpose: PictureUse,
     limit: Duration,
 ) -> Result<Drawing, UserError> {
     let work = move || {
-        panics::quietly(|| draw(scenario, trial.seed, &trial.plan, kind, most)).map_err(UserError::new)?
+        panics::quietly(|| draw(scenario, trial.seed, &trial.plan, kind, most, purpose))
+            .map_err(UserError::new)?
     };
     watchdog::guarded(limit.saturating_mul(watchdog::DIAGNOSIS_SLOWDOWN), work)?
         .ok_or_else(|| UserError::new("the replay was interrupted, or took too long"))?
@@ -166,11 +177,17 @@ fn draw(
     plan: &RunPlan,
     kind: Option<FailureKind>,
     most: usize,
+    purpose: PictureUse,
 ) -> Result<Drawing, UserError> {
     let mut memory = Memory::default();
     let request = PlanRun { events: true, history: true, ..PlanRun::whole(seed, plan) };
-    let (RunOutput { mut outcome, events: lines, history, is_judged_at_end, .. }, writes) =
-        execute::run_described(&mut World::new(), scenario, request, &mut memory)?;
+    let mut world = World::new();
+    let mut run = |world: &mut World| execute::run_described(world, scenario, request, &mut memory);
+    let (described, state_changes) = match purpose {
+        PictureUse::Page => (run(&mut world), Vec::new()),
+        PictureUse::Timeline => with_state_changes(&mut world, run),
+    };
+    let (RunOutput { mut outcome, events: lines, history, is_judged_at_end, .. }, writes) = described?;
     let kind = known::select(scenario, kind.as_ref(), &mut outcome);
     let words = Descriptions::of(scenario, seed, plan).with_writes(writes);
     let ran = RunResults {
@@ -183,7 +200,16 @@ fn draw(
         is_judged_at_end,
     };
     let focus = anomaly::end(&outcome).filter(|_| is_judged_at_end && scenario.executor().is_none());
-    let picture = Picture::around(&ran, most, focus);
+    let total = outcome.events as usize;
+    let (most, total) = match purpose {
+        PictureUse::Timeline if is_storm(&outcome) => (REPEATING_RECORDS, total),
+        PictureUse::Timeline if is_judged_at_end && focus.is_none() => {
+            (most, total.min(last_news(&memory.0, &state_changes) + REPEATING_RECORDS))
+        }
+        _ => (most, total),
+    };
+    let picture =
+        Picture::around(&ran, most, Some(total).filter(|_| purpose == PictureUse::Timeline), focus, purpose);
     let mut operations = operations::of_history(&history);
     let mut explanation = explain::explain(scenario, DiagnosedRun::of(request), &mut NoTrace)?
         .filter(|explanation| explanation.trace_hash == outcome.trace_hash);
@@ -196,8 +222,11 @@ fn draw(
             operations = explain::client_requests(explanation);
         }
     }
-    let mut instants: Vec<_> = events::read(&memory.0).map(|event| event.at.as_nanos()).collect();
-    instants.dedup();
+    let mut instants = Vec::new();
+    if purpose == PictureUse::Page {
+        instants.extend(events::read(&memory.0).map(|event| event.at.as_nanos()));
+        instants.dedup();
+    }
     let head = head(scenario, seed, plan, &outcome, is_judged_at_end);
     let title = format!("{} {seed}", scenario.name());
     Ok(Drawing {
@@ -207,10 +236,31 @@ fn draw(
         picture,
         explanation,
         names: scenario.node_names(),
+        state_changes,
+        states: final_states(&world, plan),
         operations,
         title,
         head,
     })
+}
+
+fn is_storm(outcome: &Outcome) -> bool {
+    outcome.broken.as_ref().is_some_and(|broken| broken.violation.invariant == STORM)
+}
+
+/// Returns the number of the last event that is a fault, a line, a step of the protocol or a change of a state.
+fn last_news(trace: &[u8], state_changes: &[StateChange]) -> usize {
+    let mut last = state_changes.last().map_or(0, |change| change.event);
+    for event in events::read(trace) {
+        match event.what {
+            EventKind::Observe { kind, .. } if kind == ObservationKind::PROBE.0 => {}
+            EventKind::Observe { .. } | EventKind::Fault { .. } | EventKind::Down { .. } => {
+                last = last.max(event.index)
+            }
+            _ => {}
+        }
+    }
+    last as usize
 }
 
 /// Returns the data that identify the run and its outcome. Nothing here depends on where the file is or how the program

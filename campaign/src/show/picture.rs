@@ -6,7 +6,8 @@ use super::record::{self, RecordDetail, ShownRecord, WORLD};
 use super::steps::{self, ExplainedStep, RawObservation};
 use super::{columns, spans};
 use crate::explain::faults::{self, FaultWording, InjectedFault};
-use crate::run::events::{Descriptions, EventFormatter, Submissions};
+use crate::run::events::{Descriptions, EventFormatter, Submissions, named_message};
+use seedfast_boundary::__private::IDLE_MARK;
 use seedfast_sim::__private::{BTreeMap, RunPlan};
 use seedfast_sim::trace::{Actor, Event, EventKind, TraceReader, TurnCause};
 use seedfast_sim::{Broken, Nanos, Scenario, WALL_EPOCH};
@@ -23,6 +24,14 @@ pub(crate) struct RunResults<'a> {
     pub(crate) broken: Option<&'a Broken>,
     /// Whether the run was judged broken only after it had ended, so that no single record broke it.
     pub(crate) is_judged_at_end: bool,
+}
+
+/// What a picture is made for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PictureUse {
+    Page,
+    /// It prints a few rows in words of its own, so most records need no text.
+    Timeline,
 }
 
 /// A picture's contents.
@@ -88,7 +97,8 @@ impl Picture {
     /// Describes the writes that a power loss has not left whole, if the record of its image has any.
     pub(super) fn losses(&self, record: u32) -> Option<String> {
         let image = self.images.iter().find(|image| image.record == record)?;
-        let lost = image.writes.iter().filter(|write| write.kept < write.units);
+        let lost =
+            image.writes.iter().filter(|write| write.kept < write.units && write.contents != IDLE_MARK);
         let mut lost =
             Vec::from_iter(lost.map(|write| {
                 format!("{}{}", if write.kept == 0 { "" } else { "a part of " }, write.contents)
@@ -99,14 +109,22 @@ impl Picture {
 
     /// Creates the picture of a run from its last `most` records.
     pub(crate) fn of(ran: &RunResults<'_>, most: usize) -> Self {
-        Self::around(ran, most, None)
+        Self::around(ran, most, None, None, PictureUse::Page)
     }
 
     /// Creates a picture of `most` records: the last ones, unless the time `focus` would be in their first half or before.
-    pub(super) fn around(ran: &RunResults<'_>, most: usize, focus: Option<Nanos>) -> Self {
+    /// With a `total`, the trace ends after that many.
+    pub(super) fn around(
+        ran: &RunResults<'_>,
+        most: usize,
+        total: Option<usize>,
+        focus: Option<Nanos>,
+        purpose: PictureUse,
+    ) -> Self {
         let Ok(reader) = TraceReader::new(ran.trace) else { return Picture::default() };
         let (nodes, clients) = (reader.nodes(), reader.clients());
-        let total = reader.clone().map_while(Result::ok).count();
+        let total = total.unwrap_or_else(|| reader.clone().map_while(Result::ok).count());
+        let most = most.min(total);
         let mut left_out = total.saturating_sub(most);
         if let Some(focus) = focus {
             let earlier =
@@ -118,9 +136,14 @@ impl Picture {
         // to them are shown without the other half.
         let broke = ran.broken.and_then(|broken| broken.event.checked_sub(left_out as u64 + 1));
         picture.broke = broke.filter(|_| !ran.is_judged_at_end).map(|record| record as u32);
-        let mut gather = PictureBuilder::new(ran.words, nodes);
+        let mut gather = PictureBuilder { purpose, ..PictureBuilder::new(ran.words, nodes) };
         for (place, event) in reader.map_while(Result::ok).take(left_out + most).enumerate() {
-            gather.formatter.add_event(&event);
+            match purpose {
+                PictureUse::Page => gather.formatter.add_event(&event),
+                // An operation that was submitted that early has completed.
+                PictureUse::Timeline if place + most < left_out => {}
+                PictureUse::Timeline => gather.formatter.submissions.add_event(&event, ran.words),
+            }
             if let Some(record) = place.checked_sub(left_out) {
                 gather.add_event(record as u32, &event, &mut picture);
             }
@@ -165,6 +188,7 @@ impl Picture {
 }
 
 pub(super) struct PictureBuilder<'a> {
+    purpose: PictureUse,
     formatter: EventFormatter<'a>,
     messages: Messages<'a>,
     causes: Causes,
@@ -176,6 +200,7 @@ pub(super) struct PictureBuilder<'a> {
 impl<'a> PictureBuilder<'a> {
     pub(super) fn new(words: &'a Descriptions, nodes: u8) -> Self {
         PictureBuilder {
+            purpose: PictureUse::Page,
             formatter: EventFormatter::new(words),
             messages: Messages::new(words, nodes),
             causes: Causes::default(),
@@ -194,14 +219,16 @@ impl<'a> PictureBuilder<'a> {
         let at = event.at.as_nanos();
         let mut lane = record::lane(event.who, picture.nodes);
         self.messages.add_event(number, lane, event);
-        let message = named(&event.what).and_then(|name| self.messages.named(name));
+        let message = named_message(&event.what).and_then(|name| self.messages.named(name));
         self.causes.add_event(number, lane, event, message, picture.broke);
         match &event.what {
-            EventKind::Turn { local, .. } => picture.clocks.push(Clocks {
-                record: number,
-                monotonic: local.monotonic.as_nanos(),
-                wall_ahead: local.wall.0.wrapping_sub(WALL_EPOCH).saturating_sub_unsigned(at),
-            }),
+            EventKind::Turn { local, .. } if self.purpose == PictureUse::Page => {
+                picture.clocks.push(Clocks {
+                    record: number,
+                    monotonic: local.monotonic.as_nanos(),
+                    wall_ahead: local.wall.0.wrapping_sub(WALL_EPOCH).saturating_sub_unsigned(at),
+                })
+            }
             EventKind::Image { device, writes } => {
                 let writes = writes
                     .iter()
@@ -219,15 +246,34 @@ impl<'a> PictureBuilder<'a> {
             EventKind::Stopped { .. } => lane = message.map_or(WORLD, |message| message.to),
             _ => {}
         }
-        let text = record::without_columns(event, &self.formatter.format_event(event));
+        let sentence = match event.what {
+            EventKind::Turn { reason: TurnCause::Timer { .. }, .. } => {
+                self.formatter.own_messages(event).map(|text| format!("receives its own {text}"))
+            }
+            _ => storage_sentence(event, &self.formatter.submissions),
+        };
+        let has_text =
+            self.purpose == PictureUse::Page || (sentence.is_none() && record::is_quoted(&event.what));
+        let text = if has_text {
+            record::without_columns(event, &self.formatter.format_event(event))
+        } else {
+            String::new()
+        };
         let slot = usize::from(lane);
         if !record::is_output(&event.what, &text) {
             self.heads[slot] = number;
         }
         let code = record::code(event, &text);
         let head = if matches!(event.what, EventKind::Stopped { .. }) { number } else { self.heads[slot] };
-        let detail = RecordDetail::of(&event.what);
-        let own_messages = self.formatter.own_messages(event).map(|text| format!("receives its own {text}"));
+        let submission = self.formatter.submissions.of_event(event);
+        let detail = match RecordDetail::of(&event.what) {
+            // A write that fails matters, whatever it contains.
+            None if matches!(event.what, EventKind::Turn { .. }) => None,
+            _ if submission.is_some_and(|submission| submission.description == Some(IDLE_MARK)) => {
+                Some(RecordDetail::IdleMark)
+            }
+            detail => detail,
+        };
         picture.records.push(ShownRecord {
             at,
             lane,
@@ -236,21 +282,8 @@ impl<'a> PictureBuilder<'a> {
             code,
             text,
             detail,
-            sentence: storage_sentence(event, &self.formatter.submissions).or(own_messages),
+            sentence,
         });
-    }
-}
-
-/// Returns the id of the message that a record refers to.
-fn named(what: &EventKind<'_>) -> Option<u64> {
-    match what {
-        EventKind::Turn {
-            reason: TurnCause::Receive { message, .. } | TurnCause::Request { message, .. },
-            ..
-        }
-        | EventKind::ClientResponse { message, .. }
-        | EventKind::Stopped { message, .. } => Some(*message),
-        _ => None,
     }
 }
 

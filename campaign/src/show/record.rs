@@ -36,6 +36,8 @@ pub(crate) enum RecordDetail {
     Data,
     /// Any other successful completion.
     Done,
+    /// The submission, completion or loss of the write with which an idle log marks its end.
+    IdleMark,
 }
 
 impl RecordDetail {
@@ -66,9 +68,36 @@ pub(crate) fn is_output(what: &EventKind<'_>, text: &str) -> bool {
     match what {
         EventKind::ClientRequest { .. }
         | EventKind::ClientClose { .. }
-        | EventKind::ClientSetTimer { .. } => true,
+        | EventKind::ClientSetTimer { .. }
+        | EventKind::Send { .. }
+        | EventKind::SetTimer { .. }
+        | EventKind::Submit { .. }
+        | EventKind::Read { .. }
+        | EventKind::Respond { .. }
+        | EventKind::Observe { .. } => true,
         // The trace indents outputs, so that outputs of types that are not listed here are detected too.
         _ => text.starts_with("  "),
+    }
+}
+
+/// Whether a timeline needs the line of a record: to quote it, or because its [`code`] follows from it.
+pub(super) fn is_quoted(what: &EventKind<'_>) -> bool {
+    match what {
+        EventKind::Turn { reason, .. } => !matches!(
+            reason,
+            TurnCause::Receive { .. }
+                | TurnCause::Request { .. }
+                | TurnCause::Timer { .. }
+                | TurnCause::EndOfBurst
+        ),
+        EventKind::Observe { kind, .. } => *kind >= 253,
+        _ => matches!(
+            what,
+            EventKind::Halt { .. }
+                | EventKind::Remote { .. }
+                | EventKind::Placed { .. }
+                | EventKind::Peer { .. }
+        ),
     }
 }
 

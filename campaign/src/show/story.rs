@@ -5,20 +5,24 @@
 //! others. A row like one that is already selected counts for less, so that heartbeats do not fill the story.
 
 use super::causes::EdgeKind;
+use super::decisions::DecidingStep;
 use super::excerpt::causal_past;
 use super::messages::{Class, ShownMessage, slots};
 use super::picture::Picture;
 use super::record::{RecordDetail, ShownRecord};
-use super::{Drawing, anomaly};
+use super::{Drawing, anomaly, is_storm};
 use crate::base::text::clipped;
-use crate::explain::faults::FaultCourse;
+use crate::explain::faults::{FaultCourse, InjectedFault};
 use crate::explain::seconds;
 use seedfast_sim::__private::{BTreeMap, BTreeSet, names_node, reporting_client};
 use seedfast_sim::Nanos;
 use seedfast_sim::sorting::SharedSort;
+use std::ops::Range;
 
 /// Maximum number of characters of a row's text.
 const WIDTH: usize = 130;
+/// Maximum number of rows of a storm, whose messages are all alike.
+const STORM_ROWS: usize = 8;
 /// The distance in rows from the failure or a fault at which a row is half as relevant.
 const HALF_DISTANCE: f64 = 8.0;
 /// Number of faults, the latest ones, whose surroundings are relevant.
@@ -47,20 +51,23 @@ struct ProtocolRow {
     record: Option<usize>,
     who: String,
     text: String,
-    /// What became of it, such as the time at which a message arrived.
+    /// What became of an operation, or what a step changed.
     sequel: String,
     slots: Option<(u64, u64)>,
     weight: f64,
     is_fault: bool,
+    /// Whether the report has it already. It then only makes the rows around it relevant.
+    is_repeated: bool,
+    /// The places of the copies of the message that it sends.
+    copies: Range<usize>,
     is_principal: bool,
     /// The text without its values.
     shape: String,
 }
 
 impl Drawing {
-    /// Returns the row of the copies of one message.
-    fn message_row(&self, copies: &[ShownMessage]) -> ProtocolRow {
-        let first = &copies[0];
+    /// Describes what became of the copies of one message.
+    fn fates(&self, copies: &[ShownMessage]) -> String {
         let records = &self.picture.records;
         let fate = |copy: &ShownMessage| {
             let to = self.lane_name(copy.to);
@@ -75,6 +82,11 @@ impl Drawing {
                 None => format!("{to}: in flight"),
             }
         };
+        format!("  -> {}", Vec::from_iter(copies.iter().map(fate)).join(", "))
+    }
+
+    fn message_row(&self, copies: Range<usize>) -> ProtocolRow {
+        let first = &self.picture.messages[copies.start];
         // A history says more than the bytes of requests and responses.
         let (text, weight) = match first.kind {
             Class::Request if first.is_client_value => (format!("requests {}", first.words), 1.2),
@@ -83,34 +95,35 @@ impl Drawing {
             Class::Response if !self.operations.is_empty() => ("responds".to_owned(), 0.5),
             _ => (format!("sends {}", first.words), 1.0),
         };
-        ProtocolRow {
-            text,
-            sequel: format!("  -> {}", Vec::from_iter(copies.iter().map(fate)).join(", ")),
-            slots: first.slots,
-            weight,
-            ..ProtocolRow::default()
-        }
+        ProtocolRow { text, copies, slots: first.slots, weight, ..ProtocolRow::default() }
     }
 
-    fn rows(&self) -> Vec<ProtocolRow> {
+    fn rows(
+        &self,
+        deciding: &[DecidingStep],
+        is_listed: &dyn Fn(&InjectedFault) -> bool,
+    ) -> Vec<ProtocolRow> {
         let picture = &self.picture;
-        let sent = picture.messages.chunk_by(|one, next| one.sent == next.sent);
-        let sent = sent.filter(|copies| copies[0].kind != Class::Close);
-        let sent = sent.map(|copies| (copies[0].sent as usize, copies)).collect::<BTreeMap<_, _>>();
+        let mut copies = 0..0;
         let mut rows = Vec::new();
         for (number, record) in picture.records.iter().enumerate() {
             let plain = |text: String, weight| ProtocolRow { text, weight, ..ProtocolRow::default() };
-            let rest = record.text.trim_start().split_once(' ').map_or("", |(_, rest)| rest.trim_start());
-            let (_, detail) = rest.split_once(' ').unwrap_or_default();
+            let rest = || record.text.trim_start().split_once(' ').map_or("", |(_, rest)| rest.trim_start());
+            copies.start = copies.end;
+            while picture.messages.get(copies.end).is_some_and(|message| message.sent as usize == number) {
+                copies.end += 1;
+            }
             let row = match record.code.as_str() {
-                _ if sent.contains_key(&number) => self.message_row(sent[&number]),
+                "client-close" | "set-timer" | "end-of-burst" => continue,
+                _ if !copies.is_empty() => self.message_row(copies.clone()),
+                _ if record.detail == Some(RecordDetail::IdleMark) => continue,
                 "observe" => {
                     let Some(step) = picture.steps.get(&(number as u32)) else { continue };
                     ProtocolRow { slots: step.slot.map(|slot| (slot, slot)), ..plain(step.text.clone(), 1.3) }
                 }
-                "log" => ProtocolRow { slots: slots(rest), ..plain(format!("logs: {rest}"), 1.5) },
-                "probe" => plain(format!("reaches `{rest}`"), 0.7),
-                "halt" => plain(format!("halts: {rest}"), 3.0),
+                "log" => ProtocolRow { slots: slots(rest()), ..plain(format!("logs: {}", rest()), 1.5) },
+                "probe" => plain(format!("reaches `{}`", rest()), 0.7),
+                "halt" => plain(format!("halts: {}", rest()), 3.0),
                 "start" if record.incarnation > 1 => plain("restarts".to_owned(), 2.0),
                 "submit" | "vanished" | "completed" => {
                     let weight = match (record.code.as_str(), record.detail) {
@@ -120,6 +133,7 @@ impl Drawing {
                         (_, Some(RecordDetail::Done)) => 0.6,
                         _ => 2.0,
                     };
+                    let (_, detail) = rest().split_once(' ').unwrap_or_default();
                     let sentence = record.sentence.clone();
                     plain(sentence.unwrap_or_else(|| format!("an operation ends: {detail}")), weight)
                 }
@@ -144,6 +158,7 @@ impl Drawing {
                     let Some(fault) = fault else { continue };
                     ProtocolRow {
                         is_fault: fault.course != FaultCourse::Heal,
+                        is_repeated: is_listed(fault),
                         ..plain(fault.sentence.clone(), 2.0)
                     }
                 }
@@ -156,20 +171,38 @@ impl Drawing {
                 ..row
             });
         }
+        for DecidingStep { record, input, change } in deciding {
+            let ShownRecord { at, lane, .. } = picture.records[*record];
+            let row = ProtocolRow {
+                at,
+                record: Some(*record),
+                who: self.lane_name(lane),
+                text: input.clone(),
+                sequel: change.clone(),
+                weight: 1.0,
+                ..ProtocolRow::default()
+            };
+            match rows.binary_search_by_key(&row.record, |row| row.record) {
+                Ok(place) => rows[place] = row,
+                Err(place) => rows.insert(place, row),
+            }
+        }
         // The history would repeat the values of the messages, in other terms.
         let has_values = picture.messages.iter().any(|message| message.is_client_value);
-        rows.extend(self.operations.iter().filter(|_| !has_values).map(|operation| ProtocolRow {
-            at: operation.began,
-            who: operation.client.clone(),
-            // A reply that breaks an invariant may not have reached the history.
-            text: match operation.ended {
-                Some(_) => format!("{}: {}", operation.request, operation.reply),
-                None => format!("begins {}", operation.request),
+        rows.extend(self.operations.iter().filter(|_| !has_values && !is_storm(&self.outcome)).map(
+            |operation| ProtocolRow {
+                at: operation.began,
+                who: operation.client.clone(),
+                // A reply that breaks an invariant may not have reached the history.
+                text: match operation.ended {
+                    Some(_) => format!("{}: {}", operation.request, operation.reply),
+                    None => format!("begins {}", operation.request),
+                },
+                sequel: operation.ended.map(|at| format!(", at {}", seconds(at))).unwrap_or_default(),
+                weight: 1.2,
+                ..ProtocolRow::default()
             },
-            sequel: operation.ended.map(|at| format!(", at {}", seconds(at))).unwrap_or_default(),
-            weight: 1.2,
-            ..ProtocolRow::default()
-        }));
+        ));
         rows.extend(self.failing_record().map(|number| ProtocolRow {
             at: picture.records[number].at,
             record: Some(number),
@@ -184,7 +217,7 @@ impl Drawing {
         rows
     }
 
-    fn failing_record(&self) -> Option<usize> {
+    pub(super) fn failing_record(&self) -> Option<usize> {
         self.picture.broke.map(|record| record as usize).filter(|record| *record < self.picture.records.len())
     }
 
@@ -258,9 +291,15 @@ impl Drawing {
         response.or(self.failing_record())
     }
 
-    /// Returns at most `most` lines about the violation `what`, in the order of the run.
-    pub(crate) fn story(&self, what: &str, most: usize) -> Vec<String> {
+    /// Returns at most `most` lines about the violation `what`, in the order of the run. Listed faults are left out.
+    pub(crate) fn story(
+        &self,
+        what: &str,
+        is_listed: &dyn Fn(&InjectedFault) -> bool,
+        most: usize,
+    ) -> Vec<String> {
         let records = &self.picture.records;
+        let most = if is_storm(&self.outcome) { most.min(STORM_ROWS) } else { most };
         let operations = anomaly::operations(&self.outcome);
         let sent = operations.iter().map(|operation| anomaly::sending_records(&self.picture, operation));
         let named: Vec<usize> = sent.clone().flatten().flatten().map(|record| record as usize).collect();
@@ -274,9 +313,17 @@ impl Drawing {
             lanes.find(|lane| *lane < self.picture.nodes).map(|lane| self.lane_name(lane))
         };
         let last_nodes: Vec<String> = chains.iter().filter_map(last_node).collect();
-        let mut rows = self.rows();
+        // The further lines have the states of all nodes.
+        let headline = what.lines().next().unwrap_or_default();
+        let is_principal = |name: &String| names_node(headline, name) || last_nodes.contains(name);
+        let lanes = 0..self.picture.nodes + self.picture.clients;
+        let principals: Vec<u8> = lanes.filter(|lane| is_principal(&self.lane_name(*lane))).collect();
+        let deciding = self.deciding_steps(headline, &principals, most / 3);
+        causes.extend(deciding.iter().map(|step| step.record));
+        let principals: Vec<String> = principals.into_iter().map(|lane| self.lane_name(lane)).collect();
+        let mut rows = self.rows(&deciding, is_listed);
         for row in &mut rows {
-            row.is_principal = names_node(what, &row.who) || last_nodes.contains(&row.who);
+            row.is_principal = principals.contains(&row.who);
             row.shape = words(&row.text).filter(|word| !has_digit(word)).take(4).collect();
         }
         let past = causal_past(&self.picture);
@@ -306,7 +353,9 @@ impl Drawing {
         let selected = select(&rows, scores, most);
         let width = selected.iter().map(|index| rows[*index].who.len()).max().unwrap_or(0);
         let line = |&index: &usize| {
-            let ProtocolRow { at, who, text, sequel, .. } = &rows[index];
+            let ProtocolRow { at, who, text, sequel, copies, .. } = &rows[index];
+            let sequel =
+                if copies.is_empty() { sequel } else { &self.fates(&self.picture.messages[copies.clone()]) };
             let mark = if index == 0 || selected.contains(&(index - 1)) { "  " } else { ".." };
             format!(
                 "{mark}{:>10} {who:width$}  {}{}",
@@ -319,14 +368,27 @@ impl Drawing {
     }
 }
 
-fn words(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|c: char| !c.is_alphanumeric() && !"-_.".contains(c))
-        .map(|word| word.trim_end_matches('.'))
-        .filter(|word| !word.is_empty())
+pub(super) fn words(text: &str) -> impl Iterator<Item = &str> {
+    // This crate is built without optimisation, and then `split` takes most of the time of a report.
+    let (bytes, mut at) = (text.as_bytes(), 0);
+    std::iter::from_fn(move || {
+        let (mut start, mut end) = (at, at);
+        while at < bytes.len() {
+            at += 1;
+            match bytes[at - 1] {
+                b'0'..=b'9' | b'a'..=b'z' | b'A'..=b'Z' | b'-' | b'_' | 0x80.. => end = at,
+                // A word may contain a full stop, but does not end in one.
+                b'.' => {}
+                _ if start < end => break,
+                _ => start = at,
+            }
+        }
+        (start < end).then(|| &text[start..end])
+    })
 }
 
 fn has_digit(word: &str) -> bool {
-    word.contains(|c: char| c.is_ascii_digit())
+    word.as_bytes().iter().any(u8::is_ascii_digit)
 }
 
 fn relevance(rows: &[ProtocolRow], what: &str) -> Vec<f64> {
@@ -336,7 +398,7 @@ fn relevance(rows: &[ProtocolRow], what: &str) -> Vec<f64> {
     for (index, row) in rows.iter().enumerate() {
         // A word without a digit is prose, and a single digit occurs by chance.
         let shared =
-            words(&row.text).filter(|word| word.len() > 1 && named.contains(word) && has_digit(word));
+            words(&row.text).filter(|word| word.len() > 1 && has_digit(word) && named.contains(word));
         let has_slot =
             row.slots.zip(slot).is_some_and(|((first, last), slot)| (first..=last).contains(&slot));
         for word in shared.chain(has_slot.then_some("slot")) {
@@ -370,7 +432,8 @@ fn relevance(rows: &[ProtocolRow], what: &str) -> Vec<f64> {
 }
 
 fn select(rows: &[ProtocolRow], scores: Vec<f64>, most: usize) -> BTreeSet<usize> {
-    let mut candidates = Vec::from_iter(scores.into_iter().zip(0..));
+    let mut candidates = Vec::from_iter(scores.into_iter().zip(0..rows.len()));
+    candidates.retain(|(_, index)| !rows[*index].is_repeated);
     candidates.shared_sort_by(|one, other| other.0.total_cmp(&one.0));
     // Each selection passes over all candidates, and a long run has tens of thousands.
     candidates.truncate(50 * most);

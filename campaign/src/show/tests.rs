@@ -259,8 +259,11 @@ fn a_picture_can_be_drawn_from_the_last_records_only() {
 fn a_page_is_reproducible_and_small() {
     let scenario = scenario("everything");
     let plan = scenario.plan_typed(5);
-    let [first, second] =
-        [(); 2].map(|()| draw(scenario, 5, &plan, None, usize::MAX).expect("it can be drawn").page(None));
+    let [first, second] = [(); 2].map(|()| {
+        draw(scenario, 5, &plan, None, usize::MAX, super::PictureUse::Page)
+            .expect("it can be drawn")
+            .page(None)
+    });
     assert_eq!(first, second);
     assert!(first.len() < 2 << 20, "{} bytes", first.len());
 }
@@ -297,7 +300,8 @@ fn a_power_loss_is_marked_and_a_window_omits_one_without_effect() {
     let mut plan = scenario.plan_typed(1);
     // A node writes only its vote, early in the run.
     plan.schedule_mut().faults = [1, 200_000_000].map(|at| TimedFault::new(at, fault.clone())).into();
-    let drawing = draw(scenario, 1, &plan, None, usize::MAX).expect("it can be drawn");
+    let drawing =
+        draw(scenario, 1, &plan, None, usize::MAX, super::PictureUse::Page).expect("it can be drawn");
     assert_eq!(drawing.faults().len(), 2);
     let down = drawing.picture.records.iter().position(|record| record.code == "down").expect("a crash");
     assert_eq!(columns::encode(&drawing.picture, &json!({}))["powerLosses"], json!([down]));

@@ -173,6 +173,7 @@ pub(crate) fn shrink_case(
     let mut bundle = Bundle::of(scenario, case.seed, case.plan.clone(), &outcome)?
         .with_events(&trace)
         .with_machine(scenario, reads.as_ref());
+    bundle.shrunk_from = (case.seed != seed).then_some(seed);
     let TrialRunner { looked_at, is_late, .. } = lab;
     let wall = began.elapsed();
     bundle.variation_rate = rate::measure(&mut lab, None, means.measuring, &|number| {
@@ -202,6 +203,7 @@ fn record(scenario: &'static dyn Scenario, case: &Trial) -> Result<(Outcome, Vec
 impl Bundle {
     fn inherit_from(&mut self, original: &Bundle) {
         self.rate = original.rate;
+        self.shrunk_from = original.shrunk_from.or((self.seed != original.seed).then_some(original.seed));
         self.explored = original.explored.or(self.explored);
         self.ordinal = original.ordinal;
     }
@@ -229,6 +231,15 @@ impl Shrunk {
     /// Takes over the failure rate of the bundle that was shrunk, and the numbers of its schedule and its kind.
     pub(crate) fn inherit_rate(&mut self, original: &Bundle) {
         self.bundle.inherit_from(original);
+    }
+
+    /// Measures the rate among its relatives, if the failure is too rare for fresh seeds to confirm a fix.
+    pub(crate) fn measure_relatives(&mut self, scenario: &'static dyn Scenario, means: ShrinkResources) {
+        let is_rare =
+            self.bundle.rate.is_some_and(|rate| rate.is_valid() && rate.seeds > rate::RARE * rate.failed);
+        if let Some(relatives) = self.bundle.relatives(scenario).filter(|_| is_rare) {
+            self.bundle.variation_rate = rate::of_relatives(&relatives, &self.signature, means);
+        }
     }
 
     /// Writes a bundle of each other kind that the search has met.
@@ -356,8 +367,14 @@ impl Shrunk {
         if let Some(rate) = self.bundle.variation_rate {
             let _ = writeln!(
                 text,
-                "  variations   {} of {} fail with its faults shifted in time",
-                rate.failed, rate.seeds
+                "  variations   {} of {} fail with {}",
+                rate.failed,
+                rate.seeds,
+                if self.case.plan.has_programs() {
+                    "its faults shifted in time"
+                } else {
+                    "other draws and similar faults"
+                }
             );
         }
         if self.case.seed != *seed {

@@ -49,13 +49,17 @@ pub struct Bundle {
     /// The number of the schedule, if an exploration found the failure. All of its schedules have the same seed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub explored: Option<u64>,
+    /// The seed that failed, if shrinking has replaced it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub shrunk_from: Option<u64>,
     /// The verdict on the run; absent in a bundle that was written without running it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<SavedVerdict>,
     /// How often the campaign that found the failure saw it; absent if the seed was chosen by hand.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<FailureRate>,
-    /// How many shifted variations of this case failed in the same way, if shrinking has measured that.
+    /// How many variations of this case failed in the same way, if shrinking has measured that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub variation_rate: Option<FailureRate>,
     /// Which of the kinds of its seed this one is, from 2 on; absent for the first.
@@ -143,6 +147,8 @@ struct HeadText<'a> {
     explored: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     ordinal: Option<usize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shrunk_from: Option<u64>,
     plan_hash: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     verdict: Option<&'a SavedVerdict>,
@@ -186,6 +192,7 @@ impl Bundle {
         Ok(Bundle {
             format: FORMAT,
             explored: None,
+            shrunk_from: None,
             scenario: scenario.to_owned(),
             seed,
             verdict: outcome.map(SavedVerdict::of),
@@ -313,6 +320,7 @@ impl Bundle {
             scenario: &self.scenario,
             seed: self.seed,
             explored: self.explored,
+            shrunk_from: self.shrunk_from,
             plan_hash: &self.plan_hash,
             verdict: self.verdict.as_ref(),
             rate: self.rate,
@@ -324,7 +332,7 @@ impl Bundle {
         let mut body = toml::to_string(&head).map_err(|error| unwritable(&error))?;
         body.push('\n');
         let plan = match self.format {
-            FORMAT_WITH_TYPED_PLAN.. => written_plan::text(&self.run_plan()),
+            FORMAT_WITH_TYPED_PLAN.. => written_plan::text("plan", &self.run_plan()),
             _ => layout::table("plan", &self.plan),
         };
         body.push_str(&plan.map_err(|error| unwritable(&error))?);

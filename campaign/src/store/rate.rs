@@ -20,6 +20,14 @@ impl FailureRate {
         (1..=self.seeds).contains(&self.failed)
     }
 
+    /// Returns the chance that `fresh` further runs all hold if the rate is unchanged, by the test of [`Self::seeds_for`].
+    pub(crate) fn chance_to_miss(self, fresh: u64) -> f64 {
+        (0..self.failed)
+            .map(|placed| (self.seeds - placed) as f64)
+            .map(|old| old / (old + fresh as f64))
+            .product()
+    }
+
     /// Returns the number of seeds that have to hold to reject an unchanged rate with a confidence in percent.
     ///
     /// This is Fisher's exact test: at an unchanged rate, the failures could have fallen on any of the old and the new

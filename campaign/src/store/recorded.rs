@@ -24,6 +24,8 @@ pub const MARKS: usize = 16 << 10;
 /// Compression level of the events, from 0 to 10.
 const LEVEL: u8 = 8;
 /// Size in bytes above which events are assumed not to fit, so that compression is first tried with this size.
+const FIRST_TRY: usize = 6 * HEAD;
+/// Maximum size in bytes of the events of any bundle.
 const LONGEST: usize = 1 << 20;
 /// Length of a line of base64.
 const LINE: usize = 110;
@@ -181,7 +183,7 @@ fn ends(trace: &[u8]) -> Option<Vec<usize>> {
 
 /// Returns how many whole events fit, and their compressed bytes.
 fn head(trace: &[u8], ends: &[usize]) -> (usize, Vec<u8>) {
-    let mut room = LONGEST;
+    let mut room = FIRST_TRY;
     loop {
         let whole = ends.partition_point(|end| *end <= room);
         let Some(end) = whole.checked_sub(1).map(|last| ends[last]) else { return (0, Vec::new()) };

@@ -3,29 +3,58 @@
 use crate::base::user_error::UserError;
 use crate::base::{files, layout, parameters, secrets};
 use crate::run::known::short_id;
+use crate::run::relatives::{FailureRelatives, RunRelation};
 use crate::run::trial::Trial;
 use crate::run::{execute, variation};
-use crate::store::bundle::{located, unwritable};
+use crate::store::bundle::{Bundle, located, unwritable};
 use crate::store::scenario_files;
+use crate::store::written_plan::{self, WrittenPlan};
 use seedfast_sim::__private::{RunPlan, RunSchedule};
 use seedfast_sim::{Nanos, Plan, Scenario};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The directory that has one directory of regressions for each scenario or test.
 pub(crate) const DIRECTORY: &str = "seedfast-regressions";
 const EXTENSION: &str = "regression";
 const FORMAT: &str = "seedfast regression, format 1";
+/// The format that adds `unshrunk` and `search`, and writes plans as bundles do. Only protocols need it.
+const FORMAT_WITH_SEARCH: &str = "seedfast regression, format 2";
 /// Maximum number of words of the kind in the name of a file, and of characters of each.
 const NAME_WORDS: usize = 6;
 const WORD_LENGTH: usize = 20;
 
-/// The contents of a file.
+/// A kept failure.
+pub(crate) struct Regression {
+    plan: RunPlan,
+    pub(crate) search: Option<RegressionSearch>,
+    failure: RegressionOrigin,
+}
+
+/// The [relatives](FailureRelatives) that a campaign tries after the case itself.
+pub(crate) struct RegressionSearch {
+    pub(crate) unshrunk: Trial,
+    pub(crate) runs: RelativeCounts,
+}
+
+/// The number of runs of each relation.
+pub(crate) type RelativeCounts = BTreeMap<RunRelation, u32>;
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct WrittenSearch {
+    unshrunk_seed: u64,
+    runs: RelativeCounts,
+}
+
+/// The contents of a file, whose format determines the type of its plans.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Regression {
-    /// The format stores it in its released form.
-    plan: Plan,
+struct RegressionFile<P> {
+    plan: P,
+    unshrunk: Option<P>,
+    search: Option<WrittenSearch>,
     /// It comes last, so that a file which was cut off is not read as a plan with fewer faults.
     failure: RegressionOrigin,
 }
@@ -55,6 +84,22 @@ pub(crate) fn directory_of(scenario: &str) -> PathBuf {
     }
 }
 
+impl Bundle {
+    /// Returns the relatives of its failure, unless that is one of programs, whose runs are too slow for a search.
+    pub(crate) fn relatives(&self, scenario: &'static dyn Scenario) -> Option<FailureRelatives> {
+        if scenario.executor().is_some() {
+            return None;
+        }
+        let seed = self.shrunk_from.unwrap_or(self.seed);
+        let unshrunk = Trial { seed, plan: execute::plan(scenario, seed).ok()? };
+        Some(FailureRelatives {
+            scenario,
+            shrunk: Trial { seed: self.seed, plan: self.run_plan() },
+            unshrunk,
+        })
+    }
+}
+
 impl Regression {
     pub(crate) fn new(scenario: &dyn Scenario, kind: String, Trial { seed, plan }: Trial) -> Self {
         let name = scenario.name();
@@ -68,7 +113,27 @@ impl Regression {
             warm_up,
             format: FORMAT.to_owned(),
         };
-        Regression { plan: plan.released(), failure }
+        Regression { plan, search: None, failure }
+    }
+
+    pub(crate) fn set_search(&mut self, search: RegressionSearch) {
+        self.search = Some(search);
+        FORMAT_WITH_SEARCH.clone_into(&mut self.failure.format);
+    }
+
+    /// Formats the plans, and then the search.
+    fn tables(&self) -> Result<(String, String), toml::ser::Error> {
+        let Some(RegressionSearch { unshrunk, runs }) = &self.search else {
+            return Ok((layout::table("plan", &self.plan.released())?, String::new()));
+        };
+        let plans =
+            [written_plan::text("plan", &self.plan)?, written_plan::text("unshrunk", &unshrunk.plan)?];
+        let search =
+            layout::table("search", &WrittenSearch { unshrunk_seed: unshrunk.seed, runs: runs.clone() })?;
+        Ok((
+            plans.join("\n"),
+            format!("# More runs catch the bug more reliably, and take longer.\n{search}\n"),
+        ))
     }
 
     /// Returns the name of its scenario, if that is another.
@@ -95,24 +160,26 @@ impl Regression {
 
     /// Writes the file into `directory`, and returns its path. Only the same case has the same name.
     pub(crate) fn write(&self, directory: &Path) -> Result<PathBuf, UserError> {
-        let plan = layout::table("plan", &self.plan).map_err(|error| unwritable(&error))?;
+        let (plan, search) = self.tables().map_err(|error| unwritable(&error))?;
         if secrets::is_in_plan(&plan) {
             return Err(UserError::new(
                 "a fault of this failure quotes a secret, so it must not be committed; remove the secret from its rule",
             ));
         }
         let failure = toml::to_string(&self.failure).map_err(|error| unwritable(&error))?;
-        let text = format!(
-            "# Seedfast tries this case before its seeds. Commit the file.\n\n{plan}\n[failure]\n{failure}"
-        );
+        let text = |search: &str| {
+            format!(
+                "# Seedfast tries this case before its seeds. Commit the file.\n\n{plan}\n{search}[failure]\n{failure}"
+            )
+        };
         let kind = self.failure.kind.to_lowercase();
         let words = kind.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
         let name = String::from_iter(words.take(NAME_WORDS).map(|word| format!("{word:.WORD_LENGTH$}-")));
-        let path = directory.join(format!("{name}{}.{EXTENSION}", short_id(&text)));
+        let path = directory.join(format!("{name}{}.{EXTENSION}", short_id(&text(""))));
         std::fs::create_dir_all(directory).map_err(|error| {
             UserError::new(format!("cannot create {}: {}", directory.display(), files::plain(&error)))
         })?;
-        files::write(&path, text.as_bytes()).map(|()| path)
+        files::write(&path, text(&search).as_bytes()).map(|()| path)
     }
 
     /// Reads the regressions among these files. Other files are ignored.
@@ -141,19 +208,40 @@ impl Regression {
         let text = scenario_files::decode(bytes).ok_or_else(|| damaged("it is not text".to_owned()))?;
         let invalid = |error: toml::de::Error| damaged(located(&error, &text));
         let format = toml::from_str::<AnyFile>(&text).map_err(invalid)?.failure.format;
-        if format != FORMAT {
-            return Err(format!(
-                "it is `{format}`, and this build reads `{FORMAT}`; use the build that wrote it"
-            ));
+        match format.as_str() {
+            FORMAT => Self::of_file(toml::from_str(&text).map_err(invalid)?, |plan: Plan| {
+                plan.schedule.check().map(|()| RunPlan::of_released(&plan))
+            })
+            .map_err(damaged),
+            FORMAT_WITH_SEARCH => {
+                Self::of_file(toml::from_str(&text).map_err(invalid)?, |plan: WrittenPlan| {
+                    plan.into_plan().and_then(|plan| plan.schedule().check().map(|()| plan))
+                })
+                .map_err(damaged)
+            }
+            _ => Err(format!(
+                "it is `{format}`, and this build reads up to `{FORMAT_WITH_SEARCH}`; use the build that wrote it"
+            )),
         }
-        let regression: Regression = toml::from_str(&text).map_err(invalid)?;
-        regression.plan.schedule.check().map_err(damaged)?;
-        Ok(regression)
+    }
+
+    fn of_file<P>(
+        file: RegressionFile<P>,
+        checked: fn(P) -> Result<RunPlan, String>,
+    ) -> Result<Self, String> {
+        let search = match (file.unshrunk, file.search) {
+            (Some(plan), Some(WrittenSearch { unshrunk_seed: seed, runs })) => {
+                Some(RegressionSearch { unshrunk: Trial { seed, plan: checked(plan)? }, runs })
+            }
+            (None, None) => None,
+            _ => return Err("it has only one of [unshrunk] and [search]".to_owned()),
+        };
+        Ok(Regression { plan: checked(file.plan)?, search, failure: file.failure })
     }
 
     /// Returns the case as it was kept.
     pub(crate) fn stored_case(&self) -> Trial {
-        Trial { seed: self.failure.seed, plan: RunPlan::of_released(&self.plan) }
+        Trial { seed: self.failure.seed, plan: self.plan.clone() }
     }
 
     /// Returns the case for the scenario as it is now, or why it no longer fits.

@@ -53,8 +53,8 @@ pub fn is_time_field(name: &str) -> bool {
     TIME_FIELDS.contains(&name) || TIME_ENDINGS.iter().any(|end| name.ends_with(end))
 }
 
-/// Formats a plan.
-pub(super) fn text(plan: &RunPlan) -> Result<String, toml::ser::Error> {
+/// Formats a plan as the table `name`.
+pub(super) fn text(name: &str, plan: &RunPlan) -> Result<String, toml::ser::Error> {
     let (parameters, settings): (PlanNumbers, PlanNumbers) =
         plan.numbers().clone().into_iter().partition(|(key, _)| matches!(key, PlanKey::Parameter(_)));
     let mut schedule = json!(plan.schedule());
@@ -69,7 +69,7 @@ pub(super) fn text(plan: &RunPlan) -> Result<String, toml::ser::Error> {
             table[name] = json!(numbers);
         }
     }
-    layout::table("plan", &InReadingOrder(&table))
+    layout::table(name, &InReadingOrder(&table))
 }
 
 struct InReadingOrder<'a>(&'a Value);

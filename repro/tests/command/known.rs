@@ -185,7 +185,7 @@ fn a_kept_failure_is_tried_first_against_the_current_code() {
     for (damaged, sentence) in [
         (contents.split("[failure]").next().unwrap(), "not a valid regression"),
         ("<<<<<<< HEAD", "line 1"),
-        (&contents.replace("format 1", "format 2"), "use the build that wrote it"),
+        (&contents.replace("format 1", "format 3"), "use the build that wrote it"),
     ] {
         scratch.put(file, damaged);
         run(one).exits(2).notes(file).notes(sentence);

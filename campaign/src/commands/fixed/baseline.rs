@@ -5,6 +5,7 @@ use crate::base::parameters;
 use crate::base::seeds;
 use crate::run::failure_kind::FailureKind;
 use crate::run::pool::RunPool;
+use crate::run::relatives::FailureRelatives;
 use crate::run::trial::Trial;
 use crate::run::{execute, variation};
 use crate::shrink::lab::TrialRunner;
@@ -29,15 +30,18 @@ pub(super) struct FixBaseline {
     pub(super) of_variations: Option<FailureRate>,
     /// The simplest known case of the failure.
     pub(super) case: Trial,
+    /// What takes the place of those variations for a protocol.
+    pub(super) relatives: Option<FailureRelatives>,
 }
 
 impl FixBaseline {
     /// Returns what the bundle at `path` records, with the shrunk bundle beside it.
-    pub(super) fn stored(bundle: &Bundle, path: &Path) -> Self {
+    pub(super) fn stored(scenario: &'static dyn Scenario, bundle: &Bundle, path: &Path) -> Self {
         let beside = shrunk_beside(bundle, path);
         let shrunk = beside.as_ref().unwrap_or(bundle);
         FixBaseline {
             of_seeds: bundle.rate,
+            relatives: shrunk.relatives(scenario),
             of_variations: shrunk.variation_rate.filter(|rate| rate.is_valid() && !shrunk.is_edited()),
             case: Trial { seed: shrunk.seed, plan: shrunk.run_plan() },
         }

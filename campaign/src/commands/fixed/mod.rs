@@ -2,7 +2,8 @@
 //!
 //! Any change of a program can move its events, so that the faults of a bundle miss the bug. A bundle that holds is
 //! therefore no evidence, and nor are the variations near it: they only search. A confidence comes from runs whose rate
-//! of failure does not depend on the program's timing: fresh seeds, and [shifted](variation::shifted) variations.
+//! of failure does not depend on the program's timing: fresh seeds, [shifted](variation::shifted) variations of programs,
+//! and the [relatives](crate::run::relatives) of the failure of a protocol.
 
 mod baseline;
 mod requests;
@@ -41,6 +42,7 @@ const LIMIT: Duration = Duration::from_mins(10);
 const VARIATIONS: u64 = 200;
 /// Without `--for`, the time of all jobs together for the runs that the verdict does not need.
 const NEARBY_SEARCH: Duration = Duration::from_secs(10);
+const RELATED_SEARCH: Duration = Duration::from_secs(30);
 const FRESH_SEARCH: Duration = Duration::from_secs(20);
 /// If the runs that it needs take longer than this, the former code is measured first.
 const SLOW: Duration = Duration::from_secs(60);
@@ -137,7 +139,7 @@ impl FixCheck<'_> {
         if trials.same.is_some() {
             return Ok(evidence);
         }
-        let baseline = FixBaseline::stored(bundle, &options.bundle);
+        let baseline = FixBaseline::stored(scenario, bundle, &options.bundle);
         if options.rate.is_none() {
             evidence.lost_trigger = super::trigger::lost_place(scenario, &baseline.case, options.watchdog)?;
         }
@@ -153,6 +155,8 @@ impl FixCheck<'_> {
                 self.is_drawn_for_programs() && options.rate.is_none() && evidence.lost_trigger.is_none();
             if may_shift && trials.same.is_none() && evidence.hiding_kind().is_none() {
                 self.run_shifted(trials, baseline, pace, &mut evidence)?;
+            } else if trials.same.is_none() && evidence.hiding_kind().is_none() {
+                self.run_relatives(trials, &baseline, pace, &mut evidence)?;
             }
         }
         evidence.fresh = self.run_fresh(trials, pace, &evidence)?;
@@ -194,6 +198,38 @@ impl FixCheck<'_> {
             let shifted = |number| variation::shifted(scenario, &baseline.case, number).map(Ok);
             evidence.shifted = trials.stage("shifted variations", runs, &|_| self.limit(), &shifted)?;
         }
+        Ok(())
+    }
+
+    /// Searches among the relatives of a protocol's failure, unless fresh seeds decide soon, which prove more.
+    fn run_relatives(
+        &self,
+        trials: &mut FixTrials<'_, '_>,
+        baseline: &FixBaseline,
+        pace: RunPace,
+        evidence: &mut FixEvidence,
+    ) -> Result<(), UserError> {
+        let search = RELATED_SEARCH / self.jobs as u32;
+        let is_slow = evidence.seeds_needed() > pace.runs_in(search.min(self.limit() / 2));
+        let Some(relatives) = baseline.relatives.as_ref().filter(|_| is_slow) else { return Ok(()) };
+        evidence.has_relatives = true;
+        let fewest = baseline.runs_for(evidence.confidence).filter(|_| self.options.rate.is_none());
+        evidence.variation_rate =
+            baseline.of_variations.filter(|rate| Some(rate.seeds_for(evidence.confidence)) == fewest);
+        let needed = evidence.variations_needed().unwrap_or(0);
+        if needed > 0 {
+            trials.console.note(&pace.estimate(needed, self.limit()));
+        }
+        // An edit of the timeouts can lower the rate of the shrunk plan and fix nothing, so the search goes on for a while.
+        let search = (trials.began.elapsed() + search).min(self.limit() / 2);
+        let until = |counts: &StageCounts| {
+            if counts.held < needed && counts.refused + counts.other == 0 { self.limit() } else { search }
+        };
+        let runs = needed.max(evidence.seeds_needed());
+        evidence.shifted =
+            trials.stage("related runs", runs, &until, &|number| Some(Ok(relatives.mixed(number))))?;
+        // The refused runs may be those that used to fail.
+        evidence.variation_rate.take_if(|_| evidence.shifted.refused > 0);
         Ok(())
     }
 

@@ -38,6 +38,8 @@ pub(super) struct FixEvidence {
     pub(super) saved: StageCounts,
     pub(super) nearby: StageCounts,
     pub(super) shifted: StageCounts,
+    /// Whether the relatives of a protocol's failure take the place of shifted variations.
+    pub(super) has_relatives: bool,
     pub(super) fresh: StageCounts,
     /// The former rate among seeds.
     pub(super) rate: Option<FailureRate>,
@@ -151,7 +153,7 @@ impl FixEvidence {
             let reason = format!(
                 "{} of the shrunk failure held, which rules out their former rate with {confidence} % confidence; {held} \
                  held, so other faults may still cause it in up to {bound:.1} % of seeds",
-                count(shifted.held, "shifted variation")
+                count(shifted.held, if self.has_relatives { "variation" } else { "shifted variation" })
             );
             (FixVerdict::Fixed, reason)
         } else if fresh.held < self.seeds_needed() {
@@ -196,12 +198,15 @@ impl FixEvidence {
             text += &format!("  more bundles {}\n", self.saved.text());
         }
         text += &format!("  variations   {}\n", self.nearby.text());
+        let label = if self.has_relatives { "related runs" } else { "shifted" };
         if let Some(rate @ FailureRate { failed, seeds }) = self.variation_rate {
             text += &format!(
-                "  shifted      {} (formerly {failed} of {seeds} failed, so {confidence} % confidence needs {})\n",
+                "  {label:13}{} (formerly {failed} of {seeds} failed, so {confidence} % confidence needs {})\n",
                 self.shifted.text(),
                 grouped(rate.seeds_for(confidence))
             );
+        } else if self.has_relatives {
+            text += &format!("  {label:13}{}\n", self.shifted.text());
         }
         text + &format!("  fresh seeds  {} (from seed {})\n", self.fresh.text(), self.first_seed)
     }
