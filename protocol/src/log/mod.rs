@@ -103,7 +103,8 @@ impl<R: Serialize + DeserializeOwned + Debug, S: Serialize + DeserializeOwned> T
     /// If the log is full or has not been recovered, or the record is too large. The log is unchanged then.
     pub fn append(&mut self, record: R) -> Result<(), LogError> {
         let number = self.appended + 1;
-        let bytes = encode(&record, BufferMut::new());
+        // Most records fit, so the buffer does not grow byte by byte.
+        let bytes = encode(&record, BufferMut::with_capacity(64));
         self.writer()?.backlog.push_record(number, record, &bytes)?;
         self.appended = number;
         Ok(())

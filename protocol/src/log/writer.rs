@@ -4,6 +4,7 @@ use super::backlog::{LogBacklog, WriteContent};
 use super::error::DEVICE_FAILED;
 use super::format::PIECE;
 use super::operations::JournalOperations;
+use seedfast_boundary::__private::IDLE_MARK;
 use seedfast_boundary::{Buffer, Completion, OperationId, Outbox};
 use seedfast_runtime::journal::{Checkpoint, Journal, JournalEvent, NotNow, RecordKind, Snapshot};
 use std::fmt::Debug;
@@ -43,7 +44,7 @@ impl<R: Debug> LogWriter<R> {
         let result = match &mut self.stage {
             WriteStage::Idle => {
                 // Without the mark, damage to the last batch would look like a torn write.
-                operations.submit(out, |out| journal.rest(out), || "idle mark".into());
+                operations.submit(out, |out| journal.rest(out), || IDLE_MARK.into());
                 Ok(())
             }
             WriteStage::Batch => {

@@ -1,5 +1,6 @@
 //! The simulated clients. Each has one request at a time, and sends it until it has a result or gives up.
 
+use super::costs::RequestMeter;
 use super::failover::FailoverWatch;
 use super::nanos;
 use super::nodes::RequestArrivals;
@@ -63,6 +64,7 @@ pub(super) trait SimulatedClients {
     fn unfinished(&self) -> Option<String>;
     fn judge(&mut self) -> Vec<FailureRecord>;
     fn evidence(&self) -> &Evidence;
+    fn meter(&mut self) -> &mut RequestMeter;
     fn history(&self) -> String;
 }
 
@@ -126,6 +128,7 @@ pub(super) struct ProtocolClients<S: TypedService> {
     timeout: Nanos,
     last_sequence: u64,
     evidence: Evidence,
+    meter: RequestMeter,
 }
 
 fn wake(at: Nanos, out: &mut dyn ClientOutbox) {
@@ -157,6 +160,7 @@ impl<S: TypedService> ProtocolClients<S> {
             timeout: nanos(workload.settings_for(&setup.phases).timeout),
             last_sequence: 0,
             evidence: Evidence::default(),
+            meter: RequestMeter::default(),
         })
     }
 
@@ -186,6 +190,7 @@ impl<S: TypedService> ProtocolClients<S> {
                 let attempts = RequestAttempts::new(self.servers, client.server, S::is_idempotent(&request));
                 let current =
                     CurrentRequest { index: self.issued.len(), attempts, began: now, is_read, awaited: None };
+                self.meter.begin(now);
                 self.issued.push(IssuedRequest {
                     client: id,
                     operation: self.log.pending(id),
@@ -271,6 +276,7 @@ impl<S: TypedService> ProtocolClients<S> {
         if let Some(watch) = self.failover.as_mut().filter(|_| is_completed && !current.is_read) {
             watch.written(issued.server);
         }
+        self.meter.end(current.began, now, is_completed);
         let pause = self
             .source
             .end(id, now, end, &mut self.log)
@@ -411,6 +417,10 @@ impl<S: TypedService> SimulatedClients for ProtocolClients<S> {
 
     fn evidence(&self) -> &Evidence {
         &self.evidence
+    }
+
+    fn meter(&mut self) -> &mut RequestMeter {
+        &mut self.meter
     }
 
     fn history(&self) -> String {

@@ -3,6 +3,7 @@
 mod assumptions;
 mod builder;
 mod clients;
+mod costs;
 mod failover;
 mod judges;
 mod nodes;
@@ -13,6 +14,7 @@ mod scene;
 mod workload;
 
 pub use builder::PendingDeadline;
+pub use costs::CostBudget;
 pub use judges::{IntoVerdict, ObservedEvent, StateJudge};
 pub use nodes::ClusterState;
 pub use seedfast_campaign::cli::main_with;
@@ -65,6 +67,7 @@ pub(crate) struct SimulationSpec {
     media: Option<Media>,
     edits: Vec<SeededEdit>,
     probes: Vec<Probe>,
+    costs: costs::CostJudge,
     others: Vec<&'static dyn Scenario>,
 }
 
@@ -84,6 +87,7 @@ impl SimulationSpec {
             media: None,
             edits: Vec::new(),
             probes: Vec::new(),
+            costs: costs::CostJudge::default(),
             others: Vec::new(),
         }
     }

@@ -1,6 +1,7 @@
 //! Turns a seed into the plan of a protocol, and a plan into its scene.
 
 use super::clients::ClientsSetup;
+use super::costs::CostJudge;
 use super::judges::RunningJudge;
 use super::nodes::RunningNodes;
 use super::phases::{PINNED, RunPhases};
@@ -186,6 +187,7 @@ impl<S> Scenario for Protocol<S> {
             recovery: phases.recovery,
             healed: None,
             failures: Vec::new(),
+            costs: CostJudge::of_run(spec, &phases)?,
         }))
     }
 }

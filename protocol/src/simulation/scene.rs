@@ -3,6 +3,7 @@
 use super::ObservedEvent;
 use super::assumptions::RecoveringNodes;
 use super::clients::SimulatedClients;
+use super::costs::CostJudge;
 use super::judges::RunningJudge;
 use super::nodes::RunningNodes;
 use crate::NodeConfig;
@@ -11,7 +12,7 @@ use seedfast_boundary::{
     Duration, Geometry, Incarnation, Instant, NodeId, ObservationKind, PeerSet, Process,
 };
 use seedfast_harness::__private::{FaultBudget, ProcessObserver};
-use seedfast_sim::__private::{FailureRecord, RunFault};
+use seedfast_sim::__private::{FailureRecord, NodeTraffic, RunFault};
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::strike::PlannedStrike;
 use seedfast_sim::{
@@ -41,6 +42,7 @@ pub(super) struct ProtocolScene {
     pub(super) recovery: Nanos,
     pub(super) healed: Option<Instant>,
     pub(super) failures: Vec<FailureRecord>,
+    pub(super) costs: CostJudge,
 }
 
 impl ProtocolScene {
@@ -203,6 +205,7 @@ impl Scene for ProtocolScene {
         self.running.healed();
         if let Some(clients) = &mut self.clients {
             clients.healed(self.budget.impaired().cut_off);
+            clients.meter().healed(at.as_nanos());
         }
     }
 
@@ -221,7 +224,15 @@ impl Scene for ProtocolScene {
         if self.failures.is_empty() { Progress::Continue } else { Progress::Done }
     }
 
-    fn finish(&mut self, _: Instant) -> Result<(), Violation> {
+    fn forbids_storms(&self) -> bool {
+        !self.costs.allows_storms
+    }
+
+    fn traffic_counted(&mut self, traffic: NodeTraffic) {
+        self.costs.traffic = traffic;
+    }
+
+    fn finish(&mut self, at: Instant) -> Result<(), Violation> {
         FailureRecord::verdict(&self.failures)?;
         // Safety comes first, because a lost write often stalls the final reads too.
         if let Some(clients) = &mut self.clients {
@@ -237,7 +248,10 @@ impl Scene for ProtocolScene {
         }
         self.failures.extend(self.observer.final_failures());
         let outstanding = self.outstanding();
-        self.fail(outstanding)
+        self.fail(outstanding)?;
+        self.failures =
+            self.costs.finish(at.as_nanos(), self.clients.as_mut().map(|clients| clients.meter()));
+        FailureRecord::verdict(&self.failures)
     }
 
     fn take_failures(&mut self) -> Vec<FailureRecord> {
@@ -259,6 +273,7 @@ impl Scene for ProtocolScene {
         if let Some(line) = &self.untested {
             evidence.set_untested(line.clone());
         }
+        self.costs.evidence(evidence);
         // It comes last, because it removes the warnings that are allowed.
         self.observer.evidence(evidence);
     }

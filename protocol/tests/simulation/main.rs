@@ -2,9 +2,12 @@
 #![cfg(feature = "transactions")]
 
 mod commands;
+mod costs;
 mod edits;
 mod judges;
 mod primary;
+mod regressions;
+mod storms;
 mod timelines;
 mod triggers;
 mod workloads;

@@ -1,7 +1,10 @@
 //! The timeline of a stale read shows the votes that decided it.
 
 use crate::commands::command;
+use crate::primary::{Bug, with_registers};
 use seedfast_protocol::prelude::*;
+use seedfast_protocol::simulation::ProcessCluster;
+use seedfast_typed::Typed;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -112,4 +115,63 @@ fn faults_after_the_contradicting_operations_are_not_listed() {
         listed += times.len() - 1;
     }
     assert!(listed > 0);
+}
+
+/// Node 0 counts, and node 1 commits each number. Much later, it panics about one of them.
+#[derive(Default)]
+struct CommittingNode {
+    sent: u64,
+    commit: u64,
+}
+
+impl TypedProcess for CommittingNode {
+    type Message = u64;
+
+    fn start(&mut self, _: &Start, cx: &mut Context<'_, Self>) {
+        if cx.node == NodeId(0) {
+            self.timer(TimerId(0), cx);
+        }
+    }
+
+    fn timer(&mut self, id: TimerId, cx: &mut Context<'_, Self>) {
+        self.sent += 10;
+        cx.broadcast(&self.sent);
+        cx.set_timer(id, Duration::from_millis(20));
+    }
+
+    fn receive(&mut self, _: NodeId, number: u64, _: &mut Context<'_, Self>) {
+        assert!(number < 1000, "entry 255 is overwritten");
+        self.commit = number;
+    }
+
+    fn describe_state(&self) -> Option<String> {
+        Some(format!("sent {}, commit {}", self.sent, self.commit))
+    }
+}
+
+#[test]
+fn a_panic_has_the_states_its_delivery_and_the_step_that_passed_its_index() {
+    let cluster =
+        ProcessCluster::new("commits", 2, |setup| Typed::new(CommittingNode::default(), setup.nodes));
+    let report = command(cluster.faults(&[]), "replay commits", "0", 1);
+    for expected in [
+        "at the panic:\n    n1: sent 0, commit 990\n    n0: sent 1000, commit 0",
+        "n1  receives from n0: 260  => commit 260 (was commit 250)",
+        "n1  receives from n0: 1000\n",
+    ] {
+        assert!(report.contains(expected), "{report}");
+    }
+}
+
+#[test]
+fn a_timeline_has_no_idle_mark_and_no_listed_fault() {
+    let protocol = with_registers(Bug::Amnesia);
+    for seed in (0..).filter(|seed| crate::run(&protocol, *seed).broken.is_some()).take(5) {
+        let report = command(protocol.clone(), "replay primary", &seed.to_string(), 1);
+        let (faults, timeline) = report.split_once("timeline of").unwrap();
+        assert!(!timeline.contains("idle mark"), "{report}");
+        for (time, fault) in faults.lines().filter_map(|line| line.trim().split_once("s  ")) {
+            assert!(!timeline.lines().any(|row| row.contains(time) && row.ends_with(fault)), "{report}");
+        }
+    }
 }

@@ -1,0 +1,95 @@
+//! Messages that multiply fail their seed, and those that are merely many do not.
+
+use crate::commands::command;
+use crate::run;
+use seedfast_protocol::prelude::*;
+use seedfast_sim::Network;
+
+#[derive(Clone, Copy, PartialEq)]
+enum EchoPattern {
+    /// Each tick begins an endless exchange.
+    Accumulating,
+    /// Each message causes a broadcast.
+    Exploding,
+    /// A fixed number of exchanges continue for ever.
+    Window,
+    /// Each tick sends more messages than the last, and each gets one reply.
+    Gossip,
+}
+
+struct EchoingNode {
+    pattern: EchoPattern,
+    ticks: u64,
+}
+
+impl TypedProcess for EchoingNode {
+    /// Whether it wants a reply.
+    type Message = bool;
+
+    fn start(&mut self, _: &Start, cx: &mut Context<'_, Self>) {
+        self.timer(TimerId(0), cx);
+    }
+
+    fn timer(&mut self, id: TimerId, cx: &mut Context<'_, Self>) {
+        self.ticks += 1;
+        let messages = match self.pattern {
+            EchoPattern::Window if self.ticks > 1 => 0,
+            EchoPattern::Window => 40,
+            EchoPattern::Gossip => 20 * self.ticks,
+            _ => 1,
+        };
+        (0..messages).for_each(|_| cx.broadcast(&true));
+        cx.set_timer(id, Duration::from_millis(50));
+    }
+
+    fn receive(&mut self, from: NodeId, wants_reply: bool, cx: &mut Context<'_, Self>) {
+        if self.pattern == EchoPattern::Exploding {
+            cx.broadcast(&true);
+        } else if wants_reply {
+            cx.send(from, &(self.pattern != EchoPattern::Gossip));
+        }
+    }
+}
+
+impl TypedService for EchoingNode {
+    type Request = ();
+    type Response = ();
+
+    fn request(&mut self, (): (), _: ReplyTo, _: &mut Context<'_, Self>) {}
+}
+
+fn echoing(pattern: EchoPattern, nodes: u8) -> Protocol<EchoingNode> {
+    Protocol::new("echo", nodes, move |_| EchoingNode { pattern, ticks: 0 })
+        .faults(&[])
+        .faults_for(Duration::from_secs(3))
+        .edit_schedule(|schedule, _| schedule.network = Network::between(500_000, 2_000_000))
+}
+
+#[test]
+fn a_storm_has_a_bundle_and_a_short_report_and_the_campaign_goes_on() {
+    let folder = tempfile::tempdir().unwrap();
+    let line = "run --seeds 0..2 --keep-going --no-shrink --out";
+    let report = command(echoing(EchoPattern::Accumulating, 2), line, folder.path().to_str().unwrap(), 1);
+    assert!(report.contains("BROKEN  2 of 2 seeds: storm in echo"), "{report}");
+    assert!((1..8).contains(&report.matches("sends true").count()), "{report}");
+    assert!(folder.path().join("echo-0.repro").exists());
+}
+
+#[test]
+fn an_explosion_ends_early_at_any_factor() {
+    for nodes in [3, 20] {
+        let outcome = run(&echoing(EchoPattern::Exploding, nodes), 0);
+        assert_eq!(outcome.broken.unwrap().violation.invariant, "storm");
+        assert!(outcome.delivered < 200_000, "{}", outcome.delivered);
+    }
+}
+
+#[test]
+fn chatty_protocols_hold() {
+    let allowed = echoing(EchoPattern::Accumulating, 2).allow_storms();
+    for protocol in [echoing(EchoPattern::Window, 2), echoing(EchoPattern::Gossip, 2), allowed] {
+        let outcome = run(&protocol, 0);
+        assert_eq!(outcome.broken, None);
+        assert!(outcome.delivered > 150_000, "{}", outcome.delivered);
+    }
+}
