@@ -1,5 +1,6 @@
 //! Collects the outputs of a turn in a list that is reused, and provides the buffers for them.
 
+use crate::__private::HostNote;
 use crate::buffer::{Buffer, BufferMut, Pool};
 use crate::id::{ConnectionId, DeviceId, GroupId, Kind, ObservationKind, OperationId, PeerSet, TimerId};
 use crate::output::Output;
@@ -16,6 +17,8 @@ pub struct Outbox {
     observing: bool,
     /// `None` unless the host collects descriptions.
     pub(crate) descriptions: Option<Vec<(OperationId, String)>>,
+    /// `None` unless the host collects notes.
+    pub(crate) notes: Option<Vec<HostNote>>,
 }
 
 /// Maximum numbers of spare buffers and spare chains in an outbox.
@@ -27,7 +30,7 @@ impl Outbox {
     /// they cost nothing.
     pub fn new(observing: bool) -> Self {
         let pool = Pool::new(SPARE_BUFFERS);
-        Outbox { outputs: Vec::new(), pool, chains: Vec::new(), observing, descriptions: None }
+        Outbox { outputs: Vec::new(), pool, chains: Vec::new(), observing, descriptions: None, notes: None }
     }
 
     /// Whether observations are recorded. A process checks this before it encodes one.

@@ -173,8 +173,12 @@ impl ServedNode {
             stream.write(&mut greeting.clone());
             Box::pin(async move {
                 if listeners::admit(&runtime, &credentials, &mut stream).await {
-                    let route =
-                        RequestRoute { group: GroupId(0), accepts: &|_| true, always_responds: false };
+                    let route = RequestRoute {
+                        group: GroupId(0),
+                        accepts: &|_| true,
+                        always_responds: false,
+                        introduction: None,
+                    };
                     serve_client(runtime, stream, clients.connect(), route, connections).await;
                 }
             })

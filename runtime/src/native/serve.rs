@@ -26,6 +26,8 @@ pub struct RequestRoute<'a> {
     pub accepts: &'a dyn Fn(&[u8]) -> bool,
     /// Whether the process is known to respond to every request.
     pub always_responds: bool,
+    /// A request that does not reach the process, and the response that it always gets.
+    pub introduction: Option<(&'a [u8], &'a [u8])>,
 }
 
 /// Forwards the requests of one stream along `route` and returns the responses, until either end closes the stream. When
@@ -51,6 +53,14 @@ pub async fn serve_client<R: Runtime>(
         // Respect the limit of requests in progress, and take none from a client that does not read its responses.
         while !stopping && connection.has_room() && stream.backlog() < most {
             match find_request(&came[taken..], &mut pool) {
+                Ok(Some((request, length)))
+                    if let Some((query, response)) = route.introduction
+                        && *request.bytes == *query =>
+                {
+                    (taken, number) = (taken + length, number + 1);
+                    put_answer(&mut out, response);
+                    stream.write(&mut out);
+                }
                 Ok(Some((request, length))) => {
                     (taken, owed, number) = (taken + length, owed + 1, number + 1);
                     let bytes =
