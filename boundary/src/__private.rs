@@ -4,6 +4,8 @@ use crate::{ConnectionId, ControlCommand, Incarnation, Input, NodeId, OperationI
 use alloc::string::String;
 use alloc::vec::Vec;
 
+pub use crate::one_line::{breaks_line, one_line};
+
 /// The operation under which a turn describes the messages that it receives from its own node. Incarnations begin at 1.
 pub const OWN_MESSAGES: OperationId = OperationId { incarnation: Incarnation(0), number: 0 };
 
@@ -15,6 +17,18 @@ pub fn described_writes(out: &mut Outbox, turn: impl FnOnce(&mut Outbox)) -> Vec
     out.descriptions = Some(Vec::new());
     turn(out);
     out.descriptions.take().unwrap_or_default()
+}
+
+/// Maximum bytes of the responses of one turn of a user's protocol. The replays of recordings depend on this value.
+pub const MAX_TURN_RESPONSES: usize = 128 << 20;
+
+/// Runs `turn`, and discards its responses beyond [`MAX_TURN_RESPONSES`] at once. Returns their connections.
+#[inline]
+pub fn with_bounded_responses(out: &mut Outbox, turn: impl FnOnce(&mut Outbox)) -> Vec<ConnectionId> {
+    out.response_room = Some(MAX_TURN_RESPONSES);
+    turn(out);
+    out.response_room = None;
+    core::mem::take(&mut out.unanswered)
 }
 
 /// Whether the host collects what a turn passes to [`Outbox::describe_write`].

@@ -15,6 +15,10 @@ pub struct Outbox {
     pool: Pool,
     chains: Vec<Chain>,
     observing: bool,
+    /// Bytes of responses that the turn may still send, if the host bounds them.
+    pub(crate) response_room: Option<usize>,
+    /// The connections whose responses exceeded that room.
+    pub(crate) unanswered: Vec<ConnectionId>,
     /// `None` unless the host collects descriptions.
     pub(crate) descriptions: Option<Vec<(OperationId, String)>>,
     /// `None` unless the host collects notes.
@@ -30,7 +34,16 @@ impl Outbox {
     /// they cost nothing.
     pub fn new(observing: bool) -> Self {
         let pool = Pool::new(SPARE_BUFFERS);
-        Outbox { outputs: Vec::new(), pool, chains: Vec::new(), observing, descriptions: None, notes: None }
+        Outbox {
+            outputs: Vec::new(),
+            pool,
+            chains: Vec::new(),
+            observing,
+            response_room: None,
+            unanswered: Vec::new(),
+            descriptions: None,
+            notes: None,
+        }
     }
 
     /// Whether observations are recorded. A process checks this before it encodes one.
@@ -126,6 +139,10 @@ impl Outbox {
     /// Sends a response to a client.
     #[inline]
     pub fn respond(&mut self, connection: ConnectionId, bytes: Buffer) {
+        if let Some(room) = &mut self.response_room {
+            let Some(left) = room.checked_sub(bytes.len()) else { return self.unanswered.push(connection) };
+            *room = left;
+        }
         self.push_with(|| Output::Respond { connection, bytes });
     }
 

@@ -3,6 +3,7 @@
 use crate::base::panics::quietly;
 use crate::base::text::clipped;
 use crate::run::execute;
+use seedfast_boundary::__private::one_line;
 use seedfast_boundary::{Kind, NodeId, OperationId, Process};
 use seedfast_sim::__private::{DescribedWrite, RunPlan};
 use seedfast_sim::Scenario;
@@ -55,7 +56,10 @@ impl Descriptions {
             Actor::Node(node) => self.processes.get(usize::from(node)),
             _ => None,
         };
-        own.into_iter().chain(&self.processes).find_map(|process| describe(&**process))
+        own.into_iter()
+            .chain(&self.processes)
+            .find_map(|process| describe(&**process))
+            .map(|text| one_line(&text))
     }
 
     pub(crate) fn of_frame(&self, sender: Actor, kind: u8, frame: &[u8]) -> Option<String> {

@@ -3,7 +3,7 @@
 use crate::base::user_error::UserError;
 pub(crate) use crate::run::descriptions::Descriptions;
 pub(crate) use crate::run::submissions::Submissions;
-use seedfast_boundary::__private::OWN_MESSAGES;
+use seedfast_boundary::__private::{OWN_MESSAGES, one_line};
 use seedfast_boundary::ObservationKind;
 use seedfast_sim::__private::{NOTICE, is_broken_contract};
 use seedfast_sim::trace::{Actor, Event, EventKind, TraceReader, TurnCause};
@@ -256,7 +256,7 @@ pub(crate) fn halts(trace: &[u8]) -> Vec<String> {
     let mut found: Vec<(String, u64)> = Vec::new();
     for event in read(trace) {
         let EventKind::Halt { why } = event.what else { continue };
-        let line = shortened(&format!("{}: {}", event.who, String::from_utf8_lossy(why)));
+        let line = shortened(&format!("{}: {}", event.who, one_line(&String::from_utf8_lossy(why))));
         match found.iter_mut().find(|(earlier, _)| *earlier == line) {
             Some((_, times)) => *times += 1,
             None => found.push((line, 1)),

@@ -5,6 +5,7 @@ use super::codec::commands::fired_strike;
 use super::event::{Actor, Event, EventKind, RemoteAction, SendOutcome, TracedStep, TurnCause};
 use crate::strike::sentence::traced_sentence;
 use core::fmt;
+use seedfast_boundary::__private::one_line;
 use seedfast_boundary::OperationId;
 
 /// The id of a message that has none, because it is not from a trace. Lines omit it.
@@ -21,6 +22,11 @@ pub fn shown_bytes(bytes: &[u8]) -> impl fmt::Display {
         }
         if bytes.len() > 12 { f.write_str("..") } else { Ok(()) }
     })
+}
+
+/// Formats bytes that a process has chosen.
+fn shown_text(bytes: &[u8]) -> String {
+    one_line(&String::from_utf8_lossy(bytes))
 }
 
 /// Formats the id of a message as the first word of a phrase.
@@ -138,10 +144,10 @@ impl fmt::Display for EventKind<'_> {
                 write!(f, "  respond     connection {connection}, {}; {sent}", shown_bytes(bytes))
             }
             EventKind::Observe { kind: 255, bytes } => {
-                write!(f, "  probe       {}", String::from_utf8_lossy(bytes))
+                write!(f, "  probe       {}", shown_text(bytes))
             }
             EventKind::Observe { kind: 253, bytes } => {
-                write!(f, "  log         {}", String::from_utf8_lossy(bytes))
+                write!(f, "  log         {}", shown_text(bytes))
             }
             EventKind::Observe { kind, bytes } => {
                 write!(f, "  observe     kind {kind}, {}", shown_bytes(bytes))
@@ -162,11 +168,11 @@ impl fmt::Display for EventKind<'_> {
             }
             EventKind::Peer { node, address } => match address {
                 Some(address) => {
-                    write!(f, "  peer        n{node} is at {}", String::from_utf8_lossy(address))
+                    write!(f, "  peer        n{node} is at {}", shown_text(address))
                 }
                 None => write!(f, "  peer        remove n{node}"),
             },
-            EventKind::Halt { why } => write!(f, "  halt        {}", String::from_utf8_lossy(why)),
+            EventKind::Halt { why } => write!(f, "  halt        {}", shown_text(why)),
             EventKind::Stopped { message, why } => write!(f, "stopped       #{message}: {why}"),
             EventKind::Fault { number, target, text } => {
                 match fired_strike(text) {
@@ -223,7 +229,9 @@ impl fmt::Display for EventKind<'_> {
             EventKind::ClientSetTimer { id, due: Some(due) } => write!(f, "  set timer   {id} to {due}"),
             EventKind::ClientSetTimer { id, due: None } => write!(f, "  cancel      timer {id}"),
             EventKind::Verdict { invariant: "", .. } => f.write_str("verdict       all held"),
-            EventKind::Verdict { invariant, what } => write!(f, "verdict       {invariant}: {what}"),
+            EventKind::Verdict { invariant, what } => {
+                write!(f, "verdict       {}: {}", one_line(invariant), one_line(what))
+            }
         }
     }
 }
@@ -238,7 +246,7 @@ impl Event<'_> {
                 0 => f.write_str("    ")?,
                 incarnation => write!(f, "/{incarnation:<3}")?,
             }
-            let Some(text) = description else { return write!(f, "{}", self.what) };
+            let Some(text) = description.map(one_line) else { return write!(f, "{}", self.what) };
             match &self.what {
                 EventKind::Turn { reason: TurnCause::Receive { message, from, .. }, .. } => {
                     write!(f, "receive       {}from n{from}: {text}", shown_id(*message))
