@@ -3,6 +3,7 @@
 
 use crate::address::Lookups;
 use crate::alarms::AlarmHeap;
+use crate::client_memory::ClientMemory;
 use crate::contention::CpuContention;
 use crate::executor::{ReadyQueue, TaskBody, TaskId, TaskTable};
 use crate::files::OpenFile;
@@ -39,6 +40,9 @@ pub(crate) struct Machine {
     pub(crate) leaving: RefCell<Vec<Weak<OpenFile<File>>>>,
     /// Number of dropped streams that still send what was written to them.
     pub(crate) lingering: Cell<usize>,
+    /// Whether the task that runs is a background task, as those of clients are.
+    pub(crate) is_in_background: Cell<bool>,
+    pub(crate) clients: ClientMemory,
     pub(crate) rdma: RefCell<RdmaCounters>,
     /// The regions that peers may write to, by their numbers.
     pub(crate) grants: RefCell<BTreeMap<u32, OpenGrant>>,
@@ -81,6 +85,8 @@ impl Machine {
             lookups: Lookups::default(),
             leaving: RefCell::default(),
             lingering: Cell::new(0),
+            is_in_background: Cell::new(false),
+            clients: ClientMemory::default(),
             rdma: RefCell::default(),
             grants: RefCell::default(),
             tasks: RefCell::default(),
@@ -199,14 +205,14 @@ impl Machine {
             let mut slice = TimeSlice::default();
             for _ in 0..ROUNDS {
                 self.ready.take(&mut batch);
-                if batch.is_empty() && (deferred.is_empty() || slice.is_over) {
+                if batch.is_empty() && deferred.is_empty() {
                     break;
                 }
                 self.round.set(self.round.get() + 1);
                 for id in batch.drain(..) {
                     let is_background = self.tasks.borrow_mut().is_background(id);
                     if !is_background || (deferred.is_empty() && slice.has_time(self)) {
-                        self.poll(id);
+                        self.poll(id, is_background);
                     } else {
                         deferred.push_back(id);
                     }
@@ -215,10 +221,14 @@ impl Machine {
                     && slice.has_time(self)
                     && let Some(id) = deferred.pop_front()
                 {
-                    self.poll(id);
+                    self.poll(id, true);
                 }
                 if let Some(value) = result.borrow_mut().take() {
                     return value;
+                }
+                // Further rounds would produce work for background tasks that cannot run.
+                if slice.is_over {
+                    break;
                 }
             }
             self.wait(!deferred.is_empty());
@@ -227,7 +237,8 @@ impl Machine {
         }
     }
 
-    fn poll(&self, id: TaskId) {
+    fn poll(&self, id: TaskId, is_background: bool) {
+        self.is_in_background.set(is_background);
         let Some(mut taken) = self.tasks.borrow_mut().take(id) else { return };
         let ended = match taken.body.as_mut().poll(&mut Context::from_waker(&taken.waker)) {
             Poll::Ready(()) => {

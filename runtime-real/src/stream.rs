@@ -59,6 +59,8 @@ struct Receiving {
     ended: bool,
     request: Option<Token>,
     stopping: bool,
+    /// What this stream has added to `ClientMemory::read_ahead`; `None` unless a background task reads it.
+    counted: Option<usize>,
     spare: Vec<u8>,
     waker: Option<Waker>,
 }
@@ -77,6 +79,29 @@ struct Sending {
     closing: bool,
     closed: bool,
     waker: Option<Waker>,
+}
+
+impl Receiving {
+    /// Updates this stream's part of the bytes that clients have sent ahead.
+    fn count(&mut self, machine: &Machine) {
+        if let Some(counted) = &mut self.counted {
+            machine.clients.read_ahead.set(machine.clients.read_ahead.get() - *counted + self.bytes.len());
+            *counted = self.bytes.len();
+        }
+    }
+
+    fn is_rationed(&self, machine: &Machine) -> bool {
+        self.counted.is_some() && machine.clients.is_rationed()
+    }
+}
+
+/// Empties a buffer. A large one is freed whole, because its shrunk rest would fragment the heap. Clients are many, so
+/// their streams keep less.
+fn empty(buffer: &mut Vec<u8>, is_client: bool) {
+    buffer.clear();
+    if buffer.capacity() > if is_client { RECEIVE } else { MAX_IDLE_CAPACITY } {
+        *buffer = Vec::new();
+    }
 }
 
 impl Sending {
@@ -124,11 +149,12 @@ impl Socket {
         if self.dropped.get() || self.broken.get() || machine.is_over() {
             return;
         }
-        if receiving.request.is_some() || receiving.ended {
+        let is_rationed = receiving.is_rationed(machine);
+        if receiving.request.is_some() || receiving.ended || (is_rationed && !receiving.bytes.is_empty()) {
             return;
         }
         let socket = self.tcp.clone();
-        let request = if machine.abilities().multishot {
+        let request = if machine.abilities().multishot && !is_rationed {
             RingRequest::ReceiveMany { socket }
         } else {
             let mut into = std::mem::take(&mut receiving.spare);
@@ -136,7 +162,11 @@ impl Socket {
             RingRequest::Receive { socket, into }
         };
         receiving.stopping = false;
+        let is_multishot = matches!(request, RingRequest::ReceiveMany { .. });
         receiving.request = Some(machine.submit(request, self.clone(), RECEIVED));
+        if is_multishot && receiving.counted.is_some() {
+            machine.clients.multishots.borrow_mut().extend(receiving.request);
+        }
     }
 
     /// Sends `bytes` from index `from` on: at once if requested and if they are few, or else when the socket accepts
@@ -182,8 +212,10 @@ impl Socket {
     fn received(self: &Rc<Self>, machine: &Rc<Machine>, mut event: RingCompletion) {
         let mut receiving = self.receiving.borrow_mut();
         let receiving = &mut *receiving;
-        if !event.more {
-            receiving.request = None;
+        if !event.more
+            && let Some(request) = receiving.request.take()
+        {
+            machine.clients.multishots.borrow_mut().remove(&request);
         }
         if let Some(RingRequest::Receive { mut into, .. }) = event.request.take() {
             if receiving.bytes.is_empty() && receiving.read == 0 {
@@ -191,13 +223,22 @@ impl Socket {
             } else {
                 receiving.bytes.extend_from_slice(&into);
             }
-            into.clear();
-            receiving.spare = into;
+            empty(&mut into, receiving.counted.is_some());
+            if !machine.abilities().multishot {
+                receiving.spare = into;
+            }
         }
-        if let Some(lease) = event.lease {
+        if let Some(lease) = event.lease
+            && !self.dropped.get()
+        {
             receiving.bytes.extend_from_slice(machine.ring.borrow().driver.leased(lease));
         }
-        let is_full = receiving.bytes.len() - receiving.read >= MOST_RECEIVED;
+        receiving.count(machine);
+        if receiving.is_rationed(machine) {
+            machine.clients.multishots.take().into_iter().for_each(|request| machine.cancel(request));
+        }
+        let is_full =
+            receiving.bytes.len() - receiving.read >= MOST_RECEIVED || receiving.is_rationed(machine);
         match event.result {
             0 => receiving.ended = true,
             count if count > 0 => {
@@ -252,8 +293,7 @@ impl Socket {
             }
             return self.send(machine, sending, bytes, from, false);
         }
-        bytes.clear();
-        bytes.shrink_to(MAX_IDLE_CAPACITY);
+        empty(&mut bytes, self.receiving.borrow().counted.is_some());
         sending.spare = bytes;
         if sending.next.is_empty() {
             self.extend_limit(sending, false);
@@ -296,6 +336,9 @@ impl Stream for SocketStream {
     ) -> Poll<Result<usize, Error>> {
         let mut receiving = self.socket.receiving.borrow_mut();
         let receiving = &mut *receiving;
+        if self.machine.is_in_background.get() {
+            receiving.counted.get_or_insert(0);
+        }
         let have = receiving.bytes.len() - receiving.read;
         if have > 0 {
             let count = have.min(most);
@@ -305,8 +348,7 @@ impl Stream for SocketStream {
                 into.extend_from_slice(&receiving.bytes[receiving.read..receiving.read + count]);
                 receiving.read += count;
                 if receiving.read == receiving.bytes.len() {
-                    receiving.bytes.clear();
-                    receiving.bytes.shrink_to(MAX_IDLE_CAPACITY);
+                    empty(&mut receiving.bytes, receiving.counted.is_some());
                     receiving.read = 0;
                 } else if receiving.read >= MOST_RECEIVED {
                     // A client that always sends more never lets the buffer become empty.
@@ -314,6 +356,7 @@ impl Stream for SocketStream {
                     receiving.read = 0;
                 }
             }
+            receiving.count(&self.machine);
             if have - count < MOST_RECEIVED / 2 {
                 self.socket.receive(&self.machine, receiving);
             }
@@ -385,6 +428,9 @@ impl Stream for SocketStream {
     }
 
     fn abort(&mut self) {
+        if self.machine.is_in_background.get() {
+            self.machine.clients.trim();
+        }
         self.socket.break_off();
         let request = self.socket.sending.borrow().request;
         if let Some(request) = request {
@@ -396,8 +442,10 @@ impl Stream for SocketStream {
 impl Drop for SocketStream {
     fn drop(&mut self) {
         self.socket.dropped.set(true);
-        let receiving = self.socket.receiving.borrow().request;
-        if let Some(request) = receiving {
+        let receiving = self.socket.receiving.take();
+        self.machine.clients.read_ahead.update(|bytes| bytes - receiving.counted.unwrap_or(0));
+        if let Some(request) = receiving.request {
+            self.machine.clients.multishots.borrow_mut().remove(&request);
             self.machine.cancel(request);
         }
         let waits = self.socket.sending.borrow().request.is_some() && !self.socket.broken.get();

@@ -74,3 +74,12 @@ pub fn keep_freed_memory() {
         libc::mallopt(libc::M_TRIM_THRESHOLD, MOST_SPARE);
     }
 }
+
+/// Returns the free pages of glibc's allocator to the kernel.
+pub(crate) fn return_freed_memory() {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: the call changes no memory that is allocated.
+    unsafe {
+        libc::malloc_trim(0);
+    }
+}

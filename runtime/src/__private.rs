@@ -6,6 +6,23 @@ pub use crate::native::connections::Connections;
 pub use crate::native::frame;
 pub use crate::native::serve::{RequestRoute, serve_client};
 use crate::outbox::Outbox;
+use crate::runtime::clients::{Clients, Connection, Limits};
+
+/// Returns the limits under which the resident memory for clients stays within `limits.total`. The rest is for what is
+/// not counted: spare capacity, the allocator's gaps, and connections that are being closed.
+pub fn resident_limits(limits: Limits) -> Limits {
+    Limits { total: limits.total / 2, ..limits }
+}
+
+/// Returns the connections of a user's protocol, whose requests are opaque and whose responses have no estimates.
+pub fn protocol_clients(limits: Limits) -> Clients {
+    Clients::with_forecast(resident_limits(limits))
+}
+
+/// Whether all connections together have so many requests in progress that a front end should parse few ahead.
+pub fn is_crowded(connection: &Connection) -> bool {
+    connection.is_crowded()
+}
 
 /// Position of the verb in a request to a replica of `seedfast-core`, after the checksum and the version.
 pub const VERB_AT: usize = 9;

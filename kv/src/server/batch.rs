@@ -16,7 +16,8 @@ use crate::resp::translate::Translation;
 use alloc::vec::Vec;
 use core::ops::Range;
 use seedfast_core::SessionId;
-use seedfast_core::client::{Request, Verb};
+use seedfast_core::buffer::BufferMut;
+use seedfast_core::client::{REQUEST_HEADER, Request, Verb};
 use seedfast_core::runtime::clients::Connection;
 
 /// Commands of one client that were parsed and not submitted yet.
@@ -47,6 +48,8 @@ const WRITTEN: usize = 16 << 10;
 const MOST: usize = 1024;
 /// A batch takes no further command once it holds this number of bytes.
 const LARGE: usize = 256 << 10;
+/// The maximum unused capacity of a short pipelined request, in bytes.
+const MAX_SPARE: usize = 1024;
 /// An empty batch keeps at most this capacity, in bytes.
 const KEPT: usize = 16 << 10;
 
@@ -120,6 +123,10 @@ impl Batch {
             };
             let payload = &self.payloads[command.payload.clone()];
             let mut frame = service.buffer();
+            if replies.len() > 1 && frame.capacity() > 2 * payload.len() + MAX_SPARE {
+                // A pipeline would keep the buffers of large responses, which count only with their requests.
+                frame = BufferMut::with_capacity(REQUEST_HEADER + payload.len());
+            }
             Request { verb, acknowledged_below, payload }.encode(&mut frame);
             let group = service.settings().groups.group_of(command.asked.slot);
             connection.request(group, SessionId::NONE, command.sequence, frame.freeze());
@@ -138,6 +145,7 @@ impl Batch {
         }
         if self.is_empty() {
             self.commands.clear();
+            self.commands.shrink_to(KEPT / size_of::<QueuedCommand>());
             self.submitted = 0;
             self.payloads.clear();
             self.payloads.shrink_to(KEPT);

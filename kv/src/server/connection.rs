@@ -10,6 +10,7 @@ use core::task::{Context, Poll};
 use seedfast_core::Buffer;
 use seedfast_core::runtime::Stream;
 use seedfast_core::runtime::clients::{BufferedBytes, Connection, Evicted};
+use seedfast_runtime::__private::is_crowded;
 
 /// Serves one client until either end closes: after `QUIT`, after an invalid request, once the client has closed its
 /// half and has all its replies, when the service [stops](RespService::stop), or when the connection is
@@ -75,6 +76,8 @@ const ROUNDS: usize = 4;
 const LINGER: usize = 1 << 20;
 /// The maximum number of bytes of requests and replies that are held for a client without a password.
 const UNAUTHENTICATED_LIMIT: usize = 16 << 10;
+/// The maximum number of pending replies while all connections together have very many.
+const FEW_REPLIES: usize = 32;
 /// The capacity, in bytes, above which an empty buffer is released.
 const MAX_IDLE_CAPACITY: usize = 16 << 10;
 
@@ -209,6 +212,7 @@ impl<S: Stream> ConnectionTask<S> {
         let limits = service.settings().limits;
         !transaction.is_watching()
             && replies.len() < limits.waiting
+            && (replies.len() < FEW_REPLIES || !is_crowded(&self.connection))
             && replies.held() < limits.output
             && self.may_write()
     }
@@ -260,6 +264,10 @@ impl<S: Stream> ConnectionTask<S> {
         }
         if start == self.input.len() {
             self.input.clear();
+            if self.input.capacity() > 4 * MAX_IDLE_CAPACITY {
+                // Shrinking it in place would leave a gap that is too short for the next such request.
+                self.input = Vec::with_capacity(MAX_IDLE_CAPACITY);
+            }
             self.input.shrink_to(MAX_IDLE_CAPACITY);
         } else {
             self.input.drain(..start);

@@ -130,7 +130,7 @@ fn every_limit_is_listed_with_its_default() {
                 bytes(producing),
             ),
             line(
-                "all memory held for clients; above it connections are closed, those first that hold much and have been inactive longest",
+                "all memory held for clients; once requests and responses take half of it, connections are closed, those first that hold much and have been inactive longest",
                 bytes(total),
             ),
             line(

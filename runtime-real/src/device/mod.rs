@@ -81,6 +81,7 @@ enum Backend {
 }
 
 /// Creates a file of `capacity` bytes that can be opened as a device: every byte is zero and allocated on the medium.
+/// Only its owner may access it.
 ///
 /// # Errors
 /// The file exists ([`Error::InUse`]: a device is not overwritten), there is no room for it, or creating it is not
@@ -88,7 +89,7 @@ enum Backend {
 pub fn create(path: impl AsRef<Path>, capacity: u64) -> Result<(), Error> {
     let path = path.as_ref();
     let name = path.display().to_string();
-    let made = OpenOptions::new().write(true).create_new(true).open(path);
+    let made = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
     let mut file = made.map_err(|why| match why.kind() {
         io::ErrorKind::AlreadyExists => Error::InUse(name.clone()),
         _ => explain(&name, &why),

@@ -255,6 +255,8 @@ impl PolledRequest {
     fn interest(&self) -> Interest {
         match self.call {
             PolledCall::FinishConnect(_) | PolledCall::Send(..) => Interest::WRITABLE,
+            #[cfg(target_os = "linux")]
+            PolledCall::ReceiveMany => Interest::READABLE.add(Interest::PRIORITY),
             _ => Interest::READABLE,
         }
     }
@@ -277,15 +279,19 @@ impl PolledRequest {
                     Err(why) => Err(why),
                 }
             }
-            PolledCall::FinishConnect(socket) => socket.take_error().and_then(|why| why.map_or(Ok(0), Err)),
+            PolledCall::FinishConnect(socket) => finish_connect(socket, is_closed),
             // SAFETY: the request has not completed, so its buffer is valid and nothing else accesses it.
             PolledCall::Send(socket, bytes) => send(socket, unsafe { &**bytes }),
             // SAFETY: as for a send.
             PolledCall::Read(into) => read(fd, unsafe { &mut **into }),
             PolledCall::ReceiveMany => match results.receive(self.name, fd, share) {
-                // A short read has emptied the socket, but the end of the stream may have come with the same event.
-                // Bytes behind urgent data, which no protocol here sends, wait for the next packet.
-                Ok(count @ 1..) if count < share && !is_closed => return PolledOutcome::Blocked,
+                // A short read has emptied the socket, which saves the call that would block. But the end of the stream
+                // may have come with the same event, and a read also stops at urgent data, which only Linux reports.
+                Ok(count @ 1..)
+                    if count < share && !is_closed && cfg!(target_os = "linux") && !event.is_priority() =>
+                {
+                    return PolledOutcome::Blocked;
+                }
                 Ok(1..) => return PolledOutcome::Yielded,
                 end => end,
             },
@@ -336,6 +342,17 @@ fn descriptor(request: &RingRequest) -> RawFd {
 
 fn accept(listener: &TcpListener) -> io::Result<usize> {
     listener.accept().map(|(stream, _)| stream.into_raw_fd() as usize)
+}
+
+fn finish_connect(socket: &TcpStream, is_closed: bool) -> io::Result<usize> {
+    if let Some(why) = socket.take_error()? {
+        return Err(why);
+    }
+    match socket.peer_addr() {
+        // An event may be spurious.
+        Err(why) if why.kind() == ErrorKind::NotConnected && !is_closed => Err(ErrorKind::WouldBlock.into()),
+        address => address.map(|_| 0),
+    }
 }
 
 /// The standard library suppresses SIGPIPE.

@@ -63,7 +63,7 @@ pub(crate) enum Synced {
 }
 
 /// Identifies a request in flight.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Token(pub(super) u64);
 
 /// A completion of a request.

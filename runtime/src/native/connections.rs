@@ -1,10 +1,16 @@
 //! The native clients of a node, which are all disconnected when the node stops.
 
+use crate::buffer::{Buffer, BufferMut, Pool};
 use crate::runtime::remember;
 use alloc::collections::BTreeMap;
 use alloc::rc::Rc;
-use core::cell::{Cell, RefCell};
+use core::cell::{Cell, RefCell, RefMut};
 use core::task::{Context, Waker};
+
+/// The maximum number of spare buffers of all connections.
+const SPARE: usize = 8192;
+/// The maximum capacity of a buffer that a pipeline reuses, in bytes. A request counts only with its length.
+const MAX_SPARE_CAPACITY: usize = 1024;
 
 /// The native clients of a node. Clones refer to the same ones.
 #[derive(Clone, Default)]
@@ -12,11 +18,19 @@ pub struct Connections(Rc<ConnectionSet>);
 
 type WakerSlot = Rc<RefCell<Option<Waker>>>;
 
-#[derive(Default)]
 struct ConnectionSet {
+    /// Buffers of responses, which are reused for requests.
+    pool: RefCell<Pool>,
     stopping: Cell<bool>,
     came: Cell<u64>,
     tasks: RefCell<BTreeMap<u64, WakerSlot>>,
+}
+
+impl Default for ConnectionSet {
+    fn default() -> Self {
+        let pool = RefCell::new(Pool::new(SPARE));
+        ConnectionSet { pool, stopping: Cell::new(false), came: Cell::new(0), tasks: RefCell::default() }
+    }
 }
 
 impl Connections {
@@ -38,6 +52,20 @@ impl Connections {
 
     pub(super) fn is_stopping(&self) -> bool {
         self.0.stopping.get()
+    }
+
+    #[inline]
+    pub(super) fn pool(&self) -> RefMut<'_, Pool> {
+        self.0.pool.borrow_mut()
+    }
+
+    #[inline]
+    pub(super) fn recycle(&self, response: Buffer, is_pipelined: bool) {
+        if let Ok(spare) = BufferMut::try_from(response)
+            && (!is_pipelined || spare.capacity() <= MAX_SPARE_CAPACITY)
+        {
+            self.pool().recycle(spare.freeze());
+        }
     }
 
     /// Adds a client.

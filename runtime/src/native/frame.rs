@@ -16,7 +16,7 @@ pub const LONGEST_ANSWER: usize = 22 << 20;
 /// The maximum length of a request, in bytes. A client that announces a longer one is disconnected.
 pub const LONGEST_REQUEST: usize = 2 << 20;
 /// The size of the length field in bytes.
-const LENGTH: usize = 4;
+pub(super) const LENGTH: usize = 4;
 
 /// A request received from a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,8 +1,8 @@
 //! A node's side of one native client's stream.
 
 use super::connections::Connections;
-use super::frame::{find_request, put_answer};
-use crate::buffer::{Buffer, Pool};
+use super::frame::{LENGTH, find_request, put_answer};
+use crate::buffer::Buffer;
 use crate::id::GroupId;
 use crate::runtime::clients::{BufferedBytes, Connection, Evicted};
 use crate::runtime::race::{Either, race};
@@ -15,8 +15,10 @@ use core::task::Poll;
 const READ: usize = 16 << 10;
 /// The capacity, in bytes, that an empty buffer may keep.
 const MAX_IDLE_CAPACITY: usize = 16 << 10;
-/// The maximum number of spare buffers of a connection. Buffers of responses are reused for requests.
-const SPARE: usize = 256;
+/// Responses are copied to the stream until it holds this many bytes, so that no large amount exists twice.
+const MAX_COPIED: usize = 1 << 20;
+/// From this length on, the buffer of a request grows by a quarter instead of doubling.
+const LONG_BUFFER: usize = 64 << 10;
 
 /// Where the requests of a stream go.
 pub struct RequestRoute<'a> {
@@ -42,8 +44,7 @@ pub async fn serve_client<R: Runtime>(
     connections: Connections,
 ) {
     let entry = connections.enter();
-    let (mut came, mut answers, mut out) = (Vec::new(), Vec::new(), Vec::new());
-    let mut pool = Pool::new(SPARE);
+    let (mut came, mut answers, mut out) = (Vec::new(), Vec::<Buffer>::new(), Vec::new());
     let most = connection.limits().responses;
     let (mut ended, mut owed, mut number) = (false, 0, 0);
     loop {
@@ -52,7 +53,7 @@ pub async fn serve_client<R: Runtime>(
         let mut starved = false;
         // Respect the limit of requests in progress, and take none from a client that does not read its responses.
         while !stopping && connection.has_room() && stream.backlog() < most {
-            match find_request(&came[taken..], &mut pool) {
+            match find_request(&came[taken..], &mut connections.pool()) {
                 Ok(Some((request, length)))
                     if let Some((query, response)) = route.introduction
                         && *request.bytes == *query =>
@@ -75,14 +76,15 @@ pub async fn serve_client<R: Runtime>(
             }
         }
         came.drain(..taken);
-        if came.is_empty() {
-            came.shrink_to(MAX_IDLE_CAPACITY);
+        if came.capacity() > 2 * (came.len() + READ) {
+            // Shrinking it in place would leave a gap that is too short for the next such request.
+            came = came.to_vec();
         }
-        if stopping && owed == 0 {
+        if stopping && owed == 0 && answers.is_empty() {
             let _ = poll_fn(|cx| stream.poll_flush(cx)).await;
             return stream.close();
         }
-        let unsent = stream.backlog();
+        let unsent = stream.backlog() + answers.iter().map(Buffer::len).sum::<usize>();
         // A stream without room is not read, so its end would go unnoticed if the responses never come. It expires
         // like an incomplete request.
         let is_stalled = !route.always_responds && !connection.has_room();
@@ -118,6 +120,9 @@ pub async fn serve_client<R: Runtime>(
                 return Poll::Ready(flushed.map(|()| false));
             }
             if reads {
+                if came.len() >= LONG_BUFFER && came.capacity() - came.len() < READ {
+                    came.reserve_exact(came.len() / 4);
+                }
                 return stream.poll_read(cx, &mut came, READ).map(|read| read.map(|count| count == 0));
             }
             // Bytes also arrive while none are read.
@@ -125,22 +130,42 @@ pub async fn serve_client<R: Runtime>(
             Poll::Pending
         });
         match race(&runtime, answered, moved).await {
-            Either::First(()) => {
-                // A process may respond twice.
-                owed -= answers.len().min(owed);
-                for answer in answers.drain(..) {
-                    put_answer(&mut out, &answer);
-                    pool.recycle(answer);
-                }
-                stream.write(&mut out);
-                out.shrink_to(MAX_IDLE_CAPACITY);
-            }
+            Either::First(()) => {}
             Either::Second(Ok(end)) => ended |= end,
             Either::Second(Err(_)) => return,
+        }
+        if !answers.is_empty() {
+            let recycle = |answer| connections.recycle(answer, owed > 1);
+            let count = write_answers(&mut answers, &mut out, &mut stream, recycle);
+            // A process may respond twice.
+            owed -= count.min(owed);
         }
         if ended {
             // The client has closed its stream, so it expects no further responses.
             return stream.close();
         }
     }
+}
+
+/// Moves the first responses to the stream, and returns their number. `out` is an empty buffer.
+fn write_answers(
+    answers: &mut Vec<Buffer>,
+    out: &mut Vec<u8>,
+    stream: &mut impl Stream,
+    recycle: impl Fn(Buffer),
+) -> usize {
+    let room = MAX_COPIED.saturating_sub(stream.backlog());
+    let (mut count, mut bytes) = (0, 0);
+    while count < answers.len() && bytes < room {
+        bytes += LENGTH + answers[count].len();
+        count += 1;
+    }
+    out.reserve(bytes);
+    for answer in answers.drain(..count) {
+        put_answer(out, &answer);
+        recycle(answer);
+    }
+    stream.write(out);
+    out.shrink_to(MAX_IDLE_CAPACITY);
+    count
 }

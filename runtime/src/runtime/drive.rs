@@ -8,9 +8,10 @@
 //! crash loses a suffix of the outputs, as `docs/internals/boundary.md` allows.
 
 use super::clients::Clients;
+use super::responses::BurstResponses;
+use super::timers::ProcessTimers;
 use super::{Alarm, Device, Endpoint, Runtime, remember};
-use crate::ensures;
-use crate::id::{ClusterId, Incarnation, NodeId, TimerId};
+use crate::id::{ClusterId, Incarnation, NodeId};
 use crate::input::{Input, Start};
 use crate::outbox::Outbox;
 use crate::output::Output;
@@ -122,34 +123,6 @@ pub enum DriveEnd {
     Stopped,
 }
 
-/// The timers of a driven process.
-#[derive(Default)]
-struct ProcessTimers(Vec<(TimerId, Instant)>);
-
-impl ProcessTimers {
-    fn set(&mut self, id: TimerId, at: Option<Instant>) {
-        self.0.retain(|(other, _)| *other != id);
-        self.0.extend(at.map(|at| (id, at)));
-        ensures!(
-            "I18",
-            self.0.iter().filter(|(other, _)| *other == id).count() <= 1,
-            "timer {} is set to several times at once",
-            id.0
-        );
-    }
-
-    fn earliest(&self) -> Option<Instant> {
-        self.0.iter().map(|(_, at)| *at).min()
-    }
-
-    /// Removes and returns the earliest timer that is due at `now`.
-    fn take_due(&mut self, now: Instant) -> Option<TimerId> {
-        let due = self.0.iter().enumerate().filter(|(_, (_, at))| *at <= now);
-        let (index, _) = due.min_by_key(|(_, (id, at))| (*at, id.0))?;
-        Some(self.0.swap_remove(index).0)
-    }
-}
-
 /// Drives `process` from `runtime` until the process halts or [`Stop::ask`] is called. `start` is its first input.
 pub async fn drive<R: Runtime, P: Process + ?Sized>(
     runtime: &R,
@@ -167,6 +140,8 @@ pub async fn drive<R: Runtime, P: Process + ?Sized>(
         timers: ProcessTimers::default(),
         alarm: runtime.alarm(),
         halted: None,
+        is_halting: false,
+        responses: BurstResponses::of(&ports.clients),
         bursts: 0,
         shut: None,
     };
@@ -199,6 +174,9 @@ struct Drive<'a, R: Runtime> {
     timers: ProcessTimers,
     alarm: R::Alarm,
     halted: Option<String>,
+    /// Whether a turn of this burst has output a halt. No turn follows it.
+    is_halting: bool,
+    responses: Option<BurstResponses>,
     /// Number of bursts since other tasks last ran.
     bursts: u32,
     /// When requests stop waiting for room in the process.
@@ -258,10 +236,24 @@ impl<R: Runtime> Drive<'_, R> {
     /// Runs one turn for each input that was collected.
     fn run_inputs(&mut self, process: &mut (impl Process + ?Sized), tap: &mut (impl Tap + ?Sized)) {
         let mut inputs = core::mem::take(&mut self.inputs);
-        for input in inputs.drain(..) {
+        let mut remaining = inputs.drain(..);
+        while let Some(input) = remaining.next() {
+            if let Some(responses) = &self.responses
+                && responses.is_full()
+                && matches!(input, Input::Request { .. })
+            {
+                // Requests are the last of the inputs.
+                remaining
+                    .by_ref()
+                    .rev()
+                    .chain([input])
+                    .for_each(|request| responses.clients.take_back(request));
+                break;
+            }
             let now = *self.now.get_or_insert_with(|| self.runtime.now());
             self.turn(now, input, process, tap);
         }
+        drop(remaining);
         self.inputs = inputs;
     }
 
@@ -276,6 +268,9 @@ impl<R: Runtime> Drive<'_, R> {
             let Some(id) = self.timers.take_due(now.monotonic) else { break };
             any = true;
             self.turn(now, Input::Timer { id }, process, tap);
+            if self.responses.as_ref().is_some_and(BurstResponses::is_full) {
+                break;
+            }
         }
         if any {
             self.turn(now, Input::EndOfBurst, process, tap);
@@ -289,18 +284,29 @@ impl<R: Runtime> Drive<'_, R> {
         process: &mut (impl Process + ?Sized),
         tap: &mut (impl Tap + ?Sized),
     ) {
+        if self.is_halting {
+            return;
+        }
         let before = self.out.outputs().len();
         tap.input(now, &input);
         let bytes = input.bytes();
-        process.turn(now, input, &mut self.out);
+        match &self.responses {
+            Some(responses) => responses.bound(&mut self.out, |out| process.turn(now, input, out)),
+            None => process.turn(now, input, &mut self.out),
+        }
         self.out.pool().recycle(bytes);
         let outputs = &self.out.outputs()[before..];
         tap.outputs(outputs);
         // Timers are set at once: a later turn of this burst must not get one that this turn cancelled.
         for output in outputs {
-            if let Output::Timer { id, at } = output {
-                self.timers.set(*id, *at);
+            match output {
+                Output::Timer { id, at } => self.timers.set(*id, *at),
+                Output::Halt { .. } => self.is_halting = true,
+                _ => {}
             }
+        }
+        if let Some(responses) = &mut self.responses {
+            responses.count(&mut self.out.outputs_mut()[before..]);
         }
     }
 
@@ -321,6 +327,13 @@ impl<R: Runtime> Drive<'_, R> {
         }
         outputs.clear();
         self.spare = outputs;
+        if let Some(responses) = &mut self.responses {
+            if responses.is_full() {
+                // The connections send these responses, or release them, before more are produced.
+                self.bursts = MAX_BURSTS;
+            }
+            responses.bytes = 0;
+        }
         self.alarm.set(self.timers.earliest().into_iter().chain(self.shut).min());
     }
 
@@ -354,34 +367,5 @@ impl<R: Runtime> Drive<'_, R> {
             Output::Peer { node, address } => ports.endpoint.peer(node, address.as_deref()),
             Output::Halt { why } => self.halted = Some(String::from_utf8_lossy(&why).into_owned()),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_timer_that_was_set_again_is_due_once_and_at_its_new_time() {
-        let mut timers = ProcessTimers::default();
-        let at = Instant::from_nanos;
-        timers.set(TimerId(1), Some(at(5)));
-        timers.set(TimerId(2), Some(at(3)));
-        timers.set(TimerId(1), Some(at(9)));
-        assert_eq!(timers.earliest(), Some(at(3)));
-        assert_eq!(timers.take_due(at(8)), Some(TimerId(2)));
-        assert_eq!(timers.take_due(at(8)), None);
-        timers.set(TimerId(1), None);
-        assert_eq!((timers.take_due(at(99)), timers.earliest()), (None, None));
-    }
-
-    #[test]
-    fn timers_due_together_fire_in_the_order_of_instants_then_ids() {
-        let mut timers = ProcessTimers::default();
-        for (id, at) in [(4, 7), (3, 7), (9, 2)] {
-            timers.set(TimerId(id), Some(Instant::from_nanos(at)));
-        }
-        let due: Vec<_> = core::iter::from_fn(|| timers.take_due(Instant::from_nanos(7))).collect();
-        assert_eq!(due, [TimerId(9), TimerId(3), TimerId(4)]);
     }
 }

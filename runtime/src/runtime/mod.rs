@@ -13,6 +13,8 @@ pub mod clients;
 pub mod drive;
 mod error;
 pub mod race;
+mod responses;
+mod timers;
 
 pub use error::Error;
 

@@ -107,7 +107,10 @@ impl Clients {
 
     /// Lets the next polls pass on the requests that have waited for [`MAX_WAIT`] by `now`, without room.
     pub fn stop_waiting(&self, now: Instant) {
-        let ClientTable { gates, in_flight, .. } = &mut *self.0.borrow_mut();
+        let ClientTable { gates, in_flight, forecast, .. } = &mut *self.0.borrow_mut();
+        if let Some(forecast) = forecast {
+            forecast.widen(now, *in_flight);
+        }
         for gate in gates {
             if gate.deadline.take_if(|deadline| *deadline <= now).is_some() {
                 gate.refusing = *in_flight;
@@ -118,7 +121,7 @@ impl Clients {
     /// Starts the wait of the groups that made no progress in the last poll, and ends that of the others. Returns when
     /// [`stop_waiting`](Self::stop_waiting) is due.
     pub fn update_waits(&self, now: impl Fn() -> Instant) -> Option<Instant> {
-        let ClientTable { gates, turns, lines, .. } = &mut *self.0.borrow_mut();
+        let ClientTable { gates, turns, lines, forecast, .. } = &mut *self.0.borrow_mut();
         let mut next_requests = turns.iter().filter_map(|place| lines[*place as usize].requests.front());
         while gates.iter().any(|gate| !gate.poll.is_awaited)
             && let Some(request) = next_requests.next()
@@ -135,7 +138,32 @@ impl Clients {
                 if poll.lacked_room { poll.had_room && !poll.has_leftover } else { poll.passed > 0 };
             *deadline = (poll.is_awaited && !is_moving).then(|| deadline.unwrap_or_else(|| now() + MAX_WAIT));
         }
-        gates.iter().filter_map(|gate| gate.deadline).min()
+        let widening = forecast.as_mut().and_then(|forecast| forecast.deadline(&now));
+        gates.iter().filter_map(|gate| gate.deadline).chain(widening).min()
+    }
+
+    /// Takes back the last request of the last poll, which the process has not received. No response may have been
+    /// delivered since.
+    pub(crate) fn take_back(&self, request: Input) {
+        let Input::Request { group, connection, session, sequence, bytes } = request else { return };
+        let shared = &mut *self.0.borrow_mut();
+        let request = QueuedRequest { gate: shared.gate_of(group), session, sequence, bytes };
+        let place = connection.0 as u32;
+        let line = &mut shared.lines[place as usize];
+        if let Some((forecast, reserved)) = shared.forecast.as_mut().zip(line.forecast.pop_back()) {
+            forecast.release(reserved);
+        }
+        let response = line.expected.pop_back().unwrap_or_default() as usize;
+        shared.producing -= if is_large(response) { response } else { 0 };
+        shared.total -= line.bytes();
+        line.producing -= response;
+        line.waiting += request.weight();
+        shared.total += line.bytes();
+        line.requests.push_front(request);
+        if line.turn == Scheduling::Idle {
+            line.turn = Scheduling::Queued;
+            shared.turns.push_front(place);
+        }
     }
 }
 
@@ -195,6 +223,9 @@ impl ClientTable {
                 }
                 return DispatchResult::Busy;
             }
+            if self.forecast.as_mut().is_some_and(|forecast| !forecast.admits(&request.bytes)) {
+                return if into.len() > before { DispatchResult::Most } else { DispatchResult::NoRoom };
+            }
             if !is_query && request.bytes.len() <= room.largest {
                 if weight > room.bytes.max(core::mem::take(&mut room.first)) {
                     // Only queries pass from now on, so that small requests do not overtake this one again and again.
@@ -214,6 +245,9 @@ impl ClientTable {
             }
             let response = response.min(u32::MAX as usize);
             line.expected.push_back(response as u32);
+            if let Some(forecast) = &mut self.forecast {
+                line.forecast.push_back(forecast.reserve(&bytes, sequence));
+            }
             line.producing += response;
             self.producing += if is_large(response) { response } else { 0 };
             self.total = self.total - weight + response;

@@ -1,5 +1,6 @@
 //! The state that [`Clients`](super::Clients) keeps for one connection.
 
+use super::forecast::ForecastRequest;
 use super::limits::Limits;
 use crate::buffer::Buffer;
 use crate::id::SessionId;
@@ -87,6 +88,8 @@ pub(super) struct ConnectionState {
     pub(super) waiting: usize,
     /// The expected sizes of the responses that the process has yet to send, in the order of the requests.
     pub(super) expected: VecDeque<u32>,
+    /// The same requests, if their responses are forecast.
+    pub(super) forecast: VecDeque<ForecastRequest>,
     /// The sum of `expected`.
     pub(super) producing: usize,
     pub(super) responses: VecDeque<Buffer>,
@@ -113,6 +116,12 @@ impl ConnectionState {
         self.producing + self.delivered + self.held.unsent
     }
 
+    /// Bytes of responses that exist, and that the network has not accepted.
+    #[inline]
+    pub(super) fn unread(&self) -> usize {
+        if self.evicted.is_some() { 0 } else { self.delivered + self.held.unsent }
+    }
+
     /// All bytes that the connection counts towards [`Limits::total`].
     pub(super) fn bytes(&self) -> usize {
         if self.evicted.is_some() { 0 } else { self.waiting + self.held.received + self.ahead() }
@@ -134,6 +143,7 @@ impl ConnectionState {
     pub(super) fn shrink(&mut self) {
         release_capacity(&mut self.requests);
         release_capacity(&mut self.expected);
+        release_capacity(&mut self.forecast);
         release_capacity(&mut self.responses);
     }
 }

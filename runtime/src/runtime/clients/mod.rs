@@ -10,6 +10,7 @@
 //! the client. Each task reports the bytes that it buffers itself ([`Connection::hold`]), so that one sum covers
 //! everything that a node holds for its clients.
 
+mod forecast;
 mod gate;
 mod limits;
 mod line;
@@ -31,6 +32,7 @@ use alloc::rc::Rc;
 use alloc::vec::Vec;
 use core::cell::RefCell;
 use core::task::{Context, Poll, Waker};
+use forecast::ResponseForecast;
 use gate::GroupGate;
 use limits::is_large;
 use line::{ConnectionState, QueuedRequest, Scheduling};
@@ -38,6 +40,9 @@ use line::{ConnectionState, QueuedRequest, Scheduling};
 /// The generation of an index before its first use. Generations wrap around. Starting just below the maximum makes
 /// every run, simulated or real, exercise the wrap-around.
 const BEFORE_FIRST: u32 = u32::MAX - 2;
+/// Above this number of requests of all connections, each may have only one. A short request takes several times the
+/// memory that it counts.
+const MAX_IN_FLIGHT: usize = 1 << 16;
 
 /// The client connections of one node. A clone is another handle to the same connections.
 #[derive(Clone)]
@@ -47,6 +52,8 @@ struct ClientTable {
     limits: Limits,
     /// Whether requests have the encoding of `seedfast-core`, in which queries can be recognised.
     has_queries: bool,
+    /// Paces the requests if the process does not estimate its responses.
+    forecast: Option<ResponseForecast>,
     /// Inputs that need no room: closed connections and operators' commands.
     notifications: VecDeque<Input>,
     /// The indices of the connections that are queued for their turn.
@@ -91,6 +98,7 @@ impl Clients {
         Clients(Rc::new(RefCell::new(ClientTable {
             limits,
             has_queries: true,
+            forecast: None,
             notifications: VecDeque::new(),
             turns: VecDeque::new(),
             driver: None,
@@ -141,6 +149,9 @@ impl Clients {
         if !shared.lines.get(place).is_some_and(is_there) {
             return;
         }
+        if let ClientTable { forecast: Some(forecast), lines, .. } = &mut *shared {
+            forecast.responded(&mut lines[place].forecast, &bytes);
+        }
         let (answered, produced) = shared.change(place, |line| {
             let expected = line.expected.pop_front().unwrap_or_default() as usize;
             line.producing -= expected;
@@ -155,6 +166,21 @@ impl Clients {
         });
         shared.in_flight -= answered;
         shared.producing -= if is_large(produced) { produced } else { 0 };
+    }
+
+    /// Evicts a connection whose response was discarded for lack of memory.
+    pub(crate) fn evict_unanswered(&self, connection: ConnectionId) {
+        let mut shared = self.0.borrow_mut();
+        let place = (connection.0 as u32) as usize;
+        if shared.lines.get(place).is_some_and(|line| u64::from(line.generation) == connection.0 >> 32) {
+            shared.evict(place, Evicted::Memory);
+        }
+    }
+
+    /// Returns the limits if the responses are forecast, and so may turn out to exceed them.
+    pub(crate) fn forecast_limits(&self) -> Option<Limits> {
+        let shared = self.0.borrow();
+        shared.forecast.is_some().then_some(shared.limits)
     }
 
     #[doc(hidden)]
@@ -191,6 +217,13 @@ impl Clients {
             }
         }
     }
+
+    /// Implements [`protocol_clients`](crate::__private::protocol_clients).
+    pub(crate) fn with_forecast(limits: Limits) -> Self {
+        let clients = Clients::with_limits(limits).with_opaque_requests();
+        clients.0.borrow_mut().forecast = Some(ResponseForecast::new(limits.total));
+        clients
+    }
 }
 
 impl ClientTable {
@@ -202,9 +235,9 @@ impl ClientTable {
     /// Changes a connection's state and updates everything that depends on it: the total, its turn, and evictions.
     fn change<T>(&mut self, place: usize, change: impl FnOnce(&mut ConnectionState) -> T) -> T {
         let line = &mut self.lines[place];
-        let before = line.bytes();
+        let (before, was_unread) = (line.bytes(), line.unread());
         let result = change(line);
-        let after = line.bytes();
+        let (after, unread) = (line.bytes(), line.unread());
         if let Scheduling::Blocked(response) = line.turn
             && line.takes(response, &self.limits)
         {
@@ -213,11 +246,19 @@ impl ClientTable {
             self.wake_driver();
         }
         self.total = self.total - before + after;
+        self.change_unread(was_unread, unread);
         if after > before && self.total > self.limits.total {
             self.make_room();
             ensures!("I18", self.total <= self.limits.total, "connections hold {} bytes", self.total);
         }
         result
+    }
+
+    #[inline]
+    fn change_unread(&mut self, before: usize, after: usize) {
+        if self.forecast.as_mut().is_some_and(|forecast| forecast.change_unread(before, after)) {
+            self.wake_driver();
+        }
     }
 
     fn wake_driver(&mut self) {
@@ -243,8 +284,10 @@ impl ClientTable {
         let line = &mut self.lines[place];
         if line.open && line.evicted.is_none() {
             self.total -= line.bytes();
+            let unread = line.unread();
             line.evicted = Some(why);
             line.wake();
+            self.change_unread(unread, 0);
         }
     }
 }
@@ -270,9 +313,15 @@ impl Connection {
     pub fn has_room(&self) -> bool {
         self.with(|shared, place| {
             let (line, limits) = (&shared.lines[place], &shared.limits);
-            let is_light = line.waiting < limits.requests && shared.total < limits.total / 2;
+            let is_light = line.waiting < limits.requests
+                && shared.total < limits.total / 2
+                && shared.in_flight < MAX_IN_FLIGHT;
             line.in_flight == 0 || line.in_flight < limits.in_flight && is_light
         })
+    }
+
+    pub(crate) fn is_crowded(&self) -> bool {
+        self.with(|shared, _| shared.in_flight >= MAX_IN_FLIGHT / 2)
     }
 
     /// Submits a request; each gets a response. The limits are not enforced here: the caller must check
@@ -375,6 +424,10 @@ impl Drop for Connection {
                 .sum::<usize>();
             if gone.turn == Scheduling::Queued {
                 shared.turns.retain(|queued| *queued as usize != place);
+            }
+            shared.change_unread(gone.unread(), 0);
+            if let Some(forecast) = &mut shared.forecast {
+                gone.forecast.into_iter().for_each(|request| forecast.release(request));
             }
             shared.free.push(place as u32);
             invariant!(
