@@ -5,6 +5,7 @@
 //! | `N-groupG.backup` | a backup from before a repair of group `G`, or from when its logs were found to differ |
 //! | `logs-differ-groupG` | none |
 
+use crate::directory::{private_directory, private_file};
 use crate::identity::journal;
 use crate::offline::back_up_live;
 use seedfast_core::GroupId;
@@ -68,8 +69,8 @@ impl PreservedFiles {
 
     /// Creates that file durably.
     pub(crate) fn mark_conflict(&self, group: GroupId) -> io::Result<()> {
-        fs::create_dir_all(&self.folder)?;
-        File::create(self.conflict_marker(group))?.sync_all()?;
+        private_directory().recursive(true).create(&self.folder)?;
+        private_file().create(true).open(self.conflict_marker(group))?.sync_all()?;
         self.sync()
     }
 
@@ -91,7 +92,7 @@ impl PreservedFiles {
         let number = u32::try_from(number).map_err(|_| failed("no higher number is left".into()))?;
         let unfinished = self.folder.join(UNFINISHED);
         let path = self.folder.join(format!("{number}-group{}.backup", group.0));
-        fs::create_dir_all(&self.folder).map_err(|why| failed(why.to_string()))?;
+        private_directory().recursive(true).create(&self.folder).map_err(|why| failed(why.to_string()))?;
         // A crash may have left it. If it cannot be removed, the next step fails.
         let _ = fs::remove_file(&unfinished);
         back_up_live(&self.data, version, &unfinished).map_err(failed)?;

@@ -7,31 +7,23 @@ use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::Config;
 use seedfast_core::paxos::wire::newest_of;
 use seedfast_core::process::Room;
-use seedfast_core::recording::{Recorder, RecordingEnd};
+use seedfast_core::recording::__private::encode_header;
 use seedfast_core::runtime::drive::{DriveEnd, Tap};
 use seedfast_core::transport::MeshView;
-use seedfast_core::{GroupId, Input, NodeId, Now, Outbox, Process, Start};
+use seedfast_core::{GroupId, Input, NodeId, Now, Outbox, Output, Process, Start};
 use seedfast_kv::{Limits, recorded};
+use seedfast_node::__private::record::WatchedRecorder;
 pub(crate) use seedfast_node::__private::record::{RecordOptions, again};
-use seedfast_node::__private::record::{Tape, is_worth};
 use seedfast_runtime_real::RealRuntime;
-use std::cell::Cell;
 use std::future::{Future, poll_fn};
-use std::rc::Rc;
 use std::task::Poll;
 
 /// The replica of one group, whose run is recorded if the options ask for that. The recording contains only this
 /// group, so it is replayed in the same way however many share the process.
 pub(crate) struct RecordedReplica {
     options: RecordOptions,
-    recorder: Option<Recorder<Tape>>,
+    recorder: Option<WatchedRecorder>,
     shared: SharedReplica,
-    /// Whether the recording became full while the replica served, so that a restart is worthwhile.
-    full: Rc<Cell<bool>>,
-    /// Whether the end of the recording was already noticed.
-    over: bool,
-    /// Shared with the tape: whether the replica still reads its journal.
-    is_recovering: Rc<Cell<bool>>,
 }
 
 impl RecordedReplica {
@@ -55,10 +47,8 @@ impl RecordedReplica {
             }
             header
         };
-        let is_recovering = tape.as_ref().map_or_else(Rc::default, |tape| tape.is_recovering.clone());
-        is_recovering.set(true);
-        let recorder = tape.map(|tape| Recorder::new(&header(), tape));
-        Ok(RecordedReplica { options, recorder, shared, full: Rc::default(), over: false, is_recovering })
+        let recorder = tape.map(|tape| WatchedRecorder::new(&encode_header(&header()), tape));
+        Ok(RecordedReplica { options, recorder, shared })
     }
 
     /// Returns a future that completes once the replica should restart because its recording is full. It never
@@ -69,9 +59,10 @@ impl RecordedReplica {
         node: NodeId,
         mesh: MeshView<SecureRuntime>,
     ) -> impl Future<Output = ()> + use<> {
-        let (options, shared, full) = (self.options.clone(), self.shared.clone(), self.full.clone());
+        let (options, shared) = (self.options.clone(), self.shared.clone());
+        let is_needed = self.recorder.as_ref().map(WatchedRecorder::needs_renewal);
         options.renewal(node, runtime.clone(), move || {
-            full.get()
+            is_needed.as_ref().is_some_and(|is_needed| is_needed())
                 && shared.status().is_some_and(|status| status.leads.is_none())
                 && shared.members().is_some_and(|members| {
                     members.voters.and(mesh.connected_peers().with(node)) == members.voters
@@ -82,10 +73,7 @@ impl RecordedReplica {
     /// Finishes the recording at the end of the run.
     pub(crate) fn end(self, ended: &DriveEnd) {
         if let Some(recorder) = self.recorder {
-            recorder.finish(match ended {
-                DriveEnd::Stopped => RecordingEnd::Stopped,
-                DriveEnd::Halted(_) => RecordingEnd::Halted,
-            });
+            recorder.finish(ended);
         }
     }
 }
@@ -95,19 +83,18 @@ impl RecordedReplica {
         let (is_last, earlier) = (matches!(input, Input::EndOfBurst), out.outputs().len());
         self.recorder.iter_mut().for_each(|recorder| recorder.input(now, &input));
         self.shared.turn(now, input, out);
-        if is_last {
+        // The burst of a halt has no end.
+        if is_last || matches!(out.outputs().last(), Some(Output::Halt { .. })) {
             self.shared.publish();
         }
         let Some(recorder) = &mut self.recorder else { return };
         let outputs = &out.outputs()[earlier..];
         recorder.outputs(outputs);
         if is_last {
-            recorder.burst();
-            self.is_recovering.set(!self.shared.began());
-            if let Some(end) = recorder.ended().filter(|_| !self.over) {
-                self.over = true;
-                self.full.set(is_worth(end, self.shared.began()));
+            if self.shared.began() {
+                recorder.end_recovery();
             }
+            recorder.burst();
         }
     }
 }

@@ -32,6 +32,7 @@ use seedfast_core::runtime::drive::{DriveEnd, Ports, Stop, drive, start};
 use seedfast_core::runtime::{Listener, Membership, Runtime};
 use seedfast_kv::server::{self, RespService, Settings};
 use seedfast_kv::slot_map::GroupSlots;
+use seedfast_node::__private::listeners::resident_limits;
 use seedfast_runtime_real::RealRuntime;
 use std::cell::Cell;
 use std::fs;
@@ -198,7 +199,7 @@ async fn node(
     endpoint.announce(&roster::announcement(me, has_moved, options.listen.as_ref()));
     let roster = Roster::new(&given, endpoint.watch());
 
-    let clients = Clients::with_limits(clients::Limits::SHIPPED);
+    let clients = Clients::with_limits(resident_limits(clients::Limits::SHIPPED));
     let clock = runtime.clone();
     let service = RespService::new(settings(&roster, &identity), move || clock.now());
     if let Some(credentials) = Some(secure.credentials.clone()).filter(Credentials::has_password) {

@@ -1,6 +1,7 @@
 //! A recorded turn in readable form. Its input and outputs are converted to the events of a trace, whose printer formats
 //! them. What a recording contains beyond those events follows after a comma.
 
+use seedfast_boundary::__private::one_line;
 use seedfast_boundary::{
     Completion, Durability, Duration, Input, Instant, NodeId, OperationId, Output, Process, Range, Start,
     Step,
@@ -43,7 +44,7 @@ impl TurnFormatter {
             lines.push((line, event));
         }
         lines.retain(|(line, event)| matches_words(&event.what, line, words));
-        lines.into_iter().map(|(line, _)| line + "\n").collect()
+        lines.into_iter().map(|(line, _)| one_line(&line) + "\n").collect()
     }
 
     pub(crate) fn effect<'a>(&self, output: &'a Output) -> EventKind<'a> {

@@ -3,8 +3,9 @@
 use crate::files;
 use crate::lines::TurnFormatter;
 use crate::subject::{ObservedProcess, RecordingFormat, RecordingOrigin, ReplaySubject};
-use crate::watch::{Reporter, watched};
-use seedfast_boundary::{Duration, Instant, Outbox};
+use crate::watch::{Reporter, watched_until};
+use seedfast_boundary::__private::one_line;
+use seedfast_boundary::{Duration, Input, Instant, Now, Outbox};
 use seedfast_campaign::duration::human;
 use seedfast_campaign::options::Until;
 use seedfast_campaign::panics::quietly;
@@ -34,13 +35,25 @@ pub fn replay_all(
     let (mut worst, mut differing) = (None, 0);
     for path in paths {
         let (shared, name, selection) = (format.clone(), path.clone(), selection.clone());
-        let ended =
-            watched(watchdog, console, move |reporter| one(&*shared, &name, selection, reporter, paint))?;
+        let interceptor = format.intercept_crashes();
+        let signal = || interceptor.as_ref()?.signal();
+        let ended = watched_until(watchdog, &|| signal().is_some(), console, move |reporter| {
+            one(&*shared, &name, selection, reporter, paint)
+        })?;
         let (code, text) = match ended {
             Ok(report) => report?,
-            Err(turn) => (Some(1), stuck(&**format, path, turn, watchdog, paint)),
+            Err(turn) => match signal() {
+                Some(signal) => crashed(&**format, path, turn, signal, paint),
+                None => (Some(1), stuck(&**format, path, turn, watchdog, paint)),
+            },
         };
         console.print(&text)?;
+        // Only now, so that the crash still ends the program if the report waits for a lock of that thread.
+        if let Some(interceptor) = &interceptor
+            && interceptor.signal().is_some()
+        {
+            interceptor.abandon_thread();
+        }
         // A recording that differs is worse than one whose turn loops, and that is worse than one that cannot be read.
         let weight = |code: &u8| [0, 2, 1, 3].iter().position(|one| one == code);
         worst = worst.into_iter().chain(code).max_by_key(weight);
@@ -70,6 +83,8 @@ pub(crate) enum Ending {
     Marked(RecordingEnd),
     /// At the end of a file without an end mark.
     Open,
+    /// In a turn that was still running when the recording ended.
+    Unfinished,
     /// `--until` was reached.
     Stopped,
     Differs(Box<ReplayDifference>),
@@ -81,9 +96,19 @@ pub(crate) enum Ending {
     Unreadable(Unreadable<io::Error>),
 }
 
+type NextRecord = Result<Option<RecordingEntry>, Unreadable<io::Error>>;
+
+fn is_end(record: &NextRecord) -> bool {
+    matches!(record, Ok(None) | Err(Unreadable::Torn { .. }))
+}
+
 /// A recording that is being replayed.
 pub(crate) struct RecordingReplay<'a> {
     reading: TurnReader<files::FileSource>,
+    /// The next record, if it was read ahead.
+    ahead: Option<NextRecord>,
+    /// Whether an unfinished turn is executed, although it may hang or crash.
+    runs_unfinished: bool,
     pub(crate) origin: RecordingOrigin,
     pub(crate) replay: Replay<ObservedProcess>,
     pub(crate) formatter: Option<TurnFormatter>,
@@ -105,7 +130,7 @@ fn one(
         format!("{}  {name}\n\n  {why}\n\n", paint.bold("EMPTY"))
     };
     let mut session = match RecordingReplay::open(format, path, format.is_protocol(), reporter) {
-        Ok(Some(session)) => RecordingReplay { selection, ..session },
+        Ok(Some(session)) => RecordingReplay { selection, runs_unfinished: true, ..session },
         Ok(None) => return Ok((None, empty())),
         Err(why) => {
             reporter.note(format!("error: {why}\n"))?;
@@ -133,7 +158,7 @@ fn one(
         );
     }
     let code = match ending {
-        Ending::Marked(_) | Ending::Open | Ending::Stopped => 0,
+        Ending::Marked(_) | Ending::Open | Ending::Unfinished | Ending::Stopped => 0,
         Ending::Unreadable(Unreadable::Torn { .. }) => 0,
         // The recording ends in this turn: the replica panicked when it was recorded too.
         Ending::Panicked { also_there: true, .. } => 0,
@@ -163,8 +188,28 @@ pub fn stuck(
         "  turn {number} has been running for {patience}, so the watchdog assumes that it loops forever\n  \
          (--watchdog TIME sets a longer limit)\n"
     );
-    let Ok(mut reading) = files::open(path) else { return text };
-    let Ok(ReplaySubject { process, origin }) = format.subject(reading.header()) else { return text };
+    add_endless_turn(&mut text, format, path, number);
+    text
+}
+
+/// Reports a recording whose turn `number` has crashed. Returns the exit code, which is that of a panic, and the report.
+fn crashed(
+    format: &dyn RecordingFormat,
+    path: &Path,
+    number: u64,
+    signal: &str,
+    paint: Paint,
+) -> (Option<u8>, String) {
+    let mut text =
+        format!("{}  {}\n\n  turn {number} ends with {signal}\n\n", paint.bad("CRASHED"), path.display());
+    let also_there = add_endless_turn(&mut text, format, path, number);
+    (Some(if also_there { 0 } else { 3 }), text)
+}
+
+/// Appends the input of a turn that does not end here. Returns whether the recording ends in that turn too.
+fn add_endless_turn(text: &mut String, format: &dyn RecordingFormat, path: &Path, number: u64) -> bool {
+    let Ok(mut reading) = files::open(path) else { return false };
+    let Ok(ReplaySubject { process, origin }) = format.subject(reading.header()) else { return false };
     let (mut turns, mut formatter) = (0, None);
     while turns < number {
         let Ok(Some(record)) = reading.record() else { break };
@@ -179,12 +224,14 @@ pub fn stuck(
         }
     }
     text.push_str(&origin.about());
-    let there = match reading.record() {
-        Ok(None) | Err(Unreadable::Torn { .. }) => "and it did not end when it was recorded",
-        _ => "but it ended when it was recorded",
+    let also_there = is_end(&reading.record());
+    let there = if also_there {
+        "and it did not end when it was recorded"
+    } else {
+        "but it ended when it was recorded"
     };
     let _ = writeln!(text, "  the end      was not reached: turn {number} does not end here, {there}\n");
-    text
+    also_there
 }
 
 impl<'a> RecordingReplay<'a> {
@@ -201,10 +248,23 @@ impl<'a> RecordingReplay<'a> {
             opened => opened.map_err(|why| unusable(why.to_string()))?,
         };
         let ReplaySubject { process, origin } = format.subject(reading.header()).map_err(unusable)?;
-        let replay =
-            Replay::new(ObservedProcess { process, out: Outbox::new(is_observing), writes: Vec::new() });
+        let replay = Replay::new(ObservedProcess {
+            process,
+            is_protocol: format.is_protocol(),
+            out: Outbox::new(is_observing),
+            writes: Vec::new(),
+        });
         let selection = Selection::default();
-        Ok(Some(RecordingReplay { reading, origin, replay, formatter: None, selection, reporter }))
+        Ok(Some(RecordingReplay {
+            reading,
+            ahead: None,
+            runs_unfinished: false,
+            origin,
+            replay,
+            formatter: None,
+            selection,
+            reporter,
+        }))
     }
 
     /// Passes the recorded turns to the process, and calls `visit` before the first one and after each that has ended.
@@ -213,9 +273,29 @@ impl<'a> RecordingReplay<'a> {
         visit: impl FnMut(&mut Self) -> Result<(), UserError>,
     ) -> Result<Ending, UserError> {
         quietly(|| self.run_turns(visit)).unwrap_or_else(|why| {
-            let also_there = matches!(self.reading.record(), Ok(None) | Err(Unreadable::Torn { .. }));
-            Ok(Ending::Panicked { why, also_there })
+            let also_there = is_end(&self.next_record());
+            Ok(Ending::Panicked { why: one_line(&why), also_there })
         })
+    }
+
+    fn next_record(&mut self) -> NextRecord {
+        self.ahead.take().unwrap_or_else(|| self.reading.record())
+    }
+
+    /// Whether the recording ends while the turn that was just read is running.
+    fn is_unfinished(&mut self) -> bool {
+        self.reading.was_running() && is_end(self.ahead.insert(self.reading.record()))
+    }
+
+    /// Names the input of an unfinished turn, which may end this program as it ended the replica.
+    fn announce(&self, now: Now, input: &Input) -> Result<(), UserError> {
+        let Some(formatter) = &self.formatter else { return Ok(()) };
+        let number = self.replay.so_far().0 + 1;
+        self.reporter.last_note(format!(
+            "note: the replica hung, crashed or was killed in turn {number}, whose input is:\n"
+        ))?;
+        let turn = ReplayedTurn { number, now, input: input.clone(), outputs: Vec::new() };
+        self.reporter.last_note(formatter.format_turn(&turn, &self.replay.process().process, &[], &[]))
     }
 
     fn run_turns(
@@ -223,7 +303,7 @@ impl<'a> RecordingReplay<'a> {
         mut visit: impl FnMut(&mut Self) -> Result<(), UserError>,
     ) -> Result<Ending, UserError> {
         loop {
-            let record = match self.reading.record() {
+            let record = match self.next_record() {
                 Ok(Some(record)) => record,
                 Ok(None) => {
                     visit(self)?;
@@ -238,7 +318,8 @@ impl<'a> RecordingReplay<'a> {
             if !matches!(record, RecordingEntry::Outputs { .. }) {
                 visit(self)?;
             }
-            if let RecordingEntry::Turn { now, .. } = &record {
+            let mut is_unfinished = false;
+            if let RecordingEntry::Turn { now, input } = &record {
                 // A turn that was not compared had outputs here and none in the recording; the next step reports that.
                 if self.has_reached(self.replay.so_far().0, now.monotonic) && self.replay.compared() {
                     return Ok(Ending::Stopped);
@@ -248,6 +329,13 @@ impl<'a> RecordingReplay<'a> {
                     self.formatter = Some(TurnFormatter { node, incarnation, began: now.monotonic });
                 }
                 self.reporter.turn(self.replay.so_far().0 + 1);
+                is_unfinished = self.replay.compared() && self.is_unfinished();
+                if is_unfinished && !self.runs_unfinished {
+                    return Ok(Ending::Unfinished);
+                }
+                if is_unfinished {
+                    self.announce(*now, input)?;
+                }
             }
             let end = match &record {
                 RecordingEntry::End { why, .. } => Some(*why),
@@ -258,6 +346,9 @@ impl<'a> RecordingReplay<'a> {
             }
             if let Some(why) = end {
                 return Ok(Ending::Marked(why));
+            }
+            if is_unfinished {
+                return visit(self).map(|()| Ending::Unfinished);
             }
         }
     }
@@ -313,10 +404,18 @@ impl<'a> RecordingReplay<'a> {
             Ending::Unreadable(Unreadable::Version(_)) => paint.bad("UNKNOWN"),
             Ending::Unreadable(_) => paint.bad("DAMAGED"),
             Ending::Panicked { .. } => paint.bad("PANICKED"),
+            Ending::Unfinished => paint.bold("UNFINISHED"),
             _ => paint.good("SAME"),
         };
-        let _ = writeln!(text, "{verdict}  {name}\n");
-        let mut shows_turn = matches!(ending, Ending::Panicked { .. } | Ending::Stopped);
+        let caveat = match ending {
+            Ending::Open | Ending::Unreadable(Unreadable::Torn { .. }) => "  (its end may be missing)",
+            Ending::Marked(RecordingEnd::Full | RecordingEnd::TooSlow | RecordingEnd::Failed) => {
+                "  (its end is missing)"
+            }
+            _ => "",
+        };
+        let _ = writeln!(text, "{verdict}  {name}{caveat}\n");
+        let mut shows_turn = matches!(ending, Ending::Panicked { .. } | Ending::Unfinished | Ending::Stopped);
         if let Ending::Differs(difference) = ending {
             shows_turn = difference.end.is_none();
             let colon = if shows_turn { ":" } else { "\n" };
@@ -339,7 +438,7 @@ impl<'a> RecordingReplay<'a> {
         let _ = writeln!(text, "  outputs      hash {hash:016x}{}", self.verdict_on_hash(ending));
         // A turn that panicked may have left a state whose description panics too.
         if let Ok(Some(state)) = quietly(|| self.replay.process().process.describe_state()) {
-            let _ = writeln!(text, "  then         {state}");
+            let _ = writeln!(text, "  then         {}", one_line(&state));
         }
         let _ = writeln!(text, "  the end      {}\n", self.end(ending));
         text
@@ -348,7 +447,7 @@ impl<'a> RecordingReplay<'a> {
     fn verdict_on_hash(&self, ending: &Ending) -> &'static str {
         match ending {
             Ending::Differs(_) => ", which differs from the recorded one",
-            Ending::Panicked { .. } => ", as recorded up to the turn before",
+            Ending::Panicked { .. } | Ending::Unfinished => ", as recorded up to the turn before",
             _ if self.replay.compared() => ", as recorded",
             _ => ", as recorded up to the turn before: the last one had not ended when it was recorded",
         }
@@ -359,6 +458,9 @@ impl<'a> RecordingReplay<'a> {
         match ending {
             Ending::Marked(why) => why.to_string(),
             Ending::Open => "is not marked: the replica was killed, panicked, or still runs".into(),
+            Ending::Unfinished => {
+                format!("is in turn {turns}, which ends here and did not when it was recorded")
+            }
             Ending::Stopped => format!("was not reached: --until stopped the replay after turn {turns}"),
             Ending::Differs(difference) if difference.end.is_some() => {
                 "is marked, but the mark does not match the turns before it".into()

@@ -1,6 +1,6 @@
 //! The process that replays a recording.
 
-use seedfast_boundary::__private::described_writes;
+use seedfast_boundary::__private::{described_writes, with_bounded_responses};
 use seedfast_boundary::{ClusterId, Input, NodeId, Now, OperationId, Outbox, Process};
 
 /// The recordings that a program can replay.
@@ -14,6 +14,20 @@ pub trait RecordingFormat: Send + Sync {
     /// Whether these are recordings of a user's protocol. Their turns are printed with log lines and described writes,
     /// and a file that ends before its first turn is an error only if all files do.
     fn is_protocol(&self) -> bool;
+
+    /// Begins to intercept the crashes of threads, if this program can.
+    fn intercept_crashes(&self) -> Option<Box<dyn CrashInterceptor>> {
+        None
+    }
+}
+
+/// Suspends a thread that crashes, which would otherwise end the program.
+pub trait CrashInterceptor {
+    /// Returns the signal of the suspended thread, if there is one.
+    fn signal(&self) -> Option<&'static str>;
+
+    /// Lets the program continue without that thread.
+    fn abandon_thread(&self);
 }
 
 /// A process that has not started, and the run that it is to repeat.
@@ -55,6 +69,8 @@ impl RecordingOrigin {
 /// Keeps what a process reports about its last turn. A replay compares none of it, so a log line can be added to debug.
 pub(crate) struct ObservedProcess {
     pub(crate) process: Box<dyn Process>,
+    /// Whether its responses are bounded, as they were on the node.
+    pub(crate) is_protocol: bool,
     /// The outputs with their observations, also of a turn that panicked. It stays empty unless it is observing.
     pub(crate) out: Outbox,
     pub(crate) writes: Vec<(OperationId, String)>,
@@ -62,11 +78,15 @@ pub(crate) struct ObservedProcess {
 
 impl Process for ObservedProcess {
     fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        let turn = |out: &mut Outbox| match self.is_protocol {
+            true => drop(with_bounded_responses(out, |out| self.process.turn(now, input, out))),
+            false => self.process.turn(now, input, out),
+        };
         if !self.out.observing() {
-            return self.process.turn(now, input, out);
+            return turn(out);
         }
         self.out.outputs_mut().clear();
-        self.writes = described_writes(&mut self.out, |out| self.process.turn(now, input, out));
+        self.writes = described_writes(&mut self.out, turn);
         out.outputs_mut().extend_from_slice(self.out.outputs());
     }
 }

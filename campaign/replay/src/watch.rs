@@ -15,10 +15,15 @@ const PIECES: usize = 16;
 /// Interval at which the watching thread checks whether the next turn has begun.
 const TICK: Duration = Duration::from_millis(100);
 
+/// A little more than the usual stack of a node's main thread, so that a turn overflows here only if it did there.
+const STACK: usize = (8 << 20) + (64 << 10);
+
 /// Text that the work produces while it runs.
 enum ProgressText {
     Lines(String),
     Note(String),
+    /// Is dropped once all text before it has been printed.
+    Flush(SyncSender<()>),
 }
 
 /// State that both threads access.
@@ -66,6 +71,16 @@ impl Reporter {
         self.send(ProgressText::Note(text))
     }
 
+    /// Prints the lines so far and a note, and waits for that, because the next turn may end the program.
+    pub(crate) fn last_note(&self, text: String) -> Result<(), UserError> {
+        self.shared.take(0).map_or(Ok(()), |lines| self.send(ProgressText::Lines(lines)))?;
+        self.note(text)?;
+        let (flush, printed) = mpsc::sync_channel(0);
+        self.send(ProgressText::Flush(flush))?;
+        let _ = printed.recv();
+        Ok(())
+    }
+
     fn send(&self, text: ProgressText) -> Result<(), UserError> {
         self.sender.send(text).map_err(|_| UserError::new("the output of the replay was closed"))
     }
@@ -81,11 +96,22 @@ pub fn watched<T: Send + 'static>(
     console: &mut Console<'_>,
     work: impl FnOnce(&Reporter) -> T + Send + 'static,
 ) -> Result<Result<T, u64>, UserError> {
+    watched_until(patience, &|| false, console, work)
+}
+
+/// Like [`watched`], but also gives up a turn once it `has_crashed`.
+pub(crate) fn watched_until<T: Send + 'static>(
+    patience: Duration,
+    has_crashed: &dyn Fn() -> bool,
+    console: &mut Console<'_>,
+    work: impl FnOnce(&Reporter) -> T + Send + 'static,
+) -> Result<Result<T, u64>, UserError> {
     let shared = Arc::new(WatchdogState::default());
     let (sender, words) = mpsc::sync_channel(PIECES);
     let reporter = Reporter { shared: shared.clone(), sender };
     let spawned = std::thread::Builder::new()
         .name("replay".to_owned())
+        .stack_size(STACK)
         .spawn(move || seedfast_campaign::panics::escaping(|| work(&reporter)));
     let thread = spawned.map_err(|error| UserError::new(format!("no thread can be started: {error}")))?;
     let (mut seen, mut turn, mut has_lines) = (Instant::now(), 0, false);
@@ -97,11 +123,12 @@ pub fn watched<T: Send + 'static>(
                 seen = Instant::now();
             }
             Ok(ProgressText::Note(text)) => console.note(&text),
+            Ok(ProgressText::Flush(printed)) => drop(printed),
             Err(RecvTimeoutError::Timeout) => {
                 let now = shared.turn.load(Ordering::Relaxed);
                 if now != std::mem::replace(&mut turn, now) {
                     seen = Instant::now();
-                } else if seen.elapsed() > patience {
+                } else if seen.elapsed() > patience || has_crashed() {
                     break None;
                 }
             }

@@ -14,7 +14,6 @@ pub use seedfast_runtime::recording::{
 
 use crate::runtime::drive::Tap;
 use crate::{Input, Now, Output};
-use alloc::vec::Vec;
 use seedfast_runtime::recording::__private::{TurnReader, TurnRecorder};
 
 /// The flight recorder of one run of a replica.
@@ -26,9 +25,7 @@ pub struct Recorder<S: Sink>(TurnRecorder<S>);
 impl<S: Sink> Recorder<S> {
     /// Starts a recording. The sink must write [`MAGIC`] before its first block.
     pub fn new(header: &RecordingHeader, sink: S) -> Self {
-        let mut bytes = Vec::new();
-        header.encode(&mut bytes);
-        Recorder(TurnRecorder::new(&bytes, sink))
+        Recorder(TurnRecorder::new(&__private::encode_header(header), sink))
     }
 
     /// Why the recording has ended; `None` while it continues.
@@ -100,8 +97,16 @@ pub mod __private {
     use super::{MAGIC, RecordingHeader, Unreadable};
     use alloc::format;
     use alloc::string::{String, ToString};
+    use alloc::vec::Vec;
     use core::convert::Infallible;
     use seedfast_runtime::recording::__private::ProtocolHeader;
+
+    /// Returns the content of a recording's first block.
+    pub fn encode_header(header: &RecordingHeader) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        header.encode(&mut bytes);
+        bytes
+    }
 
     /// Decodes the content of a recording's first block.
     ///

@@ -250,12 +250,14 @@ fn under_load<C: Send>(
 fn replay(replayer: &Path, recordings: &Path, report: &mut TortureReport) -> TortureResult {
     let replayed = shell::output(Command::new(replayer).arg("replay").arg(recordings))?;
     let output = String::from_utf8_lossy(&replayed.stdout);
-    report.replayed = output.lines().filter(|line| line.starts_with("SAME")).count() as u64;
+    // A kill may fall into a long turn.
+    let is_same = |line: &str| line.starts_with("SAME") || line.starts_with("UNFINISHED");
+    report.replayed = output.lines().filter(|line| is_same(line)).count() as u64;
     let errors = String::from_utf8_lossy(&replayed.stderr);
     // A replica that is killed before the first block of its recording has been written completely leaves no usable
     // one.
     let wrong = |line: &&str| line.starts_with("error:") && !line.contains("is incomplete");
-    let verdict = |line: &&str| line.starts_with(char::is_uppercase) && !line.starts_with("SAME");
+    let verdict = |line: &&str| line.starts_with(char::is_uppercase) && !is_same(line);
     match (replayed.status.code(), output.lines().find(verdict).or(errors.lines().find(wrong))) {
         (Some(0 | 2), None) => Ok(()),
         (code, why) => failed(format!(

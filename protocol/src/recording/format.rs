@@ -4,6 +4,8 @@ use crate::definition::{NodeConfig, ProtocolDefinition};
 use seedfast_campaign::panics::quietly;
 use seedfast_replay::__private::{RecordingFormat, RecordingOrigin, ReplaySubject};
 use seedfast_runtime::recording::__private::ProtocolHeader;
+#[cfg(feature = "serve")]
+use {seedfast_replay::__private::CrashInterceptor, seedfast_runtime_real::__private::CrashDelay};
 
 impl RecordingFormat for ProtocolDefinition {
     fn subject(&self, header: &[u8]) -> Result<ReplaySubject, String> {
@@ -36,5 +38,24 @@ impl RecordingFormat for ProtocolDefinition {
 
     fn is_protocol(&self) -> bool {
         true
+    }
+
+    #[cfg(feature = "serve")]
+    fn intercept_crashes(&self) -> Option<Box<dyn CrashInterceptor>> {
+        Some(Box::new(SignalInterceptor(CrashDelay::begin())))
+    }
+}
+
+#[cfg(feature = "serve")]
+struct SignalInterceptor(CrashDelay);
+
+#[cfg(feature = "serve")]
+impl CrashInterceptor for SignalInterceptor {
+    fn signal(&self) -> Option<&'static str> {
+        self.0.cause()
+    }
+
+    fn abandon_thread(&self) {
+        self.0.abandon_thread();
     }
 }

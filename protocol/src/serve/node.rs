@@ -5,6 +5,7 @@ use super::options::ServeNodeArgs;
 use super::{greeting, members, monitor};
 use crate::definition::{NodeConfig, ProtocolDefinition};
 use crate::recording::RecordingTap;
+use seedfast_boundary::__private::{breaks_line, one_line};
 use seedfast_boundary::{Duration, GroupId, ObservationKind};
 use seedfast_node::__private::backend::log_backend;
 use seedfast_node::__private::cluster::{Cluster, ClusterMember};
@@ -15,7 +16,7 @@ use seedfast_node::__private::security::{
     Audience, ObservationSink, SecureListener, SecureRuntime, SecureStream,
 };
 use seedfast_node::__private::{directory, record, shutdown};
-use seedfast_runtime::__private::{Connections, RequestRoute, serve_client};
+use seedfast_runtime::__private::{Connections, RequestRoute, protocol_clients, serve_client};
 use seedfast_runtime::journal::DeviceOrigin;
 use seedfast_runtime::runtime::clients::{Clients, Limits};
 use seedfast_runtime::runtime::drive::{DriveEnd, Ports, Stop, drive, start};
@@ -23,7 +24,9 @@ use seedfast_runtime::runtime::race::{Either, race};
 use seedfast_runtime::runtime::{Listener, Membership, Runtime, Stream, Task};
 use seedfast_runtime::transport::{JournalId, Mesh};
 use seedfast_runtime_real::{RealRuntime, RealTask};
+use std::backtrace::Backtrace;
 use std::cell::Cell;
+use std::io::{self, Write};
 use std::panic::{self, AssertUnwindSafe};
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -97,14 +100,13 @@ impl ServedNode {
         );
 
         let patience = Duration::from_nanos(options.client_timeout.as_nanos() as u64);
-        let clients = Clients::with_limits(Limits { patience, ..Limits::SHIPPED }).with_opaque_requests();
+        let clients = protocol_clients(Limits { patience, ..Limits::SHIPPED });
         let connections = Connections::default();
         let accepting =
             listener.map(|listener| self.accept_clients(&runtime, listener, &clients, &connections));
         let stop = Stop::default();
         runtime.spawn(monitor::run(runtime.clone(), endpoint.watch(), clients.clone(), stop.clone()));
-        let mut tap =
-            RecordingTap::begin(&options.node.record, definition.name, identity.cluster, config, &runtime)?;
+        let mut tap = RecordingTap::begin(&options.node.record, definition.name, identity.cluster, config)?;
         let (needs_renewal, view, nodes) = (tap.needs_renewal(), endpoint.watch(), config.nodes);
         let may_restart = move || needs_renewal() && view.connected_peers().with(node) == nodes;
         let renewal = options.node.record.clone().renewal(node, runtime.clone(), may_restart);
@@ -236,10 +238,16 @@ fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, String> {
     let wants_backtrace = env::var_os("RUST_BACKTRACE").is_some_and(|value| value != "0");
     panic::set_hook(Box::new(move |info| {
         let place = info.location().map(|place| format!(" at {place}")).unwrap_or_default();
-        LAST_PANIC.set(format!("{place}: {}", info.payload_as_str().unwrap_or("no message")));
+        let panic = format!("{place}: {}", one_line(info.payload_as_str().unwrap_or("no message")));
         if wants_backtrace || cfg!(panic = "abort") || thread::current().id() != owner {
-            print(info);
+            // The previous hook would print the message as it is.
+            if info.payload_as_str().is_some_and(|message| message.contains(breaks_line)) {
+                let _ = writeln!(io::stderr(), "a thread panicked{panic}\n{}", Backtrace::capture());
+            } else {
+                print(info);
+            }
         }
+        LAST_PANIC.set(panic);
     }));
     panic::catch_unwind(AssertUnwindSafe(work)).map_err(|_| LAST_PANIC.take())
 }

@@ -3,6 +3,7 @@
 use seedfast_protocol::prelude::*;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, VecDeque};
+use std::hint::black_box;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
@@ -18,6 +19,18 @@ pub(crate) enum Request {
     Release,
     Halt,
     Panic,
+    Spin,
+    Recurse,
+    Allocate,
+    Exit,
+    /// Takes this many milliseconds.
+    Sleep(u64),
+    /// Logs the text, and halts with it.
+    Complain(String),
+    /// Returns this many bytes.
+    Read(usize),
+    /// The same at the end of the burst.
+    ReadLater(usize),
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -26,6 +39,7 @@ pub(crate) enum Response {
     Senders(Vec<u8>),
     Done,
     NotPrimary,
+    Text(String),
 }
 
 #[derive(Default)]
@@ -36,6 +50,7 @@ pub(crate) struct Tally {
     adding: VecDeque<ReplyTo>,
     held: Option<ReplyTo>,
     holds: u64,
+    reads: Vec<(ReplyTo, usize)>,
     senders: BTreeSet<u8>,
 }
 
@@ -63,6 +78,9 @@ impl TypedProcess for Tally {
     }
 
     fn input(&mut self, input: Input, cx: &mut Context<'_, Self>) {
+        for (reply, length) in self.reads.drain(..) {
+            cx.respond(reply, &Response::Text("x".repeat(length)));
+        }
         let Some(event) = self.log.input(&input, cx.out) else { return };
         for amount in event.records {
             self.sum += amount;
@@ -102,6 +120,20 @@ impl TypedService for Tally {
             }
             Request::Halt => cx.out.halt("as requested"),
             Request::Panic => panic!("as requested"),
+            Request::Spin => sleep(u64::MAX),
+            Request::Recurse => _ = black_box(recurse(0)),
+            Request::Allocate => _ = black_box(Vec::<u8>::with_capacity(1 << 60)),
+            Request::Exit => std::process::exit(9),
+            Request::Sleep(millis) => {
+                sleep(millis);
+                cx.respond(reply, &Response::Done);
+            }
+            Request::Complain(text) => {
+                cx.log(&text);
+                cx.out.halt(&text);
+            }
+            Request::Read(length) => cx.respond(reply, &Response::Text("x".repeat(length))),
+            Request::ReadLater(length) => self.reads.push((reply, length)),
         }
     }
 
@@ -111,4 +143,13 @@ impl TypedService for Tally {
             _ => Disposition::Completed,
         }
     }
+}
+
+fn recurse(depth: u64) -> u64 {
+    if black_box(depth) == u64::MAX { 0 } else { black_box(recurse(depth + 1)) + 1 }
+}
+
+#[expect(clippy::disallowed_methods, reason = "it stands for a long computation")]
+fn sleep(millis: u64) {
+    std::thread::sleep(std::time::Duration::from_millis(millis));
 }

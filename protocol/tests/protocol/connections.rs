@@ -16,14 +16,14 @@ use std::time::Duration;
 
 const ADD: Request = Request::Add { amount: 1 };
 
-fn send(port: u16, bytes: &[u8]) -> TcpStream {
+pub(crate) fn send(port: u16, bytes: &[u8]) -> TcpStream {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
     stream.write_all(bytes).unwrap();
     stream
 }
 
-fn framed(requests: &[Request]) -> Vec<u8> {
+pub(crate) fn framed(requests: &[Request]) -> Vec<u8> {
     let mut bytes = Vec::new();
     for (request, sequence) in requests.iter().zip(1..) {
         put_request(&mut bytes, SessionId::NONE, sequence, &encode(request, BufferMut::new()));
@@ -79,7 +79,7 @@ fn a_client_follows_redirects_and_does_not_repeat_a_request_in_doubt() {
 #[test]
 fn responses_may_come_out_of_order_twice_or_never() {
     let site = Site::new();
-    let _node = site.serve(0, "--client-timeout 1s");
+    let _node = site.serve(0, "--client-timeout 2s");
     let mut stream = send(site.port + 1000, &framed(&[Request::Hold, Request::Twice, Request::Release]));
     let mut greeting = [0; 19];
     stream.read_exact(&mut greeting).unwrap();

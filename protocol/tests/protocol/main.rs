@@ -1,6 +1,8 @@
 //! The tests of this crate, in one program.
 
 #[cfg(feature = "serve")]
+mod bounds;
+#[cfg(feature = "serve")]
 mod commands;
 #[cfg(feature = "serve")]
 mod connections;

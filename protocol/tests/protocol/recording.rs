@@ -1,11 +1,13 @@
 //! `serve --record`, and `replay` and `show` of what it writes.
 
+use crate::connections::{framed, send};
 use crate::processes::{Request, Site, Tally, wait_for};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use seedfast_boundary::{
     ClusterId, Geometry, GroupId, Incarnation, Input, Instant, Kind, NodeId, Now, Outbox, PeerSet, Process,
     Start, TimerId, WallTime,
 };
+use seedfast_node::__private::launcher::PATIENCE;
 use seedfast_runtime::recording::__private::{ProtocolHeader, TurnReader, TurnRecorder};
 use seedfast_runtime::recording::{MAGIC, RecordingEnd, RecordingEntry, Sink, seal};
 use seedfast_runtime::runtime::drive::Tap;
@@ -112,7 +114,10 @@ fn a_kill_and_a_panic_are_replayed_and_drawn_and_a_change_is_named() {
 
     // The node did not evaluate its log line, so for the replay it is as good as newly added.
     let words = ["Add { amount: 2 }", "write 20", "the sum is 20", "Number(20)", "as requested"];
-    assert_contains(&site.expect("replay all -v", 0, "SAME  all/n0-000001.rec"), &words);
+    assert_contains(
+        &site.expect("replay all -v", 0, "SAME  all/n0-000001.rec  (its end may be missing)"),
+        &words,
+    );
     assert!(!site.expect("replay all -v --kind log", 0, "the sum is 20").contains("Number(20)"));
     let panic = site.expect("replay all/n0-000002.rec", 0, "the recording ends in this turn too");
     assert_contains(&panic, &["PANICKED", ", Panic\n", "incarnation 2"]);
@@ -132,6 +137,70 @@ fn a_kill_and_a_panic_are_replayed_and_drawn_and_a_change_is_named() {
     site.expect("show old.rec", 0, "DIFFERS in this code");
     let stopped = |flag| site.expect(&format!("replay all/n0-000001.rec {flag} 1"), 0, "turn");
     assert_eq!(stopped("--at"), stopped("--until"));
+}
+
+/// Whether the last record of a file is a turn that was still running.
+fn ends_in_turn(site: &Site, name: &str) -> Option<()> {
+    let bytes = fs::read(site.path(name)).ok()?;
+    let mut reader = TurnReader::open(&bytes[..]).ok()?;
+    let mut is_running = false;
+    while let Ok(Some(record)) = reader.record() {
+        is_running = reader.was_running()
+            && matches!(record, RecordingEntry::Turn { input: Input::Request { .. }, .. });
+    }
+    is_running.then_some(())
+}
+
+#[test]
+fn the_input_of_a_crash_is_recorded_and_reported() {
+    let site = Site::new();
+    for (request, directory) in
+        [(Request::Recurse, "all"), (Request::Allocate, "all"), (Request::Exit, "exit")]
+    {
+        let mut node = site.serve(0, &format!("--record {directory}"));
+        site.client().call(&request).unwrap_err();
+        assert!(!node.process.wait_for(PATIENCE).unwrap().success());
+    }
+    let report = site.expect("replay all", 0, "CRASHED  all/n0-000001.rec");
+    assert_contains(
+        &report,
+        &["stack overflow", ", Recurse\n", "CRASHED  all/n0-000002.rec", ", Allocate\n"],
+    );
+    site.expect("show all", 0, "hung or crashed");
+    site.expect("replay exit", 9, ", Exit\n");
+}
+
+#[test]
+fn the_input_of_a_turn_that_is_killed_is_recorded_and_reported() {
+    let site = Site::new();
+    let node = site.serve(0, "--record all");
+    let _stream = send(site.port + 1000, &framed(&[Request::Spin]));
+    wait_for("the input", || ends_in_turn(&site, "all/n0-000001.rec"));
+    drop(node);
+    assert_contains(&site.expect("replay all --watchdog 1s", 1, "STUCK"), &[", Spin\n", "did not end when"]);
+}
+
+#[test]
+fn a_long_turn_is_the_same_although_the_next_block_does_not_fit() {
+    let site = Site::new();
+    let node = site.serve(0, "--record all --record-limit 1MiB");
+    let requests = [Request::Sleep(300), Request::Length("x".repeat(1 << 20)), Request::Halt];
+    let _stream = send(site.port + 1000, &framed(&requests));
+    node.ends(3, "halted");
+    site.expect("replay all", 0, "SAME  all/n0-000001.rec  (its end is missing)");
+}
+
+#[test]
+fn a_halt_is_the_last_turn_and_its_text_forges_no_line() {
+    let site = Site::new();
+    let node = site.serve(0, "--record all --log debug");
+    let requests = [Request::Complain("a\nforged\r\u{2028}".into()), Request::Panic];
+    let _stream = send(site.port + 1000, &framed(&requests));
+    let log = node.ends(3, r"halted: a\nforged\r\u{2028}");
+    let replay = site.expect("replay all -v", 0, "SAME  all/n0-000001.rec\n");
+    for text in [log, replay] {
+        assert!(text.matches(r" a\nforged\r").count() == 2 && !text.contains("\nforged"), "{text}");
+    }
 }
 
 #[test]

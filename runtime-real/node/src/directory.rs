@@ -9,6 +9,7 @@ use seedfast_runtime::transport::{Identification, JournalId, REGISTRY};
 use seedfast_runtime_real::device::WriteStrategy;
 use seedfast_runtime_real::{IoBackend, Options, RealDevice, RealRuntime, device, entropy};
 use std::future::poll_fn;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 use tracing::{info, warn};
@@ -60,6 +61,20 @@ pub fn journal(directory: &Path) -> PathBuf {
     directory.join(JOURNAL)
 }
 
+/// Returns the options to write a file that, if it is created, only its owner may access.
+pub fn private_file() -> fs::OpenOptions {
+    let mut options = fs::File::options();
+    options.write(true).mode(0o600);
+    options
+}
+
+/// Returns a builder of directories that only their owner may access.
+pub fn private_directory() -> fs::DirBuilder {
+    let mut builder = fs::DirBuilder::new();
+    builder.mode(0o700);
+    builder
+}
+
 /// Draws the serial of a new journal.
 pub fn draw_serial() -> u64 {
     u64::from_le_bytes(*entropy().first_chunk().expect("there are 32 bytes"))
@@ -89,7 +104,7 @@ pub fn make(
 ) -> Result<(), ExitError> {
     let at = directory.display();
     let refused = |why: &io::Error| ExitError::usage(format!("{at} cannot be created: {why}"));
-    let made = !directory.exists() && create(directory).map_err(|why| refused(&why))?;
+    let made = !directory.exists() && create(directory, &private_directory()).map_err(|why| refused(&why))?;
     let filled = fill(directory, identity, temporary, write);
     // The directory is not removed if another process has created files in it meanwhile.
     if filled.is_err() && made {
@@ -99,12 +114,13 @@ pub fn make(
 }
 
 /// Creates `directory` and its parents, durably. Returns false if it already existed.
-fn create(directory: &Path) -> io::Result<bool> {
+fn create(directory: &Path, builder: &fs::DirBuilder) -> io::Result<bool> {
     let parent = directory.parent().filter(|parent| !parent.as_os_str().is_empty());
     if let Some(missing) = parent.filter(|parent| !parent.exists()) {
-        create(missing)?;
+        // A script may pass only the data directory to another user, who must be able to reach it.
+        create(missing, &fs::DirBuilder::new())?;
     }
-    match fs::create_dir(directory) {
+    match builder.create(directory) {
         Err(why) if why.kind() == io::ErrorKind::AlreadyExists => return Ok(false),
         made => made?,
     }
@@ -147,12 +163,8 @@ fn fill(
     };
     // `member add` stores in this file which request may be in the log. That has to outlive a failed attempt.
     let unfinished = directory.join(UNFINISHED);
-    let begun = fs::File::options()
-        .create(true)
-        .append(true)
-        .open(&unfinished)
-        .and_then(|_| clear())
-        .map_err(refused);
+    let begun =
+        private_file().create(true).append(true).open(&unfinished).and_then(|_| clear()).map_err(refused);
     let filled = begun.and_then(|()| {
         write()?;
         create_registry(directory)?;

@@ -1,5 +1,6 @@
 //! Errors that end the program: one sentence, and an exit code for scripts.
 
+use seedfast_boundary::__private::one_line;
 use std::process::ExitCode;
 
 /// The reason why the program terminates, and its exit code.
@@ -23,9 +24,9 @@ impl ExitError {
         ExitError { code: 2, sentence: sentence.into() }
     }
 
-    /// Creates an error with code 3: a running replica cannot continue.
+    /// Creates an error with code 3: a running replica cannot continue. Its reason is escaped to one line.
     pub fn halted(sentence: impl Into<String>) -> Self {
-        ExitError { code: 3, sentence: sentence.into() }
+        ExitError { code: 3, sentence: one_line(&sentence.into()) }
     }
 
     /// Creates an error with code 4: a request may have been executed, or may be executed later.

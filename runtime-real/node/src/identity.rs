@@ -2,10 +2,12 @@
 //! as `NAME: VALUE`, and the XXH3-64 of all that as `checksum`.
 
 use crate::directory::journal;
+use crate::directory::private_file;
 use crate::exit_error::ExitError;
 use seedfast_boundary::checksum::xxh3_64;
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::Path;
 
 /// The name of the file.
@@ -84,7 +86,12 @@ pub fn field<'a>(body: &'a str, name: &str) -> Option<&'a str> {
 /// Writes the file under the name `draft` and renames it, so that a crash leaves all of it or nothing.
 pub fn write(directory: &Path, draft: &str, text: &str) -> io::Result<()> {
     let (path, draft) = (directory.join(FILE), directory.join(draft));
-    let mut file = File::create(&draft)?;
+    let mut file = private_file().create(true).truncate(true).open(&draft)?;
+    if let Ok(former) = fs::metadata(&path) {
+        // The file keeps its readers, as far as this user and this file system allow that.
+        let _ = fchown(&file, Some(former.uid()), Some(former.gid()));
+        let _ = file.set_permissions(former.permissions());
+    }
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
     fs::rename(&draft, &path)?;

@@ -11,6 +11,8 @@ use seedfast_runtime_real::{RealRuntime, RealTask, open_more_files};
 use std::pin::Pin;
 use tracing::{debug, warn};
 
+pub use seedfast_runtime::__private::resident_limits;
+
 /// For how long a founder that has never run waits for the members of an existing cluster to object. They connect to the
 /// addresses of their founders at half this interval.
 pub const PROBATION: Duration = Limits::DEFAULT.max_delay.times(2);

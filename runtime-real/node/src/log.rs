@@ -7,6 +7,7 @@
 //! log that to the same place.
 
 use clap::{Args, ValueEnum};
+use seedfast_boundary::__private::{breaks_line, one_line};
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -65,7 +66,7 @@ impl LogOptions {
             LogLevel::Info => LevelFilter::INFO,
             LogLevel::Debug => LevelFilter::DEBUG,
         };
-        let lines = LINES.get_or_init(|| LogQueue::new(io::stderr()));
+        let lines = LINES.get_or_init(|| LogQueue::new(io::stderr(), self.format));
         let lines = tracing_subscriber::fmt()
             .with_max_level(level)
             .with_writer(|| lines.clone())
@@ -94,11 +95,12 @@ struct LogQueue {
 
 impl LogQueue {
     /// Starts the thread. If that fails, every line is dropped.
-    fn new(into: impl Write + Send + 'static) -> Self {
+    fn new(into: impl Write + Send + 'static, format: LogFormat) -> Self {
         let (queue, items) = sync_channel(MOST_WAITING);
         let dropped = Arc::new(AtomicU64::new(0));
         let lines = LogQueue { queue, dropped: dropped.clone() };
-        let _ = thread::Builder::new().name("log".into()).spawn(move || write(into, &items, &dropped));
+        let _ =
+            thread::Builder::new().name("log".into()).spawn(move || write(into, format, &items, &dropped));
         lines
     }
 }
@@ -118,10 +120,10 @@ impl Write for LogQueue {
 }
 
 /// Writes the queued lines. Errors are ignored, because a closed standard error is no reason to terminate.
-fn write(mut into: impl Write, items: &Receiver<LogTask>, dropped: &AtomicU64) {
+fn write(mut into: impl Write, format: LogFormat, items: &Receiver<LogTask>, dropped: &AtomicU64) {
     for item in items {
         match item {
-            LogTask::Line(line) => drop(into.write_all(&line)),
+            LogTask::Line(line) => drop(into.write_all(escaped(&line, format).as_bytes())),
             LogTask::Flush(done) => drop(done.try_send(())),
         }
         let lost = dropped.swap(0, Ordering::Relaxed);
@@ -132,6 +134,18 @@ fn write(mut into: impl Write, items: &Receiver<LogTask>, dropped: &AtomicU64) {
             );
         }
     }
+}
+
+/// Returns a message as exactly one line, whatever a protocol or a client has put into it.
+fn escaped(message: &[u8], format: LogFormat) -> String {
+    let message = String::from_utf8_lossy(message.strip_suffix(b"\n").unwrap_or(message));
+    let in_json =
+        |letter| if breaks_line(letter) { format!("\\u{:04x}", u32::from(letter)) } else { letter.into() };
+    let line = match format {
+        LogFormat::Text => one_line(&message),
+        LogFormat::Json => message.chars().map(in_json).collect(),
+    };
+    line + "\n"
 }
 
 /// Waits until the log messages so far are written, for a limited time. Called before the process ends.
@@ -151,7 +165,7 @@ mod tests {
     #[test]
     fn lines_are_dropped_and_counted_while_the_output_is_blocked() {
         let (mut reader, writer) = io::pipe().expect("a pipe");
-        let mut lines = LogQueue::new(writer);
+        let mut lines = LogQueue::new(writer, LogFormat::Text);
         // More than the queue and the pipe hold.
         for _ in 0..MOST_WAITING + 2_000 {
             lines.write_all(&[b'x'; 99]).expect("it never fails");

@@ -113,6 +113,11 @@ impl<S: RecordingSource> TurnReader<S> {
         &self.header
     }
 
+    /// Whether the turn that was just read was still running when its block was written.
+    pub fn was_running(&self) -> bool {
+        self.records.ends_with_clocks()
+    }
+
     /// Returns the next record; `None` if the bytes end after a complete block.
     ///
     /// # Errors

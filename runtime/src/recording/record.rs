@@ -10,6 +10,8 @@ use core::fmt;
 
 /// The clocks of the turns that follow in this block.
 const CLOCKS: u8 = 0x01;
+/// The length of that record in bytes.
+const CLOCKS_LENGTH: usize = 17;
 /// The outputs of the previous turn.
 const OUTPUTS: u8 = 0x02;
 /// The end of the recording.
@@ -107,6 +109,11 @@ pub(super) struct RecordingEntries {
 impl RecordingEntries {
     pub(super) fn new(content: Buffer) -> Self {
         RecordingEntries { content, at: 0, now: Now::default() }
+    }
+
+    /// Whether only a record of the clocks is left.
+    pub(super) fn ends_with_clocks(&self) -> bool {
+        self.content.len() - self.at == CLOCKS_LENGTH && self.content[self.at] == CLOCKS
     }
 
     /// Returns the next record; `None` at the end of the block.

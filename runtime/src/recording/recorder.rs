@@ -52,6 +52,10 @@ pub struct TurnRecorder<S: Sink> {
     hash: u64,
     /// Number of turns and hash of what was passed to the sink.
     kept: (u64, u64),
+    /// Whether the outputs of the last input are still to come.
+    is_in_turn: bool,
+    /// Bytes at the start of the content that complete the last turn of the previous block, if it ended within one.
+    continued: Option<usize>,
     ended: Option<RecordingEnd>,
 }
 
@@ -68,6 +72,8 @@ impl<S: Sink> TurnRecorder<S> {
             turns: 0,
             hash: u64::from_le_bytes(MAGIC),
             kept: (0, u64::from_le_bytes(MAGIC)),
+            is_in_turn: false,
+            continued: None,
             ended: None,
         };
         recorder.clear();
@@ -97,9 +103,24 @@ impl<S: Sink> TurnRecorder<S> {
                 self.kept = (self.turns, self.hash);
                 self.clear();
                 self.begun = None;
+                self.continued = self.is_in_turn.then_some(0);
             }
             Err(why) => self.end(why),
         }
+    }
+
+    /// Number of turns that have begun.
+    pub fn turns(&self) -> u64 {
+        self.turns
+    }
+
+    /// Passes the turns so far to the sink, on behalf of a thread that is idle, hangs or has crashed. If that thread is in
+    /// a turn, a record of the clocks after its input says so.
+    pub fn rescue(&mut self) {
+        if self.ended.is_none() && self.is_in_turn && self.block.len() > self.content {
+            record::put_clocks(&mut self.block, self.now);
+        }
+        self.hand_over();
     }
 
     /// Starts the next block in the same buffer.
@@ -116,7 +137,7 @@ impl<S: Sink> TurnRecorder<S> {
         }
         self.ended = Some(why);
         let mut last = core::mem::take(&mut self.block);
-        last.truncate(self.content);
+        last.truncate(self.content + self.continued.unwrap_or(0));
         record::put_end(&mut last, why, self.kept.0, self.kept.1);
         self.sink.last(last);
     }
@@ -134,6 +155,7 @@ impl<S: Sink> Tap for TurnRecorder<S> {
         }
         self.begun.get_or_insert(now.monotonic);
         self.turns += 1;
+        self.is_in_turn = true;
         input::put(&mut self.block, input);
     }
 
@@ -146,6 +168,12 @@ impl<S: Sink> Tap for TurnRecorder<S> {
             self.hash = output::hash(self.hash, outputs, &mut self.scratch);
             record::put_outputs(&mut self.block, count, self.hash);
         }
+        self.is_in_turn = false;
+        if self.kept.0 == self.turns {
+            // The sink has this turn's input, so an end record must follow its outputs.
+            self.continued = Some(self.block.len() - self.content);
+            self.kept.1 = self.hash;
+        }
         if self.block.len() >= MOST {
             self.hand_over();
         }
@@ -153,7 +181,7 @@ impl<S: Sink> Tap for TurnRecorder<S> {
 
     fn burst(&mut self) {
         let old = self.begun.is_some_and(|begun| self.now.monotonic.since(begun) >= OLDEST);
-        if old || self.block.len() >= BLOCK {
+        if old || self.continued.is_some() || self.block.len() >= BLOCK {
             self.hand_over();
         }
     }

@@ -7,6 +7,7 @@
 use crate::advice::quoted;
 use crate::cli::Join;
 use crate::cluster::{Cluster, ClusterMember, HostPort};
+use crate::directory::private_file;
 use crate::exit_error::ExitError;
 use crate::identity::{self, DirectoryIdentity, StorageKind, UNFINISHED};
 use crate::roster::{GroupDocument, MemberDocument, StatusDocument};
@@ -191,7 +192,10 @@ fn discard(data: &Path, found: &DirectoryIdentity, is_unused: bool) -> Result<()
 
 fn write_claim(data: &Path, text: &str) -> Result<(), ExitError> {
     let path = data.join(UNFINISHED);
-    let written = File::create(&path)
+    let written = private_file()
+        .create(true)
+        .truncate(true)
+        .open(&path)
         .and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
     written.map_err(|why| ExitError::usage(format!("{} cannot be written: {why}", path.display())))
 }

@@ -3,10 +3,11 @@
 //! A backup can be read like the original device. Ranges that it does not contain read as zeros.
 
 use super::medium::JournalSource;
+use crate::directory::private_file;
 use crate::identity::{self, DirectoryIdentity, UnusableIdentity};
 use seedfast_core::checksum::xxh3_64_with_seed;
 use seedfast_core::storage::{Failure, Range};
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::hash::Hasher as _;
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
@@ -192,7 +193,7 @@ pub(crate) fn write(
     ranges: &[Range],
     taken: u64,
 ) -> io::Result<()> {
-    let file = OpenOptions::new().write(true).create_new(true).open(path)?;
+    let file = private_file().create_new(true).open(path)?;
     let written = fill(&file, source, identity, ranges, taken);
     if written.is_err() {
         let _ = std::fs::remove_file(path);

@@ -11,6 +11,7 @@ use super::history::MergedBackups;
 use super::medium::Fresh;
 use super::restore;
 use super::startup::{OfflineReplica, quietly};
+use crate::directory::private_file;
 use crate::exit_error::ExitError;
 use crate::format;
 use crate::identity::DirectoryIdentity;
@@ -21,7 +22,7 @@ use seedfast_core::journal::{self, DeviceOrigin, ExpectedOwner, Options, Snapsho
 use seedfast_core::paxos::{control, founding};
 use seedfast_core::{ConnectionId, ControlCommand, GroupId, Input, Step};
 use seedfast_kv::{Store, shipped};
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::path::Path;
 
 /// Name of the journal of the former size. The file is unlinked as soon as it is open.
@@ -56,7 +57,7 @@ pub(crate) fn condense(
         ..source.clone()
     };
     let path = directory.join(TEMPORARY);
-    let made = OpenOptions::new().read(true).write(true).create_new(true).open(&path);
+    let made = private_file().read(true).create_new(true).open(&path);
     let made = made.and_then(|file| fs::remove_file(&path).and(file.set_len(source.size)).map(|()| file));
     let file =
         made.map_err(|why| ExitError::usage(format!("{} cannot be created: {why}", path.display())))?;
@@ -188,7 +189,8 @@ mod tests {
         };
         restore::run(&options, &machine)?;
         let metadata = open(&options.data)?.examine(0, None, &mut |_| ()).metadata.expect("it is sound");
-        let file = OpenOptions::new().read(true).write(true).open(journal(&options.data)).expect("it opens");
+        let file =
+            fs::OpenOptions::new().read(true).write(true).open(journal(&options.data)).expect("it opens");
         let medium = Fresh(file, dry::range(0, mebibytes << 20));
         let (replica, status) = OfflineReplica::begin(medium, &metadata, &machine).expect("it starts");
         assert_eq!(status.snapshot, status.applied, "the log is empty");

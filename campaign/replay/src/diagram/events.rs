@@ -163,6 +163,7 @@ impl<'a> EventConverter<'a> {
                 (down, "the replica was killed".into())
             }
             Ending::Marked(RecordingEnd::Stopped | RecordingEnd::Halted)
+            | Ending::Unfinished
             | Ending::Panicked { also_there: true, .. } => (down, recording.end_reason()),
             _ => (
                 EventKind::Observe { kind: ObservationKind::LOG.0, bytes: b"the recording ends" },

@@ -2,15 +2,17 @@
 //! the replica.
 //!
 //! `recordings` is the directory and its size limit, `tape` the thread that writes one recording, `pages` how its
-//! file grows, and `renew` the restart that begins the next recording.
+//! file grows, `watched` what saves the last input of a crash, and `renew` the restart that begins the next recording.
 
 mod pages;
 mod recordings;
 mod renew;
 mod tape;
+mod watched;
 
-pub use renew::{again, is_worth};
+pub use renew::again;
 pub use tape::Tape;
+pub use watched::WatchedRecorder;
 
 use crate::exit_error::ExitError;
 use crate::size;

@@ -68,7 +68,12 @@ impl Pages {
             }
             None => {
                 self.copy.clear();
-                self.copy.reserve(whole + PAGE);
+                if self.copy.try_reserve(whole + PAGE).is_err() {
+                    // This may be the last block of a process that has run out of memory.
+                    self.direct = None;
+                    self.file.seek(SeekFrom::Start(self.length - bytes as u64))?;
+                    return self.file.write_all(&block[front..]);
+                }
                 let place = self.copy.as_ptr().align_offset(PAGE) % PAGE;
                 self.copy.resize(place, 0);
                 self.copy.extend_from_slice(&self.tail);

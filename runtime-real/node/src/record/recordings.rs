@@ -1,5 +1,6 @@
 //! The directory of recordings: which files belong to this replica, and how much space they may take.
 
+use crate::directory::{private_directory, private_file};
 use crate::exit_error::ExitError;
 use seedfast_boundary::NodeId;
 use seedfast_runtime_real::device::open_uncached;
@@ -30,7 +31,7 @@ impl RecordingDirectory {
                 "recordings cannot be kept in {at}: {why}; name another directory with --record"
             ))
         };
-        fs::create_dir_all(directory).map_err(error)?;
+        private_directory().recursive(true).create(directory).map_err(error)?;
         let prefix = format!("n{}-", node.0);
         let mut found = Vec::new();
         for entry in fs::read_dir(directory).map_err(error)? {
@@ -54,7 +55,7 @@ impl RecordingDirectory {
     /// The file cannot be created.
     pub(super) fn create(&self) -> Result<(PathBuf, File, Option<File>), ExitError> {
         let path = self.directory.join(format!("{}{:06}.rec", self.prefix, self.next));
-        let made = File::options().write(true).create_new(true).open(&path);
+        let made = private_file().create_new(true).open(&path);
         let file = made.map_err(|why| {
             let at = path.display();
             ExitError::usage(format!(

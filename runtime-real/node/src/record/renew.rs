@@ -22,7 +22,7 @@ const AGAIN: &str = "SEEDFAST_KV_AGAIN";
 
 /// Returns whether a restart would yield a useful new recording. After a failed or slow disk the next recording would
 /// end in the same way, and so it would if recovery alone filled the recording.
-pub fn is_worth(end: RecordingEnd, began: bool) -> bool {
+pub(super) fn is_worth(end: RecordingEnd, began: bool) -> bool {
     end == RecordingEnd::Full && began
 }
 

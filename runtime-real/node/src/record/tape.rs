@@ -4,11 +4,9 @@ use super::pages::{self, PAGE, Pages};
 use super::recordings::RecordingDirectory;
 use crate::exit_error::ExitError;
 use seedfast_runtime::recording::{MAGIC, RecordingEnd, Sink, seal};
-use std::cell::Cell;
 use std::fs::File;
 use std::io;
 use std::path::PathBuf;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
@@ -57,7 +55,7 @@ pub struct Tape {
     patience: Duration,
     /// Whether the replica still reads its journal. A disk may read much faster than it writes, and no client waits
     /// for the replica yet, so recovery is slowed down to the pace of the thread.
-    pub is_recovering: Rc<Cell<bool>>,
+    pub(super) is_recovering: Arc<AtomicBool>,
 }
 
 impl Tape {
@@ -102,7 +100,7 @@ impl Tape {
             blocks,
             spare,
             patience: PATIENCE,
-            is_recovering: Rc::default(),
+            is_recovering: Arc::default(),
         })
     }
 
@@ -137,7 +135,7 @@ impl Sink for Tape {
     fn take(&mut self, block: &mut Vec<u8>) -> Result<(), RecordingEnd> {
         let length = (block.len() - self.front) as u64;
         // The thread returns each block that it has written.
-        while self.is_recovering.get()
+        while self.is_recovering.load(Ordering::Relaxed)
             && self.refused(length) == Some(RecordingEnd::TooSlow)
             && self.spare.recv_timeout(self.patience).is_ok()
         {}
@@ -147,7 +145,12 @@ impl Sink for Tape {
             return Err(end);
         }
         let spare = self.spare.try_recv();
-        let spare = spare.unwrap_or_else(|_| Vec::with_capacity(block.capacity().max(block.len() + AROUND)));
+        let spare = spare.unwrap_or_else(|_| {
+            let mut spare = Vec::new();
+            // This may be the last block of a process that has run out of memory.
+            let _ = spare.try_reserve_exact(block.capacity().max(block.len() + AROUND));
+            spare
+        });
         self.hand_over(std::mem::replace(block, spare));
         if self.paged {
             self.front = pages::front(block, self.length);
@@ -297,7 +300,7 @@ mod tests {
         let (mut reader, file) = pipe();
         let mut tape = tape(file);
         let (taken, _) = fill(&mut tape);
-        tape.is_recovering.set(true);
+        tape.is_recovering.store(true, Ordering::Relaxed);
         let patience = std::mem::replace(&mut tape.patience, Duration::from_millis(10));
         assert_eq!(tape.take(&mut vec![0; BLOCK]), Err(RecordingEnd::TooSlow));
         tape.patience = patience;
