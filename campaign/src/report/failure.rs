@@ -18,8 +18,17 @@ const NOTICE_WIDTH: usize = 200;
 
 /// Formats what broke. `run` names the scenario and the seed, and `when` is the line below the violation.
 pub(crate) fn head(run: &str, invariant: &str, what: &str, when: &str, paint: Paint) -> String {
+    let mut lines = violation_lines(what);
+    if invariant == "panic" {
+        // The tested code has written these lines, which must not pass for those of the report.
+        lines
+            .iter_mut()
+            .skip(1)
+            .filter(|line| line.starts_with(|first| first != ' '))
+            .for_each(|line| line.insert_str(0, "| "));
+    }
+    let what = lines.join("\n  ");
     let invariant = paint.bold(&invariant.replace('\n', " "));
-    let what = violation_lines(what).join("\n  ");
     format!("{}  {run}\n\n  {invariant}  {what}\n  {}\n", paint.bad("BROKEN"), paint.dim(when))
 }
 

@@ -2,6 +2,7 @@
 
 use crate::definition::InspectableProcess;
 use crate::log::{DamageFilter, is_write};
+use seedfast_boundary::__private::one_line;
 use seedfast_boundary::{Buffer, Geometry, Input, Kind, NodeId, Now, Outbox, Output, PeerSet, Process};
 use seedfast_sim::Damage;
 use seedfast_typed::TypedProcess;
@@ -158,10 +159,9 @@ impl ClusterState<'_> {
 
     /// Returns the beginning of the state of each node that describes it, one on a line.
     pub(super) fn describe(&self) -> String {
-        let lines = self
-            .nodes
-            .iter()
-            .filter_map(|(node, process)| Some(format!("\n{node}: {:.200}", process.describe_state()?)));
+        let lines = self.nodes.iter().filter_map(|(node, process)| {
+            Some(format!("\n{node}: {:.200}", one_line(&process.describe_state()?)))
+        });
         lines.collect()
     }
 }

@@ -23,15 +23,17 @@ fn connect(site: &Site) -> TcpStream {
     stream
 }
 
-fn read_response(stream: &mut TcpStream) -> io::Result<()> {
+/// Returns the lowest seven bits of the sequence number of the next response.
+fn read_response(stream: &mut TcpStream) -> io::Result<usize> {
     let mut length = [0; 4];
     stream.read_exact(&mut length)?;
-    stream.read_exact(&mut vec![0; u32::from_le_bytes(length) as usize])
+    let mut response = vec![0; u32::from_le_bytes(length) as usize];
+    stream.read_exact(&mut response).map(|()| usize::from(response[0] & 0x7f))
 }
 
-fn pipeline(stream: &mut TcpStream, request: Request, count: usize) -> io::Result<()> {
-    stream.write_all(&framed(&[request]).repeat(count))?;
-    (0..count).try_for_each(|_| read_response(stream))
+fn pipeline(stream: &mut TcpStream, request: fn() -> Request, count: usize) -> io::Result<()> {
+    stream.write_all(&framed(&Vec::from_iter((0..count).map(|_| request()))))?;
+    (1..=count).try_for_each(|sequence| read_response(stream).map(|bits| assert_eq!(bits, sequence % 128)))
 }
 
 #[test]
@@ -39,12 +41,12 @@ fn clients_that_read_get_all_large_responses_after_small_ones() {
     let site = Site::new();
     let node = site.serve(0, "");
     let mut stream = connect(&site);
-    pipeline(&mut stream, Request::Read(1), 1000).unwrap();
-    pipeline(&mut stream, Request::Read(MIB), 300).unwrap();
-    pipeline(&mut stream, Request::ReadLater(MIB), 300).unwrap();
+    pipeline(&mut stream, || Request::Read(1), 1000).unwrap();
+    pipeline(&mut stream, || Request::Read(MIB), 300).unwrap();
+    pipeline(&mut stream, || Request::ReadLater(MIB), 300).unwrap();
     let mut crowd = Vec::from_iter((0..200).map(|_| connect(&site)));
     crowd.iter_mut().for_each(|stream| stream.write_all(&framed(&[Request::ReadLater(MIB)])).unwrap());
-    crowd.iter_mut().for_each(|stream| read_response(stream).unwrap());
+    crowd.iter_mut().for_each(|stream| assert_eq!(read_response(stream).unwrap(), 1));
     assert_peak_below(&node, 160 * MIB);
 }
 
@@ -53,8 +55,8 @@ fn a_turn_whose_responses_do_not_fit_costs_only_their_connection() {
     let site = Site::new();
     let node = site.serve(0, "--record all");
     let mut stream = connect(&site);
-    (0..3).for_each(|_| pipeline(&mut stream, Request::ReadLater(1), 1000).unwrap());
-    pipeline(&mut stream, Request::ReadLater(MIB), 400).unwrap_err();
+    (0..3).for_each(|_| pipeline(&mut stream, || Request::ReadLater(1), 1000).unwrap());
+    pipeline(&mut stream, || Request::ReadLater(MIB), 400).unwrap_err();
     assert_eq!(site.client().call(&Request::Twice), Ok(Response::Done));
     assert_peak_below(&node, 256 * MIB);
     site.client().call(&Request::Halt).unwrap_err();
