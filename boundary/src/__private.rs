@@ -44,7 +44,7 @@ pub enum HostNote {
     /// A log begins to read its device. The function returns the shapes of its types as text.
     LogOpened(fn() -> String),
     /// That log has decoded all that it stores, and has written no value yet.
-    LogRecovered(fn() -> String),
+    LogRecovered,
     /// The largest record that a log has been given since the last such note, and its limit, in bytes.
     Record { bytes: u64, limit: u64 },
     /// The same for checkpoints.

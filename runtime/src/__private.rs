@@ -7,6 +7,7 @@ pub use crate::native::frame;
 pub use crate::native::serve::{RequestRoute, serve_client};
 use crate::outbox::Outbox;
 use crate::runtime::clients::{Clients, Connection, Limits};
+pub use crate::transport::mesh::{check_announcements, queue_overflows, report_queues};
 
 /// Returns the limits under which the resident memory for clients stays within `limits.total`. The rest is for what is
 /// not counted: spare capacity, the allocator's gaps, and connections that are being closed.

@@ -1,11 +1,22 @@
 //! The format of messages, requests and responses: postcard, followed by its XXH3-64.
 
-use postcard::ser_flavors::Flavor;
+use crate::nesting::bounded;
+use postcard::ser_flavors::{Flavor, Size};
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_boundary::codec::Malformed;
 use seedfast_boundary::{Buffer, BufferMut};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::any::type_name_of_val;
+use std::cell::Cell;
+
+/// Maximum number of levels of a request, as in serde_json.
+pub(crate) const REQUEST_LEVELS: usize = 128;
+/// Maximum number of levels of a message, which may wrap a request. They fit a thread's stack also without optimisation.
+pub(crate) const MESSAGE_LEVELS: usize = 1024;
+/// A value may have this many fields and elements, and more for each of its bytes. Only units take no byte.
+const FREE_ELEMENTS: usize = 1 << 20;
+const ELEMENTS_PER_BYTE: usize = 16;
 
 /// Appends to a vector. Most integers have one byte, for which postcard's own flavors call `memcpy`.
 struct VecFlavor<'a>(&'a mut Vec<u8>);
@@ -39,9 +50,27 @@ impl Flavor for VecFlavor<'_> {
 /// If postcard cannot encode the type, such as one with `#[serde(flatten)]`.
 pub fn encode(value: &impl Serialize, mut buffer: BufferMut) -> Buffer {
     let bytes = &mut *buffer;
-    postcard::serialize_with_flavor(value, VecFlavor(bytes)).expect("postcard supports the type");
+    if postcard::serialize_with_flavor(value, VecFlavor(bytes)).is_err() {
+        unsupported(type_name_of_val(value));
+    }
     bytes.extend_from_slice(&xxh3_64(bytes).to_le_bytes());
     buffer.freeze()
+}
+
+/// Returns the number of bytes that [`encode`] writes for `value`, without writing them. Limits apply to this length.
+///
+/// # Panics
+/// If postcard cannot encode the type.
+pub fn encoded_len(value: &impl Serialize) -> usize {
+    let body = postcard::serialize_with_flavor(value, Size::default());
+    body.unwrap_or_else(|_| unsupported(type_name_of_val(value))) + size_of::<u64>()
+}
+
+#[cold]
+fn unsupported(name: &str) -> ! {
+    panic!(
+        "postcard cannot encode a value of `{name}`: remove `#[serde(flatten)]`, and `#[serde(skip)]` on variants"
+    )
 }
 
 /// Decodes what [`encode`] wrote.
@@ -49,13 +78,68 @@ pub fn encode(value: &impl Serialize, mut buffer: BufferMut) -> Buffer {
 /// # Errors
 /// If the bytes were damaged, or are not exactly one value of this type.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Malformed> {
-    let (body, checksum) = bytes.split_last_chunk().ok_or(Malformed)?;
-    if xxh3_64(body) != u64::from_le_bytes(*checksum) {
-        return Err(Malformed);
-    }
-    match postcard::take_from_bytes(body) {
+    match postcard::take_from_bytes(intact(bytes).ok_or(Malformed)?) {
         Ok((value, [])) => Ok(value),
         _ => Err(Malformed),
+    }
+}
+
+/// Returns the bytes before a valid checksum.
+#[inline]
+fn intact(bytes: &[u8]) -> Option<&[u8]> {
+    let (body, checksum) = bytes.split_last_chunk()?;
+    (xxh3_64(body) == u64::from_le_bytes(*checksum)).then_some(body)
+}
+
+/// Why bytes are no value of a type.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum DecodeFailure {
+    Damaged,
+    TooComplex,
+    LeftOver,
+    Postcard(postcard::Error),
+}
+
+impl DecodeFailure {
+    /// Returns what was wrong with a message, and its likely cause.
+    pub(crate) fn explain(&self) -> String {
+        let (what, attributes) = match self {
+            DecodeFailure::Damaged => return "its checksum is wrong".to_owned(),
+            DecodeFailure::TooComplex => {
+                return format!(
+                    "it has over {MESSAGE_LEVELS} levels, or millions of empty elements: send a flat list"
+                );
+            }
+            DecodeFailure::LeftOver => {
+                ("bytes are left over", "`skip_deserializing` or `skip_serializing_if`")
+            }
+            DecodeFailure::Postcard(postcard::Error::WontImplement) => {
+                ("the type needs a format that describes itself", "`tag`, `untagged` or `flatten`")
+            }
+            DecodeFailure::Postcard(postcard::Error::SerdeDeCustom) => {
+                ("the type has no such variant or value", "`skip`, `skip_serializing_if` or `try_from`")
+            }
+            DecodeFailure::Postcard(_) => {
+                ("a field is missing", "`skip_serializing_if` or `skip_serializing`")
+            }
+        };
+        format!("{what}; look for serde's attribute {attributes}")
+    }
+}
+
+/// Decodes bytes from another process, with at most `levels` levels of nesting.
+pub(crate) fn decode_bounded<T: DeserializeOwned>(bytes: &[u8], levels: usize) -> Result<T, DecodeFailure> {
+    decode_body(intact(bytes).ok_or(DecodeFailure::Damaged)?, levels)
+}
+
+pub(crate) fn decode_body<T: DeserializeOwned>(body: &[u8], levels: usize) -> Result<T, DecodeFailure> {
+    let elements = Cell::new(FREE_ELEMENTS + ELEMENTS_PER_BYTE * body.len());
+    let mut deserializer = postcard::Deserializer::from_bytes(body);
+    match bounded(&mut deserializer, levels, &elements) {
+        Ok(value) if deserializer.finalize().is_ok_and(<[u8]>::is_empty) => Ok(value),
+        Ok(_) => Err(DecodeFailure::LeftOver),
+        Err(_) if elements.get() == 0 => Err(DecodeFailure::TooComplex),
+        Err(error) => Err(DecodeFailure::Postcard(error)),
     }
 }
 
@@ -68,6 +152,7 @@ mod tests {
         let bytes = encode(&(7_u8, 9_u8), BufferMut::new());
         assert_eq!(decode(&bytes), Ok((7_u8, 9_u8)));
         assert_eq!(decode::<u8>(&bytes), Err(Malformed));
+        assert_eq!(encoded_len(&(7_u8, 9_u8)), bytes.len());
         for at in 0..bytes.len() {
             let mut damaged = bytes.to_vec();
             damaged[at] ^= 1;

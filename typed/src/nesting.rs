@@ -1,35 +1,57 @@
-//! Bounds the nesting of a value while it is decoded. Postcard has no such limit, so a client could overflow a node's
-//! stack with a request of a recursive type.
+//! Bounds the work of decoding a value. Postcard has no limits, so a few bytes could overflow a node's stack with a
+//! recursive type, or keep it busy with a list of 2^60 units.
 
 use serde::de::{
     Deserialize, DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess,
     Visitor,
 };
+use std::cell::Cell;
 use std::fmt;
 
-/// Maximum number of levels of a value, as in serde_json.
-const MAX_DEPTH: usize = 128;
+/// Decodes a value of at most `levels` levels. Each element takes one from `elements`, which is 0 after a refusal.
+pub(crate) fn bounded<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
+    deserializer: D,
+    levels: usize,
+    elements: &Cell<usize>,
+) -> Result<T, D::Error> {
+    T::deserialize(AtDepth(deserializer, DecodingBudget { levels, elements }))
+}
 
-/// A value that is refused if it is nested too deeply.
-pub(crate) struct Shallow<T>(pub(crate) T);
+/// What the rest of a value may take.
+#[derive(Clone, Copy)]
+struct DecodingBudget<'a> {
+    levels: usize,
+    elements: &'a Cell<usize>,
+}
 
-impl<'de, T: Deserialize<'de>> Deserialize<'de> for Shallow<T> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        T::deserialize(AtDepth(deserializer, 0)).map(Shallow)
+impl DecodingBudget<'_> {
+    #[inline]
+    fn descend<E: Error>(self) -> Result<Self, E> {
+        let levels = self.levels.checked_sub(1).ok_or_else(|| self.refuse())?;
+        Ok(DecodingBudget { levels, ..self })
+    }
+
+    #[inline]
+    fn take_element<E: Error>(self) -> Result<Self, E> {
+        self.elements.set(self.elements.get().checked_sub(1).ok_or_else(|| self.refuse())?);
+        Ok(self)
+    }
+
+    #[cold]
+    fn refuse<E: Error>(self) -> E {
+        self.elements.set(0);
+        E::custom("the value is too complex")
     }
 }
 
-/// Any part of serde's machinery, with its level. Each method passes the level on to the parts that it is given.
-struct AtDepth<T>(T, usize);
+/// Any part of serde's machinery, with its budget. Each method passes the budget on to the parts that it is given.
+struct AtDepth<'a, T>(T, DecodingBudget<'a>);
 
 /// Forwards the methods whose last argument is a visitor, which is one level deeper.
 macro_rules! descend {
     ($($method:ident($($name:ident: $type:ty),*))*) => {$(
         fn $method<V: Visitor<'de>>(self, $($name: $type,)* visitor: V) -> Result<V::Value, Self::Error> {
-            if self.1 >= MAX_DEPTH {
-                return Err(Error::custom("the value is nested too deeply"));
-            }
-            self.0.$method($($name,)* AtDepth(visitor, self.1 + 1))
+            self.0.$method($($name,)* AtDepth(visitor, self.1.descend()?))
         }
     )*};
 }
@@ -43,7 +65,7 @@ macro_rules! forward {
     )*};
 }
 
-impl<'de, D: Deserializer<'de>> Deserializer<'de> for AtDepth<D> {
+impl<'de, D: Deserializer<'de>> Deserializer<'de> for AtDepth<'_, D> {
     type Error = D::Error;
 
     descend! {
@@ -69,7 +91,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for AtDepth<D> {
     }
 }
 
-impl<'de, V: Visitor<'de>> Visitor<'de> for AtDepth<V> {
+impl<'de, V: Visitor<'de>> Visitor<'de> for AtDepth<'_, V> {
     type Value = V::Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -105,7 +127,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for AtDepth<V> {
     }
 }
 
-impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for AtDepth<S> {
+impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for AtDepth<'_, S> {
     type Value = S::Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<S::Value, D::Error> {
@@ -113,11 +135,11 @@ impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for AtDepth<S> {
     }
 }
 
-impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for AtDepth<A> {
+impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for AtDepth<'_, A> {
     type Error = A::Error;
 
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
-        self.0.next_element_seed(AtDepth(seed, self.1))
+        self.0.next_element_seed(AtDepth(seed, self.1.take_element()?))
     }
 
     fn size_hint(&self) -> Option<usize> {
@@ -125,11 +147,11 @@ impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for AtDepth<A> {
     }
 }
 
-impl<'de, A: MapAccess<'de>> MapAccess<'de> for AtDepth<A> {
+impl<'de, A: MapAccess<'de>> MapAccess<'de> for AtDepth<'_, A> {
     type Error = A::Error;
 
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
-        self.0.next_key_seed(AtDepth(seed, self.1))
+        self.0.next_key_seed(AtDepth(seed, self.1.take_element()?))
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
@@ -137,9 +159,9 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for AtDepth<A> {
     }
 }
 
-impl<'de, A: EnumAccess<'de>> EnumAccess<'de> for AtDepth<A> {
+impl<'de, 'a, A: EnumAccess<'de>> EnumAccess<'de> for AtDepth<'a, A> {
     type Error = A::Error;
-    type Variant = AtDepth<A::Variant>;
+    type Variant = AtDepth<'a, A::Variant>;
 
     fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self::Variant), A::Error> {
         let (index, variant) = self.0.variant_seed(seed)?;
@@ -147,7 +169,7 @@ impl<'de, A: EnumAccess<'de>> EnumAccess<'de> for AtDepth<A> {
     }
 }
 
-impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for AtDepth<A> {
+impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for AtDepth<'_, A> {
     type Error = A::Error;
 
     descend! { tuple_variant(length: usize) struct_variant(fields: &'static [&'static str]) }
@@ -163,7 +185,7 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for AtDepth<A> {
 
 #[cfg(test)]
 mod tests {
-    use super::Shallow;
+    use crate::encoding::{DecodeFailure, MESSAGE_LEVELS, REQUEST_LEVELS, decode_body};
     use std::collections::BTreeMap;
 
     #[derive(Debug, serde::Deserialize)]
@@ -178,10 +200,19 @@ mod tests {
     #[test]
     fn every_kind_of_recursion_is_bounded() {
         for level in [&[1, 1][..], &[2, 7, 1], &[3, 1, 0]] {
-            let decodes = |depth| {
-                postcard::from_bytes::<Shallow<Tree>>(&[level.repeat(depth), vec![0]].concat()).is_ok()
-            };
-            assert!(decodes(40) && !decodes(500_000), "{level:?}");
+            for limit in [REQUEST_LEVELS, MESSAGE_LEVELS] {
+                let decode = |depth| decode_body::<Tree>(&[level.repeat(depth), vec![0]].concat(), limit);
+                assert!(decode(limit / 4).is_ok(), "{level:?}");
+                assert_eq!(decode(500_000).err(), Some(DecodeFailure::TooComplex));
+            }
         }
+    }
+
+    #[test]
+    fn elements_without_bytes_are_bounded() {
+        let length = [[0x80; 8].as_slice(), &[0x10]].concat();
+        assert_eq!(decode_body::<Vec<()>>(&length, 9), Err(DecodeFailure::TooComplex));
+        assert_eq!(decode_body::<BTreeMap<(), ()>>(&length, 9), Err(DecodeFailure::TooComplex));
+        assert_eq!(decode_body(&[100], 9), Ok(vec![(); 100]));
     }
 }

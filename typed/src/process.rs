@@ -1,7 +1,9 @@
 //! A protocol whose messages are values, and the process around it.
 
-use crate::{decode, encode};
-use seedfast_boundary::__private::OWN_MESSAGES;
+use crate::encode;
+use crate::encoding::{DecodeFailure, MESSAGE_LEVELS, decode_bounded};
+use crate::limits::{NodeLimits, QueueAccount};
+use seedfast_boundary::__private::{HostNote, OWN_MESSAGES, QueueRelease, note};
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{
     Duration, GroupId, Input, Kind, NodeId, Now, ObservationKind, Outbox, Output, PeerSet, Process, Start,
@@ -65,6 +67,7 @@ pub struct Context<'a, P> {
     /// The outputs of the turn, for storage, responses and probes.
     pub out: &'a mut Outbox,
     loopback: &'a mut LoopbackQueue,
+    queues: &'a mut QueueAccount,
     protocol: PhantomData<P>,
 }
 
@@ -90,6 +93,20 @@ impl<P: TypedProcess> Context<'_, P> {
         let frame = encode(message, self.out.buffer());
         // Postcard begins an enum with the index of its variant.
         self.out.send(to.without(self.node), Kind(frame[0]), GroupId(0), frame);
+    }
+
+    /// Returns the sizes that this node must keep to.
+    pub fn limits(&self) -> NodeLimits {
+        self.queues.limits()
+    }
+
+    /// Returns how many more bytes fit into the queue towards `peer`. A message beyond that may be dropped.
+    ///
+    /// If the result is below the limit of a message, [`Input::Writable`] may follow when there is room again. That is
+    /// only a hint, so also continue on a timer or on the peer's reply.
+    pub fn room_towards(&mut self, peer: NodeId) -> usize {
+        self.queues.count(self.out.outputs());
+        self.queues.room(peer)
     }
 
     /// Sets a timer, replacing its former setting.
@@ -122,18 +139,29 @@ pub struct Typed<P> {
     nodes: PeerSet,
     random: Random,
     loopback: LoopbackQueue,
+    queues: QueueAccount,
+    /// Whether the host sends [`QueueRelease`]s. Otherwise the queues count as empty after each burst.
+    has_transport: bool,
 }
 
-/// Wraps a node that receives the messages which it sends to itself.
-pub fn with_loopback<P: TypedProcess>(protocol: P, nodes: PeerSet) -> Typed<P> {
-    Typed { loopback: Some(Vec::new()), ..Typed::new(protocol, nodes) }
+/// Wraps a node of a `Protocol`, which receives the messages that it sends to itself.
+pub fn protocol_node<P: TypedProcess>(protocol: P, nodes: PeerSet, has_transport: bool) -> Typed<P> {
+    Typed { loopback: Some(Vec::new()), has_transport, ..Typed::new(protocol, nodes) }
 }
 
 impl<P: TypedProcess> Typed<P> {
     /// Wraps one node of a cluster that consists of `nodes`.
     pub fn new(protocol: P, nodes: PeerSet) -> Self {
         // `Start` replaces the id and the generator before the protocol runs.
-        Typed { protocol, node: NodeId(0), nodes, random: Random::from_seed(0), loopback: None }
+        Typed {
+            protocol,
+            node: NodeId(0),
+            nodes,
+            random: Random::from_seed(0),
+            loopback: None,
+            queues: QueueAccount::default(),
+            has_transport: false,
+        }
     }
 
     /// Returns the state of the node.
@@ -141,10 +169,71 @@ impl<P: TypedProcess> Typed<P> {
         &self.protocol
     }
 
-    /// Returns the node with the context of one turn.
-    pub(crate) fn enter<'a>(&'a mut self, now: Now, out: &'a mut Outbox) -> (&'a mut P, Context<'a, P>) {
-        let Typed { protocol, node, nodes, random, loopback } = self;
-        (protocol, Context { node: *node, nodes: *nodes, now, random, out, loopback, protocol: PhantomData })
+    /// Calls the node with the context of one turn.
+    pub(crate) fn enter(
+        &mut self,
+        now: Now,
+        out: &mut Outbox,
+        turn: impl FnOnce(&mut P, &mut Context<'_, P>),
+    ) {
+        let Typed { protocol, node, nodes, random, loopback, queues, .. } = self;
+        queues.counted = out.outputs().len();
+        turn(
+            protocol,
+            &mut Context {
+                node: *node,
+                nodes: *nodes,
+                now,
+                random,
+                out,
+                loopback,
+                queues,
+                protocol: PhantomData,
+            },
+        );
+        queues.count(out.outputs());
+    }
+
+    fn decode(frame: &[u8]) -> Result<P::Message, DecodeFailure> {
+        decode_bounded(frame, MESSAGE_LEVELS)
+    }
+
+    fn dispatch(protocol: &mut P, input: Input, cx: &mut Context<'_, P>) {
+        match input {
+            Input::Start(start) => protocol.start(&start, cx),
+            Input::Receive { from, group, ref frame, .. } => match Self::decode(frame) {
+                Ok(message) => protocol.receive(from, message, cx),
+                Err(_) if group != GroupId(0) => protocol.receive_embedded(input, cx),
+                Err(DecodeFailure::Damaged) => {}
+                Err(failure) => Self::report(from, &failure, cx.out),
+            },
+            Input::Timer { id: LOOPBACK } if let Some(frames) = cx.loopback.as_mut().map(std::mem::take) => {
+                let messages = || frames.iter().map(|frame| Self::decode(frame));
+                cx.out.describe_write(OWN_MESSAGES, || {
+                    messages().flatten().map(|message| format!("{message:?}")).collect::<Vec<_>>().join(", ")
+                });
+                for message in messages() {
+                    match message {
+                        Ok(message) => protocol.receive(cx.node, message, cx),
+                        Err(failure) => Self::report(cx.node, &failure, cx.out),
+                    }
+                }
+            }
+            Input::Timer { id } => protocol.timer(id, cx),
+            Input::Control(_) if let Some(release) = QueueRelease::of(&input) => {
+                if cx.queues.release(release) {
+                    protocol.input(Input::Writable { peer: release.peer }, cx);
+                }
+            }
+            input => protocol.input(input, cx),
+        }
+    }
+
+    #[cold]
+    fn report(from: NodeId, failure: &DecodeFailure, out: &mut Outbox) {
+        let why =
+            format!("does not decode as `{}`: {}", std::any::type_name::<P::Message>(), failure.explain());
+        note(out, HostNote::Undecodable { from, why });
     }
 }
 
@@ -152,27 +241,12 @@ impl<P: TypedProcess> Process for Typed<P> {
     fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
         if let Input::Start(start) = &input {
             (self.node, self.random) = (start.node, Random::new(&start.entropy));
+            self.queues.frame_limit = start.frame_limit as usize;
         }
-        let (protocol, mut cx) = self.enter(now, out);
-        let cx = &mut cx;
-        match input {
-            Input::Start(start) => protocol.start(&start, cx),
-            Input::Receive { from, group, ref frame, .. } => match decode(frame) {
-                Ok(message) => protocol.receive(from, message, cx),
-                Err(_) if group != GroupId(0) => protocol.receive_embedded(input, cx),
-                Err(_) => {}
-            },
-            Input::Timer { id: LOOPBACK } if let Some(frames) = cx.loopback.as_mut().map(std::mem::take) => {
-                let messages = || frames.iter().flat_map(|frame| decode::<P::Message>(frame));
-                cx.out.describe_write(OWN_MESSAGES, || {
-                    messages().map(|message| format!("{message:?}")).collect::<Vec<_>>().join(", ")
-                });
-                for message in messages() {
-                    protocol.receive(cx.node, message, cx);
-                }
-            }
-            Input::Timer { id } => protocol.timer(id, cx),
-            input => protocol.input(input, cx),
+        let empties_queues = matches!(input, Input::EndOfBurst) && !self.has_transport;
+        self.enter(now, out, |protocol, cx| Self::dispatch(protocol, input, cx));
+        if empties_queues {
+            self.queues.clear();
         }
     }
 
@@ -181,7 +255,7 @@ impl<P: TypedProcess> Process for Typed<P> {
     }
 
     fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
-        match decode::<P::Message>(frame) {
+        match Self::decode(frame) {
             Ok(message) => Some(format!("{message:?}")),
             Err(_) => self.protocol.describe_embedded(kind, frame),
         }

@@ -1,6 +1,6 @@
 //! A protocol that serves clients, and the process around it.
 
-use crate::nesting::Shallow;
+use crate::encoding::{REQUEST_LEVELS, decode_bounded};
 use crate::{Context, ReplyTo, Typed, TypedProcess, decode};
 use seedfast_boundary::{Buffer, Input, Kind, NodeId, Now, Outbox, Process};
 use serde::Serialize;
@@ -59,11 +59,10 @@ pub struct ServingProcess<S>(pub Typed<S>);
 
 impl<S: TypedService> Process for ServingProcess<S> {
     fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
-        let Input::Request { connection, .. } = input else { return self.0.turn(now, input, out) };
-        match ReplyTo::request(&input) {
-            Some((Shallow(request), reply)) => {
-                let (service, mut cx) = self.0.enter(now, out);
-                service.request(request, reply, &mut cx);
+        let Input::Request { connection, ref bytes, .. } = input else { return self.0.turn(now, input, out) };
+        match decode_bounded(bytes, REQUEST_LEVELS).ok().zip(ReplyTo::of(&input)) {
+            Some((request, reply)) => {
+                self.0.enter(now, out, |service, cx| service.request(request, reply, cx))
             }
             // A runtime holds room for a request until it has a response.
             None => out.respond(connection, Buffer::copy_from(MALFORMED_REQUEST)),
@@ -75,7 +74,7 @@ impl<S: TypedService> Process for ServingProcess<S> {
     }
 
     fn describe_request(&self, request: &[u8]) -> Option<String> {
-        decode::<Shallow<S::Request>>(request).ok().map(|Shallow(request)| format!("{request:?}"))
+        decode_bounded::<S::Request>(request, REQUEST_LEVELS).ok().map(|request| format!("{request:?}"))
     }
 
     fn describe_response(&self, response: &[u8]) -> Option<String> {

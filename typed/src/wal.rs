@@ -1,6 +1,8 @@
 //! A write-ahead log of values, which returns each record once it is durable.
 
+use crate::shape::TypeShapes;
 use crate::{decode, encode};
+use seedfast_boundary::__private::{HostNote, note};
 use seedfast_boundary::wal::{Wal, WalEvent};
 use seedfast_boundary::{Buffer, BufferMut, DeviceId, Input, Outbox, Start};
 use serde::Serialize;
@@ -39,7 +41,12 @@ impl<R> Default for TypedWal<R> {
 impl<R: Serialize + DeserializeOwned> TypedWal<R> {
     /// Starts to recover the log on `device`. It must precede the other calls.
     pub fn open(&mut self, start: &Start, device: DeviceId, out: &mut Outbox) {
+        note(out, HostNote::LogOpened(Self::shapes));
         self.wal = Wal::open(start, device, out).inspect_err(|error| out.halt(&error.to_string())).ok();
+    }
+
+    fn shapes() -> String {
+        TypeShapes::default().with::<R>("records").to_string()
     }
 
     /// Appends a record, which [`input`](Self::input) returns when it is durable. The records of a burst share a write.
@@ -91,7 +98,9 @@ impl<R: Serialize + DeserializeOwned> TypedWal<R> {
             Some(WalEvent::Recovered(records)) => {
                 let records: Result<_, _> = records.iter().map(|bytes| decode(bytes)).collect();
                 let unknown = "the log contains a record of an unknown type: run the program that wrote it";
-                Ok(Some(TypedWalEvent { records: records.or(Err(unknown))?, is_recovery: true }))
+                let records = records.or(Err(unknown))?;
+                note(out, HostNote::LogRecovered);
+                Ok(Some(TypedWalEvent { records, is_recovery: true }))
             }
             Some(WalEvent::Durable(last)) => {
                 let durable = self.pending.partition_point(|(number, _)| *number <= last);

@@ -18,7 +18,7 @@ pub mod frame;
 mod hello;
 #[doc(hidden)]
 pub mod journals;
-mod mesh;
+pub(crate) mod mesh;
 mod outgoing;
 #[cfg(test)]
 mod properties;

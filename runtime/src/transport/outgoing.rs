@@ -34,7 +34,7 @@ impl Outgoing {
         Outgoing { next: Vec::new(), long: VecDeque::new(), length: 0, limit, backlog: 0, dropped: false }
     }
 
-    fn held(&self) -> usize {
+    pub(super) fn held(&self) -> usize {
         self.next.len() + self.length + self.backlog
     }
 

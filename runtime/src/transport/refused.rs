@@ -54,6 +54,8 @@ pub enum Refused {
     SelfRemoved(NodeId),
     /// The journal of a peer that connected for the first time could not be recorded in time.
     Unrecorded(NodeId),
+    /// What this peer has announced does not fit this node, such as the types of its messages.
+    Incompatible(NodeId),
     /// A frame is longer than this node accepts.
     Oversize {
         /// Its length in bytes.
@@ -98,6 +100,9 @@ impl fmt::Display for Refused {
             Refused::SelfRemoved(by) => write!(f, "{by} reports that this node was removed from the cluster"),
             Refused::Unrecorded(node) => {
                 write!(f, "the journal of {node} could not be recorded in time; check the disk of this node")
+            }
+            Refused::Incompatible(node) => {
+                write!(f, "{node} runs an incompatible program; compare both builds")
             }
             Refused::Oversize { length, limit } => {
                 write!(f, "a frame of {length} bytes is longer than the {limit} that this node takes")

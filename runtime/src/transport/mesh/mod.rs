@@ -28,7 +28,7 @@ use alloc::vec::Vec;
 use core::cell::RefCell;
 use core::task::{Context, Poll};
 use records::KnownJournals;
-use state::{MeshState, Peer};
+use state::{AnnouncementCheck, MeshState, Peer};
 
 /// Limits on what a mesh buffers and how long it waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -297,6 +297,21 @@ impl<R: Runtime> Mesh<R> {
     }
 }
 
+/// Makes a mesh send [`QueueRelease`](seedfast_boundary::__private::QueueRelease)s to its process.
+pub fn report_queues<R: Runtime>(mesh: &Mesh<R>) {
+    mesh.shared.state.borrow_mut().unreleased = vec![0; MAX_NODES];
+}
+
+/// Makes a mesh that [announces](Mesh::announce) a text beginning with `#` refuse the peers that fail `check`.
+pub fn check_announcements<R: Runtime>(mesh: &Mesh<R>, check: AnnouncementCheck) {
+    mesh.shared.state.borrow_mut().check = Some(check);
+}
+
+/// Returns the number of frames that were dropped because a queue was full, and the receiver of the last one.
+pub fn queue_overflows<R: Runtime>(mesh: &MeshView<R>) -> (u64, NodeId) {
+    mesh.0.state.borrow().overflows
+}
+
 impl<R: Runtime> Endpoint for Mesh<R> {
     fn frame_limit(&self) -> u32 {
         self.shared.limits.frame
@@ -309,11 +324,13 @@ impl<R: Runtime> Endpoint for Mesh<R> {
         // loss of any frame, and the counts report it.
         if frame.len() > limit as usize {
             state.drop_oversized(frame.len(), limit);
+            to.iter().for_each(|node| state.charge(node, frame.len()));
             return state.spent.push(frame);
         }
         let header = self.shared.seal.header(kind, group, &frame);
         for node in to.without(self.shared.me).iter() {
             state.send(node, &header, &frame);
+            state.charge(node, frame.len());
         }
         state.spent.push(frame);
     }

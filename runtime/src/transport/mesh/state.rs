@@ -11,15 +11,22 @@ use crate::runtime::{Runtime, remember};
 use crate::transport::frame::{Decoder, HEADER, HeaderBytes};
 use crate::transport::{Outgoing, Refused};
 use crate::{ensures, invariant};
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::task::{Context, Poll, Waker};
+use seedfast_boundary::__private::QueueRelease;
 
 /// Maximum number of spare buffers for incoming frames.
 const SPARE: usize = 1024;
 /// The kind and the group of the frame with a node's announcement.
 pub(super) const ANNOUNCEMENT: (Kind, GroupId) = (Kind(u8::MAX), GroupId(0));
+
+/// Decides from a peer's announcement, or its absence, whether the frames of its stream are accepted.
+pub(super) type AnnouncementCheck = Box<dyn Fn(NodeId, Option<&str>) -> bool>;
+
+const _: () = assert!(QueueRelease::FRAME_HEADER == HEADER);
 
 pub(super) struct MeshState<R: Runtime> {
     pub(super) peers: Vec<Option<Peer<R>>>,
@@ -42,6 +49,12 @@ pub(super) struct MeshState<R: Runtime> {
     pub(super) objectors: PeerSet,
     /// The text with which this node begins its streams; `None` if it takes no part in announcements.
     pub(super) announcement: Option<String>,
+    pub(super) check: Option<AnnouncementCheck>,
+    /// The bytes for each node that the process has sent and that no [`QueueRelease`] has covered, dropped ones included.
+    /// It is empty unless the process gets these notices.
+    pub(super) unreleased: Vec<usize>,
+    /// Number of frames that were dropped because a queue was full, and the receiver of the last one.
+    pub(super) overflows: (u64, NodeId),
     /// The nodes that were removed from the cluster.
     pub(super) removed: PeerSet,
 }
@@ -126,6 +139,9 @@ impl<R: Runtime> MeshState<R> {
             reformatted: None,
             objectors: PeerSet::EMPTY,
             announcement: None,
+            check: None,
+            unreleased: Vec::new(),
+            overflows: (0, NodeId(0)),
             removed: PeerSet::EMPTY,
             peers: Vec::new(),
             arrivals: Vec::new(),
@@ -271,6 +287,9 @@ impl<R: Runtime> MeshState<R> {
                 return false;
             }
             let taken = peer.outgoing.offer(header, frame);
+            if !taken {
+                self.overflows = (self.overflows.0 + 1, node);
+            }
             if let Some(sender) = peer.sender.take() {
                 sender.wake();
             }
@@ -285,8 +304,34 @@ impl<R: Runtime> MeshState<R> {
 
     /// Updates the number of bytes that the connection holds, and notifies the process if there is room again.
     pub(super) fn settle(&mut self, node: NodeId, backlog: usize) {
-        if self.peer_mut(node).is_some_and(|peer| peer.outgoing.settle(backlog)) {
+        let is_writable = self.peer_mut(node).is_some_and(|peer| peer.outgoing.settle(backlog));
+        self.release(node);
+        if is_writable {
             self.inbox.push_back(Input::Writable { peer: node });
+            self.wake_driver();
+        }
+    }
+
+    /// Counts a frame as the process does, whether or not it is queued.
+    pub(super) fn charge(&mut self, node: NodeId, length: usize) {
+        if let Some(bytes) = self.unreleased.get_mut(usize::from(node.0)) {
+            *bytes += HEADER + length;
+            self.release(node);
+        }
+    }
+
+    /// Notifies the process once as many bytes as the largest frame has have left the queue towards `node`.
+    fn release(&mut self, node: NodeId) {
+        let index = usize::from(node.0);
+        let (Some(unreleased), Some(Some(peer))) = (self.unreleased.get_mut(index), self.peers.get(index))
+        else {
+            return;
+        };
+        let bytes = unreleased.saturating_sub(peer.outgoing.held());
+        // Without a stream, a process that refills the queue at each notice would spin.
+        if bytes >= peer.frame_limit as usize && peer.contact.is_reached {
+            *unreleased -= bytes;
+            self.inbox.push_back(QueueRelease { peer: node, bytes: bytes as u64 }.input());
             self.wake_driver();
         }
     }
@@ -303,15 +348,21 @@ impl<R: Runtime> MeshState<R> {
         if let Some(why) = self.reformatted {
             return Err(why);
         }
-        let MeshState { inbox, pool, counts, peers, announcement, .. } = self;
+        let MeshState { inbox, pool, counts, peers, announcement, check, .. } = self;
+        let mut is_accepted = true;
         let (mut unread, mut announced) = (0, None);
         let result = decoder.push(bytes, pool, |kind, group, frame| {
             if core::mem::take(is_first) && announcement.is_some() {
-                let text =
-                    ((kind, group) == ANNOUNCEMENT).then(|| String::from_utf8_lossy(&frame).into_owned());
+                // The kind of a typed message is its first byte, so one of this kind does not begin with `#`.
+                let is_text = (kind, group) == ANNOUNCEMENT && (check.is_none() || frame.starts_with(b"#"));
+                let text = is_text.then(|| String::from_utf8_lossy(&frame).into_owned());
+                is_accepted = check.as_ref().is_none_or(|check| check(from, text.as_deref()));
                 if announced.insert(text).is_some() {
                     return;
                 }
+            }
+            if !is_accepted {
+                return;
             }
             unread += HEADER + frame.len();
             counts.received += 1;
@@ -327,7 +378,7 @@ impl<R: Runtime> MeshState<R> {
         if unread > 0 {
             self.wake_driver();
         }
-        result
+        if is_accepted { result } else { Err(Refused::Incompatible(from)) }
     }
 
     /// Ready while more may be read from this peer. Reading pauses above the limit, and resumes at half of it.
