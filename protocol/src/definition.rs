@@ -2,7 +2,7 @@
 
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, Geometry, NodeId, PeerSet, Process};
-use seedfast_typed::__private::ServingProcess;
+use seedfast_typed::__private::{ServingProcess, TypeShapes};
 use seedfast_typed::{Typed, TypedProcess, TypedService};
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -18,6 +18,8 @@ pub struct NodeConfig {
     /// All nodes, including this one. Their ids are consecutive, from 0.
     pub nodes: PeerSet,
     pub(crate) settings: BTreeMap<String, u64>,
+    /// Whether the node sends through the transport, which is the case outside of the fast world.
+    pub(crate) has_transport: bool,
 }
 
 impl NodeConfig {
@@ -83,6 +85,9 @@ pub(crate) struct ProtocolDefinition {
     pub(crate) name: &'static str,
     pub(crate) groups: Vec<NodeGroup>,
     pub(crate) settings: BTreeMap<&'static str, ProtocolSetting>,
+    /// They return the shape of the messages, and those of the requests and responses.
+    pub(crate) peer_shapes: fn() -> TypeShapes,
+    pub(crate) client_shapes: fn() -> TypeShapes,
 }
 
 impl ProtocolDefinition {
@@ -102,6 +107,11 @@ impl ProtocolDefinition {
             return Err(format!("`{name}` has several types of node: give it {declared} nodes, not {nodes}"));
         }
         Ok(())
+    }
+
+    /// Returns the values that the settings have on real machines by default.
+    pub(crate) fn default_settings(&self) -> BTreeMap<String, u64> {
+        self.settings.iter().map(|(name, setting)| ((*name).to_owned(), setting.default)).collect()
     }
 
     /// Returns the group of a node, in a cluster whose size has been checked.

@@ -3,7 +3,7 @@
 use crate::definition::{NodeConfig, NodeConstructor, NodeGroup, ProtocolDefinition, ProtocolSetting};
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, Geometry, NodeId};
-use seedfast_typed::__private::{ServingProcess, with_loopback};
+use seedfast_typed::__private::{ServingProcess, protocol_node};
 use seedfast_typed::{TypedProcess, TypedService};
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -33,7 +33,13 @@ impl<S: TypedService> Protocol<S> {
         nodes: u8,
         node: impl Fn(&NodeConfig) -> S + Send + Sync + 'static,
     ) -> Self {
-        let definition = ProtocolDefinition { name, groups: Vec::new(), settings: BTreeMap::new() };
+        let definition = ProtocolDefinition {
+            name,
+            groups: Vec::new(),
+            settings: BTreeMap::new(),
+            peer_shapes: crate::types::peer_shapes::<S>,
+            client_shapes: crate::types::client_shapes::<S>,
+        };
         let empty = Protocol {
             definition,
             #[cfg(feature = "sim")]
@@ -52,8 +58,9 @@ impl<S: TypedService> Protocol<S> {
     where
         T: TypedService<Message = S::Message, Request = S::Request, Response = S::Response>,
     {
-        let factory: NodeConstructor =
-            Arc::new(move |config| Box::new(ServingProcess(with_loopback(node(config), config.nodes))));
+        let factory: NodeConstructor = Arc::new(move |config| {
+            Box::new(ServingProcess(protocol_node(node(config), config.nodes, config.has_transport)))
+        });
         self.with_group(NodeGroup { count, factory, serves_clients: true, formatter: None })
     }
 
@@ -67,7 +74,7 @@ impl<S: TypedService> Protocol<S> {
         T: TypedProcess<Message = S::Message> + 'static,
     {
         let factory: NodeConstructor =
-            Arc::new(move |config| Box::new(with_loopback(node(config), config.nodes)));
+            Arc::new(move |config| Box::new(protocol_node(node(config), config.nodes, config.has_transport)));
         self.with_group(NodeGroup { count, factory, serves_clients: false, formatter: None })
     }
 

@@ -2,6 +2,8 @@
 
 use seedfast_boundary::{Duration, NodeId, PeerSet};
 
+/// The time after which a real client by default sends an idempotent request again. It still accepts the late response.
+pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The first pause, once as many attempts have failed as there are servers. It doubles with each further round.
 const MIN_BACKOFF: Duration = Duration::from_millis(10);
 /// Maximum pause between two attempts. It is below a usual election timeout, so that a new leader is found soon.

@@ -1,9 +1,11 @@
 //! A client's connection to one node.
 
-use crate::serve::greeting;
+use crate::serve::introduction::NodeIntroduction;
+use crate::stack::{INTRODUCE, greeting};
 use seedfast_boundary::{Buffer, NodeId, SessionId};
 use seedfast_node::__private::access::{Access, BlockingStream, send_password, spellings};
 use seedfast_runtime::__private::frame::{put_request, take_answer};
+use seedfast_typed::__private::MALFORMED_REQUEST;
 use std::io::{self, ErrorKind, Read};
 use std::time::{Duration, Instant};
 
@@ -16,7 +18,8 @@ const READ: usize = 8 << 10;
 pub(super) struct NodeConnection {
     stream: BlockingStream,
     received: Vec<u8>,
-    sequence: u64,
+    /// The number of the last request.
+    pub(super) sequence: u64,
     last_used: Instant,
 }
 
@@ -38,14 +41,14 @@ impl From<io::Error> for ConnectFailure {
 }
 
 impl NodeConnection {
-    /// Connects, checks the greeting, and sends the password if the node needs one.
+    /// Connects, checks the greeting, and sends the password if the node needs one. A node of 0.1.5 has no introduction.
     pub(super) fn open(
         access: &Access,
         address: &str,
         protocol: &str,
         node: NodeId,
         deadline: Instant,
-    ) -> Result<Self, ConnectFailure> {
+    ) -> Result<(Self, Option<NodeIntroduction>), ConnectFailure> {
         let mut passwords = spellings(access).iter();
         loop {
             let mut stream = access.connect(address, time_left(deadline)?)?;
@@ -65,18 +68,30 @@ impl NodeConnection {
                 }
             };
             if is_admitted {
-                return Ok(NodeConnection {
-                    stream,
-                    received: Vec::new(),
-                    sequence: 0,
-                    last_used: Instant::now(),
-                });
+                let mut connection =
+                    NodeConnection { stream, received: Vec::new(), sequence: 0, last_used: Instant::now() };
+                let introduction = connection.ask_for_introduction(deadline)?;
+                return Ok((connection, introduction));
             }
             if passwords.len() == 0 {
                 return Err(ConnectFailure::Rejected(
                     "the password was refused: check the password file".into(),
                 ));
             }
+        }
+    }
+
+    fn ask_for_introduction(
+        &mut self,
+        deadline: Instant,
+    ) -> Result<Option<NodeIntroduction>, ConnectFailure> {
+        self.send(INTRODUCE, deadline)?;
+        let response = self.receive(deadline)?;
+        match NodeIntroduction::decode(&response) {
+            None if *response != *MALFORMED_REQUEST => Err(ConnectFailure::Rejected(
+                "its introduction has an unknown format: use a newer client".into(),
+            )),
+            introduction => Ok(introduction),
         }
     }
 
@@ -89,15 +104,14 @@ impl NodeConnection {
             && socket.set_nonblocking(false).is_ok()
     }
 
-    /// Sends a request, and returns its sequence number.
-    pub(super) fn send(&mut self, request: &[u8], deadline: Instant) -> io::Result<u64> {
+    /// Sends a request with the next sequence number.
+    pub(super) fn send(&mut self, request: &[u8], deadline: Instant) -> io::Result<()> {
         self.sequence += 1;
         self.last_used = Instant::now();
         let mut frame = Vec::new();
         put_request(&mut frame, SessionId::NONE, self.sequence, request);
         self.stream.socket().set_write_timeout(Some(time_left(deadline)?))?;
-        self.stream.send(&frame)?;
-        Ok(self.sequence)
+        self.stream.send(&frame)
     }
 
     /// Waits for the next response.
@@ -124,9 +138,13 @@ fn time_left(deadline: Instant) -> io::Result<Duration> {
     if left.is_zero() { Err(ErrorKind::TimedOut.into()) } else { Ok(left) }
 }
 
+pub(super) fn is_timeout(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut)
+}
+
 pub(super) fn describe(error: &io::Error) -> String {
     match error.kind() {
-        ErrorKind::WouldBlock | ErrorKind::TimedOut => "timed out".into(),
+        _ if is_timeout(error) => "timed out".into(),
         ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => "the connection was closed".into(),
         ErrorKind::ConnectionRefused => "connection refused".into(),
         _ => error.to_string(),

@@ -2,15 +2,17 @@
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "it runs outside of the simulation")]
 
 mod connection;
+mod identity;
 
-use crate::retry::{AttemptFailure, RequestAttempts};
+use crate::retry::{ATTEMPT_TIMEOUT, AttemptFailure, RequestAttempts};
 use crate::serve::members::{DEFAULT_PORT, loopback};
+use crate::types::{ADVICE, client_shapes};
 use connection::{ConnectFailure, NodeConnection};
+use identity::ExpectedCluster;
 use seedfast_boundary::{BufferMut, NodeId, PeerSet};
 use seedfast_node::__private::access::Access;
 use seedfast_node::__private::cluster::Cluster;
-use seedfast_runtime::__private::frame::LONGEST_REQUEST;
-use seedfast_typed::__private::MALFORMED_REQUEST;
+use seedfast_typed::__private::{MALFORMED_REQUEST, MAX_REQUEST, TypeShapes};
 use seedfast_typed::{Disposition, TypedService, decode, encode};
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
@@ -18,8 +20,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use std::{fmt, io, thread};
 
-/// Maximum length of an encoded request in bytes. Its frame also holds a session and a sequence number.
-const MAX_REQUEST: usize = LONGEST_REQUEST - 2 * size_of::<u64>();
+/// Maximum number of attempts of one call that have timed out, and whose responses are still accepted. The oldest stay.
+const MAX_OVERDUE: usize = 8;
+/// The time for which the client waits on each connection in turn, while it has several.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Longer timeouts are cut to a century, so that a deadline cannot overflow.
 const MAX_TIMEOUT: Duration = Duration::from_hours(100 * 365 * 24);
 
@@ -42,12 +46,16 @@ const MAX_TIMEOUT: Duration = Duration::from_hours(100 * 365 * 24);
 pub struct Client<S> {
     protocol: String,
     cluster: Cluster,
+    expected: ExpectedCluster,
+    shapes: TypeShapes,
     access: Access,
     timeout: Duration,
     attempt_timeout: Duration,
     node: NodeId,
     /// The connections on which no request is pending.
     connections: BTreeMap<NodeId, NodeConnection>,
+    /// The attempts of the current call that have timed out. A request may simply take that long at every node.
+    overdue: Vec<(NodeId, NodeConnection)>,
     service: PhantomData<fn() -> S>,
 }
 
@@ -84,6 +92,10 @@ impl FailedAttempt {
         FailedAttempt { failure, why, is_permanent: false }
     }
 
+    fn broken(error: io::Error) -> Self {
+        FailedAttempt::transient(AttemptFailure::InDoubt, connection::describe(&error))
+    }
+
     fn permanent(failure: AttemptFailure, why: impl Into<String>) -> Self {
         FailedAttempt { failure, why: why.into(), is_permanent: true }
     }
@@ -91,12 +103,13 @@ impl FailedAttempt {
 
 impl<S: TypedService> Client<S> {
     /// Creates a client of the protocol with this name. `cluster` is written as for `--cluster`, and may leave nodes
-    /// out. The client connects on first use.
+    /// out. The client connects on first use, and from then on refuses the nodes of any other cluster.
     ///
     /// # Errors
     /// `cluster` is malformed.
     pub fn new(protocol: &str, cluster: &str) -> io::Result<Self> {
-        Ok(Client::of(protocol, cluster.parse().map_err(invalid_input)?))
+        let cluster: Cluster = cluster.parse().map_err(invalid_input)?;
+        Ok(Client::of(protocol, cluster.clone(), Some(cluster)))
     }
 
     /// Creates a client of the cluster that the command `local` starts by default.
@@ -104,20 +117,32 @@ impl<S: TypedService> Client<S> {
     /// # Panics
     /// Unless there are 1 to 64 nodes.
     pub fn local(protocol: &str, nodes: u8) -> Self {
-        Client::new(protocol, &loopback(nodes.into(), DEFAULT_PORT)).expect("a cluster has 1 to 64 nodes")
+        let cluster = loopback(nodes.into(), DEFAULT_PORT).parse().expect("a cluster has 1 to 64 nodes");
+        Client::of(protocol, cluster, None)
     }
 
-    pub(crate) fn of(protocol: &str, cluster: Cluster) -> Self {
+    /// Creates a client that sends to the nodes of `cluster`. `given` is the whole list that the user wrote, if any.
+    pub(crate) fn of(protocol: &str, cluster: Cluster, given: Option<Cluster>) -> Self {
         Client {
             protocol: protocol.to_owned(),
             node: cluster.replicas[0].node,
             cluster,
+            expected: given.map_or(ExpectedCluster::Any, ExpectedCluster::Listed),
+            shapes: client_shapes::<S>(),
             access: Access::default(),
             timeout: Duration::from_secs(10),
-            attempt_timeout: Duration::from_secs(2),
+            attempt_timeout: ATTEMPT_TIMEOUT.into(),
+            overdue: Vec::new(),
             connections: BTreeMap::new(),
             service: PhantomData,
         }
+    }
+
+    /// Uses only nodes that were formatted with this `--name`. Without it, the client infers its cluster from the nodes
+    /// that respond first.
+    #[must_use]
+    pub fn with_cluster_name(self, name: &str) -> Self {
+        Client { expected: ExpectedCluster::Named(name.to_owned()), connections: BTreeMap::new(), ..self }
     }
 
     /// Sets the maximum duration of a call, including retries. The default is 10 s.
@@ -127,7 +152,8 @@ impl<S: TypedService> Client<S> {
     }
 
     /// Sets how long the client waits for a connection, or for the response to an idempotent request, before it tries
-    /// another node. The default is 2 s. Other requests cannot be repeated, so they wait until the call times out.
+    /// another node. The default is 2 s, and a later response still completes the call. Other requests cannot be repeated,
+    /// so they wait until the call times out.
     #[must_use]
     pub fn with_attempt_timeout(self, timeout: Duration) -> Self {
         Client { attempt_timeout: timeout.min(MAX_TIMEOUT), ..self }
@@ -159,18 +185,28 @@ impl<S: TypedService> Client<S> {
                 bytes.len()
             )));
         }
+        let result = self.retry(&bytes, S::is_idempotent(request));
+        // Closing a connection releases what its node holds for the request.
+        self.overdue.clear();
+        result
+    }
+
+    fn retry(&mut self, request: &[u8], is_idempotent: bool) -> Result<S::Response, CallError> {
         let deadline = Instant::now() + self.timeout;
         // A retry just before the deadline would only turn a request that was not executed into one in doubt.
         let last_retry = deadline - self.attempt_timeout.min(self.timeout / 5);
-        let (servers, is_idempotent) = (self.cluster.voters(), S::is_idempotent(request));
+        let servers = self.cluster.voters();
         let mut attempts = RequestAttempts::new(servers, self.node, is_idempotent);
         let mut reasons = BTreeMap::new();
         let mut unusable = PeerSet::EMPTY;
         loop {
-            let failed = match self.attempt(&bytes, is_idempotent, deadline) {
+            let failed = match self.attempt(request, is_idempotent, deadline) {
                 Ok(response) => return Ok(response),
                 Err(failed) => failed,
             };
+            if let Some(response) = self.poll_overdue() {
+                return Ok(response);
+            }
             reasons.insert(self.node, format!("node {} at {}: {}", self.node.0, self.address(), failed.why));
             if failed.is_permanent {
                 unusable = unusable.with(self.node);
@@ -182,6 +218,11 @@ impl<S: TypedService> Client<S> {
                     thread::sleep(pause)
                 }
                 _ => break,
+            }
+        }
+        while !self.overdue.is_empty() && Instant::now() < deadline {
+            if let Some(response) = self.poll_overdue() {
+                return Ok(response);
             }
         }
         let why = reasons.into_values().collect::<Vec<_>>().join("; ");
@@ -206,21 +247,19 @@ impl<S: TypedService> Client<S> {
             ConnectFailure::Unreachable(why) => FailedAttempt::transient(NotExecuted(None), why),
             ConnectFailure::Rejected(why) => FailedAttempt::permanent(NotExecuted(None), why),
         })?;
-        let broken = |error| FailedAttempt::transient(InDoubt, connection::describe(&error));
-        let sequence = connection.send(request, deadline).map_err(broken)?;
+        connection.send(request, deadline).map_err(FailedAttempt::broken)?;
         let response = loop {
-            let bytes = connection.receive(deadline).map_err(broken)?;
-            if *bytes == *MALFORMED_REQUEST {
-                let why = "it cannot decode the request: build both programs with the same types";
-                return Err(FailedAttempt::permanent(NotExecuted(None), why));
-            }
-            let Ok((number, response)) = decode::<(u64, S::Response)>(&bytes) else {
-                let why = "its response cannot be decoded: build both programs with the same types";
-                return Err(FailedAttempt::permanent(InDoubt, why));
-            };
-            // Any other number belongs to a second response to an earlier request.
-            if number == sequence {
+            let until = if self.overdue.is_empty() { deadline } else { Instant::now() + POLL_INTERVAL };
+            if let Some(response) = Self::receive(&mut connection, until)? {
                 break response;
+            }
+            if let Some(response) = self.poll_overdue() {
+                return Ok(response);
+            }
+            if Instant::now() >= deadline {
+                self.overdue.truncate(MAX_OVERDUE - 1);
+                self.overdue.push((self.node, connection));
+                return Err(FailedAttempt::broken(io::ErrorKind::TimedOut.into()));
             }
         };
         self.connections.insert(self.node, connection);
@@ -232,11 +271,59 @@ impl<S: TypedService> Client<S> {
         Err(FailedAttempt::transient(failure, format!("it responded {response:?}")))
     }
 
-    fn connect(&mut self, deadline: Instant) -> Result<NodeConnection, ConnectFailure> {
-        match self.connections.remove(&self.node).filter(NodeConnection::is_reusable) {
-            Some(connection) => Ok(connection),
-            None => NodeConnection::open(&self.access, &self.address(), &self.protocol, self.node, deadline),
+    /// Waits for the response to the last request of a connection. Returns `None` if it has not arrived in time.
+    fn receive(
+        connection: &mut NodeConnection,
+        until: Instant,
+    ) -> Result<Option<S::Response>, FailedAttempt> {
+        loop {
+            let bytes = match connection.receive(until) {
+                Err(error) if connection::is_timeout(&error) => return Ok(None),
+                received => received.map_err(FailedAttempt::broken)?,
+            };
+            if *bytes == *MALFORMED_REQUEST {
+                let why = "it cannot decode the request: build both programs with the same types";
+                return Err(FailedAttempt::permanent(AttemptFailure::NotExecuted(None), why));
+            }
+            let Ok((number, response)) = decode::<(u64, S::Response)>(&bytes) else {
+                let why = "its response cannot be decoded: build both programs with the same types";
+                return Err(FailedAttempt::permanent(AttemptFailure::InDoubt, why));
+            };
+            // Any other number belongs to a second response to an earlier request.
+            if number == connection.sequence {
+                return Ok(Some(response));
+            }
         }
+    }
+
+    /// Returns the result of an attempt that has timed out, if one has arrived. Attempts that have failed are dropped.
+    fn poll_overdue(&mut self) -> Option<S::Response> {
+        for (node, mut connection) in std::mem::take(&mut self.overdue) {
+            match Self::receive(&mut connection, Instant::now() + POLL_INTERVAL) {
+                Ok(None) => self.overdue.push((node, connection)),
+                Ok(Some(response)) if S::disposition(&response) == Disposition::Completed => {
+                    self.node = node;
+                    return Some(response);
+                }
+                Ok(Some(_)) | Err(_) => {}
+            }
+        }
+        None
+    }
+
+    fn connect(&mut self, deadline: Instant) -> Result<NodeConnection, ConnectFailure> {
+        if let Some(connection) = self.connections.remove(&self.node).filter(NodeConnection::is_reusable) {
+            return Ok(connection);
+        }
+        let (connection, introduction) =
+            NodeConnection::open(&self.access, &self.address(), &self.protocol, self.node, deadline)?;
+        if let Some(found) = introduction {
+            self.expected.admit(self.node, &found, &self.access, &self.protocol, deadline)?;
+            self.shapes.compare(&found.shapes).map_err(|difference| {
+                ConnectFailure::Rejected(format!("it has other types ({difference}): {ADVICE}"))
+            })?;
+        }
+        Ok(connection)
     }
 }
 

@@ -2,10 +2,11 @@
 //!
 //! Each batch becomes one write of the journal, so its place in the ring is known when a record is admitted.
 
-use super::LogError;
 use super::format::{LENGTH_PREFIX, PIECE};
-use seedfast_boundary::Buffer;
+use super::{LogError, LogLimits};
+use seedfast_boundary::__private::{HostNote, note};
 use seedfast_boundary::codec::Write;
+use seedfast_boundary::{Buffer, Outbox};
 use seedfast_runtime::journal::frame::HEADER;
 use seedfast_runtime::journal::{Journal, Layout, record_of};
 use std::collections::VecDeque;
@@ -23,6 +24,9 @@ pub(super) struct LogBacklog<R> {
     pending_checkpoint: Option<u64>,
     records_since_checkpoint: u64,
     checkpoint_interval: Option<u32>,
+    /// The lengths of the largest record and checkpoint that the host has not been notified of.
+    largest_record: Option<u64>,
+    largest_checkpoint: Option<u64>,
 }
 
 pub(super) struct BacklogWrite {
@@ -54,11 +58,30 @@ impl<R> LogBacklog<R> {
             pending_checkpoint: None,
             records_since_checkpoint: recovered_records,
             checkpoint_interval,
+            largest_record: None,
+            largest_checkpoint: None,
+        }
+    }
+
+    pub(super) fn limits(&self) -> LogLimits {
+        LogLimits {
+            record: self.layout.segment as usize - HEADER - LENGTH_PREFIX,
+            checkpoint: self.layout.area_capacity(PIECE) as usize,
+        }
+    }
+
+    pub(super) fn note_sizes(&mut self, out: &mut Outbox) {
+        if let Some(bytes) = self.largest_record.take() {
+            note(out, HostNote::Record { bytes, limit: self.limits().record as u64 });
+        }
+        if let Some(bytes) = self.largest_checkpoint.take() {
+            note(out, HostNote::Checkpoint { bytes, limit: self.limits().checkpoint as u64 });
         }
     }
 
     pub(super) fn push_record(&mut self, number: u64, record: R, bytes: &[u8]) -> Result<(), LogError> {
-        check_length(bytes, self.layout.segment - (HEADER + LENGTH_PREFIX) as u64)?;
+        self.largest_record = self.largest_record.max(Some(bytes.len() as u64));
+        check_length(bytes, self.limits().record as u64)?;
         let length = LENGTH_PREFIX + bytes.len();
         // Checkpoints free the ring before they are written, so it does not bound the memory if the device stalls.
         if self.pending_bytes + length as u64 > 2 * self.layout.lap() {
@@ -87,7 +110,8 @@ impl<R> LogBacklog<R> {
 
     /// Queues a checkpoint in place of all writes that have not begun, whose effects it contains.
     pub(super) fn push_checkpoint(&mut self, number: u64, bytes: Buffer) -> Result<(), LogError> {
-        check_length(&bytes, self.layout.area_capacity(PIECE))?;
+        self.largest_checkpoint = self.largest_checkpoint.max(Some(bytes.len() as u64));
+        check_length(&bytes, self.limits().checkpoint as u64)?;
         let free_before = self.writes.front().map_or(self.free, |write| write.free_before);
         self.writes.clear();
         self.writes.push_back(BacklogWrite {

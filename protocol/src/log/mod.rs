@@ -25,7 +25,9 @@ pub(crate) use operations::is_write;
 
 use operations::JournalOperations;
 use recovery::LogRecovery;
+use seedfast_boundary::__private::{HostNote, note};
 use seedfast_boundary::{BufferMut, DeviceId, Input, Outbox, Start};
+use seedfast_typed::__private::TypeShapes;
 use seedfast_typed::encode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -43,6 +45,16 @@ pub struct LogEvent<R, S = ()> {
     pub records: Vec<R>,
     /// Whether this is the data of earlier incarnations. That is true of the first event, also if the log is empty.
     pub is_recovery: bool,
+}
+
+/// The sizes that a [`TypedLog`] accepts on its device, in bytes as [`encoded_len`](crate::encoded_len) counts them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LogLimits {
+    /// Maximum length of a record.
+    pub record: usize,
+    /// Maximum length of a checkpoint.
+    pub checkpoint: usize,
 }
 
 /// A durable log of records `R`, whose space is freed by checkpoints `S`. It occupies one disk or NVM device.
@@ -95,6 +107,17 @@ impl<R: Serialize + DeserializeOwned + Debug, S: Serialize + DeserializeOwned> T
             recovery::describe,
         );
         self.phase = LogPhase::Recovering(Box::new(recovery));
+        note(out, HostNote::LogOpened(Self::shapes));
+    }
+
+    fn shapes() -> String {
+        TypeShapes::default().with::<R>("records").with::<S>("checkpoints").to_string()
+    }
+
+    /// Returns the sizes that the log accepts, once it has been recovered.
+    pub fn limits(&self) -> Option<LogLimits> {
+        let LogPhase::Ready(writer) = &self.phase else { return None };
+        Some(writer.backlog.limits())
     }
 
     /// Appends a record, which [`input`](Self::input) returns when it is durable. Its space is reserved at once.
@@ -163,6 +186,7 @@ impl<R: Serialize + DeserializeOwned + Debug, S: Serialize + DeserializeOwned> T
         if matches!(input, Input::EndOfBurst) {
             self.operations.retry(out);
             if let LogPhase::Ready(writer) = &mut self.phase {
+                writer.backlog.note_sizes(out);
                 writer.flush(&mut self.operations, out);
             }
         }
@@ -184,6 +208,7 @@ impl<R: Serialize + DeserializeOwned + Debug, S: Serialize + DeserializeOwned> T
             return Ok(None);
         }
         let (writer, event) = recovery.finish()?;
+        note(out, HostNote::LogRecovered);
         self.phase = LogPhase::Ready(Box::new(writer));
         Ok(Some(event))
     }

@@ -30,7 +30,7 @@ impl RecordingFormat for ProtocolDefinition {
             let value = settings.entry((*name).to_owned()).or_insert(setting.default);
             rows.push(("setting", format!("{name}={value}{remark}")));
         }
-        let process = quietly(|| self.process(&NodeConfig { node, nodes, settings }))
+        let process = quietly(|| self.process(&NodeConfig { node, nodes, settings, has_transport: true }))
             .map_err(|why| format!("its node cannot be created: {why}"))?;
         let origin = RecordingOrigin { cluster, node, incarnation, rows, warning: None, other_commit: None };
         Ok(ReplaySubject { process, origin })

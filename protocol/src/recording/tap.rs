@@ -22,7 +22,7 @@ impl RecordingTap {
         cluster: ClusterId,
         config: &NodeConfig,
     ) -> Result<Self, ExitError> {
-        let NodeConfig { node, nodes, settings } = config.clone();
+        let NodeConfig { node, nodes, settings, .. } = config.clone();
         let Some(tape) = options.begin(node)? else { return Ok(Self::default()) };
         let header = ProtocolHeader {
             protocol: protocol.into(),

@@ -15,10 +15,13 @@ pub(crate) fn call<S: TypedService>(
     options: &CallArgs,
 ) -> Result<(), ExitError> {
     let request = notation::parse(&options.request).map_err(ExitError::usage)?;
-    let mut client = Client::<S>::of(definition.name, servers(definition, options)?)
+    let mut client = Client::<S>::of(definition.name, servers(definition, options)?, options.cluster.clone())
         .with_timeout(options.timeout)
         .with_credentials(options.tls_ca.as_deref(), options.password_file.as_deref())
         .map_err(|why| ExitError::usage(why.to_string()))?;
+    if let Some(name) = &options.name {
+        client = client.with_cluster_name(name);
+    }
     let response = client.call(&request).map_err(|error| match error {
         CallError::NotExecuted(_) if options.id.is_some() => {
             ExitError::wrong(format!("{error}; leave out --id to follow redirects and try the other nodes"))

@@ -3,6 +3,7 @@
 //!
 //! `protocol/tests/fixtures/identity-1` shows the file `identity`. `name` is missing if the cluster has none.
 
+use super::incarnation;
 use super::members::{self, LOCAL_NAME};
 use super::options::{DeviceArgs, FormatNodeArgs};
 use crate::definition::ProtocolDefinition;
@@ -28,7 +29,7 @@ pub(super) const IF_LOST: &str = "run the cluster without this node";
 pub(super) struct NodeIdentity {
     protocol: String,
     pub(super) cluster: ClusterId,
-    name: Option<String>,
+    pub(super) name: Option<String>,
     pub(super) node: NodeId,
     /// The nodes at the time of formatting.
     pub(super) members: Cluster,
@@ -106,7 +107,11 @@ impl NodeIdentity {
             Some(format) => format(cluster, node, geometry),
             None => crate::log::format(cluster, node, serial, geometry, None),
         };
-        directory::make(data, &self.encode(), &[], || directory::create_journal(data, media, size, contents))
+        directory::make(data, &self.encode(), &[incarnation::UNUSED], || {
+            directory::create_journal(data, media, size, contents)?;
+            incarnation::create(&data.join(incarnation::UNUSED))
+                .map_err(|why| ExitError::usage(format!("{} cannot be created: {why}", data.display())))
+        })
     }
 
     /// Reads the identity of a data directory of this protocol.

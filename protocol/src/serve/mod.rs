@@ -2,18 +2,22 @@
 //!
 //! - `options`: their flags; `members`: the nodes of a cluster
 //! - `data`: `format`, and the identity of a data directory
-//! - `node`: `serve`, with the `greeting` that its clients receive and the `monitor` of its peers
+//! - `node`: `serve`, with its `process`, its `incarnation`, its `introduction` to clients and its `monitor`
+//! - `shapes`: the types of its data and of its peers
 //! - `local` and `call`: the commands of these names; `notation`: requests as they are typed
 
 mod call;
 mod data;
-pub(crate) mod greeting;
+mod incarnation;
+pub(crate) mod introduction;
 mod local;
 pub(crate) mod members;
 mod monitor;
 mod node;
 mod notation;
 mod options;
+mod process;
+mod shapes;
 
 pub(crate) use call::call;
 

@@ -1,49 +1,95 @@
-//! The periodic work of a node: it logs what happens on the connections of peers, and expires those of clients.
+//! The periodic work of a node: it logs its connections to peers and what it has dropped, and expires those of clients.
 
 use super::data::IF_LOST;
-use seedfast_boundary::{Duration, NodeId, PeerSet};
-use seedfast_node::__private::listeners::{LoggedRefusals, PROBATION};
+use super::process::SilentLosses;
+use super::shapes::PeerDifferences;
+use crate::types::ADVICE;
+use seedfast_boundary::{Duration, Instant, NodeId, PeerSet};
+use seedfast_node::__private::listeners::LoggedRefusals;
 use seedfast_node::__private::security::SecureRuntime;
+use seedfast_runtime::__private::queue_overflows;
 use seedfast_runtime::runtime::Runtime;
 use seedfast_runtime::runtime::clients::Clients;
 use seedfast_runtime::runtime::drive::Stop;
 use seedfast_runtime::transport::{MeshView, Refused};
 use seedfast_runtime_real::RealRuntime;
+use std::cell::RefCell;
+use std::rc::Rc;
 use tracing::{info, warn};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-const START_CHECK_INTERVAL: Duration = Duration::from_millis(5);
+/// Minimum interval between two warnings of one kind. A protocol usually retransmits what was dropped.
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Waits until all `peers` have accepted this node, or those that run have had time to object. A node that was formatted
-/// again must not respond to clients from its empty state meanwhile.
-pub(super) async fn await_objections(runtime: &RealRuntime, mesh: &MeshView<SecureRuntime>, peers: PeerSet) {
-    let until = runtime.now().monotonic + PROBATION;
-    while mesh.reached_peers() != peers && runtime.now().monotonic < until {
-        runtime.sleep(runtime.now().monotonic + START_CHECK_INTERVAL).await;
+/// The warnings about one counter.
+#[derive(Default)]
+struct CounterWarning {
+    logged: u64,
+    next: Instant,
+}
+
+impl CounterWarning {
+    fn update(&mut self, times: u64, now: Instant, text: impl FnOnce() -> String) {
+        if times > self.logged && now >= self.next {
+            *self = CounterWarning { logged: times, next: now + WARNING_INTERVAL };
+            warn!(times, "{}", text());
+        }
+    }
+}
+
+#[derive(Default)]
+struct LossWarnings {
+    oversized: CounterWarning,
+    overflows: CounterWarning,
+    undecodable: CounterWarning,
+    no_space: CounterWarning,
+}
+
+impl LossWarnings {
+    fn update(&mut self, mesh: &MeshView<SecureRuntime>, losses: &SilentLosses, now: Instant) {
+        let counts = mesh.counts();
+        self.oversized.update(counts.oversized, now, || {
+            let (length, limit) = counts.last_oversized.unwrap_or_default();
+            format!("a message of {length} bytes was dropped: split it into parts of at most {limit}")
+        });
+        let (overflows, NodeId(peer)) = queue_overflows(mesh);
+        self.overflows.update(overflows, now, || {
+            format!("a message was dropped, because the queue towards node {peer} is full: send no more than `cx.room_towards` allows")
+        });
+        self.undecodable.update(losses.undecodable, now, || {
+            format!("{}, or upgrade this node if its peer is newer", losses.last_undecodable)
+        });
+        self.no_space.update(losses.writes_without_space, now, || {
+            "the file system is full, so nothing becomes durable: free some space".to_owned()
+        });
     }
 }
 
 /// Runs until a peer reports that this node was formatted again, and stops the node then.
-pub(super) async fn run(runtime: RealRuntime, mesh: MeshView<SecureRuntime>, clients: Clients, stop: Stop) {
+pub(super) async fn run(
+    runtime: RealRuntime,
+    mesh: MeshView<SecureRuntime>,
+    differences: PeerDifferences,
+    losses: Rc<RefCell<SilentLosses>>,
+    clients: Clients,
+    stop: Stop,
+) {
     let mut refusals = LoggedRefusals::default();
+    let mut warnings = LossWarnings::default();
     let mut reached = PeerSet::EMPTY;
-    let mut logged_oversized = 0;
     while mesh.reformatted().is_none() {
         let (now, counts) = (runtime.now().monotonic, mesh.counts());
         clients.expire(now);
         if let Some(why) = refusals.next(&counts, now, |_| true) {
-            warn!(times = counts.refused, "a connection of a peer was refused: {}", explain(why));
+            let why = match why {
+                Refused::Incompatible(peer) => {
+                    format!("node {} has other types ({}): {ADVICE}", peer.0, differences.borrow()[&peer])
+                }
+                why => explain(why),
+            };
+            warn!(times = counts.refused, "a connection of a peer was refused: {why}");
         }
-        // A protocol usually retransmits such a message, so the warning repeats only when the count has doubled.
-        if let Some((length, limit)) =
-            counts.last_oversized.filter(|_| counts.oversized > 2 * logged_oversized)
-        {
-            logged_oversized = counts.oversized;
-            warn!(
-                times = counts.oversized,
-                "a message of {length} bytes was dropped: split it into parts of at most {limit}"
-            );
-        }
+        warnings.update(&mesh, &losses.borrow(), now);
         let before = std::mem::replace(&mut reached, mesh.reached_peers());
         for NodeId(peer) in reached.iter().filter(|peer| !before.contains(*peer)) {
             info!(peer, "connected to a peer");

@@ -1,12 +1,15 @@
 //! `serve`: runs one node with its data directory, its peers and its clients, all on one thread.
 
 use super::data::{NodeIdentity, default_directory};
+use super::introduction::NodeIntroduction;
 use super::options::ServeNodeArgs;
-use super::{greeting, members, monitor};
+use super::process::HostedProcess;
+use super::{incarnation, members, monitor, shapes};
 use crate::definition::{NodeConfig, ProtocolDefinition};
 use crate::recording::RecordingTap;
+use crate::stack::{self, ClientFrontEnd, greeting};
 use seedfast_boundary::__private::{breaks_line, one_line};
-use seedfast_boundary::{Duration, GroupId, ObservationKind};
+use seedfast_boundary::{Duration, ObservationKind, Start};
 use seedfast_node::__private::backend::log_backend;
 use seedfast_node::__private::cluster::{Cluster, ClusterMember};
 use seedfast_node::__private::exit_error::ExitError;
@@ -16,9 +19,8 @@ use seedfast_node::__private::security::{
     Audience, ObservationSink, SecureListener, SecureRuntime, SecureStream,
 };
 use seedfast_node::__private::{directory, record, shutdown};
-use seedfast_runtime::__private::{Connections, RequestRoute, protocol_clients, serve_client};
+use seedfast_runtime::__private::Connections;
 use seedfast_runtime::journal::DeviceOrigin;
-use seedfast_runtime::runtime::clients::{Clients, Limits};
 use seedfast_runtime::runtime::drive::{DriveEnd, Ports, Stop, drive, start};
 use seedfast_runtime::runtime::race::{Either, race};
 use seedfast_runtime::runtime::{Listener, Membership, Runtime, Stream, Task};
@@ -59,7 +61,7 @@ pub(super) fn run(definition: ProtocolDefinition, options: ServeNodeArgs) -> Res
     let _span = error_span!("node", id = node.0).entered();
     seedfast_runtime_real::keep_freed_memory();
     let runtime = options.node.backend.runtime_options().busy_poll(options.busy_poll);
-    let config = NodeConfig { node, nodes: cluster.voters(), settings };
+    let config = NodeConfig { node, nodes: cluster.voters(), settings, has_transport: true };
     let served = ServedNode { definition, config, options, data, identity, cluster };
     let restarts = catch_panic(|| seedfast_runtime_real::run(runtime, |runtime| served.serve(runtime)))
         .map_err(|panic| ExitError::halted(format!("node {} panicked{panic}", node.0)))?
@@ -83,13 +85,14 @@ impl ServedNode {
         directory::log_write_strategy(identity.size, devices[0].means());
         let me = self.cluster.replica(node).map_err(ExitError::usage)?;
         let listener = self.listen_for_clients(&secure, me).await?;
-        let endpoint = self.connect_to_peers(&secure, me).await?;
+        let mut endpoint = self.connect_to_peers(&secure, me).await?;
+        let differences = shapes::check_peers(&mut endpoint, (definition.peer_shapes)());
         let mesh = endpoint.watch();
         let check_accepted = || match mesh.reformatted() {
             Some(why) => Err(ExitError::usage(format!("{}: {}", data.display(), monitor::explain(why)))),
             None => Ok(()),
         };
-        monitor::await_objections(&runtime, &mesh, config.nodes.without(node)).await;
+        stack::join(&secure, &endpoint, config.nodes.without(node)).await;
         check_accepted()?;
         info!(
             protocol = definition.name,
@@ -100,12 +103,10 @@ impl ServedNode {
         );
 
         let patience = Duration::from_nanos(options.client_timeout.as_nanos() as u64);
-        let clients = protocol_clients(Limits { patience, ..Limits::SHIPPED });
-        let connections = Connections::default();
-        let accepting =
-            listener.map(|listener| self.accept_clients(&runtime, listener, &clients, &connections));
+        let front_end = ClientFrontEnd::new(patience, &self.introduction());
+        let accepting = listener.map(|listener| self.accept_clients(&runtime, listener, front_end.clone()));
+        let ClientFrontEnd { clients, connections, .. } = front_end;
         let stop = Stop::default();
-        runtime.spawn(monitor::run(runtime.clone(), endpoint.watch(), clients.clone(), stop.clone()));
         let mut tap = RecordingTap::begin(&options.node.record, definition.name, identity.cluster, config)?;
         let (needs_renewal, view, nodes) = (tap.needs_renewal(), endpoint.watch(), config.nodes);
         let may_restart = move || needs_renewal() && view.connected_peers().with(node) == nodes;
@@ -114,18 +115,40 @@ impl ServedNode {
         let reason = await_end(runtime.clone(), options.with_parent, renewal, restarts.clone());
         runtime.spawn(shut_down(runtime.clone(), reason, accepting, connections, stop.clone()));
 
-        let start = start(&secure, identity.cluster, node, &endpoint, &devices);
-        let mut process = definition.process(config);
+        let mut process = HostedProcess::new(definition.process(config), data.clone(), stop.clone());
+        let losses = process.losses.clone();
+        runtime.spawn(monitor::run(
+            runtime.clone(),
+            endpoint.watch(),
+            differences,
+            losses,
+            clients.clone(),
+            stop.clone(),
+        ));
+        let incarnation = incarnation::next(data).map_err(|why| {
+            ExitError::usage(format!("{}: this start cannot be counted: {why}", data.display()))
+        })?;
+        let start = Start { incarnation, ..start(&secure, identity.cluster, node, &endpoint, &devices) };
         let mut ports = Ports { endpoint, devices, clients, stop };
-        let ended = drive(&secure, &mut *process, start, &mut ports, &mut tap).await;
+        let ended = drive(&secure, &mut process, start, &mut ports, &mut tap).await;
         tap.finish(&ended);
         check_accepted()?;
+        if let Some(why) = process.refusal {
+            return Err(ExitError::usage(why));
+        }
         match ended {
             DriveEnd::Stopped => Ok(restarts.get()),
             DriveEnd::Halted(why) => {
                 Err(ExitError::halted(format!("node {} ({}) halted: {why}", node.0, data.display())))
             }
         }
+    }
+
+    fn introduction(&self) -> String {
+        let shapes = (self.definition.client_shapes)();
+        shapes::warn_if_untraceable(&shapes);
+        let NodeIdentity { cluster, ref name, .. } = self.identity;
+        NodeIntroduction { cluster, name: name.clone(), members: self.cluster.clone(), shapes }.encode()
     }
 
     async fn listen_for_clients(
@@ -164,24 +187,17 @@ impl ServedNode {
         &self,
         runtime: &RealRuntime,
         listener: SecureListener,
-        clients: &Clients,
-        connections: &Connections,
+        front_end: ClientFrontEnd,
     ) -> RealTask {
         let greeting =
             greeting::encode(self.definition.name, self.config.node, listener.credentials.has_password());
-        let shared = (runtime.clone(), listener.credentials.clone(), clients.clone(), connections.clone());
+        let shared = (runtime.clone(), listener.credentials.clone(), front_end);
         let serve_stream = move |mut stream: SecureStream| -> Visit {
-            let (runtime, credentials, clients, connections) = shared.clone();
+            let (runtime, credentials, front_end) = shared.clone();
             stream.write(&mut greeting.clone());
             Box::pin(async move {
                 if listeners::admit(&runtime, &credentials, &mut stream).await {
-                    let route = RequestRoute {
-                        group: GroupId(0),
-                        accepts: &|_| true,
-                        always_responds: false,
-                        introduction: None,
-                    };
-                    serve_client(runtime, stream, clients.connect(), route, connections).await;
+                    front_end.serve(runtime, stream).await;
                 }
             })
         };

@@ -161,8 +161,7 @@ impl NodeOptions {
         &self,
         definition: &ProtocolDefinition,
     ) -> Result<BTreeMap<String, u64>, ExitError> {
-        let mut values: BTreeMap<String, u64> =
-            definition.settings.iter().map(|(name, setting)| ((*name).to_owned(), setting.default)).collect();
+        let mut values = definition.default_settings();
         for (name, value) in &self.settings {
             if values.insert(name.clone(), *value).is_none() {
                 let known: Vec<&str> = definition.settings.keys().copied().collect();
@@ -197,6 +196,9 @@ pub(crate) struct CallArgs {
     /// The --port that `local` or `format` was given
     #[arg(long, conflicts_with = "cluster", value_parser = clap::value_parser!(u16).range(1..=64_000))]
     pub(super) port: Option<u16>,
+    /// Use only nodes that were formatted with this --name
+    #[arg(long, value_name = "NAME", value_parser = cluster::name)]
+    pub(super) name: Option<String>,
     /// Send the request only to this node
     #[arg(long, alias = "node", value_name = "N", value_parser = cluster::node)]
     pub(super) id: Option<NodeId>,

@@ -176,7 +176,7 @@ impl<S> Scenario for Protocol<S> {
             observer,
             has_line_judges: !spec.processes.judges.is_empty(),
             definition: self.definition.clone(),
-            config: NodeConfig { node: NodeId(0), nodes, settings: settings.collect() },
+            config: NodeConfig { node: NodeId(0), nodes, settings: settings.collect(), has_transport: false },
             devices: nodes.iter().map(|node| self.simulated_devices(plan, node)).collect::<Result<_, _>>()?,
             running,
             clients: clients.transpose()?,

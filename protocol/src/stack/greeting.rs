@@ -14,7 +14,7 @@ const VERSION: u8 = 1;
 /// The length of a greeting in bytes.
 pub(crate) const LENGTH: usize = 19;
 
-pub(super) fn encode(protocol: &str, node: NodeId, needs_password: bool) -> Vec<u8> {
+pub(crate) fn encode(protocol: &str, node: NodeId, needs_password: bool) -> Vec<u8> {
     [&MAGIC[..], &[VERSION], &hash(protocol), &[node.0, needs_password.into()]].concat()
 }
 

@@ -1,12 +1,21 @@
-//! The program that the tests run as real processes: two servers of a tally, and a witness.
-#![expect(clippy::disallowed_methods, reason = "a test selects the name")]
+//! The program that the tests run as real processes: by default two servers of a tally, and a witness.
+#![expect(clippy::disallowed_methods, reason = "a test selects the name and the build")]
 
+mod ledger;
+mod surveyor;
 mod tally;
 
+use ledger::{Extended, First, Swapped, ledger};
 use seedfast_protocol::prelude::*;
 use tally::Tally;
 
 fn main() -> ExitCode {
     let name = std::env::var("PROTOCOL_NAME").map_or("tally", |name| name.leak());
-    Protocol::new(name, 2, Tally::new).nodes(1, Tally::new).setting("factor", 1, 1..=3).main()
+    match std::env::var("PROTOCOL_BUILD").unwrap_or_default().as_str() {
+        "first" => ledger::<First>().main(),
+        "swapped" => ledger::<Swapped>().main(),
+        "extended" => ledger::<Extended>().main(),
+        "surveyor" => Protocol::new(name, 3, |_| surveyor::Surveyor::default()).main(),
+        _ => Protocol::new(name, 2, Tally::new).nodes(1, Tally::new).setting("factor", 1, 1..=3).main(),
+    }
 }

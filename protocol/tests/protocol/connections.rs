@@ -145,3 +145,26 @@ fn a_node_survives_malformed_frames_of_clients_and_peers() {
     });
     assert_eq!(senders, Response::Senders(vec![2]));
 }
+
+#[test]
+fn a_client_does_not_use_another_cluster_at_an_address_of_its_own() {
+    let site = Site::new();
+    let format = format!(
+        "format --id 0 --name staging --size 1MiB --cluster 0=127.0.0.1:{0},1=127.0.0.2:{0},2=127.0.0.3:{0}",
+        site.port
+    );
+    site.expect(&format, 0, "of cluster");
+    let stranger = site.serve(0, "");
+    site.expect("call Senders --cluster CLUSTER --timeout 1s", 1, "not executed");
+    let _own = site.serve(1, "");
+    site.expect("call Senders --cluster CLUSTER -v", 0, "node 1 responded");
+    site.expect("call Senders --cluster CLUSTER --id 0 --name live", 1, "another cluster (`staging`");
+    site.expect("call Senders --cluster CLUSTER -v --name staging", 0, "node 0 responded");
+
+    let mut client = site.client();
+    assert_eq!(client.call(&ADD), Ok(Response::Number(1)));
+    drop(stranger);
+    fs::remove_dir_all(site.path("tally-data/node-0")).unwrap();
+    let _successor = site.serve(0, "");
+    assert!(matches!(client.call(&ADD), Err(CallError::NotExecuted(why)) if why.contains("another cluster")));
+}

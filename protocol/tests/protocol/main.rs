@@ -10,3 +10,7 @@ mod connections;
 mod processes;
 #[cfg(all(feature = "serve", feature = "recordings"))]
 mod recording;
+#[cfg(feature = "serve")]
+mod types;
+#[cfg(all(feature = "serve", feature = "recordings"))]
+mod worlds;

@@ -70,6 +70,11 @@ impl Site {
         self.spawn(&mut self.command(line))
     }
 
+    /// Starts another of the builds in `tests/program/node.rs`.
+    pub(crate) fn start_build(&self, build: &str, line: &str) -> Running {
+        self.spawn(self.command(line).env("PROTOCOL_BUILD", build))
+    }
+
     /// Runs a command that must end with this code and print `part`. Returns all that it printed.
     #[track_caller]
     pub(crate) fn expect(&self, line: &str, code: i32, part: &str) -> String {
@@ -83,10 +88,15 @@ impl Site {
     /// Starts a node, which is formatted first if it has no directory, and waits until it listens.
     #[track_caller]
     pub(crate) fn serve(&self, node: u8, flags: &str) -> Running {
+        self.serve_build("", node, flags)
+    }
+
+    #[track_caller]
+    pub(crate) fn serve_build(&self, build: &str, node: u8, flags: &str) -> Running {
         if !self.path(&format!("tally-data/node-{node}")).exists() {
             self.format(node);
         }
-        let running = self.start(&format!("serve --with-parent --id {node} {flags}"));
+        let running = self.start_build(build, &format!("serve --with-parent --id {node} {flags}"));
         running.prints("listening");
         running
     }

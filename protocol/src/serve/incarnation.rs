@@ -1,0 +1,35 @@
+//! Counts the starts of a node in the name of an empty file of its data directory, `incarnation-N`.
+//!
+//! Renaming is atomic and needs no free block, so a node also starts on a full file system.
+
+use seedfast_boundary::Incarnation;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+
+const PREFIX: &str = "incarnation-";
+/// The file of a node that has never started.
+pub(super) const UNUSED: &str = "incarnation-0";
+
+pub(super) fn create(file: &Path) -> io::Result<()> {
+    File::options().write(true).create_new(true).mode(0o600).open(file)?.sync_all()
+}
+
+/// Durably counts a start, and returns its number. The caller holds the lock of the journal.
+pub(super) fn next(data: &Path) -> io::Result<Incarnation> {
+    let mut last: Option<u32> = None;
+    for entry in fs::read_dir(data)? {
+        // Copying a directory over an earlier copy leaves several files.
+        last = last.max(entry?.file_name().to_str().and_then(|name| name.strip_prefix(PREFIX)?.parse().ok()));
+    }
+    let file = |number: u32| data.join(format!("{PREFIX}{number}"));
+    // A directory of 0.1.5 has no file, and all of its starts had the number 1.
+    let next = last.unwrap_or(1).checked_add(1).ok_or_else(|| io::Error::other("all numbers are used"))?;
+    match last {
+        Some(last) => fs::rename(file(last), file(next))?,
+        None => create(&file(next))?,
+    }
+    File::open(data)?.sync_all()?;
+    Ok(Incarnation(next))
+}

@@ -1,0 +1,111 @@
+//! Refuses the data and the peers whose types a node could misread.
+//!
+//! The file `types` of a data directory has the shapes of what its log stores (`protocol/tests/fixtures/types-1`). Peers
+//! begin each connection with the shape of their messages, which a node of 0.1.5 discards as a damaged message.
+
+use crate::types::ADVICE;
+use seedfast_boundary::NodeId;
+use seedfast_node::__private::identity::{IdentityFormat, UnusableIdentity, with_checksum};
+use seedfast_node::__private::security::SecureRuntime;
+use seedfast_runtime::__private::check_announcements;
+use seedfast_runtime::transport::Mesh;
+use seedfast_typed::__private::TypeShapes;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use std::rc::Rc;
+use tracing::{info, warn};
+
+pub(super) const FILE: &str = "types";
+const FORMAT: IdentityFormat = IdentityFormat { title: "seedfast types", owner: "this program", newest: 1 };
+const ANNOUNCEMENT: &str = "# seedfast types, format 1\n";
+
+/// The difference for which each peer was last refused.
+pub(super) type PeerDifferences = Rc<RefCell<BTreeMap<NodeId, String>>>;
+
+/// Logs, at most once in a process, that a change of some type would go undetected.
+pub(super) fn warn_if_untraceable(shapes: &TypeShapes) {
+    static NOTICE: std::sync::Once = std::sync::Once::new();
+    if let Some(place) = shapes.untraceable() {
+        NOTICE.call_once(|| {
+            warn!("the type at `{place}` cannot be traced, so a change of it would go undetected")
+        });
+    }
+}
+
+/// Makes the transport exchange the shapes of messages, and refuse incompatible peers.
+pub(super) fn check_peers(mesh: &mut Mesh<SecureRuntime>, shapes: TypeShapes) -> PeerDifferences {
+    warn_if_untraceable(&shapes);
+    mesh.announce(&format!("{ANNOUNCEMENT}{shapes}"));
+    let differences = PeerDifferences::default();
+    let (refused, has_noticed) = (differences.clone(), Cell::new(false));
+    let check = move |peer: NodeId, text: Option<&str>| {
+        let Some(text) = text else {
+            if !has_noticed.replace(true) {
+                info!(peer = peer.0, "a peer was built with Seedfast 0.1.5, so its types cannot be checked");
+            }
+            return true;
+        };
+        let compared = text.parse().and_then(|theirs| shapes.compare(&theirs));
+        compared.map_err(|difference| refused.borrow_mut().insert(peer, difference)).is_ok()
+    };
+    check_announcements(mesh, Box::new(check));
+    differences
+}
+
+/// Checks the types of a log before it reads any value. Returns the stored shapes, if there are any.
+pub(super) fn check_stored(data: &Path, current: &TypeShapes) -> Result<Option<TypeShapes>, String> {
+    let path = data.join(FILE);
+    let stored = match fs::read(&path) {
+        Ok(bytes) => decode(&bytes).map_err(|why| format!("{} {why}", path.display()))?,
+        Err(why) if why.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(why) => return Err(format!("{} cannot be read: {why}", path.display())),
+    };
+    match current.compare(&stored) {
+        Ok(_) => Ok(Some(stored)),
+        Err(difference) => {
+            Err(format!("{} was written with other types ({difference}): {ADVICE}", data.display()))
+        }
+    }
+}
+
+/// Replaces the file durably and atomically.
+pub(super) fn store(data: &Path, shapes: &TypeShapes) -> io::Result<()> {
+    let draft = data.join(FILE).with_extension("new");
+    let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&draft)?;
+    file.write_all(encode(shapes).as_bytes())?;
+    file.sync_all()?;
+    fs::rename(draft, data.join(FILE))?;
+    File::open(data)?.sync_all()
+}
+
+fn encode(shapes: &TypeShapes) -> String {
+    with_checksum(format!("{}\nformat: {}\n\n{shapes}", FORMAT.title, FORMAT.newest))
+}
+
+fn decode(bytes: &[u8]) -> Result<TypeShapes, String> {
+    let shapes = match FORMAT.verify(bytes) {
+        Err(newer @ UnusableIdentity::Newer(..)) => return Err(newer.to_string()),
+        Err(_) => None,
+        Ok(body) => body.split_once("\n\n").and_then(|(_, shapes)| shapes.parse().ok()),
+    };
+    shapes.ok_or_else(|| "is damaged: delete it, and start the program that wrote the data".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn format_1_is_pinned_and_a_damaged_or_newer_file_is_refused() {
+        let text = include_str!("../../tests/fixtures/types-1");
+        let shapes = TypeShapes::default().with::<u64>("records").with::<()>("checkpoints");
+        assert_eq!(encode(&shapes), text);
+        assert_eq!(decode(text.as_bytes()), Ok(shapes));
+        assert!(decode(text.replace("u64", "i64").as_bytes()).unwrap_err().contains("damaged"));
+        assert!(decode(text.replace("format: 1", "format: 2").as_bytes()).unwrap_err().contains("newer"));
+    }
+}
