@@ -13,7 +13,7 @@ const MAX_SEQUENCE: usize = 10;
 /// The sizes that a node must keep to, in bytes as [`encoded_len`](crate::encoded_len) counts them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct NodeLimits {
+pub struct SizeLimits {
     /// Maximum length of a message to a peer.
     pub message: usize,
     /// Maximum length of all messages that wait for one peer.
@@ -37,8 +37,8 @@ pub(crate) struct QueueAccount {
 }
 
 impl QueueAccount {
-    pub(crate) fn limits(&self) -> NodeLimits {
-        NodeLimits {
+    pub(crate) fn limits(&self) -> SizeLimits {
+        SizeLimits {
             message: self.frame_limit,
             queue: self.frame_limit * QueueRelease::FRAMES,
             request: MAX_REQUEST,

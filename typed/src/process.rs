@@ -2,7 +2,7 @@
 
 use crate::encode;
 use crate::encoding::{DecodeFailure, MESSAGE_LEVELS, decode_bounded};
-use crate::limits::{NodeLimits, QueueAccount};
+use crate::limits::{SizeLimits, QueueAccount};
 use seedfast_boundary::__private::{HostNote, OWN_MESSAGES, QueueRelease, note};
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{
@@ -96,7 +96,7 @@ impl<P: TypedProcess> Context<'_, P> {
     }
 
     /// Returns the sizes that this node must keep to.
-    pub fn limits(&self) -> NodeLimits {
+    pub fn limits(&self) -> SizeLimits {
         self.queues.limits()
     }
 
