@@ -157,7 +157,11 @@ fn simulate(
 /// Rewords or hides an argument whose help refers to cluster files or to the store's recordings, which only `seedfast` itself loads.
 #[cfg(feature = "sim")]
 fn without_cluster_files(argument: clap::Arg) -> clap::Arg {
-    const REWORDED: [(&str, &str); 12] = [
+    const REWORDED: [(&str, &str); 13] = [
+        (
+            "a parameter of the cluster file another value",
+            "a setting of the protocol this value in every seed",
+        ),
         ("Cluster files, or names", "Names"),
         ("all built-in ones", "all"),
         ("cluster file or ", ""),

@@ -114,6 +114,18 @@ impl ProtocolDefinition {
         self.settings.iter().map(|(name, setting)| ((*name).to_owned(), setting.default)).collect()
     }
 
+    /// Looks up a name that `--set` gives.
+    pub(crate) fn setting_named(&self, name: &str) -> Result<&'static str, String> {
+        let known: Vec<&str> = self.settings.keys().copied().collect();
+        known.iter().copied().find(|own| *own == name).ok_or_else(|| {
+            let advice = match known.is_empty() {
+                true => "declare it with `Protocol::setting`".to_owned(),
+                false => format!("its settings are {}", known.join(", ")),
+            };
+            format!("--set: `{}` has no setting `{name}`: {advice}", self.name)
+        })
+    }
+
     /// Returns the group of a node, in a cluster whose size has been checked.
     pub(crate) fn group_of(&self, node: NodeId) -> &NodeGroup {
         let mut by_node = self.groups.iter().flat_map(|group| std::iter::repeat_n(group, group.count.into()));

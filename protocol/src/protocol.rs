@@ -102,7 +102,8 @@ impl<S: TypedService> Protocol<S> {
     }
 
     /// Declares a number that nodes read with [`NodeConfig::setting`]. A real node gets `default`, unless it is started
-    /// with `--set NAME=VALUE`. Each seed draws a value from `simulated`, and shrinking moves it towards the start.
+    /// with `--set NAME=VALUE`. A quarter of the seeds have the defaults of all settings. The others draw a value from
+    /// `simulated`, and shrinking moves it towards the start. `run --set` gives all seeds one value.
     ///
     /// # Panics
     /// If the range is empty.
@@ -117,6 +118,13 @@ impl<S: TypedService> Protocol<S> {
 // A derived implementation would require `S: Clone`.
 impl<S> Clone for Protocol<S> {
     fn clone(&self) -> Self {
+        self.retyped()
+    }
+}
+
+impl<S> Protocol<S> {
+    /// Returns a copy with any type. Only the builder's methods and `call` depend on it.
+    pub(crate) fn retyped<T>(&self) -> Protocol<T> {
         Protocol {
             definition: self.definition.clone(),
             #[cfg(feature = "sim")]

@@ -81,6 +81,16 @@ pub trait Scenario: Sync {
     /// One sentence that describes what is wrong with the plan, because a saved plan can hold anything.
     fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String>;
 
+    /// Returns this scenario under another name, with the values of `--set`; `None` if it takes none.
+    #[doc(hidden)]
+    fn with_parameters(
+        &self,
+        _name: &'static str,
+        _values: &BTreeMap<&str, &str>,
+    ) -> Option<Result<Box<dyn Scenario>, String>> {
+        None
+    }
+
     /// Draws the plan in the form that the engine uses. Only the scenarios of Seedfast replace this.
     #[doc(hidden)]
     fn plan_typed(&self, seed: u64) -> RunPlan {
@@ -96,6 +106,14 @@ pub trait Scenario: Sync {
 
 /// Lets one list hold scenarios of different types.
 impl Scenario for Box<dyn Scenario> {
+    fn with_parameters(
+        &self,
+        name: &'static str,
+        values: &BTreeMap<&str, &str>,
+    ) -> Option<Result<Box<dyn Scenario>, String>> {
+        (**self).with_parameters(name, values)
+    }
+
     fn name(&self) -> &'static str {
         (**self).name()
     }

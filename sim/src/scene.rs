@@ -267,6 +267,16 @@ pub trait Scene {
         Ok(())
     }
 
+    /// Whether [`before_turn`](Self::before_turn) is to be called.
+    #[doc(hidden)]
+    fn needs_time_of_turns(&self) -> bool {
+        false
+    }
+
+    /// Reports the true time, for a scene that judges within the next turn.
+    #[doc(hidden)]
+    fn before_turn(&mut self, _at: Instant) {}
+
     /// Checks the state after a turn of a process. Called only if [`checks_every_turn`](Self::checks_every_turn)
     /// returns true.
     ///

@@ -73,6 +73,7 @@ struct TurnRules {
     restart_halted_after: Option<u64>,
     halt_on_panic: bool,
     checks_every_turn: bool,
+    needs_time_of_turns: bool,
 }
 
 /// A simulated world, reusable between seeds.
@@ -160,6 +161,7 @@ impl World {
             restart_halted_after: schedule.restart_halted_after,
             halt_on_panic: schedule.halt_on_panic,
             checks_every_turn: scene.checks_every_turn(),
+            needs_time_of_turns: scene.needs_time_of_turns(),
         };
         self.nodes.configure(schedule, &self.cx.keys);
         self.network.configure(schedule, &self.cx.keys);

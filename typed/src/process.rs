@@ -2,7 +2,7 @@
 
 use crate::encode;
 use crate::encoding::{DecodeFailure, MESSAGE_LEVELS, decode_bounded};
-use crate::limits::{SizeLimits, QueueAccount};
+use crate::limits::{QueueAccount, SizeLimits};
 use seedfast_boundary::__private::{HostNote, OWN_MESSAGES, QueueRelease, note};
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{

@@ -88,16 +88,6 @@ pub(crate) fn refuse_redacted(name: &str) -> Result<(), UserError> {
     }
 }
 
-/// Fails if there are values, for a command that runs no cluster file.
-pub(crate) fn refuse_given() -> Result<(), UserError> {
-    match GIVEN.with_borrow(Vec::is_empty) {
-        true => Ok(()),
-        false => Err(UserError::new(
-            "only a cluster file has parameters; name one, or leave out --set (in your own protocol, narrow the range of `Protocol::setting` instead)",
-        )),
-    }
-}
-
 /// Calls `load` as if the command line had only the values that a name lacks.
 pub(crate) fn without_given<T>(name: &str, load: impl FnOnce() -> T) -> T {
     let given = GIVEN.take();

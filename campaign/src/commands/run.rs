@@ -95,9 +95,6 @@ pub(crate) fn run(
     console: &mut Console<'_>,
 ) -> Result<u8, UserError> {
     options.removed.warn(console);
-    if options.scenarios.is_empty() {
-        parameters::refuse_given()?;
-    }
     conduct(&setting(scenarios, options, regressions)?, &options.campaign, former, console)
 }
 
@@ -390,7 +387,7 @@ fn setting(
         }
     }
     if chosen.is_empty() {
-        chosen.extend(scenarios.iter().copied().filter(|scenario| scenario.planted().is_none()));
+        chosen = scenarios::by_default(scenarios)?;
     }
     if chosen.is_empty() {
         return Err(UserError::new(
@@ -427,6 +424,9 @@ fn setting(
     words.extend(
         options.scenarios.iter().map(|name| parameters::scenario_words(&parameters::with_given(name))),
     );
+    if options.scenarios.is_empty() {
+        words[0] = parameters::scenario_words(&parameters::with_given("run"));
+    }
     words.extend(options.seeds.map(|_| format!("--seeds {first}..{end}")));
     words.extend((options.fresh && options.seeds.is_none()).then(|| "--fresh".to_owned()));
     words.extend(until_flat.then(|| "--until-flat".to_owned()));

@@ -262,7 +262,11 @@ impl RunAccount<'_> {
         let clause = |(name, value): (&PlanKey, &u64)| match name {
             PlanKey::PreemptPercent => Some("threads are preempted".to_owned()),
             PlanKey::SplitPercent => Some(format!("{value} % of writes to sockets arrive in two pieces")),
+            PlanKey::FullStack => Some("the nodes run in the real loop and transport".to_owned()),
+            PlanKey::MessageLimit => Some("messages have a small limit".to_owned()),
             _ if !is_needed => None,
+            PlanKey::LargeSectors => Some("the disks have sectors of 4 KiB".to_owned()),
+            PlanKey::SmallDevice => Some("the devices are small".to_owned()),
             PlanKey::PreemptReach | PlanKey::UnsyncedBoot | PlanKey::TestTurns | PlanKey::Test(_) => None,
             PlanKey::WriteBack => Some("unsynced data can reach the disk".to_owned()),
             PlanKey::OutlastClients => Some("the servers run on after the clients".to_owned()),

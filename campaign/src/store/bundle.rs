@@ -435,7 +435,7 @@ impl Bundle {
 
 /// Returns how the names of the files of one run begin.
 pub(crate) fn file_stem(scenario: &str, seed: u64) -> String {
-    let scenario = scenario_files::stem(scenario).unwrap_or(scenario);
+    let scenario = scenario_files::stem(scenario).unwrap_or(crate::base::parameters::split(scenario).0);
     format!("{}-{seed}", scenario.replace(|c: char| !c.is_alphanumeric() && c != '-', "_"))
 }
 

@@ -80,7 +80,8 @@ struct RegressionOrigin {
 pub(crate) fn directory_of(scenario: &str) -> PathBuf {
     match scenario_files::stem(scenario) {
         Some(stem) => Path::new(parameters::split(scenario).0).with_file_name(DIRECTORY).join(stem),
-        None => Path::new(DIRECTORY).join(scenario.replace(|c: char| !c.is_alphanumeric() && c != '-', "_")),
+        None => Path::new(DIRECTORY)
+            .join(parameters::split(scenario).0.replace(|c: char| !c.is_alphanumeric() && c != '-', "_")),
     }
 }
 
@@ -107,7 +108,7 @@ impl Regression {
         let failure = RegressionOrigin {
             kind,
             seed,
-            scenario: scenario_files::stem(name).is_none().then(|| name.to_owned()),
+            scenario: scenario_files::stem(name).is_none().then(|| parameters::split(name).0.to_owned()),
             parameters: parameters::split(name).1.into_keys().map(str::to_owned).collect(),
             nodes: scenario.node_names(),
             warm_up,
@@ -138,12 +139,12 @@ impl Regression {
 
     /// Returns the name of its scenario, if that is another.
     pub(crate) fn other_scenario(&self, scenario: &dyn Scenario) -> Option<&str> {
-        self.failure.scenario.as_deref().filter(|own| *own != scenario.name())
+        self.failure.scenario.as_deref().filter(|own| *own != parameters::split(scenario.name()).0)
     }
 
     /// Whether it was found in a scenario of this name. That of a cluster file names none.
     pub(super) fn names(&self, scenario: &dyn Scenario) -> bool {
-        self.failure.scenario.as_deref() == Some(scenario.name())
+        self.failure.scenario.as_deref() == Some(parameters::split(scenario.name()).0)
     }
 
     /// Returns the flags with which the failure was found, if any.

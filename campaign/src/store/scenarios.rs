@@ -3,7 +3,7 @@
 use crate::base::identity;
 use crate::base::text::{Console, nearest};
 use crate::base::user_error::UserError;
-use crate::base::{parameters, seeds};
+use crate::base::{names, parameters, seeds};
 use crate::store::bundle::{Bundle, ScenarioInputs};
 use crate::store::scenario_files;
 use seedfast_sim::Scenario;
@@ -50,14 +50,11 @@ fn find_with(
     name: &str,
     saved: Option<&ScenarioInputs>,
 ) -> Result<&'static dyn Scenario, UserError> {
-    let found = scenarios.iter().copied().find(|scenario| scenario.name() == name);
+    let found = scenarios.iter().copied().find(|scenario| scenario.name() == parameters::split(name).0);
     if found.is_none() && scenario_files::stem(name).is_some() {
         return scenario_files::load(&parameters::with_given(name), saved);
     }
-    if found.is_some() {
-        parameters::refuse_given()?;
-    }
-    found.ok_or_else(|| {
+    let found = found.ok_or_else(|| {
         if std::path::Path::new(name).is_file() {
             return UserError::new(format!(
                 "there is no scenario `{name}`; the name of a cluster file ends in .toml"
@@ -74,7 +71,34 @@ fn find_with(
         UserError::new(format!(
             "there is no scenario `{name}`; {suggestion}`{list} scenarios` lists all of them"
         ))
-    })
+    })?;
+    with_parameters(found, name)
+}
+
+/// Returns a scenario of this program with the values in `name`, and those of the command line.
+fn with_parameters(scenario: &'static dyn Scenario, name: &str) -> Result<&'static dyn Scenario, UserError> {
+    let name = parameters::with_given(name);
+    if name == scenario.name() {
+        return Ok(scenario);
+    }
+    parameters::refuse_redacted(&name)?;
+    let name = names::kept(&name);
+    let unsupported =
+        || UserError::new("only a cluster file or a `Protocol` has parameters; name one, or leave out --set");
+    let changed = scenario.with_parameters(name, &parameters::split(name).1).ok_or_else(unsupported)?;
+    Ok(Box::leak(changed.map_err(UserError::new)?))
+}
+
+/// Returns the scenarios that run unless others are named. With `--set`, they are those that take its values.
+pub(crate) fn by_default(
+    scenarios: &[&'static dyn Scenario],
+) -> Result<Vec<&'static dyn Scenario>, UserError> {
+    let usual = scenarios.iter().filter(|scenario| scenario.planted().is_none());
+    let mut found: Vec<_> = usual.map(|scenario| with_parameters(*scenario, scenario.name())).collect();
+    if found.iter().any(Result::is_ok) {
+        found.retain(Result::is_ok);
+    }
+    found.into_iter().collect()
 }
 
 /// Runs the `scenarios` command.

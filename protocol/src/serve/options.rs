@@ -163,17 +163,7 @@ impl NodeOptions {
     ) -> Result<BTreeMap<String, u64>, ExitError> {
         let mut values = definition.default_settings();
         for (name, value) in &self.settings {
-            if values.insert(name.clone(), *value).is_none() {
-                let known: Vec<&str> = definition.settings.keys().copied().collect();
-                let advice = match known.is_empty() {
-                    true => "declare it with `Protocol::setting`".to_owned(),
-                    false => format!("its settings are {}", known.join(", ")),
-                };
-                return Err(ExitError::usage(format!(
-                    "--set: `{}` has no setting `{name}`: {advice}",
-                    definition.name
-                )));
-            }
+            values.insert(definition.setting_named(name).map_err(ExitError::usage)?.to_owned(), *value);
         }
         Ok(values)
     }

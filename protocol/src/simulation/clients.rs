@@ -5,18 +5,21 @@ use super::failover::FailoverWatch;
 use super::nanos;
 use super::nodes::RequestArrivals;
 use super::phases::RunPhases;
+use super::sizes::SizeMeter;
 use super::workload::{ClientWorkload, NextRequest, OperationLog, POLL, RequestEnd, RequestSource};
-use crate::retry::{AttemptFailure, RequestAttempts};
+use crate::retry::{ATTEMPT_TIMEOUT, AttemptFailure, RequestAttempts};
 use seedfast_boundary::{Instant, NodeId, PeerSet, SessionId};
 use seedfast_harness::__private::{OperationWording, set_wording};
 use seedfast_harness::sampler::{Draw, Draws, MILLI};
-use seedfast_sim::__private::FailureRecord;
+use seedfast_sim::__private::{FailureRecord, SizedItem};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{ClientInput, ClientOutbox, Nanos};
-use seedfast_typed::__private::MALFORMED_REQUEST;
-use seedfast_typed::{Disposition, TypedService, decode, encode};
+use seedfast_typed::__private::{MALFORMED_REQUEST, MAX_REQUEST};
+use seedfast_typed::{Disposition, TypedService, decode, encode, encoded_len};
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::rc::Rc;
 use std::sync::Arc;
 
 /// The share of the requests that begin at any server, and not at the one that responded last. Only these reach a
@@ -36,6 +39,7 @@ pub(super) struct ClientsSetup {
     /// The numbers of the operations that shrinking has left.
     pub(super) operations: Range<usize>,
     pub(super) arrivals: RequestArrivals,
+    pub(super) sizes: Rc<RefCell<SizeMeter>>,
 }
 
 pub(super) type ClientsFactory =
@@ -125,6 +129,9 @@ pub(super) struct ProtocolClients<S: TypedService> {
     servers: PeerSet,
     failover: Option<FailoverWatch>,
     arrivals: RequestArrivals,
+    sizes: Rc<RefCell<SizeMeter>>,
+    /// Whether attempts time out as those of the real client, which keeps their connections until the request ends.
+    is_full_stack: bool,
     timeout: Nanos,
     last_sequence: u64,
     evidence: Evidence,
@@ -157,6 +164,8 @@ impl<S: TypedService> ProtocolClients<S> {
             last_ended: None,
             servers: setup.servers,
             arrivals: setup.arrivals,
+            sizes: setup.sizes,
+            is_full_stack: setup.phases.is_full_stack,
             timeout: nanos(workload.settings_for(&setup.phases).timeout),
             last_sequence: 0,
             evidence: Evidence::default(),
@@ -164,15 +173,17 @@ impl<S: TypedService> ProtocolClients<S> {
         })
     }
 
-    fn begin_request(&mut self, id: usize, now: Nanos, out: &mut dyn ClientOutbox) {
+    fn begin_request(&mut self, id: usize, now: Nanos, out: &mut dyn ClientOutbox) -> ClientVerdict {
         if self.is_idle() {
-            return wake(now + POLL, out);
+            wake(now + POLL, out);
+            return Ok(());
         }
         let client = &mut self.clients[id];
         match self.source.next(id, now, &mut self.log) {
             NextRequest::Wait(until) => wake(until, out),
             NextRequest::Done => client.is_done = true,
             NextRequest::Send(request) => {
+                self.sizes.borrow_mut().add(SizedItem::Request, encoded_len(&request), MAX_REQUEST)?;
                 // After the faults a client keeps to a server that works, because another may be broken permanently.
                 if client.draw.percent(ROAMING_PERCENT) && !self.log.is_healed {
                     client.server = any_of(self.servers, &mut client.draw);
@@ -202,6 +213,7 @@ impl<S: TypedService> ProtocolClients<S> {
                 self.begin_attempt(id, current, now, out);
             }
         }
+        Ok(())
     }
 
     fn begin_attempt(
@@ -224,7 +236,11 @@ impl<S: TypedService> ProtocolClients<S> {
         let client = &mut self.clients[id];
         let divisor =
             if self.log.is_healed || self.log.is_patient { 1 } else { client.draw.one_of(&TIMEOUT_DIVISORS) };
-        wake(now + self.timeout / divisor, out);
+        let mut wait = self.timeout / divisor;
+        if self.is_full_stack && S::is_idempotent(&issued.request) {
+            wait = wait.min(ATTEMPT_TIMEOUT.as_nanos());
+        }
+        wake(now + wait, out);
         client.current = Some(current);
     }
 
@@ -273,6 +289,9 @@ impl<S: TypedService> ProtocolClients<S> {
             _ => RequestEnd::NotExecuted,
         };
         self.last_ended = Some(current.index);
+        if self.is_full_stack {
+            out.close(issued.server);
+        }
         if let Some(watch) = self.failover.as_mut().filter(|_| is_completed && !current.is_read) {
             watch.written(issued.server);
         }
@@ -282,7 +301,7 @@ impl<S: TypedService> ProtocolClients<S> {
             .end(id, now, end, &mut self.log)
             .map_err(|why| FailureRecord::new("response", format!("{} {why}", issued.describe())))?;
         let client = &mut self.clients[id];
-        client.server = current.attempts.target();
+        client.server = if is_completed { issued.server } else { current.attempts.target() };
         wake(now + pause + client.draw.between(1, MILLI), out);
         Ok(())
     }
@@ -307,11 +326,14 @@ impl<S: TypedService> ProtocolClients<S> {
             };
             return Err(FailureRecord::new("response", format!("{node} {what}")).into());
         };
-        let Some(current) = self.clients[id].current.take_if(|current| current.awaited == Some(sequence))
-        else {
-            return Ok(());
-        };
         let disposition = S::disposition(&response);
+        let may_be_late = self.is_full_stack && disposition == Disposition::Completed;
+        let is_awaited = |current: &mut CurrentRequest| {
+            current.awaited == Some(sequence)
+                || may_be_late && self.issued[current.index].sequences.contains(&sequence)
+        };
+        let Some(current) = self.clients[id].current.take_if(is_awaited) else { return Ok(()) };
+        self.issued[current.index].server = node;
         self.issued[current.index].response = Some(response);
         match disposition {
             Disposition::Completed => self.end_request(id, &current, true, now, out),
@@ -339,20 +361,23 @@ impl<S: TypedService> SimulatedClients for ProtocolClients<S> {
                 };
                 let Some(current) = self.clients[id].current.take_if(is_affected) else { return Ok(()) };
                 // The world reports a refused connection like a broken one, although a real client can distinguish them.
-                let failure = match current.awaited.and_then(|sequence| self.arrivals.rank(sequence)) {
-                    Some(_) => AttemptFailure::InDoubt,
-                    None => AttemptFailure::NotExecuted(None),
-                };
+                let failure =
+                    match current.awaited.filter(|sequence| self.arrivals.may_have_arrived(*sequence)) {
+                        Some(_) => AttemptFailure::InDoubt,
+                        None => AttemptFailure::NotExecuted(None),
+                    };
                 self.fail_attempt(id, current, failure, now, out)?;
             }
             ClientInput::Start { .. } | ClientInput::Timer { .. } => match self.clients[id].current.take() {
-                None => self.begin_request(id, now, out),
+                None => self.begin_request(id, now, out)?,
                 Some(paused) if paused.awaited.is_none() && self.is_idle() => {
                     self.end_request(id, &paused, false, now, out)?
                 }
                 Some(paused) if paused.awaited.is_none() => self.begin_attempt(id, paused, now, out),
                 Some(timed_out) => {
-                    out.close(timed_out.attempts.target());
+                    if !self.is_full_stack {
+                        out.close(timed_out.attempts.target());
+                    }
                     self.fail_attempt(id, timed_out, AttemptFailure::InDoubt, now, out)?;
                 }
             },

@@ -5,12 +5,16 @@ mod builder;
 mod clients;
 mod costs;
 mod failover;
+mod full_stack;
 mod judges;
 mod nodes;
 mod phases;
 mod pilot;
 mod scenario;
 mod scene;
+mod settings;
+mod sizes;
+mod watched;
 mod workload;
 
 pub use builder::PendingDeadline;
@@ -54,6 +58,10 @@ pub(crate) struct SimulationSpec {
     assumptions: FaultAssumptions,
     recovering: Vec<RecoveringNodes>,
     pilot: PilotCache,
+    pins: settings::PinnedSettings,
+    full_stack_percent: Option<u64>,
+    smallest_message_limit: Option<u32>,
+    smallest_device: Option<u64>,
     /// Whether the user has set the time of the faults.
     has_own_duration: bool,
     clients: Option<ClientsSpec>,
@@ -78,6 +86,10 @@ impl SimulationSpec {
             assumptions: FaultAssumptions::default(),
             recovering: Vec::new(),
             pilot: PilotCache::default(),
+            pins: settings::PinnedSettings::default(),
+            full_stack_percent: None,
+            smallest_message_limit: None,
+            smallest_device: None,
             has_own_duration: false,
             clients: None,
             judges: Vec::new(),

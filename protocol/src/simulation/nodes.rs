@@ -1,26 +1,37 @@
-//! Shares the processes of a run between the world, which runs them, and the judges, which read their state.
+//! Shares the processes of a run between their host, which runs them, and the judges, which read their state.
 
+use super::ObservedEvent;
+use super::judges::RunningJudge;
+use super::sizes::SizeMeter;
 use crate::definition::InspectableProcess;
-use crate::log::{DamageFilter, is_write};
+use crate::log::DamageFilter;
 use seedfast_boundary::__private::one_line;
-use seedfast_boundary::{Buffer, Geometry, Input, Kind, NodeId, Now, Outbox, Output, PeerSet, Process};
+use seedfast_boundary::{Buffer, Geometry, Instant, NodeId, ObservationKind, Output, PeerSet};
+use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::Damage;
 use seedfast_typed::TypedProcess;
 use smallvec::SmallVec;
-use std::cell::{Cell, Ref, RefCell};
+use std::cell::{Cell, OnceCell, Ref, RefCell};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
+/// The kind with which `Context::observe` reports a value.
+pub(super) const TYPED_EVENT: ObservationKind = ObservationKind(0);
 /// Number of halts without a fault from which a node is in a restart loop. The first may follow from the last fault.
 const RESTART_LOOP: usize = 3;
+/// Number of turns after which a run of the full stack ends early. The world sees only the chunks of streams there, so
+/// storms and endless chains of timers are left to the other seeds.
+const MAX_INNER_TURNS: u64 = 500_000;
 
-type BorrowedProcess<'a> = Ref<'a, Box<dyn InspectableProcess>>;
-type SharedProcess = Rc<RefCell<Box<dyn InspectableProcess>>>;
+type BorrowedProcess<'a> = Ref<'a, dyn InspectableProcess>;
 
 /// The order in which requests have reached a process, by their sequence numbers, which are unique within a run.
 #[derive(Clone, Default)]
 pub(super) struct RequestArrivals {
     /// The sequence numbers in the order of their arrival.
     order: Rc<RefCell<Vec<u64>>>,
+    /// Those that were written to a stream of the full stack, and may arrive even after their client has seen it break.
+    written: Rc<RefCell<BTreeSet<u64>>>,
     /// Whether `responses` is filled. Only a user's model needs them, and keeping them takes their buffers from the pool.
     pub(super) keeps_responses: Rc<Cell<bool>>,
     /// All responses that were sent, including those that no client has received.
@@ -28,7 +39,15 @@ pub(super) struct RequestArrivals {
 }
 
 impl RequestArrivals {
-    fn record(&self, sequence: u64) {
+    pub(super) fn written(&self, sequence: u64) {
+        self.written.borrow_mut().insert(sequence);
+    }
+
+    pub(super) fn may_have_arrived(&self, sequence: u64) -> bool {
+        self.rank(sequence).is_some() || self.written.borrow().contains(&sequence)
+    }
+
+    pub(super) fn record(&self, sequence: u64) {
         self.order.borrow_mut().push(sequence);
     }
 
@@ -39,93 +58,186 @@ impl RequestArrivals {
 }
 
 /// What is recorded about a node over all of its incarnations.
-struct NodeRecord {
-    damage_filter: DamageFilter,
+pub(super) struct NodeRecord {
+    pub(super) damage_filter: DamageFilter,
     /// Whether a fault has broken it permanently.
     is_broken: bool,
-    has_written: bool,
+    pub(super) has_written: bool,
     /// The reasons of its halts since the faults have ended.
-    halts: Vec<String>,
+    pub(super) halts: Vec<String>,
 }
 
-/// The processes that are running.
+/// Where a node is in its incarnation.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum NodePhase {
+    Down,
+    /// The process has had no turn yet. In the full stack, its transport connects first.
+    Starting,
+    Running,
+}
+
+pub(super) struct NodeSlot {
+    pub(super) phase: Cell<NodePhase>,
+    /// The process of the latest incarnation.
+    pub(super) process: RefCell<Option<Box<dyn InspectableProcess>>>,
+    pub(super) record: RefCell<NodeRecord>,
+}
+
+/// The nodes of a run, and the judges of their state.
+#[derive(Default)]
 pub(super) struct RunningNodes {
-    records: Vec<Rc<RefCell<NodeRecord>>>,
-    /// In the order of their ids. It is read after every turn, for which a map is too slow.
-    processes: Vec<(NodeId, SharedProcess)>,
+    slots: Vec<NodeSlot>,
+    pub(super) judges: RefCell<Vec<RunningJudge>>,
     pub(super) arrivals: RequestArrivals,
+    pub(super) sizes: Rc<RefCell<SizeMeter>>,
+    /// The limit of messages, if the seed has a small one.
+    pub(super) message_limit: Option<u32>,
     /// The nodes with a lasting fault that the protocol tolerates.
-    pub(super) impaired: PeerSet,
+    pub(super) impaired: Cell<PeerSet>,
+    /// The first failure within a turn, which cannot return one.
+    pub(super) failure: OnceCell<FailureRecord>,
+    /// In the full stack: the true time, and the number of turns within the loops.
+    pub(super) now: Cell<Instant>,
+    inner_turns: Cell<u64>,
 }
 
 impl RunningNodes {
-    pub(super) fn new(nodes: usize, geometry: &Geometry) -> Self {
-        let record = || NodeRecord {
-            damage_filter: DamageFilter::new(geometry),
-            is_broken: false,
-            has_written: false,
-            halts: Vec::new(),
+    pub(super) fn new(
+        nodes: usize,
+        geometry: &Geometry,
+        judges: Vec<RunningJudge>,
+        message_limit: Option<u32>,
+    ) -> Self {
+        let slot = |_| {
+            let damage_filter = DamageFilter::new(geometry);
+            let record =
+                NodeRecord { damage_filter, is_broken: false, has_written: false, halts: Vec::new() };
+            NodeSlot { phase: NodePhase::Down.into(), process: None.into(), record: record.into() }
         };
         RunningNodes {
-            records: (0..nodes).map(|_| Rc::new(record().into())).collect(),
-            processes: Vec::new(),
-            arrivals: RequestArrivals::default(),
-            impaired: PeerSet::EMPTY,
+            slots: (0..nodes).map(slot).collect(),
+            judges: judges.into(),
+            message_limit,
+            ..Self::default()
         }
+    }
+
+    pub(super) fn slot(&self, node: NodeId) -> &NodeSlot {
+        &self.slots[usize::from(node.0)]
     }
 
     /// Whether a `TypedLog` could detect this damage.
     pub(super) fn may_damage(&self, damage: &Damage<'_>) -> bool {
-        self.records[usize::from(damage.node.0)].borrow().damage_filter.may_damage(damage)
+        self.slot(damage.node).record.borrow().damage_filter.may_damage(damage)
     }
 
     /// Notes that a node may never start again, through no fault of the protocol.
     pub(super) fn set_broken(&self, node: NodeId) {
-        self.records[usize::from(node.0)].borrow_mut().is_broken = true;
+        self.slot(node).record.borrow_mut().is_broken = true;
     }
 
     /// Whether any node has submitted a write to its device.
     pub(super) fn has_written(&self) -> bool {
-        self.records.iter().any(|record| record.borrow().has_written)
+        self.slots.iter().any(|slot| slot.record.borrow().has_written)
+    }
+
+    /// Whether an intact node is about to run.
+    pub(super) fn is_any_starting(&self) -> bool {
+        self.slots
+            .iter()
+            .any(|slot| slot.phase.get() == NodePhase::Starting && !slot.record.borrow().is_broken)
     }
 
     pub(super) fn healed(&self) {
-        self.records.iter().for_each(|record| record.borrow_mut().halts.clear());
+        self.slots.iter().for_each(|slot| slot.record.borrow_mut().halts.clear());
     }
 
     /// Returns a node that halts again and again, with its last reason. A quorum of the others would hide that.
     pub(super) fn restart_loop(&self) -> Option<(NodeId, String)> {
-        self.records.iter().zip(0..).find_map(|(record, node)| {
-            let record = record.borrow();
+        self.slots.iter().zip(0..).find_map(|(slot, node)| {
+            let record = slot.record.borrow();
             let why =
                 record.halts.last().filter(|_| !record.is_broken && record.halts.len() >= RESTART_LOOP)?;
             Some((NodeId(node), why.clone()))
         })
     }
 
-    /// Begins an incarnation, and returns the world's handle to it.
-    pub(super) fn start(&mut self, node: NodeId, process: Box<dyn InspectableProcess>) -> Box<dyn Process> {
-        let process = Rc::new(RefCell::new(process));
-        self.stop(node);
-        let place = self.processes.partition_point(|(other, _)| *other < node);
-        self.processes.insert(place, (node, process.clone()));
-        let record = self.records[usize::from(node.0)].clone();
-        Box::new(WatchedProcess { process, record, arrivals: self.arrivals.clone() })
-    }
-
-    pub(super) fn stop(&mut self, node: NodeId) {
-        self.processes.retain(|(other, _)| *other != node);
+    pub(super) fn stop(&self, node: NodeId) {
+        self.slot(node).phase.set(NodePhase::Down);
     }
 
     /// Borrows all nodes, which is possible between turns.
     #[inline(always)]
     pub(super) fn state(&self) -> ClusterState<'_> {
-        let mut state =
-            ClusterState { nodes: SmallVec::new(), impaired: self.impaired, was_read: Cell::new(false) };
-        for (node, process) in &self.processes {
-            state.nodes.push((*node, process.borrow()));
+        let mut state = ClusterState {
+            nodes: SmallVec::new(),
+            impaired: self.impaired.get(),
+            was_read: Cell::new(false),
+        };
+        for (slot, node) in self.slots.iter().zip(0..) {
+            if slot.phase.get() == NodePhase::Running {
+                state.nodes.push((NodeId(node), slot.borrow()));
+            }
         }
         state
+    }
+
+    #[cold]
+    pub(super) fn fail(&self, node: NodeId, failure: FailureRecord) {
+        self.failure.get_or_init(|| FailureRecord { node: Some(node.0), ..failure });
+    }
+
+    pub(super) fn judge_event(&self, at: Instant, node: NodeId, bytes: &[u8]) {
+        let was_read = &Cell::new(false);
+        let event = ObservedEvent { at, node, bytes, impaired: self.impaired.get(), was_read };
+        let mut judges = self.judges.borrow_mut();
+        if let Some(failure) =
+            judges.iter_mut().find_map(|judge| judge.check(was_read, |judge| judge.observe(&event)))
+        {
+            self.fail(node, failure);
+        }
+    }
+
+    pub(super) fn judge_turn(&self, node: NodeId) {
+        let mut judges = self.judges.borrow_mut();
+        if judges.is_empty() {
+            return;
+        }
+        let state = self.state();
+        for judge in judges.iter_mut() {
+            if let Some(mut failure) = judge.check(&state.was_read, |judge| judge.after_turn(&state)) {
+                failure.what = format!("after a turn of {node}, {}", failure.what);
+                return self.fail(node, failure);
+            }
+        }
+    }
+
+    /// Judges a turn within the loop of the full stack, in the order in which the world would.
+    pub(super) fn judge_inner_turn(&self, node: NodeId, outputs: &[Output]) {
+        self.inner_turns.update(|turns| turns + 1);
+        for output in outputs {
+            match output {
+                Output::Observe { kind: TYPED_EVENT, bytes } => self.judge_event(self.now.get(), node, bytes),
+                Output::Halt { .. } => return self.stop(node),
+                _ => {}
+            }
+        }
+        self.judge_turn(node);
+    }
+
+    pub(super) fn is_cut_short(&self) -> bool {
+        self.inner_turns.get() >= MAX_INNER_TURNS
+    }
+
+    pub(super) fn is_over(&self) -> bool {
+        self.failure.get().is_some() || self.is_cut_short()
+    }
+}
+
+impl NodeSlot {
+    #[inline]
+    pub(super) fn borrow(&self) -> BorrowedProcess<'_> {
+        Ref::map(self.process.borrow(), |process| process.as_deref().expect("the node has been started"))
     }
 }
 
@@ -163,54 +275,5 @@ impl ClusterState<'_> {
             Some(format!("\n{node}: {:.200}", one_line(&process.describe_state()?)))
         });
         lines.collect()
-    }
-}
-
-struct WatchedProcess {
-    process: SharedProcess,
-    record: Rc<RefCell<NodeRecord>>,
-    arrivals: RequestArrivals,
-}
-
-impl Process for WatchedProcess {
-    fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
-        if let Input::Request { sequence, .. } = input {
-            self.arrivals.record(sequence);
-        }
-        let mut record = self.record.borrow_mut();
-        record.damage_filter.before_turn(&input);
-        self.process.borrow_mut().turn(now, input, out);
-        if out.outputs().is_empty() {
-            return;
-        }
-        record.damage_filter.after_turn(out.outputs());
-        for output in out.outputs() {
-            if let Output::Respond { bytes, .. } = output
-                && self.arrivals.keeps_responses.get()
-            {
-                self.arrivals.responses.borrow_mut().push(bytes.clone());
-            }
-        }
-        record.has_written = record.has_written || out.outputs().iter().any(is_write);
-        record.halts.extend(out.outputs().iter().find_map(|output| match output {
-            Output::Halt { why } => Some(String::from_utf8_lossy(why).into_owned()),
-            _ => None,
-        }));
-    }
-
-    fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
-        self.process.borrow().describe(kind, frame)
-    }
-
-    fn describe_request(&self, request: &[u8]) -> Option<String> {
-        self.process.borrow().describe_request(request)
-    }
-
-    fn describe_response(&self, response: &[u8]) -> Option<String> {
-        self.process.borrow().describe_response(response)
-    }
-
-    fn describe_state(&self) -> Option<String> {
-        self.process.borrow().describe_state()
     }
 }

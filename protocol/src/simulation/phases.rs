@@ -2,6 +2,7 @@
 //!
 //! A seed draws these into numbers of its plan, and a scene reads them from there. A plan without them runs as in 0.1.5.
 
+use super::full_stack::reconnection_time;
 use super::{SimulationSpec, nanos};
 use crate::Protocol;
 use seedfast_harness::__private::{ProtocolSearch, time_stretch};
@@ -47,6 +48,9 @@ pub(super) struct RunPhases {
     pub(super) timeout: Nanos,
     /// The maximum time without progress once the faults have ended.
     pub(super) recovery: Nanos,
+    pub(super) is_full_stack: bool,
+    /// The time after the faults that the connections of the full stack get, and that no deadline counts.
+    pub(super) reconnection: Nanos,
     pub(super) device_size: u64,
     pub(super) awaits_failover: bool,
     pub(super) ends_idle: bool,
@@ -69,8 +73,11 @@ impl RunPhases {
             // A backoff may have doubled throughout the faults.
             .max(2 * stretched.unwrap_or_default());
         let is_declared = spec.assumptions.lasting.is_some();
+        let is_full_stack = is_set(PlanKey::FullStack);
         RunPhases {
             window,
+            is_full_stack,
+            reconnection: if is_full_stack { reconnection_time(window) } else { 0 },
             operations_factor: plan.get(&PlanKey::OperationsFactor).unwrap_or(1).clamp(1, LONG_FACTOR),
             timeout,
             recovery: spec.recovery.unwrap_or(recovery),

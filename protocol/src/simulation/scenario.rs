@@ -2,19 +2,22 @@
 
 use super::clients::ClientsSetup;
 use super::costs::CostJudge;
+use super::full_stack::ClientLinks;
 use super::judges::RunningJudge;
 use super::nodes::RunningNodes;
 use super::phases::{PINNED, RunPhases};
 use super::scene::ProtocolScene;
 use crate::{NodeConfig, Protocol};
 use seedfast_boundary::{Geometry, Media, NodeId, PeerSet};
-use seedfast_harness::__private::{FaultBudget, ProcessSpec, ProtocolSearch, SettingRanges, add_clients};
+use seedfast_harness::__private::{FaultBudget, ProcessSpec, ProtocolSearch, add_clients};
 use seedfast_harness::sampler::{Draws, environment};
 use seedfast_runtime::transport;
 use seedfast_sim::__private::{PlanKey, RunPlan, named_numbers};
+use seedfast_sim::ClientId;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::{CLUSTER, Formatted, KnownFailures, Plan, Probe, Scenario, Scene, Turns};
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 /// The share of the seeds with NVM. It completes writes at once, so most races need a disk.
 const NVM_PERCENT: u64 = 25;
@@ -29,14 +32,15 @@ fn number(plan: &RunPlan, key: PlanKey) -> u64 {
 }
 
 impl<S> Protocol<S> {
-    fn setting_ranges(&self) -> SettingRanges {
-        self.definition.settings.iter().map(|(name, setting)| (*name, setting.simulated.clone())).collect()
-    }
-
     fn simulated_geometry(&self, plan: &RunPlan) -> Geometry {
         let drawn = if number(plan, PlanKey::DeviceIsNvm) == 0 { Media::Disk } else { Media::Nvm };
-        let size = RunPhases::of(&self.simulation, plan).device_size;
+        let small = self.simulation.smallest_device.filter(|_| number(plan, PlanKey::SmallDevice) > 0);
+        let size = small.unwrap_or(RunPhases::of(&self.simulation, plan).device_size);
         match self.simulation.media.unwrap_or(drawn) {
+            // Each write takes eight times the space, and a log without checkpoints must not fill sooner for that.
+            Media::Disk if number(plan, PlanKey::LargeSectors) > 0 && small.is_none() => {
+                Geometry { alignment: 4096, ..Geometry::disk(8 * size) }
+            }
             Media::Disk => Geometry::disk(size),
             media => Geometry { media, ..Geometry::nvm(size) },
         }
@@ -88,7 +92,7 @@ impl<S> Protocol<S> {
 
 impl<S> Scenario for Protocol<S> {
     fn name(&self) -> &'static str {
-        self.simulation.processes.name
+        self.simulation.pins.name.unwrap_or(self.simulation.processes.name)
     }
 
     fn about(&self) -> &'static str {
@@ -108,7 +112,15 @@ impl<S> Scenario for Protocol<S> {
     }
 
     fn pinned(&self) -> Vec<&'static str> {
-        PINNED.to_vec()
+        PINNED.iter().chain(self.simulation.pins.values.keys()).copied().collect()
+    }
+
+    fn with_parameters(
+        &self,
+        name: &'static str,
+        values: &BTreeMap<&str, &str>,
+    ) -> Option<Result<Box<dyn Scenario>, String>> {
+        Some(self.with_pins(name, values).map(|pinned| Box::new(pinned) as _))
     }
 
     fn plan(&self, seed: u64) -> Plan {
@@ -117,11 +129,17 @@ impl<S> Scenario for Protocol<S> {
 
     fn plan_typed(&self, seed: u64) -> RunPlan {
         let spec = &self.simulation;
+        let draws = Draws::new(spec.processes.name, seed);
+        if let Some(deployed) = self.deployed_for(&draws) {
+            return deployed.plan_typed(seed);
+        }
         // An edit that was written for an earlier release knows only the faults and the times of that release.
         let mut plan = match spec.assumptions.is_empty() && !spec.edits.is_empty() {
             true => self.unedited_plan(self.definition.size() as u8, None, seed),
             false => self.searching_plan(seed),
         };
+        self.draw_limits(&mut plan, &draws);
+        self.draw_full_stack(&mut plan, &draws);
         self.edit_plan(&mut plan, seed);
         plan
     }
@@ -149,7 +167,9 @@ impl<S> Scenario for Protocol<S> {
         // A family that has no effect on this plan may have one after an edit, or in a larger cluster.
         let has_other_faults = spec.has_edits() || largest > Some(size);
         // It also checks that the plan has every setting.
-        let observer = spec.processes.observer(size, &self.setting_ranges(), has_other_faults, plan)?;
+        let mut observer =
+            spec.processes.observer(size, &self.allowed_settings(plan), has_other_faults, plan)?;
+        observer.reconnection = phases.reconnection;
         let nodes = PeerSet::first(plan.schedule().nodes.into());
         let settings = self
             .definition
@@ -157,7 +177,14 @@ impl<S> Scenario for Protocol<S> {
             .keys()
             .map(|name| ((*name).to_owned(), number(plan, PlanKey::named(name))));
 
-        let running = RunningNodes::new(nodes.len(), &self.simulated_geometry(plan));
+        let judges = spec.judges.iter().map(|(name, factory)| RunningJudge::new(name, factory)).collect();
+        let running = Rc::new(RunningNodes::new(
+            nodes.len(),
+            &self.simulated_geometry(plan),
+            judges,
+            self.message_limit(plan),
+        ));
+        let linked_clients = if phases.is_full_stack { plan.schedule().clients } else { 0 };
         let clients = spec.clients.as_ref().filter(|_| plan.schedule().clients > 0).map(|clients| {
             let drawn = number(plan, PlanKey::OperationsDrawn)
                 .min(clients.operations.saturating_mul(phases.operations_factor));
@@ -170,17 +197,26 @@ impl<S> Scenario for Protocol<S> {
                 operations: drawn.saturating_sub(number(plan, PlanKey::OperationsKept)) as usize
                     ..drawn as usize,
                 arrivals: running.arrivals.clone(),
+                sizes: running.sizes.clone(),
             })
         });
         Ok(Box::new(ProtocolScene {
             observer,
             has_line_judges: !spec.processes.judges.is_empty(),
             definition: self.definition.clone(),
-            config: NodeConfig { node: NodeId(0), nodes, settings: settings.collect(), has_transport: false },
+            config: NodeConfig {
+                node: NodeId(0),
+                nodes,
+                settings: settings.collect(),
+                has_transport: phases.is_full_stack,
+            },
             devices: nodes.iter().map(|node| self.simulated_devices(plan, node)).collect::<Result<_, _>>()?,
+            links: (0..linked_clients)
+                .map(|id| ClientLinks::new(ClientId(id), running.arrivals.clone()))
+                .collect(),
+            has_small_limits: running.message_limit.is_some() || number(plan, PlanKey::SmallDevice) > 0,
             running,
             clients: clients.transpose()?,
-            judges: spec.judges.iter().map(|(name, factory)| RunningJudge::new(name, factory)).collect(),
             budget: FaultBudget::new(spec.assumptions.clone(), self.node_groups(plan.schedule().nodes)),
             recovering: spec.recovering.clone(),
             untested: spec.assumptions.untested(self.definition.groups.len() == 1),

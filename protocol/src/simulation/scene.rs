@@ -1,16 +1,14 @@
 //! One run of a protocol: connects its nodes, clients and judges to the world, and decides when the run is over.
 
-use super::ObservedEvent;
 use super::assumptions::RecoveringNodes;
 use super::clients::SimulatedClients;
 use super::costs::CostJudge;
-use super::judges::RunningJudge;
-use super::nodes::RunningNodes;
+use super::full_stack::{ClientLinks, StackNode};
+use super::nodes::{RunningNodes, TYPED_EVENT};
+use super::watched::WatchedProcess;
 use crate::NodeConfig;
 use crate::definition::ProtocolDefinition;
-use seedfast_boundary::{
-    Duration, Geometry, Incarnation, Instant, NodeId, ObservationKind, PeerSet, Process,
-};
+use seedfast_boundary::{Duration, Geometry, Incarnation, Instant, NodeId, PeerSet, Process};
 use seedfast_harness::__private::{FaultBudget, ProcessObserver};
 use seedfast_sim::__private::{FailureRecord, NodeTraffic, RunFault};
 use seedfast_sim::evidence::{Doubt, Evidence};
@@ -18,10 +16,8 @@ use seedfast_sim::strike::PlannedStrike;
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, Damage, Formatted, Nanos, Progress, Scene, Seen, Violation,
 };
-use std::cell::Cell;
+use std::rc::Rc;
 
-/// The kind with which `Context::observe` reports a value.
-const TYPED_EVENT: ObservationKind = ObservationKind(0);
 /// The step by which a run is extended while its clients or its judges are not done.
 const EXTENSION: Duration = Duration::from_millis(100);
 
@@ -32,9 +28,11 @@ pub(super) struct ProtocolScene {
     pub(super) config: NodeConfig,
     /// The devices of each node.
     pub(super) devices: Vec<Formatted>,
-    pub(super) running: RunningNodes,
+    pub(super) running: Rc<RunningNodes>,
+    pub(super) has_small_limits: bool,
     pub(super) clients: Option<Box<dyn SimulatedClients>>,
-    pub(super) judges: Vec<RunningJudge>,
+    /// The connections of each client, in the full stack.
+    pub(super) links: Vec<ClientLinks>,
     pub(super) budget: FaultBudget,
     pub(super) recovering: Vec<RecoveringNodes>,
     /// What no seed tests for lack of a declaration.
@@ -46,11 +44,23 @@ pub(super) struct ProtocolScene {
 }
 
 impl ProtocolScene {
+    fn is_full_stack(&self) -> bool {
+        self.config.has_transport
+    }
+
+    /// Returns what has failed within a turn.
+    fn verdict_of_turns(&mut self) -> Result<(), Violation> {
+        match self.running.failure.get() {
+            Some(failure) => self.fail(Some(failure.clone())),
+            None => Ok(()),
+        }
+    }
+
     /// Returns what the run still waits for after the faults, as the failure that it is if the wait is in vain.
     fn outstanding(&mut self) -> Option<FailureRecord> {
-        self.healed?;
+        self.healed.filter(|_| !self.running.is_cut_short())?;
         let recovery = std::time::Duration::from_nanos(self.recovery);
-        let impaired: Vec<String> = self.running.impaired.iter().map(|node| node.to_string()).collect();
+        let impaired: Vec<String> = self.running.impaired.get().iter().map(|node| node.to_string()).collect();
         let lasting =
             (!impaired.is_empty()).then(|| format!("with only {} impaired", impaired.join(" and ")));
         if let Some(what) = self
@@ -71,9 +81,17 @@ impl ProtocolScene {
             }
             return Some(FailureRecord::new("progress", what));
         }
+        if self.running.is_any_starting() {
+            return Some(FailureRecord::new(
+                "progress",
+                format!("a node is still starting after {recovery:?}"),
+            ));
+        }
         let state = self.running.state();
         let mut failure = self
+            .running
             .judges
+            .borrow_mut()
             .iter_mut()
             .find_map(|judge| judge.check(&state.was_read, |judge| judge.converged(&state)))?;
         let calm =
@@ -94,7 +112,11 @@ impl ProtocolScene {
 impl Scene for ProtocolScene {
     fn process(&mut self, node: NodeId) -> Box<dyn Process> {
         self.config.node = node;
-        self.running.start(node, self.definition.process(&self.config))
+        let process = WatchedProcess::new(self.running.clone(), node, self.definition.process(&self.config));
+        match self.is_full_stack() {
+            true => Box::new(StackNode::new(process, self.definition.name, self.config.nodes)),
+            false => Box::new(process),
+        }
     }
 
     fn devices(&mut self, node: NodeId) -> Formatted {
@@ -120,9 +142,12 @@ impl Scene for ProtocolScene {
     }
 
     fn client(&mut self, client: ClientId, now: Instant, input: ClientInput, out: &mut dyn ClientOutbox) {
-        if let Some(clients) = &mut self.clients
-            && let Err(failure) = clients.turn(client.0.into(), now.as_nanos(), input, out)
-        {
+        let Some(clients) = &mut self.clients else { return };
+        let verdict = match self.links.get_mut(usize::from(client.0)) {
+            Some(links) => links.turn(&mut **clients, now, input, out),
+            None => clients.turn(client.0.into(), now.as_nanos(), input, out),
+        };
+        if let Err(failure) = verdict {
             self.failures.push(*failure);
         }
     }
@@ -132,34 +157,30 @@ impl Scene for ProtocolScene {
             self.failures.extend(self.observer.observe(seen));
             return FailureRecord::verdict(&self.failures);
         }
-        let was_read = &Cell::new(false);
-        let event = ObservedEvent {
-            at: seen.at,
-            node: seen.node,
-            bytes: seen.bytes,
-            impaired: self.running.impaired,
-            was_read,
-        };
-        let failure =
-            self.judges.iter_mut().find_map(|judge| judge.check(was_read, |judge| judge.observe(&event)));
-        self.fail(failure.map(|failure| FailureRecord { node: Some(seen.node.0), ..failure }))
+        if !self.is_full_stack() {
+            self.running.judge_event(seen.at, seen.node, seen.bytes);
+        }
+        self.verdict_of_turns()
+    }
+
+    fn needs_time_of_turns(&self) -> bool {
+        self.is_full_stack()
+    }
+
+    fn before_turn(&mut self, at: Instant) {
+        self.running.now.set(at);
     }
 
     fn checks_every_turn(&self) -> bool {
-        !self.judges.is_empty()
+        true
     }
 
     fn after_turn(&mut self, node: NodeId, _: &dyn Process) -> Result<(), Violation> {
-        let state = self.running.state();
-        let failure = self
-            .judges
-            .iter_mut()
-            .find_map(|judge| judge.check(&state.was_read, |judge| judge.after_turn(&state)));
-        drop(state);
-        let Some(mut failure) = failure else { return Ok(()) };
-        failure.node = Some(node.0);
-        failure.what = format!("after a turn of {node}, {}", failure.what);
-        self.fail(Some(failure))
+        // The full stack has judged the turns and events within its loop.
+        if !self.is_full_stack() {
+            self.running.judge_turn(node);
+        }
+        self.verdict_of_turns()
     }
 
     fn lifecycle(&mut self, _: Instant, node: NodeId, _: Incarnation, up: bool) {
@@ -181,7 +202,7 @@ impl Scene for ProtocolScene {
 
     fn impaired(&mut self, _: Instant, _: NodeId, _: bool) {
         let impaired = self.budget.impaired().all;
-        self.running.impaired = impaired;
+        self.running.impaired.set(impaired);
         self.observer.set_impaired(impaired);
         // A node may halt because it reaches no other, or because its device does not respond.
         impaired.iter().for_each(|node| self.running.set_broken(node));
@@ -215,28 +236,36 @@ impl Scene for ProtocolScene {
             self.clients.as_mut()?.resume(at.as_nanos());
         }
         let last_progress = self.clients.as_ref().map_or(0, |clients| clients.last_progress());
-        let deadline = Instant::from_nanos(self.healed?.as_nanos().max(last_progress) + self.recovery);
+        let connected = self.healed?.as_nanos() + self.observer.reconnection;
+        let deadline = Instant::from_nanos(connected.max(last_progress) + self.recovery);
         self.outstanding().map(|_| deadline.min(at + EXTENSION))
     }
 
     fn progress(&self) -> Progress {
         // A client's turn cannot return a violation, so `finish` does.
-        if self.failures.is_empty() { Progress::Continue } else { Progress::Done }
+        if self.failures.is_empty() && !self.running.is_over() { Progress::Continue } else { Progress::Done }
     }
 
     fn forbids_storms(&self) -> bool {
-        !self.costs.allows_storms
+        !self.costs.allows_storms && !self.is_full_stack()
     }
 
     fn traffic_counted(&mut self, traffic: NodeTraffic) {
-        self.costs.traffic = traffic;
+        // In the full stack the world has counted the chunks of streams, and small limits split messages.
+        if !self.is_full_stack() && !self.has_small_limits {
+            self.costs.traffic = traffic;
+        }
     }
 
     fn finish(&mut self, at: Instant) -> Result<(), Violation> {
         FailureRecord::verdict(&self.failures)?;
+        self.verdict_of_turns()?;
         // Safety comes first, because a lost write often stalls the final reads too.
         if let Some(clients) = &mut self.clients {
             self.failures = clients.judge();
+        }
+        if self.running.is_cut_short() {
+            return FailureRecord::verdict(&self.failures);
         }
         if let Some((node, why)) = self.healed.and(self.running.restart_loop()) {
             let mut failure = FailureRecord::new(
@@ -259,10 +288,18 @@ impl Scene for ProtocolScene {
     }
 
     fn evidence(&self, _: Instant, evidence: &mut Evidence) {
-        self.judges.iter().for_each(|judge| judge.evidence(evidence));
+        let judges = self.running.judges.borrow();
+        judges.iter().for_each(|judge| judge.evidence(evidence));
+        if !self.has_small_limits {
+            self.running.sizes.borrow().evidence(evidence);
+        }
+        if self.is_full_stack() {
+            let unit = if self.running.is_cut_short() { "runs cut short" } else { "runs" };
+            evidence.of("full stack").count(unit, 1);
+        }
         match &self.clients {
             Some(clients) => evidence.merge(clients.evidence()),
-            None if self.judges.is_empty() && !self.has_line_judges => {
+            None if judges.is_empty() && !self.has_line_judges => {
                 let doubt =
                     Doubt::new("only a panic could have failed a run", "add `clients` or an `invariant`");
                 evidence.of("judges").warn("no-judges", doubt);

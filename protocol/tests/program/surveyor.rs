@@ -48,7 +48,9 @@ impl TypedProcess for Surveyor {
         let is_young = cx.now.monotonic.as_nanos() < 20_000_000_000;
         self.meet(format!("incarnation {}, young clock {is_young}", incarnation.0), cx);
         self.meet(format!("wall clock after 2020 {}", cx.now.wall.0 > 1_577_836_800_000_000_000), cx);
-        self.meet(format!("{devices:?} {queue_depth} {frame_limit} {:?}", cx.limits()), cx);
+        let geometry: Vec<_> =
+            devices.iter().map(|device| (device.media, device.atomic, device.alignment)).collect();
+        self.meet(format!("{geometry:?} {queue_depth} {frame_limit} {:?}", cx.limits()), cx);
         let op = OperationId { incarnation: *incarnation, number: 1 };
         let all = Range { at: 0, length: devices[0].capacity };
         cx.out.submit(

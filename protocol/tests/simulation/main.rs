@@ -6,6 +6,7 @@ mod costs;
 mod edits;
 mod judges;
 mod primary;
+mod production;
 mod regressions;
 mod storms;
 mod timelines;

@@ -59,6 +59,14 @@ keys! {
         DeviceIsNvm "device-is-nvm",
         /// The number of records after which a log asks for a checkpoint. With 0, it asks only when it fills.
         LogCheckpointInterval "log-checkpoint-interval",
+        /// 1 if the nodes of a protocol run in the real loop, transport and front end.
+        FullStack "seedfast-full-stack",
+        /// 1 if their disks have sectors of 4 KiB.
+        LargeSectors "seedfast-large-sectors",
+        /// A small limit of their messages in bytes; 0 for the real one.
+        MessageLimit "seedfast-message-limit",
+        /// 1 if their devices are the smallest that the protocol has declared.
+        SmallDevice "seedfast-small-device",
         /// The number of operations that the clients of a protocol draw.
         OperationsDrawn "operations-drawn",
         /// The number of those that they run, counted from the last.

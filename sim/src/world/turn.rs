@@ -122,6 +122,9 @@ impl World {
         if !self.cx.timeline.admit_turn() {
             return self.livelock(n);
         }
+        if self.rules.needs_time_of_turns {
+            scene.before_turn(self.cx.instant());
+        }
         let node = &mut self.nodes[n];
         if let Input::Completed { op, .. } = input
             && node.is_up()

@@ -100,3 +100,8 @@ fn no_acknowledged_write_is_lost_and_every_recording_replays() {
     );
     println!("{writes} writes, {rounds} rounds of kills; the largest node had {memory:?} KiB\n{report}");
 }
+
+#[test]
+fn deployed_types_stay_readable() {
+    raft::protocol().check_types("tests/types.txt");
+}

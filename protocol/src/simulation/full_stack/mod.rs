@@ -1,0 +1,75 @@
+//! Seeds of the full stack: the nodes run in the loop, the transport and the front end that `serve` runs, over
+//! `seedfast-runtime-sim`. Whatever that code does to a protocol, such a seed does.
+//!
+//! - `node` is the process that the world runs, and `links` are the connections of a client
+//! - `chunks` finds the protocol's values in the bytes of streams, for reports
+//!
+//! Left out are TLS, passwords and the files beside the device. So is the exchange of shapes, because all nodes have one
+//! build, and a trace must not depend on names.
+
+mod chunks;
+mod links;
+mod node;
+
+pub(super) use links::ClientLinks;
+pub(super) use node::StackNode;
+
+use crate::Protocol;
+use seedfast_harness::sampler::{Draws, SECOND};
+use seedfast_runtime::transport::Limits;
+use seedfast_sim::__private::{PlanKey, RunPlan};
+use seedfast_sim::Nanos;
+use seedfast_typed::TypedService;
+
+const PEER_PORT: u16 = 7300;
+const CLIENT_PORT: u16 = 8300;
+/// The default share of the seeds. Each takes several times as long as one of the fast world.
+const DEFAULT_PERCENT: u64 = 5;
+/// The share of them whose disks have sectors of 4 KiB.
+const LARGE_SECTORS_PERCENT: u64 = 25;
+/// The longest time between two retransmissions of a stream.
+const MAX_RETRANSMISSION_DELAY: Nanos = 16 * SECOND;
+
+/// Returns the time that connections may need to work again after faults of this length. As in TCP, the delay before a
+/// retransmission has doubled throughout the faults.
+pub(super) fn reconnection_time(faults: Nanos) -> Nanos {
+    faults.min(MAX_RETRANSMISSION_DELAY) + Limits::DEFAULT.hello.as_nanos()
+}
+
+impl<S: TypedService> Protocol<S> {
+    /// Sets the share of the seeds whose nodes run in the real loop, transport and front end. It is 5 by default. With
+    /// `max_message_delay` or `edit_schedule` it is 0, because a connection retransmits what they have excluded.
+    ///
+    /// # Panics
+    /// If it is above 100.
+    #[track_caller]
+    pub fn full_stack_percent(mut self, percent: u8) -> Self {
+        assert!(percent <= 100, "`full_stack_percent` is {percent}: give it 0 to 100");
+        self.simulation.full_stack_percent = Some(percent.into());
+        self
+    }
+}
+
+impl<S> Protocol<S> {
+    /// Draws whether a seed runs the full stack.
+    pub(super) fn draw_full_stack(&self, plan: &mut RunPlan, draws: &Draws) {
+        let spec = &self.simulation;
+        let usual =
+            if spec.has_edits() || plan.has(&PlanKey::OperationsFactor) { 0 } else { DEFAULT_PERCENT };
+        let mut draw = draws.of("full stack");
+        if !draw.percent(spec.full_stack_percent.unwrap_or(usual)) {
+            return;
+        }
+        plan.set(PlanKey::FullStack, 1);
+        // A user's size or format of a device was chosen for the usual sectors.
+        let has_own_devices = spec.device_size.is_some()
+            || self.definition.groups.iter().any(|group| group.formatter.is_some());
+        if !has_own_devices && draw.percent(LARGE_SECTORS_PERCENT) {
+            plan.set(PlanKey::LargeSectors, 1);
+        }
+        // Other judges extend a run until they are satisfied.
+        if !spec.processes.judges.is_empty() {
+            plan.schedule_mut().end += super::phases::RunPhases::of(spec, plan).reconnection;
+        }
+    }
+}

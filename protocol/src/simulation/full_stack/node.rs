@@ -1,0 +1,157 @@
+//! A node with its loop, its transport and its front end, as one process of the world.
+
+use super::{CLIENT_PORT, PEER_PORT, chunks};
+use crate::simulation::watched::WatchedProcess;
+use crate::stack::{self, ClientFrontEnd, greeting};
+use seedfast_boundary::__private::{QueueRelease, described_writes, is_describing};
+use seedfast_boundary::random::Random;
+use seedfast_boundary::{Input, Instant, Kind, Now, Outbox, Output, PeerSet, Process, Start};
+use seedfast_runtime::runtime::drive::{self, DriveEnd, Ports, Stop, drive};
+use seedfast_runtime::runtime::{Error, Membership, Runtime, Stream, accept, clients};
+use seedfast_runtime::transport::{Limits, Mesh};
+use seedfast_runtime_sim::{AsyncNode, SimListener, SimRuntime};
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+/// The greatest reading with which a monotonic clock begins, in nanoseconds. It stands for a month of uptime.
+const MAX_UPTIME: u64 = 30 * 24 * 3600 * 1_000_000_000;
+
+/// The descriptions of the submissions that the loop has not passed on yet; `None` outside of a replay.
+type PendingDescriptions = Rc<RefCell<Option<VecDeque<Option<String>>>>>;
+
+pub(crate) struct StackNode {
+    stack: AsyncNode,
+    protocol: WatchedProcess,
+    descriptions: PendingDescriptions,
+    /// The monotonic clock of the world at the start, and that of this incarnation, in nanoseconds.
+    origins: (u64, u64),
+}
+
+/// The protocol within the loop. One turn of the world has many of its turns, so it calls the judges itself.
+struct JudgedProcess {
+    protocol: WatchedProcess,
+    descriptions: PendingDescriptions,
+}
+
+impl StackNode {
+    pub(in crate::simulation) fn new(protocol: WatchedProcess, name: &'static str, nodes: PeerSet) -> Self {
+        let descriptions = PendingDescriptions::default();
+        let process = JudgedProcess { protocol: protocol.clone(), descriptions: descriptions.clone() };
+        let stack = AsyncNode::new(move |runtime, start| async move {
+            match serve(runtime, start, process, name, nodes).await {
+                Ok(DriveEnd::Halted(why)) => why,
+                Ok(DriveEnd::Stopped) => unreachable!("the world only crashes a node"),
+                Err(error) => error.to_string(),
+            }
+        });
+        StackNode { stack, protocol, descriptions, origins: (0, 0) }
+    }
+}
+
+async fn serve(
+    runtime: SimRuntime,
+    given: Start,
+    mut process: JudgedProcess,
+    name: &str,
+    nodes: PeerSet,
+) -> Result<DriveEnd, Error> {
+    let Start { cluster, node, incarnation, .. } = given;
+    let devices = vec![runtime.device("disk0").await?];
+    let listener = runtime.listen(&format!("{node}:{CLIENT_PORT}")).await?;
+    let members = nodes.iter().map(|member| (member, format!("{member}:{PEER_PORT}"))).collect();
+    let frame = process.protocol.nodes.message_limit.unwrap_or(Limits::DEFAULT.frame);
+    let queue = QueueRelease::FRAMES * frame as usize;
+    let limits = Limits { frame, outgoing: queue, incoming: queue, ..Limits::DEFAULT };
+    let endpoint = Mesh::open(&runtime, Membership { cluster, me: node, members }, limits).await?;
+    stack::join(&runtime, &endpoint, nodes.without(node)).await;
+
+    let front_end = ClientFrontEnd::new(clients::Limits::SHIPPED.patience, "");
+    let start = Start { incarnation, ..drive::start(&runtime, cluster, node, &endpoint, &devices) };
+    let mut ports = Ports { endpoint, devices, clients: front_end.clients.clone(), stop: Stop::default() };
+    runtime.spawn(accept_clients(runtime.clone(), listener, greeting::encode(name, node, false), front_end));
+    Ok(drive(&runtime, &mut process, start, &mut ports, &mut ()).await)
+}
+
+async fn accept_clients(
+    runtime: SimRuntime,
+    mut listener: SimListener,
+    greeting: Vec<u8>,
+    front_end: ClientFrontEnd,
+) {
+    while let Ok(mut stream) = accept(&mut listener).await {
+        stream.write(&mut greeting.clone());
+        runtime.spawn(front_end.clone().serve(runtime.clone(), stream));
+    }
+}
+
+impl Process for JudgedProcess {
+    fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        // The report shows the state that has failed, and an endless chain of timers has to end.
+        if self.protocol.nodes.is_over() {
+            return;
+        }
+        let first = out.outputs().len();
+        match &mut *self.descriptions.borrow_mut() {
+            None => self.protocol.turn(now, input, out),
+            Some(pending) => {
+                let described = described_writes(out, |out| self.protocol.turn(now, input, out));
+                for output in &out.outputs()[first..] {
+                    if let Output::Submit { op, .. } = output {
+                        pending.push_back(
+                            described.iter().find(|(own, _)| own == op).map(|(_, text)| text.clone()),
+                        );
+                    }
+                }
+            }
+        }
+        self.protocol.nodes.judge_inner_turn(self.protocol.node, &out.outputs()[first..]);
+    }
+}
+
+impl Process for StackNode {
+    fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        if let Input::Start(start) = &input {
+            // A real clock begins at zero in each process, and the former process may have run for long.
+            let mut random = Random::new(&start.entropy);
+            let uptime = random.below(MAX_UPTIME);
+            self.origins = (now.monotonic.as_nanos(), if random.below(2) == 0 { 0 } else { uptime });
+            *self.descriptions.borrow_mut() = is_describing(out).then(VecDeque::new);
+        }
+        let (outer, inner) = self.origins;
+        let shift = |at: Instant, from, to| {
+            Instant::from_nanos(at.as_nanos().saturating_sub(from).saturating_add(to))
+        };
+        self.stack.turn(Now { monotonic: shift(now.monotonic, outer, inner), ..now }, input, out);
+        for index in 0..out.outputs().len() {
+            match &mut out.outputs_mut()[index] {
+                Output::Timer { at: Some(at), .. } => *at = shift(*at, inner, outer),
+                // The runtime gives operations other ids, and keeps their order.
+                &mut Output::Submit { op, .. } => {
+                    if let Some(text) =
+                        self.descriptions.borrow_mut().as_mut().and_then(VecDeque::pop_front).flatten()
+                    {
+                        out.describe_write(op, || text);
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn describe(&self, _: Kind, chunk: &[u8]) -> Option<String> {
+        chunks::messages(&self.protocol, chunk)
+    }
+
+    fn describe_request(&self, chunk: &[u8]) -> Option<String> {
+        chunks::requests(&self.protocol, chunk)
+    }
+
+    fn describe_response(&self, chunk: &[u8]) -> Option<String> {
+        chunks::responses(&self.protocol, chunk)
+    }
+
+    fn describe_state(&self) -> Option<String> {
+        self.protocol.describe_state()
+    }
+}

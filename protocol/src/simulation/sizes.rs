@@ -1,0 +1,119 @@
+//! The sizes of a run: the seeds with small limits, and the largest items of all others.
+
+use crate::Protocol;
+use seedfast_harness::sampler::Draws;
+use seedfast_runtime::transport::Limits;
+use seedfast_sim::__private::{FailureRecord, MeasuredSize, PlanKey, RunPlan, SizedItem, add_size};
+use seedfast_sim::evidence::Evidence;
+use seedfast_typed::TypedService;
+
+/// The share of the seeds with each small limit, for a protocol that has declared it.
+const SMALL_PERCENT: u64 = 25;
+/// The limit of messages is one of these multiples of the smallest. A batch exceeds a limit that one entry does not.
+const MESSAGE_FACTORS: [u64; 5] = [1, 1, 4, 16, 64];
+/// Items have grown if the largest exceeds those of the first quarter by half and by this many bytes, which is more than
+/// a few counters add, and if it was reached in this many steps.
+const MIN_GROWTH: u64 = 24;
+const MIN_STEPS: usize = 3;
+
+/// Limits that only simulations have. These methods need the feature `sim`.
+impl<S: TypedService> Protocol<S> {
+    /// Declares that the nodes size their messages by `cx.limits()` and `cx.room_towards`, and work with a limit as low as
+    /// `bytes`. Some seeds then have such limits, and queues to match, so that a short run reaches them.
+    ///
+    /// # Panics
+    /// Unless it is from 16 bytes to 1 MiB.
+    #[track_caller]
+    pub fn smallest_message_limit(mut self, bytes: u32) -> Self {
+        assert!(
+            (16..=Limits::DEFAULT.frame).contains(&bytes),
+            "`smallest_message_limit` is {bytes}: give it 16 bytes to 1 MiB"
+        );
+        self.simulation.smallest_message_limit = Some(bytes);
+        self
+    }
+
+    /// Declares that the nodes size their records and checkpoints by [`TypedLog::limits`](crate::TypedLog::limits), and
+    /// work on a device of `bytes`. Some seeds then have such devices. A log needs at least 64 KiB.
+    pub fn smallest_device(mut self, bytes: u64) -> Self {
+        self.simulation.smallest_device = Some(bytes);
+        self
+    }
+}
+
+impl<S> Protocol<S> {
+    pub(super) fn draw_limits(&self, plan: &mut RunPlan, draws: &Draws) {
+        let mut draw = draws.of("message limit");
+        if let Some(smallest) = self.simulation.smallest_message_limit.filter(|_| draw.percent(SMALL_PERCENT))
+        {
+            let limit = u64::from(smallest) * draw.one_of(&MESSAGE_FACTORS);
+            plan.set(PlanKey::MessageLimit, limit.min(Limits::DEFAULT.frame.into()));
+        }
+        if self.simulation.smallest_device.is_some() && draws.of("small device").percent(SMALL_PERCENT) {
+            plan.set(PlanKey::SmallDevice, 1);
+        }
+    }
+
+    /// Returns the limit of messages, if the plan has a small one. It is never below the declared one.
+    pub(super) fn message_limit(&self, plan: &RunPlan) -> Option<u32> {
+        let drawn = plan.get(&PlanKey::MessageLimit).filter(|bytes| *bytes > 0)?;
+        Some(drawn.clamp(self.simulation.smallest_message_limit?.into(), Limits::DEFAULT.frame.into()) as u32)
+    }
+}
+
+/// The items of one type.
+#[derive(Default)]
+struct SizeHistory {
+    count: u64,
+    limit: u64,
+    /// Each item that was larger than all before it: its number, and its length.
+    highs: Vec<(u64, u64)>,
+}
+
+/// The sizes of one run, by [`SizedItem`].
+#[derive(Default)]
+pub(super) struct SizeMeter([SizeHistory; 5]);
+
+impl SizeMeter {
+    /// Counts an item.
+    ///
+    /// # Errors
+    /// If real processes would drop it. A log reports that to its node instead.
+    #[inline]
+    pub(super) fn add(
+        &mut self,
+        item: SizedItem,
+        bytes: usize,
+        limit: usize,
+    ) -> Result<(), Box<FailureRecord>> {
+        let history = &mut self.0[item as usize];
+        history.count += 1;
+        if history.highs.last().is_some_and(|(_, largest)| *largest >= bytes as u64) {
+            return Ok(());
+        }
+        history.highs.push((history.count, bytes as u64));
+        history.limit = limit as u64;
+        if bytes <= limit || matches!(item, SizedItem::Record | SizedItem::Checkpoint) {
+            return Ok(());
+        }
+        let name = item.name();
+        let what = format!(
+            "a {name} of {bytes} bytes exceeds the limit of {limit}, so it would never arrive: split it, or refuse what causes it"
+        );
+        let mut failure = FailureRecord::new("size", what);
+        failure.identity.rule = name.to_owned();
+        Err(failure.into())
+    }
+
+    pub(super) fn evidence(&self, evidence: &mut Evidence) {
+        use SizedItem::{Checkpoint, Message, Record, Request, Response};
+        for what in [Message, Request, Response, Record, Checkpoint] {
+            let SizeHistory { count, limit, ref highs } = self.0[what as usize];
+            let Some(&(_, largest)) = highs.last() else { continue };
+            let steps_early = highs.partition_point(|(number, _)| *number <= count.div_ceil(4));
+            let (_, early) = highs[steps_early - 1];
+            let grew = highs.len() - steps_early >= MIN_STEPS && largest >= early + MIN_GROWTH.max(early / 2);
+            add_size(evidence, MeasuredSize { what, largest, limit, grew });
+        }
+    }
+}

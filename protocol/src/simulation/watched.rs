@@ -1,0 +1,105 @@
+//! The handle with which a host runs a node. It records what the judges need of each turn.
+
+use super::nodes::{NodePhase, RunningNodes};
+use crate::definition::InspectableProcess;
+use crate::log::is_write;
+use seedfast_boundary::__private::{HostNote, with_notes};
+use seedfast_boundary::{Input, Kind, NodeId, Now, Outbox, Output, Process};
+use seedfast_sim::__private::{FailureRecord, SizedItem};
+use seedfast_typed::__private::MAX_RESPONSE;
+use std::rc::Rc;
+
+#[derive(Clone)]
+pub(super) struct WatchedProcess {
+    pub(super) nodes: Rc<RunningNodes>,
+    pub(super) node: NodeId,
+    frame_limit: usize,
+}
+
+impl WatchedProcess {
+    /// Begins an incarnation.
+    pub(super) fn new(nodes: Rc<RunningNodes>, node: NodeId, process: Box<dyn InspectableProcess>) -> Self {
+        nodes.slot(node).process.replace(Some(process));
+        nodes.slot(node).phase.set(NodePhase::Starting);
+        WatchedProcess { nodes, node, frame_limit: 0 }
+    }
+
+    fn measure(&self, item: SizedItem, bytes: usize, limit: usize) {
+        if let Err(failure) = self.nodes.sizes.borrow_mut().add(item, bytes, limit) {
+            self.nodes.fail(self.node, *failure);
+        }
+    }
+
+    fn take_note(&self, note: HostNote) {
+        match note {
+            HostNote::Undecodable { from, why } => {
+                let what = format!("{} has dropped an intact message of {from}, which {why}", self.node);
+                self.nodes.fail(self.node, FailureRecord::new("undecodable message", what));
+            }
+            HostNote::Record { bytes, limit } => {
+                self.measure(SizedItem::Record, bytes as usize, limit as usize)
+            }
+            HostNote::Checkpoint { bytes, limit } => {
+                self.measure(SizedItem::Checkpoint, bytes as usize, limit as usize)
+            }
+            HostNote::LogOpened(_) | HostNote::LogRecovered => {}
+        }
+    }
+}
+
+impl Process for WatchedProcess {
+    fn turn(&mut self, now: Now, mut input: Input, out: &mut Outbox) {
+        let (slot, arrivals) = (self.nodes.slot(self.node), &self.nodes.arrivals);
+        match &mut input {
+            Input::Start(start) => {
+                start.frame_limit = self.nodes.message_limit.unwrap_or(start.frame_limit);
+                self.frame_limit = start.frame_limit as usize;
+                slot.phase.set(NodePhase::Running);
+            }
+            Input::Request { sequence, .. } => arrivals.record(*sequence),
+            _ => {}
+        }
+        let mut record = slot.record.borrow_mut();
+        record.damage_filter.before_turn(&input);
+        // The outbox of the loop also has the earlier turns of the burst.
+        let first = out.outputs().len();
+        if let Some(process) = &mut *slot.process.borrow_mut() {
+            for note in with_notes(out, |out| process.turn(now, input, out)) {
+                self.take_note(note);
+            }
+        }
+        let Some(outputs @ [_, ..]) = out.outputs().get(first..) else { return };
+        record.damage_filter.after_turn(outputs);
+        for output in outputs {
+            match output {
+                Output::Send { frame, .. } => self.measure(SizedItem::Message, frame.len(), self.frame_limit),
+                Output::Respond { bytes, .. } => {
+                    self.measure(SizedItem::Response, bytes.len(), MAX_RESPONSE);
+                    if arrivals.keeps_responses.get() {
+                        arrivals.responses.borrow_mut().push(bytes.clone());
+                    }
+                }
+                Output::Submit { .. } => record.has_written = record.has_written || is_write(output),
+                Output::Halt { why } => return record.halts.push(String::from_utf8_lossy(why).into_owned()),
+                _ => {}
+            }
+        }
+    }
+
+    fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
+        self.nodes.slot(self.node).borrow().describe(kind, frame)
+    }
+
+    fn describe_request(&self, request: &[u8]) -> Option<String> {
+        self.nodes.slot(self.node).borrow().describe_request(request)
+    }
+
+    fn describe_response(&self, response: &[u8]) -> Option<String> {
+        self.nodes.slot(self.node).borrow().describe_response(response)
+    }
+
+    fn describe_state(&self) -> Option<String> {
+        let slot = self.nodes.slot(self.node);
+        (slot.phase.get() != NodePhase::Starting).then(|| slot.borrow().describe_state())?
+    }
+}
