@@ -128,7 +128,7 @@ impl ProcessSpec {
         let running = plan.schedule().nodes.into();
         Ok(ProcessObserver {
             strikes: StrikeTracker::of_run(&self.surface(nodes), plan.schedule())?,
-            reconnection: 0,
+            grace: 0,
             judge: LogJudge::new(&self.judges),
             end: Instant::from_nanos(plan.schedule().end),
             // An edit may add any fault.
@@ -142,8 +142,8 @@ impl ProcessSpec {
 pub struct ProcessObserver {
     /// The state of the rules.
     pub strikes: StrikeTracker,
-    /// The time after the faults that connections need to work again. A quiet stretch is too short for that.
-    pub reconnection: Nanos,
+    /// The time after the faults that no deadline counts. A quiet stretch is not judged then.
+    pub grace: Nanos,
     judge: LogJudge,
     end: Instant,
     idle_faults: Option<Doubt>,
@@ -166,7 +166,7 @@ impl ProcessObserver {
 
     /// Implements [`Scene::aim`](seedfast_sim::Scene::aim).
     pub fn aim(&mut self, at: Instant, number: u32, strike: &PlannedStrike) -> Option<NodeId> {
-        if let Some(lasts) = self.strikes.quiet_time(at, strike).filter(|_| self.reconnection == 0) {
+        if let Some(lasts) = self.strikes.quiet_time(at, strike).filter(|_| self.grace == 0) {
             self.judge.quiet(at, lasts);
         }
         self.strikes.aim(at, number, strike)
@@ -176,7 +176,7 @@ impl ProcessObserver {
     pub fn healed(&mut self, at: Instant) {
         self.strikes.cancel();
         self.judge.healed(at);
-        self.judge.postpone_deadlines(Instant::from_nanos(at.as_nanos() + self.reconnection));
+        self.judge.postpone_deadlines(Instant::from_nanos(at.as_nanos() + self.grace));
     }
 
     /// Shows the judges which nodes have a lasting fault.

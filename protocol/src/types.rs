@@ -7,6 +7,7 @@ use seedfast_boundary::{ClusterId, Geometry, Incarnation, Input, NodeId, Now, Ou
 use seedfast_runtime::transport::Limits;
 use seedfast_typed::__private::TypeShapes;
 use seedfast_typed::TypedService;
+use std::io::Write;
 use std::path::Path;
 use std::{fs, io};
 
@@ -31,7 +32,8 @@ pub(crate) fn log_shapes(text: fn() -> String) -> TypeShapes {
 
 impl<S: TypedService> Protocol<S> {
     /// Compares the types of messages, requests, responses, records and checkpoints with those in `file`. Call it in a
-    /// test, and commit the file. The first call creates it, and a compatible change updates it.
+    /// test, and commit the file. The first call creates it, and a compatible change updates it. A log is found if its node
+    /// opens it in `start`.
     ///
     /// # Panics
     /// If this build would misread or refuse a value of the types in the file; the message names the difference. Also if
@@ -62,6 +64,13 @@ fn check_file(current: &TypeShapes, file: &Path) -> Result<(), String> {
         return Err(format!(
             "this file has other types than the program ({difference}): {ADVICE}; if they were never deployed, delete the file"
         ));
+    }
+    if let Some(place) = current.untraceable() {
+        // Unlike `eprintln`, this is shown by a test that passes.
+        let _ = writeln!(
+            io::stderr(),
+            "note: the type at `{place}` cannot be traced, so a change of it would go undetected"
+        );
     }
     let updated = current.succeeding(&saved);
     if updated == saved {

@@ -214,6 +214,11 @@ impl SimRuntime {
     }
 }
 
+/// Stops cutting chunks at drawn positions, so that a report can decode them. Reads may still return any part.
+pub fn keep_chunks_whole(runtime: &SimRuntime) {
+    runtime.streams().keeps_chunks_whole = true;
+}
+
 impl Runtime for SimRuntime {
     type Alarm = SimAlarm;
     type Task = SimTask;

@@ -263,6 +263,8 @@ impl RunAccount<'_> {
             PlanKey::PreemptPercent => Some("threads are preempted".to_owned()),
             PlanKey::SplitPercent => Some(format!("{value} % of writes to sockets arrive in two pieces")),
             PlanKey::FullStack => Some("the nodes run in the real loop and transport".to_owned()),
+            PlanKey::DeployedSettings => Some("the settings have their deployed values".to_owned()),
+            PlanKey::GraceMillis => None,
             PlanKey::MessageLimit => Some("messages have a small limit".to_owned()),
             _ if !is_needed => None,
             PlanKey::LargeSectors => Some("the disks have sectors of 4 KiB".to_owned()),

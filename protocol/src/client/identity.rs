@@ -23,7 +23,9 @@ pub(super) enum ExpectedCluster {
 /// How the members that a node states agree with the client's list, from the worst to the best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum ListFit {
-    /// A listed node is no member. Or the node itself has its listed address, and another member does not.
+    /// A listed node is no member.
+    Foreign,
+    /// The node itself has its listed address, and another member does not.
     Contradicting,
     /// The client reaches the node under another address than its own, so addresses prove nothing.
     Translated,
@@ -36,7 +38,9 @@ fn fit(list: &Cluster, node: NodeId, members: &Cluster) -> ListFit {
     let lacks_node = list.replicas.iter().any(|listed| members.replica(listed.node).is_err());
     if list.replicas.iter().all(agrees) {
         ListFit::Equal
-    } else if lacks_node || list.replica(node).is_ok_and(agrees) {
+    } else if lacks_node {
+        ListFit::Foreign
+    } else if list.replica(node).is_ok_and(agrees) {
         ListFit::Contradicting
     } else {
         ListFit::Translated
@@ -45,13 +49,14 @@ fn fit(list: &Cluster, node: NodeId, members: &Cluster) -> ListFit {
 
 /// Returns the cluster that the replies of some of the `listed` nodes show, and whether further ones can be skipped.
 fn choose(replies: &[(ClusterId, ListFit)], listed: usize) -> Option<(ClusterId, bool)> {
-    let rank = |(cluster, fit): &(ClusterId, ListFit)| {
-        (*fit, replies.iter().filter(|other| other.0 == *cluster).count())
+    let candidates = || replies.iter().filter(|(_, fit)| *fit != ListFit::Foreign);
+    let rank = |&(cluster, fit): &(ClusterId, ListFit)| {
+        (fit == ListFit::Equal, candidates().filter(|other| other.0 == cluster).count())
     };
-    let best = replies.iter().max_by_key(|reply| rank(reply))?;
-    let is_tied = replies.iter().any(|other| other.0 != best.0 && rank(other) == rank(best));
-    let (fit, votes) = rank(best);
-    let (fits, has_majority) = (fit != ListFit::Contradicting, votes > listed / 2);
+    let best = candidates().max_by_key(|reply| (rank(reply), reply.1))?;
+    let is_tied = candidates().any(|other| other.0 != best.0 && rank(other) == rank(best));
+    let fits = best.1 != ListFit::Contradicting;
+    let has_majority = rank(best).1 > listed / 2;
     (!is_tied && (fits || has_majority)).then_some((best.0, fits && has_majority))
 }
 
@@ -81,7 +86,7 @@ impl ExpectedCluster {
                 )
             }
         };
-        if let Some(cluster) = expected {
+        if let Some(cluster) = expected.filter(|_| !matches!(self, ExpectedCluster::Named(_))) {
             *self = ExpectedCluster::Known(cluster);
         }
         if expected != Some(found.cluster) {
@@ -126,7 +131,7 @@ fn survey(
 
 #[cfg(test)]
 mod tests {
-    use super::ListFit::{Contradicting, Equal, Translated};
+    use super::ListFit::{Contradicting, Equal, Foreign, Translated};
     use super::*;
 
     #[test]
@@ -134,15 +139,17 @@ mod tests {
         let members = "0=a:1,1=b:1".parse().unwrap();
         let fits = ["0=a:1", "0=proxy:1,1=proxy:2", "0=a:1,1=c:1", "0=proxy:1,2=proxy:3"]
             .map(|list| fit(&list.parse().unwrap(), NodeId(0), &members));
-        assert_eq!(fits, [Equal, Translated, Contradicting, Contradicting]);
+        assert_eq!(fits, [Equal, Translated, Contradicting, Foreign]);
     }
 
     #[test]
-    fn the_fit_decides_before_the_number_of_nodes() {
+    fn equal_addresses_decide_before_the_number_of_nodes() {
         let (ours, other) = (ClusterId(1), ClusterId(2));
         for (replies, expected) in [
             (&[(ours, Translated)][..], Some((ours, false))),
             (&[(other, Contradicting)], None),
+            (&[(other, Foreign), (other, Foreign)], None),
+            (&[(other, Translated), (ours, Contradicting), (ours, Contradicting)], Some((ours, false))),
             (&[(other, Equal), (ours, Equal)], None),
             (&[(other, Equal), (ours, Equal), (ours, Equal)], Some((ours, true))),
             (&[(other, Contradicting), (other, Contradicting), (ours, Equal)], Some((ours, false))),

@@ -322,6 +322,10 @@ impl<S: TypedService> Client<S> {
             self.shapes.compare(&found.shapes).map_err(|difference| {
                 ConnectFailure::Rejected(format!("it has other types ({difference}): {ADVICE}"))
             })?;
+        } else if matches!(self.expected, ExpectedCluster::Named(_)) {
+            return Err(ConnectFailure::Rejected(
+                "it runs Seedfast 0.1.5, which states no name: upgrade it".into(),
+            ));
         }
         Ok(connection)
     }

@@ -1,6 +1,7 @@
 //! Shares the processes of a run between their host, which runs them, and the judges, which read their state.
 
 use super::ObservedEvent;
+use super::full_stack::InnerTurns;
 use super::judges::RunningJudge;
 use super::sizes::SizeMeter;
 use crate::definition::InspectableProcess;
@@ -19,9 +20,6 @@ use std::rc::Rc;
 pub(super) const TYPED_EVENT: ObservationKind = ObservationKind(0);
 /// Number of halts without a fault from which a node is in a restart loop. The first may follow from the last fault.
 const RESTART_LOOP: usize = 3;
-/// Number of turns after which a run of the full stack ends early. The world sees only the chunks of streams there, so
-/// storms and endless chains of timers are left to the other seeds.
-const MAX_INNER_TURNS: u64 = 500_000;
 
 type BorrowedProcess<'a> = Ref<'a, dyn InspectableProcess>;
 
@@ -96,9 +94,7 @@ pub(super) struct RunningNodes {
     pub(super) impaired: Cell<PeerSet>,
     /// The first failure within a turn, which cannot return one.
     pub(super) failure: OnceCell<FailureRecord>,
-    /// In the full stack: the true time, and the number of turns within the loops.
-    pub(super) now: Cell<Instant>,
-    inner_turns: Cell<u64>,
+    pub(super) inner: RefCell<InnerTurns>,
 }
 
 impl RunningNodes {
@@ -214,10 +210,14 @@ impl RunningNodes {
 
     /// Judges a turn within the loop of the full stack, in the order in which the world would.
     pub(super) fn judge_inner_turn(&self, node: NodeId, outputs: &[Output]) {
-        self.inner_turns.update(|turns| turns + 1);
+        if let Some(livelock) = self.inner.borrow_mut().add(node, outputs) {
+            self.fail(node, livelock);
+        }
         for output in outputs {
             match output {
-                Output::Observe { kind: TYPED_EVENT, bytes } => self.judge_event(self.now.get(), node, bytes),
+                Output::Observe { kind: TYPED_EVENT, bytes } => {
+                    self.judge_event(self.inner.borrow().now, node, bytes)
+                }
                 Output::Halt { .. } => return self.stop(node),
                 _ => {}
             }
@@ -226,7 +226,7 @@ impl RunningNodes {
     }
 
     pub(super) fn is_cut_short(&self) -> bool {
-        self.inner_turns.get() >= MAX_INNER_TURNS
+        self.inner.borrow().is_cut_short()
     }
 
     pub(super) fn is_over(&self) -> bool {

@@ -26,12 +26,13 @@ const FAILOVER_PERCENT: u64 = 12;
 /// The least default time without progress that is a stall.
 const DEFAULT_RECOVERY: Nanos = 10 * SECOND;
 /// A correct protocol may need a few of its longest timers to recover, and leave a few requests without a response meanwhile.
-const TIMEOUTS_PER_RECOVERY: u64 = 5;
+pub(super) const TIMEOUTS_PER_RECOVERY: u64 = 5;
 /// Every restart reads the whole log, so a larger device makes seeds slower.
 const DEFAULT_DEVICE_SIZE: u64 = 1 << 20;
 
 /// The numbers that shrinking keeps. Lower ones would move all requests, or give a correct protocol too little time.
-pub(super) const PINNED: [&str; 4] = [
+pub(super) const PINNED: [&str; 5] = [
+    "seedfast-grace-millis",
     "seedfast-workload-millis",
     "seedfast-operations-factor",
     "seedfast-timeout-millis",
@@ -49,8 +50,8 @@ pub(super) struct RunPhases {
     /// The maximum time without progress once the faults have ended.
     pub(super) recovery: Nanos,
     pub(super) is_full_stack: bool,
-    /// The time after the faults that the connections of the full stack get, and that no deadline counts.
-    pub(super) reconnection: Nanos,
+    /// The time after the faults that no deadline counts: for connections, and for timers that only deployed settings have.
+    pub(super) grace: Nanos,
     pub(super) device_size: u64,
     pub(super) awaits_failover: bool,
     pub(super) ends_idle: bool,
@@ -74,16 +75,19 @@ impl RunPhases {
             .max(2 * stretched.unwrap_or_default());
         let is_declared = spec.assumptions.lasting.is_some();
         let is_full_stack = is_set(PlanKey::FullStack);
+        let reconnection = if is_full_stack { reconnection_time(window) } else { 0 };
         RunPhases {
             window,
             is_full_stack,
-            reconnection: if is_full_stack { reconnection_time(window) } else { 0 },
+            grace: reconnection + time(PlanKey::GraceMillis).unwrap_or_default(),
             operations_factor: plan.get(&PlanKey::OperationsFactor).unwrap_or(1).clamp(1, LONG_FACTOR),
             timeout,
             recovery: spec.recovery.unwrap_or(recovery),
             // A protocol without checkpoints must not run out of space only because a seed is long.
             device_size: spec
                 .device_size
+                // No real device is smaller, and deployed settings may rely on that.
+                .filter(|size| *size >= DEFAULT_DEVICE_SIZE || !is_set(PlanKey::DeployedSettings))
                 .unwrap_or(DEFAULT_DEVICE_SIZE * (window / usual).clamp(1, LONG_FACTOR)),
             awaits_failover: is_set(PlanKey::AwaitsFailover),
             ends_idle: is_declared && is_set(PlanKey::EndsIdle),

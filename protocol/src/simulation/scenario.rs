@@ -81,6 +81,15 @@ impl<S> Protocol<S> {
         plan
     }
 
+    pub(super) fn drawn_plan(&self, seed: u64) -> RunPlan {
+        let spec = &self.simulation;
+        // An edit that was written for an earlier release knows only the faults and the times of that release.
+        match spec.assumptions.is_empty() && !spec.edits.is_empty() {
+            true => self.unedited_plan(self.definition.size() as u8, None, seed),
+            false => self.searching_plan(seed),
+        }
+    }
+
     fn edit_plan(&self, plan: &mut RunPlan, seed: u64) {
         let spec = &self.simulation;
         if spec.has_edits() {
@@ -112,7 +121,7 @@ impl<S> Scenario for Protocol<S> {
     }
 
     fn pinned(&self) -> Vec<&'static str> {
-        PINNED.iter().chain(self.simulation.pins.values.keys()).copied().collect()
+        PINNED.to_vec()
     }
 
     fn with_parameters(
@@ -130,16 +139,14 @@ impl<S> Scenario for Protocol<S> {
     fn plan_typed(&self, seed: u64) -> RunPlan {
         let spec = &self.simulation;
         let draws = Draws::new(spec.processes.name, seed);
-        if let Some(deployed) = self.deployed_for(&draws) {
-            return deployed.plan_typed(seed);
-        }
-        // An edit that was written for an earlier release knows only the faults and the times of that release.
-        let mut plan = match spec.assumptions.is_empty() && !spec.edits.is_empty() {
-            true => self.unedited_plan(self.definition.size() as u8, None, seed),
-            false => self.searching_plan(seed),
-        };
+        let mut plan = self.deployed_plan(&draws, seed).unwrap_or_else(|| self.drawn_plan(seed));
+
         self.draw_limits(&mut plan, &draws);
         self.draw_full_stack(&mut plan, &draws);
+        // Other judges than those of lines extend a run until they are satisfied.
+        if !spec.processes.judges.is_empty() {
+            plan.schedule_mut().end += RunPhases::of(spec, &plan).grace;
+        }
         self.edit_plan(&mut plan, seed);
         plan
     }
@@ -167,15 +174,9 @@ impl<S> Scenario for Protocol<S> {
         // A family that has no effect on this plan may have one after an edit, or in a larger cluster.
         let has_other_faults = spec.has_edits() || largest > Some(size);
         // It also checks that the plan has every setting.
-        let mut observer =
-            spec.processes.observer(size, &self.allowed_settings(plan), has_other_faults, plan)?;
-        observer.reconnection = phases.reconnection;
+        let mut observer = spec.processes.observer(size, &self.setting_ranges(), has_other_faults, plan)?;
+        observer.grace = phases.grace;
         let nodes = PeerSet::first(plan.schedule().nodes.into());
-        let settings = self
-            .definition
-            .settings
-            .keys()
-            .map(|name| ((*name).to_owned(), number(plan, PlanKey::named(name))));
 
         let judges = spec.judges.iter().map(|(name, factory)| RunningJudge::new(name, factory)).collect();
         let running = Rc::new(RunningNodes::new(
@@ -184,6 +185,8 @@ impl<S> Scenario for Protocol<S> {
             judges,
             self.message_limit(plan),
         ));
+        running.inner.borrow_mut().max_message_delay =
+            spec.max_message_delays.iter().copied().min().map(super::nanos);
         let linked_clients = if phases.is_full_stack { plan.schedule().clients } else { 0 };
         let clients = spec.clients.as_ref().filter(|_| plan.schedule().clients > 0).map(|clients| {
             let drawn = number(plan, PlanKey::OperationsDrawn)
@@ -207,7 +210,7 @@ impl<S> Scenario for Protocol<S> {
             config: NodeConfig {
                 node: NodeId(0),
                 nodes,
-                settings: settings.collect(),
+                settings: self.setting_values(plan),
                 has_transport: phases.is_full_stack,
             },
             devices: nodes.iter().map(|node| self.simulated_devices(plan, node)).collect::<Result<_, _>>()?,

@@ -103,7 +103,13 @@ impl ProtocolScene {
     /// Records a failure with the state of the nodes. That is no part of the trace, so a user can add to it.
     fn fail(&mut self, failure: Option<FailureRecord>) -> Result<(), Violation> {
         if let Some(failure) = failure.filter(|_| self.failures.is_empty()) {
-            self.failures.push(FailureRecord { remark: self.running.state().describe(), ..failure });
+            let mut remark = self.running.state().describe();
+            if let Some((from, to)) = self.running.inner.borrow().overflow {
+                remark += &format!(
+                    "\nthe queue from {from} to {to} was full and has dropped messages: see `cx.room_towards`"
+                );
+            }
+            self.failures.push(FailureRecord { remark, ..failure });
         }
         FailureRecord::verdict(&self.failures)
     }
@@ -168,7 +174,7 @@ impl Scene for ProtocolScene {
     }
 
     fn before_turn(&mut self, at: Instant) {
-        self.running.now.set(at);
+        self.running.inner.borrow_mut().now = at;
     }
 
     fn checks_every_turn(&self) -> bool {
@@ -236,8 +242,8 @@ impl Scene for ProtocolScene {
             self.clients.as_mut()?.resume(at.as_nanos());
         }
         let last_progress = self.clients.as_ref().map_or(0, |clients| clients.last_progress());
-        let connected = self.healed?.as_nanos() + self.observer.reconnection;
-        let deadline = Instant::from_nanos(connected.max(last_progress) + self.recovery);
+        let settled = self.healed?.as_nanos() + self.observer.grace;
+        let deadline = Instant::from_nanos(settled.max(last_progress) + self.recovery);
         self.outstanding().map(|_| deadline.min(at + EXTENSION))
     }
 
@@ -252,9 +258,8 @@ impl Scene for ProtocolScene {
 
     fn traffic_counted(&mut self, traffic: NodeTraffic) {
         // In the full stack the world has counted the chunks of streams, and small limits split messages.
-        if !self.is_full_stack() && !self.has_small_limits {
-            self.costs.traffic = traffic;
-        }
+        self.costs.is_left_out |= self.is_full_stack() || self.has_small_limits;
+        self.costs.traffic = traffic;
     }
 
     fn finish(&mut self, at: Instant) -> Result<(), Violation> {

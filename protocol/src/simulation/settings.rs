@@ -1,8 +1,9 @@
 //! The values of a protocol's settings in a seed: drawn from their ranges, as deployed, or pinned with `--set`.
 
+use super::phases::TIMEOUTS_PER_RECOVERY;
 use crate::Protocol;
 use seedfast_harness::__private::SettingRanges;
-use seedfast_harness::sampler::Draws;
+use seedfast_harness::sampler::{Draws, MILLI};
 use seedfast_sim::__private::{PlanKey, RunPlan};
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -14,7 +15,7 @@ const DEPLOYED_PERCENT: u64 = 25;
 /// The settings that seeds do not draw.
 #[derive(Default)]
 pub(super) struct PinnedSettings {
-    pub(super) values: BTreeMap<&'static str, u64>,
+    values: BTreeMap<&'static str, u64>,
     /// The name of the scenario with its `--set`. Draws keep the plain name, so a seed keeps its faults.
     pub(super) name: Option<&'static str>,
     /// The protocol with all other settings pinned to their deployed values. It has its own timers.
@@ -31,40 +32,43 @@ impl Clone for PinnedSettings {
 impl<S> Protocol<S> {
     /// Returns the ranges from which seeds draw.
     pub(super) fn setting_ranges(&self) -> SettingRanges {
-        let declared =
-            self.definition.settings.iter().map(|(name, setting)| (*name, setting.simulated.clone()));
-        let mut ranges: SettingRanges = declared.collect();
-        ranges.extend(self.simulation.pins.values.iter().map(|(name, value)| (*name, *value..=*value)));
-        ranges
+        self.definition.settings.iter().map(|(name, setting)| (*name, setting.simulated.clone())).collect()
     }
 
-    /// Returns the ranges in which the settings of a plan have to be, which is wherever a seed could have put them.
-    pub(super) fn allowed_settings(&self, plan: &RunPlan) -> SettingRanges {
-        let value = |name| plan.get(&PlanKey::named(name));
-        let is_pinned =
-            |name| self.simulation.pins.values.get(name).is_some_and(|pin| Some(*pin) == value(name));
-        let unpinned = self.definition.settings.iter().filter(|(name, _)| !is_pinned(**name));
-        if unpinned.clone().all(|(name, setting)| value(name) == Some(setting.default)) {
-            return SettingRanges::new();
-        }
-        unpinned.map(|(name, setting)| (*name, setting.simulated.clone())).collect()
+    /// Returns what the nodes of a run get. Deployed values are part of the program, so a bundle follows their correction.
+    pub(super) fn setting_values(&self, plan: &RunPlan) -> BTreeMap<String, u64> {
+        let is_deployed = plan.get(&PlanKey::DeployedSettings).is_some_and(|number| number > 0);
+        let values = self.definition.settings.iter().map(|(name, setting)| {
+            let drawn = plan.get(&PlanKey::named(name)).filter(|_| !is_deployed);
+            let pinned = self.simulation.pins.values.get(name).copied();
+            ((*name).to_owned(), pinned.or(drawn).unwrap_or(setting.default))
+        });
+        values.collect()
     }
 
-    /// Returns the protocol as it is deployed, if this seed is to run that.
-    pub(super) fn deployed_for(&self, draws: &Draws) -> Option<&Protocol<()>> {
+    /// Draws the faults of a seed, if it has the deployed settings.
+    pub(super) fn deployed_plan(&self, draws: &Draws, seed: u64) -> Option<RunPlan> {
         let pins = &self.simulation.pins;
         if pins.values.len() == self.definition.settings.len()
             || !draws.of("deployed").percent(DEPLOYED_PERCENT)
         {
             return None;
         }
-        Some(pins.deployed.get_or_init(|| {
+        let deployed = pins.deployed.get_or_init(|| {
             let mut deployed = self.retyped();
             for (name, setting) in &self.definition.settings {
                 deployed.simulation.pins.values.entry(name).or_insert(setting.default);
             }
             Box::new(deployed)
-        }))
+        });
+        let mut plan = deployed.drawn_plan(seed);
+        plan.set(PlanKey::DeployedSettings, 1);
+        // The user's deadlines were chosen for the simulated ranges.
+        let longest = deployed.timers().longest();
+        if longest > self.timers().longest() {
+            plan.set(PlanKey::GraceMillis, TIMEOUTS_PER_RECOVERY * longest / MILLI);
+        }
+        Some(plan)
     }
 
     /// Returns the protocol under another name, with some settings pinned.

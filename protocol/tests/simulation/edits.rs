@@ -73,6 +73,9 @@ fn edited_schedules_keep_their_plans_and_traces() {
             .rule("own", rule())
             .edit_schedule(move |schedule, _| edit(schedule))
             .max_message_delay(Duration::from_millis(400));
+        // Otherwise some plans would also ask for the deployed value, which is no part of a schedule.
+        let protocol =
+            protocol.with_parameters("pinned", &[("restart-millis", "1")].into()).unwrap().unwrap();
         let cluster = ProcessCluster::new("edits", 3, |setup| Typed::new(Primary::default(), setup.nodes))
             .rule("own", rule())
             .edit_schedule(edit);

@@ -67,7 +67,7 @@ fn the_full_stack_judges_and_describes_a_protocol() {
     assert!(report(stack(Bug::None), "--seeds 0..20 --strict", 0).contains("full stack"));
     assert!(violations(&stack(Bug::Amnesia), 50).next().is_some());
     let replay = command(stack(Bug::None), "replay primary 1 --check", "--verbose", 0);
-    assert!(["TCP connect", "writes Put(", "Get("].iter().all(|part| replay.contains(part)), "{replay}");
+    assert!(["TCP connect", "Put(", "Get(", "writes "].iter().all(|part| replay.contains(part)), "{replay}");
 }
 
 #[test]
@@ -83,7 +83,12 @@ fn a_transfer_that_overflows_the_queue_stalls_and_one_that_reads_the_room_comple
     };
     let careless = transfer(|_, cx| (0..PARTS).for_each(|part| cx.broadcast(&(part, "x".repeat(50)))));
     let text = report(careless, "--seeds 0..60", 1);
-    assert!(text.contains("the real loop and transport") && text.contains("small limit"), "{text}");
+    assert!(
+        text.contains("the real loop and transport")
+            && text.contains("small limit")
+            && text.contains("was full"),
+        "{text}"
+    );
     let careful = transfer(|ticks, cx| {
         for part in ticks..ticks + PARTS {
             if cx.room_towards(NodeId(1 - cx.node.0)) >= cx.limits().message {
@@ -174,4 +179,31 @@ fn seeds_draw_the_deployed_value_and_set_pins_one() {
         command(limited(), "run --seeds 0..1 --set batch=300 --out", folder.path().to_str().unwrap(), 1);
     let bundle = text.split_whitespace().find(|word| word.ends_with(".repro")).unwrap();
     assert!(command(limited(), "replay", bundle, 1).contains("the batch is 300"));
+}
+
+#[test]
+fn the_full_stack_finds_a_livelock_and_keeps_to_the_maximum_delay() {
+    struct Spinner;
+    impl TypedProcess for Spinner {
+        type Message = i64;
+
+        fn start(&mut self, _: &Start, _: &mut Context<'_, Self>) {}
+
+        fn receive(&mut self, _: NodeId, number: i64, cx: &mut Context<'_, Self>) {
+            cx.send(cx.node, &number);
+        }
+    }
+    let beating = || ticker::<i64>(|ticks, cx| cx.broadcast(&(ticks as i64))).full_stack_percent(100);
+    assert!(violation_of(&beating().nodes(1, |_| Spinner), "livelock").starts_with("n2 took"));
+
+    // A connection loses nothing, so there is a gap only if late messages are discarded.
+    let gapless = || {
+        beating().faults(&[FaultFamily::Partitions]).invariant("no gap", |nodes: &[&Ticker<i64>]| {
+            nodes
+                .iter()
+                .all(|node| node.received.iter().zip(node.received.iter().skip(1)).all(|(a, b)| a + 1 == *b))
+        })
+    };
+    let gaps = |scenario| violations(&scenario, 20).count();
+    assert!(gaps(gapless().max_message_delay(Duration::from_millis(100))) > gaps(gapless()) + 5);
 }

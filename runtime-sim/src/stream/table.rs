@@ -78,6 +78,8 @@ pub(crate) struct Streams {
     due: Option<Instant>,
     /// The maximum length of a chunk with its header, if the world has a limit.
     pub(crate) longest: Option<u32>,
+    /// Whether chunks are never cut at drawn positions.
+    pub(crate) keeps_chunks_whole: bool,
     /// Responses for streams that this node does not have, or no longer has.
     answers: Vec<(Path, ControlReply)>,
 }
@@ -249,7 +251,7 @@ impl Streams {
         let payload =
             self.longest.map_or(usize::MAX, |longest| (longest as usize).saturating_sub(CHUNK_HEADER).max(1));
         for ((path, _), entry) in self.entries.iter_mut().filter(|(_, entry)| !entry.pipe.is_idle()) {
-            let cuts = entry.cuts;
+            let cuts = entry.cuts && !self.keeps_chunks_whole;
             let cut = |most: usize| {
                 let most = most.min(payload);
                 if cuts && choices.below(2) == 0 { choices.below(most) + 1 } else { most }

@@ -59,6 +59,10 @@ keys! {
         DeviceIsNvm "device-is-nvm",
         /// The number of records after which a log asks for a checkpoint. With 0, it asks only when it fills.
         LogCheckpointInterval "log-checkpoint-interval",
+        /// 1 if the settings of a protocol have their deployed values, and not those of the plan.
+        DeployedSettings "seedfast-deployed-settings",
+        /// The time by which deadlines are postponed, because those values make timers longer.
+        GraceMillis "seedfast-grace-millis",
         /// 1 if the nodes of a protocol run in the real loop, transport and front end.
         FullStack "seedfast-full-stack",
         /// 1 if their disks have sectors of 4 KiB.

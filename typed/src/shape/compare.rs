@@ -87,23 +87,23 @@ impl ShapeComparison {
         let is_enum = here.kind == ShapeKind::Enum;
         let noun = if is_enum { "variant" } else { "field" };
         for (index, (ours, theirs)) in here.parts.iter().zip(&there.parts).enumerate() {
-            let differs = match (ours.is_named(), theirs.is_named()) {
-                (true, true) => {
-                    !ours.name.split('|').any(|name| theirs.name.split('|').any(|other| other == name))
-                }
+            let differs = if ours.is_named() && theirs.is_named() {
+                !ours
+                    .own_name()
+                    .split('|')
+                    .any(|name| theirs.own_name().split('|').any(|other| other == name))
+            } else {
                 // Types may be renamed freely, but two newtypes of a tuple must not change places.
-                (false, false) => {
-                    let has = |whole: &ShapePart, part: &ShapePart| {
-                        whole.parts.iter().any(|other| other.name == part.name)
-                    };
-                    ours.name != theirs.name && has(there, ours) && has(here, theirs)
-                }
-                _ => false,
+                let has = |whole: &ShapePart, part: &ShapePart| {
+                    whole.parts.iter().any(|other| other.type_name() == part.type_name())
+                };
+                ours.type_name() != theirs.type_name() && has(there, ours) && has(here, theirs)
             };
             if differs {
                 return Err(format!(
                     "{noun} {index} of `{place}` is `{}` here and `{}` there",
-                    ours.name, theirs.name
+                    ours.label(),
+                    theirs.label()
                 ));
             }
             self.compare(ours, theirs, &ours.place_in(place))?;
@@ -114,8 +114,11 @@ impl ShapeComparison {
             false => (there.parts.get(ours), "there"),
         };
         let Some(surplus) = surplus else { return Ok(()) };
-        let name =
-            if surplus.is_named() { format!("`{}`", surplus.name) } else { ours.min(theirs).to_string() };
+        let name = if surplus.is_named() {
+            format!("`{}`", surplus.own_name())
+        } else {
+            ours.min(theirs).to_string()
+        };
         let difference = format!("`{place}` has the {noun} {name} only {side}");
         if !is_enum {
             return Err(difference);

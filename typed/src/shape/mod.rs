@@ -49,8 +49,8 @@ enum ShapeKind {
 /// A type, or a part of one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct ShapePart {
-    /// The name of the field or variant, and its aliases, separated by `|`. A part without a name has that of its type,
-    /// if any, in parentheses.
+    /// The name of the field or variant and its aliases, separated by `|`, and then that of its type in parentheses. Either
+    /// may be missing.
     name: String,
     kind: ShapeKind,
     parts: Vec<ShapePart>,
@@ -94,6 +94,19 @@ impl ShapePart {
         ShapePart { name: "()".to_owned(), kind, parts: Vec::new() }
     }
 
+    fn own_name(&self) -> &str {
+        self.name.split('(').next().unwrap_or_default()
+    }
+
+    fn type_name(&self) -> &str {
+        self.name[self.own_name().len()..].trim_matches(['(', ')'])
+    }
+
+    /// Returns its name in a sentence.
+    fn label(&self) -> &str {
+        if self.is_named() { self.own_name() } else { &self.name }
+    }
+
     fn is_named(&self) -> bool {
         !self.name.starts_with('(')
     }
@@ -102,7 +115,7 @@ impl ShapePart {
     fn place_in(&self, parent: &str) -> String {
         match parent {
             "" => self.name.clone(),
-            _ if self.is_named() => format!("{parent}.{}", self.name),
+            _ if self.is_named() => format!("{parent}.{}", self.own_name()),
             _ => parent.to_owned(),
         }
     }

@@ -266,6 +266,11 @@ impl ProbedParts<'_> {
     }
 }
 
+fn is_standard(name: &str) -> bool {
+    let mut paths = name.split(['<', '(', '[', ' ']).filter_map(|path| path.split_once("::"));
+    paths.all(|(root, _)| matches!(root, "core" | "alloc" | "std"))
+}
+
 impl<'de> SeqAccess<'de> for ProbedParts<'_> {
     type Error = ProbeEnd;
 
@@ -276,9 +281,8 @@ impl<'de> SeqAccess<'de> for ProbedParts<'_> {
         let is_entered = matches!(self.step, Some(ProbeStep::Part(index)) if index == self.next);
         self.next += 1;
         // Where a panic cannot be caught, only types of the standard library get samples.
-        let is_standard =
-            type_name::<S::Value>().split_once("::").is_none_or(|(root, _)| matches!(root, "core" | "alloc"));
-        if cfg!(panic = "abort") && !is_entered && !is_standard {
+
+        if cfg!(panic = "abort") && !is_entered && !is_standard(type_name::<S::Value>()) {
             return Err(ProbeEnd::Refused);
         }
         seed.deserialize(ShapeProbe { path: self.inner.path.filter(|_| is_entered), ..self.inner }).map(Some)

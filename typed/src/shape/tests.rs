@@ -35,6 +35,7 @@ types! {
     struct Confirmed { #[serde(alias = "from")] source: u8, to: u8 }
     struct Term(u64);
     struct Index(u64);
+    struct Vote { index: Index, term: Term }
     enum Tree { Pair(Box<Tree>, Box<Tree>), Leaf(BTreeMap<NonZeroU8, Duration>), #[serde(rename = "a: b")] Odd }
     #[serde(from = "String")]
     struct Picky;
@@ -77,6 +78,7 @@ fn a_change_that_could_be_misread_is_named() {
     for (found, expected) in [
         (change::<Ledger, Shifted>(), "variant 0 of `records` is `Deposit` here and `Fee` there"),
         (change::<Ledger, Ledger<i64>>(), "`records.Fee` is i64 here and u64 there"),
+        (change::<(Term, Index), Vote>(), "field 0 of `records` is `index` here and `(Term)` there"),
         (change::<u8, u16>(), "`records` is u16 here and u8 there"),
         (change::<Move, Swapped>(), "field 0 of `records` is `to` here and `from` there"),
         (change::<Move, Longer>(), "`records` has the field `memo` only here"),

@@ -67,7 +67,8 @@ impl ShapeTracer<'_> {
         let mut parts = Vec::new();
         for (index, name) in self.names_of_parts(&found).into_iter().enumerate() {
             let part = self.after(ProbeStep::Part(index), Self::part);
-            parts.push(ShapePart { name: name.unwrap_or(part.name), ..part });
+            let name = name.map_or(part.name.clone(), |name| name + part.name.trim_start_matches("()"));
+            parts.push(ShapePart { name, ..part });
         }
         self.enclosing.pop();
         match (found.kind, &parts[..]) {

@@ -8,6 +8,7 @@ use crate::stack::greeting;
 use seedfast_boundary::{Buffer, BufferMut, ConnectionId, Instant, NodeId, SessionId};
 use seedfast_runtime::__private::frame::{put_request, take_answer};
 use seedfast_runtime::runtime::{Runtime, Stream, Task, read};
+use seedfast_runtime_sim::__private::keep_chunks_whole;
 use seedfast_runtime_sim::{AsyncClient, SimRuntime, SimStream, SimTask};
 use seedfast_sim::{ClientId, ClientInput, ClientOutbox, ClientOutput};
 use std::cell::{Cell, OnceCell, RefCell};
@@ -52,7 +53,9 @@ impl ClientLinks {
     pub(in crate::simulation) fn new(id: ClientId, arrivals: RequestArrivals) -> Self {
         let shared = Rc::new(SharedLinks { arrivals, ..SharedLinks::default() });
         let links = shared.clone();
-        let streams = AsyncClient::new(id, move |runtime| async move { _ = links.runtime.set(runtime) });
+        let streams = AsyncClient::new(id, move |runtime| async move {
+            keep_chunks_whole(links.runtime.get_or_init(|| runtime))
+        });
         ClientLinks { id, streams, shared, attempts: Vec::new() }
     }
 

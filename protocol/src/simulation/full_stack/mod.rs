@@ -2,6 +2,7 @@
 //! `seedfast-runtime-sim`. Whatever that code does to a protocol, such a seed does.
 //!
 //! - `node` is the process that the world runs, and `links` are the connections of a client
+//! - `turns` bounds what happens within the loops
 //! - `chunks` finds the protocol's values in the bytes of streams, for reports
 //!
 //! Left out are TLS, passwords and the files beside the device. So is the exchange of shapes, because all nodes have one
@@ -10,9 +11,11 @@
 mod chunks;
 mod links;
 mod node;
+mod turns;
 
 pub(super) use links::ClientLinks;
 pub(super) use node::StackNode;
+pub(super) use turns::InnerTurns;
 
 use crate::Protocol;
 use seedfast_harness::sampler::{Draws, SECOND};
@@ -38,7 +41,7 @@ pub(super) fn reconnection_time(faults: Nanos) -> Nanos {
 
 impl<S: TypedService> Protocol<S> {
     /// Sets the share of the seeds whose nodes run in the real loop, transport and front end. It is 5 by default. With
-    /// `max_message_delay` or `edit_schedule` it is 0, because a connection retransmits what they have excluded.
+    /// `edit_schedule` it is 0, because an edit means messages, and would get the segments of connections.
     ///
     /// # Panics
     /// If it is above 100.
@@ -55,7 +58,7 @@ impl<S> Protocol<S> {
     pub(super) fn draw_full_stack(&self, plan: &mut RunPlan, draws: &Draws) {
         let spec = &self.simulation;
         let usual =
-            if spec.has_edits() || plan.has(&PlanKey::OperationsFactor) { 0 } else { DEFAULT_PERCENT };
+            if !spec.edits.is_empty() || plan.has(&PlanKey::OperationsFactor) { 0 } else { DEFAULT_PERCENT };
         let mut draw = draws.of("full stack");
         if !draw.percent(spec.full_stack_percent.unwrap_or(usual)) {
             return;
@@ -66,10 +69,6 @@ impl<S> Protocol<S> {
             || self.definition.groups.iter().any(|group| group.formatter.is_some());
         if !has_own_devices && draw.percent(LARGE_SECTORS_PERCENT) {
             plan.set(PlanKey::LargeSectors, 1);
-        }
-        // Other judges extend a run until they are satisfied.
-        if !spec.processes.judges.is_empty() {
-            plan.schedule_mut().end += super::phases::RunPhases::of(spec, plan).reconnection;
         }
     }
 }

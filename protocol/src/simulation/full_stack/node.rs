@@ -6,9 +6,11 @@ use crate::stack::{self, ClientFrontEnd, greeting};
 use seedfast_boundary::__private::{QueueRelease, described_writes, is_describing};
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{Input, Instant, Kind, Now, Outbox, Output, PeerSet, Process, Start};
+use seedfast_runtime::__private::queue_overflows;
 use seedfast_runtime::runtime::drive::{self, DriveEnd, Ports, Stop, drive};
 use seedfast_runtime::runtime::{Error, Membership, Runtime, Stream, accept, clients};
-use seedfast_runtime::transport::{Limits, Mesh};
+use seedfast_runtime::transport::{Limits, Mesh, MeshView};
+use seedfast_runtime_sim::__private::keep_chunks_whole;
 use seedfast_runtime_sim::{AsyncNode, SimListener, SimRuntime};
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -32,14 +34,15 @@ pub(crate) struct StackNode {
 struct JudgedProcess {
     protocol: WatchedProcess,
     descriptions: PendingDescriptions,
+    mesh: MeshView<SimRuntime>,
 }
 
 impl StackNode {
     pub(in crate::simulation) fn new(protocol: WatchedProcess, name: &'static str, nodes: PeerSet) -> Self {
         let descriptions = PendingDescriptions::default();
-        let process = JudgedProcess { protocol: protocol.clone(), descriptions: descriptions.clone() };
+        let (inner, pending) = (protocol.clone(), descriptions.clone());
         let stack = AsyncNode::new(move |runtime, start| async move {
-            match serve(runtime, start, process, name, nodes).await {
+            match serve(runtime, start, inner, pending, name, nodes).await {
                 Ok(DriveEnd::Halted(why)) => why,
                 Ok(DriveEnd::Stopped) => unreachable!("the world only crashes a node"),
                 Err(error) => error.to_string(),
@@ -52,15 +55,17 @@ impl StackNode {
 async fn serve(
     runtime: SimRuntime,
     given: Start,
-    mut process: JudgedProcess,
+    protocol: WatchedProcess,
+    descriptions: PendingDescriptions,
     name: &str,
     nodes: PeerSet,
 ) -> Result<DriveEnd, Error> {
     let Start { cluster, node, incarnation, .. } = given;
+    keep_chunks_whole(&runtime);
     let devices = vec![runtime.device("disk0").await?];
     let listener = runtime.listen(&format!("{node}:{CLIENT_PORT}")).await?;
     let members = nodes.iter().map(|member| (member, format!("{member}:{PEER_PORT}"))).collect();
-    let frame = process.protocol.nodes.message_limit.unwrap_or(Limits::DEFAULT.frame);
+    let frame = protocol.nodes.message_limit.unwrap_or(Limits::DEFAULT.frame);
     let queue = QueueRelease::FRAMES * frame as usize;
     let limits = Limits { frame, outgoing: queue, incoming: queue, ..Limits::DEFAULT };
     let endpoint = Mesh::open(&runtime, Membership { cluster, me: node, members }, limits).await?;
@@ -68,6 +73,7 @@ async fn serve(
 
     let front_end = ClientFrontEnd::new(clients::Limits::SHIPPED.patience, "");
     let start = Start { incarnation, ..drive::start(&runtime, cluster, node, &endpoint, &devices) };
+    let mut process = JudgedProcess { protocol, descriptions, mesh: endpoint.watch() };
     let mut ports = Ports { endpoint, devices, clients: front_end.clients.clone(), stop: Stop::default() };
     runtime.spawn(accept_clients(runtime.clone(), listener, greeting::encode(name, node, false), front_end));
     Ok(drive(&runtime, &mut process, start, &mut ports, &mut ()).await)
@@ -88,8 +94,12 @@ async fn accept_clients(
 impl Process for JudgedProcess {
     fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
         // The report shows the state that has failed, and an endless chain of timers has to end.
-        if self.protocol.nodes.is_over() {
+        let (nodes, node) = (self.protocol.nodes.clone(), self.protocol.node);
+        if nodes.is_over() || nodes.inner.borrow().is_too_late(node, &input) {
             return;
+        }
+        if let (1.., peer) = queue_overflows(&self.mesh) {
+            nodes.inner.borrow_mut().overflow = Some((node, peer));
         }
         let first = out.outputs().len();
         match &mut *self.descriptions.borrow_mut() {
@@ -105,7 +115,7 @@ impl Process for JudgedProcess {
                 }
             }
         }
-        self.protocol.nodes.judge_inner_turn(self.protocol.node, &out.outputs()[first..]);
+        nodes.judge_inner_turn(node, &out.outputs()[first..]);
     }
 }
 
