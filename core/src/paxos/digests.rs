@@ -233,6 +233,7 @@ impl DigestCheck {
             (majority, None) => self.standing.trust(with(majority), against(majority)),
             (majority, Some(own)) if own == majority => {
                 self.standing.confirm();
+                self.logs.note_confirmed(slot);
                 // A replica that differs may reach only a part of the majority.
                 let (purpose, window) = (DigestPurpose::Majority, with(own).and(counted).0);
                 let votes = DigestFrame { window, ..plain_frame(acceptor, purpose, slot, own) };

@@ -23,9 +23,14 @@ use core::ops::Range;
 pub(crate) struct LogCheck {
     /// The last peer whose log differed, and when that was found.
     pub(crate) conflict: Option<(NodeId, Instant)>,
+    /// Where the own log ended at that conflict, until a majority has confirmed a state from there on. Until then, this
+    /// replica may have the only copy of some writes.
+    pub(crate) contested_below: Option<Slot>,
     /// Since when this incarnation would have found a conflict in any slot that it holds. Conflicts are not stored, and after
     /// a restart the peers may have trimmed the slots that differ.
     pub(crate) watched_since: Option<Instant>,
+    /// Whether this incarnation has given up a state, unlike one that began in quarantine.
+    pub(crate) had_state: bool,
     /// A follower with slots that this leader has not proposed, and the round that would show that no successor has.
     ahead: Option<(NodeId, Ballot, u64)>,
     /// The slot that the log has to reach before a peer with a longer history can be repaired, and vote again.
@@ -33,6 +38,18 @@ pub(crate) struct LogCheck {
 }
 
 impl LogCheck {
+    fn note_conflict(&mut self, acceptor: &Acceptor, now: Now, peer: NodeId) {
+        self.conflict = Some((peer, now.monotonic));
+        self.contested_below = Some(acceptor.log.decided());
+    }
+
+    /// Records that a majority has had this replica's state at `slot`, so that no write below it is only here.
+    pub(crate) fn note_confirmed(&mut self, slot: Slot) {
+        self.contested_below.take_if(|end| *end <= slot);
+        // A leader gets no fingerprints, and its successor may have trimmed more slots.
+        self.watched_since = Some(Instant::ZERO);
+    }
+
     /// Raises the alarm here and at `peer`, whose log differs below `slot`.
     pub(crate) fn report(
         &mut self,
@@ -42,7 +59,7 @@ impl LogCheck {
         slot: Slot,
         out: &mut Outbox,
     ) {
-        self.conflict = Some((peer, now.monotonic));
+        self.note_conflict(acceptor, now, peer);
         plain_frame(acceptor, DigestPurpose::Conflict, slot, 0).send(PeerSet::one(peer), out);
     }
 }
@@ -73,7 +90,7 @@ impl Paxos {
                 let theirs = Slot(frame.window)..frame.slot;
                 let common = theirs.start.max(acceptor.log.base())..theirs.end.min(decided);
                 // What a replica was outvoted for before its restart may lie within its snapshot.
-                let hides_nothing = acceptor.has_state || acceptor.log.base() == Slot(0);
+                let hides_nothing = acceptor.has_state || logs.had_state || acceptor.log.base() == Slot(0);
                 if common.start == acceptor.log.base() && !common.is_empty() && hides_nothing {
                     logs.watched_since.get_or_insert(now.monotonic);
                 }
@@ -89,9 +106,7 @@ impl Paxos {
             (DigestPurpose::Ahead, Role::Leader(leader)) if leader.is_overtaken(acceptor, frame.slot) => {
                 logs.ahead = Some((from, leader.ballot, leader.next_round()));
             }
-            (DigestPurpose::Conflict | DigestPurpose::Forked, _) => {
-                logs.conflict = Some((from, now.monotonic))
-            }
+            (DigestPurpose::Conflict | DigestPurpose::Forked, _) => logs.note_conflict(acceptor, now, from),
             _ => {}
         }
         frame.purpose == DigestPurpose::Forked && is_from_leader && acceptor.has_state
@@ -139,7 +154,7 @@ impl Paxos {
             && leader.ballot == ballot
             && leader.confirmed(acceptor) >= round
         {
-            logs.conflict = Some((peer, now.monotonic));
+            logs.note_conflict(acceptor, now, peer);
             logs.ahead = None;
             plain_frame(acceptor, DigestPurpose::Forked, leader.next(), 0).send(PeerSet::one(peer), out);
         }

@@ -117,6 +117,7 @@ impl Running {
     ) {
         let Running { paxos, storage, snapshots, effects, repairs } = self;
         let turn = &mut StorageTurn { now, storage, effects, out };
+        paxos.digests.logs.had_state |= paxos.acceptor.has_state;
         paxos.acceptor.has_state = false;
         let standing = &mut paxos.digests.standing;
         standing.quarantine = Some(cause);

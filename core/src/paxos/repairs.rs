@@ -93,7 +93,7 @@ impl Running {
         let agreed_since = digests.logs.watched_since.map(|since| since.max(self.repairs.since));
         let is_due = agreed_since.is_some_and(|since| since + HOLD <= now.monotonic);
         let is_steered = self.repairs.is_manual || digests.standing.is_released;
-        if is_due && !is_steered && digests.logs.conflict.is_none() {
+        if is_due && !is_steered && digests.logs.contested_below.is_none() {
             digests.standing.is_held = false;
         }
     }

@@ -197,7 +197,7 @@ impl<M: ChunkedMachine> Replica<M> {
     /// Whether the replica is quarantined, and keeps its stored state until it gets [the command](control) `repair`.
     ///
     /// An outvoted replica whose log agrees with the leader's waits for a minute at most, unless it gets `repair manually`.
-    /// After a restart, that takes a leader which still has the slots from this replica's snapshot on.
+    /// After a restart in quarantine, only logs that were never trimmed can show that.
     pub fn awaits_repair(&self) -> bool {
         self.paxos().is_some_and(|paxos| paxos.digests.standing.is_held)
     }
