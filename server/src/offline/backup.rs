@@ -3,13 +3,14 @@
 use super::archive::{self, Archive};
 use super::medium::{GroupJournal, LockedFile};
 use super::report::StartReport;
-use super::{InspectedJournal, Listing, cli, startup};
+use super::{InspectedJournal, Listing, cli, decode, startup};
 use crate::exit_error::ExitError;
 use crate::identity::{self, DirectoryIdentity};
 use crate::machine::ServedMachine;
 use crate::preserved::PreservedFiles;
 use crate::size;
 use seedfast_core::journal::Metadata;
+use seedfast_core::paxos::__private::stores_dispute;
 use seedfast_core::storage::Range;
 use std::io;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -103,13 +104,24 @@ fn examine(
             false => format!("{at} has no complete state to back up: {why}; back up another replica"),
         }));
     };
+    let must_restore = !options.outvoted && options.preserved.is_none();
+    if must_restore
+        && report.has_unknown_format
+        && let Some(why) = decode::unrestorable_value(&subject.journal(index).1, &metadata)
+    {
+        return Err(ExitError::wrong(format!("{at} cannot be backed up by this program: {why}")));
+    }
     // A script that saves a majority has to go on to the next replica, because `restore` merges this state with no other.
-    if let Some(cause) = start.quarantine.filter(|_| !options.outvoted && options.preserved.is_none()) {
+    if let Some(cause) = start.quarantine.filter(|_| must_restore) {
         return Err(ExitError::wrong(format!(
             "{at} is quarantined, because {cause}: back up another replica, or add --outvoted to examine this state alone"
         )));
     }
     report.problems.iter().for_each(|problem| eprintln!("{}: {problem}", machine.program()));
+    // Every replica may be in the dispute, so a refusal could leave a script without any backup.
+    if stores_dispute(metadata.epoch) {
+        eprintln!("{}: restore this backup alone, or with those of replicas that agree", machine.program());
+    }
     let (mut ranges, GroupJournal(_, whole)) = (counts(&metadata, found.log.used), subject.journal(index).1);
     ranges.iter_mut().for_each(|range| range.at += whole.at);
     let summary = format!(

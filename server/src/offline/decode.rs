@@ -17,6 +17,20 @@ pub(super) fn unknown_values(
     metadata: &Metadata,
     machine: &ServedMachine,
 ) -> Option<String> {
+    // The commands of a user's machine are opaque.
+    first_problem(source, metadata, &|command| machine.name.is_none() && Command::decode(command).is_err())
+}
+
+/// Does the same for the values that `restore` refuses. It copies an unknown command within a known value.
+pub(super) fn unrestorable_value(source: &dyn JournalSource, metadata: &Metadata) -> Option<String> {
+    first_problem(source, metadata, &|_| false)
+}
+
+fn first_problem(
+    source: &dyn JournalSource,
+    metadata: &Metadata,
+    is_unknown: &dyn Fn(&[u8]) -> bool,
+) -> Option<String> {
     let Identity { cluster, group, node, .. } = metadata.identity;
     let (first, mut found) = (metadata.snapshot.map_or(0, |snapshot| snapshot.slot), None);
     let mut driver = SyncDriver::new(Shielded::new(source));
@@ -27,11 +41,9 @@ pub(super) fn unknown_values(
         if found.is_some() || !has_value || record.slot < first {
             return;
         }
-        // The commands of a user's machine are opaque.
-        let is_unknown = |command: &&[u8]| machine.name.is_none() && Command::decode(command).is_err();
         found = match commands_of(&record.payload[ID..]) {
             Err(_) => Some(unknown_value(record.slot)),
-            Ok(commands) => commands.iter().any(is_unknown).then(|| {
+            Ok(commands) => commands.iter().any(|command| is_unknown(command)).then(|| {
                 format!(
                     "slot {} is intact and has a command that this program does not know, and would answer with an error: \
                      use a newer program, unless a native client has sent an invalid command",

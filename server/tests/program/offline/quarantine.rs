@@ -58,13 +58,17 @@ fn backups_from_both_sides_of_a_dispute_are_not_merged() {
     let [wrong, right] = [0, 1].map(|index| {
         cluster.kill(index);
         let file = cluster.directory.path(&format!("backup{index}"));
-        command("backup {} --to {}", &[&cluster.nodes[index].data, &file]).ended(0).with("in a dispute");
+        command("backup {} --to {}", &[&cluster.nodes[index].data, &file])
+            .ended(0)
+            .with("in a dispute")
+            .with("restore this backup alone");
         file
     });
     let (new, flags) =
         (cluster.directory.path("new"), "--data {} --found again --id 1 --cluster 1=127.0.0.1:1");
     command(&format!("restore {{}} {{}} {flags}"), &[&wrong, &right, &new]).ended(1).with("backup alone");
     command(&format!("restore {{}} {flags}"), &[&right, &new]).ended(0);
+    command(&format!("restore {{}} {flags}"), &[&wrong, &cluster.directory.path("other")]).ended(0);
 }
 
 /// Backs the first replica up with these flags, and returns the value of `owner` in a cluster that is restored from that.

@@ -115,9 +115,16 @@ fn a_value_or_a_command_of_an_unknown_format_is_not_sound() {
     }
     let cluster = written(&[], &batch(99, COUNT, &[]));
     let (backup, new) = (cluster.directory.path("backup"), cluster.directory.path("new"));
-    command("backup {} --to {}", &[&cluster.nodes[0].data, &backup]).ended(0).with(UNKNOWN);
+    command("backup {} --to {}", &[&cluster.nodes[0].data, &backup]).ended(1).with(UNKNOWN);
+    command("backup {} --to {} --outvoted", &[&cluster.nodes[0].data, &backup]).ended(0).with(UNKNOWN);
     let restore = "restore {} --data {} --found again --id 1 --cluster 1=127.0.0.1:1";
     is_named(command(restore, &[&backup, &new]).ended(1), UNKNOWN);
+
+    // An invalid command of a client must not prevent backups.
+    let other = written(&[], &batch(ONCE, &[99], &[]));
+    let backup = other.directory.path("backup");
+    command("backup {} --to {}", &[&other.nodes[0].data, &backup]).ended(0);
+    command(restore, &[&backup, &new]).ended(0);
 }
 
 #[test]
