@@ -15,5 +15,6 @@ mod offline;
 mod readiness;
 mod recording;
 mod refusals;
+mod restart_script;
 mod security;
 mod serve;
