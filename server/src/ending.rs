@@ -3,12 +3,17 @@
 use crate::admin::Admin;
 use crate::listeners::Listeners;
 use crate::shutdown;
+use seedfast_core::Duration;
+use seedfast_core::runtime::Runtime;
 use seedfast_core::runtime::drive::Stop;
 use seedfast_core::runtime::race::{Either, race};
 use seedfast_kv::server::RespService;
 use std::cell::Cell;
 use std::rc::Rc;
-use tracing::info;
+use tracing::{info, warn};
+
+/// Maximum time for the handover. With a long election timeout, a supervisor would kill the replica before it gives up.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What follows a run that ended by itself.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -48,7 +53,10 @@ pub(crate) async fn shut_down(
     // Clients are served during the handover, but no more should be sent here.
     service.set_precondition(|| Err("this node is stopping".into()));
     if service.members().len() > 1 {
-        admin.prepare_shutdown().await;
+        let timeout = runtime.sleep(runtime.now().monotonic + HANDOVER_TIMEOUT);
+        if let Either::Second(()) = race(&runtime, admin.prepare_shutdown(), timeout).await {
+            warn!("no other replica has taken over in time");
+        }
     }
     listeners.close();
     service.stop();

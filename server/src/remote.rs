@@ -3,6 +3,7 @@
 use crate::access::{Access, RespConnection};
 use crate::admin::{IN_DOUBT, NOT_LEADER};
 use crate::cli::{AnyReplica, LeaderCommand};
+use crate::election;
 use crate::exit_error::ExitError;
 use crate::machine::ServedMachine;
 use crate::roster::{GroupDocument, MemberDocument, StatusDocument};
@@ -13,14 +14,21 @@ use seedfast_node::__private::access::spellings;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// Maximum time to connect to a replica, and to wait for its reply.
+/// Maximum time to connect to a replica, and to wait for its reply. It is [`scaled`] for a command to the leader.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum time to wait until every group has a leader. Each change of the members is followed by an election.
+/// Maximum time to wait until every group has a leader, before it is [`scaled`]. Each change of the members is followed by an election.
 const ELECTION: Duration = Duration::from_secs(3);
 /// The version from which the store distinguishes relative deadlines from absolute ones.
 const WITH_ELAPSED_TIME: u8 = 5;
 /// What an error states if a request may have arrived.
 const NO_REPLY: &str = "did not reply";
+
+/// Adapts a wait to the election timeout of the replica with this status.
+fn scaled(wait: Duration, status: &StatusDocument) -> Duration {
+    let timeout = status.flags.as_deref().and_then(election::timeout_in);
+    let wait = seedfast_core::Duration::from_nanos(wait.as_nanos() as u64);
+    Duration::from_nanos(election::scaled(wait, timeout).as_nanos())
+}
 
 /// Lets the leader hand over, and prints the result.
 ///
@@ -58,7 +66,7 @@ pub(crate) fn upgrade(at: &AnyReplica, force: bool, machine: &ServedMachine) -> 
 
 /// Prints the status document of a replica.
 pub(crate) fn print_status(at: &AnyReplica) -> Result<(), ExitError> {
-    print_line!("{}", operate(at, &at.server.to_string(), &["JSON"])?);
+    print_line!("{}", operate(at, &at.server.to_string(), &["JSON"], TIMEOUT)?);
     Ok(())
 }
 
@@ -69,7 +77,8 @@ pub(crate) fn status(at: &AnyReplica) -> Result<StatusDocument, ExitError> {
 
 /// Returns the status of the replica at `address`, which has at least one group.
 fn status_of(at: &AnyReplica, address: &str) -> Result<StatusDocument, ExitError> {
-    let status: Option<StatusDocument> = serde_json::from_str(&operate(at, address, &["JSON"])?).ok();
+    let status: Option<StatusDocument> =
+        serde_json::from_str(&operate(at, address, &["JSON"], TIMEOUT)?).ok();
     status
         .filter(|status| (1..=MAX_GROUPS).contains(&status.groups.len()))
         .ok_or_else(|| not_a_replica(address))
@@ -122,7 +131,7 @@ pub(crate) fn misdirected(member: &MemberDocument, address: &str) -> String {
 /// # Errors
 /// A group has no leader, so that its members are not certain.
 pub(crate) fn status_at_leaders(at: &AnyReplica) -> Result<StatusDocument, ExitError> {
-    let until = Instant::now() + ELECTION;
+    let began = Instant::now();
     loop {
         let mut all = status(at)?;
         for index in 0..all.groups.len() {
@@ -130,7 +139,7 @@ pub(crate) fn status_at_leaders(at: &AnyReplica) -> Result<StatusDocument, ExitE
         }
         match all.groups.iter().find(|group| group.role != "leader") {
             None => return Ok(all),
-            Some(_) if Instant::now() < until => sleep(TIMEOUT / 200),
+            Some(_) if began.elapsed() < scaled(ELECTION, &all) => sleep(TIMEOUT / 200),
             Some(group) if group.role == "removed" => {
                 return Err(ExitError::wrong(format!(
                     "{} was removed: name a member with --server",
@@ -172,15 +181,16 @@ pub(crate) fn is_in_doubt(why: &ExitError) -> bool {
 
 /// Sends a subcommand of `SEEDFAST` to the leader of the group with this index, and prints its reply.
 pub(crate) fn at_leader(at: &AnyReplica, index: usize, words: &[&str]) -> Result<(), ExitError> {
-    let until = Instant::now() + TIMEOUT;
+    let began = Instant::now();
     loop {
         let own = status(at)?;
         let (address, group) = leader(at, &own, index)?;
         let id = group.id.to_string();
         let front: &[&str] = if own.groups.len() > 1 { &["GROUP", &id] } else { &[] };
-        match operate(at, &address, &[front, words].concat()) {
+        let timeout = scaled(TIMEOUT, &own);
+        match operate(at, &address, &[front, words].concat(), timeout) {
             // The leader has changed since the status, and nothing was done.
-            Err(why) if why.to_string().contains(NOT_LEADER) && Instant::now() < until => {
+            Err(why) if why.to_string().contains(NOT_LEADER) && began.elapsed() < timeout => {
                 sleep(TIMEOUT / 200)
             }
             reply => return reply.map(|text| print_line!("{text}")),
@@ -189,9 +199,9 @@ pub(crate) fn at_leader(at: &AnyReplica, index: usize, words: &[&str]) -> Result
 }
 
 /// Sends a subcommand of `SEEDFAST`, and returns the text of its reply.
-fn operate(at: &AnyReplica, address: &str, words: &[&str]) -> Result<String, ExitError> {
+fn operate(at: &AnyReplica, address: &str, words: &[&str], timeout: Duration) -> Result<String, ExitError> {
     let words: Vec<&[u8]> = ["SEEDFAST"].iter().chain(words).map(|word| word.as_bytes()).collect();
-    match request(at, address, &words)? {
+    match request(at, address, &words, timeout)? {
         RespValue::Bytes(text) => Ok(String::from_utf8_lossy(&text).into_owned()),
         RespValue::Error(why) if why.starts_with("ERR unknown subcommand") => {
             Err(ExitError::wrong(format!("{address} runs an older build: restart it with this one first")))
@@ -210,10 +220,15 @@ pub(crate) fn not_a_replica(address: &str) -> ExitError {
     ExitError::usage(format!("{address} is not a replica of seedfast-kv: check --server"))
 }
 
-fn request(at: &AnyReplica, address: &str, words: &[&[u8]]) -> Result<RespValue, ExitError> {
+fn request(
+    at: &AnyReplica,
+    address: &str,
+    words: &[&[u8]],
+    timeout: Duration,
+) -> Result<RespValue, ExitError> {
     let access =
         Access::from_files(at.tls_ca.as_deref(), at.password_file.as_deref()).map_err(ExitError::usage)?;
-    let reply = access.connect(address, TIMEOUT).and_then(|stream| {
+    let reply = access.connect(address, timeout).and_then(|stream| {
         let mut connection = RespConnection::new(stream);
         let mut exchange = |words: &[&[u8]]| connection.send(words).and_then(|()| connection.receive());
         // If the password is wrong, the reply to the request shows that too.

@@ -93,7 +93,7 @@ fn shared_flags(options: &cli::Serve) -> Vec<String> {
     let drift = options.clock_drift.map(|drift| ["--clock-drift".into(), drift.to_string()]);
     let rdma = (options.rdma != RdmaUse::Never).then(|| ["--rdma".into(), crate::log::word(options.rdma)]);
     let millis = options.election_timeout.map(|timeout| timeout.as_nanos() / 1_000_000);
-    let timeout = millis.map(|millis| ["--election-timeout".into(), format!("{millis}ms")]);
+    let timeout = millis.map(|millis| [election::FLAG.into(), format!("{millis}ms")]);
     options
         .security
         .for_serve()

@@ -1,5 +1,6 @@
 //! Runs an operator's command in one group, and waits for its result.
 
+use crate::election;
 use crate::preserved::PreservedFiles;
 use crate::roster::Roster;
 use crate::shared_replica::SharedReplica;
@@ -20,9 +21,9 @@ use tracing::info;
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// Maximum time to wait for a snapshot before the reply asks the operator to check again later.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
-/// Maximum time to wait for another leader. With the default election timeout, the replica gives up a transfer sooner.
+/// Maximum time to wait for another leader, with the default election timeout. The replica gives up a transfer sooner.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum time to wait until a change of the members is decided and the new configuration has a leader.
+/// The same until a change of the members is decided and the new configuration has a leader.
 pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Sends an operator's commands to the replica, and waits for their results.
@@ -37,9 +38,15 @@ pub(super) struct GroupAdmin {
     pub(super) files: PreservedFiles,
     /// The priority that an operator has chosen.
     pub(super) priority: Cell<Option<u8>>,
+    pub(super) election_timeout: Option<Duration>,
 }
 
 impl GroupAdmin {
+    /// Adapts a wait to this replica's election timeout.
+    pub(super) fn scaled(&self, wait: Duration) -> Duration {
+        election::scaled(wait, self.election_timeout)
+    }
+
     /// Requests a change that only the leader can make, again if it is busy with another one. `check` precedes each
     /// attempt at the leader, and may fail for a moment: this node's replicas of other groups may be behind.
     pub(super) async fn request(
@@ -47,7 +54,7 @@ impl GroupAdmin {
         change: impl Display,
         check: impl Fn() -> Result<(), String>,
     ) -> Result<(), String> {
-        let until = self.runtime.now().monotonic + TRANSFER_TIMEOUT;
+        let until = self.runtime.now().monotonic + self.scaled(TRANSFER_TIMEOUT);
         loop {
             if self.replica.get().leader() == Some(self.me)
                 && let Err(why) = check()
@@ -149,7 +156,7 @@ impl GroupAdmin {
                 // A candidate may still win, and has to hand over then.
                 let is_known =
                     |status: &ReplicaStatus| is_elected(status) || !status.steering.is_transferring;
-                let leads = is_elected(&self.wait(TRANSFER_TIMEOUT, is_known).await?);
+                let leads = is_elected(&self.wait(self.scaled(TRANSFER_TIMEOUT), is_known).await?);
                 if leads {
                     self.send(command).await?;
                 }
@@ -165,7 +172,7 @@ impl GroupAdmin {
             }
             Control::Upgrade { .. } => {
                 let is_done = |_: &ReplicaStatus| self.replica.get().version() == NEWEST_VERSION;
-                if !is_done(&self.wait(CHANGE_TIMEOUT, is_done).await?) {
+                if !is_done(&self.wait(self.scaled(CHANGE_TIMEOUT), is_done).await?) {
                     return Err(format!("the upgrade {IN_DOUBT}: repeat it, and start no older build"));
                 }
                 Ok(format!("the version is {NEWEST_VERSION}"))
@@ -189,7 +196,7 @@ impl GroupAdmin {
     /// Waits for the end of a transfer, and returns the leader.
     async fn next_leader(&self) -> Result<Option<NodeId>, String> {
         let is_over = |status: &ReplicaStatus| status.leader.is_some() && !status.steering.is_transferring;
-        let status = self.wait(TRANSFER_TIMEOUT, is_over).await?;
+        let status = self.wait(self.scaled(TRANSFER_TIMEOUT), is_over).await?;
         if status.leads.is_some() && status.steering.is_transferring && !status.steering.is_drained {
             return Err(format!(
                 "the transfer still waits for a successor, and {IN_DOUBT}: check the status"

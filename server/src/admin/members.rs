@@ -29,7 +29,8 @@ impl GroupAdmin {
         let is_dropped = |status: &ReplicaStatus| {
             ballot.is_some() && status.leads == ballot && !status.steering.is_transferring
         };
-        let status = self.wait(CHANGE_TIMEOUT, |status| is_done(status) || is_dropped(status)).await?;
+        let timeout = self.scaled(CHANGE_TIMEOUT);
+        let status = self.wait(timeout, |status| is_done(status) || is_dropped(status)).await?;
         match change {
             _ if !is_done(&status) && is_dropped(&status) => Err("the change was not made, because no majority of the \
                 remaining voters voted in time: check that they run and have caught up, and that their disks have room"

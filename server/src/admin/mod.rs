@@ -88,6 +88,7 @@ impl Admin {
             roster: roster.clone(),
             files: PreservedFiles::of(&options.data),
             priority: Cell::new(options.priority),
+            election_timeout: options.election_timeout,
         });
         Admin { runtime: runtime.clone(), groups: groups.collect() }
     }
