@@ -2,7 +2,7 @@
 
 use super::machine;
 use super::servers::ProjectServer;
-use super::sources::{ProjectFolder, collect, names_in, pattern};
+use super::sources::{ProjectFile, ProjectFolder, collect, mentions, names_in, pattern, prepares_tests};
 use seedfast_campaign::text::shell_word;
 use seedfast_languages::__private::projects::ProjectKind;
 use std::path::Path;
@@ -31,8 +31,23 @@ pub(super) fn initial(project: &Path, server: &ProjectServer<'_>) -> Option<Stri
     (!words.is_empty()).then(|| format!("cat {} | {}", words.join(" "), client(server)))
 }
 
-pub(super) fn of_tools(project: &Path) -> Vec<String> {
+fn of_tools(project: &Path) -> Vec<String> {
     ProjectKind::all().filter_map(|kind| (kind.migration)(&ProjectFolder(project))).collect()
+}
+
+/// Returns the commands for a draft that no test has corrected. Files of SQL count unless something else may apply them.
+pub(super) fn guess(project: &Path, code: &[ProjectFile], server: &ProjectServer<'_>) -> Vec<String> {
+    let applies_files = |file: &ProjectFile| {
+        // Each test runs alone, so a test of the migrations prepares no other.
+        let always_runs = !file.is_test() || prepares_tests(file);
+        (always_runs && pattern!(r"[mM]igrate|create_all|\.sql\b").is_match(&file.text))
+            || mentions(&file.text, "sqlx::test|django.test|django_db")
+    };
+    if initial(project, server).is_some() || code.iter().any(applies_files) {
+        of_tools(project)
+    } else {
+        candidates(project, server)
+    }
 }
 
 /// Returns the commands to try when a table is missing, the most likely first.

@@ -1,8 +1,10 @@
 //! Drafts the cluster of a project: its servers, their migrations, its service and its tests.
 
-use super::servers::{self, ProjectServer, variables_for};
+use super::servers::{self, ProjectServer, is_table_name, variables_for};
 use super::settings::ProjectSettings;
-use super::sources::{ProjectFolder, collect, mentions, names_in, pattern, route, uses_http};
+use super::sources::{
+    ProjectFolder, collect, hosts_called_by_tests, mentions, names_in, pattern, route, uses_http,
+};
 use super::spare::SpareVariables;
 use super::{CLUSTER_FILE, ClusterDraft, TEST_FILE, migrations, quoted};
 use seedfast_languages::__private::projects::{
@@ -132,12 +134,27 @@ impl<'a> ProjectSurvey<'a> {
 
     /// Uses one server of each kind that the project suggests, where no tests can show which are needed.
     pub(super) fn guess_servers(&mut self) {
-        let mut kinds = BTreeSet::new();
-        for server in &mut self.servers {
-            server.is_used |= server.engine.is_some()
-                && kinds.insert(if server.is_sql() { "sql" } else { server.scheme() });
+        let code = collect(self.directory, self.language.endings);
+        let settings = self.spare.settings;
+        let before = variables_for(&code, settings, &mut self.servers);
+        servers::guess(self.directory, &code, settings, &mut self.servers);
+        // The others may have been replaced since the survey.
+        let mut changed = variables_for(&code, settings, &mut self.servers);
+        changed.retain(|name, value| before.get(name) != Some(value));
+        self.variables.extend(changed);
+
+        let database = self.servers.iter().find(|server| server.is_used && server.is_sql());
+        let commands = database.map(|database| migrations::guess(self.directory, &code, database));
+        self.migrations = commands.filter(|commands| !commands.is_empty());
+
+        let hosts = hosts_called_by_tests(&code, self.program.port());
+        if self.service.is_none() && self.program.is_server() && !hosts.is_empty() {
+            let used = self.servers.iter().filter(|server| server.is_used);
+            let taken: Vec<_> = used.flat_map(|server| server.aliases.iter().chain([&server.name])).collect();
+            let name =
+                hosts.into_iter().find(|host| is_table_name(host) && taken.iter().all(|name| name != host));
+            self.service = Some(name.unwrap_or("app").to_owned());
         }
-        self.migrations = Some(migrations::of_tools(self.directory)).filter(|commands| !commands.is_empty());
     }
 
     /// In a trial, stand-ins take the place of unknown servers, and those that are not installed are left out.
@@ -175,7 +192,7 @@ impl<'a> ProjectSurvey<'a> {
             self.service.as_ref().map(|name| self.add_service(name, &variables, &dependencies, &mut draft));
         if let Some(ProjectSuite { command, keys, file, .. }) = self.suites.first() {
             draft.has_suite = true;
-            draft.has_servers = !used.is_empty();
+            draft.has_servers = !used.is_empty() || address.is_some();
             draft.has_report = keys.contains("junit =");
             draft.found.extend((!command.is_empty()).then(|| format!("tests, which `{command}` runs")));
             draft.files.extend(*file);

@@ -1,7 +1,7 @@
 //! Reads the text of a project, and guesses from it how its service is reached.
 
 pub(super) use seedfast_languages::__private::projects::{
-    ProjectFile, mentions, names_in, pattern, port, route, uses_http, variables_read_by,
+    ProjectFile, listens, mentions, names_in, pattern, port, route, uses_http, variables_read_by,
 };
 
 use seedfast_campaign::__private::is_secret_name;
@@ -56,6 +56,46 @@ pub(super) fn collect(project: &Path, endings: &[&str]) -> Vec<ProjectFile> {
         }
     }
     files
+}
+
+/// Whether a file prepares the tests, unlike their cases and their sample data.
+pub(super) fn prepares_tests(file: &ProjectFile) -> bool {
+    let name = file.path.rsplit('/').next().unwrap_or_default().to_lowercase();
+    let has_cases = mentions(&file.text, "def test|func Test|\nit(| it(|\ntest(| test(|describe|test]|@Test");
+    let is_support =
+        mentions(&name, "__init__|helper|util|setup|config|settings|common|fixture|base|env|db|application");
+    file.is_test()
+        && (name == "conftest.py" || file.text.contains("func TestMain(") || (is_support && !has_cases))
+}
+
+/// Returns the hosts in `shop:8000` and in `"shop", 8000`.
+fn hosts_with_port(text: &str, port: u16) -> Vec<&str> {
+    let port = port.to_string();
+    let address = pattern!(r#"(?://|["'])([a-z0-9][a-z0-9.-]*)(?::|["'], *(?:port *[=:] *)?)(\d+)"#);
+    let lines = text.lines().filter(|line| line.contains(&port));
+    let found = lines.flat_map(|line| address.captures_iter(line)).filter(|found| found[2] == port);
+    found.filter_map(|found| Some(found.get(1)?.as_str())).filter(|host| *host != "port").collect()
+}
+
+/// Returns the hosts at which tests, or clients that they import, call a port. There are none if they start the service.
+pub(super) fn hosts_called_by_tests(code: &[ProjectFile], port: u16) -> Vec<&str> {
+    let tests = || code.iter().filter(|file| file.is_test());
+    if tests().any(|file| listens(&file.text) || mentions(&file.text, "Popen(|spawn(|TestClient|test_client"))
+    {
+        return Vec::new();
+    }
+    let is_imported = |file: &ProjectFile| {
+        let module = Path::new(&file.path).file_stem().unwrap_or_default().to_string_lossy();
+        let mut lines = tests().flat_map(|test| test.text.lines());
+        lines.any(|line| mentions(line, "import|require") && line.contains(&*module))
+    };
+    code.iter()
+        .map(|file| (file, hosts_with_port(&file.text, port)))
+        .filter(|(file, hosts)| {
+            !hosts.is_empty() && (file.is_test() || (!listens(&file.text) && is_imported(file)))
+        })
+        .flat_map(|(_, hosts)| hosts)
+        .collect()
 }
 
 /// A project as the languages see it.

@@ -1,9 +1,12 @@
 //! The servers that a project may use, and their tables.
 
+mod addresses;
 mod engines;
+mod guess;
 mod variables;
 
 pub(super) use engines::{ENGINES, ServerEngine};
+pub(super) use guess::guess;
 pub(super) use variables::{spare_variables, variables_for};
 
 use crate::settings::{DeclaredService, ProjectSettings, repository};

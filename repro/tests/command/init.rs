@@ -372,3 +372,40 @@ fn one_word_after_the_dashes_is_a_directory_unless_it_is_a_program() {
         assert!(scratch.0.join(directory).join("cluster.toml").exists(), "{word}");
     }
 }
+
+#[test]
+fn without_a_trial_servers_get_the_names_that_the_code_uses() {
+    let files = [
+        ("shop.py", "db = redis.Redis(\"db\")\nHTTPServer((\"\", 8000), Shop)"),
+        ("test_shop.py", "class T(TestCase):\n  def test_it(self): import client"),
+        ("client.py", "HTTPConnection(\"shop\", 8000)"),
+        ("tests/samples/other.py", "REDIS_PORT = 6378"),
+        ("compose.yaml", "services: { cache: { image: redis } }"),
+    ];
+    finds(
+        &files,
+        &[
+            "Redis at db:6379",
+            "[server.db]",
+            "[server.shop]",
+            "[suite.tests]",
+            "explore cluster.toml --for 2m",
+            "!compose =",
+        ],
+    );
+    in_directory(&project(&files), "init --no-suite --no-trial").exits(0).prints("the Compose project");
+}
+
+#[test]
+fn without_a_trial_the_code_shows_drivers_ports_logins_and_migrations() {
+    let go = [("go.mod", ""), ("a_test.go", "package a\nimport \"github.com/lib/pq\"")];
+    finds(&[go[0], go[1], ("db/migrations/1.up.sql", "")], &["[server.postgres]", "find ./db/migrations"]);
+    finds(&[go[0], go[1], ("a.go", "//go:embed schema.sql"), ("schema.sql", "")], &["!migrate"]);
+    let properties = ("src/test/application.properties", "spring.datasource.url=jdbc:mysql://sql/shop");
+    finds(&[("pom.xml", ""), ("src/test/A.java", "@Test"), properties], &["[server.sql]", "`shop`"]);
+    let test = "def test_a(): connect('postgresql://clerk:hunter@pg:5433/shop')";
+    finds(
+        &[("requirements.txt", "psycopg"), ("test_a.py", test)],
+        &["PostgreSQL at pg:5433", "CREATE USER \"clerk\"", "127.0.0.1:5433/shop", "!5432", "!hunter"],
+    );
+}
