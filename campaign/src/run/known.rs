@@ -81,6 +81,7 @@ impl KnownEntry {
 
 fn matches(pattern: &str, name: &str) -> bool {
     fits(pattern, name)
+        || super::former_frames::covers(pattern, name)
         || (pattern.contains("***") && fits(&mask_within_names(pattern), &mask_within_names(name)))
 }
 
