@@ -5,6 +5,7 @@ pub(crate) mod board;
 pub mod campaign;
 pub(crate) mod collect;
 pub(crate) mod confirmation;
+mod kept_timeouts;
 pub(crate) mod refusal;
 pub(crate) mod regressions;
 pub(crate) mod reruns;

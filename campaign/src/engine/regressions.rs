@@ -4,6 +4,7 @@ use crate::base::interrupt;
 use crate::base::status::StatusEntry;
 use crate::base::user_error::UserError;
 use crate::engine::campaign::{Campaign, CampaignError, CampaignProgress, CampaignState};
+use crate::engine::kept_timeouts;
 use crate::explore::requests::{pool_with_controls, require_request_support};
 use crate::run::executor::EXHAUSTED;
 use crate::run::failure_kind::FailureKind;
@@ -190,7 +191,9 @@ impl Campaign {
         let stem = file_stem(scenario.name(), stored.seed);
         let bundle = out.join(format!("{stem}-regression-{}.repro", short_id(file)));
         let result = match RequestDeviation::of_plan(&stored.plan) {
-            Some(deviation) => self.try_requests(scenario, &stored, &deviation, &bundle)?,
+            Some(deviation) => {
+                self.try_requests(scenario, regression.kind(), &stored, &deviation, &bundle)?
+            }
             None => self.try_timed(scenario, pool, regression, &bundle)?,
         };
         let is_inconclusive = matches!(result, RegressionResult::Held | RegressionResult::Stale { .. })
@@ -269,6 +272,7 @@ impl Campaign {
     fn try_requests(
         &self,
         scenario: &'static dyn Scenario,
+        kept: &str,
         stored: &Trial,
         deviation: &RequestDeviation,
         bundle: &Path,
@@ -297,7 +301,9 @@ impl Campaign {
                 doubt = Some(format!("its result is to review: {item}"));
             }
             let kinds = FailureKind::all(&run.outcome);
-            failed = known.first_new(&kinds).map(|kind| (kind.clone(), run));
+            let new =
+                known.first_new(&kinds).cloned().or_else(|| kept_timeouts::recurred(kept, &run, &known));
+            failed = new.map(|kind| (kind, run));
             seen.extend(kinds.into_iter().map(|kind| kind.name));
             if failed.is_some() || interrupt::received().is_some() {
                 ControlFlow::Break(())
@@ -306,6 +312,9 @@ impl Campaign {
             }
         })?;
         match failed {
+            Some((kind, run)) if !kind.is_in(&run.outcome) => {
+                kept_timeouts::confirm(scenario, kind, &run, bundle, self.watchdog)
+            }
             Some((kind, run)) => {
                 self.confirm(scenario, &run.trial, &kind, run.outcome, bundle).map(RegressionResult::Failed)
             }

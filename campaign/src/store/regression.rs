@@ -81,6 +81,11 @@ impl Regression {
         self.failure.scenario.as_deref() == Some(scenario.name())
     }
 
+    /// The kind of the failure that was kept.
+    pub(crate) fn kind(&self) -> &str {
+        &self.failure.kind
+    }
+
     /// Returns the flags with which the failure was found, if any.
     pub(crate) fn flags(&self) -> Option<String> {
         let flags = Vec::from_iter(self.failure.parameters.iter().map(|name| format!("--set {name}=..")));
