@@ -343,3 +343,42 @@ fn the_replay_of_a_failed_test_names_the_campaign_of_its_seed_alone() {
     let (seed, failed) = replays.find(|(_, ran)| ran.code == 1).expect("a fault fails the test");
     failed.notes(&format!("`run --seeds {seed}..{}`", seed + 1));
 }
+
+#[test]
+fn a_kept_missing_timeout_fails_until_it_is_fixed_or_known() {
+    let scratch = plain("verdicts-kept-timeout", UNITTEST);
+    let waits = ["app.call('GET a', None)"];
+    put_tests(&scratch, &waits);
+    let found = in_directory(&scratch, &format!("{EXPLORE} --json")).exits(0).json();
+    std::fs::create_dir_all(scratch.file("seedfast-regressions/c")).unwrap();
+    scratch.put("seedfast-regressions/c/a.regression", include_str!("verdicts/timeout-0.1.4.regression"));
+    let result = |code| {
+        let found = in_directory(&scratch, &format!("{EXPLORE} --json")).exits(code).json();
+        found["regressions"][0]["result"].clone()
+    };
+    assert_eq!(result(1), "failed");
+    put_tests(&scratch, &["app.call('GET a')"]);
+    assert_eq!(result(0), "held");
+    put_tests(&scratch, &waits);
+    make_known(&scratch, &found["review"]);
+    assert_eq!(result(0), "held");
+}
+
+#[test]
+fn a_known_line_with_the_frame_of_a_java_library_still_covers_its_error() {
+    let scratch = Scratch::new("verdicts-java-frames");
+    let stack = "java.lang.AssertionError: twice\n\tat org.junit.Assert.fail(Assert.java:89)\n\tat Shop.pay(Shop.java:4)\n";
+    scratch.put("stack", stack);
+    let cluster = "faults = []\ntest.t = { files = ['stack'], command = 'cat stack; exit 1' }";
+    for (rest, code) in [
+        ("twice at Shop.pay", 0),
+        ("twice at org.junit.Assert.fail", 0),
+        ("twice at org.junit.Assert.fail, Shop.pay", 0),
+        ("twice at org.junit.Assert.fail, Shop.ship", 1),
+        ("twice at Shop.ship", 1),
+        ("never at org.junit.Assert.fail", 1),
+    ] {
+        scratch.put("c.toml", format!("{cluster}\nknown.ours = '^t: AssertionError: {rest}$'"));
+        in_directory(&scratch, "run c.toml --seeds 0..1 -j1 --no-shrink").exits(code);
+    }
+}
