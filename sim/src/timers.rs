@@ -4,6 +4,8 @@
 //! writes a number into a small table. The queue holds at most one valid *check* per timer, which reads the table
 //! when it is due and is queued again if the timer was moved meanwhile.
 
+use crate::__private::BTreeMap;
+
 /// One timer.
 #[derive(Clone, Copy, Debug)]
 struct TimerSlot {
@@ -31,22 +33,42 @@ pub(crate) enum TimerCheck {
     Later(u64),
 }
 
-/// A small table of timers.
+/// Number of timers that are found by a scan. Most endpoints have no more.
+const SCANNED: usize = 16;
+
+/// A table of timers.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Timers(Vec<TimerSlot>);
+pub(crate) struct Timers {
+    slots: Vec<TimerSlot>,
+    /// The slots of the timers beyond [`SCANNED`].
+    further: BTreeMap<u16, usize>,
+}
 
 impl Timers {
     pub(crate) fn clear(&mut self) {
-        self.0.clear();
+        self.slots.clear();
+        self.further.clear();
+    }
+
+    #[inline]
+    fn find(&self, id: u16) -> Option<usize> {
+        self.slots
+            .iter()
+            .take(SCANNED)
+            .position(|slot| slot.id == id)
+            .or_else(|| self.further.get(&id).copied())
     }
 
     #[inline]
     fn slot(&mut self, id: u16) -> usize {
-        match self.0.iter().position(|slot| slot.id == id) {
+        match self.find(id) {
             Some(index) => index,
             None => {
-                self.0.push(TimerSlot { id, generation: 0, due: NEVER, check: NEVER });
-                self.0.len() - 1
+                if self.slots.len() >= SCANNED {
+                    self.further.insert(id, self.slots.len());
+                }
+                self.slots.push(TimerSlot { id, generation: 0, due: NEVER, check: NEVER });
+                self.slots.len() - 1
             }
         }
     }
@@ -55,7 +77,7 @@ impl Timers {
     #[inline]
     pub(crate) fn set(&mut self, id: u16, due: u64) -> u16 {
         let index = self.slot(id);
-        let slot = &mut self.0[index];
+        let slot = &mut self.slots[index];
         slot.due = due;
         slot.generation = slot.generation.wrapping_add(1);
         index as u16
@@ -64,19 +86,19 @@ impl Timers {
     /// True time of a slot's valid check.
     #[inline]
     pub(crate) fn check_at(&self, slot: u16) -> u64 {
-        self.0[slot as usize].check
+        self.slots[slot as usize].check
     }
 
     /// Records that a check was queued.
     #[inline]
     pub(crate) fn checking(&mut self, slot: u16, at: u64) {
-        self.0[slot as usize].check = at;
+        self.slots[slot as usize].check = at;
     }
 
     /// Handles a check queued for true time `now` while the endpoint's clock reads `local`.
     #[inline]
     pub(crate) fn on_check(&mut self, slot: u16, now: u64, local: u64) -> TimerCheck {
-        let Some(slot) = self.0.get_mut(slot as usize) else { return TimerCheck::Stale };
+        let Some(slot) = self.slots.get_mut(slot as usize) else { return TimerCheck::Stale };
         if slot.check != now {
             return TimerCheck::Stale;
         }
@@ -93,8 +115,8 @@ impl Timers {
 
     /// Returns the timers that are due no later than timer `id`, in that order: time, identifier and generation.
     pub(crate) fn take_until(&mut self, id: u16) -> Vec<(u64, u16, u32)> {
-        let last = self.0.iter().find(|slot| slot.id == id && slot.due != NEVER).map(|slot| slot.due);
-        let due = self.0.iter_mut().filter(|slot| Some(slot.due) <= last);
+        let last = self.slots.iter().find(|slot| slot.id == id && slot.due != NEVER).map(|slot| slot.due);
+        let due = self.slots.iter_mut().filter(|slot| Some(slot.due) <= last);
         let mut due: Vec<_> =
             due.map(|slot| (core::mem::replace(&mut slot.due, NEVER), slot.id, slot.generation)).collect();
         due.sort_unstable();
@@ -102,18 +124,35 @@ impl Timers {
     }
 
     pub(crate) fn is_set(&self, id: u16) -> bool {
-        self.0.iter().any(|slot| slot.id == id && slot.due != NEVER)
+        self.find(id).is_some_and(|index| self.slots[index].due != NEVER)
     }
 
     /// Whether a timer that became due in this generation was neither set nor cancelled since.
     pub(crate) fn is_current(&self, id: u16, generation: u32) -> bool {
-        self.0.iter().any(|slot| slot.id == id && slot.generation == generation)
+        self.find(id).is_some_and(|index| self.slots[index].generation == generation)
     }
 
     /// All timers that are set, each with its slot and due time.
     pub(crate) fn armed(&self) -> impl Iterator<Item = (u16, u64)> + '_ {
         let armed =
             |(index, slot): (usize, &TimerSlot)| (slot.due != NEVER).then_some((index as u16, slot.due));
-        self.0.iter().enumerate().filter_map(armed)
+        self.slots.iter().enumerate().filter_map(armed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_id_keeps_its_slot() {
+        let mut timers = Timers::default();
+        for due in [1, NEVER] {
+            for id in (0..=u16::MAX).rev() {
+                assert_eq!(timers.set(id, due), u16::MAX - id);
+                assert_eq!(timers.is_set(id), due != NEVER);
+            }
+        }
+        assert!(timers.is_current(0, 2) && !timers.is_current(0, 1));
     }
 }
