@@ -59,3 +59,14 @@ fn an_unreadable_line_hides_a_header_that_began_before_it() {
     device.bad.clear();
     assert_eq!(start(&mut device).restored.last, 3);
 }
+
+#[test]
+fn a_record_that_ends_in_zeros_is_recovered_whole() {
+    let options = Options { copy: 4096, area: 4096, segment: 2 << 20, segments: 4 };
+    for size in [0, 3_900, 4_096, 20_000, 1_200 << 10] {
+        let (mut device, mut journal) = opened(Geometry::disk(9 << 20), &options);
+        vote(&mut journal, 0, size, &mut device);
+        commit(&mut journal, 0, &mut device);
+        assert!(start(&mut device).seen[0].payload == vec![0; 8 + size], "{size}");
+    }
+}

@@ -38,10 +38,10 @@ pub(super) fn overlaps(bad: &[Range], range: Range) -> bool {
 /// The log area: one lap.
 pub(super) enum LogBytes<'a> {
     Whole(&'a [u8]),
-    /// Each segment by itself, with the offset from which it holds only zeros. One that holds nothing else is empty here,
-    /// and `zeros` takes its place.
+    /// Each segment by itself. One that holds only zeros is empty. Another may lack its blank end, if at least as many
+    /// bytes as `zeros` has follow the last unit of its records.
     Sparse {
-        segments: Vec<(&'a [u8], usize)>,
+        segments: Vec<&'a [u8]>,
         zeros: &'a [u8],
     },
 }
@@ -105,24 +105,18 @@ impl<'v> LogView<'v> {
         [end, self.layout.padded(end), end.next_multiple_of(self.layout.segment)]
     }
 
-    /// The bytes from `position` to the end of its segment. Of a blank segment, two units are returned.
+    /// The bytes from `position` to the end of its segment. Zeros that belong to no record may be cut off, after two units.
     #[inline]
     pub(super) fn rest(&self, position: u64) -> &'v [u8] {
         let (at, segment) = ((position % self.layout.lap()) as usize, self.layout.segment as usize);
         match self.bytes {
             LogBytes::Whole(bytes) => &bytes[at..at + segment - at % segment],
-            LogBytes::Sparse { ref segments, zeros } => match segments[at / segment] {
-                ([], _) => &zeros[..zeros.len().min(segment - at % segment)],
-                (bytes, _) => &bytes[at % segment..],
-            },
+            LogBytes::Sparse { ref segments, zeros } => {
+                let (bytes, offset) = (segments[at / segment], at % segment);
+                let least = zeros.len().min(segment - offset);
+                if offset + least <= bytes.len() { &bytes[offset..] } else { &zeros[..least] }
+            }
         }
-    }
-
-    /// Number of bytes from `position` on after which its segment is known to hold only zeros.
-    fn used(&self, position: u64) -> usize {
-        let LogBytes::Sparse { segments, .. } = &self.bytes else { return usize::MAX };
-        let (_, used) = segments[(position % self.layout.lap() / self.layout.segment) as usize];
-        used.next_multiple_of(GRAIN as usize).saturating_sub((position % self.layout.segment) as usize)
     }
 
     /// The frame at `position`, unless a part of it could not be read.
@@ -357,9 +351,8 @@ impl Scan<'_, '_> {
             // Most of a ring holds no further records, so each step finds the next magic number within one segment.
             let end = to.min((at + 1).next_multiple_of(self.view.layout.segment));
             let rest = self.view.rest(at);
-            let length = (end - at) as usize;
-            let found = frame::find(&rest[..length.min(self.view.used(at))])
-                .filter(|skip| frame::begins(&rest[*skip..length]));
+            let rest = &rest[..rest.len().min((end - at) as usize)];
+            let found = frame::find(rest).filter(|skip| frame::begins(&rest[*skip..]));
             let next = found.map_or(end, |skip| at + skip as u64);
             self.note_bad(at..next);
             at = if found.is_some() { next + self.meet(next)? } else { end };

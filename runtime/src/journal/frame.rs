@@ -123,6 +123,17 @@ pub(super) fn find(bytes: &[u8]) -> Option<usize> {
     grains.iter().position(|grain| grain[8..12] == *b"SFJR").map(|index| index * GRAIN as usize)
 }
 
+/// Returns the offset up to which `bytes`, and any frame that claims to begin in them, extend.
+pub(super) fn claimed_end(bytes: &[u8]) -> u64 {
+    let (mut at, mut end) = (0, bytes.len() as u64);
+    while let Some(distance) = find(&bytes[at..]) {
+        at += distance;
+        end = end.max(at as u64 + u64::from(word(bytes, at + 16)));
+        at += GRAIN as usize;
+    }
+    end
+}
+
 impl Header {
     /// Returns the fields of the frame at the beginning of `bytes`, without verifying them.
     ///

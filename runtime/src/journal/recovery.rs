@@ -303,6 +303,7 @@ impl Recovery {
             }
             Mark::read(&metadata.identity, self.image.range(range.at, range.length))
         });
+        self.image.complete_log(&layout);
         let end = decide::log(&log_view(metadata, &self.image, copies), &mut self.rows)?;
         // The state that is decoded from the snapshot can use this memory.
         self.image.keep_log(&layout, metadata.head.position, &end);

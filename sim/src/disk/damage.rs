@@ -9,7 +9,7 @@
 //! What can never happen: damage to a block that a write is changing; a rewritten block that is still damaged.
 
 use super::DeviceModel;
-use super::images::{PAGE, written_in};
+use super::images::written_in;
 use crate::draw::KeyedDraws;
 use crate::effects::Effect;
 use seedfast_boundary::nvm::LINE;
@@ -141,15 +141,14 @@ impl DeviceModel {
         let block = self.block();
         let length = block * u64::from(blocks);
         let holds = |at: &u64| {
-            if !self.written[*at as usize / PAGE] {
-                return false;
-            }
             let bytes = &self.visible[*at as usize..(*at + block).min(self.extent()) as usize];
             bytes.iter().any(|byte| *byte != 0)
         };
         let fits = |at: &u64| at.checked_add(length).is_some_and(|end| end <= self.geometry().capacity);
-        let candidates: Vec<u64> = (0..self.extent())
-            .step_by(block as usize)
+        let candidates: Vec<u64> = written_in(&self.written, 0, self.extent() as usize)
+            .flat_map(|page| {
+                ((page.start as u64).next_multiple_of(block)..page.end as u64).step_by(block as usize)
+            })
             .filter(fits)
             .filter(holds)
             .filter(|at| self.is_at_rest(Range { at: *at, length }))

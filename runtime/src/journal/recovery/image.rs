@@ -2,7 +2,8 @@
 
 use crate::buffer::Buffer;
 use crate::journal::decide::{LogBytes, LogEnd, overlaps};
-use crate::journal::layout::Layout;
+use crate::journal::frame;
+use crate::journal::layout::{GRAIN, Layout};
 use crate::storage::Range;
 use alloc::vec;
 use alloc::vec::Vec;
@@ -15,7 +16,7 @@ pub(super) struct DeviceImage {
     parts: Vec<ImagePart>,
     /// The first read. If it holds the whole journal, there are no other ranges.
     pub(super) front: Buffer,
-    /// Stands for any part of a blank segment.
+    /// Stands for any part of a segment that is left out.
     zeros: Vec<u8>,
     /// The last bytes that were found blank. A runtime may return one buffer for all unwritten ranges.
     last_blank: Buffer,
@@ -28,8 +29,6 @@ struct ImagePart {
     /// Whether this is a segment of the log. Most segments of a new log are blank, and then take no memory.
     is_segment: bool,
     bytes: PartBytes,
-    /// The offset from which all bytes are zero.
-    used: usize,
 }
 
 enum PartBytes {
@@ -37,7 +36,7 @@ enum PartBytes {
     Blank,
     /// One read covered the whole range, and its bytes were not copied.
     Shared(Buffer),
-    /// The range is assembled from several reads.
+    /// The range is assembled from several reads. The blank end of a segment is left out.
     Copied(Vec<u8>),
 }
 
@@ -57,18 +56,20 @@ impl ImagePart {
     /// Stores `bytes` at `offset` within this part.
     fn store(&mut self, offset: usize, bytes: Buffer) {
         let length = self.range.length as usize;
-        self.used = self.used.max(offset + bytes.len());
         if bytes.len() == length {
             self.bytes = PartBytes::Shared(bytes);
             return;
         }
         let mut copy = match core::mem::replace(&mut self.bytes, PartBytes::Blank) {
-            PartBytes::Blank => vec![0; length],
+            PartBytes::Blank => Vec::with_capacity(length),
             PartBytes::Shared(bytes) => bytes.to_vec(),
             PartBytes::Copied(bytes) => bytes,
         };
-        copy.resize(length, 0);
-        copy[offset..offset + bytes.len()].copy_from_slice(&bytes);
+        let bytes = if self.is_segment { without_blank_end(&bytes) } else { &bytes };
+        let end =
+            if self.is_segment { (offset + bytes.len()).next_multiple_of(GRAIN as usize) } else { length };
+        copy.resize(copy.len().max(end), 0);
+        copy[offset..offset + bytes.len()].copy_from_slice(bytes);
         self.bytes = PartBytes::Copied(copy);
     }
 }
@@ -81,7 +82,7 @@ impl DeviceImage {
 
     /// Adds the segments of the log.
     pub(super) fn add_log(&mut self, layout: &Layout) {
-        // In a blank segment, recovery reads at most a header, or the unit that it erases.
+        // At a position without a record, recovery reads at most a header, or the unit that it erases.
         self.zeros = vec![0; 2 * layout.unit as usize];
         for number in 0..u64::from(layout.segments) {
             self.insert(Range { at: layout.log() + number * layout.segment, length: layout.segment }, true);
@@ -90,10 +91,8 @@ impl DeviceImage {
 
     fn insert(&mut self, range: Range, is_segment: bool) {
         if range.length > 0 {
-            self.parts.insert(
-                self.index_of(range.at),
-                ImagePart { range, is_segment, bytes: PartBytes::Blank, used: 0 },
-            );
+            self.parts
+                .insert(self.index_of(range.at), ImagePart { range, is_segment, bytes: PartBytes::Blank });
         }
     }
 
@@ -119,6 +118,18 @@ impl DeviceImage {
                 self.last_blank = bytes;
             } else {
                 part.store((from - part.range.at) as usize, bytes);
+            }
+        }
+    }
+
+    /// Adds the zeros that [`LogBytes::Sparse`] needs, once the log was read. A record may end in zeros.
+    pub(super) fn complete_log(&mut self, layout: &Layout) {
+        for part in self.parts.iter_mut().filter(|part| part.is_segment) {
+            if let PartBytes::Copied(bytes) = &mut part.bytes
+                && (bytes.len() as u64) < layout.segment
+            {
+                let end = layout.padded(frame::claimed_end(bytes)) + self.zeros.len() as u64;
+                bytes.resize(end.min(layout.segment) as usize, 0);
             }
         }
     }
@@ -165,14 +176,19 @@ impl DeviceImage {
         if self.parts.is_empty() {
             return LogBytes::Whole(self.range(layout.log(), layout.lap()));
         }
-        let segments = self.parts.iter().filter(|part| part.is_segment);
-        let segments = segments.map(|part| (part.bytes(), part.used)).collect();
+        let segments = self.parts.iter().filter(|part| part.is_segment).map(ImagePart::bytes).collect();
         LogBytes::Sparse { segments, zeros: &self.zeros }
     }
 }
 
+static ZEROS: [u8; 4096] = [0; 4096];
+
 /// Whether all bytes are zero. Comparing slices is several times faster than a loop over their bytes.
 fn is_blank(bytes: &[u8]) -> bool {
-    static ZEROS: [u8; 4096] = [0; 4096];
     bytes.chunks(ZEROS.len()).all(|chunk| chunk == &ZEROS[..chunk.len()])
+}
+
+fn without_blank_end(bytes: &[u8]) -> &[u8] {
+    let blank: usize = bytes.rchunks(ZEROS.len()).take_while(|chunk| is_blank(chunk)).map(<[u8]>::len).sum();
+    &bytes[..bytes.len() - blank]
 }
