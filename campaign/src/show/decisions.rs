@@ -164,7 +164,7 @@ impl Drawing {
         let change = if after.is_empty() {
             String::new()
         } else {
-            format!("  => {} (was {})", after.join(", "), before.join(", "))
+            format!("  => {} (was {})", after.join(", "), before.join(", ").trim_end_matches([',', ' ']))
         };
         Some(DecidingStep { record: number, input, change })
     }

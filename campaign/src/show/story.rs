@@ -23,6 +23,9 @@ use std::ops::Range;
 const WIDTH: usize = 130;
 /// Maximum number of rows of a storm, whose messages are all alike.
 const STORM_ROWS: usize = 8;
+/// Number of kinds of messages that are shown of the last rows of a stall, and number of those rows.
+const LAST_KINDS: usize = 3;
+const LAST_ROWS: usize = 100;
 /// The distance in rows from the failure or a fault at which a row is half as relevant.
 const HALF_DISTANCE: f64 = 8.0;
 /// Number of faults, the latest ones, whose surroundings are relevant.
@@ -281,6 +284,19 @@ impl Drawing {
         source.map(|message| message.sent as usize)
     }
 
+    /// Returns the records that sent the last delivered message of a few kinds, which show what a stalled cluster repeats.
+    fn last_exchanges(&self, rows: &[ProtocolRow]) -> Vec<usize> {
+        let mut last: Vec<&ProtocolRow> = Vec::new();
+        for row in rows.iter().rev().take(LAST_ROWS) {
+            let is_delivered =
+                self.picture.messages[row.copies.clone()].iter().any(|copy| copy.received[0].is_some());
+            if is_delivered && last.iter().all(|later| later.shape != row.shape) {
+                last.push(row);
+            }
+        }
+        last.iter().filter_map(|row| row.record).take(LAST_KINDS).collect()
+    }
+
     /// Returns the record that revealed the violation `what`.
     fn revealing_record(&self, what: &str) -> Option<usize> {
         let records = &self.picture.records;
@@ -325,6 +341,9 @@ impl Drawing {
         for row in &mut rows {
             row.is_principal = principals.contains(&row.who);
             row.shape = words(&row.text).filter(|word| !has_digit(word)).take(4).collect();
+        }
+        if self.is_judged_at_end && operations.is_empty() {
+            causes.extend(self.last_exchanges(&rows));
         }
         let past = causal_past(&self.picture);
         let mut scores = relevance(&rows, what);

@@ -233,10 +233,12 @@ impl Shrunk {
         self.bundle.inherit_from(original);
     }
 
-    /// Measures the rate among its relatives, if the failure is too rare for fresh seeds to confirm a fix.
+    /// Measures the rate among its relatives, if the failure may be too rare for fresh seeds to confirm a fix.
     pub(crate) fn measure_relatives(&mut self, scenario: &'static dyn Scenario, means: ShrinkResources) {
-        let is_rare =
-            self.bundle.rate.is_some_and(|rate| rate.is_valid() && rate.seeds > rate::RARE * rate.failed);
+        let is_rare = self
+            .bundle
+            .rate
+            .is_some_and(|rate| rate.is_of_one_seed() || rate.seeds > rate.failed.saturating_mul(rate::RARE));
         if let Some(relatives) = self.bundle.relatives(scenario).filter(|_| is_rare) {
             self.bundle.variation_rate = rate::of_relatives(&relatives, &self.signature, means);
         }

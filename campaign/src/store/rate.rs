@@ -20,6 +20,11 @@ impl FailureRate {
         (1..=self.seeds).contains(&self.failed)
     }
 
+    /// Whether the first seed failed. A user may have begun with it for that reason, and then the rate is far too high.
+    pub(crate) fn is_of_one_seed(self) -> bool {
+        self.seeds == 1
+    }
+
     /// Returns the chance that `fresh` further runs all hold if the rate is unchanged, by the test of [`Self::seeds_for`].
     pub(crate) fn chance_to_miss(self, fresh: u64) -> f64 {
         (0..self.failed)

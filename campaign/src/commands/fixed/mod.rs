@@ -24,7 +24,7 @@ use crate::run::known::KnownTally;
 use crate::run::pool::{RunPace, processors};
 use crate::run::trial::Trial;
 use crate::run::{execute, variation};
-use crate::store::bundle::{self, Bundle};
+use crate::store::bundle::{self, Bundle, FailureRate};
 use crate::store::other_failures::{OtherFailures, SavedFailure, save_failure};
 use crate::store::scenarios;
 use baseline::FixBaseline;
@@ -211,11 +211,15 @@ impl FixCheck<'_> {
     ) -> Result<(), UserError> {
         let search = RELATED_SEARCH / self.jobs as u32;
         let is_slow = evidence.seeds_needed() > pace.runs_in(search.min(self.limit() / 2));
-        let Some(relatives) = baseline.relatives.as_ref().filter(|_| is_slow) else { return Ok(()) };
+        let is_unsure = evidence.rate.is_none_or(FailureRate::is_of_one_seed);
+        let Some(relatives) = baseline.relatives.as_ref().filter(|_| is_slow || is_unsure) else {
+            return Ok(());
+        };
         evidence.has_relatives = true;
-        let fewest = baseline.runs_for(evidence.confidence).filter(|_| self.options.rate.is_none());
+        let is_useful =
+            |rate: &FailureRate| is_unsure || rate.seeds_for(evidence.confidence) < evidence.seeds_needed();
         evidence.variation_rate =
-            baseline.of_variations.filter(|rate| Some(rate.seeds_for(evidence.confidence)) == fewest);
+            baseline.of_variations.filter(|rate| self.options.rate.is_none() && is_useful(rate));
         let needed = evidence.variations_needed().unwrap_or(0);
         if needed > 0 {
             trials.console.note(&pace.estimate(needed, self.limit()));
