@@ -51,6 +51,7 @@ pub struct ProcessCluster {
     factory: ProcessFactory,
     settings: SettingRanges,
     edits: Vec<ScheduleEdit>,
+    allows_storms: bool,
 }
 
 impl ProcessCluster {
@@ -66,6 +67,7 @@ impl ProcessCluster {
             factory: Arc::new(move |setup| Box::new(process(setup))),
             settings: BTreeMap::new(),
             edits: Vec::new(),
+            allows_storms: false,
         }
     }
 
@@ -123,6 +125,13 @@ impl ProcessCluster {
     #[must_use]
     pub fn allow_warning(mut self, warning: &'static str) -> Self {
         self.spec.warnings.allowed.push(warning);
+        self
+    }
+
+    /// Lets a run continue although its messages multiply, for processes that stream with a growing window.
+    #[must_use]
+    pub fn allow_storms(mut self) -> Self {
+        self.allows_storms = true;
         self
     }
 
@@ -203,6 +212,7 @@ impl Scenario for ProcessCluster {
             numbers: plan.numbers().clone(),
         };
         Ok(Box::new(ProcessClusterScene {
+            allows_storms: self.allows_storms,
             factory: self.factory.clone(),
             setup,
             observer,
@@ -212,6 +222,7 @@ impl Scenario for ProcessCluster {
 }
 
 struct ProcessClusterScene {
+    allows_storms: bool,
     factory: ProcessFactory,
     setup: ProcessSetup,
     observer: ProcessObserver,
@@ -224,7 +235,7 @@ impl Scene for ProcessClusterScene {
     }
 
     fn forbids_storms(&self) -> bool {
-        true
+        !self.allows_storms
     }
 
     fn devices(&mut self, _node: NodeId) -> Formatted {

@@ -7,7 +7,7 @@ pub use crate::context::states::StateChange;
 pub use crate::context::storms::STORM;
 pub use crate::context::writes::DescribedWrite;
 pub use crate::costs::{
-    CostEvidence, LatencyHistogram, MeasuredSize, NodeTraffic, RunCosts, SeedMaximum, SizeEvidence,
+    CostEvidence, LatencyHistogram, MeasuredCosts, MeasuredSize, NodeTraffic, SeedMaximum, SizeEvidence,
     SizedItem, add_costs, add_size, costs_of, sizes_of,
 };
 pub use crate::executor::DiagnosedRun;

@@ -62,7 +62,7 @@ impl LatencyHistogram {
 
 /// The costs of one run.
 #[derive(Clone, Debug, Default)]
-pub struct RunCosts {
+pub struct MeasuredCosts {
     /// What the nodes have sent and synced.
     pub traffic: NodeTraffic,
     /// The simulated time.
@@ -104,7 +104,7 @@ impl SeedMaximum {
 
 /// The costs of several runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "`RunCosts` documents the fields of the same names")]
+#[allow(missing_docs, reason = "`MeasuredCosts` documents the fields of the same names")]
 pub struct CostEvidence {
     /// Number of runs that have reported their costs.
     pub runs: u64,
@@ -211,7 +211,7 @@ fn add(sum: &mut u64, number: u64) {
 }
 
 /// Reports the costs of a run. One that does not is left out of all figures.
-pub fn add_costs(evidence: &mut Evidence, run: RunCosts) {
+pub fn add_costs(evidence: &mut Evidence, run: MeasuredCosts) {
     let per_request = |total: u64| if run.requests == 0 { 0 } else { total.div_ceil(run.requests) };
     evidence.merge_costs(&CostEvidence {
         runs: 1,

@@ -93,7 +93,7 @@ impl FlappingLink {
 pub(crate) struct FaultTable {
     faults: Vec<RunFault>,
     active: Vec<Active>,
-    /// The links of each fault that has begun or ended, in that order.
+    /// The links of each fault that has begun or ended since the network was updated.
     link_changes: Vec<AffectedLinks>,
     heals: u32,
     /// Whether the scene may have a strike to release, or a request for a quiet stretch.
@@ -284,8 +284,8 @@ impl FaultTable {
         LinkCondition { network, cut, clogged, flapping }
     }
 
-    pub(crate) fn link_changes(&self) -> &[AffectedLinks] {
-        &self.link_changes
+    pub(crate) fn take_link_changes(&mut self) -> Vec<AffectedLinks> {
+        std::mem::take(&mut self.link_changes)
     }
 
     pub(crate) fn flapping(&self) -> impl Iterator<Item = FlappingLink> {

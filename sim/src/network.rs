@@ -39,8 +39,6 @@ pub(crate) struct NetworkModel {
     links: Vec<Link>,
     /// Messages held by clogged links, in order, each with its link.
     held: Vec<(usize, QueuedEvent)>,
-    /// Number of the [changes](FaultTable::link_changes) that the links reflect.
-    applied_changes: usize,
     flapping: Vec<FlappingLink>,
     interceptor: Interceptor,
     late: Option<LateDelivery>,
@@ -61,7 +59,6 @@ impl NetworkModel {
     pub(crate) fn clear(&mut self) {
         (self.node_count, self.endpoints, self.messages, self.delivered) = (0, 0, 0, 0);
         self.held.clear();
-        self.applied_changes = 0;
         self.late = None;
         self.interceptor = Interceptor::default();
         self.flapping.clear();
@@ -356,14 +353,14 @@ impl NetworkModel {
     }
 
     /// Makes the links behave as the active faults require, and releases in order what they no longer hold.
-    pub(crate) fn apply_faults(&mut self, faults: &FaultTable, cx: &mut WorldContext) {
+    pub(crate) fn apply_faults(&mut self, faults: &mut FaultTable, cx: &mut WorldContext) {
         self.starved.clear();
         self.starved.extend(faults.starved());
         self.flapping.clear();
         self.flapping.extend(faults.flapping());
         let all = 0..self.endpoints;
-        for change in &faults.link_changes()[self.applied_changes..] {
-            match *change {
+        for change in faults.take_link_changes() {
+            match change {
                 AffectedLinks::One { from, to } => self.update_links(from..from + 1, to..to + 1, faults),
                 AffectedLinks::OfEndpoint(end) => {
                     self.update_links(end..end + 1, all.clone(), faults);
@@ -372,7 +369,6 @@ impl NetworkModel {
                 AffectedLinks::All => self.update_links(all.clone(), all.clone(), faults),
             }
         }
-        self.applied_changes = faults.link_changes().len();
         for (_, event) in self.held.extract_if(.., |(link, _)| !self.links[*link].is_clogged()) {
             cx.timeline.push(cx.now(), event);
         }

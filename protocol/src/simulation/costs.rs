@@ -4,7 +4,7 @@ use super::phases::RunPhases;
 use super::{SimulationSpec, nanos};
 use crate::Protocol;
 use seedfast_harness::__private::time_stretch;
-use seedfast_sim::__private::{FailureRecord, NodeTraffic, RunCosts, add_costs};
+use seedfast_sim::__private::{FailureRecord, MeasuredCosts, NodeTraffic, add_costs};
 use seedfast_sim::Nanos;
 use seedfast_sim::evidence::Evidence;
 use seedfast_typed::TypedService;
@@ -79,7 +79,7 @@ impl<S: TypedService> Protocol<S> {
 /// Follows the requests of all clients.
 #[derive(Default)]
 pub(super) struct RequestMeter {
-    costs: RunCosts,
+    costs: MeasuredCosts,
     healed: Option<Nanos>,
     pending: usize,
     /// When a request last began or ended.
@@ -130,7 +130,7 @@ pub(super) struct CostJudge {
     /// Whether the run reports no costs, and meets every budget.
     pub(super) is_left_out: bool,
     pub(super) traffic: NodeTraffic,
-    measured: Option<RunCosts>,
+    measured: Option<MeasuredCosts>,
 }
 
 impl CostJudge {
@@ -158,7 +158,7 @@ impl CostJudge {
         let traffic = self.traffic;
         let mut meter = meter.map(std::mem::take).unwrap_or_default();
         meter.advance(now);
-        let costs = self.measured.insert(RunCosts { traffic, duration: now, ..meter.costs });
+        let costs = self.measured.insert(MeasuredCosts { traffic, duration: now, ..meter.costs });
 
         let mut failures = Vec::new();
         let mut fail = |quantity: &str, what: String| {

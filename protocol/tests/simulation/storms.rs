@@ -3,7 +3,9 @@
 use crate::commands::command;
 use crate::run;
 use seedfast_protocol::prelude::*;
+use seedfast_protocol::simulation::ProcessCluster;
 use seedfast_sim::Network;
+use seedfast_typed::Typed;
 
 #[derive(Clone, Copy, PartialEq)]
 enum EchoPattern {
@@ -92,4 +94,15 @@ fn chatty_protocols_hold() {
         assert_eq!(outcome.broken, None);
         assert!(outcome.delivered > 150_000, "{}", outcome.delivered);
     }
+}
+
+#[test]
+fn a_cluster_of_processes_has_storms_unless_it_allows_them() {
+    let cluster = ProcessCluster::new("echo", 2, |setup| {
+        Typed::new(EchoingNode { pattern: EchoPattern::Accumulating, ticks: 0 }, setup.nodes)
+    })
+    .faults(&[])
+    .edit_schedule(|schedule| schedule.network = Network::between(500_000, 2_000_000));
+    assert_eq!(run(&cluster, 0).broken.unwrap().violation.invariant, "storm");
+    assert_eq!(run(&cluster.allow_storms(), 0).broken, None);
 }

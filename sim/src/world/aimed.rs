@@ -94,7 +94,7 @@ impl World {
                 for cut in strike.effect.link_faults() {
                     self.faults.begin(number, 0, cut, &mut self.cx);
                 }
-                self.network.apply_faults(&self.faults, &mut self.cx);
+                self.network.apply_faults(&mut self.faults, &mut self.cx);
             }
             StrikeEffect::Quiet { .. } => {
                 self.end_faults(scene);

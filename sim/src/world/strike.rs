@@ -233,7 +233,7 @@ impl World {
     /// Brings the links, node `n` or both into the condition that follows from the active faults.
     fn recompute(&mut self, touched: Touched, n: usize, scene: &mut dyn Scene) {
         if touched != Touched::Node {
-            self.network.apply_faults(&self.faults, &mut self.cx);
+            self.network.apply_faults(&mut self.faults, &mut self.cx);
         }
         if touched != Touched::Links {
             self.nodes[n].set_condition(&self.faults.node_condition(n), &mut self.cx);
