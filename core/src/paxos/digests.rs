@@ -61,6 +61,8 @@ impl DigestCheck {
         slot: Slot,
         out: &mut Outbox,
     ) {
+        // Only the fingerprint of a successor shows that the peers have kept what this leader decides.
+        self.logs.watched_since = None;
         self.heartbeats = (self.heartbeats + 1) % HEARTBEATS;
         let peers = acceptor.members.all().without(acceptor.me);
         if self.heartbeats == 0 && acceptor.has_state && !peers.is_empty() {

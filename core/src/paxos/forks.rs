@@ -29,6 +29,8 @@ pub(crate) struct LogCheck {
     /// Since when this incarnation would have found a conflict in any slot that it holds. Conflicts are not stored, and after
     /// a restart the peers may have trimmed the slots that differ.
     pub(crate) watched_since: Option<Instant>,
+    /// The highest slot at which a majority has had the state of this incarnation.
+    confirmed: Option<Slot>,
     /// Whether this incarnation has given up a state, unlike one that began in quarantine.
     pub(crate) had_state: bool,
     /// A follower with slots that this leader has not proposed, and the round that would show that no successor has.
@@ -46,8 +48,7 @@ impl LogCheck {
     /// Records that a majority has had this replica's state at `slot`, so that no write below it is only here.
     pub(crate) fn note_confirmed(&mut self, slot: Slot) {
         self.contested_below.take_if(|end| *end <= slot);
-        // A leader gets no fingerprints, and its successor may have trimmed more slots.
-        self.watched_since = Some(Instant::ZERO);
+        self.confirmed = self.confirmed.max(Some(slot));
     }
 
     /// Raises the alarm here and at `peer`, whose log differs below `slot`.
@@ -91,7 +92,11 @@ impl Paxos {
                 let common = theirs.start.max(acceptor.log.base())..theirs.end.min(decided);
                 // What a replica was outvoted for before its restart may lie within its snapshot.
                 let hides_nothing = acceptor.has_state || logs.had_state || acceptor.log.base() == Slot(0);
-                if common.start == acceptor.log.base() && !common.is_empty() && hides_nothing {
+                let covers_log = common.start == acceptor.log.base() && !common.is_empty() && hides_nothing;
+                // The sender may have trimmed more slots. Those that a majority has confirmed need no comparison.
+                let uncompared_below = if common.is_empty() { decided } else { common.start };
+                let covers_rest = logs.confirmed >= Some(uncompared_below);
+                if (covers_log || covers_rest) && !matches!(self.role, Role::Leader(_)) {
                     logs.watched_since.get_or_insert(now.monotonic);
                 }
                 if common == theirs && fingerprint(acceptor, &common) != frame.area.1 {

@@ -145,3 +145,22 @@ fn a_leader_that_is_outvoted_at_its_first_comparison_is_repaired() {
     cluster.lost = None;
     assert_late_repair(&mut cluster, leader);
 }
+
+#[test]
+fn a_former_leader_keeps_unconfirmed_slots_that_its_successor_has_trimmed() {
+    let mut cluster = TestCluster::new(3, |config| {
+        config.snapshot_slots = 32;
+        config.tail_slots = 24;
+    });
+    write(&mut cluster, 1, 1);
+    cluster.run(Duration::from_secs(3));
+    cluster.lost = Some(DigestFrame::KIND);
+    write(&mut cluster, 3, 2);
+    let leader = cluster.elect();
+    outvote(&mut cluster, leader);
+    cluster.run(Duration::from_secs(5));
+    write(&mut cluster, 80, 3);
+    cluster.lost = None;
+    cluster.run(Duration::from_secs(100));
+    assert!(cluster.nodes[leader].replica.awaits_repair());
+}
