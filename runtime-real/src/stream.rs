@@ -427,10 +427,12 @@ impl Stream for SocketStream {
         }
     }
 
+    fn abort_for_memory(&mut self) {
+        self.machine.clients.trim();
+        self.abort();
+    }
+
     fn abort(&mut self) {
-        if self.machine.is_in_background.get() {
-            self.machine.clients.trim();
-        }
         self.socket.break_off();
         let request = self.socket.sending.borrow().request;
         if let Some(request) = request {

@@ -60,6 +60,10 @@ impl Stream for RealStream {
         either!(&mut self.0, stream => stream.abort());
     }
 
+    fn abort_for_memory(&mut self) {
+        either!(&mut self.0, stream => stream.abort_for_memory());
+    }
+
     fn ends(&self) -> Option<Ends> {
         either!(&self.0, stream => stream.ends())
     }

@@ -127,7 +127,7 @@ impl<S: Stream> ConnectionTask<S> {
             Evicted::Memory => {
                 service.add(Counter::Evicted, 1);
                 // The client does not read its replies, and their memory is needed now.
-                self.stream.abort();
+                self.stream.abort_for_memory();
             }
             Evicted::HalfSent => {
                 service.add(Counter::HalfSent, 1);

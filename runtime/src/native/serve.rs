@@ -98,11 +98,13 @@ pub async fn serve_client<R: Runtime>(
         if let Some(why) = connection.evicted() {
             if why == Evicted::Memory {
                 // The client does not read its responses, and their memory is needed now.
-                stream.abort();
+                stream.abort_for_memory();
             }
             return;
         }
-        let reads = !stopping && connection.has_room() && unsent < most;
+        // `hold` may have used up the room. Unless a response is certain, only a stalled stream is woken for new room.
+        let has_room = if route.always_responds { connection.has_room() } else { !is_stalled };
+        let reads = !stopping && has_room && unsent < most;
         let answered = poll_fn(|cx| {
             // Evicted connections are woken here.
             let answered = connection.poll_answers(cx, &mut answers);
@@ -110,7 +112,7 @@ pub async fn serve_client<R: Runtime>(
         });
         let moved = poll_fn(|cx| {
             entry.remember(cx);
-            if connections.is_stopping() != stopping {
+            if connections.is_stopping() != stopping || is_stalled && connection.has_room() {
                 return Poll::Ready(Ok(false));
             }
             // The wait ends once the bytes that were unsent at its start are sent: further responses have room then.

@@ -251,6 +251,12 @@ pub trait Stream: 'static {
     /// for a while, until it is sent.
     fn abort(&mut self) {}
 
+    /// Aborts the stream of a client that is evicted for lack of memory, which a runtime may take time to reclaim.
+    #[doc(hidden)]
+    fn abort_for_memory(&mut self) {
+        self.abort();
+    }
+
     /// Returns the addresses of both ends, if the runtime has addresses.
     fn ends(&self) -> Option<Ends> {
         None

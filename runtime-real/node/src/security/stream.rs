@@ -154,6 +154,10 @@ impl Stream for SecureStream {
         self.socket.abort();
     }
 
+    fn abort_for_memory(&mut self) {
+        self.socket.abort_for_memory();
+    }
+
     fn ends(&self) -> Option<Ends> {
         self.socket.ends()
     }

@@ -3,7 +3,8 @@
 //! A process may respond to all pending requests in one later turn, so their number must be small if the responses are
 //! large, and large if pipelines are to be fast. Each kind of request therefore has a window, as a TCP connection does.
 //! The kind is the first byte, which is the variant of an enum. A window starts small, grows with each response while
-//! it is in use, and shrinks at once to as many responses of the last size as fit the budget.
+//! it is in use, and shrinks at once to as many responses of the last size as fit the budget. Kinds are
+//! independent; the limits of a turn and of a burst bound their sum.
 //!
 //! No request waits forever. A process may need further requests before it responds, so windows also open with time.
 //! Requests for large responses wait for clients to read, but if none does they pass, and cause evictions.
@@ -17,9 +18,9 @@ use alloc::vec::Vec;
 /// The first window. That many responses of the maximum length fit into the total limit.
 const INITIAL_WINDOW: usize = 5;
 /// Interval at which the windows open while requests wait.
-const PERIOD: Duration = Duration::from_millis(500);
+const PERIOD: Duration = Duration::from_millis(100);
 /// Number of such intervals for which requests wait until clients read.
-const READING_PERIODS: u32 = 4;
+const READING_PERIODS: u32 = 10;
 
 /// A request that the process has received and not responded to.
 pub(super) struct ForecastRequest {
@@ -33,18 +34,25 @@ struct KindWindow {
     pending: usize,
     /// Maximum number of such requests.
     window: usize,
-    /// Bytes that each of them reserves: the budget divided by the window.
-    share: usize,
+    /// The number of the period of the last response.
+    responded_in: u64,
     /// Bytes of the largest recent response.
     largest: usize,
+}
+
+impl KindWindow {
+    /// Sets the window to `wanted`, as far as responses of the recent size fit the budget.
+    fn resize(&mut self, wanted: usize, budget: usize) {
+        self.window = wanted.min(budget / self.largest.max(1)).max(1);
+    }
 }
 
 pub(super) struct ResponseForecast {
     /// The limit for the bytes that one kind reserves, and also for those that clients have not read.
     budget: usize,
     kinds: Vec<KindWindow>,
-    /// Bytes that all kinds reserve. The limit is twice the budget, so that one kind does not hold up the others.
-    reserved: usize,
+    /// Number of periods that have begun.
+    period: u64,
     /// Bytes of responses that clients have not read.
     unread: usize,
     /// Number of periods that requests have waited since `unread` was last within the budget.
@@ -57,13 +65,12 @@ pub(super) struct ResponseForecast {
 impl ResponseForecast {
     pub(super) fn new(total: usize) -> Self {
         let budget = total.div_ceil(4);
-        let kind =
-            KindWindow { pending: 0, window: INITIAL_WINDOW, share: budget / INITIAL_WINDOW, largest: 0 };
+        let kind = KindWindow { pending: 0, window: INITIAL_WINDOW, responded_in: 0, largest: 0 };
         let kinds = vec![kind; 256];
         ResponseForecast {
             budget,
             kinds,
-            reserved: 0,
+            period: 0,
             unread: 0,
             unread_periods: 0,
             has_held_back: false,
@@ -77,7 +84,7 @@ impl ResponseForecast {
         let kind = &self.kinds[usize::from(kind_of(request))];
         let awaits_readers =
             self.unread > self.budget && self.unread_periods < READING_PERIODS && is_large(kind.largest);
-        let admits = kind.pending < kind.window && self.reserved <= 2 * self.budget && !awaits_readers;
+        let admits = kind.pending < kind.window && !awaits_readers;
         self.has_held_back |= !admits;
         admits
     }
@@ -85,18 +92,14 @@ impl ResponseForecast {
     /// Reserves room for the response to a request.
     #[inline]
     pub(super) fn reserve(&mut self, request: &[u8], sequence: u64) -> ForecastRequest {
-        let kind = &mut self.kinds[usize::from(kind_of(request))];
-        kind.pending += 1;
-        self.reserved += kind.share;
+        self.kinds[usize::from(kind_of(request))].pending += 1;
         ForecastRequest { kind: kind_of(request), sequence }
     }
 
     /// Releases that room.
     #[inline]
     pub(super) fn release(&mut self, request: ForecastRequest) {
-        let kind = &mut self.kinds[usize::from(request.kind)];
-        kind.pending -= 1;
-        self.reserved -= kind.share;
+        self.kinds[usize::from(request.kind)].pending -= 1;
     }
 
     /// Learns from a response to one of the `pending` requests of a connection, and removes that request.
@@ -104,25 +107,15 @@ impl ResponseForecast {
         let sequence = sequence_of(response);
         let place = pending.iter().position(|request| request.sequence == sequence);
         let Some(request) = pending.remove(place.unwrap_or(0)) else { return };
-        let index = usize::from(request.kind);
-        let kind = &mut self.kinds[index];
+        let kind = &mut self.kinds[usize::from(request.kind)];
+        kind.responded_in = self.period;
         kind.largest = response.len().max(kind.largest - kind.largest / 64);
         // Requests that come one at a time show nothing about a thousand at once.
-        let is_in_use = kind.pending > kind.window / 4 || self.reserved > self.budget;
-        if is_in_use || response.len() > kind.share {
-            let window = kind.window + 1;
-            self.resize(index, window);
+        let is_in_use = kind.pending > kind.window / 4;
+        if is_in_use || response.len().saturating_mul(kind.window) > self.budget {
+            kind.resize(kind.window + 1, self.budget);
         }
         self.release(request);
-    }
-
-    /// Sets a window to `wanted`, as far as responses of the recent size fit.
-    fn resize(&mut self, index: usize, wanted: usize) {
-        let kind = &mut self.kinds[index];
-        self.reserved -= kind.pending * kind.share;
-        kind.window = wanted.min(self.budget / kind.largest.max(1)).max(1);
-        kind.share = self.budget / kind.window;
-        self.reserved += kind.pending * kind.share;
     }
 
     /// Records a change in the unread bytes of a connection. Returns whether requests have stopped waiting for readers.
@@ -140,6 +133,7 @@ impl ResponseForecast {
     /// Returns when [`widen`](Self::widen) is due, if the last poll has held back a request.
     pub(super) fn deadline(&mut self, now: impl Fn() -> Instant) -> Option<Instant> {
         let is_waiting = core::mem::take(&mut self.has_held_back);
+        self.period += u64::from(is_waiting && self.deadline.is_none());
         self.deadline = is_waiting.then(|| self.deadline.unwrap_or_else(|| now() + PERIOD));
         self.deadline
     }
@@ -150,13 +144,12 @@ impl ResponseForecast {
             return;
         }
         self.unread_periods += u32::from(self.unread > self.budget);
-        for index in 0..self.kinds.len() {
-            let kind = &mut self.kinds[index];
-            if kind.pending >= kind.window || (kind.pending > 0 && self.reserved > self.budget * 2) {
-                // Large responses are forgotten slowly, because the process may only be waiting for an election.
-                kind.largest -= kind.largest / 8;
-                let window = kind.window.max(2 * in_flight);
-                self.resize(index, window);
+        for kind in &mut self.kinds {
+            // A process that responds is slow, and needs no further requests.
+            if kind.pending >= kind.window && kind.responded_in != self.period {
+                // The window only doubles, so that the responses after a short pause still fit into one turn.
+                kind.largest /= 2;
+                kind.resize(kind.window.max(2 * in_flight), self.budget);
             }
         }
     }
@@ -178,4 +171,31 @@ fn sequence_of(response: &[u8]) -> u64 {
         }
     }
     sequence
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: usize = 1 << 20;
+
+    fn pass_period(forecast: &mut ResponseForecast, meanwhile: impl FnOnce(&mut ResponseForecast)) {
+        let deadline = forecast.deadline(|| Instant::ZERO).expect("a request waits");
+        meanwhile(forecast);
+        forecast.widen(deadline, 1000);
+    }
+
+    #[test]
+    fn a_full_window_holds_only_its_kind_and_opens_only_without_responses() {
+        let mut forecast = ResponseForecast::new(128 * MIB);
+        let mut parked: VecDeque<_> = (0..100).map(|sequence| forecast.reserve(&[0], sequence)).collect();
+        assert!(!forecast.admits(&[0]));
+        pass_period(&mut forecast, |forecast| forecast.responded(&mut parked, &vec![0; MIB]));
+        assert!(forecast.admits(&[1]));
+        for _ in 0..2 {
+            assert!(!forecast.admits(&[0]));
+            pass_period(&mut forecast, |_| ());
+        }
+        assert!(forecast.admits(&[0]));
+    }
 }

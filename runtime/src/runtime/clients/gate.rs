@@ -107,13 +107,13 @@ impl Clients {
 
     /// Lets the next polls pass on the requests that have waited for [`MAX_WAIT`] by `now`, without room.
     pub fn stop_waiting(&self, now: Instant) {
-        let ClientTable { gates, in_flight, forecast, .. } = &mut *self.0.borrow_mut();
+        let ClientTable { gates, owed, forecast, .. } = &mut *self.0.borrow_mut();
         if let Some(forecast) = forecast {
-            forecast.widen(now, *in_flight);
+            forecast.widen(now, owed.count);
         }
         for gate in gates {
             if gate.deadline.take_if(|deadline| *deadline <= now).is_some() {
-                gate.refusing = *in_flight;
+                gate.refusing = owed.count;
             }
         }
     }
@@ -154,7 +154,7 @@ impl Clients {
             forecast.release(reserved);
         }
         let response = line.expected.pop_back().unwrap_or_default() as usize;
-        shared.producing -= if is_large(response) { response } else { 0 };
+        shared.owed.large_bytes -= if is_large(response) { response } else { 0 };
         shared.total -= line.bytes();
         line.producing -= response;
         line.waiting += request.weight();
@@ -210,7 +210,8 @@ impl ClientTable {
                 line.turn = Scheduling::Blocked(response);
                 return DispatchResult::All;
             }
-            if is_large(response) && self.producing > 0 && self.producing + response > producing {
+            if is_large(response) && self.owed.large_bytes > 0 && self.owed.large_bytes + response > producing
+            {
                 // A read in the log is in production until its slot is decided. A connection with a pipeline of large
                 // ones must not keep its place for all of them.
                 if into.len() > before {
@@ -247,9 +248,13 @@ impl ClientTable {
             line.expected.push_back(response as u32);
             if let Some(forecast) = &mut self.forecast {
                 line.forecast.push_back(forecast.reserve(&bytes, sequence));
+                // A task without room reports a partial request, and may have room now.
+                if line.waiting == 0 && line.held.partial.is_some() {
+                    line.wake();
+                }
             }
             line.producing += response;
-            self.producing += if is_large(response) { response } else { 0 };
+            self.owed.large_bytes += if is_large(response) { response } else { 0 };
             self.total = self.total - weight + response;
             invariant!(
                 "I18",

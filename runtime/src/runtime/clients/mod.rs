@@ -40,8 +40,8 @@ use line::{ConnectionState, QueuedRequest, Scheduling};
 /// The generation of an index before its first use. Generations wrap around. Starting just below the maximum makes
 /// every run, simulated or real, exercise the wrap-around.
 const BEFORE_FIRST: u32 = u32::MAX - 2;
-/// Above this number of requests of all connections, each may have only one. A short request takes several times the
-/// memory that it counts.
+/// Above this number of requests of all connections, each submits one at a time. A short request takes several times
+/// the memory that it counts.
 const MAX_IN_FLIGHT: usize = 1 << 16;
 
 /// The client connections of one node. A clone is another handle to the same connections.
@@ -63,14 +63,20 @@ struct ClientTable {
     gates: Vec<GroupGate>,
     lines: Vec<ConnectionState>,
     free: Vec<u32>,
-    /// Requests without a response over all connections. A shutdown waits until there is none.
-    in_flight: usize,
-    /// Expected bytes of the large responses that the process has yet to send, over all connections.
-    producing: usize,
+    owed: OwedResponses,
     /// Bytes that all connections hold, as [`Limits::total`] counts them.
     total: usize,
     /// Logical clock of client activity: it advances when any client completes a request or accepts a response.
     steps: u64,
+}
+
+/// The responses that all connections together wait for.
+#[derive(Default)]
+struct OwedResponses {
+    /// Number of requests without a response. A shutdown waits until there is none.
+    count: usize,
+    /// Expected bytes of the large responses that the process has yet to send.
+    large_bytes: usize,
 }
 
 /// The handle of a connection's task. Dropping it reports the connection to the process as closed.
@@ -105,8 +111,7 @@ impl Clients {
             gates: Vec::new(),
             lines: Vec::new(),
             free: Vec::new(),
-            in_flight: 0,
-            producing: 0,
+            owed: OwedResponses::default(),
             total: 0,
             steps: 0,
         })))
@@ -164,8 +169,8 @@ impl Clients {
             line.wake();
             (answered, expected)
         });
-        shared.in_flight -= answered;
-        shared.producing -= if is_large(produced) { produced } else { 0 };
+        shared.owed.count -= answered;
+        shared.owed.large_bytes -= if is_large(produced) { produced } else { 0 };
     }
 
     /// Evicts a connection whose response was discarded for lack of memory.
@@ -192,7 +197,7 @@ impl Clients {
 
     /// Number of requests without a response, over all connections.
     pub fn in_flight(&self) -> usize {
-        self.0.borrow().in_flight
+        self.0.borrow().owed.count
     }
 
     /// Bytes that all connections hold together, as [`Limits::total`] counts them.
@@ -315,13 +320,15 @@ impl Connection {
             let (line, limits) = (&shared.lines[place], &shared.limits);
             let is_light = line.waiting < limits.requests
                 && shared.total < limits.total / 2
-                && shared.in_flight < MAX_IN_FLIGHT;
-            line.in_flight == 0 || line.in_flight < limits.in_flight && is_light
+                && shared.owed.count < MAX_IN_FLIGHT;
+            // A protocol may need the next request before it responds to those that it has.
+            let may_be_needed = shared.forecast.is_some() && line.waiting == 0;
+            line.in_flight == 0 || line.in_flight < limits.in_flight && (is_light || may_be_needed)
         })
     }
 
     pub(crate) fn is_crowded(&self) -> bool {
-        self.with(|shared, _| shared.in_flight >= MAX_IN_FLIGHT / 2)
+        self.with(|shared, _| shared.owed.count >= MAX_IN_FLIGHT / 2)
     }
 
     /// Submits a request; each gets a response. The limits are not enforced here: the caller must check
@@ -329,7 +336,7 @@ impl Connection {
     pub fn request(&self, group: GroupId, session: SessionId, sequence: u64, bytes: Buffer) {
         self.with(|shared, place| {
             let (active, gate) = (shared.step(), shared.gate_of(group));
-            shared.in_flight += 1;
+            shared.owed.count += 1;
             let is_first = shared.change(place, |line| {
                 let request = QueuedRequest { gate, session, sequence, bytes };
                 line.waiting += request.weight();
@@ -350,7 +357,7 @@ impl Connection {
     pub fn control(&self, bytes: Buffer) {
         let connection = self.id;
         self.with(|shared, place| {
-            shared.in_flight += 1;
+            shared.owed.count += 1;
             let line = &mut shared.lines[place];
             line.in_flight += 1;
             line.expected.push_back(0);
@@ -415,8 +422,8 @@ impl Drop for Connection {
                 ConnectionState { generation: line.generation, ..ConnectionState::default() },
             );
             shared.total -= gone.bytes();
-            shared.in_flight -= gone.in_flight;
-            shared.producing -= gone
+            shared.owed.count -= gone.in_flight;
+            shared.owed.large_bytes -= gone
                 .expected
                 .iter()
                 .map(|bytes| *bytes as usize)
@@ -433,10 +440,10 @@ impl Drop for Connection {
             invariant!(
                 "I18",
                 shared.free.len() < shared.lines.len()
-                    || (shared.total, shared.in_flight, shared.producing) == (0, 0, 0),
+                    || (shared.total, shared.owed.count, shared.owed.large_bytes) == (0, 0, 0),
                 "{} bytes and {} requests are counted without a connection",
-                shared.total + shared.producing,
-                shared.in_flight
+                shared.total + shared.owed.large_bytes,
+                shared.owed.count
             );
             shared.notifications.push_back(Input::Closed { connection });
             shared.wake_driver();

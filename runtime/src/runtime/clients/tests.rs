@@ -417,3 +417,14 @@ fn a_request_that_fits_into_the_room_that_was_left_does_not_prolong_the_wait() {
     ask(&last, 1, 900);
     assert_eq!(poll(1_000, 2), (1, None), "new room shows that the queue moves");
 }
+
+#[test]
+fn requests_that_a_protocol_has_parked_leave_room_for_the_next_one() {
+    let clients = Clients::with_forecast(Limits::SHIPPED);
+    let (connection, crowd) = (clients.connect(), clients.connect());
+    ask(&connection, 0, 0);
+    (1..=MAX_IN_FLIGHT as u64).for_each(|sequence| ask(&crowd, sequence, 0));
+    assert!(!connection.has_room());
+    assert_eq!(handed_over(&clients, 0)[0], 0);
+    assert!(connection.has_room());
+}
