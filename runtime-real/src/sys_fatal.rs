@@ -75,9 +75,10 @@ impl Drop for CrashDelay {
 fn install(signal: libc::c_int) -> libc::sigaction {
     // SAFETY: all zeros are the default action, with no flags and an empty mask.
     let [mut action, mut former]: [libc::sigaction; 2] = unsafe { std::mem::zeroed() };
-    action.sa_sigaction = on_signal as extern "C" fn(libc::c_int) as libc::sighandler_t;
+    action.sa_sigaction = on_signal as extern "C" fn(libc::c_int, *mut libc::siginfo_t, *mut libc::c_void)
+        as libc::sighandler_t;
     // The standard library gives each thread a stack for signals.
-    action.sa_flags = libc::SA_ONSTACK;
+    action.sa_flags = libc::SA_ONSTACK | libc::SA_SIGINFO;
     // SAFETY: both actions outlive the call, and the handler does only what `signal-safety(7)` allows.
     unsafe { libc::sigaction(signal, &raw const action, &raw mut former) };
     former
@@ -87,7 +88,14 @@ extern "C" fn on_exit() {
     delay(EXIT);
 }
 
-extern "C" fn on_signal(signal: libc::c_int) {
+extern "C" fn on_signal(signal: libc::c_int, info: *mut libc::siginfo_t, _: *mut libc::c_void) {
+    let is_access = signal == libc::SIGSEGV || signal == libc::SIGBUS;
+    // SAFETY: with `SA_SIGINFO`, the kernel passes a valid pointer.
+    let is_from_process = unsafe { (*info).si_code } <= 0;
+    // No access recurs after `kill`, so the process survives, as it does with the standard library's handler.
+    if is_access && is_from_process {
+        return;
+    }
     delay(signal);
     // All are restored, because the standard library reports a stack overflow and then aborts.
     for ((signal, _), former) in SIGNALS.iter().zip(FORMER.get().into_iter().flatten()) {
@@ -95,7 +103,7 @@ extern "C" fn on_signal(signal: libc::c_int) {
         unsafe { libc::sigaction(*signal, former, ptr::null_mut()) };
     }
     // An invalid access recurs after the return, with the address that the former handler needs.
-    if signal != libc::SIGSEGV && signal != libc::SIGBUS {
+    if !is_access {
         // SAFETY: the call accesses no memory. The signal is blocked until the return.
         unsafe { libc::raise(signal) };
     }

@@ -2,7 +2,7 @@
 
 use crate::files;
 use crate::lines::TurnFormatter;
-use crate::subject::{ObservedProcess, RecordingFormat, RecordingOrigin, ReplaySubject};
+use crate::subject::{ObservedProcess, RecordingFormat, RecordingOrigin, ReplaySubject, was_bounded};
 use crate::watch::{Reporter, watched_until};
 use seedfast_boundary::__private::one_line;
 use seedfast_boundary::{Duration, Input, Instant, Now, Outbox};
@@ -33,12 +33,14 @@ pub fn replay_all(
 ) -> Result<u8, UserError> {
     let paint = console.paint();
     let (mut worst, mut differing) = (None, 0);
+    // An unfinished turn may end this program, and with it the results of the other recordings.
+    let runs_unfinished = paths.len() == 1;
     for path in paths {
         let (shared, name, selection) = (format.clone(), path.clone(), selection.clone());
         let interceptor = format.intercept_crashes();
         let signal = || interceptor.as_ref()?.signal();
         let ended = watched_until(watchdog, &|| signal().is_some(), console, move |reporter| {
-            one(&*shared, &name, selection, reporter, paint)
+            one(&*shared, &name, selection, runs_unfinished, reporter, paint)
         })?;
         let (code, text) = match ended {
             Ok(report) => report?,
@@ -85,6 +87,8 @@ pub(crate) enum Ending {
     Open,
     /// In a turn that was still running when the recording ended.
     Unfinished,
+    /// Before such a turn, whose input this line describes.
+    Skipped(String),
     /// `--until` was reached.
     Stopped,
     Differs(Box<ReplayDifference>),
@@ -121,6 +125,7 @@ fn one(
     format: &dyn RecordingFormat,
     path: &Path,
     selection: Selection,
+    runs_unfinished: bool,
     reporter: &Reporter,
     paint: Paint,
 ) -> Result<(Option<u8>, String), UserError> {
@@ -130,7 +135,7 @@ fn one(
         format!("{}  {name}\n\n  {why}\n\n", paint.bold("EMPTY"))
     };
     let mut session = match RecordingReplay::open(format, path, format.is_protocol(), reporter) {
-        Ok(Some(session)) => RecordingReplay { selection, runs_unfinished: true, ..session },
+        Ok(Some(session)) => RecordingReplay { selection, runs_unfinished, ..session },
         Ok(None) => return Ok((None, empty())),
         Err(why) => {
             reporter.note(format!("error: {why}\n"))?;
@@ -159,7 +164,7 @@ fn one(
     }
     let code = match ending {
         Ending::Marked(_) | Ending::Open | Ending::Unfinished | Ending::Stopped => 0,
-        Ending::Unreadable(Unreadable::Torn { .. }) => 0,
+        Ending::Skipped(_) | Ending::Unreadable(Unreadable::Torn { .. }) => 0,
         // The recording ends in this turn: the replica panicked when it was recorded too.
         Ending::Panicked { also_there: true, .. } => 0,
         Ending::Differs(_) | Ending::Panicked { .. } => 3,
@@ -250,7 +255,7 @@ impl<'a> RecordingReplay<'a> {
         let ReplaySubject { process, origin } = format.subject(reading.header()).map_err(unusable)?;
         let replay = Replay::new(ObservedProcess {
             process,
-            is_protocol: format.is_protocol(),
+            is_bounded: was_bounded(reading.header()),
             out: Outbox::new(is_observing),
             writes: Vec::new(),
         });
@@ -289,13 +294,19 @@ impl<'a> RecordingReplay<'a> {
 
     /// Names the input of an unfinished turn, which may end this program as it ended the replica.
     fn announce(&self, now: Now, input: &Input) -> Result<(), UserError> {
-        let Some(formatter) = &self.formatter else { return Ok(()) };
         let number = self.replay.so_far().0 + 1;
         self.reporter.last_note(format!(
             "note: the replica hung, crashed or was killed in turn {number}, whose input is:\n"
         ))?;
+        self.reporter.last_note(self.next_input(now, input))
+    }
+
+    /// Formats the input of the turn that was just read.
+    fn next_input(&self, now: Now, input: &Input) -> String {
+        let Some(formatter) = &self.formatter else { return String::new() };
+        let number = self.replay.so_far().0 + 1;
         let turn = ReplayedTurn { number, now, input: input.clone(), outputs: Vec::new() };
-        self.reporter.last_note(formatter.format_turn(&turn, &self.replay.process().process, &[], &[]))
+        formatter.format_turn(&turn, &self.replay.process().process, &[], &[])
     }
 
     fn run_turns(
@@ -331,7 +342,7 @@ impl<'a> RecordingReplay<'a> {
                 self.reporter.turn(self.replay.so_far().0 + 1);
                 is_unfinished = self.replay.compared() && self.is_unfinished();
                 if is_unfinished && !self.runs_unfinished {
-                    return Ok(Ending::Unfinished);
+                    return Ok(Ending::Skipped(self.next_input(*now, input)));
                 }
                 if is_unfinished {
                     self.announce(*now, input)?;
@@ -404,7 +415,7 @@ impl<'a> RecordingReplay<'a> {
             Ending::Unreadable(Unreadable::Version(_)) => paint.bad("UNKNOWN"),
             Ending::Unreadable(_) => paint.bad("DAMAGED"),
             Ending::Panicked { .. } => paint.bad("PANICKED"),
-            Ending::Unfinished => paint.bold("UNFINISHED"),
+            Ending::Unfinished | Ending::Skipped(_) => paint.bold("UNFINISHED"),
             _ => paint.good("SAME"),
         };
         let caveat = match ending {
@@ -431,6 +442,10 @@ impl<'a> RecordingReplay<'a> {
         }
         if shows_turn {
             let _ = writeln!(text, "{}", self.last(&[]));
+        }
+        if let Ending::Skipped(input) = ending {
+            let path = shell_path(Path::new(name));
+            let _ = writeln!(text, "  `replay {path}` also executes the last turn:\n{input}");
         }
         text.push_str(&self.origin.about());
         let time = self.elapsed();
@@ -461,6 +476,7 @@ impl<'a> RecordingReplay<'a> {
             Ending::Unfinished => {
                 format!("is in turn {turns}, which ends here and did not when it was recorded")
             }
+            Ending::Skipped(_) => format!("is in turn {}, which did not end when it was recorded", turns + 1),
             Ending::Stopped => format!("was not reached: --until stopped the replay after turn {turns}"),
             Ending::Differs(difference) if difference.end.is_some() => {
                 "is marked, but the mark does not match the turns before it".into()

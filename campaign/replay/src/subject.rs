@@ -2,6 +2,7 @@
 
 use seedfast_boundary::__private::{described_writes, with_bounded_responses};
 use seedfast_boundary::{ClusterId, Input, NodeId, Now, OperationId, Outbox, Process};
+use seedfast_runtime::recording::__private::ProtocolHeader;
 
 /// The recordings that a program can replay.
 pub trait RecordingFormat: Send + Sync {
@@ -66,11 +67,17 @@ impl RecordingOrigin {
     }
 }
 
+/// Whether the node that wrote this header bounded the responses of a turn. The first release that recorded protocols
+/// did not.
+pub(crate) fn was_bounded(header: &[u8]) -> bool {
+    matches!(ProtocolHeader::decode(header), Ok(Some(header)) if header.release != "0.1.5")
+}
+
 /// Keeps what a process reports about its last turn. A replay compares none of it, so a log line can be added to debug.
 pub(crate) struct ObservedProcess {
     pub(crate) process: Box<dyn Process>,
     /// Whether its responses are bounded, as they were on the node.
-    pub(crate) is_protocol: bool,
+    pub(crate) is_bounded: bool,
     /// The outputs with their observations, also of a turn that panicked. It stays empty unless it is observing.
     pub(crate) out: Outbox,
     pub(crate) writes: Vec<(OperationId, String)>,
@@ -78,7 +85,7 @@ pub(crate) struct ObservedProcess {
 
 impl Process for ObservedProcess {
     fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
-        let turn = |out: &mut Outbox| match self.is_protocol {
+        let turn = |out: &mut Outbox| match self.is_bounded {
             true => drop(with_bounded_responses(out, |out| self.process.turn(now, input, out))),
             false => self.process.turn(now, input, out),
         };

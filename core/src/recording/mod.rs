@@ -94,12 +94,22 @@ impl<S: RecordingSource> RecordingReader<S> {
 /// What the other crates of Seedfast need. It may change in any release.
 #[doc(hidden)]
 pub mod __private {
-    use super::{MAGIC, RecordingHeader, Unreadable};
+    use super::{MAGIC, Recorder, RecordingHeader, RecordingReader, RecordingSource, Sink, Unreadable};
     use alloc::format;
     use alloc::string::{String, ToString};
     use alloc::vec::Vec;
     use core::convert::Infallible;
     use seedfast_runtime::recording::__private::ProtocolHeader;
+
+    /// Whether the turn that was just read was still running when its block was written.
+    pub fn was_running<S: RecordingSource>(reader: &RecordingReader<S>) -> bool {
+        reader.turns.was_running()
+    }
+
+    /// Passes the turns so far to the sink, and marks the last one if it is still running.
+    pub fn rescue<S: Sink>(recorder: &mut Recorder<S>) {
+        recorder.0.rescue();
+    }
 
     /// Returns the content of a recording's first block.
     pub fn encode_header(header: &RecordingHeader) -> Vec<u8> {

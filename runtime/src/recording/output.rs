@@ -16,8 +16,7 @@ pub(super) fn count(outputs: &[Output]) -> u32 {
     outputs.iter().filter(|output| !matches!(output, Output::Observe { .. })).count() as u32
 }
 
-/// Returns the hash after one more turn with `outputs`, at least one of which [counts](count). `scratch` is
-/// overwritten.
+/// Returns the hash after one more turn with `outputs`. `scratch` is overwritten.
 pub(super) fn hash(before: u64, outputs: &[Output], scratch: &mut Vec<u8>) -> u64 {
     scratch.clear();
     for output in outputs {

@@ -27,7 +27,7 @@ pub enum RecordingEntry {
         /// The input of this turn.
         input: Input,
     },
-    /// The previous turn had outputs. A turn without this record had none.
+    /// The outputs of the previous turn. A turn without this record had none.
     Outputs {
         /// Number of outputs, without observations.
         count: u32,

@@ -164,12 +164,14 @@ impl<S: Sink> Tap for TurnRecorder<S> {
             return;
         }
         let count = output::count(outputs);
-        if count > 0 {
+        let is_rescued = self.kept.0 == self.turns;
+        // A rescued turn looks unfinished until a record follows it.
+        if count > 0 || is_rescued {
             self.hash = output::hash(self.hash, outputs, &mut self.scratch);
             record::put_outputs(&mut self.block, count, self.hash);
         }
         self.is_in_turn = false;
-        if self.kept.0 == self.turns {
+        if is_rescued {
             // The sink has this turn's input, so an end record must follow its outputs.
             self.continued = Some(self.block.len() - self.content);
             self.kept.1 = self.hash;

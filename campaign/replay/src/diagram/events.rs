@@ -164,6 +164,7 @@ impl<'a> EventConverter<'a> {
             }
             Ending::Marked(RecordingEnd::Stopped | RecordingEnd::Halted)
             | Ending::Unfinished
+            | Ending::Skipped(_)
             | Ending::Panicked { also_there: true, .. } => (down, recording.end_reason()),
             _ => (
                 EventKind::Observe { kind: ObservationKind::LOG.0, bytes: b"the recording ends" },

@@ -69,7 +69,9 @@ impl SurveyedRecording {
             Ending::Panicked { .. } | Ending::Differs(_) => {
                 format!("turn {} DIFFERS in this code, so the rest is not drawn: see `replay`", self.turns)
             }
-            Ending::Unfinished => "the replica hung or crashed in its next turn: see `replay`".into(),
+            Ending::Unfinished | Ending::Skipped(_) => {
+                "the replica hung or crashed in its next turn: see `replay`".into()
+            }
             Ending::Unreadable(why) => why.to_string(),
         }
     }

@@ -24,6 +24,7 @@ use seedfast_campaign::panics::quietly;
 use seedfast_campaign::user_error::UserError;
 use seedfast_core::journal::{Identity, Layout};
 use seedfast_core::paxos::Replica;
+use seedfast_core::recording::__private::{rescue, was_running};
 use seedfast_core::recording::{
     MAGIC, Recorder, RecordingEnd, RecordingEntry, RecordingHeader, Replay, Sink, Unreadable, seal,
 };
@@ -101,8 +102,14 @@ enum ReplayStep<'a> {
     Outputs(&'a [Output]),
     /// The turn panicked when it was recorded, and panics here too.
     Panicked,
+    /// The turn did not end when it was recorded. It does not run, because it may hang or crash.
+    Unfinished,
     /// The recording contains the turn's outputs, so they were compared.
     Compared,
+}
+
+fn is_end(record: &Result<Option<RecordingEntry>, Unreadable<io::Error>>) -> bool {
+    matches!(record, Ok(None) | Err(Unreadable::Torn { .. }))
 }
 
 /// Replays a recording with the process that `make` creates, and calls `each` for every step.
@@ -123,8 +130,9 @@ fn walk<P: Process>(
     }
     let mut replay = Replay::new(make(reading.header()).map_err(problem)?);
     let (mut turns, commit) = (0, recorded::commit_of(&reading.header().build));
+    let mut ahead = None;
     loop {
-        let record = match reading.record() {
+        let record = match ahead.take().unwrap_or_else(|| reading.record()) {
             Ok(Some(record)) => record,
             Ok(None) | Err(Unreadable::Torn { .. }) => return Ok(None),
             Err(why) => return Err(failed(why)),
@@ -136,6 +144,10 @@ fn walk<P: Process>(
                 turns += 1;
                 reporter.turn(turns);
                 each(ReplayStep::Input(*now, input)).map_err(problem)?;
+                if replay.compared() && was_running(&reading) && is_end(ahead.insert(reading.record())) {
+                    each(ReplayStep::Unfinished).map_err(problem)?;
+                    return Ok(None);
+                }
             }
             RecordingEntry::Outputs { .. } => has_outputs = true,
             RecordingEntry::End { why, .. } => end = Some(*why),
@@ -148,7 +160,7 @@ fn walk<P: Process>(
                 )));
             }
             Err(why) => {
-                if !matches!(reading.record(), Ok(None) | Err(Unreadable::Torn { .. })) {
+                if !is_end(&ahead.take().unwrap_or_else(|| reading.record())) {
                     return Err(problem(format!(
                         "a turn panics here that did not panic when it was recorded: {why}"
                     )));
@@ -231,7 +243,7 @@ fn learn<'a>(
                 }
                 outputs.iter().flat_map(writes).for_each(|bytes| learned.note_write(bytes));
             }
-            ReplayStep::Panicked | ReplayStep::Compared => {}
+            ReplayStep::Panicked | ReplayStep::Unfinished | ReplayStep::Compared => {}
         }
         Ok(())
     })?;
@@ -278,6 +290,7 @@ impl Twin<'_> {
                     return Err(format!("turn {} panicked, but does not when redacted", self.turns));
                 }
             }
+            ReplayStep::Unfinished => rescue(&mut self.recorder),
             ReplayStep::Compared => self.recorder.outputs(&self.outputs),
         }
         Ok(())

@@ -1,6 +1,6 @@
 //! The directory of recordings: which files belong to this replica, and how much space they may take.
 
-use crate::directory::{private_directory, private_file};
+use crate::directory::{self, private_directory, private_file};
 use crate::exit_error::ExitError;
 use seedfast_boundary::NodeId;
 use seedfast_runtime_real::device::open_uncached;
@@ -31,7 +31,7 @@ impl RecordingDirectory {
                 "recordings cannot be kept in {at}: {why}; name another directory with --record"
             ))
         };
-        private_directory().recursive(true).create(directory).map_err(error)?;
+        directory::create(directory, &private_directory()).map_err(error)?;
         let prefix = format!("n{}-", node.0);
         let mut found = Vec::new();
         for entry in fs::read_dir(directory).map_err(error)? {
