@@ -161,11 +161,11 @@ fn the_input_of_a_crash_is_recorded_and_reported() {
         site.client().call(&request).unwrap_err();
         assert!(!node.process.wait_for(PATIENCE).unwrap().success());
     }
-    let report = site.expect("replay all", 0, "CRASHED  all/n0-000001.rec");
-    assert_contains(
-        &report,
-        &["stack overflow", ", Recurse\n", "CRASHED  all/n0-000002.rec", ", Allocate\n"],
-    );
+    let report = site.expect("replay all", 0, "UNFINISHED  all/n0-000001.rec");
+    assert_contains(&report, &[", Recurse\n", "`replay all/n0-000002.rec`", ", Allocate\n"]);
+    let report = site.expect("replay all/n0-000001.rec", 0, "CRASHED");
+    assert_contains(&report, &["stack overflow", ", Recurse\n"]);
+    assert_contains(&site.expect("replay all/n0-000002.rec", 0, "CRASHED"), &[", Allocate\n"]);
     site.expect("show all", 0, "hung or crashed");
     site.expect("replay exit", 9, ", Exit\n");
 }
