@@ -6,7 +6,7 @@ use crate::process_spec::{ProcessObserver, ProcessSpec, SettingRanges};
 use crate::rules::{FaultRole, FaultRule};
 use crate::sampler::generic::{FaultFamily, bound_delays};
 use seedfast_boundary::{Geometry, Incarnation, Instant, NodeId, PeerSet, Process};
-use seedfast_sim::__private::{FailureRecord, PlanKey, PlanNumbers, RunPlan, named_numbers};
+use seedfast_sim::__private::{FailureRecord, PlanKey, PlanNumbers, RunPlan, StormThreshold, named_numbers};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::strike::PlannedStrike;
@@ -234,8 +234,8 @@ impl Scene for ProcessClusterScene {
         (self.factory)(&self.setup)
     }
 
-    fn forbids_storms(&self) -> bool {
-        !self.allows_storms
+    fn storm_threshold(&self) -> Option<StormThreshold> {
+        (!self.allows_storms).then_some(StormThreshold::Lenient)
     }
 
     fn devices(&mut self, _node: NodeId) -> Formatted {

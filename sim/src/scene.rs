@@ -415,10 +415,10 @@ pub trait Scene {
         Progress::Continue
     }
 
-    /// Whether messages that multiply without end fail the run.
+    /// Returns when messages that multiply fail the run, if they ever do.
     #[doc(hidden)]
-    fn forbids_storms(&self) -> bool {
-        false
+    fn storm_threshold(&self) -> Option<crate::__private::StormThreshold> {
+        None
     }
 
     /// Reports what the nodes have sent and synced, right before [`finish`](Self::finish).

@@ -166,8 +166,8 @@ impl World {
         self.nodes.configure(schedule, &self.cx.keys);
         self.network.configure(schedule, &self.cx.keys);
         self.network.set_distances(scene);
-        if scene.forbids_storms() {
-            self.cx.storms.watch(schedule.nodes);
+        if let Some(threshold) = scene.storm_threshold() {
+            self.cx.storms.watch(schedule.nodes, threshold);
         }
         self.clients.configure(schedule);
         self.storage.configure(schedule, scene);

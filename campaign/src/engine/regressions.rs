@@ -9,7 +9,7 @@ use crate::run::executor::EXHAUSTED;
 use crate::run::failure_kind::FailureKind;
 use crate::run::known::{KnownTally, short_id};
 use crate::run::pool::RunPool;
-use crate::run::relatives::FailureRelatives;
+use crate::run::relatives::{FailureRelatives, is_still_drawn};
 use crate::run::trial::Trial;
 use crate::run::variation;
 use crate::run::{events, execute};
@@ -364,6 +364,10 @@ fn searched(
     search: &RegressionSearch,
 ) -> impl Iterator<Item = Trial> {
     let mut unshrunk = search.unshrunk.clone();
+    // Correct code need not survive a fault that its scenario has given up.
+    if !is_still_drawn(scenario, &unshrunk) {
+        unshrunk.plan = execute::plan(scenario, unshrunk.seed).unwrap_or_else(|_| case.plan.clone());
+    }
     if execute::scene(scenario, unshrunk.seed, &unshrunk.plan).is_err() {
         unshrunk = variation::clamped(scenario, unshrunk);
     }

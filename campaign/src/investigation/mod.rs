@@ -69,6 +69,9 @@ pub(crate) fn investigate(
     console: &mut Console<'_>,
 ) -> Investigations {
     let began = Instant::now();
+    let total = budget.each.saturating_mul(SHRINK_SHARES);
+    // Measuring has a budget of its own, so that it takes no time from the shrinking of later failures.
+    let mut measured = Duration::ZERO;
     let mut all = Investigations::new();
     // The finding of a test has its story already.
     let unexplained =
@@ -85,10 +88,15 @@ pub(crate) fn investigate(
         let mut investigator = Investigator { campaign, scenario, failure, found: Investigation::default() };
         // One fault at a request is minimal, and any change of the workload would move its place.
         if !budget.each.is_zero() && failure.bundle.finding.is_none() {
-            let limit =
-                budget.each.min(budget.each.saturating_mul(SHRINK_SHARES).saturating_sub(began.elapsed()));
+            let limit = budget.each.min(total.saturating_add(measured).saturating_sub(began.elapsed()));
             match investigator.shrink(limit, limit * budget.overtime_factor, directory, console) {
-                Ok(shrunk) => investigator.keep(shrunk, findings, directory),
+                Ok(mut shrunk) => {
+                    let since = Instant::now();
+                    let limit = budget.each.min(total.saturating_sub(measured));
+                    shrunk.measure_relatives(scenario, investigator.resources(limit, Duration::ZERO));
+                    measured += since.elapsed();
+                    investigator.keep(shrunk, findings, directory);
+                }
                 Err(problem) => investigator.remark("not shrunk", &problem.to_string()),
             }
         }
@@ -118,6 +126,16 @@ impl Investigator<'_> {
         self.found.lines.push(format!("  {label:13}{}", text.replace('\n', " ")));
     }
 
+    fn resources(&self, limit: Duration, overtime: Duration) -> ShrinkResources {
+        ShrinkResources {
+            jobs: self.campaign.jobs,
+            limit,
+            overtime,
+            measuring: limit.min(rate::LIMIT),
+            watchdog: self.campaign.watchdog,
+        }
+    }
+
     fn shrink(
         &self,
         limit: Duration,
@@ -131,18 +149,11 @@ impl Investigator<'_> {
         if limit.is_zero() {
             return Err(UserError::new("other failures took all the time; the command `shrink` has its own"));
         }
-        let resources = ShrinkResources {
-            jobs: self.campaign.jobs,
-            limit,
-            overtime,
-            measuring: limit.min(rate::LIMIT),
-            watchdog: self.campaign.watchdog,
-        };
+        let resources = self.resources(limit, overtime);
         let kind = Some(self.failure.kind());
         let mut result = pace::shrink_attended(self.scenario, &self.original(), kind, resources, console);
         if let Ok(shrunk) = &mut result {
             shrunk.inherit_rate(&self.failure.bundle);
-            shrunk.measure_relatives(self.scenario, resources);
         }
         result.map_err(|error| match error {
             ShrinkError::Interrupted(None) => UserError::new("the search was interrupted"),

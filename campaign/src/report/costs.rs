@@ -41,6 +41,10 @@ fn cost_rows(costs: &CostEvidence, noun: &str) -> Vec<String> {
         };
         costs.traffic.named().map(mean).join(", ")
     };
+    // Long seeds alone have measured no traffic.
+    if costs.requests == 0 && costs.millis == 0 {
+        return Vec::new();
+    }
     if costs.requests == 0 {
         return vec![format!("{} a simulated second", means(costs.millis as f64 / 1e3))];
     }

@@ -18,6 +18,8 @@ use std::mem::{Discriminant, discriminant};
 
 /// Number of fresh seeds of which the most similar one is run. Drawing a plan takes a small part of the time of a run.
 const CANDIDATES: u64 = 24;
+/// Maximum number of plans that are drawn to see whether a scenario still has a type of fault.
+const SAMPLED_PLANS: u64 = 1_000;
 /// The percentages to which the times of a shrunk plan are stretched.
 const STRETCHES: [u64; 4] = [100, 130, 160, 200];
 /// The first purpose of the draws, after those of variations.
@@ -80,6 +82,42 @@ fn features(plan: &RunPlan) -> Vec<PlanFeature> {
     features
 }
 
+/// Returns the features of a plan without its numbers, and with the parts of its strikes.
+fn fault_features(plan: &RunPlan) -> Vec<PlanFeature> {
+    let mut features = features(plan);
+    features.retain(|feature| !matches!(feature, PlanFeature::Number(..)));
+    for timed in &plan.schedule().faults {
+        if let RunFault::Strike(strike) = &timed.fault
+            && let StrikeEffect::Faults(parts) = &strike.effect
+        {
+            features.extend(parts.iter().map(|part| PlanFeature::Fault(discriminant(part))));
+        }
+    }
+    features
+}
+
+/// Whether the scenario still draws every type of fault of a stored case, and its number of nodes.
+pub(crate) fn is_still_drawn(scenario: &dyn Scenario, case: &Trial) -> bool {
+    let mut missing = fault_features(&case.plan);
+    let seeds = [case.seed].into_iter().chain(0..SAMPLED_PLANS);
+    seeds.filter_map(|seed| execute::plan(scenario, seed).ok()).any(|plan| {
+        let drawn = fault_features(&plan);
+        missing.retain(|feature| !drawn.contains(feature));
+        missing.is_empty()
+    })
+}
+
+/// Whether only a later entry of the schedule ends this fault, so that moving that entry lengthens it.
+fn is_open_ended(fault: &Fault) -> bool {
+    matches!(
+        fault,
+        Fault::Crash { restart_after: None, .. }
+            | Fault::Partition { lasts: None, .. }
+            | Fault::Unreadable { lasts: None, .. }
+            | Fault::Control { .. }
+    )
+}
+
 /// The source of the relatives of one failure.
 pub(crate) struct FailureRelatives {
     pub(crate) scenario: &'static dyn Scenario,
@@ -136,7 +174,8 @@ impl FailureRelatives {
             plan.schedule_mut().clients = whole.clients;
         }
         let schedule = plan.schedule_mut();
-        if schedule.has_triggers() {
+        let has_restart = schedule.has_fault(&|fault| matches!(fault, Fault::Restart { .. }));
+        if schedule.has_triggers() || has_restart || schedule.has_fault(&is_open_ended) {
             return;
         }
         let heal = schedule.heal_time();

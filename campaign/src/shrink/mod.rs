@@ -173,7 +173,7 @@ pub(crate) fn shrink_case(
     let mut bundle = Bundle::of(scenario, case.seed, case.plan.clone(), &outcome)?
         .with_events(&trace)
         .with_machine(scenario, reads.as_ref());
-    bundle.shrunk_from = (case.seed != seed).then_some(seed);
+    bundle.set_original_seed(seed);
     let TrialRunner { looked_at, is_late, .. } = lab;
     let wall = began.elapsed();
     bundle.variation_rate = rate::measure(&mut lab, None, means.measuring, &|number| {
@@ -203,7 +203,7 @@ fn record(scenario: &'static dyn Scenario, case: &Trial) -> Result<(Outcome, Vec
 impl Bundle {
     fn inherit_from(&mut self, original: &Bundle) {
         self.rate = original.rate;
-        self.shrunk_from = original.shrunk_from.or((self.seed != original.seed).then_some(original.seed));
+        self.set_original_seed(original.original_seed());
         self.explored = original.explored.or(self.explored);
         self.ordinal = original.ordinal;
     }
@@ -217,9 +217,9 @@ impl Bundle {
         place: &dyn Fn(String) -> Result<PathBuf, UserError>,
     ) -> Result<PathBuf, UserError> {
         if let Some(original) = original {
-            self.inherit_from(original);
             // No run has recorded what this case reads, which is about what the original has read.
             self.inputs = original.inputs.clone().or(self.inputs.take());
+            self.inherit_from(original);
         }
         let path = place(format!("{}-partly-shrunk.repro", self.stem(seed)))?;
         self.write(&path)?;
@@ -241,6 +241,7 @@ impl Shrunk {
             .is_some_and(|rate| rate.is_of_one_seed() || rate.seeds > rate.failed.saturating_mul(rate::RARE));
         if let Some(relatives) = self.bundle.relatives(scenario).filter(|_| is_rare) {
             self.bundle.variation_rate = rate::of_relatives(&relatives, &self.signature, means);
+            self.bundle.inputs.get_or_insert_default().unshrunk_hash = relatives.unshrunk_hash();
         }
     }
 

@@ -49,10 +49,6 @@ pub struct Bundle {
     /// The number of the schedule, if an exploration found the failure. All of its schedules have the same seed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub explored: Option<u64>,
-    /// The seed that failed, if shrinking has replaced it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
-    pub shrunk_from: Option<u64>,
     /// The verdict on the run; absent in a bundle that was written without running it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<SavedVerdict>,
@@ -76,7 +72,7 @@ pub struct Bundle {
     /// The plan that is run.
     #[serde(deserialize_with = "written_plan::read_any")]
     pub plan: Plan,
-    /// The cluster file, and the hashes of executables and libraries; absent if the build alone determines the run.
+    /// The cluster file, and the hashes of executables and libraries; or the origin of a shrunk case.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub inputs: Option<ScenarioInputs>,
     /// The events of the run that were kept.
@@ -147,8 +143,6 @@ struct HeadText<'a> {
     explored: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     ordinal: Option<usize>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    shrunk_from: Option<u64>,
     plan_hash: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     verdict: Option<&'a SavedVerdict>,
@@ -192,7 +186,6 @@ impl Bundle {
         Ok(Bundle {
             format: FORMAT,
             explored: None,
-            shrunk_from: None,
             scenario: scenario.to_owned(),
             seed,
             verdict: outcome.map(SavedVerdict::of),
@@ -320,7 +313,6 @@ impl Bundle {
             scenario: &self.scenario,
             seed: self.seed,
             explored: self.explored,
-            shrunk_from: self.shrunk_from,
             plan_hash: &self.plan_hash,
             verdict: self.verdict.as_ref(),
             rate: self.rate,
@@ -337,7 +329,10 @@ impl Bundle {
         };
         body.push_str(&plan.map_err(|error| unwritable(&error))?);
         if let Some(inputs) = &self.inputs {
-            body.push_str("\n# The files on which the run depended, with their hashes.\n");
+            body.push_str(match inputs.code.is_empty() && inputs.has_origin() {
+                true => "\n# The origin of this shrunk case.\n",
+                false => "\n# The files on which the run depended, with their hashes.\n",
+            });
             body.push_str(&section("inputs", inputs)?);
         }
         if let Some(events) = &self.events {
@@ -445,7 +440,7 @@ pub(crate) fn schedule_stem(scenario: &str, number: u64) -> String {
 }
 
 /// Returns a hash of everything that determines what a replay runs.
-fn plan_hash(scenario: &str, seed: u64, plan: &Plan) -> Result<String, UserError> {
+pub(super) fn plan_hash(scenario: &str, seed: u64, plan: &Plan) -> Result<String, UserError> {
     let plan = toml::to_string(plan).map_err(|error| unwritable(&error))?;
     let text = format!("{scenario}\n{seed}\n{plan}");
     Ok(format!("{:016x}", seedfast_boundary::checksum::xxh3_64(text.as_bytes())))

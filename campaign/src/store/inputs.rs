@@ -18,6 +18,12 @@ pub(crate) type FileHashes = BTreeMap<String, String>;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ScenarioInputs {
+    /// The seed that failed, if shrinking has replaced it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) shrunk_from: Option<u64>,
+    /// The hash of the unshrunk plan with which the rate among related runs was measured.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) unshrunk_hash: Option<String>,
     /// The directory of the file that describes the scenario.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) directory: Option<String>,
@@ -47,6 +53,10 @@ pub struct ScenarioInputs {
 }
 
 impl ScenarioInputs {
+    pub(super) fn has_origin(&self) -> bool {
+        self.shrunk_from.is_some() || self.unshrunk_hash.is_some()
+    }
+
     /// Returns the inputs of a scenario, as far as its runs in this process have shown them; `None` if it has none.
     pub(crate) fn of(scenario: &dyn Scenario) -> Option<Self> {
         let mut inputs =

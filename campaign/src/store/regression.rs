@@ -6,7 +6,7 @@ use crate::run::known::short_id;
 use crate::run::relatives::{FailureRelatives, RunRelation};
 use crate::run::trial::Trial;
 use crate::run::{execute, variation};
-use crate::store::bundle::{Bundle, located, unwritable};
+use crate::store::bundle::{Bundle, located, plan_hash, unwritable};
 use crate::store::scenario_files;
 use crate::store::written_plan::{self, WrittenPlan};
 use seedfast_sim::__private::{RunPlan, RunSchedule};
@@ -85,13 +85,36 @@ pub(crate) fn directory_of(scenario: &str) -> PathBuf {
     }
 }
 
+impl FailureRelatives {
+    pub(crate) fn unshrunk_hash(&self) -> Option<String> {
+        plan_hash("", self.unshrunk.seed, &self.unshrunk.plan.released()).ok()
+    }
+}
+
 impl Bundle {
+    /// Returns the seed that failed, which shrinking may have replaced.
+    pub(crate) fn original_seed(&self) -> u64 {
+        self.inputs.as_ref().and_then(|inputs| inputs.shrunk_from).unwrap_or(self.seed)
+    }
+
+    pub(crate) fn set_original_seed(&mut self, seed: u64) {
+        if seed != self.original_seed() {
+            self.inputs.get_or_insert_default().shrunk_from = Some(seed);
+        }
+    }
+
+    /// Whether its rate of variations is that of these relatives. After an edit of the timers, a seed draws another plan.
+    pub(crate) fn has_measured(&self, relatives: &FailureRelatives) -> bool {
+        let stored = self.inputs.as_ref().and_then(|inputs| inputs.unshrunk_hash.clone());
+        stored.is_some() && stored == relatives.unshrunk_hash()
+    }
+
     /// Returns the relatives of its failure, unless that is one of programs, whose runs are too slow for a search.
     pub(crate) fn relatives(&self, scenario: &'static dyn Scenario) -> Option<FailureRelatives> {
         if scenario.executor().is_some() {
             return None;
         }
-        let seed = self.shrunk_from.unwrap_or(self.seed);
+        let seed = self.original_seed();
         let unshrunk = Trial { seed, plan: execute::plan(scenario, seed).ok()? };
         Some(FailureRelatives {
             scenario,
@@ -122,19 +145,25 @@ impl Regression {
         FORMAT_WITH_SEARCH.clone_into(&mut self.failure.format);
     }
 
-    /// Formats the plans, and then the search.
-    fn tables(&self) -> Result<(String, String), toml::ser::Error> {
-        let Some(RegressionSearch { unshrunk, runs }) = &self.search else {
-            return Ok((layout::table("plan", &self.plan.released())?, String::new()));
+    fn plans_text(&self) -> Result<String, toml::ser::Error> {
+        let Some(RegressionSearch { unshrunk, .. }) = &self.search else {
+            return layout::table("plan", &self.plan.released());
         };
-        let plans =
-            [written_plan::text("plan", &self.plan)?, written_plan::text("unshrunk", &unshrunk.plan)?];
-        let search =
-            layout::table("search", &WrittenSearch { unshrunk_seed: unshrunk.seed, runs: runs.clone() })?;
-        Ok((
-            plans.join("\n"),
-            format!("# More runs catch the bug more reliably, and take longer.\n{search}\n"),
-        ))
+        Ok([written_plan::text("plan", &self.plan)?, written_plan::text("unshrunk", &unshrunk.plan)?]
+            .join("\n"))
+    }
+
+    /// Formats the search, with at least the runs of the file that it replaces, which may have been measured before the fix.
+    fn search_text(&self, replaced: &Path) -> Result<String, toml::ser::Error> {
+        let Some(search) = &self.search else { return Ok(String::new()) };
+        let former = std::fs::read(replaced).ok().and_then(|bytes| Self::parse(&bytes).ok()?.search);
+        let mut runs = former.map(|former| former.runs).unwrap_or_default();
+        for (relation, count) in &search.runs {
+            let kept = runs.entry(*relation).or_default();
+            *kept = (*kept).max(*count);
+        }
+        let table = layout::table("search", &WrittenSearch { unshrunk_seed: search.unshrunk.seed, runs })?;
+        Ok(format!("# More runs catch the bug more reliably, and take longer.\n{table}\n"))
     }
 
     /// Returns the name of its scenario, if that is another.
@@ -161,7 +190,7 @@ impl Regression {
 
     /// Writes the file into `directory`, and returns its path. Only the same case has the same name.
     pub(crate) fn write(&self, directory: &Path) -> Result<PathBuf, UserError> {
-        let (plan, search) = self.tables().map_err(|error| unwritable(&error))?;
+        let plan = self.plans_text().map_err(|error| unwritable(&error))?;
         if secrets::is_in_plan(&plan) {
             return Err(UserError::new(
                 "a fault of this failure quotes a secret, so it must not be committed; remove the secret from its rule",
@@ -180,6 +209,7 @@ impl Regression {
         std::fs::create_dir_all(directory).map_err(|error| {
             UserError::new(format!("cannot create {}: {}", directory.display(), files::plain(&error)))
         })?;
+        let search = self.search_text(&path).map_err(|error| unwritable(&error))?;
         files::write(&path, text(&search).as_bytes()).map(|()| path)
     }
 

@@ -4,7 +4,7 @@ use super::phases::RunPhases;
 use super::{SimulationSpec, nanos};
 use crate::Protocol;
 use seedfast_harness::__private::time_stretch;
-use seedfast_sim::__private::{FailureRecord, MeasuredCosts, NodeTraffic, add_costs};
+use seedfast_sim::__private::{FailureRecord, MeasuredCosts, NodeTraffic, StormThreshold, add_costs};
 use seedfast_sim::Nanos;
 use seedfast_sim::evidence::Evidence;
 use seedfast_typed::TypedService;
@@ -125,10 +125,13 @@ impl RequestMeter {
 pub(super) struct CostJudge {
     budget: CostBudget,
     pub(super) allows_storms: bool,
+    pub(super) storm_threshold: StormThreshold,
     /// Number of operations of the workload.
     operations: u64,
     /// Whether the run reports no costs, and meets every budget.
     pub(super) is_left_out: bool,
+    /// Whether only the latency and the pause of the run count.
+    ignores_traffic: bool,
     pub(super) traffic: NodeTraffic,
     measured: Option<MeasuredCosts>,
 }
@@ -146,8 +149,10 @@ impl CostJudge {
             .map_or(0, |clients| clients.operations.saturating_mul(phases.operations_factor));
         // A seed that is longer than usual, but has no more requests, would measure only heartbeats.
         let usual = nanos(spec.processes.faults.duration).saturating_mul(time_stretch(phases.timeout));
-        let is_left_out = phases.window / phases.operations_factor > usual;
-        Ok(CostJudge { operations, is_left_out, ..spec.costs.clone() })
+        let ignores_traffic = phases.window / phases.operations_factor > usual;
+        let declares_nothing = spec.assumptions.is_empty() && spec.costs.budget == CostBudget::new();
+        let storm_threshold = if declares_nothing { StormThreshold::Lenient } else { StormThreshold::Strict };
+        Ok(CostJudge { storm_threshold, operations, ignores_traffic, ..spec.costs.clone() })
     }
 
     /// Measures a run that has had no other failure, and returns the limits that it exceeds.
@@ -155,10 +160,13 @@ impl CostJudge {
         if self.is_left_out {
             return Vec::new();
         }
-        let traffic = self.traffic;
         let mut meter = meter.map(std::mem::take).unwrap_or_default();
         meter.advance(now);
-        let costs = self.measured.insert(MeasuredCosts { traffic, duration: now, ..meter.costs });
+        let MeasuredCosts { longest_latency, longest_pause, .. } = meter.costs;
+        let costs = self.measured.insert(match self.ignores_traffic {
+            true => MeasuredCosts { longest_latency, longest_pause, ..MeasuredCosts::default() },
+            false => MeasuredCosts { traffic: self.traffic, duration: now, ..meter.costs },
+        });
 
         let mut failures = Vec::new();
         let mut fail = |quantity: &str, what: String| {
@@ -169,7 +177,7 @@ impl CostJudge {
         let CostBudget { messages, bytes, syncs, latency, pause } = self.budget;
         // Shrinking and explorations leave operations out, after which heartbeats alone would exceed any budget.
         let requests = costs.requests.max(self.operations);
-        for ((name, total), max) in traffic.named().into_iter().zip([messages, bytes, syncs]) {
+        for ((name, total), max) in costs.traffic.named().into_iter().zip([messages, bytes, syncs]) {
             if let Some(max) = max.filter(|max| total > max.saturating_mul(requests)) {
                 fail(
                     name,

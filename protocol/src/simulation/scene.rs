@@ -10,7 +10,7 @@ use crate::NodeConfig;
 use crate::definition::ProtocolDefinition;
 use seedfast_boundary::{Duration, Geometry, Incarnation, Instant, NodeId, PeerSet, Process};
 use seedfast_harness::__private::{FaultBudget, ProcessObserver};
-use seedfast_sim::__private::{FailureRecord, NodeTraffic, RunFault};
+use seedfast_sim::__private::{FailureRecord, NodeTraffic, RunFault, StormThreshold};
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::strike::PlannedStrike;
 use seedfast_sim::{
@@ -252,13 +252,13 @@ impl Scene for ProtocolScene {
         if self.failures.is_empty() && !self.running.is_over() { Progress::Continue } else { Progress::Done }
     }
 
-    fn forbids_storms(&self) -> bool {
-        !self.costs.allows_storms && !self.is_full_stack()
+    fn storm_threshold(&self) -> Option<StormThreshold> {
+        (!self.costs.allows_storms && !self.is_full_stack()).then_some(self.costs.storm_threshold)
     }
 
     fn traffic_counted(&mut self, traffic: NodeTraffic) {
         // In the full stack the world has counted the chunks of streams, and small limits split messages.
-        self.costs.is_left_out |= self.is_full_stack() || self.has_small_limits;
+        self.costs.is_left_out = self.is_full_stack() || self.has_small_limits;
         self.costs.traffic = traffic;
     }
 

@@ -31,7 +31,7 @@ fn a_stall_is_shrunk_on_all_its_nodes_and_then_fixed() {
     let bundle = files.find(|path| path.ends_with(".repro")).unwrap();
     let replay = command(with_registers(Bug::Stall), "replay --verbose", &bundle, 1);
     assert!(replay.contains("writes Put(") || replay.contains("writes Get("), "{replay}");
-    assert!(command(with_registers(Bug::None), "fixed", &bundle, 0).contains("FIXED"));
+    assert!(command(with_registers(Bug::None), "fixed --rate 1/1", &bundle, 0).contains("FIXED"));
 }
 
 #[test]
@@ -90,6 +90,7 @@ fn a_fix_says_that_a_bundle_without_a_new_setting_was_not_run() {
         1,
     );
     let bundle = report.split_whitespace().find(|word| word.ends_with(".repro")).unwrap();
-    let verdict = command(with_registers(Bug::None).setting("batch", 1, 1..=2), "fixed", bundle, 0);
+    let verdict =
+        command(with_registers(Bug::None).setting("batch", 1, 1..=2), "fixed --rate 1/1", bundle, 0);
     assert!(verdict.contains("the bundle itself could not be run"), "{verdict}");
 }

@@ -71,7 +71,8 @@ fn echoing(pattern: EchoPattern, nodes: u8) -> Protocol<EchoingNode> {
 fn a_storm_has_a_bundle_and_a_short_report_and_the_campaign_goes_on() {
     let folder = tempfile::tempdir().unwrap();
     let line = "run --seeds 0..2 --keep-going --no-shrink --out";
-    let report = command(echoing(EchoPattern::Accumulating, 2), line, folder.path().to_str().unwrap(), 1);
+    let report =
+        command(echoing(EchoPattern::Accumulating, 2).sizes([2]), line, folder.path().to_str().unwrap(), 1);
     assert!(report.contains("BROKEN  2 of 2 seeds: storm in echo"), "{report}");
     assert!((1..8).contains(&report.matches("sends true").count()), "{report}");
     assert!(folder.path().join("echo-0.repro").exists());
@@ -82,14 +83,15 @@ fn an_explosion_ends_early_at_any_factor() {
     for nodes in [3, 20] {
         let outcome = run(&echoing(EchoPattern::Exploding, nodes), 0);
         assert_eq!(outcome.broken.unwrap().violation.invariant, "storm");
-        assert!(outcome.delivered < 200_000, "{}", outcome.delivered);
+        assert!(outcome.delivered < 600_000, "{}", outcome.delivered);
     }
 }
 
 #[test]
 fn chatty_protocols_hold() {
-    let allowed = echoing(EchoPattern::Accumulating, 2).allow_storms();
-    for protocol in [echoing(EchoPattern::Window, 2), echoing(EchoPattern::Gossip, 2), allowed] {
+    let undeclared = echoing(EchoPattern::Accumulating, 2);
+    let allowed = undeclared.clone().sizes([2]).allow_storms();
+    for protocol in [echoing(EchoPattern::Window, 2), echoing(EchoPattern::Gossip, 2), undeclared, allowed] {
         let outcome = run(&protocol, 0);
         assert_eq!(outcome.broken, None);
         assert!(outcome.delivered > 150_000, "{}", outcome.delivered);
@@ -102,7 +104,7 @@ fn a_cluster_of_processes_has_storms_unless_it_allows_them() {
         Typed::new(EchoingNode { pattern: EchoPattern::Accumulating, ticks: 0 }, setup.nodes)
     })
     .faults(&[])
-    .edit_schedule(|schedule| schedule.network = Network::between(500_000, 2_000_000));
+    .edit_schedule(|schedule| schedule.network = Network::between(50_000, 200_000));
     assert_eq!(run(&cluster, 0).broken.unwrap().violation.invariant, "storm");
     assert_eq!(run(&cluster.allow_storms(), 0).broken, None);
 }

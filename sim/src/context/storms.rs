@@ -6,6 +6,8 @@
 //! The *depth* of a message is the number of deliveries that lie between it and a timer or a request. A *surge* lasts while
 //! most deliveries are deep. It is a storm once it is long, and the number of messages in flight has risen again and again.
 //! That number, unlike a rate, does not depend on the latency, which faults change.
+//!
+//! A flood that does not grow, or that passes through timers, is ended by a plain limit on the inputs of a run.
 
 use super::timeline::Timeline;
 use crate::scene::Violation;
@@ -17,8 +19,9 @@ pub const STORM: &str = "storm";
 const DEEP: u8 = 8;
 /// Number of deep deliveries from which the number of messages in flight is estimated once.
 const SAMPLE: usize = 1_000;
-/// A storm has at least this many deep deliveries, rises by an eighth, and messages in flight for each node.
-const MIN_DELIVERIES: usize = 100_000;
+/// Maximum number of deliveries and timers in a run. Timers count because they deliver a node's messages to itself.
+const MAX_INPUTS: u64 = 20_000_000;
+/// A storm has at least this many rises by an eighth, and messages in flight for each node.
 const MIN_RISES: u32 = 7;
 const MIN_IN_FLIGHT: u64 = 4;
 /// A surge has ended if the messages in flight fall by this factor.
@@ -30,8 +33,30 @@ const MAX_BACKLOG_PER_LINK: usize = 500;
 /// Number of messages, the latest ones, whose depths are kept.
 const KEPT_DEPTHS: u64 = 1 << 20;
 
+/// How long a surge has to be to count as a storm.
+#[derive(Clone, Copy, Debug, Default)]
+pub enum StormThreshold {
+    /// The scenario has declared an assumption or a budget.
+    Strict,
+    /// The scenario may be written for a release in which a short surge held.
+    #[default]
+    Lenient,
+}
+
+impl StormThreshold {
+    fn min_deliveries(self) -> usize {
+        match self {
+            Self::Strict => 100_000,
+            Self::Lenient => 1_000_000,
+        }
+    }
+}
+
 #[derive(Default)]
 pub(crate) struct StormDetector {
+    threshold: StormThreshold,
+    /// Number of deliveries and timers so far.
+    inputs: u64,
     /// The depth of what each node sends now; empty if the run is not watched.
     nodes: Vec<u8>,
     /// The depths of messages, by their identifiers modulo [`KEPT_DEPTHS`].
@@ -54,7 +79,8 @@ struct MessageSurge {
 }
 
 impl StormDetector {
-    pub(crate) fn watch(&mut self, nodes: u8) {
+    pub(crate) fn watch(&mut self, nodes: u8, threshold: StormThreshold) {
+        self.threshold = threshold;
         self.nodes = vec![0; nodes.into()];
     }
 
@@ -64,6 +90,16 @@ impl StormDetector {
         if let Some(depth) = self.nodes.get_mut(node) {
             *depth = 0;
         }
+    }
+
+    /// Counts a delivery or a timer, and returns a storm if it is one too many.
+    #[inline]
+    pub(crate) fn count_input(&mut self) -> Option<Violation> {
+        self.inputs += 1;
+        (self.inputs > MAX_INPUTS && !self.nodes.is_empty()).then(|| Violation {
+            invariant: STORM.to_owned(),
+            what: format!("the nodes received more than {MAX_INPUTS} messages and timers in one run"),
+        })
     }
 
     #[inline]
@@ -81,6 +117,9 @@ impl StormDetector {
     #[inline]
     pub(crate) fn delivered(&mut self, to: usize, id: u64, timeline: &Timeline) -> Option<Violation> {
         let depth = *self.depths.get((id % KEPT_DEPTHS) as usize)?;
+        if let Some(storm) = self.count_input() {
+            return Some(storm);
+        }
         self.nodes[to] = depth.saturating_add(1);
         if depth >= DEEP {
             self.sample.push(self.last_sent - id + 1);
@@ -120,8 +159,9 @@ impl StormDetector {
             surge.rises += 1;
         }
         let MessageSurge { began, deliveries, rises, first, .. } = *surge;
-        let is_storm =
-            deliveries >= MIN_DELIVERIES && rises >= MIN_RISES && in_flight >= MIN_IN_FLIGHT * nodes as u64;
+        let is_storm = deliveries >= self.threshold.min_deliveries()
+            && rises >= MIN_RISES
+            && in_flight >= MIN_IN_FLIGHT * nodes as u64;
         is_storm.then(|| {
             format!(
                 "messages multiply: within {} ms, {deliveries} were caused only by other messages, and the number in flight rose \

@@ -65,6 +65,9 @@ impl World {
         {
             let carried = Carried { id: u64::from(generation), changed: false };
             self.cx.storms.prompted(endpoint);
+            if let Some(storm) = self.cx.storms.count_input() {
+                self.cx.violate(storm);
+            }
             self.arrive(endpoint, Input::Timer { id }, carried, scene);
         }
     }

@@ -39,10 +39,13 @@ impl FixBaseline {
     pub(super) fn stored(scenario: &'static dyn Scenario, bundle: &Bundle, path: &Path) -> Self {
         let beside = shrunk_beside(bundle, path);
         let shrunk = beside.as_ref().unwrap_or(bundle);
+        let relatives = shrunk.relatives(scenario);
+        let is_comparable =
+            !shrunk.is_edited() && relatives.as_ref().is_none_or(|relatives| shrunk.has_measured(relatives));
         FixBaseline {
             of_seeds: bundle.rate,
-            relatives: shrunk.relatives(scenario),
-            of_variations: shrunk.variation_rate.filter(|rate| rate.is_valid() && !shrunk.is_edited()),
+            relatives,
+            of_variations: shrunk.variation_rate.filter(|rate| rate.is_valid() && is_comparable),
             case: Trial { seed: shrunk.seed, plan: shrunk.run_plan() },
         }
     }
@@ -137,7 +140,7 @@ fn is_same_failure(other: &Bundle, bundle: &Bundle) -> bool {
             one.scenario.clone(),
             one.kind().map(|kind| kind.name),
             one.build.clone(),
-            one.inputs.as_ref().map(|inputs| inputs.sources.clone()),
+            one.inputs.as_ref().map(|inputs| inputs.sources.clone()).unwrap_or_default(),
         )
     };
     origin(other) == origin(bundle)

@@ -132,6 +132,9 @@ impl FixCheck<'_> {
         let mut evidence = FixEvidence {
             bundle: trials.each("the bundle", std::slice::from_ref(&case))?,
             rate: options.rate.or(bundle.rate),
+            is_rate_biased: scenario.executor().is_none()
+                && options.rate.is_none()
+                && bundle.rate.is_some_and(FailureRate::is_of_one_seed),
             confidence: options.confidence,
             first_seed: seeds::base(&bundle.plan_hash),
             ..FixEvidence::default()
@@ -211,7 +214,7 @@ impl FixCheck<'_> {
     ) -> Result<(), UserError> {
         let search = RELATED_SEARCH / self.jobs as u32;
         let is_slow = evidence.seeds_needed() > pace.runs_in(search.min(self.limit() / 2));
-        let is_unsure = evidence.rate.is_none_or(FailureRate::is_of_one_seed);
+        let is_unsure = evidence.rate.is_none() || evidence.is_rate_biased;
         let Some(relatives) = baseline.relatives.as_ref().filter(|_| is_slow || is_unsure) else {
             return Ok(());
         };

@@ -43,6 +43,8 @@ pub(super) struct FixEvidence {
     pub(super) fresh: StageCounts,
     /// The former rate among seeds.
     pub(super) rate: Option<FailureRate>,
+    /// Whether that is the recorded rate of a protocol's first seed, which the user may have chosen because it fails.
+    pub(super) is_rate_biased: bool,
     /// The former rate among the shifted variations.
     pub(super) variation_rate: Option<FailureRate>,
     pub(super) confidence: f64,
@@ -104,6 +106,7 @@ impl FixEvidence {
             && self.hiding_kind().is_none()
             && self.lost_trigger.is_none()
             && self.rate.is_some()
+            && !self.is_rate_biased
             && self.fresh.held >= self.seeds_needed()
     }
 
@@ -156,6 +159,12 @@ impl FixEvidence {
                 count(shifted.held, if self.has_relatives { "variation" } else { "shifted variation" })
             );
             (FixVerdict::Fixed, reason)
+        } else if self.is_rate_biased {
+            let reason = format!(
+                "{held} held, but the former rate is that of a single seed, and no rate of related runs was ruled out; \
+                 state a rate with --rate FAILED/SEEDS"
+            );
+            (FixVerdict::Undecided, reason)
         } else if fresh.held < self.seeds_needed() {
             let remedy = if fresh.refused > 0 {
                 "the scenario refused seeds"
@@ -190,6 +199,7 @@ impl FixEvidence {
             let (seeds, needed) = (count(seeds, "seed"), count(self.seeds_needed(), "fresh seed"));
             match self.lost_trigger {
                 Some(_) => format!("{failed} of {seeds}, with a trigger that no longer exists"),
+                None if self.is_rate_biased => format!("{failed} of {seeds}, which is too few for a rate"),
                 None => format!("{failed} of {seeds}, so {confidence} % confidence needs {needed}"),
             }
         });
@@ -215,6 +225,25 @@ impl FixEvidence {
 #[cfg(test)]
 mod tests {
     use super::{FixEvidence, StageCounts};
+
+    #[test]
+    fn fresh_seeds_alone_do_not_rule_out_the_rate_of_a_first_seed() {
+        let held = |held| StageCounts { held, ..StageCounts::default() };
+        for (is_rate_biased, related, expected) in
+            [(false, 0, "FIXED"), (true, 11, "UNDECIDED"), (true, 12, "FIXED")]
+        {
+            let evidence = FixEvidence {
+                rate: "1/1".parse().ok(),
+                is_rate_biased,
+                variation_rate: "5/10".parse().ok(),
+                confidence: 99.0,
+                shifted: held(related),
+                fresh: held(99),
+                ..FixEvidence::default()
+            };
+            assert_eq!(evidence.verdict().0.code_and_word().1, expected);
+        }
+    }
 
     #[test]
     fn variations_that_end_in_a_known_failure_outweigh_bundles_that_hold() {
