@@ -20,7 +20,7 @@ pub use crate::rules::drawing::{KernelFaults, RuleSurface};
 pub use crate::rules::failovers::{add_rolling_outage, replica_cut};
 pub use crate::rules::lasting::draw_impairment;
 pub use crate::rules::programs::{SEED_CYCLE, default_strike, default_targets, is_quiet};
-pub use crate::rules::search::ProtocolSearch;
+pub use crate::rules::search::{ProtocolSearch, SeedFocus};
 pub use crate::rules::spec::FaultSpec;
 pub use crate::rules::triggers::triggered_schedule;
 pub use crate::timers::{TimerProfile, time_stretch};

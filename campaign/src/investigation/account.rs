@@ -285,6 +285,7 @@ impl RunAccount<'_> {
             PlanKey::AwaitsFailover => {
                 Some("clients write to a new leader at once, and then read from the old one".to_owned())
             }
+            PlanKey::PacesRequests => Some("clients send at an even pace, and give up soon".to_owned()),
             PlanKey::EndsIdle => Some("no client sends a request after the faults".to_owned()),
             PlanKey::EndsSteady => Some("one client keeps writing after the workload".to_owned()),
             PlanKey::OperationsKept => Some(format!("the clients run up to {}", count(*value, "operation"))),

@@ -91,25 +91,35 @@ impl ScheduleDraft<'_> {
         }
     }
 
-    /// Lets one partition follow the other, without a rest between them. Clients reach all nodes.
-    pub(super) fn add_changing_links(&mut self, timeout: Nanos, draw: &mut Draw) {
+    /// Lets one partition follow the other, without a rest between them.
+    pub(super) fn add_changing_links(&mut self, timeout: Nanos, skews_clocks: bool, draw: &mut Draw) {
+        for period in self.periods(timeout, draw) {
+            self.add_split(period, skews_clocks, draw);
+        }
+    }
+
+    /// Adds a complete or a partial partition. Clients reach all nodes.
+    pub(super) fn add_split(&mut self, period: Range<Nanos>, skews_clocks: bool, draw: &mut Draw) {
         if !self.surface.allows_changing_links() {
             return;
         }
         let mut nodes = self.surface.exposed_to(FaultShape::Bridge);
         let count = nodes.len() as u64;
-        for period in self.periods(timeout, draw) {
-            shuffle(&mut nodes, draw);
-            let is_partial = count > 2 && draw.percent(PARTIAL_PERCENT);
-            let divided = if is_partial { draw.between(2, count - 1) } else { count };
-            // Even sides leave a bare majority.
-            let near = draw.between(1, divided / 2).max(draw.between(1, divided / 2));
-            let (near, far) = nodes[..divided as usize].split_at(near as usize);
-            let split = StrikeEffect::Split {
-                sides: [near.to_vec(), far.to_vec()],
-                lasts: period.end - period.start,
-            };
-            self.add(period.start, PlannedStrike::new(near[0], split));
+        shuffle(&mut nodes, draw);
+        let is_partial = count > 2 && draw.percent(PARTIAL_PERCENT);
+        let divided = if is_partial { draw.between(2, count - 1) } else { count };
+        // Even sides leave a bare majority.
+        let near = draw.between(1, divided / 2).max(draw.between(1, divided / 2));
+        let (near, far) = nodes[..divided as usize].split_at(near as usize);
+        let split =
+            StrikeEffect::Split { sides: [near.to_vec(), far.to_vec()], lasts: period.end - period.start };
+        self.add(period.start, PlannedStrike::new(near[0], split));
+        if skews_clocks {
+            // The lease of a leader that is cut off then ends last, and the promises of the others end first.
+            for node in self.surface.exposed_to(FaultShape::ClockDrift) {
+                let drift = if near.contains(&node) { -MAX_DRIFT } else { MAX_DRIFT };
+                self.add(period.start, Fault::Drift { target: Target::Node(node), drift });
+            }
         }
     }
 }

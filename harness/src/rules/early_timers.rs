@@ -1,27 +1,58 @@
 //! Seeds in which timers fire early on a noisy network.
 //!
-//! Healthy leaders are then suspected again and again, so a run has dozens of elections that overlap. An outage would make
-//! them rarer. The node's clock always moves with its timer, so a protocol that compares deadlines sees them pass.
+//! Healthy leaders are then suspected again and again, so a run has dozens of elections that overlap. The node's clock
+//! always moves with its timer, so a protocol that compares deadlines sees them pass.
 
 use super::drawing::ScheduleDraft;
 use super::search::ProtocolSearch;
 use super::{FaultShape, RuleSurface};
 use crate::sampler::Draw;
+use EarlyPattern::{Partition, Restart, Single, Wave};
 use seedfast_sim::__private::LateSelection;
 use seedfast_sim::deviation::Deviation;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Network, Ppm, Target};
+use seedfast_sim::{Fault, Nanos, Network, Ppm, Target};
+use std::ops::Range;
 
-/// The mean numbers of early timers in the cluster within a timeout.
-const RATES: [u64; 4] = [2, 4, 8, 16];
-/// The probabilities that a node restarts right after an early timer, while its messages are still in transit.
-const RESTART_PERCENTS: [u64; 4] = [0, 0, 20, 60];
-/// The factor by which a clock runs faster, if no single timer can be fired.
+/// What happens each time in a seed.
+#[derive(Clone, Copy, PartialEq)]
+enum EarlyPattern {
+    /// The timer of one node fires.
+    Single,
+    /// Those of most nodes fire together. With pre-votes, a single node deposes no leader.
+    Wave,
+    /// They do so after a new partition, so that logs diverge without the wait for a timeout.
+    Partition,
+    /// The timer of one node fires, and the node restarts while its messages are still in transit.
+    Restart,
+}
+
+/// The patterns, each with how often it occurs within a timeout.
+const PATTERNS: [(EarlyPattern, u64); 10] = [
+    (Single, 16),
+    (Wave, 8),
+    (Wave, 16),
+    (Wave, 16),
+    (Partition, 3),
+    (Partition, 5),
+    (Partition, 8),
+    (Partition, 12),
+    (Restart, 4),
+    (Restart, 8),
+];
+/// The probability that a node takes part in a wave.
+const WAVE_PERCENT: u64 = 85;
+/// The factor by which a clock runs faster, if no single timer can be fired. A wave takes up to that fraction of a timeout.
 const SPEEDUP: u64 = 32;
+/// The factors by which the waves of a seed are shorter than that. Short ones split the votes.
+const TIGHTNESS: [u64; 3] = [1, 4, 16];
+/// The share of the seeds with partitions that have no noise, and of all that have duplicates.
+const QUIET_PERCENT: u64 = 40;
+const DUPLICATES_PERCENT: u64 = 30;
 /// The shares of the messages that are late, each with whether they also arrive on time.
-const LATE: [(Ppm, bool); 4] = [(150_000, false), (400_000, false), (550_000, false), (500_000, true)];
+const LATE: [(Ppm, bool); 4] = [(200_000, false), (400_000, false), (600_000, false), (800_000, true)];
 /// The longest delays, in thousandths of the timeout.
-const LATENESS: [u64; 4] = [30, 100, 400, 1_500];
+const LATENESS: [u64; 4] = [30, 80, 200, 600];
 const LOSS: [Ppm; 4] = [0, 0, 100_000, 250_000];
 
 impl RuleSurface<'_> {
@@ -32,39 +63,61 @@ impl RuleSurface<'_> {
 
 impl ScheduleDraft<'_> {
     pub(super) fn add_early_timers(&mut self, search: &ProtocolSearch<'_>, draw: &mut Draw) {
+        let (pattern, rate) = draw.one_of(&PATTERNS);
+        let tightness = draw.one_of(&TIGHTNESS);
+        let may_be_late = search.max_message_delay.is_none() && self.surface.allows_late_messages();
+        let is_quiet = draw.percent(QUIET_PERCENT) && pattern == Partition;
+        if draw.percent(DUPLICATES_PERCENT) {
+            self.add_duplicates(draw);
+        }
+        match (is_quiet, may_be_late) {
+            (true, _) => {}
+            (false, true) => self.add_noise(search.timeout, draw),
+            (false, false) => _ = self.add_reordering(draw),
+        }
         let nodes = self.surface.exposed_to(FaultShape::ClockDrift);
-        let restart_percent = draw.one_of(&RESTART_PERCENTS);
-        for period in self.periods(search.timeout / draw.one_of(&RATES), draw) {
-            let node = draw.one_of(&nodes);
-            let soon = (period.end - 1).min(period.start + search.timeout / SPEEDUP);
-            if let Some(id) = search.timers.draw_id(draw) {
-                self.add(period.start, Deviation::Timer { node, id });
-            } else {
-                let target = Target::Node(node);
-                self.add(period.start, Fault::Drift { target, drift: (SPEEDUP as i64 - 1) * 1_000_000_000 });
-                self.add(soon, Fault::Drift { target, drift: 0 });
+        for period in self.periods(search.timeout / rate, draw) {
+            if pattern == Partition {
+                self.add_split(period.clone(), false, draw);
             }
-            if draw.percent(restart_percent) {
-                self.add_quick_restart(node, draw.between(period.start, soon), draw);
+            let (first, id) = (draw.one_of(&nodes), search.timers.draw_id(draw));
+            let wave = (search.timeout / SPEEDUP).min(period.end - period.start - 1);
+            for &node in &nodes {
+                if node == first || (matches!(pattern, Wave | Partition) && draw.percent(WAVE_PERCENT)) {
+                    let start = period.start + draw.between(0, wave / tightness);
+                    self.add_early_timer(node, id, start..(start + wave).min(period.end - 1));
+                }
+            }
+            if pattern == Restart {
+                self.add_quick_restart(first, period.start + wave, draw);
+            }
+            if pattern == Restart && may_be_late {
+                // If its first messages after the restart are slow too, old responses overtake the new ones.
+                let network = Network::between(0, period.end - period.start);
+                let lasts = wave * draw.between(1, 2);
+                self.add(period.start, Fault::Degrade { from: Some(first), to: None, network, lasts });
             }
         }
     }
 
-    /// Delays and loses many messages throughout.
-    pub(super) fn add_noise(&mut self, search: &ProtocolSearch<'_>, draw: &mut Draw) {
-        if search.max_message_delay.is_some() || !self.surface.allows_late_messages() {
-            self.add_reordering(draw);
-            return;
+    /// Fires a timer at the start of a time, or without an id, lets the clock race during that time.
+    fn add_early_timer(&mut self, node: u8, id: Option<u16>, time: Range<Nanos>) {
+        if let Some(id) = id {
+            return self.add(time.start, Deviation::Timer { node, id });
         }
+        let target = Target::Node(node);
+        self.add(time.start, Fault::Drift { target, drift: (SPEEDUP as i64 - 1) * 1_000_000_000 });
+        self.add(time.end, Fault::Drift { target, drift: 0 });
+    }
+
+    /// Delays and loses many messages throughout.
+    fn add_noise(&mut self, timeout: Nanos, draw: &mut Draw) {
         let (share, is_copy) = draw.one_of(&LATE);
-        let delay = search.timeout / 1000 * draw.one_of(&LATENESS);
+        let delay = timeout / 1000 * draw.one_of(&LATENESS);
         let loss = draw.one_of(&LOSS);
         for phase in self.phases {
-            let late = StrikeEffect::Late {
-                messages: LateSelection { share, is_copy },
-                delay,
-                lasts: phase.end - phase.start,
-            };
+            let messages = LateSelection { share, is_copy };
+            let late = StrikeEffect::Late { messages, delay, lasts: phase.end - phase.start };
             self.add(phase.start, PlannedStrike::new(0, late));
             if loss > 0 {
                 self.degrade_network(Network { loss, ..self.schedule.network }, phase.clone());

@@ -12,18 +12,27 @@ use seedfast_sim::__private::RunSchedule;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{Nanos, Network};
 
-/// The share of the seeds with early timers, if the protocol permits them.
-const EARLY_TIMERS_PERCENT: u64 = 25;
-/// The share of the other seeds whose main fault is that links change.
-const ONLY_LINKS_PERCENT: u64 = 10;
+/// The share of the seeds without a focus whose main fault is that links change.
+const ONLY_LINKS_PERCENT: u64 = 8;
 /// The shares of all seeds that get each further fault. Restarts and links are rarer, because they tend to undo what
 /// triggers have prepared.
 const DUPLICATES_PERCENT: u64 = 20;
-const CLOCKS_PERCENT: u64 = 35;
-const RESTARTS_PERCENT: u64 = 15;
+const CLOCKS_PERCENT: u64 = 25;
+const RESTARTS_PERCENT: u64 = 10;
 const LINKS_PERCENT: u64 = 8;
+/// The share of the seeds against leases that have quick restarts, at which a node may discard a promise.
+const LEASE_RESTARTS_PERCENT: u64 = 40;
 /// The share of the seeds that end steadily which have a lasting fault.
 const LASTING_PERCENT: u64 = 85;
+
+/// A kind of seed for which the faults and the clients work together.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum SeedFocus {
+    /// Timers fire early on a noisy network, and the requests are spread over the many terms.
+    EarlyTimers,
+    /// Links change, the clocks of the smaller side are slow, and the clients wait for a failover.
+    Leases,
+}
 
 /// What a seed of a protocol draws its faults from, beside its families and its rules.
 pub struct ProtocolSearch<'a> {
@@ -41,6 +50,8 @@ pub struct ProtocolSearch<'a> {
     pub window: std::ops::Range<Nanos>,
     /// Whether the cluster has to serve steadily at the end. Only these seeds have lasting faults.
     pub ends_steady: bool,
+    /// What replaces the usual kinds of seeds, if the families allow it.
+    pub focus: Option<SeedFocus>,
 }
 
 impl RuleSurface<'_> {
@@ -49,11 +60,11 @@ impl RuleSurface<'_> {
             let mut draw = draws.of(purpose);
             draw.percent(percent).then_some(draw)
         };
-        let early_timers = chosen("early timers", EARLY_TIMERS_PERCENT)
-            .filter(|_| search.assumptions.is_safe_with_any_timing && self.allows_early_timers());
-        let only_links = chosen("only links", ONLY_LINKS_PERCENT)
-            .filter(|_| early_timers.is_none() && self.allows_changing_links());
-        let schedule = match early_timers.is_some() || only_links.is_some() {
+        let has_early_timers = search.focus == Some(SeedFocus::EarlyTimers) && self.allows_early_timers();
+        let tests_leases = search.focus == Some(SeedFocus::Leases);
+        let only_links = chosen("only links", if tests_leases { 100 } else { ONLY_LINKS_PERCENT })
+            .filter(|_| !has_early_timers && self.allows_changing_links());
+        let schedule = match has_early_timers || only_links.is_some() {
             true => self.schedule_with(draws, &|_| ()),
             false => self.schedule_of_processes(draws),
         };
@@ -77,15 +88,15 @@ impl RuleSurface<'_> {
         if let Some(draw) = &mut chosen("clock jumps", CLOCKS_PERCENT) {
             draft.add_clock_jumps(search.timeout, draw);
         }
-        if let Some(draw) = &mut chosen("quick restarts", RESTARTS_PERCENT) {
+        let restarts_percent = if tests_leases { LEASE_RESTARTS_PERCENT } else { RESTARTS_PERCENT };
+        if let Some(draw) = &mut chosen("quick restarts", restarts_percent) {
             draft.add_quick_restarts(search.timeout, draw);
         }
         if let Some(draw) = &mut only_links.or_else(|| chosen("changing links", LINKS_PERCENT)) {
-            draft.add_changing_links(search.timeout, draw);
+            draft.add_changing_links(search.timeout, tests_leases, draw);
         }
-        if let Some(mut draw) = early_timers {
-            draft.add_noise(search, &mut draws.of("noise"));
-            draft.add_early_timers(search, &mut draw);
+        if has_early_timers {
+            draft.add_early_timers(search, &mut draws.of("early timers"));
         }
         draft.schedule.faults.shared_sort_by_key(|timed| timed.at);
         draft.schedule

@@ -28,6 +28,8 @@ const ROAMING_PERCENT: u64 = 50;
 /// During the faults, an attempt waits for one of these fractions of the workload's timeout. Short waits keep clients
 /// busy during an outage, and long ones let late responses be judged.
 const TIMEOUT_DIVISORS: [u64; 4] = [40, 10, 10, 2];
+/// Those of clients that pace their requests. Leaders then change every few requests, and seldom respond afterwards.
+const PACED_DIVISORS: [u64; 4] = [200, 100, 100, 20];
 
 /// What the clients of one run are created from.
 pub(super) struct ClientsSetup {
@@ -115,6 +117,8 @@ struct SimulatedClient {
     draw: Draw,
     /// The server at which the next request begins.
     server: NodeId,
+    /// The mean time between its requests during the faults, if it paces them.
+    pace: Option<Nanos>,
     current: Option<CurrentRequest>,
     is_done: bool,
 }
@@ -151,9 +155,18 @@ impl<S: TypedService> ProtocolClients<S> {
         workload: &ClientWorkload<S::Request, S::Response>,
         setup: ClientsSetup,
     ) -> Result<Self, String> {
+        let distance = setup.phases.window / workload.settings.operations.max(1);
+        let pace = (setup.phases.paces_requests && !workload.has_costly_model())
+            .then(|| setup.phases.timeout.min(distance * setup.clients as u64));
         let clients = (0..setup.clients).map(|client| {
             let mut draw = setup.draws.of(&format!("client {client}"));
-            SimulatedClient { server: any_of(setup.servers, &mut draw), draw, current: None, is_done: false }
+            SimulatedClient {
+                server: any_of(setup.servers, &mut draw),
+                draw,
+                pace,
+                current: None,
+                is_done: false,
+            }
         });
         Ok(ProtocolClients {
             source: workload.begin(&setup)?,
@@ -234,8 +247,9 @@ impl<S: TypedService> ProtocolClients<S> {
         out.request(issued.server, SessionId::NONE, self.last_sequence, bytes);
 
         let client = &mut self.clients[id];
+        let divisors = if client.pace.is_some() { &PACED_DIVISORS } else { &TIMEOUT_DIVISORS };
         let divisor =
-            if self.log.is_healed || self.log.is_patient { 1 } else { client.draw.one_of(&TIMEOUT_DIVISORS) };
+            if self.log.is_healed || self.log.is_patient { 1 } else { client.draw.one_of(divisors) };
         let mut wait = self.timeout / divisor;
         if self.is_full_stack && S::is_idempotent(&issued.request) {
             wait = wait.min(ATTEMPT_TIMEOUT.as_nanos());
@@ -302,7 +316,11 @@ impl<S: TypedService> ProtocolClients<S> {
             .map_err(|why| FailureRecord::new("response", format!("{} {why}", issued.describe())))?;
         let client = &mut self.clients[id];
         client.server = if is_completed { issued.server } else { current.attempts.target() };
-        wake(now + pause + client.draw.between(1, MILLI), out);
+        let paced = client
+            .pace
+            .filter(|_| !self.log.is_healed)
+            .map_or(0, |pace| current.began + client.draw.between(0, 2 * pace));
+        wake(paced.max(now + pause) + client.draw.between(1, MILLI), out);
         Ok(())
     }
 

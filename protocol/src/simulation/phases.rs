@@ -5,23 +5,26 @@
 use super::full_stack::reconnection_time;
 use super::{SimulationSpec, nanos};
 use crate::Protocol;
-use seedfast_harness::__private::{ProtocolSearch, time_stretch};
+use seedfast_harness::__private::{ProtocolSearch, SeedFocus, time_stretch};
 use seedfast_harness::sampler::{Draws, MILLI, SECOND};
 use seedfast_sim::__private::{PlanKey, RunPlan};
 use seedfast_sim::Nanos;
 use std::ops::Range;
 use std::time::Duration;
 
-/// The share of the seeds that are long, and the factor by which they are. They find leaks, and what grows with the log.
-const LONG_PERCENT: u64 = 1;
+/// One seed in this many is long, by this factor. They find leaks, and what grows with the log.
+const SEEDS_PER_LONG: u64 = 250;
 const LONG_FACTOR: u64 = 16;
 /// The share of the long seeds whose faults come only at the end, because a restart or an election resets what has leaked.
-const AGED_PERCENT: u64 = 40;
+const AGED_PERCENT: u64 = 50;
 /// The shares of the seeds with each ending, for a protocol that has stated what it tolerates.
 const STEADY_PERCENT: u64 = 12;
 const IDLE_PERCENT: u64 = 25;
-/// The share of the seeds whose clients wait for a failover.
-const FAILOVER_PERCENT: u64 = 12;
+/// The share of the seeds with early timers, if the protocol permits them. Otherwise it may have leases, which get the second.
+const EARLY_TIMERS_PERCENT: u64 = 30;
+const LEASES_PERCENT: u64 = 15;
+/// The share of the other seeds whose clients wait for a failover.
+const FAILOVER_PERCENT: u64 = 8;
 
 /// The least default time without progress that is a stall.
 const DEFAULT_RECOVERY: Nanos = 10 * SECOND;
@@ -54,6 +57,7 @@ pub(super) struct RunPhases {
     pub(super) grace: Nanos,
     pub(super) device_size: u64,
     pub(super) awaits_failover: bool,
+    pub(super) paces_requests: bool,
     pub(super) ends_idle: bool,
     pub(super) ends_steady: bool,
 }
@@ -90,6 +94,7 @@ impl RunPhases {
                 .filter(|size| *size >= DEFAULT_DEVICE_SIZE || !is_set(PlanKey::DeployedSettings))
                 .unwrap_or(DEFAULT_DEVICE_SIZE * (window / usual).clamp(1, LONG_FACTOR)),
             awaits_failover: is_set(PlanKey::AwaitsFailover),
+            paces_requests: is_set(PlanKey::PacesRequests),
             ends_idle: is_declared && is_set(PlanKey::EndsIdle),
             ends_steady: is_declared && is_set(PlanKey::EndsSteady),
         }
@@ -111,7 +116,7 @@ impl SimulationSpec {
             || self.device_size.is_some()
             || !self.processes.judges.longest_wait().is_zero();
         let mut draw = draws.of("long seed");
-        let is_long = draw.percent(LONG_PERCENT) && !has_bounds;
+        let is_long = draw.between(1, SEEDS_PER_LONG) == 1 && !has_bounds;
         let end = if is_long { LONG_FACTOR * length } else { length };
         let window = MILLI + if draw.percent(AGED_PERCENT) { end - length } else { 0 }..end;
         if self.fixed_duration().is_some() || !self.processes.allows_window(nodes, window.clone()) {
@@ -130,7 +135,13 @@ impl<S> Protocol<S> {
         let timeout = timers.draw_timeout(spec.fixed_duration(), &mut draws.of("timeout"));
         let (window, is_long) = spec.draw_window(nodes, timeout.max(timers.main()), &draws);
         let is_declared = spec.assumptions.lasting.is_some();
+        let (focus, percent) = match spec.assumptions.is_safe_with_any_timing {
+            true => (SeedFocus::EarlyTimers, EARLY_TIMERS_PERCENT),
+            false => (SeedFocus::Leases, LEASES_PERCENT),
+        };
+        let focus = (draws.of("focus").percent(percent) && !is_long).then_some(focus);
         let search = ProtocolSearch {
+            focus,
             assumptions: &spec.assumptions,
             groups: &self.node_groups(nodes),
             max_message_delay: spec.max_message_delays.iter().copied().min().map(nanos),
@@ -156,10 +167,13 @@ impl<S> Protocol<S> {
         let may_idle =
             is_declared && !spec.judges.is_empty() && spec.processes.judges.longest_wait().is_zero();
         let may_fail_over = nodes > 1 && !is_long && !spec.processes.faults.families.is_empty();
+        let awaits_failover =
+            focus.map_or(draws.of("failover").percent(FAILOVER_PERCENT), |focus| focus == SeedFocus::Leases);
         let choices = [
             (PlanKey::EndsSteady, search.ends_steady),
             (PlanKey::EndsIdle, may_idle && draws.of("idle ending").percent(IDLE_PERCENT)),
-            (PlanKey::AwaitsFailover, may_fail_over && draws.of("failover").percent(FAILOVER_PERCENT)),
+            (PlanKey::AwaitsFailover, may_fail_over && awaits_failover),
+            (PlanKey::PacesRequests, focus == Some(SeedFocus::EarlyTimers)),
         ];
         for (key, _) in choices.into_iter().filter(|(_, is_chosen)| *is_chosen) {
             plan.set(key, 1);

@@ -85,6 +85,8 @@ keys! {
         LongestTimerMillis "seedfast-longest-timer-millis",
         /// 1 if writes wait for a failover, and reads then go to the former server.
         AwaitsFailover "seedfast-awaits-failover",
+        /// 1 if the clients spread their requests evenly, and give up an attempt soon.
+        PacesRequests "seedfast-paces-requests",
         /// 1 if the nodes have to converge before the clients continue after the heal.
         EndsIdle "seedfast-ends-idle",
         /// 1 if the cluster has to serve steadily after the workload.

@@ -104,10 +104,14 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
         Ok(if setup.phases.ends_steady { Box::new(SteadySource::new(source, setup)) } else { source })
     }
 
-    /// Whether a long seed may have more operations. The check of a single object may be a search with a budget.
+    /// Whether a long seed may have more operations.
     pub(super) fn may_grow(&self) -> bool {
-        !self.fixed.operations
-            && !matches!(self.settings.model, ConsistencyModel::FifoQueue | ConsistencyModel::LinearizableSet)
+        !self.fixed.operations && !self.has_costly_model()
+    }
+
+    /// Whether the check may be a search, whose budget a long history or many operations in doubt could exceed.
+    pub(super) fn has_costly_model(&self) -> bool {
+        matches!(self.settings.model, ConsistencyModel::FifoQueue | ConsistencyModel::LinearizableSet)
     }
 
     /// Returns the settings of one run.
