@@ -1,10 +1,13 @@
 //! Protocols in the simulated world.
 #![cfg(feature = "transactions")]
 
+mod assumptions;
 mod commands;
 mod costs;
 mod edits;
+mod gossip;
 mod judges;
+mod phases;
 mod primary;
 mod production;
 mod regressions;
@@ -14,12 +17,18 @@ mod triggers;
 mod workloads;
 
 use seedfast_protocol::prelude::*;
+use seedfast_sim::__private::PlanKey;
 use seedfast_sim::trace::NoTrace;
 use seedfast_sim::{Outcome, Violation, World};
 
 fn run(scenario: &dyn Scenario, seed: u64) -> Outcome {
     let plan = scenario.plan(seed);
     World::new().run(seed, &plan.schedule, &mut *scenario.scene(&plan, seed).unwrap(), &mut NoTrace)
+}
+
+/// Returns the seeds whose plans have a setting of the engine.
+fn seeds_with(scenario: &dyn Scenario, key: PlanKey) -> impl Iterator<Item = u64> {
+    (0..2_000).filter(move |seed| scenario.plan_typed(*seed).has(&key))
 }
 
 fn violations(scenario: &dyn Scenario, seeds: u64) -> impl Iterator<Item = Violation> {

@@ -2,8 +2,9 @@
 
 use crate::primary::Request::{self, *};
 use crate::primary::{Bug, Database, Response, primary, returned, with_registers};
-use crate::{run, violation_of, violations};
+use crate::{run, seeds_with, violation_of, violations};
 use seedfast_protocol::prelude::*;
+use seedfast_sim::__private::PlanKey;
 use seedfast_sim::evidence::Evidence;
 
 const SEEDS: u64 = 12;
@@ -20,6 +21,9 @@ fn check(invariant: &str, workload: fn() -> ClientWorkload<Request, Response>) {
     assert_eq!(evidence.warnings().next(), None);
     let counts = evidence.of(invariant).counts();
     assert!(counts["ok"] > 20 * SEEDS && counts["info"] > 0, "{counts:?}");
+    let steady = correct.tolerates(NodeLimit::Minority, &[]);
+    let mut outcome = run(&steady, seeds_with(&steady, PlanKey::EndsSteady).next().unwrap());
+    assert_eq!((outcome.broken, outcome.evidence.of("steady service").counts()["requests"]), (None, 40));
     violation_of(&primary(Bug::Amnesia).clients(3, workload().operations(60)), invariant);
 }
 

@@ -1,0 +1,83 @@
+//! Nodes that spread the highest number that any has received.
+
+use seedfast_protocol::prelude::*;
+
+const TICK: TimerId = TimerId(0);
+const IDLE: TimerId = TimerId(1);
+
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(crate) enum Quirk {
+    #[default]
+    None,
+    /// It sends its number only after a request.
+    Lazy,
+    /// It refuses requests in two ticks of five.
+    Flapping,
+    /// It has a timer of a second without any effect.
+    IdleTimer,
+    /// It sends only at every twentieth tick.
+    CountsTicks,
+}
+
+#[derive(Default)]
+pub(crate) struct Gossip {
+    quirk: Quirk,
+    period: Duration,
+    pub(crate) ticks: u64,
+    pub(crate) highest: u64,
+}
+
+pub(crate) fn gossip(quirk: Quirk, millis: u64) -> Protocol<Gossip> {
+    let period = Duration::from_millis(millis);
+    Protocol::new("gossip", 3, move |_| Gossip { quirk, period, ..Gossip::default() })
+        .clients(2, ClientWorkload::unchecked(|draw| draw.unique))
+        .converges("equal", |nodes: &[&Gossip]| nodes.iter().all(|node| node.highest == nodes[0].highest))
+}
+
+impl TypedProcess for Gossip {
+    type Message = u64;
+
+    fn start(&mut self, _: &Start, cx: &mut Context<'_, Self>) {
+        cx.set_timer(TICK, self.period);
+        if self.quirk == Quirk::IdleTimer {
+            self.timer(IDLE, cx);
+        }
+    }
+
+    fn timer(&mut self, id: TimerId, cx: &mut Context<'_, Self>) {
+        if id == IDLE {
+            return cx.set_timer(IDLE, Duration::from_secs(1));
+        }
+        self.ticks += 1;
+        cx.set_timer(TICK, self.period);
+        if self.quirk == Quirk::CountsTicks && !self.ticks.is_multiple_of(20) {
+            return;
+        }
+        cx.observe(|| self.ticks);
+        if self.quirk != Quirk::Lazy {
+            cx.broadcast(&self.highest);
+        }
+    }
+
+    fn receive(&mut self, _: NodeId, number: u64, _: &mut Context<'_, Self>) {
+        self.highest = self.highest.max(number);
+    }
+}
+
+impl TypedService for Gossip {
+    type Request = u64;
+    type Response = bool;
+
+    fn request(&mut self, number: u64, reply: ReplyTo, cx: &mut Context<'_, Self>) {
+        let is_served = self.quirk != Quirk::Flapping || self.ticks % 5 < 3;
+        if is_served {
+            self.highest = self.highest.max(number);
+            cx.broadcast(&self.highest);
+        }
+        cx.respond(reply, &is_served);
+    }
+
+    fn disposition(is_served: &bool) -> Disposition {
+        if *is_served { Disposition::Completed } else { Disposition::Redirect(None) }
+    }
+}

@@ -1,0 +1,89 @@
+//! The times of a run follow the timers of its protocol, and its faults combine.
+
+use crate::gossip::{Gossip, Quirk, gossip};
+use crate::{run, seeds_with, violations};
+use seedfast_harness::sampler::{MILLI, SECOND};
+use seedfast_protocol::prelude::*;
+use seedfast_sim::__private::{PlanKey, RunSchedule, fired_strikes};
+use seedfast_sim::strike::StrikeEffect;
+use seedfast_sim::trace::{Memory, TraceReader};
+use seedfast_sim::{Fault, World};
+
+fn schedules(protocol: &Protocol<Gossip>) -> impl Iterator<Item = RunSchedule> {
+    (0..500).map(|seed| protocol.plan_typed(seed).into_schedule())
+}
+
+/// Returns the share of the seeds whose faults end at this second.
+fn percent_healed_at(protocol: &Protocol<Gossip>, second: u64) -> usize {
+    schedules(protocol).filter(|schedule| schedule.heal_time() == Some(second * SECOND)).count() / 5
+}
+
+#[test]
+fn phases_stretch_to_long_timers_unless_the_user_has_set_them() {
+    assert!(percent_healed_at(&gossip(Quirk::None, 100), 3) > 95);
+    assert!(percent_healed_at(&gossip(Quirk::None, 4_000), 30) > 95);
+    assert!(percent_healed_at(&gossip(Quirk::CountsTicks, 100), 15) > 95);
+    assert_eq!(percent_healed_at(&gossip(Quirk::None, 4_000).faults_for(Duration::from_secs(3)), 3), 100);
+}
+
+#[test]
+fn a_recovery_may_wait_for_a_long_timer() {
+    let slow = gossip(Quirk::None, 15_000)
+        .converges("ticks", |nodes: &[&Gossip]| nodes.iter().all(|node| node.ticks > 3));
+    assert_eq!(violations(&slow, 10).next(), None);
+}
+
+#[test]
+fn an_idle_timer_sets_the_pace_of_few_seeds() {
+    let protocol = gossip(Quirk::IdleTimer, 100);
+    let faults = schedules(&protocol).flat_map(|schedule| schedule.faults);
+    let timeouts: Vec<u64> = faults.filter_map(|timed| timed.fault.triggers()?.timeout).collect();
+    let long = timeouts.iter().filter(|timeout| **timeout == SECOND).count();
+    assert!(long > 0 && long < timeouts.len() / 4, "{long} of {}", timeouts.len());
+}
+
+#[test]
+fn a_few_seeds_are_long_and_have_more_operations() {
+    let protocol = gossip(Quirk::None, 100).sizes([3]);
+    let long: Vec<u64> = seeds_with(&protocol, PlanKey::OperationsFactor).collect();
+    assert!((2..20).contains(&long.len()), "{long:?}");
+    let mut outcome = run(&protocol, long[0]);
+    assert_eq!(outcome.broken, None);
+    assert!(outcome.evidence.of("unchecked requests").counts()["ok"] > 1_000);
+    assert!(protocol.pinned().into_iter().all(|name| protocol.plan(long[0]).workload.contains_key(name)));
+}
+
+#[test]
+fn triggers_last_to_the_end_of_a_long_run() {
+    let protocol = gossip(Quirk::None, 100).faults_for(Duration::from_secs(100));
+    let mut runs = (0..100).map(|seed| {
+        let (plan, mut trace) = (protocol.plan(seed), Memory::default());
+        World::new().run(seed, &plan.schedule, &mut *protocol.scene(&plan, seed).unwrap(), &mut trace);
+        fired_strikes(&mut TraceReader::new(&trace.0).unwrap().map(Result::unwrap))
+    });
+    let fired = runs.find(|fired| fired.len() > 200).expect("a seed has frequent faults");
+    assert!(fired.last().unwrap().1.at > 95 * SECOND);
+}
+
+#[test]
+fn seeds_with_triggers_get_further_faults_of_the_chosen_families() {
+    let kinds: [fn(&RunSchedule) -> bool; 4] = [
+        |schedule| schedule.network.duplication >= 100_000,
+        |schedule| schedule.has_fault(&|fault| matches!(fault, Fault::Step { .. })),
+        |schedule| {
+            schedule.has_fault(&|fault| matches!(fault, Fault::Crash { restart_after: Some(MILLI), .. }))
+        },
+        |schedule| {
+            schedule
+                .faults
+                .iter()
+                .any(|timed| matches!(timed.fault.effect(), Some(StrikeEffect::Split { .. })))
+        },
+    ];
+    let all = gossip(Quirk::None, 100);
+    let pauses = all.clone().faults(&[FaultFamily::Pauses]);
+    for has_kind in kinds {
+        assert!(schedules(&all).any(|schedule| schedule.has_triggers() && has_kind(&schedule)));
+        assert!(!schedules(&pauses).any(|schedule| has_kind(&schedule)));
+    }
+}
