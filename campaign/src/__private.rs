@@ -6,7 +6,7 @@ pub use crate::base::secrets::{
 };
 pub use crate::base::status::{StatusEntry, pause_status};
 pub use crate::base::user_error::FailedStart;
-pub use crate::base::watchdog::stretched;
+pub use crate::base::watchdog::{stretched, within_watchdog};
 pub use crate::explain::faults::FaultWording;
 pub use crate::explore::NumberedSchedules;
 pub use crate::explore::census::{Census, CensusLevel};

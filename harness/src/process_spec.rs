@@ -63,6 +63,11 @@ impl ProcessSpec {
         self.faults.surface(hosts, window.start..heal, settle, &self.judges)
     }
 
+    /// Whether a rule has a fixed time.
+    pub fn has_timed_rule(&self) -> bool {
+        self.faults.book.rules.iter().any(|(_, rule)| rule.at.is_some())
+    }
+
     /// Whether the rules are valid with another time of the faults.
     pub fn allows_window(&self, nodes: u8, window: Range<Nanos>) -> bool {
         self.surface_during(nodes, window).check().is_ok()

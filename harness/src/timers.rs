@@ -15,6 +15,9 @@ const ASSUMED_TIMEOUT: Nanos = 300 * MILLI;
 const LENGTHS: RangeInclusive<Nanos> = MILLI..=120 * SECOND;
 /// The multiples of a short timer that may be the timeout, because it may be a tick.
 const TICKS: [u64; 4] = [1, 4, 10, 20];
+/// A timer counts as a backoff once it has grown by this factor, to this length. A shorter one delays no recovery much.
+const MIN_BACKOFF_GROWTH: u64 = 4;
+const MIN_BACKOFF: Nanos = 2 * SECOND;
 
 /// Returns the factor by which the default times of a run grow for a timeout.
 pub fn time_stretch(timeout: Nanos) -> u64 {
@@ -61,7 +64,16 @@ struct NodeTimer {
 
 /// The timers of a protocol. There is at least one that is not idle.
 #[derive(Clone, Debug)]
-pub struct TimerProfile(Vec<TimerClass>);
+pub struct TimerProfile {
+    classes: Vec<TimerClass>,
+    /// Whether a timer may grow with each failure.
+    pub(crate) may_back_off: bool,
+}
+
+fn is_backoff(lengths: &[Nanos]) -> bool {
+    let longest = lengths.iter().copied().max().unwrap_or_default();
+    longest >= MIN_BACKOFF && lengths.iter().any(|length| *length <= longest / MIN_BACKOFF_GROWTH)
+}
 
 /// Returns the top of a random range, but not that of a backoff. It has one digit, so that an edit of the protocol seldom
 /// changes it, and with it all plans.
@@ -120,10 +132,12 @@ fn timer_uses(events: &mut dyn Iterator<Item = Event<'_>>, isolated_at: Nanos) -
 }
 
 impl TimerProfile {
-    /// Reads a run whose only fault is that all nodes are isolated from some time on.
-    pub fn of_trace(events: &mut dyn Iterator<Item = Event<'_>>, isolated_at: Nanos) -> Self {
-        let mut profile = TimerProfile(Vec::new());
-        for (id, used) in timer_uses(events, isolated_at) {
+    /// Reads a run whose only fault is that all nodes are isolated from some time on, if at all.
+    pub fn of_trace(events: &mut dyn Iterator<Item = Event<'_>>, isolated_at: Option<Nanos>) -> Self {
+        // Only failures show a backoff.
+        let mut profile = TimerProfile { classes: Vec::new(), may_back_off: isolated_at.is_none() };
+        for (id, used) in timer_uses(events, isolated_at.unwrap_or(Nanos::MAX)) {
+            profile.may_back_off |= is_backoff(&used.lengths) || is_backoff(&used.counted);
             // A change of roles also puts off a heartbeat, but seldom.
             let purpose = match used {
                 _ if used.put_off > used.fired / 8 => TimerPurpose::Timeout,
@@ -142,17 +156,17 @@ impl TimerProfile {
 
     fn add(&mut self, length: Option<Nanos>, purpose: TimerPurpose, id: Option<u16>) {
         let Some(length) = length else { return };
-        match self.0.iter_mut().find(|class| class.length == length) {
+        match self.classes.iter_mut().find(|class| class.length == length) {
             Some(class) => {
                 class.purpose = class.purpose.max(purpose);
                 class.ids.extend(id);
             }
-            None => self.0.push(TimerClass { length, purpose, ids: id.into_iter().collect() }),
+            None => self.classes.push(TimerClass { length, purpose, ids: id.into_iter().collect() }),
         }
     }
 
     fn active(&self) -> impl Iterator<Item = &TimerClass> {
-        self.0.iter().filter(|class| class.purpose != TimerPurpose::Idle)
+        self.classes.iter().filter(|class| class.purpose != TimerPurpose::Idle)
     }
 
     /// Returns the likeliest time after which the protocol reacts to a failure. A timeout that is far longer than its
@@ -174,7 +188,7 @@ impl TimerProfile {
         let usual = time_stretch(self.main());
         let weight =
             |class: &TimerClass| class.purpose as u64 * 1000 * usual / time_stretch(class.length).max(usual);
-        let mut classes = self.0.iter().filter(|class| class.length <= longest);
+        let mut classes = self.classes.iter().filter(|class| class.length <= longest);
         let mut rest = draw.between(0, classes.clone().map(weight).sum::<u64>().checked_sub(1)?);
         classes.find(|class| rest.checked_sub(weight(class)).map(|less| rest = less).is_none())
     }
@@ -192,6 +206,7 @@ impl TimerProfile {
     pub(crate) fn draw_id(&self, draw: &mut Draw) -> Option<u16> {
         const MAX_IDS: usize = 8;
         let ids = &self.draw(Nanos::MAX, draw)?.ids;
-        (1..=MAX_IDS).contains(&ids.len()).then(|| draw.one_of(ids))
+        // Each early firing would double a backoff, whereas a racing clock bounds it.
+        ((1..=MAX_IDS).contains(&ids.len()) && !self.may_back_off).then(|| draw.one_of(ids))
     }
 }

@@ -75,6 +75,13 @@ pub(crate) fn attended<T: Send + 'static>(
     Ok(result.map(|result| *result.downcast().expect("`work` has returned it")))
 }
 
+/// Runs a user's code while a plan is drawn. Returns `None` if it panics, or takes half of the default limit of a seed.
+pub fn within_watchdog<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    const LIMIT: Duration = Duration::from_secs(30);
+    // An interrupt must not change the plan.
+    attended(LIMIT, &mut || true, || panics::quietly(work).ok()).ok()??
+}
+
 /// This is not generic, because the code that starts a thread is large.
 fn attended_boxed(
     patience: Duration,

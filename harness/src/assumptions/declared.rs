@@ -31,6 +31,12 @@ impl FaultAssumptions {
         self.sizes.is_empty() || self.sizes.contains(&nodes)
     }
 
+    /// Whether a limit is a number of nodes, which need not be true of another size.
+    pub fn has_absolute_limit(&self) -> bool {
+        matches!(self.max_down, Some(NodeLimit::AtMost(_)))
+            || matches!(self.lasting, Some((NodeLimit::AtMost(_), _)))
+    }
+
     /// Draws the number of nodes.
     pub fn size(&self, usual: u8, draw: &mut Draw) -> u8 {
         if self.sizes.is_empty() || (self.allows_size(usual) && draw.percent(USUAL_SIZE_PERCENT)) {

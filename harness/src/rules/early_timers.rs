@@ -4,7 +4,7 @@
 //! always moves with its timer, so a protocol that compares deadlines sees them pass.
 
 use super::drawing::ScheduleDraft;
-use super::search::ProtocolSearch;
+use super::search::{ProtocolSearch, SeedFocus};
 use super::{FaultShape, RuleSurface};
 use crate::sampler::Draw;
 use EarlyPattern::{Partition, Restart, Single, Wave};
@@ -55,6 +55,14 @@ const LATE: [(Ppm, bool); 4] = [(200_000, false), (400_000, false), (600_000, fa
 const LATENESS: [u64; 4] = [30, 80, 200, 600];
 const LOSS: [Ppm; 4] = [0, 0, 100_000, 250_000];
 
+impl ProtocolSearch<'_> {
+    /// Returns how long a backoff may delay the recovery, if it can double while the clocks race.
+    pub fn backoff_time(&self) -> Option<Nanos> {
+        (self.focus == Some(SeedFocus::EarlyTimers) && self.timers.may_back_off)
+            .then(|| 2 * SPEEDUP * (self.window.end - self.window.start))
+    }
+}
+
 impl RuleSurface<'_> {
     pub(super) fn allows_early_timers(&self) -> bool {
         !self.exposed_to(FaultShape::ClockDrift).is_empty()
@@ -68,7 +76,7 @@ impl ScheduleDraft<'_> {
         let may_be_late = search.max_message_delay.is_none() && self.surface.allows_late_messages();
         let is_quiet = draw.percent(QUIET_PERCENT) && pattern == Partition;
         if draw.percent(DUPLICATES_PERCENT) {
-            self.add_duplicates(draw);
+            self.add_duplicates(search, draw);
         }
         match (is_quiet, may_be_late) {
             (true, _) => {}

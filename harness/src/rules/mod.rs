@@ -75,7 +75,7 @@ pub struct FaultRule {
     file: Option<String>,
     on: Vec<String>,
     every: Option<Nanos>,
-    at: Option<Nanos>,
+    pub(crate) at: Option<Nanos>,
     trigger: Option<RuleTrigger>,
     delay: Option<RangeInclusive<Nanos>>,
     at_most: Option<usize>,

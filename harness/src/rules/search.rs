@@ -83,7 +83,7 @@ impl RuleSurface<'_> {
             }
         }
         if let Some(draw) = &mut chosen("duplicates", DUPLICATES_PERCENT) {
-            draft.add_duplicates(draw);
+            draft.add_duplicates(search, draw);
         }
         if let Some(draw) = &mut chosen("clock jumps", CLOCKS_PERCENT) {
             draft.add_clock_jumps(search.timeout, draw);

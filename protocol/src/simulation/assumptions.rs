@@ -3,10 +3,11 @@
 use super::ClusterState;
 use crate::Protocol;
 use crate::definition::NodeGroup;
-use seedfast_boundary::PeerSet;
 use seedfast_boundary::id::MAX_NODES;
+use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_harness::assumptions::{LastingFault, NodeLimit};
 use seedfast_sim::__private::RunSchedule;
+use seedfast_sim::{Fault, Impairment, Target};
 use seedfast_typed::{TypedProcess, TypedService};
 use std::sync::Arc;
 
@@ -33,8 +34,18 @@ impl<S: TypedService> Protocol<S> {
 
     /// States that the other nodes serve steadily while some have one of these faults permanently, and that they
     /// [converge](Self::converges) without further requests. With an empty list, it states both of a healthy cluster.
+    /// A further call adds its faults.
+    ///
+    /// # Panics
+    /// If an earlier call had another limit.
+    #[track_caller]
     pub fn tolerates(mut self, nodes: NodeLimit, faults: &[LastingFault]) -> Self {
-        self.simulation.assumptions.lasting = Some((nodes, faults.to_vec()));
+        let (earlier, tolerated) = self.simulation.assumptions.lasting.get_or_insert((nodes, Vec::new()));
+        assert!(
+            *earlier == nodes,
+            "`tolerates` has both {earlier:?} and {nodes:?}: give all calls the same limit"
+        );
+        tolerated.extend(faults);
         self
     }
 
@@ -84,6 +95,22 @@ impl<S> Protocol<S> {
         self.definition.groups.iter().map(nodes_of).collect()
     }
 
+    /// Returns the nodes whose writes a tolerated fault of this plan may keep from the others permanently.
+    pub(super) fn stranded_nodes(&self, schedule: &RunSchedule) -> PeerSet {
+        if self.simulation.assumptions.lasting.is_none() {
+            return PeerSet::EMPTY;
+        }
+        let nodes = schedule.faults.iter().filter_map(|timed| match *timed.fault.plain()? {
+            Fault::Impair {
+                target: Target::Node(node),
+                how: Impairment::Down | Impairment::CannotSend | Impairment::DevicesHang,
+                lasts: None,
+            } if node < schedule.nodes => Some(NodeId(node)),
+            _ => None,
+        });
+        nodes.collect()
+    }
+
     /// Checks the size of a plan. It checks all declared sizes too, so that the first seed reports a mistake in any.
     pub(super) fn check_sizes(&self, schedule: &RunSchedule) -> Result<(), String> {
         let assumptions = &self.simulation.assumptions;
@@ -95,6 +122,12 @@ impl<S> Protocol<S> {
                     "{size} nodes and {clients} clients are more than {MAX_NODES} endpoints: lower either number"
                 ));
             }
+        }
+        let usual = self.usual_size();
+        if nodes != usual && assumptions.sizes.is_empty() && assumptions.has_absolute_limit() {
+            return Err(format!(
+                "it has {nodes} nodes, and `AtMost` is stated for {usual}: list both in `sizes`"
+            ));
         }
         if !assumptions.allows_size(nodes) {
             return Err(format!(

@@ -45,7 +45,7 @@ impl<S: TypedService> Protocol<S> {
         name: &'static str,
         holds: impl Fn(&[&T]) -> V + Send + Sync + 'static,
     ) -> Self {
-        self.judge(name, NodesJudge::factory(CheckedWhen::AfterEveryTurn, holds))
+        self.add_judge(name, NodesJudge::factory(CheckedWhen::AfterEveryTurn, holds))
     }
 
     /// Requires that `holds` becomes true of the running nodes of one type, once the faults and the clients have ended.
@@ -55,11 +55,20 @@ impl<S: TypedService> Protocol<S> {
         name: &'static str,
         holds: impl Fn(&[&T]) -> V + Send + Sync + 'static,
     ) -> Self {
-        self.judge(name, NodesJudge::factory(CheckedWhen::Settled, holds))
+        self.add_judge(name, NodesJudge::factory(CheckedWhen::Settled, holds))
     }
 
     /// Adds a judge that has a state of its own, or reads nodes of several types. `judge` creates it for each run.
     pub fn judge<J: StateJudge>(
+        mut self,
+        name: &'static str,
+        judge: impl Fn() -> J + Send + Sync + 'static,
+    ) -> Self {
+        self.simulation.has_own_judge = true;
+        self.add_judge(name, judge)
+    }
+
+    fn add_judge<J: StateJudge>(
         mut self,
         name: &'static str,
         judge: impl Fn() -> J + Send + Sync + 'static,

@@ -36,6 +36,8 @@ pub(super) struct ClientsSetup {
     pub(super) draws: Draws,
     pub(super) nodes: u8,
     pub(super) servers: PeerSet,
+    /// The nodes that the plan permanently keeps from replicating their writes.
+    pub(super) stranded: PeerSet,
     pub(super) clients: usize,
     pub(super) phases: RunPhases,
     /// The numbers of the operations that shrinking has left.
@@ -303,6 +305,7 @@ impl<S: TypedService> ProtocolClients<S> {
             _ => RequestEnd::NotExecuted,
         };
         self.last_ended = Some(current.index);
+        self.log.server = issued.server;
         if self.is_full_stack {
             out.close(issued.server);
         }

@@ -64,6 +64,8 @@ pub(crate) struct SimulationSpec {
     smallest_device: Option<u64>,
     /// Whether the user has set the time of the faults.
     has_own_duration: bool,
+    /// Whether the user has added a [`StateJudge`], which gets the times of events.
+    has_own_judge: bool,
     clients: Option<ClientsSpec>,
     judges: Vec<(&'static str, JudgeFactory)>,
     max_message_delays: Vec<std::time::Duration>,
@@ -91,6 +93,7 @@ impl SimulationSpec {
             smallest_message_limit: None,
             smallest_device: None,
             has_own_duration: false,
+            has_own_judge: false,
             clients: None,
             judges: Vec::new(),
             max_message_delays: Vec::new(),

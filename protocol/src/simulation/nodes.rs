@@ -11,7 +11,6 @@ use seedfast_boundary::{Buffer, Geometry, Instant, NodeId, ObservationKind, Outp
 use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::Damage;
 use seedfast_typed::TypedProcess;
-use smallvec::SmallVec;
 use std::cell::{Cell, OnceCell, Ref, RefCell};
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -166,13 +165,18 @@ impl RunningNodes {
     #[inline(always)]
     pub(super) fn state(&self) -> ClusterState<'_> {
         let mut state = ClusterState {
-            nodes: SmallVec::new(),
+            first: Default::default(),
+            rest: Vec::new(),
             impaired: self.impaired.get(),
             was_read: Cell::new(false),
         };
         for (slot, node) in self.slots.iter().zip(0..) {
             if slot.phase.get() == NodePhase::Running {
-                state.nodes.push((NodeId(node), slot.borrow()));
+                let running = (NodeId(node), slot.borrow());
+                match state.first.get_mut(usize::from(node)) {
+                    Some(place) => *place = Some(running),
+                    None => state.rest.push(running),
+                }
             }
         }
         state
@@ -243,16 +247,25 @@ impl NodeSlot {
 
 /// The typed state of all running nodes.
 pub struct ClusterState<'a> {
-    nodes: SmallVec<[(NodeId, BorrowedProcess<'a>); 5]>,
+    /// The nodes with the lowest ids, which need no allocation. A `SmallVec` would make the lifetime invariant.
+    first: [Option<(NodeId, BorrowedProcess<'a>)>; 5],
+    rest: Vec<(NodeId, BorrowedProcess<'a>)>,
     impaired: PeerSet,
     /// Whether a judge has found a node of the type that it asked for.
     pub(super) was_read: Cell<bool>,
 }
 
+// Programs that take a `&'a ClusterState<'a>` rely on covariance.
+const _: for<'a> fn(&'a ClusterState<'static>) -> &'a ClusterState<'a> = |state| state;
+
 impl ClusterState<'_> {
+    fn processes(&self) -> impl Iterator<Item = &(NodeId, BorrowedProcess<'_>)> {
+        self.first.iter().flatten().chain(&self.rest)
+    }
+
     /// Returns the running nodes of one type, in the order of their ids.
     pub fn nodes<T: TypedProcess + 'static>(&self) -> impl Iterator<Item = (NodeId, &T)> {
-        self.nodes.iter().filter_map(|(node, process)| {
+        self.processes().filter_map(|(node, process)| {
             let state = process.state().downcast_ref()?;
             self.was_read.set(true);
             Some((*node, state))
@@ -266,12 +279,12 @@ impl ClusterState<'_> {
     }
 
     pub(super) fn running(&self) -> PeerSet {
-        self.nodes.iter().map(|(node, _)| *node).collect()
+        self.processes().map(|(node, _)| *node).collect()
     }
 
     /// Returns the beginning of the state of each node that describes it, one on a line.
     pub(super) fn describe(&self) -> String {
-        let lines = self.nodes.iter().filter_map(|(node, process)| {
+        let lines = self.processes().filter_map(|(node, process)| {
             Some(format!("\n{node}: {:.200}", one_line(&process.describe_state()?)))
         });
         lines.collect()

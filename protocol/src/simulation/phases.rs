@@ -5,8 +5,8 @@
 use super::full_stack::reconnection_time;
 use super::{SimulationSpec, nanos};
 use crate::Protocol;
-use seedfast_harness::__private::{ProtocolSearch, SeedFocus, time_stretch};
-use seedfast_harness::sampler::{Draws, MILLI, SECOND};
+use seedfast_harness::__private::{ProtocolSearch, SeedFocus, TimerProfile, time_stretch};
+use seedfast_harness::sampler::{Draw, Draws, MILLI, SECOND};
 use seedfast_sim::__private::{PlanKey, RunPlan};
 use seedfast_sim::Nanos;
 use std::ops::Range;
@@ -53,7 +53,7 @@ pub(super) struct RunPhases {
     /// The maximum time without progress once the faults have ended.
     pub(super) recovery: Nanos,
     pub(super) is_full_stack: bool,
-    /// The time after the faults that no deadline counts: for connections, and for timers that only deployed settings have.
+    /// The time after the faults that no deadline counts: for connections, backoffs, and the timers of deployed settings.
     pub(super) grace: Nanos,
     pub(super) device_size: u64,
     pub(super) awaits_failover: bool,
@@ -102,22 +102,49 @@ impl RunPhases {
 }
 
 impl SimulationSpec {
-    /// Returns the time of the faults if no seed may change it. An edit may rely on the time of the heal.
+    /// Returns the time of the faults if no seed may change it. An edit or a timed rule may rely on the time of the heal.
     fn fixed_duration(&self) -> Option<Nanos> {
-        (self.has_own_duration || !self.edits.is_empty()).then(|| nanos(self.processes.faults.duration))
+        let is_fixed = self.has_own_duration || !self.edits.is_empty() || self.processes.has_timed_rule();
+        is_fixed.then(|| nanos(self.processes.faults.duration))
     }
 
-    /// Draws the time of the faults, and whether the seed is long.
-    fn draw_window(&self, nodes: u8, timeout: Nanos, draws: &Draws) -> (Range<Nanos>, bool) {
+    /// Returns the longest time of the faults that the user's device and deadlines allow, if there are any.
+    fn max_duration(&self) -> Option<Nanos> {
         let usual = nanos(self.processes.faults.duration);
-        let length = usual * time_stretch(timeout);
-        // A user's deadlines and devices are made for runs of the usual length.
-        let has_bounds = self.recovery.is_some()
-            || self.device_size.is_some()
-            || !self.processes.judges.longest_wait().is_zero();
+        if self.device_size.is_some() {
+            return Some(usual);
+        }
+        let of_judges = Some(nanos(self.processes.judges.longest_wait())).filter(|wait| *wait > 0);
+        // A backoff may have doubled throughout the faults.
+        self.recovery.into_iter().chain(of_judges).min().map(|deadline| usual.max(deadline / 2))
+    }
+
+    /// Draws the time to which a seed scales its faults, and returns it with the time of those faults.
+    fn draw_scale(&self, timers: &TimerProfile, draw: &mut Draw) -> (Nanos, Nanos) {
+        let usual = nanos(self.processes.faults.duration);
+        let timeout = timers.draw_timeout(self.fixed_duration(), draw);
+        let length = usual * time_stretch(timeout.max(timers.main()));
+        // The default device grows no further, and a program of an earlier release may write at the pace of its main timer.
+        let of_device =
+            self.assumptions.is_empty().then(|| usual * LONG_FACTOR.max(time_stretch(timers.main())));
+        match self.max_duration().into_iter().chain(of_device).min() {
+            Some(max) if max < length && self.fixed_duration().is_none() => {
+                (timers.draw_timeout(Some(max), draw), max)
+            }
+            _ => (timeout, length),
+        }
+    }
+
+    /// Draws when the faults are injected, and whether the seed is long.
+    fn draw_window(&self, nodes: u8, length: Nanos, draws: &Draws) -> (Range<Nanos>, bool) {
+        let usual = nanos(self.processes.faults.duration);
+        // A judge that was written for an earlier release may rely on the time of the heal.
+        let may_read_time = self.has_own_judge || self.processes.judges.has_predicate();
+        let has_bounds = self.max_duration().is_some() || (may_read_time && self.assumptions.is_empty());
         let mut draw = draws.of("long seed");
         let is_long = draw.between(1, SEEDS_PER_LONG) == 1 && !has_bounds;
-        let end = if is_long { LONG_FACTOR * length } else { length };
+        // The product of both factors would outgrow the default device.
+        let end = if is_long { length.max(LONG_FACTOR * usual) } else { length };
         let window = MILLI + if draw.percent(AGED_PERCENT) { end - length } else { 0 }..end;
         if self.fixed_duration().is_some() || !self.processes.allows_window(nodes, window.clone()) {
             return (MILLI..usual, false);
@@ -132,8 +159,8 @@ impl<S> Protocol<S> {
         let (spec, timers) = (&self.simulation, self.timers());
         let draws = Draws::new(spec.processes.name, seed);
         let nodes = spec.assumptions.size(self.definition.size() as u8, &mut draws.of("size"));
-        let timeout = timers.draw_timeout(spec.fixed_duration(), &mut draws.of("timeout"));
-        let (window, is_long) = spec.draw_window(nodes, timeout.max(timers.main()), &draws);
+        let (timeout, length) = spec.draw_scale(timers, &mut draws.of("timeout"));
+        let (window, is_long) = spec.draw_window(nodes, length, &draws);
         let is_declared = spec.assumptions.lasting.is_some();
         let (focus, percent) = match spec.assumptions.is_safe_with_any_timing {
             true => (SeedFocus::EarlyTimers, EARLY_TIMERS_PERCENT),
@@ -155,6 +182,9 @@ impl<S> Protocol<S> {
         plan.set(PlanKey::LongestTimerMillis, timers.longest() / MILLI);
         if search.window.end != nanos(spec.processes.faults.duration) {
             plan.set(PlanKey::WorkloadMillis, search.window.end / MILLI);
+        }
+        if let Some(backoff) = search.backoff_time() {
+            plan.set(PlanKey::GraceMillis, backoff / MILLI);
         }
         let Some(clients) = &spec.clients else { return plan };
         // A program of an earlier release may rely on the number of operations, as for the type of its keys.

@@ -1,11 +1,14 @@
 //! The pilot run, which shows the timers of a protocol before its first plan is drawn.
 //!
 //! It has a fixed seed and no judges, so its result depends only on the program. The cluster works for a while, and then
-//! each node is isolated, so that its timeouts expire. Plans store all that follows from it, so a bundle needs no pilot run.
+//! each node is isolated, if the families allow it, so that its timeouts expire.
+//! Plans store all that follows from it, so a bundle needs no pilot run.
 
 use crate::Protocol;
 use seedfast_boundary::Instant;
+use seedfast_campaign::__private::within_watchdog;
 use seedfast_harness::__private::TimerProfile;
+use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{SECOND, environment};
 use seedfast_sim::__private::{PlanRun, TimedFault, run_plan};
 use seedfast_sim::trace::{TraceReader, TraceSink};
@@ -41,22 +44,31 @@ impl TraceSink for PilotTrace {
 impl<S> Protocol<S> {
     pub(super) fn timers(&self) -> &TimerProfile {
         self.simulation.pilot.0.get_or_init(|| {
-            let trace = self.pilot_trace();
+            let isolated_at = self
+                .simulation
+                .processes
+                .faults
+                .families
+                .contains(&FaultFamily::Partitions)
+                .then_some(ISOLATED_AT);
+            let copy: Protocol<()> = self.retyped();
+            // Any command may draw a plan. If a turn never returns, the run of the seed reports that.
+            let trace = within_watchdog(move || copy.pilot_trace(isolated_at)).unwrap_or_default();
             let mut events = TraceReader::new(&trace).into_iter().flatten().map_while(Result::ok);
-            TimerProfile::of_trace(&mut events, ISOLATED_AT)
+            TimerProfile::of_trace(&mut events, isolated_at)
         })
     }
 
-    fn pilot_trace(&self) -> Vec<u8> {
-        let mut unjudged = self.clone();
-        unjudged.simulation.judges.clear();
-        unjudged.simulation.processes.judges = Default::default();
+    fn pilot_trace(mut self, isolated_at: Option<Nanos>) -> Vec<u8> {
+        self.simulation.judges.clear();
+        self.simulation.processes.judges = Default::default();
         let nodes = self.usual_size();
 
-        let mut plan = unjudged.unedited_plan(nodes, None, 0);
+        let mut plan = self.unedited_plan(nodes, None, 0);
         let isolate = |node| Fault::Isolate { target: Target::Node(node), clients_too: false, lasts: END };
         let schedule = plan.schedule_mut();
-        schedule.faults = (0..nodes).map(|node| TimedFault::new(ISOLATED_AT, isolate(node))).collect();
+        schedule.faults =
+            (0..nodes).filter_map(|node| Some(TimedFault::new(isolated_at?, isolate(node)))).collect();
         schedule.end = END;
         schedule.network = Network::lan();
         schedule.disk = environment::calm_disk();
@@ -65,7 +77,7 @@ impl<S> Protocol<S> {
 
         let mut trace = PilotTrace(Vec::new());
         // The first seed reports what is wrong with a protocol that cannot run.
-        if let Ok(mut scene) = unjudged.scene_typed(&plan, 0) {
+        if let Ok(mut scene) = self.scene_typed(&plan, 0) {
             let request = PlanRun { until: Some(Instant::from_nanos(END)), ..PlanRun::whole(0, &plan) };
             run_plan(&mut World::new(), request, None, &mut *scene, &mut trace);
         }

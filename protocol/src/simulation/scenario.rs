@@ -195,6 +195,7 @@ impl<S> Scenario for Protocol<S> {
                 draws: Draws::new(spec.processes.name, seed),
                 nodes: plan.schedule().nodes,
                 servers: self.definition.servers(nodes),
+                stranded: self.stranded_nodes(plan.schedule()),
                 clients: plan.schedule().clients.into(),
                 phases,
                 operations: drawn.saturating_sub(number(plan, PlanKey::OperationsKept)) as usize

@@ -66,7 +66,8 @@ impl<S> Protocol<S> {
         // The user's deadlines were chosen for the simulated ranges.
         let longest = deployed.timers().longest();
         if longest > self.timers().longest() {
-            plan.set(PlanKey::GraceMillis, TIMEOUTS_PER_RECOVERY * longest / MILLI);
+            let drawn = plan.get(&PlanKey::GraceMillis).unwrap_or_default();
+            plan.set(PlanKey::GraceMillis, drawn + TIMEOUTS_PER_RECOVERY * longest / MILLI);
         }
         Some(plan)
     }

@@ -159,3 +159,20 @@ fn timers_fire_early_only_if_permitted_and_the_report_shows_them() {
     let counting = gossip(Quirk::CountsTicks, 10).judge("timely", || TimelyTicks(10));
     violation_of(&counting.safe_with_any_timing(), "timely");
 }
+
+#[test]
+fn an_absolute_limit_holds_only_for_the_stated_sizes() {
+    let single = correct().sizes([1]).plan(0);
+    let limited = correct().tolerates(NodeLimit::AtMost(1), &[]);
+    assert!(limited.scene(&single, 0).err().unwrap().contains("`AtMost` is stated for 3"));
+    assert!(limited.sizes([1, 3]).scene(&single, 0).is_ok());
+}
+
+#[test]
+fn tolerated_faults_add_up() {
+    let first = correct().tolerates(NodeLimit::Minority, &[LastingFault::Down]);
+    let drawn = impairments(&first.tolerates(NodeLimit::Minority, &[LastingFault::CannotSend]));
+    for kind in [Impairment::Down, Impairment::CannotSend] {
+        assert!(drawn.iter().any(|(_, how)| *how == kind));
+    }
+}

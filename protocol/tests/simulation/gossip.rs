@@ -17,12 +17,15 @@ pub(crate) enum Quirk {
     IdleTimer,
     /// It sends only at every twentieth tick.
     CountsTicks,
+    /// It doubles its period at each tick, until it receives a message.
+    BacksOff,
 }
 
 #[derive(Default)]
 pub(crate) struct Gossip {
     quirk: Quirk,
     period: Duration,
+    doublings: u32,
     pub(crate) ticks: u64,
     pub(crate) highest: u64,
 }
@@ -49,7 +52,8 @@ impl TypedProcess for Gossip {
             return cx.set_timer(IDLE, Duration::from_secs(1));
         }
         self.ticks += 1;
-        cx.set_timer(TICK, self.period);
+        cx.set_timer(TICK, Duration::from_nanos(self.period.as_nanos() << self.doublings.min(20)));
+        self.doublings += u32::from(self.quirk == Quirk::BacksOff);
         if self.quirk == Quirk::CountsTicks && !self.ticks.is_multiple_of(20) {
             return;
         }
@@ -60,6 +64,7 @@ impl TypedProcess for Gossip {
     }
 
     fn receive(&mut self, _: NodeId, number: u64, _: &mut Context<'_, Self>) {
+        self.doublings = 0;
         self.highest = self.highest.max(number);
     }
 }

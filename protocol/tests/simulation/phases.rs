@@ -2,6 +2,7 @@
 
 use crate::gossip::{Gossip, Quirk, gossip};
 use crate::{run, seeds_with, violations};
+use seedfast_harness::rules::FaultRule;
 use seedfast_harness::sampler::{MILLI, SECOND};
 use seedfast_protocol::prelude::*;
 use seedfast_sim::__private::{PlanKey, RunSchedule, fired_strikes};
@@ -86,4 +87,32 @@ fn seeds_with_triggers_get_further_faults_of_the_chosen_families() {
         assert!(schedules(&all).any(|schedule| schedule.has_triggers() && has_kind(&schedule)));
         assert!(!schedules(&pauses).any(|schedule| has_kind(&schedule)));
     }
+}
+
+#[test]
+fn phases_stay_within_the_bounds_of_the_user() {
+    let slow = || gossip(Quirk::None, 4_000);
+    for (recovery, heal) in [(5, 3), (20, 10), (600, 30)] {
+        assert_eq!(percent_healed_at(&slow().recovers_within(Duration::from_secs(recovery)), heal), 100);
+    }
+    assert_eq!(percent_healed_at(&slow().device_size(2 << 20), 3), 100);
+    let timed = FaultRule::of_family(FaultFamily::Crashes).at(std::time::Duration::from_millis(500));
+    assert_eq!(percent_healed_at(&slow().rule("timed", timed), 3), 100);
+    assert!(schedules(&slow()).all(|schedule| schedule.heal_time() <= Some(48 * SECOND)));
+}
+
+#[test]
+fn a_backoff_gets_a_racing_clock_and_time_to_recover() {
+    let protocol = gossip(Quirk::BacksOff, 100).safe_with_any_timing();
+    let seed = seeds_with(&protocol, PlanKey::GraceMillis).next().expect("a seed has early timers");
+    assert!(
+        protocol.plan_typed(seed).schedule().faults.iter().all(|timed| timed.fault.deviation().is_none())
+    );
+    assert_eq!(run(&protocol, seed).broken, None);
+}
+
+#[test]
+fn duplicates_stay_rare_without_assumptions_or_late_messages() {
+    let protocol = gossip(Quirk::None, 100).faults(&[FaultFamily::Messages]);
+    assert!(schedules(&protocol).all(|schedule| schedule.network.duplication <= 20_000));
 }

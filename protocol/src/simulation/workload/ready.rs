@@ -4,8 +4,9 @@ use super::source::POLL;
 use super::{NextRequest, OperationLog, RequestEnd, RequestSource, Returned};
 use crate::simulation::clients::ClientsSetup;
 use crate::simulation::nanos;
+use seedfast_boundary::PeerSet;
 use seedfast_harness::__private::{EndingProgress, ModelJudge, WorkloadSource, check_history};
-use seedfast_harness::checkers::{CompletionType, Datum, OTHER_VALUE};
+use seedfast_harness::checkers::{CompletionType, ConsistencyModel, Datum, OTHER_VALUE};
 use seedfast_harness::sampler::MILLI;
 use seedfast_harness::workloads::{NextOperation, ReadyWorkload, WorkloadKind, WorkloadRequest};
 use seedfast_sim::__private::FailureRecord;
@@ -47,6 +48,14 @@ pub(super) struct ReadySource<Q, R> {
     mapping: Arc<WorkloadMapping<Q, R>>,
     source: WorkloadSource,
     clients: Vec<ReadyClient>,
+    /// The nodes whose results are in doubt, because the writes that they acknowledge or return may never reach another.
+    stranded: PeerSet,
+}
+
+/// Whether a node can satisfy a model without coordination. Under the others, the loss of a node excuses no lost write.
+fn allows_local_writes(model: ConsistencyModel) -> bool {
+    use ConsistencyModel::{Counter, Queue, ReadCommitted, ReadUncommitted, Set, SetFull};
+    matches!(model, Set | SetFull | Counter | Queue | ReadUncommitted | ReadCommitted)
 }
 
 impl<Q, R> ReadySource<Q, R> {
@@ -65,7 +74,8 @@ impl<Q, R> ReadySource<Q, R> {
         let phase =
             if settings.kind == WorkloadKind::Bank { ReadyPhase::Setup } else { ReadyPhase::Operations };
         let client = ReadyClient { phase, pending: None, final_reads: 0, behind: None };
-        ReadySource { settings, mapping, source, clients: vec![client; setup.clients] }
+        let stranded = if allows_local_writes(settings.model) { setup.stranded } else { PeerSet::EMPTY };
+        ReadySource { settings, mapping, source, stranded, clients: vec![client; setup.clients] }
     }
 
     /// Returns the next operation of a client in its phase, or `Done` at the end of the phase.
@@ -168,7 +178,11 @@ impl<Q, R> RequestSource<Q, R> for ReadySource<Q, R> {
         let client = &mut self.clients[id];
         let request = client.pending.take().expect("the client has sent a request");
         client.behind = None;
+        // A planned fault may have been withheld, and its node then has to serve the final operations.
+        let is_stranded = self.stranded.contains(log.server)
+            && (client.phase == ReadyPhase::Operations || log.cut_off.contains(log.server));
         let returned = match end {
+            RequestEnd::Completed(_) if is_stranded => None,
             RequestEnd::Completed(response) => Some((self.mapping.returned)(response)),
             RequestEnd::NotExecuted => Some(Returned::Failed),
             RequestEnd::InDoubt => None,

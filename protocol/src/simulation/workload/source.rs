@@ -1,6 +1,6 @@
 //! The interface between the clients of a run and their workload.
 
-use seedfast_boundary::PeerSet;
+use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_harness::checkers::{ClientHistory, CompletionType, Datum, EntrySource};
 use seedfast_harness::sampler::MILLI;
 use seedfast_sim::__private::FailureRecord;
@@ -66,6 +66,8 @@ pub(crate) struct OperationLog {
     pub(crate) is_healed: bool,
     /// The nodes that stay cut off from all others then.
     pub(crate) cut_off: PeerSet,
+    /// The server of the request that ended last.
+    pub(crate) server: NodeId,
     /// Whether the clients wait then until the nodes have converged.
     pub(crate) awaits_convergence: bool,
     /// The time that the request of the latest attempt has spent on earlier attempts.
@@ -94,6 +96,7 @@ impl OperationLog {
             history,
             is_healed: false,
             cut_off: PeerSet::EMPTY,
+            server: NodeId(0),
             awaits_convergence,
             retried_for: 0,
             is_patient: false,
