@@ -69,12 +69,12 @@ pub(super) fn text(conclusion: &Conclusion, paint: Paint) -> String {
         }
         let curve = conclusion.behaviours.iter().map(behaviours::sentence).collect();
         lines.extend(labelled("behaviours", curve, paint));
-        let mut unreached = labelled("not reached", unreached(conclusion), paint);
-        unreached.extend(labelled("not tested", Vec::from_iter(untested(conclusion)), paint));
+        let unreached = labelled("not reached", unreached(conclusion), paint);
         let room = SUMMARY_LINES - 1 - lines.len() - unreached.len() - warnings.len();
         lines.extend(labelled("checked", checked(conclusion, room), paint));
         lines.extend(costs::lines(conclusion, COST_LINES, paint));
         lines.extend(unreached);
+        lines.extend(labelled("not tested", Vec::from_iter(untested(conclusion)), paint));
     }
     lines.push(String::new());
     lines.extend(warnings);

@@ -32,6 +32,8 @@ pub enum SeedFocus {
     EarlyTimers,
     /// Links change, the clocks of the smaller side are slow, and the clients wait for a failover.
     Leases,
+    /// There are no default faults, because a restart or an election would reset what leaks.
+    Leaks,
 }
 
 /// What a seed of a protocol draws its faults from, beside its families and its rules.
@@ -56,6 +58,9 @@ pub struct ProtocolSearch<'a> {
 
 impl RuleSurface<'_> {
     pub(crate) fn schedule_of_protocol(&self, search: &ProtocolSearch<'_>, draws: &Draws) -> RunSchedule {
+        if search.focus == Some(SeedFocus::Leaks) {
+            return self.schedule_with(draws, &|_| ());
+        }
         let chosen = |purpose, percent| {
             let mut draw = draws.of(purpose);
             draw.percent(percent).then_some(draw)

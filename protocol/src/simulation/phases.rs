@@ -15,8 +15,8 @@ use std::time::Duration;
 /// One seed in this many is long, by this factor. They find leaks, and what grows with the log.
 const SEEDS_PER_LONG: u64 = 250;
 const LONG_FACTOR: u64 = 16;
-/// The share of the long seeds whose faults come only at the end, because a restart or an election resets what has leaked.
-const AGED_PERCENT: u64 = 50;
+/// The share of the long seeds without default faults.
+const LEAKS_PERCENT: u64 = 40;
 /// The shares of the seeds with each ending, for a protocol that has stated what it tolerates.
 const STEADY_PERCENT: u64 = 12;
 const IDLE_PERCENT: u64 = 25;
@@ -115,10 +115,9 @@ impl SimulationSpec {
         let has_bounds = self.recovery.is_some()
             || self.device_size.is_some()
             || !self.processes.judges.longest_wait().is_zero();
-        let mut draw = draws.of("long seed");
-        let is_long = draw.between(1, SEEDS_PER_LONG) == 1 && !has_bounds;
+        let is_long = draws.of("long seed").between(1, SEEDS_PER_LONG) == 1 && !has_bounds;
         let end = if is_long { LONG_FACTOR * length } else { length };
-        let window = MILLI + if draw.percent(AGED_PERCENT) { end - length } else { 0 }..end;
+        let window = MILLI..end;
         if self.fixed_duration().is_some() || !self.processes.allows_window(nodes, window.clone()) {
             return (MILLI..usual, false);
         }
@@ -136,10 +135,11 @@ impl<S> Protocol<S> {
         let (window, is_long) = spec.draw_window(nodes, timeout.max(timers.main()), &draws);
         let is_declared = spec.assumptions.lasting.is_some();
         let (focus, percent) = match spec.assumptions.is_safe_with_any_timing {
+            _ if is_long => (SeedFocus::Leaks, LEAKS_PERCENT),
             true => (SeedFocus::EarlyTimers, EARLY_TIMERS_PERCENT),
             false => (SeedFocus::Leases, LEASES_PERCENT),
         };
-        let focus = (draws.of("focus").percent(percent) && !is_long).then_some(focus);
+        let focus = draws.of("focus").percent(percent).then_some(focus);
         let search = ProtocolSearch {
             focus,
             assumptions: &spec.assumptions,

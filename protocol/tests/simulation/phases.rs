@@ -50,7 +50,14 @@ fn a_few_seeds_are_long_and_have_more_operations() {
     let mut outcome = run(&protocol, long[0]);
     assert_eq!(outcome.broken, None);
     assert!(outcome.evidence.of("unchecked requests").counts()["ok"] > 1_000);
-    assert!(protocol.pinned().into_iter().all(|name| protocol.plan(long[0]).workload.contains_key(name)));
+    let pinned: Vec<PlanKey> = protocol.pinned().into_iter().map(PlanKey::named).collect();
+    let times = [
+        PlanKey::WorkloadMillis,
+        PlanKey::OperationsFactor,
+        PlanKey::TimeoutMillis,
+        PlanKey::LongestTimerMillis,
+    ];
+    assert!(times.iter().all(|key| pinned.contains(key)));
 }
 
 #[test]
