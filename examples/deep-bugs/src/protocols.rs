@@ -46,7 +46,8 @@ pub fn full_raft(options: Options) -> Protocol<FullRaft> {
         .unique("one leader in a term", |line| line.after("leads term "))
         .invariant("commits agree", full_raft::commits_agree)
         .converges("members catch up", full_raft::members_caught_up);
-    let raft = assuming!(raft.sizes([3, 5]));
+    // A message has at most 16 entries.
+    let raft = assuming!(raft.sizes([3, 5]).smallest_message_limit(400));
     // Its members can shrink to a single one, which must not fail.
     let raft =
         assuming!(raft.tolerates(NodeLimit::Minority, if options.changes { &[] } else { LastingFault::ALL }));
