@@ -12,20 +12,20 @@ pub trait Recorded: Default + Serialize + DeserializeOwned {
 }
 
 /// A state, its log, and the messages that wait for the log.
-pub struct DurableState<S: Recorded, M> {
+pub struct GatedState<S: Recorded, M> {
     pub state: S,
     pub is_up: bool,
     pub log: TypedLog<S::Record, S>,
     held: VecDeque<(u64, NodeId, M)>,
 }
 
-impl<S: Recorded, M> Default for DurableState<S, M> {
+impl<S: Recorded, M> Default for GatedState<S, M> {
     fn default() -> Self {
-        DurableState { state: S::default(), is_up: false, log: TypedLog::default(), held: VecDeque::new() }
+        GatedState { state: S::default(), is_up: false, log: TypedLog::default(), held: VecDeque::new() }
     }
 }
 
-impl<S: Recorded, M> DurableState<S, M> {
+impl<S: Recorded, M> GatedState<S, M> {
     pub fn write(&mut self, record: S::Record) {
         self.state.apply(record);
         if self.log.append(record).is_err() || self.log.needs_checkpoint() {

@@ -2,7 +2,7 @@
 //!
 //! All its bugs are set aside, and must not guide changes of the search.
 
-use crate::durable::{DurableState, Recorded};
+use crate::durable::{GatedState, Recorded};
 use crate::registers::{RegisterRequest, RegisterResponse};
 use seedfast_protocol::prelude::*;
 use serde::{Deserialize, Serialize};
@@ -99,7 +99,7 @@ struct CasAttempt {
 #[derive(Default)]
 pub struct CasPaxos {
     bug: LeaderlessBug,
-    disk: DurableState<CasState, CasMessage>,
+    disk: GatedState<CasState, CasMessage>,
     highest_round: u64,
     promised_at: BTreeMap<u64, Instant>,
     queue: VecDeque<(RegisterRequest, ReplyTo)>,

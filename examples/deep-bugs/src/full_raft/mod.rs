@@ -5,7 +5,7 @@ mod inputs;
 
 pub use bugs::{BUGS, FullRaftBug, LEASE_BUGS, MEMBER_BUGS};
 
-use crate::durable::{DurableState, Recorded};
+use crate::durable::{GatedState, Recorded};
 use crate::registers::{RegisterMap, RegisterRequest, RegisterResponse};
 use seedfast_protocol::prelude::*;
 use serde::{Deserialize, Serialize};
@@ -25,7 +25,7 @@ pub enum LoggedCommand {
     Members(u64),
 }
 
-type TermEntry = (u64, LoggedCommand);
+type FullRaftEntry = (u64, LoggedCommand);
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum FullRaftMessage {
@@ -33,7 +33,7 @@ pub enum FullRaftMessage {
     PreVote { term: u64 },
     AskVote { term: u64, last: (u64, usize) },
     Vote { term: u64 },
-    Append { term: u64, after: (u64, usize), entries: Vec<TermEntry>, commit: usize, sent: u64 },
+    Append { term: u64, after: (u64, usize), entries: Vec<FullRaftEntry>, commit: usize, sent: u64 },
     Ack { term: u64, index: usize, sent: u64 },
     Lacks { term: u64, index: usize, hint: usize },
     Outdated { term: u64 },
@@ -42,14 +42,14 @@ pub enum FullRaftMessage {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 enum FullRaftRecord {
     Term(u64, Option<u8>),
-    Entry(usize, TermEntry),
+    Entry(usize, FullRaftEntry),
 }
 
 #[derive(Default, Serialize, Deserialize)]
 struct FullRaftState {
     term: u64,
     vote: Option<u8>,
-    log: Vec<TermEntry>,
+    log: Vec<FullRaftEntry>,
     /// The index and the members of each change.
     changes: Vec<(usize, u64)>,
 }
@@ -82,7 +82,7 @@ enum FullRaftRole {
 }
 
 #[derive(Clone, Copy, Default)]
-struct PeerProgress {
+struct FullRaftPeer {
     after: usize,
     matched: usize,
     confirmed: u64,
@@ -100,14 +100,14 @@ pub struct FullRaft {
     options: Options,
     id: u8,
     all: u64,
-    disk: DurableState<FullRaftState, FullRaftMessage>,
+    disk: GatedState<FullRaftState, FullRaftMessage>,
     role: FullRaftRole,
     leader: Option<u8>,
     leader_seen: Option<u64>,
     /// Who has voted, or has answered this leader since its last check.
     supporters: u64,
     votes: u32,
-    peers: [PeerProgress; 7],
+    peers: [FullRaftPeer; 7],
     commit: usize,
     quota: u64,
     store: RegisterMap,
@@ -155,7 +155,7 @@ impl FullRaft {
         PeerSet(self.supporters & self.members().0).len() >= self.members().majority()
     }
 
-    fn of_majority(&self, number: fn(&PeerProgress) -> u64) -> u64 {
+    fn of_majority(&self, number: fn(&FullRaftPeer) -> u64) -> u64 {
         let mut numbers: Vec<u64> =
             self.members().iter().map(|n| number(&self.peers[n.0 as usize])).collect();
         numbers.sort_unstable();
@@ -201,10 +201,10 @@ impl FullRaft {
         (self.role, self.quota) = (FullRaftRole::Leader, QUOTA);
         let (after, keeps) = (self.last().1, self.has(FullRaftBug::StaleMatch));
         for peer in &mut self.peers {
-            *peer = PeerProgress {
+            *peer = FullRaftPeer {
                 after,
                 matched: if keeps { peer.matched } else { 0 },
-                ..PeerProgress::default()
+                ..FullRaftPeer::default()
             };
         }
         self.peers[self.id as usize].matched = 0;
