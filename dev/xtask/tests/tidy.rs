@@ -417,11 +417,11 @@ const LARGE_TYPES: [(&str, &str); 6] = [
         "owns parts that have their own types and methods",
     ),
     (
-        "Acceptor Service Journal Leader Snapshots Fetching ConnectionState Pipe Link Node RunHealing SmallRaft Submission",
+        "Acceptor Service Journal Leader Snapshots Fetching ConnectionState Pipe Link Node RunHealing SmallRaft FullRaft VrReplica Submission",
         "one state machine, whose invariants span its fields",
     ),
     (
-        "Auditor Call Explorer ReferenceStore RunSymptoms ServiceModel WorkloadClient",
+        "Auditor Call Explorer ProtocolClients ReferenceStore RunSymptoms ServiceModel WorkloadClient",
         "a model or driver, with the state that it checks",
     ),
 ];
