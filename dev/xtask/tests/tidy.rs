@@ -417,7 +417,7 @@ const LARGE_TYPES: [(&str, &str); 6] = [
         "owns parts that have their own types and methods",
     ),
     (
-        "Acceptor Service Journal Leader Snapshots Fetching ConnectionState Pipe Link Node RunHealing SmallRaft Submission",
+        "Acceptor Service Journal Leader Snapshots Fetching ConnectionState Pipe Link Node RunHealing SmallRaft FullRaft VrReplica Submission",
         "one state machine, whose invariants span its fields",
     ),
     (
