@@ -37,7 +37,7 @@ impl StateJudge for KeysOnlyGrow {
 #[test]
 fn an_invariant_reads_the_nodes_of_its_type() {
     let mixed = with_registers(Bug::None)
-        .setting("weight", 0, 1..=3)
+        .setting("weight", 2, 1..=3)
         .nodes(1, |config| Witness(config.setting("weight")));
     let holding = mixed.clone().invariant("drawn", |nodes: &[&Witness]| matches!(nodes, [Witness(1..=3)]));
     assert_eq!(violations(&holding, 10).next(), None);

@@ -67,7 +67,10 @@ fn the_full_stack_judges_and_describes_a_protocol() {
     assert!(report(stack(Bug::None), "--seeds 0..20 --strict", 0).contains("full stack"));
     assert!(violations(&stack(Bug::Amnesia), 50).next().is_some());
     let replay = command(stack(Bug::None), "replay primary 1 --check", "--verbose", 0);
-    assert!(["TCP connect", "Put(", "Get(", "writes "].iter().all(|part| replay.contains(part)), "{replay}");
+    assert!(
+        ["TCP connect", "Put(", "Get(", "write Put("].iter().all(|part| replay.contains(part)),
+        "{replay}"
+    );
 }
 
 #[test]
