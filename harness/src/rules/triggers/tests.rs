@@ -269,8 +269,8 @@ fn some_seeds_only_reorder_messages_if_the_scenario_allows_it() {
 fn the_manual_has_the_table_of_shares() {
     let page =
         std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/protocols/search.md")).unwrap();
-    let share = |line: &str| line.split(" | ").nth(1)?.strip_suffix(" %")?.parse().ok();
-    let shares: Vec<u64> = page.lines().filter_map(share).collect();
+    let share = |line: &str| line.split(" | ").nth(1)?.strip_suffix(" %")?.parse::<u64>().ok();
+    let shares: Vec<u64> = page.lines().skip_while(|line| share(line).is_none()).map_while(share).collect();
     assert_eq!(shares, SHARES.map(|(_, share)| share));
     assert_eq!(shares.iter().sum::<u64>(), 100);
 }
