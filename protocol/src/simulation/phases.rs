@@ -10,6 +10,7 @@ use seedfast_harness::sampler::{Draw, Draws, MILLI, SECOND};
 use seedfast_sim::__private::{PlanKey, RunPlan};
 use seedfast_sim::Nanos;
 use std::ops::Range;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 /// One seed in this many is long, by this factor. They find leaks, and what grows with the log.
@@ -34,13 +35,10 @@ pub(super) const TIMEOUTS_PER_RECOVERY: u64 = 5;
 const DEFAULT_DEVICE_SIZE: u64 = 1 << 20;
 
 /// The numbers that shrinking keeps. Lower ones would move all requests, or give a correct protocol too little time.
-pub(super) const PINNED: [&str; 5] = [
-    "seedfast-grace-millis",
-    "seedfast-workload-millis",
-    "seedfast-operations-factor",
-    "seedfast-timeout-millis",
-    "seedfast-longest-timer-millis",
-];
+pub(super) static PINNED: LazyLock<[String; 5]> = LazyLock::new(|| {
+    use PlanKey::{GraceMillis, LongestTimerMillis, OperationsFactor, TimeoutMillis, WorkloadMillis};
+    [GraceMillis, WorkloadMillis, OperationsFactor, TimeoutMillis, LongestTimerMillis].map(String::from)
+});
 
 /// The course of one run, as its plan gives it.
 #[derive(Clone, Copy)]

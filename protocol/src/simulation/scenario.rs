@@ -121,7 +121,7 @@ impl<S> Scenario for Protocol<S> {
     }
 
     fn pinned(&self) -> Vec<&'static str> {
-        PINNED.to_vec()
+        PINNED.iter().map(String::as_str).collect()
     }
 
     fn with_parameters(
