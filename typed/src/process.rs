@@ -122,7 +122,7 @@ impl<P: TypedProcess> Context<'_, P> {
         });
     }
 
-    /// Reports a value to the scene, which [`decode`]s it from an observation of kind 0. As with [`log`](Self::log), call
+    /// Reports a value to the scene, which [`decode`](crate::decode)s it from an observation of kind 0. As with [`log`](Self::log), call
     /// it before the effect. In production `event` is not called.
     pub fn observe<T: Serialize>(&mut self, event: impl FnOnce() -> T) {
         if self.out.observing() {
