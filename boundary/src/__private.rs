@@ -1,6 +1,6 @@
 //! What only the crates of Seedfast need of this one. It may change in any release.
 
-use crate::{ConnectionId, ControlCommand, Incarnation, Input, NodeId, OperationId, Outbox};
+use crate::{ConnectionId, ControlCommand, Incarnation, Input, NodeId, OperationId, Outbox, PeerSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -49,6 +49,8 @@ pub enum HostNote {
     Record { bytes: u64, limit: u64 },
     /// The same for checkpoints.
     Checkpoint { bytes: u64, limit: u64 },
+    /// The protocol has decided on these members. A later decision has a higher version.
+    Members { version: u64, members: PeerSet },
 }
 
 /// Passes a note to the host, if it collects them.

@@ -48,6 +48,16 @@ impl PeerSet {
         PeerSet(self.0 & other.0)
     }
 
+    /// The nodes that are in either set.
+    pub const fn or(self, other: PeerSet) -> Self {
+        PeerSet(self.0 | other.0)
+    }
+
+    /// The nodes of this set that are not in the other.
+    pub const fn and_not(self, other: PeerSet) -> Self {
+        PeerSet(self.0 & !other.0)
+    }
+
     /// Whether `node` is a member.
     pub const fn contains(self, node: NodeId) -> bool {
         node.0 < 64 && self.0 & 1 << node.0 != 0

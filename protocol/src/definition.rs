@@ -15,11 +15,27 @@ use std::sync::Arc;
 pub struct NodeConfig {
     /// The id of this node.
     pub node: NodeId,
-    /// All nodes, including this one. Their ids are consecutive, from 0.
+    /// The founders of the cluster. Their ids are consecutive, from 0.
     pub nodes: PeerSet,
+    /// How this node's device came into the cluster. It is the same in all incarnations on that device.
+    pub origin: NodeOrigin,
     pub(crate) settings: BTreeMap<String, u64>,
     /// Whether the node sends through the transport, which is the case outside of the fast world.
     pub(crate) has_transport: bool,
+}
+
+/// How the device of a node came into the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum NodeOrigin {
+    /// It was formatted with the cluster.
+    Founder,
+    /// It was formatted later, under a new id. The node is no member until the protocol adds it. Only a protocol that
+    /// [changes its members](crate::Protocol::changes_members) has such nodes.
+    Spare,
+    /// It replaces a lost device of this id, so the node may have made promises of which it has no record. Only a
+    /// protocol that [recovers lost data](crate::Protocol::recovers_lost_data) has such nodes.
+    LostData,
 }
 
 impl NodeConfig {
@@ -88,6 +104,8 @@ pub(crate) struct ProtocolDefinition {
     /// They return the shape of the messages, and those of the requests and responses.
     pub(crate) peer_shapes: fn() -> TypeShapes,
     pub(crate) client_shapes: fn() -> TypeShapes,
+    pub(crate) changes_members: bool,
+    pub(crate) recovers_lost_data: bool,
 }
 
 impl ProtocolDefinition {

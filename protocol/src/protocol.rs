@@ -39,6 +39,8 @@ impl<S: TypedService> Protocol<S> {
             settings: BTreeMap::new(),
             peer_shapes: crate::types::peer_shapes::<S>,
             client_shapes: crate::types::client_shapes::<S>,
+            changes_members: false,
+            recovers_lost_data: false,
         };
         let empty = Protocol {
             definition,
@@ -98,6 +100,20 @@ impl<S: TypedService> Protocol<S> {
         group.formatter = Some(Arc::new(move |cluster, node, geometry| {
             format(cluster, node, geometry).map_err(|error| error.to_string())
         }));
+        self
+    }
+
+    /// Declares that nodes can join and leave. A new node starts empty, as a [`Spare`](crate::NodeOrigin::Spare) of the
+    /// first type, and the protocol reports its decisions with `Context::set_members`.
+    pub fn changes_members(mut self) -> Self {
+        self.definition.changes_members = true;
+        self
+    }
+
+    /// Declares that a node whose device is lost may return under its id with an empty one, because it recovers from
+    /// the others. Its origin is then [`LostData`](crate::NodeOrigin::LostData). By default, its peers refuse it.
+    pub fn recovers_lost_data(mut self) -> Self {
+        self.definition.recovers_lost_data = true;
         self
     }
 

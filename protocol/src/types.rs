@@ -1,7 +1,7 @@
 //! The shapes of a protocol's types, and the test that detects an incompatible change before it is deployed.
 
 use crate::Protocol;
-use crate::definition::{NodeConfig, ProtocolDefinition};
+use crate::definition::{NodeConfig, NodeOrigin, ProtocolDefinition};
 use seedfast_boundary::__private::{HostNote, with_notes};
 use seedfast_boundary::{ClusterId, Geometry, Incarnation, Input, NodeId, Now, Outbox, PeerSet, Start};
 use seedfast_runtime::transport::Limits;
@@ -96,7 +96,13 @@ fn all_shapes(definition: &ProtocolDefinition) -> TypeShapes {
 /// Starts a node without any device behind it, to find the types of the log that it opens.
 fn stored_shapes(definition: &ProtocolDefinition, node: NodeId) -> TypeShapes {
     let nodes = PeerSet::first(definition.size());
-    let config = NodeConfig { node, nodes, settings: definition.default_settings(), has_transport: false };
+    let config = NodeConfig {
+        origin: NodeOrigin::Founder,
+        node,
+        nodes,
+        settings: definition.default_settings(),
+        has_transport: false,
+    };
     let start = Start {
         incarnation: Incarnation(1),
         entropy: [0; 32],

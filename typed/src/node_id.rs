@@ -1,16 +1,14 @@
-//! Serialises a [`NodeId`], whose crate does not depend on serde: `#[serde(with = "seedfast_typed::node_id")]`.
+//! Serialises a [`NodeId`] for `#[serde(with = "seedfast_typed::node_id")]`. The type gives the same bytes without it.
 
 use seedfast_boundary::NodeId;
-use seedfast_boundary::id::MAX_NODES;
-use serde::de::Error;
-use serde::{Deserialize, Deserializer, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// Writes the id as its number.
 ///
 /// # Errors
 /// Those of the serializer.
 pub fn serialize<S: Serializer>(node: &NodeId, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_u8(node.0)
+    node.serialize(serializer)
 }
 
 /// Reads an id.
@@ -18,8 +16,5 @@ pub fn serialize<S: Serializer>(node: &NodeId, serializer: S) -> Result<S::Ok, S
 /// # Errors
 /// If no node can have that number.
 pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<NodeId, D::Error> {
-    match u8::deserialize(deserializer)? {
-        number if usize::from(number) < MAX_NODES => Ok(NodeId(number)),
-        number => Err(D::Error::custom(format_args!("the node id {number} is not below {MAX_NODES}"))),
-    }
+    NodeId::deserialize(deserializer)
 }

@@ -58,7 +58,7 @@ pub trait TypedProcess: Sized {
 pub struct Context<'a, P> {
     /// The id of this node.
     pub node: NodeId,
-    /// All nodes, including this one.
+    /// The members of the cluster: its founders, until this incarnation calls [`set_members`](Self::set_members).
     pub nodes: PeerSet,
     /// The readings of this node's clocks.
     pub now: Now,
@@ -66,6 +66,8 @@ pub struct Context<'a, P> {
     pub random: &'a mut Random,
     /// The outputs of the turn, for storage, responses and probes.
     pub out: &'a mut Outbox,
+    /// The value of `nodes` in later turns.
+    members: &'a mut PeerSet,
     loopback: &'a mut LoopbackQueue,
     queues: &'a mut QueueAccount,
     protocol: PhantomData<P>,
@@ -83,7 +85,7 @@ impl<P: TypedProcess> Context<'_, P> {
         }
     }
 
-    /// Sends a message to all other nodes.
+    /// Sends a message to all other members.
     pub fn broadcast(&mut self, message: &P::Message) {
         self.multicast(self.nodes, message);
     }
@@ -93,6 +95,17 @@ impl<P: TypedProcess> Context<'_, P> {
         let frame = encode(message, self.out.buffer());
         // Postcard begins an enum with the index of its variant.
         self.out.send(to.without(self.node), Kind(frame[0]), GroupId(0), frame);
+    }
+
+    /// Reports that the protocol has decided on these members. [`nodes`](Self::nodes), the transport, clients and judges
+    /// follow it. Messages still travel to and from other nodes, such as one that catches up before it joins.
+    ///
+    /// A later decision has a higher `version`, such as its index in the log; the founders have version 0. Call it when
+    /// the node learns a decision, also from a snapshot or from its log after a restart.
+    pub fn set_members(&mut self, version: u64, members: PeerSet) {
+        self.nodes = members;
+        *self.members = members;
+        note(self.out, HostNote::Members { version, members });
     }
 
     /// Returns the sizes that this node must keep to.
@@ -183,6 +196,7 @@ impl<P: TypedProcess> Typed<P> {
             &mut Context {
                 node: *node,
                 nodes: *nodes,
+                members: nodes,
                 now,
                 random,
                 out,

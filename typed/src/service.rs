@@ -33,6 +33,12 @@ pub trait TypedService: TypedProcess + 'static {
     fn is_idempotent(_request: &Self::Request) -> bool {
         false
     }
+
+    /// Whether only an administrator may send a request, such as a change of members. A real node that has an
+    /// administrator's password refuses it from other clients.
+    fn is_administrative(_request: &Self::Request) -> bool {
+        false
+    }
 }
 
 /// What a response means for its request.

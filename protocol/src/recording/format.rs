@@ -1,6 +1,6 @@
 //! Creates a node as the header of its recording describes it.
 
-use crate::definition::{NodeConfig, ProtocolDefinition};
+use crate::definition::{NodeConfig, NodeOrigin, ProtocolDefinition};
 use seedfast_campaign::panics::quietly;
 use seedfast_replay::__private::{RecordingFormat, RecordingOrigin, ReplaySubject};
 use seedfast_runtime::recording::__private::ProtocolHeader;
@@ -30,8 +30,16 @@ impl RecordingFormat for ProtocolDefinition {
             let value = settings.entry((*name).to_owned()).or_insert(setting.default);
             rows.push(("setting", format!("{name}={value}{remark}")));
         }
-        let process = quietly(|| self.process(&NodeConfig { node, nodes, settings, has_transport: true }))
-            .map_err(|why| format!("its node cannot be created: {why}"))?;
+        let process = quietly(|| {
+            self.process(&NodeConfig {
+                origin: NodeOrigin::Founder,
+                node,
+                nodes,
+                settings,
+                has_transport: true,
+            })
+        })
+        .map_err(|why| format!("its node cannot be created: {why}"))?;
         let origin = RecordingOrigin { cluster, node, incarnation, rows, warning: None, other_commit: None };
         Ok(ReplaySubject { process, origin })
     }

@@ -5,7 +5,7 @@ use super::introduction::NodeIntroduction;
 use super::options::ServeNodeArgs;
 use super::process::HostedProcess;
 use super::{incarnation, members, monitor, shapes};
-use crate::definition::{NodeConfig, ProtocolDefinition};
+use crate::definition::{NodeConfig, NodeOrigin, ProtocolDefinition};
 use crate::recording::RecordingTap;
 use crate::stack::{self, ClientFrontEnd, greeting};
 use seedfast_boundary::__private::{breaks_line, one_line};
@@ -61,7 +61,13 @@ pub(super) fn run(definition: ProtocolDefinition, options: ServeNodeArgs) -> Res
     let _span = error_span!("node", id = node.0).entered();
     seedfast_runtime_real::keep_freed_memory();
     let runtime = options.node.backend.runtime_options().busy_poll(options.busy_poll);
-    let config = NodeConfig { node, nodes: cluster.voters(), settings, has_transport: true };
+    let config = NodeConfig {
+        origin: NodeOrigin::Founder,
+        node,
+        nodes: cluster.voters(),
+        settings,
+        has_transport: true,
+    };
     let served = ServedNode { definition, config, options, data, identity, cluster };
     let restarts = catch_panic(|| seedfast_runtime_real::run(runtime, |runtime| served.serve(runtime)))
         .map_err(|panic| ExitError::halted(format!("node {} panicked{panic}", node.0)))?

@@ -101,6 +101,7 @@ impl Process for HostedProcess {
                 }
                 HostNote::LogOpened(text) if self.opened.is_none() => self.check_types(log_shapes(text)),
                 HostNote::LogRecovered => self.store_types(),
+                HostNote::Members { .. } => {}
                 HostNote::LogOpened(_) | HostNote::Record { .. } | HostNote::Checkpoint { .. } => {}
             }
         }

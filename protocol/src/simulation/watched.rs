@@ -42,7 +42,7 @@ impl WatchedProcess {
             HostNote::Checkpoint { bytes, limit } => {
                 self.measure(SizedItem::Checkpoint, bytes as usize, limit as usize)
             }
-            HostNote::LogOpened(_) | HostNote::LogRecovered => {}
+            HostNote::Members { .. } | HostNote::LogOpened(_) | HostNote::LogRecovered => {}
         }
     }
 }
