@@ -209,7 +209,7 @@ impl<S> Scenario for Protocol<S> {
             has_line_judges: !spec.processes.judges.is_empty(),
             definition: self.definition.clone(),
             config: NodeConfig {
-                origin: NodeOrigin::Founder,
+                origin: crate::NodeOrigin::Founder,
                 node: NodeId(0),
                 nodes,
                 settings: self.setting_values(plan),
