@@ -14,9 +14,9 @@ pub const IDLE_MARK: &str = "idle mark";
 
 /// Runs `turn`, and returns what it has passed to [`Outbox::describe_write`].
 pub fn described_writes(out: &mut Outbox, turn: impl FnOnce(&mut Outbox)) -> Vec<(OperationId, String)> {
-    out.descriptions = Some(Vec::new());
+    let outer = out.descriptions.replace(Vec::new());
     turn(out);
-    out.descriptions.take().unwrap_or_default()
+    core::mem::replace(&mut out.descriptions, outer).unwrap_or_default()
 }
 
 /// Maximum bytes of the responses of one turn of a user's protocol. The replays of recordings depend on this value.

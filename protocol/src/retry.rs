@@ -49,6 +49,11 @@ impl RequestAttempts {
         self.target
     }
 
+    /// Changes the servers for the attempts after the current one. There must be at least one.
+    pub(crate) fn set_servers(&mut self, servers: PeerSet) {
+        self.servers = servers;
+    }
+
     /// Whether a failed attempt may have been executed. A later refusal does not change that.
     pub(crate) fn is_in_doubt(&self) -> bool {
         self.is_in_doubt
@@ -59,7 +64,7 @@ impl RequestAttempts {
         self.is_in_doubt |= failure == AttemptFailure::InDoubt;
         self.tried = self.tried.with(self.target);
         let mut pause = Duration::ZERO;
-        if self.tried == self.servers {
+        if self.servers.and_not(self.tried).is_empty() {
             self.tried = PeerSet::EMPTY;
             pause = self.backoff;
             self.backoff = self.backoff.times(2).min(MAX_BACKOFF);

@@ -25,6 +25,7 @@ pub use crate::requests::{
     Conversation, FAULT_AT_REQUEST, KEY_MARK, NO_RECOVERY, NO_TIMEOUT, RequestDeviation, RequestFault,
     RequestLabel, RequestPlace, SERVER_EXIT, StreamWrite,
 };
+pub use crate::strike::operator::{OperatorStep, OperatorVerb, OperatorWork};
 pub use crate::strike::sentence::{AT_DEADLINE, reset_sentence, strike_sentence, with_reasons};
 pub use crate::strike::triggers::{
     FollowUp, LateSelection, RelativeTime, TriggerAction, TriggerRule, TriggerTimes, fired_strikes,

@@ -4,6 +4,7 @@
 use crate::deviation::Deviation;
 use crate::plan::{RunFault, RunSchedule};
 use crate::schedule::{Clock, Disk, Fault, Impairment, Network, Place, Ppm, Target, Turns};
+use crate::strike::operator::OperatorStep;
 use crate::strike::{PlannedStrike, StrikeEffect};
 use crate::trace::codec::commands::{CommandReceiver, command_mistake};
 use seedfast_boundary::Duration;
@@ -71,7 +72,7 @@ impl RunSchedule {
         for (index, (at, rule)) in rules.enumerate() {
             // A scenario's own edit may have removed what a rule was drawn for, or ended the faults before a later rule.
             let has_action = rule.actions.iter().any(|action| action.is_permitted(&rule.limits, self.nodes));
-            let mistake = if !has_action && rule.removed_limits == 0 {
+            let mistake = if !has_action && rule.steps.is_empty() && rule.removed_limits == 0 {
                 "its `limits` permit none of its `actions`; add a limit"
             } else if rule.armed == 0 || rule.lasts == 0 {
                 "`armed` or `lasts` is 0; raise it"
@@ -175,7 +176,9 @@ impl RunSchedule {
                 bounded("delay", *delay)?;
                 check_probability("share", messages.share)?;
             }
+            StrikeEffect::Operator(step) => self.check_step(step)?,
             StrikeEffect::Triggers(rule) => {
+                rule.steps.iter().try_for_each(|step| self.check_step(step))?;
                 bounded("timeout", rule.timeout.unwrap_or_default())?;
                 check_probability("armed", rule.armed)?;
                 check_probability("chance", rule.follow_up.map_or(0, |follow_up| follow_up.chance))?;
@@ -202,6 +205,11 @@ impl RunSchedule {
         let mut highest = 0;
         strike.clone().each_endpoint(&mut |endpoint| highest = highest.max(*endpoint));
         self.check_endpoint(highest)
+    }
+
+    fn check_step(&self, step: &OperatorStep) -> Checked {
+        step.check()?;
+        step.nodes.iter().try_for_each(|node| self.check_node(*node))
     }
 
     fn check_node(&self, node: u8) -> Checked {

@@ -1,11 +1,14 @@
 //! What a scenario provides to a world: processes, clients, and checks.
 
+mod damage;
+
 use crate::disk::DeviceModel;
 use crate::evidence::Evidence;
 use crate::failure::FailureRecord;
 use crate::plan::RunFault;
 use crate::schedule::Schedule;
 use crate::strike::PlannedStrike;
+use crate::strike::operator::OperatorWork;
 use seedfast_boundary::{
     Buffer, BufferMut, ConnectionId, DeviceId, Geometry, Incarnation, Instant, NodeId, ObservationKind,
     Process, Range, SessionId,
@@ -13,6 +16,7 @@ use seedfast_boundary::{
 use std::collections::BTreeMap;
 
 pub use crate::scenario::Scenario;
+pub use damage::{Damage, DamageKind};
 
 /// Number of a client endpoint, from 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -191,40 +195,6 @@ pub enum Progress {
     Done,
 }
 
-/// Kind of damage that is about to strike.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DamageKind {
-    /// Bits flip.
-    Rotten,
-    /// A write that was considered durable never reached the medium: the range holds its old contents again.
-    Lost,
-    /// A write went to the wrong place. The scene is asked twice: for the intended range, which holds its old
-    /// contents again, and for the range that the write went to.
-    Misdirected,
-    /// The range cannot be read until it is wholly rewritten.
-    Unreadable,
-    /// The whole device is lost and has been replaced by another one.
-    DeviceLost,
-}
-
-/// Silent damage that is about to strike a device.
-#[derive(Clone, Copy, Debug)]
-pub struct Damage<'a> {
-    /// The node whose device is struck.
-    pub node: NodeId,
-    /// The device that is struck.
-    pub device: DeviceId,
-    /// Kind of damage.
-    pub kind: DamageKind,
-    /// The bytes that are struck: whole sectors, on NVM whole lines.
-    pub range: Range,
-    /// Current contents of the range; empty for a device that is lost.
-    pub bytes: &'a [u8],
-    /// Whether anything elsewhere on the device became durable after everything in the range. If not, the damage
-    /// strikes the newest data on the device, and nothing else on the device can reveal that it is missing.
-    pub later: bool,
-}
-
 /// Devices and their contents after formatting: byte strings at their offsets, with zeros between them.
 pub type Formatted = Vec<(Geometry, Vec<(u64, Vec<u8>)>)>;
 
@@ -392,6 +362,18 @@ pub trait Scene {
     #[doc(hidden)]
     fn tolerates(&mut self, _fault: &RunFault) -> bool {
         true
+    }
+
+    /// Whether a node must not start now, not even at the beginning or at the heal.
+    #[doc(hidden)]
+    fn is_switched_off(&self, _node: NodeId) -> bool {
+        false
+    }
+
+    /// Returns what follows from the operator's step or the wipe that the scene has just tolerated.
+    #[doc(hidden)]
+    fn take_operator_work(&mut self) -> OperatorWork {
+        OperatorWork::default()
     }
 
     /// Whether a strike may take effect on its node now.

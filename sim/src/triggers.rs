@@ -90,7 +90,8 @@ impl TriggerTable {
     pub(crate) fn configure(&mut self, schedule: &RunSchedule) {
         for timed in &schedule.faults {
             let Some(rule) = timed.fault.triggers() else { continue };
-            let mut nodes = vec![WatchedNode::default(); schedule.nodes.into()];
+            let unseen = WatchedNode { is_exposed: !rule.steps.is_empty(), ..WatchedNode::default() };
+            let mut nodes = vec![unseen; schedule.nodes.into()];
             for node in rule.limits.iter().filter_map(limited_node) {
                 if let Some(node) = nodes.get_mut(usize::from(node)) {
                     node.is_exposed = true;
@@ -115,6 +116,12 @@ impl TriggerTable {
     #[inline(always)]
     pub(crate) fn is_watching(&self) -> bool {
         !self.rules.is_empty() || !self.awaited.is_empty()
+    }
+
+    /// Returns the present rule of the operator, or that of the faults.
+    #[inline]
+    pub(crate) fn active_rule(&mut self, now: Nanos, of_operator: bool) -> Option<&mut ArmedRule> {
+        self.rules.iter_mut().find(|armed| armed.is_active(now) && armed.rule.steps.is_empty() != of_operator)
     }
 
     pub(crate) fn take_fired(&mut self, number: u32) -> Option<FiredStrike> {
@@ -148,7 +155,7 @@ pub(crate) struct ArmedRule {
 }
 
 impl ArmedRule {
-    pub(crate) fn is_active(&self, now: Nanos) -> bool {
+    fn is_active(&self, now: Nanos) -> bool {
         (self.start..self.end).contains(&now)
     }
 

@@ -1,13 +1,16 @@
 //! Keeps the faults of one run within the assumptions. No plan can do that, because only the run shows how long a recovery takes.
 
 use super::LastingFault;
-use super::declared::FaultAssumptions;
+use super::declared::{FaultAssumptions, leaves_one};
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_sim::__private::RunFault;
 use seedfast_sim::deviation::Deviation;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::{Cut, Fault, Impairment, Target};
+
+/// Returns the memberships that may be in effect now or later, or at least those in which the given nodes weigh most.
+type PossibleMembers<'a> = &'a dyn Fn(PeerSet) -> Vec<PeerSet>;
 
 /// The nodes with a lasting fault.
 #[derive(Clone, Copy, Default)]
@@ -27,14 +30,18 @@ struct FaultClaims {
     failing: PeerSet,
     /// They are impaired, or their data is damaged.
     broken: PeerSet,
+    /// Their disks were wiped, and they have not recovered the data.
+    lost: PeerSet,
     impaired: ImpairedNodes,
 }
 
 /// The assumptions during one run.
 pub struct FaultBudget {
     assumptions: FaultAssumptions,
-    /// The present members of each type, which the limits count.
-    pub groups: Vec<PeerSet>,
+    /// The nodes of each type, including spares.
+    groups: Vec<PeerSet>,
+    /// Whether damage counts against the members. The world bounds it only by the number of all nodes, and no wipe at all.
+    bounds_damage: bool,
     claims: FaultClaims,
     /// The numbers of the faults that took nodes out of service, and of those that were not allowed to.
     admitted: u64,
@@ -49,7 +56,7 @@ impl FaultClaims {
         let claim = |set: &mut PeerSet| *set = set.with(node);
         match fault {
             RunFault::Strike(strike) if matches!(strike.effect, StrikeEffect::Wipe { .. }) => {
-                claim(&mut self.broken)
+                claim(&mut self.lost)
             }
             RunFault::Strike(strike) if strike.effect.is_group() => {
                 return strike.effect.parts().iter().for_each(|part| self.add(part, nodes, kinds));
@@ -96,26 +103,33 @@ impl ImpairedNodes {
 }
 
 impl FaultBudget {
-    /// Begins a run with these members of each type.
-    pub fn new(assumptions: FaultAssumptions, groups: Vec<PeerSet>) -> Self {
-        FaultBudget { assumptions, groups, claims: FaultClaims::default(), admitted: 0, withheld: 0 }
+    /// Begins a run with these nodes of each type.
+    pub fn new(assumptions: FaultAssumptions, groups: Vec<PeerSet>, bounds_damage: bool) -> Self {
+        FaultBudget {
+            assumptions,
+            groups,
+            bounds_damage,
+            claims: FaultClaims::default(),
+            admitted: 0,
+            withheld: 0,
+        }
     }
 
     /// Decides whether a fault is injected now. `down` returns the nodes that are down or recovering.
-    pub fn admit(&mut self, fault: &RunFault, down: &dyn Fn() -> PeerSet) -> bool {
+    pub fn admit(
+        &mut self,
+        fault: &RunFault,
+        down: &dyn Fn() -> PeerSet,
+        members: PossibleMembers<'_>,
+    ) -> bool {
         let (mut claims, mut nodes, mut kinds) = (self.claims, PeerSet::EMPTY, Vec::new());
         claims.add(fault, &mut nodes, &mut kinds);
         if nodes.is_empty() {
             return true;
         }
-        let out_of_service =
-            PeerSet(down().0 | nodes.0 | claims.crashing.0 | claims.failing.0 | claims.broken.0);
+
         let is_declared = |kind| self.assumptions.lasting.as_ref().is_none_or(|(_, all)| all.contains(kind));
-        // Damage without an impairment is bounded by the world, as for any protocol.
-        let is_admitted = self.assumptions.allows_down(out_of_service, &self.groups)
-            && kinds.iter().all(is_declared)
-            && (claims.impaired.all.is_empty()
-                || self.assumptions.allows_impaired(claims.broken, &self.groups));
+        let is_admitted = kinds.iter().all(is_declared) && self.covers(&claims, down().or(nodes), members);
         if is_admitted {
             self.claims = claims;
             self.admitted += 1;
@@ -123,6 +137,50 @@ impl FaultBudget {
             self.withheld += 1;
         }
         is_admitted
+    }
+
+    /// Whether the faults so far keep within the limits of other memberships, while these nodes are down or recovering.
+    pub fn allows_members(&self, down: PeerSet, members: PossibleMembers<'_>) -> bool {
+        self.covers(&self.claims, down, members)
+    }
+
+    fn covers(&self, claims: &FaultClaims, down: PeerSet, members: PossibleMembers<'_>) -> bool {
+        let always = |nodes: PeerSet, allows: fn(&FaultAssumptions, PeerSet, &[PeerSet]) -> bool| {
+            members(nodes)
+                .into_iter()
+                .all(|members| allows(&self.assumptions, nodes, &self.groups_of(members)))
+        };
+        let (impaired, broken) = (claims.impaired.all, claims.broken.or(claims.lost));
+        let out_of_service = down.or(claims.crashing).or(claims.failing).or(broken);
+        let has_damage = !claims.lost.or(claims.broken.and_not(impaired)).is_empty();
+        let keeps_data = || !has_damage || always(broken, FaultAssumptions::allows_lost);
+        // Between the last two members, a cut link would be a complete partition.
+        let keeps_links =
+            || impaired.is_empty() || always(impaired, |_, nodes, groups| leaves_one(nodes, groups));
+        (self.assumptions.max_down.is_none() || always(out_of_service, FaultAssumptions::allows_down))
+            && (impaired.is_empty() || always(broken, FaultAssumptions::allows_impaired))
+            && (!self.bounds_damage || (keeps_data() && keeps_links()))
+    }
+
+    /// Returns the members of each type. A type without any, such as that of managers, counts whole.
+    fn groups_of(&self, members: PeerSet) -> Vec<PeerSet> {
+        let share = |group: &PeerSet| if group.and(members).is_empty() { *group } else { group.and(members) };
+        self.groups.iter().map(share).collect()
+    }
+
+    /// Whether the limits have counted a node whose data the world is about to damage.
+    pub fn allows_damage(&self, node: NodeId) -> bool {
+        !self.bounds_damage || self.claims.broken.contains(node)
+    }
+
+    /// Returns the nodes that are impaired, damaged or without their data.
+    pub fn unhealthy(&self) -> PeerSet {
+        self.claims.broken.or(self.claims.lost)
+    }
+
+    /// Notes that a node has recovered the data of its lost disk.
+    pub fn restored(&mut self, node: NodeId) {
+        self.claims.lost = self.claims.lost.without(node);
     }
 
     /// Notes that the process of a node has ended, which cancels a crash that was pending.

@@ -52,16 +52,32 @@ impl FaultAssumptions {
 
     /// Whether all of these nodes may be impaired. One node of each type always stays healthy.
     pub(crate) fn allows_impaired(&self, nodes: PeerSet, groups: &[PeerSet]) -> bool {
-        let leaves_one = groups.iter().all(|group| group.and(nodes) != *group);
-        self.lasting.as_ref().is_none_or(|(limit, _)| leaves_one && limit.covers(nodes, groups))
+        self.lasting
+            .as_ref()
+            .is_none_or(|(limit, _)| leaves_one(nodes, groups) && limit.covers(nodes, groups))
+    }
+
+    /// Returns how many nodes may be down permanently, if any.
+    pub fn down_limit(&self) -> Option<NodeLimit> {
+        self.lasting
+            .as_ref()
+            .filter(|(_, kinds)| kinds.contains(&LastingFault::Down))
+            .map(|(limit, _)| *limit)
+    }
+
+    /// Whether all of these nodes may lack their data at once.
+    pub(crate) fn allows_lost(&self, nodes: PeerSet, groups: &[PeerSet]) -> bool {
+        let limit = self.down_limit().or(self.max_down).unwrap_or(NodeLimit::Minority);
+        leaves_one(nodes, groups) && limit.covers(nodes, groups)
     }
 
     /// Says in one line what no seed tests for lack of a declaration.
-    pub fn untested(&self, is_resizable: bool) -> Option<String> {
+    pub fn untested(&self, is_resizable: bool, replaces_nodes: bool) -> Option<String> {
         let topics = [
             (self.lasting.is_none(), "lasting faults", "`tolerates`"),
             (!self.is_safe_with_any_timing, "early timers", "`safe_with_any_timing`"),
             (self.sizes.is_empty() && is_resizable, "other sizes", "`sizes`"),
+            (replaces_nodes && self.down_limit().is_none(), "lost disks", "`LastingFault::Down`"),
         ];
         let (topics, methods): (Vec<_>, Vec<_>) = topics
             .iter()
@@ -71,4 +87,9 @@ impl FaultAssumptions {
         (!topics.is_empty())
             .then(|| format!("{}; if true, declare {}", topics.join(", "), methods.join(", ")))
     }
+}
+
+/// Whether each type has a member that is not among these nodes.
+pub(super) fn leaves_one(nodes: PeerSet, groups: &[PeerSet]) -> bool {
+    groups.iter().all(|group| group.and(nodes) != *group)
 }

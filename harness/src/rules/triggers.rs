@@ -64,6 +64,7 @@ impl RuleSurface<'_> {
         match action {
             Crash | CrashInWrite | CrashAll => self.has_target(crash),
             CrashAndDelay => self.has_target(crash) && self.allows_late_messages(),
+            TriggerAction::Operate => true,
             Delay => self.allows_late_messages(),
             Isolate | Hold | Mute => self.has_target(FaultShape::Isolation),
             Pause => self.has_target(FaultShape::Pause),

@@ -7,6 +7,7 @@ use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_harness::assumptions::{LastingFault, NodeLimit};
 use seedfast_sim::__private::RunSchedule;
+use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::{Fault, Impairment, Target};
 use seedfast_typed::{TypedProcess, TypedService};
 use std::sync::Arc;
@@ -17,6 +18,7 @@ pub(super) type RecoveringNodes = Arc<dyn Fn(&ClusterState<'_>) -> PeerSet + Sen
 /// Assumptions (`docs/protocols/assumptions.md`). Seeds use all the freedom that they give, and no more. They need the feature `sim`.
 impl<S: TypedService> Protocol<S> {
     /// States that the protocol works with each of these numbers of nodes. Each seed draws one, and shrinking tries no other.
+    /// An [operator](Self::operator) keeps the members between the smallest and the largest.
     ///
     /// # Panics
     /// Unless there is a size, and all are from 1 to 64.
@@ -97,8 +99,13 @@ impl<S> Protocol<S> {
 
     /// Returns the nodes whose writes a tolerated fault of this plan may keep from the others permanently.
     pub(super) fn stranded_nodes(&self, schedule: &RunSchedule) -> PeerSet {
+        let strikes = schedule.faults.iter().filter_map(|timed| timed.fault.strike());
+        let wipes = strikes.filter(|strike| {
+            matches!(strike.effect, StrikeEffect::Wipe { .. }) && strike.node < schedule.nodes
+        });
+        let wiped: PeerSet = wipes.filter(|_| self.is_operated()).map(|strike| NodeId(strike.node)).collect();
         if self.simulation.assumptions.lasting.is_none() {
-            return PeerSet::EMPTY;
+            return wiped;
         }
         let nodes = schedule.faults.iter().filter_map(|timed| match *timed.fault.plain()? {
             Fault::Impair {
@@ -108,13 +115,13 @@ impl<S> Protocol<S> {
             } if node < schedule.nodes => Some(NodeId(node)),
             _ => None,
         });
-        nodes.collect()
+        wiped.or(nodes.collect())
     }
 
     /// Checks the size of a plan. It checks all declared sizes too, so that the first seed reports a mistake in any.
-    pub(super) fn check_sizes(&self, schedule: &RunSchedule) -> Result<(), String> {
+    pub(super) fn check_sizes(&self, nodes: u8, clients: u8) -> Result<(), String> {
         let assumptions = &self.simulation.assumptions;
-        let RunSchedule { nodes, clients, .. } = *schedule;
+
         for &size in assumptions.sizes.iter().chain([&nodes]) {
             self.definition.check_size(size.into())?;
             if usize::from(size) + usize::from(clients) > MAX_NODES {

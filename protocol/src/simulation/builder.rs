@@ -49,7 +49,7 @@ impl<S: TypedService> Protocol<S> {
     }
 
     /// Requires that `holds` becomes true of the running nodes of one type, once the faults and the clients have ended.
-    /// It does not get the nodes that are [impaired](Self::tolerates).
+    /// It does not get the nodes that are [impaired](Self::tolerates), or no members.
     pub fn converges<T: TypedProcess + 'static, V: IntoVerdict>(
         self,
         name: &'static str,

@@ -63,6 +63,8 @@ pub(super) trait SimulatedClients {
     ) -> ClientVerdict;
     /// Notes that the faults have ended, except that these nodes stay cut off from the others.
     fn healed(&mut self, cut_off: PeerSet);
+    /// Gives them the servers for their next requests, and whether the operator still changes the members.
+    fn follow(&mut self, servers: PeerSet, is_changing: bool);
     /// Whether the clients wait after the heal, until the nodes have converged.
     fn is_idle(&self) -> bool;
     fn resume(&mut self, now: Nanos);
@@ -144,6 +146,17 @@ pub(super) struct ProtocolClients<S: TypedService> {
     meter: RequestMeter,
 }
 
+/// Connections never damage their bytes, so this is a mistake in the types.
+pub(super) fn undecodable_response(node: NodeId, bytes: &[u8]) -> FailureRecord {
+    let what = match bytes {
+        MALFORMED_REQUEST => "could not decode a request: use no serde attribute that skips fields or tags",
+        _ => {
+            "responded with a value that does not decode as `Response`: use `cx.respond`, which checks the type"
+        }
+    };
+    FailureRecord::new("response", format!("{node} {what}"))
+}
+
 fn wake(at: Nanos, out: &mut dyn ClientOutbox) {
     out.timer(0, Some(Instant::from_nanos(at)));
 }
@@ -203,9 +216,9 @@ impl<S: TypedService> ProtocolClients<S> {
                 if client.draw.percent(ROAMING_PERCENT) && !self.log.is_healed {
                     client.server = any_of(self.servers, &mut client.draw);
                 }
-                // Such a node may respond, but with a state that stays behind.
-                if self.log.cut_off.contains(client.server) {
-                    client.server = any_of(PeerSet(self.servers.0 & !self.log.cut_off.0), &mut client.draw);
+                // A node that is cut off or removed may respond, but with a state that stays behind.
+                if !self.servers.and_not(self.log.cut_off).contains(client.server) {
+                    client.server = any_of(self.servers.and_not(self.log.cut_off), &mut client.draw);
                 }
                 let is_read = self.source.is_reading(id).unwrap_or_else(|| S::is_idempotent(&request));
                 if let Some(watch) = &self.failover {
@@ -272,6 +285,7 @@ impl<S: TypedService> ProtocolClients<S> {
         if failure != AttemptFailure::InDoubt {
             self.issued[current.index].sequences.pop();
         }
+        current.attempts.set_servers(self.servers);
         let mut retry = current.attempts.fail(failure).map(|pause| now + pause.as_nanos());
         if let Some(watch) =
             self.failover.as_ref().filter(|_| !current.is_read && !current.attempts.is_in_doubt())
@@ -335,18 +349,8 @@ impl<S: TypedService> ProtocolClients<S> {
         now: Nanos,
         out: &mut dyn ClientOutbox,
     ) -> ClientVerdict {
-        // Connections never damage their bytes, so this is a mistake in the types.
-        let Ok((sequence, response)) = decode::<(u64, S::Response)>(bytes) else {
-            let what = match bytes {
-                MALFORMED_REQUEST => {
-                    "could not decode a request: use no serde attribute that skips fields or tags"
-                }
-                _ => {
-                    "responded with a value that does not decode as `Response`: use `cx.respond`, which checks the type"
-                }
-            };
-            return Err(FailureRecord::new("response", format!("{node} {what}")).into());
-        };
+        let (sequence, response) =
+            decode::<(u64, S::Response)>(bytes).map_err(|_| undecodable_response(node, bytes))?;
         let disposition = S::disposition(&response);
         let may_be_late = self.is_full_stack && disposition == Disposition::Completed;
         let is_awaited = |current: &mut CurrentRequest| {
@@ -410,6 +414,13 @@ impl<S: TypedService> SimulatedClients for ProtocolClients<S> {
         self.log.is_healed = true;
         self.log.cut_off = cut_off;
         self.failover = None;
+    }
+
+    fn follow(&mut self, servers: PeerSet, is_changing: bool) {
+        self.log.awaits_members = is_changing;
+        if !servers.and_not(self.log.cut_off).is_empty() {
+            self.servers = servers;
+        }
     }
 
     fn is_idle(&self) -> bool {

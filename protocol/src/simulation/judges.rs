@@ -38,6 +38,7 @@ pub struct ObservedEvent<'a> {
     pub node: NodeId,
     pub(super) bytes: &'a [u8],
     pub(super) impaired: PeerSet,
+    pub(super) members: PeerSet,
     pub(super) was_read: &'a Cell<bool>,
 }
 
@@ -45,6 +46,11 @@ impl ObservedEvent<'_> {
     /// Whether a node is [impaired](ClusterState::is_impaired) at the time of the event.
     pub fn is_impaired(&self, node: NodeId) -> bool {
         self.impaired.contains(node)
+    }
+
+    /// Returns the [members](ClusterState::members) at the time of the event.
+    pub fn members(&self) -> PeerSet {
+        self.members
     }
 
     /// Returns the value.
@@ -106,7 +112,9 @@ impl NodesJudge {
             let mut nodes = SmallVec::<[&T; 8]>::new();
             let mut has_excused = false;
             for (node, state) in cluster.nodes() {
-                if when == CheckedWhen::Settled && cluster.is_impaired(node) {
+                if when == CheckedWhen::Settled
+                    && (cluster.is_impaired(node) || !cluster.members().contains(node))
+                {
                     has_excused = true;
                 } else {
                     nodes.push(state);

@@ -7,7 +7,9 @@ mod costs;
 mod failover;
 mod full_stack;
 mod judges;
+mod members;
 mod nodes;
+mod operator;
 mod phases;
 mod pilot;
 mod scenario;
@@ -21,6 +23,7 @@ pub use builder::PendingDeadline;
 pub use costs::CostBudget;
 pub use judges::{IntoVerdict, ObservedEvent, StateJudge};
 pub use nodes::ClusterState;
+pub use operator::Operator;
 pub use seedfast_campaign::cli::main_with;
 pub use seedfast_harness::process_cluster::ProcessCluster;
 pub use seedfast_runtime_sim::{AsyncNode, SimRuntime};
@@ -67,6 +70,8 @@ pub(crate) struct SimulationSpec {
     /// Whether the user has added a [`StateJudge`], which gets the times of events.
     has_own_judge: bool,
     clients: Option<ClientsSpec>,
+    operator: Option<operator::OperatorSpec>,
+    restored: Vec<operator::RestoredCondition>,
     judges: Vec<(&'static str, JudgeFactory)>,
     max_message_delays: Vec<std::time::Duration>,
     /// `None` derives it from the timers, and from the timeout of the clients.
@@ -95,6 +100,8 @@ impl SimulationSpec {
             has_own_duration: false,
             has_own_judge: false,
             clients: None,
+            operator: None,
+            restored: Vec::new(),
             judges: Vec::new(),
             max_message_delays: Vec::new(),
             recovery: None,

@@ -3,6 +3,7 @@
 use super::ObservedEvent;
 use super::full_stack::InnerTurns;
 use super::judges::RunningJudge;
+use super::members::DecidedMembers;
 use super::sizes::SizeMeter;
 use crate::definition::InspectableProcess;
 use crate::log::DamageFilter;
@@ -62,6 +63,9 @@ pub(super) struct NodeRecord {
     pub(super) has_written: bool,
     /// The reasons of its halts since the faults have ended.
     pub(super) halts: Vec<String>,
+    /// Its latest incarnation, and the last one on a disk that it has lost, as the world counts them.
+    pub(super) incarnation: u32,
+    pub(super) lost_incarnations: u32,
 }
 
 /// Where a node is in its incarnation.
@@ -84,6 +88,7 @@ pub(super) struct NodeSlot {
 #[derive(Default)]
 pub(super) struct RunningNodes {
     slots: Vec<NodeSlot>,
+    pub(super) decided: RefCell<DecidedMembers>,
     pub(super) judges: RefCell<Vec<RunningJudge>>,
     pub(super) arrivals: RequestArrivals,
     pub(super) sizes: Rc<RefCell<SizeMeter>>,
@@ -98,19 +103,26 @@ pub(super) struct RunningNodes {
 
 impl RunningNodes {
     pub(super) fn new(
-        nodes: usize,
+        decided: DecidedMembers,
         geometry: &Geometry,
         judges: Vec<RunningJudge>,
         message_limit: Option<u32>,
     ) -> Self {
         let slot = |_| {
             let damage_filter = DamageFilter::new(geometry);
-            let record =
-                NodeRecord { damage_filter, is_broken: false, has_written: false, halts: Vec::new() };
+            let record = NodeRecord {
+                damage_filter,
+                is_broken: false,
+                has_written: false,
+                halts: Vec::new(),
+                incarnation: 0,
+                lost_incarnations: 0,
+            };
             NodeSlot { phase: NodePhase::Down.into(), process: None.into(), record: record.into() }
         };
         RunningNodes {
-            slots: (0..nodes).map(slot).collect(),
+            slots: decided.all_nodes().iter().map(slot).collect(),
+            decided: decided.into(),
             judges: judges.into(),
             message_limit,
             ..Self::default()
@@ -119,6 +131,24 @@ impl RunningNodes {
 
     pub(super) fn slot(&self, node: NodeId) -> &NodeSlot {
         &self.slots[usize::from(node.0)]
+    }
+
+    #[inline]
+    pub(super) fn members(&self) -> PeerSet {
+        self.decided.borrow().present
+    }
+
+    pub(super) fn report_members(&self, node: NodeId, version: u64, members: PeerSet) {
+        if let Err(what) = self.decided.borrow_mut().report(node, version, members) {
+            self.fail(node, FailureRecord::new("members", what));
+        }
+    }
+
+    /// Notes that a node has a newly formatted device.
+    pub(super) fn replace_disk(&self, node: NodeId, geometry: &Geometry) {
+        let mut record = self.slot(node).record.borrow_mut();
+        record.damage_filter = DamageFilter::new(geometry);
+        record.lost_incarnations = record.incarnation;
     }
 
     /// Whether a `TypedLog` could detect this damage.
@@ -153,7 +183,8 @@ impl RunningNodes {
             let record = slot.record.borrow();
             let why =
                 record.halts.last().filter(|_| !record.is_broken && record.halts.len() >= RESTART_LOOP)?;
-            Some((NodeId(node), why.clone()))
+
+            self.members().contains(NodeId(node)).then(|| (NodeId(node), why.clone()))
         })
     }
 
@@ -168,6 +199,7 @@ impl RunningNodes {
             first: Default::default(),
             rest: Vec::new(),
             impaired: self.impaired.get(),
+            members: self.members(),
             was_read: Cell::new(false),
         };
         for (slot, node) in self.slots.iter().zip(0..) {
@@ -189,7 +221,14 @@ impl RunningNodes {
 
     pub(super) fn judge_event(&self, at: Instant, node: NodeId, bytes: &[u8]) {
         let was_read = &Cell::new(false);
-        let event = ObservedEvent { at, node, bytes, impaired: self.impaired.get(), was_read };
+        let event = ObservedEvent {
+            at,
+            node,
+            bytes,
+            impaired: self.impaired.get(),
+            members: self.members(),
+            was_read,
+        };
         let mut judges = self.judges.borrow_mut();
         if let Some(failure) =
             judges.iter_mut().find_map(|judge| judge.check(was_read, |judge| judge.observe(&event)))
@@ -251,6 +290,7 @@ pub struct ClusterState<'a> {
     first: [Option<(NodeId, BorrowedProcess<'a>)>; 5],
     rest: Vec<(NodeId, BorrowedProcess<'a>)>,
     impaired: PeerSet,
+    members: PeerSet,
     /// Whether a judge has found a node of the type that it asked for.
     pub(super) was_read: Cell<bool>,
 }
@@ -263,7 +303,7 @@ impl ClusterState<'_> {
         self.first.iter().flatten().chain(&self.rest)
     }
 
-    /// Returns the running nodes of one type, in the order of their ids.
+    /// Returns the running nodes of one type, in the order of their ids. They include spares and removed nodes.
     pub fn nodes<T: TypedProcess + 'static>(&self) -> impl Iterator<Item = (NodeId, &T)> {
         self.processes().filter_map(|(node, process)| {
             let state = process.state().downcast_ref()?;
@@ -276,6 +316,11 @@ impl ClusterState<'_> {
     /// keep up. That is true of both ends of a cut link.
     pub fn is_impaired(&self, node: NodeId) -> bool {
         self.impaired.contains(node)
+    }
+
+    /// Returns the members of the highest version that any node has reported, or else the founders.
+    pub fn members(&self) -> PeerSet {
+        self.members
     }
 
     pub(super) fn running(&self) -> PeerSet {

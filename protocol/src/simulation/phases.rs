@@ -34,10 +34,13 @@ pub(super) const TIMEOUTS_PER_RECOVERY: u64 = 5;
 /// Every restart reads the whole log, so a larger device makes seeds slower.
 const DEFAULT_DEVICE_SIZE: u64 = 1 << 20;
 
-/// The numbers that shrinking keeps. Lower ones would move all requests, or give a correct protocol too little time.
-pub(super) static PINNED: LazyLock<[String; 5]> = LazyLock::new(|| {
-    use PlanKey::{GraceMillis, LongestTimerMillis, OperationsFactor, TimeoutMillis, WorkloadMillis};
-    [GraceMillis, WorkloadMillis, OperationsFactor, TimeoutMillis, LongestTimerMillis].map(String::from)
+/// The numbers that shrinking keeps. Lower ones would move all requests, turn founders into spares, or give a correct protocol too little time.
+pub(super) static PINNED: LazyLock<[String; 6]> = LazyLock::new(|| {
+    use PlanKey::{
+        Founders, GraceMillis, LongestTimerMillis, OperationsFactor, TimeoutMillis, WorkloadMillis,
+    };
+    [Founders, GraceMillis, WorkloadMillis, OperationsFactor, TimeoutMillis, LongestTimerMillis]
+        .map(String::from)
 });
 
 /// The course of one run, as its plan gives it.
@@ -176,6 +179,7 @@ impl<S> Protocol<S> {
             ends_steady: is_declared && draws.of("steady ending").percent(STEADY_PERCENT),
         };
         let mut plan = self.unedited_plan(nodes, Some(&search), seed);
+        self.draw_operations(&mut plan, &search, &draws);
         plan.set(PlanKey::TimeoutMillis, timers.main() / MILLI);
         plan.set(PlanKey::LongestTimerMillis, timers.longest() / MILLI);
         if search.window.end != nanos(spec.processes.faults.duration) {

@@ -4,10 +4,11 @@ use super::clients::ClientsSetup;
 use super::costs::CostJudge;
 use super::full_stack::ClientLinks;
 use super::judges::RunningJudge;
+use super::members::DecidedMembers;
 use super::nodes::RunningNodes;
 use super::phases::{PINNED, RunPhases};
 use super::scene::ProtocolScene;
-use crate::{NodeConfig, Protocol};
+use crate::{NodeConfig, NodeOrigin, Protocol};
 use seedfast_boundary::{Geometry, Media, NodeId, PeerSet};
 use seedfast_harness::__private::{FaultBudget, ProcessSpec, ProtocolSearch, add_clients};
 use seedfast_harness::sampler::{Draws, environment};
@@ -63,14 +64,24 @@ impl<S> Protocol<S> {
     pub(super) fn unedited_plan(&self, nodes: u8, search: Option<&ProtocolSearch<'_>>, seed: u64) -> RunPlan {
         let spec = &self.simulation;
         let draws = Draws::new(spec.processes.name, seed);
-        let mut plan = spec.processes.plan(nodes, &self.setting_ranges(), search, seed);
+        let spares = self.draw_spares(nodes, search.is_some(), &draws);
+        let mut plan =
+            spec.processes.plan(nodes + spares.unwrap_or_default(), &self.setting_ranges(), search, seed);
+        if spares.is_some() {
+            plan.set(PlanKey::Founders, nodes.into());
+        }
         let mut draw = draws.of("devices");
         plan.set(PlanKey::LogCheckpointInterval, draw.one_of(&CHECKPOINT_INTERVALS));
         if spec.media.is_none() {
             plan.set(PlanKey::DeviceIsNvm, draw.percent(NVM_PERCENT).into());
         }
+        let operators = u8::from(spares.is_some() && spec.operator.is_some());
+        if let endpoints @ 1.. =
+            spec.clients.as_ref().map_or(0, |clients| clients.count).saturating_add(operators)
+        {
+            add_clients(plan.schedule_mut(), &draws, endpoints);
+        }
         if let Some(clients) = &spec.clients {
-            add_clients(plan.schedule_mut(), &draws, clients.count);
             plan.set(PlanKey::OperationsDrawn, clients.operations);
             plan.set(PlanKey::OperationsKept, clients.operations);
         }
@@ -84,7 +95,7 @@ impl<S> Protocol<S> {
     pub(super) fn drawn_plan(&self, seed: u64) -> RunPlan {
         let spec = &self.simulation;
         // An edit that was written for an earlier release knows only the faults and the times of that release.
-        match spec.assumptions.is_empty() && !spec.edits.is_empty() {
+        match spec.assumptions.is_empty() && !self.is_operated() && !spec.edits.is_empty() {
             true => self.unedited_plan(self.definition.size() as u8, None, seed),
             false => self.searching_plan(seed),
         }
@@ -167,20 +178,26 @@ impl<S> Scenario for Protocol<S> {
 
     fn scene_typed(&self, plan: &RunPlan, seed: u64) -> Result<Box<dyn Scene>, String> {
         let spec = &self.simulation;
-        self.check_sizes(plan.schedule())?;
+        let all = plan.schedule().nodes;
+        let founders = plan.get(&PlanKey::Founders).map_or(all, |founders| founders.min(all.into()) as u8);
+        self.check_declarations()?;
+        self.check_sizes(founders, plan.schedule().clients)?;
+        if all > founders {
+            plan.schedule().check()?;
+        }
         let phases = RunPhases::of(spec, plan);
         let largest = spec.assumptions.sizes.iter().copied().max();
-        let size = if largest.is_some() { plan.schedule().nodes } else { self.definition.size() as u8 };
+        let size = if largest.is_some() || all > founders { all } else { self.definition.size() as u8 };
         // A family that has no effect on this plan may have one after an edit, or in a larger cluster.
         let has_other_faults = spec.has_edits() || largest > Some(size);
         // It also checks that the plan has every setting.
         let mut observer = spec.processes.observer(size, &self.setting_ranges(), has_other_faults, plan)?;
         observer.grace = phases.grace;
-        let nodes = PeerSet::first(plan.schedule().nodes.into());
+        let (nodes, founders) = (PeerSet::first(all.into()), PeerSet::first(founders.into()));
 
         let judges = spec.judges.iter().map(|(name, factory)| RunningJudge::new(name, factory)).collect();
         let running = Rc::new(RunningNodes::new(
-            nodes.len(),
+            DecidedMembers::new(founders, nodes.len(), self.definition.changes_members),
             &self.simulated_geometry(plan),
             judges,
             self.message_limit(plan),
@@ -188,15 +205,18 @@ impl<S> Scenario for Protocol<S> {
         running.inner.borrow_mut().max_message_delay =
             spec.max_message_delays.iter().copied().min().map(super::nanos);
         let linked_clients = if phases.is_full_stack { plan.schedule().clients } else { 0 };
-        let clients = spec.clients.as_ref().filter(|_| plan.schedule().clients > 0).map(|clients| {
+        let operated = self.operated_cluster(plan, phases, &running)?;
+        let operator = operated.as_ref().and_then(|cluster| cluster.client_id());
+        let workers = operator.map_or(plan.schedule().clients, |id| id.0);
+        let clients = spec.clients.as_ref().filter(|_| workers > 0).map(|clients| {
             let drawn = number(plan, PlanKey::OperationsDrawn)
                 .min(clients.operations.saturating_mul(phases.operations_factor));
             (clients.factory)(ClientsSetup {
                 draws: Draws::new(spec.processes.name, seed),
                 nodes: plan.schedule().nodes,
-                servers: self.definition.servers(nodes),
+                servers: self.definition.servers(founders),
                 stranded: self.stranded_nodes(plan.schedule()),
-                clients: plan.schedule().clients.into(),
+                clients: workers.into(),
                 phases,
                 operations: drawn.saturating_sub(number(plan, PlanKey::OperationsKept)) as usize
                     ..drawn as usize,
@@ -209,9 +229,9 @@ impl<S> Scenario for Protocol<S> {
             has_line_judges: !spec.processes.judges.is_empty(),
             definition: self.definition.clone(),
             config: NodeConfig {
-                origin: crate::NodeOrigin::Founder,
+                origin: NodeOrigin::Founder,
                 node: NodeId(0),
-                nodes,
+                nodes: founders,
                 settings: self.setting_values(plan),
                 has_transport: phases.is_full_stack,
             },
@@ -222,9 +242,13 @@ impl<S> Scenario for Protocol<S> {
             has_small_limits: running.message_limit.is_some() || number(plan, PlanKey::SmallDevice) > 0,
             running,
             clients: clients.transpose()?,
-            budget: FaultBudget::new(spec.assumptions.clone(), self.node_groups(plan.schedule().nodes)),
+            budget: FaultBudget::new(spec.assumptions.clone(), self.node_groups(all), operated.is_some()),
+            operated,
             recovering: spec.recovering.clone(),
-            untested: spec.assumptions.untested(self.definition.groups.len() == 1),
+            untested: spec.assumptions.untested(
+                self.definition.groups.len() == 1,
+                self.operator_changes_members() && !self.definition.recovers_lost_data,
+            ),
             recovery: phases.recovery,
             healed: None,
             failures: Vec::new(),

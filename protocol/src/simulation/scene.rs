@@ -5,14 +5,15 @@ use super::clients::SimulatedClients;
 use super::costs::CostJudge;
 use super::full_stack::{ClientLinks, StackNode};
 use super::nodes::{RunningNodes, TYPED_EVENT};
+use super::operator::OperatedCluster;
 use super::watched::WatchedProcess;
-use crate::NodeConfig;
 use crate::definition::ProtocolDefinition;
+use crate::{NodeConfig, NodeOrigin};
 use seedfast_boundary::{Duration, Geometry, Incarnation, Instant, NodeId, PeerSet, Process};
 use seedfast_harness::__private::{FaultBudget, ProcessObserver};
-use seedfast_sim::__private::{FailureRecord, NodeTraffic, RunFault, StormThreshold};
+use seedfast_sim::__private::{FailureRecord, NodeTraffic, OperatorWork, RunFault, StormThreshold};
 use seedfast_sim::evidence::{Doubt, Evidence};
-use seedfast_sim::strike::PlannedStrike;
+use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, Damage, Formatted, Nanos, Progress, Scene, Seen, Violation,
 };
@@ -34,6 +35,8 @@ pub(super) struct ProtocolScene {
     /// The connections of each client, in the full stack.
     pub(super) links: Vec<ClientLinks>,
     pub(super) budget: FaultBudget,
+    /// `None` in a run with fixed members, no operator and no lost disks.
+    pub(super) operated: Option<OperatedCluster>,
     pub(super) recovering: Vec<RecoveringNodes>,
     /// What no seed tests for lack of a declaration.
     pub(super) untested: Option<String>,
@@ -46,6 +49,21 @@ pub(super) struct ProtocolScene {
 impl ProtocolScene {
     fn is_full_stack(&self) -> bool {
         self.config.has_transport
+    }
+
+    /// Shows the judges which nodes need not keep up.
+    fn excuse_impaired(&mut self) {
+        let destroyed = self.operated.as_ref().map(OperatedCluster::destroyed).unwrap_or_default();
+        let impaired = self.budget.impaired().all.or(destroyed);
+        self.running.impaired.set(impaired);
+        // Judges of lines have no other way to follow the members.
+        self.observer.set_impaired(impaired.or(self.all_nodes().and_not(self.running.members())));
+        // A node may halt because it reaches no other, or because its device does not respond.
+        impaired.iter().for_each(|node| self.running.set_broken(node));
+    }
+
+    fn all_nodes(&self) -> PeerSet {
+        self.running.decided.borrow().all_nodes()
     }
 
     /// Returns what has failed within a turn.
@@ -63,17 +81,23 @@ impl ProtocolScene {
         let impaired: Vec<String> = self.running.impaired.get().iter().map(|node| node.to_string()).collect();
         let lasting =
             (!impaired.is_empty()).then(|| format!("with only {} impaired", impaired.join(" and ")));
+        let faults = lasting.as_deref().unwrap_or("without any fault");
+        if let Some(failure) =
+            self.operated.as_ref().and_then(|cluster| cluster.outstanding(recovery, faults))
+        {
+            return Some(failure);
+        }
         if let Some(what) = self
             .clients
             .as_ref()
             .filter(|clients| !clients.is_idle())
             .and_then(|clients| clients.unfinished())
         {
-            let nodes = match self.config.nodes.len() {
+            let nodes = match self.running.members().len() {
                 1 => "the node".to_owned(),
                 count => format!("the cluster of {count} nodes"),
             };
-            let faults = lasting.as_deref().unwrap_or("without any fault");
+
             let mut what = format!("{nodes} stalled for {recovery:?} {faults}: {what}");
             if !self.running.has_written() {
                 what +=
@@ -118,9 +142,11 @@ impl ProtocolScene {
 impl Scene for ProtocolScene {
     fn process(&mut self, node: NodeId) -> Box<dyn Process> {
         self.config.node = node;
+        self.config.origin =
+            self.operated.as_ref().map_or(NodeOrigin::Founder, |cluster| cluster.origin(node));
         let process = WatchedProcess::new(self.running.clone(), node, self.definition.process(&self.config));
         match self.is_full_stack() {
-            true => Box::new(StackNode::new(process, self.definition.name, self.config.nodes)),
+            true => Box::new(StackNode::new(process, self.definition.name, self.all_nodes())),
             false => Box::new(process),
         }
     }
@@ -130,8 +156,9 @@ impl Scene for ProtocolScene {
     }
 
     fn may_damage(&self, damage: &Damage<'_>) -> bool {
-        let is_allowed =
+        let is_detectable =
             self.definition.group_of(damage.node).formatter.is_some() || self.running.may_damage(damage);
+        let is_allowed = is_detectable && self.budget.allows_damage(damage.node);
         if is_allowed {
             self.running.set_broken(damage.node);
         }
@@ -139,6 +166,11 @@ impl Scene for ProtocolScene {
     }
 
     fn replacement_devices(&mut self, node: NodeId, lost: &[Geometry]) -> Formatted {
+        self.excuse_impaired();
+        if self.operated.as_ref().is_some_and(|cluster| cluster.origin(node) == NodeOrigin::LostData) {
+            self.running.replace_disk(node, &lost[0]);
+            return self.devices(node);
+        }
         self.running.set_broken(node);
         lost.iter().map(|geometry| (*geometry, Vec::new())).collect()
     }
@@ -148,10 +180,22 @@ impl Scene for ProtocolScene {
     }
 
     fn client(&mut self, client: ClientId, now: Instant, input: ClientInput, out: &mut dyn ClientOutbox) {
-        let Some(clients) = &mut self.clients else { return };
+        if let Some((cluster, clients)) = self.operated.as_ref().zip(self.clients.as_mut()) {
+            // During the faults they also try former members, as clients with an outdated list do.
+            let decided = self.running.decided.borrow();
+            let known = if self.healed.is_some() { decided.present } else { decided.ever };
+            clients.follow(self.definition.servers(known), cluster.is_changing());
+        }
+        let mut turn = |input, out: &mut dyn ClientOutbox| match (&mut self.operated, &mut self.clients) {
+            (Some(cluster), _) if cluster.client_id() == Some(client) => {
+                cluster.turn(now.as_nanos(), input, out)
+            }
+            (_, Some(clients)) => clients.turn(client.0.into(), now.as_nanos(), input, out),
+            _ => Ok(()),
+        };
         let verdict = match self.links.get_mut(usize::from(client.0)) {
-            Some(links) => links.turn(&mut **clients, now, input, out),
-            None => clients.turn(client.0.into(), now.as_nanos(), input, out),
+            Some(links) => links.turn(&mut turn, now, input, out),
+            None => turn(input, out),
         };
         if let Err(failure) = verdict {
             self.failures.push(*failure);
@@ -160,6 +204,9 @@ impl Scene for ProtocolScene {
 
     fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
         if seen.kind != TYPED_EVENT {
+            if self.has_line_judges && self.operated.is_some() {
+                self.excuse_impaired();
+            }
             self.failures.extend(self.observer.observe(seen));
             return FailureRecord::verdict(&self.failures);
         }
@@ -186,10 +233,14 @@ impl Scene for ProtocolScene {
         if !self.is_full_stack() {
             self.running.judge_turn(node);
         }
+        if let Some(cluster) = &mut self.operated {
+            cluster.after_turn(node, &mut self.budget);
+        }
         self.verdict_of_turns()
     }
 
-    fn lifecycle(&mut self, _: Instant, node: NodeId, _: Incarnation, up: bool) {
+    fn lifecycle(&mut self, _: Instant, node: NodeId, incarnation: Incarnation, up: bool) {
+        self.running.slot(node).record.borrow_mut().incarnation = incarnation.0;
         if !up {
             self.running.stop(node);
             self.budget.stopped(node);
@@ -198,20 +249,35 @@ impl Scene for ProtocolScene {
     }
 
     fn tolerates(&mut self, fault: &RunFault) -> bool {
+        let all = self.all_nodes();
         let down = || {
             let state = self.running.state();
-            let stopped = self.config.nodes.0 & !state.running().0;
+            let stopped = all.0 & !state.running().0;
             PeerSet(self.recovering.iter().fold(stopped, |down, recovering| down | recovering(&state).0))
         };
-        self.budget.admit(fault, &down)
+        match &mut self.operated {
+            Some(cluster) => cluster.admit(fault, &mut self.budget, &down),
+            // A variation may have taken it from the plan of another seed.
+            None if matches!(fault.effect(), Some(StrikeEffect::Operator(_))) => false,
+            None if matches!(fault.effect(), Some(StrikeEffect::Wipe { .. }))
+                && (self.definition.changes_members || self.definition.recovers_lost_data) =>
+            {
+                false
+            }
+            None => self.budget.admit(fault, &down, &|_| vec![all]),
+        }
+    }
+
+    fn is_switched_off(&self, node: NodeId) -> bool {
+        self.operated.as_ref().is_some_and(|cluster| cluster.is_switched_off(node))
+    }
+
+    fn take_operator_work(&mut self) -> OperatorWork {
+        self.operated.as_mut().map(OperatedCluster::take_work).unwrap_or_default()
     }
 
     fn impaired(&mut self, _: Instant, _: NodeId, _: bool) {
-        let impaired = self.budget.impaired().all;
-        self.running.impaired.set(impaired);
-        self.observer.set_impaired(impaired);
-        // A node may halt because it reaches no other, or because its device does not respond.
-        impaired.iter().for_each(|node| self.running.set_broken(node));
+        self.excuse_impaired();
     }
 
     fn aim(&mut self, at: Instant, number: u32, strike: &PlannedStrike) -> Option<NodeId> {
@@ -230,6 +296,9 @@ impl Scene for ProtocolScene {
         self.healed = Some(at);
         self.observer.healed(at);
         self.running.healed();
+        if let Some(cluster) = &mut self.operated {
+            cluster.healed(&self.budget);
+        }
         if let Some(clients) = &mut self.clients {
             clients.healed(self.budget.impaired().cut_off);
             clients.meter().healed(at.as_nanos());
@@ -241,7 +310,8 @@ impl Scene for ProtocolScene {
         if self.clients.as_ref().is_some_and(|clients| clients.is_idle()) && self.outstanding().is_none() {
             self.clients.as_mut()?.resume(at.as_nanos());
         }
-        let last_progress = self.clients.as_ref().map_or(0, |clients| clients.last_progress());
+        let of_clients = self.clients.as_ref().map_or(0, |clients| clients.last_progress());
+        let last_progress = of_clients.max(self.operated.as_ref().map_or(0, OperatedCluster::last_progress));
         let settled = self.healed?.as_nanos() + self.observer.grace;
         let deadline = Instant::from_nanos(settled.max(last_progress) + self.recovery);
         self.outstanding().map(|_| deadline.min(at + EXTENSION))
@@ -259,6 +329,8 @@ impl Scene for ProtocolScene {
     fn traffic_counted(&mut self, traffic: NodeTraffic) {
         // In the full stack the world has counted the chunks of streams, and small limits split messages.
         self.costs.is_left_out = self.is_full_stack() || self.has_small_limits;
+        // What an operator or a lost disk causes is no cost of the requests.
+        self.costs.is_left_out |= self.operated.as_ref().is_some_and(OperatedCluster::has_intervened);
         self.costs.traffic = traffic;
     }
 
@@ -280,6 +352,7 @@ impl Scene for ProtocolScene {
             failure.identity.error = why;
             self.failures.push(failure);
         }
+        self.excuse_impaired();
         self.failures.extend(self.observer.final_failures());
         let outstanding = self.outstanding();
         self.fail(outstanding)?;
@@ -312,6 +385,9 @@ impl Scene for ProtocolScene {
             None => {}
         }
         self.budget.evidence(evidence);
+        if let Some(cluster) = &self.operated {
+            cluster.evidence(evidence);
+        }
         if let Some(line) = &self.untested {
             evidence.set_untested(line.clone());
         }

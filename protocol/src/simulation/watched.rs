@@ -1,6 +1,7 @@
 //! The handle with which a host runs a node. It records what the judges need of each turn.
 
 use super::nodes::{NodePhase, RunningNodes};
+use super::operator::turn_on_new_disk;
 use crate::definition::InspectableProcess;
 use crate::log::is_write;
 use seedfast_boundary::__private::{HostNote, with_notes};
@@ -42,7 +43,8 @@ impl WatchedProcess {
             HostNote::Checkpoint { bytes, limit } => {
                 self.measure(SizedItem::Checkpoint, bytes as usize, limit as usize)
             }
-            HostNote::Members { .. } | HostNote::LogOpened(_) | HostNote::LogRecovered => {}
+            HostNote::Members { version, members } => self.nodes.report_members(self.node, version, members),
+            HostNote::LogOpened(_) | HostNote::LogRecovered => {}
         }
     }
 }
@@ -64,7 +66,11 @@ impl Process for WatchedProcess {
         // The outbox of the loop also has the earlier turns of the burst.
         let first = out.outputs().len();
         if let Some(process) = &mut *slot.process.borrow_mut() {
-            for note in with_notes(out, |out| process.turn(now, input, out)) {
+            let turn = |out: &mut Outbox| match record.lost_incarnations {
+                0 => process.turn(now, input, out),
+                earlier => turn_on_new_disk(&mut **process, earlier, now, input, out),
+            };
+            for note in with_notes(out, turn) {
                 self.take_note(note);
             }
         }
@@ -80,6 +86,8 @@ impl Process for WatchedProcess {
                     }
                 }
                 Output::Submit { .. } => record.has_written = record.has_written || is_write(output),
+                // A node may halt because it is no member.
+                Output::Halt { .. } if !self.nodes.members().contains(self.node) => return,
                 Output::Halt { why } => return record.halts.push(String::from_utf8_lossy(why).into_owned()),
                 _ => {}
             }

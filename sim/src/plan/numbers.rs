@@ -91,6 +91,14 @@ keys! {
         EndsIdle "seedfast-ends-idle",
         /// 1 if the cluster has to serve steadily after the workload.
         EndsSteady "seedfast-ends-steady",
+        /// The number of founders, in a run with an operator, spares or lost disks. The other nodes are spares.
+        Founders "seedfast-founders",
+        /// 1 if the spares are switched off at first.
+        LateSpares "seedfast-late-spares",
+        /// 1 if the operator replaces a node whose disk is lost, although the protocol could recover the data.
+        ReplacesNodes "seedfast-replaces-nodes",
+        /// 1 if it removes that node before it adds a spare, where both orders are safe.
+        RemovesFirst "seedfast-removes-first",
 
         /// The time from the end of a program to its restart.
         RestartMillis "restart-millis",

@@ -3,6 +3,7 @@
 //! [`PlannedStrike::fault`] returns the entry that stands for one in a [`Schedule`](crate::Schedule).
 
 mod action;
+pub(crate) mod operator;
 pub(crate) mod sentence;
 pub(crate) mod triggers;
 
@@ -10,6 +11,7 @@ pub use action::OperatorAction;
 
 use crate::plan::RunFault;
 use crate::schedule::{Fault, Nanos};
+use operator::OperatorStep;
 use serde::{Deserialize, Serialize};
 use triggers::{LateSelection, TriggerRule};
 
@@ -161,6 +163,9 @@ pub enum StrikeEffect {
     /// Like [`Faults`](Self::Faults), for a group that includes a deviation or a fault of a program.
     #[doc(hidden)]
     Mixed(Vec<RunFault>),
+    /// The operator of a protocol acts.
+    #[doc(hidden)]
+    Operator(OperatorStep),
 }
 
 /// When a connection is reset. A request is what the end sends that has opened it, and a reply what the other end sends.
@@ -258,6 +263,7 @@ impl StrikeEffect {
                 vec![lasts]
             }
             Self::Action { lasts, .. } => lasts.iter_mut().collect(),
+            Self::Operator(step) => step.delay.iter_mut().collect(),
             Self::Triggers(rule) => vec![&mut rule.lasts],
             Self::File { .. } | Self::Reset { .. } => Vec::new(),
         }
@@ -314,8 +320,10 @@ impl PlannedStrike {
             }
             StrikeEffect::Mixed(parts) => parts.iter_mut().for_each(|part| part.each_endpoint(visit)),
             StrikeEffect::Triggers(rule) => {
+                rule.steps.iter_mut().flat_map(|step| &mut step.nodes).for_each(&mut *visit);
                 rule.limits.iter_mut().for_each(|limit| limit.each_plain_endpoint(visit))
             }
+            StrikeEffect::Operator(step) => step.nodes.iter_mut().for_each(visit),
             StrikeEffect::Ring { order, .. } => order.iter_mut().for_each(visit),
             StrikeEffect::Quiet { .. }
             | StrikeEffect::Wipe { .. }

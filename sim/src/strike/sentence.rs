@@ -60,6 +60,10 @@ pub fn strike_sentence(
                 time(*delay)
             )
         }
+        StrikeEffect::Operator(step) => step.sentence(&host, &list(&step.nodes)),
+        StrikeEffect::Triggers(rule) if !rule.steps.is_empty() => {
+            format!("the operator acts after rare events for {lasts}")
+        }
         StrikeEffect::Triggers(_) => format!("faults follow rare events for {lasts}"),
         StrikeEffect::Quiet { .. } => format!("all faults end for {lasts}"),
         StrikeEffect::Kill { lasts: 0 } => format!("{host} is killed"),

@@ -1,6 +1,7 @@
 //! Triggers as a plan holds them, and as a trace records those that have fired.
 
 use super::PlannedStrike;
+use super::operator::OperatorStep;
 use crate::plan::{RunSchedule, TimedFault};
 use crate::schedule::{Fault, Nanos, Ppm};
 use crate::sorting::SharedSort;
@@ -47,6 +48,9 @@ pub struct TriggerRule {
     pub armed: Ppm,
     /// The actions, each as often as it is to be drawn.
     pub actions: Vec<TriggerAction>,
+    /// The steps of which [`TriggerAction::Operate`] draws one. A rule that has any runs beside the rule of the faults.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub steps: Vec<OperatorStep>,
     /// What may strike a node while it catches up after an outage.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub follow_up: Option<FollowUp>,
@@ -117,6 +121,8 @@ pub enum TriggerAction {
     Stall,
     /// It is cut off from the other nodes and its disk stalls, so that it returns with outdated writes in flight.
     IsolateAndStall,
+    /// It receives a request of the operator.
+    Operate,
 }
 
 /// Which messages between nodes are very late.

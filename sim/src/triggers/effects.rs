@@ -14,7 +14,7 @@ const MAX_CHANGES: u64 = 5;
 impl TriggerAction {
     /// Whether it is an outage. It then ends the previous one, so that a majority can work afterwards.
     pub(crate) fn is_outage(self) -> bool {
-        !matches!(self, Self::Crash | Self::CrashInWrite | Self::CrashAndDelay | Self::Delay)
+        !matches!(self, Self::Crash | Self::CrashInWrite | Self::CrashAndDelay | Self::Delay | Self::Operate)
     }
 
     /// Whether limits permit it on any of these nodes.
@@ -193,6 +193,13 @@ impl ArmedRule {
         let some_peers = peers.iter().copied().filter(|peer| draws.part((*peer).into()).below(0, 3) > 0);
         let faults: Vec<Fault> = match action {
             TriggerAction::Crash => vec![self.limited(action, node, downtime)?],
+            TriggerAction::Operate => {
+                let steps = &self.rule.steps;
+                return steps
+                    .get(draws.below(3, steps.len() as u64) as usize)
+                    .cloned()
+                    .map(StrikeEffect::Operator);
+            }
             TriggerAction::CrashInWrite => {
                 let Fault::Crash { target, loss, .. } = self.limited(TriggerAction::Crash, node, downtime)?
                 else {

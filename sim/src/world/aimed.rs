@@ -5,8 +5,9 @@
 use super::World;
 use crate::context::QueuedEvent;
 use crate::network::LateDelivery;
-use crate::scene::Scene;
-use crate::schedule::{Fault, Loss, Target};
+use crate::scene::{ClientOutput, Scene};
+use crate::schedule::{Fault, Loss, Nanos, Target};
+use crate::strike::operator::{OperatorVerb, OperatorWork};
 use crate::strike::sentence::{AT_DEADLINE, traced_sentence};
 use crate::strike::{PlannedStrike, StrikeEffect, StrikeMoment};
 use crate::trace::codec::commands::strike_command;
@@ -103,6 +104,15 @@ impl World {
             StrikeEffect::Wipe { lasts } => {
                 self.crash(node.0.into(), Loss::Power, Some(*lasts), 0, scene);
                 self.storage.replace_devices(node.0.into(), scene, &mut self.cx);
+                self.assist_operator(scene.take_operator_work(), *lasts);
+            }
+            StrikeEffect::Operator(step) => {
+                if step.does == OperatorVerb::SwitchOff {
+                    step.nodes
+                        .iter()
+                        .for_each(|&node| self.crash(node.into(), Loss::Process, None, 0, scene));
+                }
+                self.assist_operator(scene.take_operator_work(), step.delay.unwrap_or_default());
             }
             &StrikeEffect::Stall { lasts, is_isolated } => {
                 self.faults.begin_stall(number, node.0, lasts, &mut self.cx);
@@ -127,6 +137,17 @@ impl World {
             | StrikeEffect::File { .. }
             | StrikeEffect::Reset { .. }
             | StrikeEffect::SlowThreads { .. } => self.execute_fault(number, strike.into(), scene),
+        }
+    }
+
+    fn assist_operator(&mut self, work: OperatorWork, delay: Nanos) {
+        for node in work.starts.iter() {
+            let start = QueuedEvent::Restart { node: node.0, incarnation: self.incarnation(node).0 };
+            self.cx.timeline.push(self.cx.now().saturating_add(delay), start);
+        }
+        if let Some((client, id)) = work.wakes {
+            let timer = ClientOutput::Timer { id, at: Some(self.cx.instant()) };
+            self.clients.execute(client.0.into(), timer, &mut self.network, &mut self.cx);
         }
     }
 }

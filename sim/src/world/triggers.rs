@@ -32,7 +32,7 @@ impl World {
                 self.watch_event(n, class, Some(index));
             }
         }
-        if let Some(rule) = self.triggers.rules.iter_mut().find(|rule| rule.is_active(now)) {
+        if let Some(rule) = self.triggers.active_rule(now, false) {
             for strike in rule.conditions(now) {
                 self.fire(strike, false);
             }
@@ -41,7 +41,6 @@ impl World {
 
     /// Follows one event, which is a start or the output with an index.
     pub(super) fn watch_event(&mut self, n: usize, class: EventClass, output: Option<usize>) {
-        let now = self.cx.now();
         let is_disk_busy = !self.storage.in_flight(n).is_empty();
         let event = WatchedEvent { class, is_disk_busy };
         let class = event.key();
@@ -51,13 +50,22 @@ impl World {
             let awaited = self.triggers.awaited.remove(index);
             self.queue_strike(awaited.number, n as u8, awaited.delay + REACTION);
         }
-        let Some(rule) = self.triggers.rules.iter_mut().find(|rule| rule.is_active(now)) else { return };
-        let draws = KeyedDraws::of(self.cx.keys.key(Purpose::Cut, FIRST_ENTITY + n as u64), now).part(class);
+        for of_operator in [false, true] {
+            self.apply_rule(of_operator, n, event, output);
+        }
+    }
+
+    fn apply_rule(&mut self, of_operator: bool, n: usize, event: WatchedEvent, output: Option<usize>) {
+        let now = self.cx.now();
+        let Some(rule) = self.triggers.active_rule(now, of_operator) else { return };
+        let class = event.key();
+        let entity = FIRST_ENTITY * (1 + u64::from(of_operator)) + n as u64;
+        let draws = KeyedDraws::of(self.cx.keys.key(Purpose::Cut, entity), now).part(class);
         let Some(action) = rule.action_after(n, event, now, draws) else { return };
         let Some(strike) = rule.strike(action, n as u8, now, draws.part(0)) else { return };
         let stall = rule.stall_before(action, &strike).map(|stall| (stall, false));
         let words =
-            self.event_in_words(n, output) + if is_disk_busy { " while its disk is busy" } else { "" };
+            self.event_in_words(n, output) + if event.is_disk_busy { " while its disk is busy" } else { "" };
         for (mut strike, is_outage) in stall.into_iter().chain([(strike, action.is_outage())]) {
             if let Some(moment) = &mut strike.moment {
                 moment.class = Some(class);

@@ -18,10 +18,10 @@ impl World {
     /// Starts a new incarnation of `n`. Does nothing if a process is running or if the node is kept down.
     #[cold]
     pub(super) fn start(&mut self, n: usize, scene: &mut dyn Scene) {
-        if !self.nodes[n].may_start() {
+        let id = NodeId(n as u8);
+        if !self.nodes[n].may_start() || scene.is_switched_off(id) {
             return;
         }
-        let id = NodeId(n as u8);
         self.cx.status.attribute_panics(Some(id.0));
         let process = scene.process(id);
         self.cx.status.attribute_panics(None);

@@ -2,7 +2,7 @@
 //! fast world. Like those of the real client, they are reused while idle, and each attempt has one to itself.
 
 use super::CLIENT_PORT;
-use crate::simulation::clients::{ClientVerdict, SimulatedClients};
+use crate::simulation::clients::ClientVerdict;
 use crate::simulation::nodes::RequestArrivals;
 use crate::stack::greeting;
 use seedfast_boundary::{Buffer, BufferMut, ConnectionId, Instant, NodeId, SessionId};
@@ -20,7 +20,6 @@ use std::task::{Context, Waker};
 const STREAMS_TIMER: u16 = 0;
 
 pub(crate) struct ClientLinks {
-    id: ClientId,
     streams: AsyncClient,
     shared: Rc<SharedLinks>,
     /// The attempts of the current request.
@@ -56,12 +55,12 @@ impl ClientLinks {
         let streams = AsyncClient::new(id, move |runtime| async move {
             keep_chunks_whole(links.runtime.get_or_init(|| runtime))
         });
-        ClientLinks { id, streams, shared, attempts: Vec::new() }
+        ClientLinks { streams, shared, attempts: Vec::new() }
     }
 
     pub(in crate::simulation) fn turn(
         &mut self,
-        clients: &mut dyn SimulatedClients,
+        client: &mut dyn FnMut(ClientInput, &mut dyn ClientOutbox) -> ClientVerdict,
         now: Instant,
         input: ClientInput,
         out: &mut dyn ClientOutbox,
@@ -78,7 +77,7 @@ impl ClientLinks {
         }
         while let Some(input) = self.shared.next_input() {
             let mut outputs = CollectedOutputs::default();
-            clients.turn(self.id.0.into(), now.as_nanos(), input, &mut outputs)?;
+            client(input, &mut outputs)?;
             for output in outputs.0 {
                 self.execute(output, now, out);
             }

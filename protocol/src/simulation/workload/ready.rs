@@ -79,7 +79,8 @@ impl<Q, R> ReadySource<Q, R> {
     }
 
     /// Returns the next operation of a client in its phase, or `Done` at the end of the phase.
-    fn next_in_phase(&mut self, client: usize, now: Nanos, is_healed: bool) -> NextOperation {
+    fn next_in_phase(&mut self, client: usize, now: Nanos, log: &OperationLog) -> NextOperation {
+        let is_healed = log.is_healed;
         let phase = self.clients[client].phase;
         let is_ahead = self.clients.iter().any(|other| other.phase < phase);
         let wait = NextOperation::Wait(now + POLL);
@@ -95,7 +96,7 @@ impl<Q, R> ReadySource<Q, R> {
                 wait
             }
             ReadyPhase::FinalWrite => invoke(self.source.ending.next_write(client)),
-            ReadyPhase::Written if is_ahead => wait,
+            ReadyPhase::Written if is_ahead || log.awaits_members => wait,
             ReadyPhase::FinalRead if self.source.ending.awaits_reads(client) => wait,
             ReadyPhase::FinalRead => invoke(self.source.ending.next_read(client)),
             ReadyPhase::Written | ReadyPhase::Done => NextOperation::Done,
@@ -143,7 +144,7 @@ impl<Q, R> ReadySource<Q, R> {
 
 impl<Q, R> RequestSource<Q, R> for ReadySource<Q, R> {
     fn next(&mut self, id: usize, now: Nanos, log: &mut OperationLog) -> NextRequest<Q> {
-        let next = self.next_in_phase(id, now, log.is_healed);
+        let next = self.next_in_phase(id, now, log);
         let client = &mut self.clients[id];
         match next {
             NextOperation::Wait(until) => NextRequest::Wait(until),

@@ -70,6 +70,8 @@ pub(crate) struct OperationLog {
     pub(crate) server: NodeId,
     /// Whether the clients wait then until the nodes have converged.
     pub(crate) awaits_convergence: bool,
+    /// Whether a change of members is pending. The final reads wait for it, so that a new member has time to catch up.
+    pub(crate) awaits_members: bool,
     /// The time that the request of the latest attempt has spent on earlier attempts.
     pub(crate) retried_for: Nanos,
     /// Whether attempts wait for the whole timeout during the faults too.
@@ -98,6 +100,7 @@ impl OperationLog {
             cut_off: PeerSet::EMPTY,
             server: NodeId(0),
             awaits_convergence,
+            awaits_members: false,
             retried_for: 0,
             is_patient: false,
             last_progress: 0,

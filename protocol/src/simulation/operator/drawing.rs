@@ -1,0 +1,376 @@
+//! Draws the spares, the operator's steps and the lost disks of a seed.
+//!
+//! Timed steps assume that all earlier ones have succeeded. The run withholds those that do not fit what has happened.
+
+use super::{ActionScope, OperatorSpec, RequestPurpose};
+use crate::Protocol;
+use seedfast_boundary::id::MAX_NODES;
+use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_harness::__private::ProtocolSearch;
+use seedfast_harness::sampler::generic::FaultFamily;
+use seedfast_harness::sampler::{Draw, Draws, MILLI};
+use seedfast_sim::__private::{
+    OperatorStep, OperatorVerb, PlanKey, RunPlan, TimedFault, TriggerAction, TriggerRule,
+};
+use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
+use seedfast_sim::{Fault, Nanos, Target};
+use std::ops::Range;
+
+/// The share of the seeds that have an operator. The others stay as they are without one, and keep finding those bugs.
+const OPERATED_PERCENT: u64 = 65;
+/// Idle spares attract faults without effect, so there are few.
+const SPARES: [usize; 6] = [1, 1, 2, 2, 2, 3];
+/// A protocol that chooses its own members may rely on the ids of the spares, so every seed has this many.
+const FIXED_SPARES: usize = 2;
+/// The shares of the operated seeds with late spares, with lost disks, and with steps right after rare events.
+const LATE_PERCENT: u64 = 30;
+const LOSSES_PERCENT: u64 = 35;
+const TRIGGERS_PERCENT: u64 = 45;
+/// The mean times between two steps, in thousandths of the protocol's timeout. Short ones make the steps overlap.
+const INTERVALS: [u16; 5] = [150, 400, 1_000, 1_000, 2_500];
+/// The number of timed steps beyond which they get rarer, so that a plan stays small.
+const MAX_STEPS: u64 = 48;
+/// The shares of the changes that are requested only once, and of those that are repeated or contradicted at once.
+const ONCE_PERCENT: u64 = 15;
+const ECHO_PERCENT: u64 = 20;
+/// The share of the receivers and targets that need not be members.
+const STRAY_PERCENT: u64 = 15;
+/// The number of steps of each kind from which triggers draw.
+const TRIGGERED_STEPS: usize = 6;
+
+impl<S> Protocol<S> {
+    /// Whether the operator replaces a node that has lost its disk. Until then, that node is permanently down.
+    pub(super) fn replaces_nodes(&self) -> bool {
+        self.operator_changes_members() && self.simulation.assumptions.down_limit().is_some()
+    }
+
+    /// Draws the number of spares, unless the seed has fixed members and no operator.
+    pub(in crate::simulation) fn draw_spares(
+        &self,
+        founders: u8,
+        is_searching: bool,
+        draws: &Draws,
+    ) -> Option<u8> {
+        let mut draw = self.is_operated().then(|| draws.of("spares"))?;
+        let wanted = match self.operator_changes_members() {
+            _ if self.changes_members_itself() => FIXED_SPARES,
+            _ if !is_searching || !draw.percent(OPERATED_PERCENT) => return None,
+            true => {
+                let largest = self.member_counts(founders).last().copied().unwrap_or_default();
+                // Some seeds have enough to reach the largest size.
+                let missing = if draw.percent(25) { largest.saturating_sub(founders.into()) } else { 0 };
+                draw.one_of(&SPARES).max(missing)
+            }
+            false => 0,
+        };
+        let clients = self.simulation.clients.as_ref().map_or(0, |clients| usize::from(clients.count));
+        Some(wanted.min(MAX_NODES.saturating_sub(usize::from(founders) + clients + 1)) as u8)
+    }
+
+    /// Adds the steps and the lost disks to a plan that has its faults.
+    pub(in crate::simulation) fn draw_operations(
+        &self,
+        plan: &mut RunPlan,
+        search: &ProtocolSearch<'_>,
+        draws: &Draws,
+    ) {
+        let Some(founders) = plan.get(&PlanKey::Founders) else { return };
+        let all = PeerSet::first(plan.schedule().nodes.into());
+        let founders = PeerSet::first(founders as usize);
+        let candidates = self.node_groups(plan.schedule().nodes)[0];
+        let mut draw = draws.of("operator");
+        let exposed = self.disks_to_lose(all);
+        let has_losses = !exposed.is_empty() && draw.percent(LOSSES_PERCENT);
+        let choices = [
+            (PlanKey::LateSpares, all != founders && draw.percent(LATE_PERCENT)),
+            (
+                PlanKey::ReplacesNodes,
+                has_losses
+                    && self.replaces_nodes()
+                    && (!self.definition.recovers_lost_data || draw.percent(50)),
+            ),
+            (PlanKey::RemovesFirst, has_losses && self.replaces_nodes() && draw.percent(50)),
+        ];
+        for (key, _) in choices.into_iter().filter(|(_, is_chosen)| *is_chosen) {
+            plan.set(key, 1);
+        }
+        let mut draft = OperationsDraft {
+            operator: self.simulation.operator.as_ref(),
+            draw,
+            timeout: search.timeout,
+            counts: self.member_counts(founders.len() as u8),
+            servers: self.definition.servers(all),
+            candidates,
+            members: founders.and(candidates),
+            others: founders.and_not(candidates),
+            exposed: if has_losses { exposed } else { PeerSet::EMPTY },
+            replaces: plan.has(&PlanKey::ReplacesNodes),
+            entries: Vec::new(),
+            history: vec![(0, founders)],
+        };
+        draft.add_timed_steps(&search.window);
+        let faults = &mut plan.schedule_mut().faults;
+        let has_triggers = draft.draw.percent(TRIGGERS_PERCENT) && draft.add_triggers(&search.window);
+        // Otherwise the plan does not show when a spare joins, or a member may be exempt from faults.
+        if !has_triggers
+            && self.operator_changes_members()
+            && self.simulation.processes.faults.book.spared.is_empty()
+        {
+            faults.iter_mut().for_each(|timed| draft.aim_at_members(timed));
+        }
+        let quiet = |timed: &TimedFault| match timed.fault.effect()? {
+            StrikeEffect::Quiet { lasts } => Some(timed.at..timed.at + lasts),
+            _ => None,
+        };
+        let pauses: Vec<_> = faults.iter().filter_map(quiet).collect();
+        draft.entries.retain(|timed| {
+            search.window.contains(&timed.at) && !pauses.iter().any(|pause| pause.contains(&timed.at))
+        });
+        faults.append(&mut draft.entries);
+        faults.shared_sort_by_key(|timed| timed.at);
+    }
+
+    /// Returns the nodes whose disks a seed may destroy. That includes a crash, so it needs that family.
+    fn disks_to_lose(&self, all: PeerSet) -> PeerSet {
+        let faults = &self.simulation.processes.faults;
+        let is_exposed =
+            |node: &NodeId| !faults.book.spared.contains(&(node.to_string(), FaultFamily::Crashes));
+        let survives = self.replaces_nodes() || self.definition.recovers_lost_data;
+        all.iter()
+            .filter(|_| survives && faults.families.contains(&FaultFamily::Crashes))
+            .filter(is_exposed)
+            .collect()
+    }
+}
+
+#[derive(Clone, Copy)]
+enum DrawnOperation {
+    Change,
+    Action,
+    Switch,
+    DiskLoss,
+}
+
+struct OperationsDraft<'a> {
+    operator: Option<&'a OperatorSpec>,
+    draw: Draw,
+    timeout: Nanos,
+    counts: Vec<usize>,
+    servers: PeerSet,
+    /// The nodes that can be added and removed, those of them that are assumed to be members, and all other nodes.
+    candidates: PeerSet,
+    members: PeerSet,
+    others: PeerSet,
+    /// The nodes that may lose their disks, and whether spares replace them.
+    exposed: PeerSet,
+    replaces: bool,
+    entries: Vec<TimedFault>,
+    /// The assumed members from each time on.
+    history: Vec<(Nanos, PeerSet)>,
+}
+
+impl OperationsDraft<'_> {
+    fn any_of(&mut self, nodes: PeerSet) -> Option<NodeId> {
+        nodes.iter().nth(self.draw.between(0, nodes.len().checked_sub(1)? as u64) as usize)
+    }
+
+    fn usually_a_member(&mut self) -> NodeId {
+        let members = self.members.or(self.others).and(self.servers);
+        let nodes = if self.draw.percent(STRAY_PERCENT) { self.servers } else { members };
+        self.any_of(nodes).unwrap_or_default()
+    }
+
+    /// Draws a time below the timeout. Half of them are within a few round trips.
+    fn soon(&mut self) -> Nanos {
+        self.draw.between(0, self.timeout) >> self.draw.one_of(&[0, 2, 6, 8])
+    }
+
+    fn add_step(&mut self, at: Nanos, step: OperatorStep) {
+        let is_switch = matches!(step.does, OperatorVerb::SwitchOff | OperatorVerb::SwitchOn);
+        let node = if is_switch { step.nodes[0] } else { self.usually_a_member().0 };
+        self.entries.push(TimedFault::new(at, PlannedStrike::new(node, StrikeEffect::Operator(step))));
+    }
+
+    fn add_timed_steps(&mut self, window: &Range<Nanos>) {
+        // Each seed has its own mixture. Many changes in doubt would leave no room for the loss of a disk.
+        let has_losses = !self.exposed.is_empty();
+        let changes = self.draw.one_of(if has_losses { &[0, 0, 1, 3] } else { &[1, 4, 4, 8] });
+        let weights = [
+            (DrawnOperation::Change, self.operator.is_some_and(OperatorSpec::changes_members), changes),
+            (
+                DrawnOperation::Action,
+                self.operator.is_some_and(|operator| operator.actions().next().is_some()),
+                self.draw.one_of(&[0, 1, 1, 4]),
+            ),
+            (DrawnOperation::Switch, self.candidates != self.members, self.draw.one_of(&[0, 1])),
+            (DrawnOperation::DiskLoss, has_losses, 1),
+        ];
+        let mixture: Vec<_> = weights
+            .iter()
+            .flat_map(|&(kind, exists, weight)| vec![kind; usize::from(exists) * weight])
+            .collect();
+        let mean = (self.timeout / 1000 * u64::from(self.draw.one_of(&INTERVALS)))
+            .clamp(window.end / MAX_STEPS, window.end / 3);
+        // Some seeds begin before the cluster has formed, and others when it has a state.
+        let mut at = window.start + (self.draw.between(0, window.end / 2) >> self.draw.one_of(&[0, 0, 1, 6]));
+        while at < window.end && !mixture.is_empty() {
+            match self.draw.one_of(&mixture) {
+                DrawnOperation::Change => self.add_change(at),
+                DrawnOperation::Action => self.action().map(|step| self.add_step(at, step)),
+                DrawnOperation::Switch => self.add_switch(at),
+                DrawnOperation::DiskLoss => self.add_disk_loss(at).map(|delay| at += delay),
+            };
+            self.history.push((at, self.members));
+            at += self.draw.between(1, 2 * mean);
+        }
+    }
+
+    fn takes_sets(&self) -> bool {
+        self.operator.is_some_and(|operator| operator.has(RequestPurpose::SetMembers))
+    }
+
+    /// Draws the members that one request makes of the assumed ones.
+    fn next_members(&mut self) -> Option<PeerSet> {
+        let (present, takes_sets) = (self.members.len(), self.takes_sets());
+        let is_reachable =
+            |count: &usize| *count <= self.candidates.len() && (takes_sets || count.abs_diff(present) == 1);
+        let counts: Vec<usize> = self.counts.iter().copied().filter(is_reachable).collect();
+        let count = (!counts.is_empty()).then(|| self.draw.one_of(&counts))?;
+        let mut free = self.candidates.and_not(self.members);
+        let fewest = count.saturating_sub(present).max(usize::from(count == present)).min(free.len());
+        let joining = if takes_sets {
+            self.draw.between(fewest as u64, free.len().min(count) as u64) as usize
+        } else {
+            fewest
+        };
+        let mut next = self.members;
+        while next.len() + joining > count {
+            next = next.without(self.any_of(next)?);
+        }
+        while next.len() < count {
+            next = next.with(self.any_of(free)?);
+            free = free.and_not(next);
+        }
+        Some(next)
+    }
+
+    fn change(&mut self, from: PeerSet, to: PeerSet) -> OperatorStep {
+        let mut step = match to.and_not(from) {
+            _ if self.takes_sets() => OperatorStep::new(OperatorVerb::SetMembers, to),
+            added if added.is_empty() => OperatorStep::new(OperatorVerb::Remove, from.and_not(to)),
+            added => OperatorStep::new(OperatorVerb::Add, added),
+        };
+        step.once = self.draw.percent(ONCE_PERCENT);
+        if step.does != OperatorVerb::Remove && self.draw.percent(LATE_PERCENT) {
+            step.delay = Some(self.draw.between(MILLI, MILLI + 3 * self.timeout));
+        }
+        step
+    }
+
+    fn add_change(&mut self, at: Nanos) -> Option<()> {
+        let (from, to) = (self.members, self.next_members()?);
+        let step = self.change(from, to);
+        self.add_step(at, step.clone());
+        self.members = to;
+        if self.draw.percent(ECHO_PERCENT) {
+            let echo = if self.draw.percent(50) {
+                OperatorStep { once: true, ..step }
+            } else {
+                self.members = from;
+                self.change(to, from)
+            };
+            let at = at + self.soon();
+            self.add_step(at, echo);
+        }
+        if self.operator.is_some_and(|operator| !operator.reuses_ids) {
+            self.candidates = self.candidates.and_not(from.or(to).and_not(self.members));
+        }
+        Some(())
+    }
+
+    fn action(&mut self) -> Option<OperatorStep> {
+        let actions: Vec<_> = self.operator?.actions().collect();
+        let (name, scope) = (!actions.is_empty()).then(|| self.draw.one_of(&actions))?;
+        let nodes = if scope == ActionScope::Targeted {
+            PeerSet::one(self.usually_a_member())
+        } else {
+            PeerSet::EMPTY
+        };
+        Some(OperatorStep { name: name.to_owned(), ..OperatorStep::new(OperatorVerb::Action, nodes) })
+    }
+
+    fn add_switch(&mut self, at: Nanos) -> Option<()> {
+        let knows_members = self.operator.is_some_and(OperatorSpec::changes_members);
+        let node =
+            self.any_of(if knows_members { self.candidates.and_not(self.members) } else { self.candidates })?;
+        let verb = self.draw.one_of(&[OperatorVerb::SwitchOff, OperatorVerb::SwitchOn]);
+        self.add_step(at, OperatorStep::new(verb, PeerSet::one(node)));
+        Some(())
+    }
+
+    /// Returns the time until the node returns, or the operator begins to replace it.
+    fn add_disk_loss(&mut self, at: Nanos) -> Option<Nanos> {
+        let node = self.any_of(self.members.or(self.others).and(self.exposed))?;
+        if self.replaces && self.members.contains(node) {
+            let spare = self.candidates.and_not(self.members).iter().next()?;
+            self.members = self.members.without(node).with(spare);
+            self.candidates = self.candidates.without(node);
+        }
+        let lasts = MILLI + 2 * self.soon();
+        self.entries.push(TimedFault::new(at, PlannedStrike::new(node.0, StrikeEffect::Wipe { lasts })));
+        Some(lasts)
+    }
+
+    /// Adds a rule that sends a request to a node right after it has done something rare, such as winning an election.
+    fn add_triggers(&mut self, window: &Range<Nanos>) -> bool {
+        let mut steps = Vec::new();
+        if self.takes_sets() {
+            for _ in 0..TRIGGERED_STEPS {
+                steps.extend(self.next_members().map(|to| self.change(self.members, to)));
+            }
+        } else if self.operator.is_some_and(OperatorSpec::changes_members) {
+            for node in self.candidates.iter().map(PeerSet::one) {
+                steps.extend([self.change(PeerSet::EMPTY, node), self.change(node, PeerSet::EMPTY)]);
+            }
+        }
+        if steps.is_empty() || self.draw.percent(50) {
+            steps.extend((0..TRIGGERED_STEPS).filter_map(|_| self.action()));
+        }
+        if steps.is_empty() {
+            return false;
+        }
+        let rule = TriggerRule {
+            lasts: window.end - window.start - MILLI,
+            timeout: Some(self.timeout),
+            is_renewed: true,
+            salt: self.draw.between(0, u32::MAX.into()) as u32,
+            armed: self.draw.one_of(&[300_000, 500_000, 1_000_000]),
+            interval: self.draw.one_of(&INTERVALS) / 2,
+            actions: vec![TriggerAction::Operate],
+            steps,
+            ..TriggerRule::default()
+        };
+        self.entries.push(TimedFault::new(
+            window.start,
+            PlannedStrike::new(0, StrikeEffect::Triggers(Box::new(rule))),
+        ));
+        true
+    }
+
+    /// Moves the outage of a spare that is not about to join to a member.
+    fn aim_at_members(&mut self, timed: &mut TimedFault) {
+        let Some(Fault::Crash { target, .. } | Fault::Pause { target, .. } | Fault::Isolate { target, .. }) =
+            timed.fault.plain_mut()
+        else {
+            return;
+        };
+        let until =
+            |time| self.history.iter().take_while(move |(at, _)| *at <= time).map(|(_, members)| *members);
+        let involved = until(timed.at + self.timeout).fold(PeerSet::EMPTY, PeerSet::or);
+        let members = until(timed.at).last().unwrap_or_default();
+        if matches!(*target, Target::Node(node) if !involved.contains(NodeId(node))) {
+            *target = Target::Node(self.any_of(members).unwrap_or_default().0);
+        }
+    }
+}

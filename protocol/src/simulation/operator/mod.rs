@@ -1,0 +1,296 @@
+//! The operator of a simulated cluster, with its spares and its lost disks (`docs/protocols/operator.md`).
+//!
+//! - `drawing` adds steps and lost disks to a plan
+//! - `cluster` withholds those that would exceed the assumptions, because only the run shows who the members are
+//! - `changes` derives the memberships that may be in effect, and `client` sends the requests
+//! - `incarnations` lets a node with a new disk count its starts from 1 again, and `tally` has the counts of the report
+
+mod changes;
+mod client;
+mod cluster;
+mod drawing;
+mod incarnations;
+mod tally;
+
+pub(super) use cluster::OperatedCluster;
+pub(super) use incarnations::turn_on_new_disk;
+
+use super::RequestId;
+use crate::Protocol;
+use seedfast_boundary::{Buffer, BufferMut, NodeId, PeerSet};
+use seedfast_typed::{Disposition, TypedProcess, TypedService, decode, encode};
+use std::any::Any;
+use std::sync::Arc;
+
+/// What one of the operator's requests is for.
+#[derive(Clone, Copy, PartialEq)]
+enum RequestPurpose {
+    Add,
+    Promote,
+    Remove,
+    SetMembers,
+    Action(&'static str, ActionScope),
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum ActionScope {
+    /// It names a node, and goes to the cluster.
+    Targeted,
+    Cluster,
+    /// Only the node that it names receives it.
+    Local,
+}
+
+type RequestBuilder<Q> = Arc<dyn Fn(RequestId, PeerSet) -> Q + Send + Sync>;
+type ResponseReader = Arc<dyn Fn(&[u8]) -> Option<OperatorResponse> + Send + Sync>;
+/// Returns whether the state of a node has the data of its lost disk again; `None` for another type of node.
+pub(super) type RestoredCondition = Arc<dyn Fn(&dyn Any) -> Option<bool> + Send + Sync>;
+
+/// What an operator can request of a protocol whose requests have the type `Q`, and whose responses have the type `R`.
+#[must_use = "pass it to `Protocol::operator`"]
+pub struct Operator<Q, R> {
+    requests: Vec<(RequestPurpose, RequestBuilder<Q>)>,
+    is_final_refusal: fn(&R) -> bool,
+    reuses_ids: bool,
+}
+
+impl<Q, R> Default for Operator<Q, R> {
+    fn default() -> Self {
+        Operator { requests: Vec::new(), is_final_refusal: |_| false, reuses_ids: true }
+    }
+}
+
+impl<Q: 'static, R> Operator<Q, R> {
+    /// Creates an operator that changes no members. Give it an [action](Self::action).
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Creates an operator that adds and removes single nodes. It repeats a request, whatever the response is, until a
+    /// node reports the change with `Context::set_members`.
+    pub fn members(
+        add: impl Fn(NodeId) -> Q + Send + Sync + 'static,
+        remove: impl Fn(NodeId) -> Q + Send + Sync + 'static,
+    ) -> Self {
+        Self::new().with_node(RequestPurpose::Add, add).with_node(RequestPurpose::Remove, remove)
+    }
+
+    /// Creates an operator that requests whole sets of members, as for joint consensus or stop signs.
+    pub fn member_sets(request: impl Fn(PeerSet) -> Q + Send + Sync + 'static) -> Self {
+        Self::new().with(RequestPurpose::SetMembers, request)
+    }
+
+    /// States that a node is added as a learner, and becomes a member by this second request.
+    ///
+    /// # Panics
+    /// Unless the operator was created with [`members`](Self::members).
+    #[track_caller]
+    pub fn promotes(self, request: impl Fn(NodeId) -> Q + Send + Sync + 'static) -> Self {
+        assert!(
+            self.requests.iter().any(|(purpose, _)| *purpose == RequestPurpose::Add),
+            "`promotes` follows a request that adds a node: begin with `Operator::members`"
+        );
+        self.with_node(RequestPurpose::Promote, request)
+    }
+
+    /// Adds a request to the cluster that names a node, such as a handover. That node is usually a member.
+    ///
+    /// # Panics
+    /// If the name is empty, or another action has it. Plans and reports refer to an action by its name.
+    #[track_caller]
+    pub fn action(self, name: &'static str, request: impl Fn(NodeId) -> Q + Send + Sync + 'static) -> Self {
+        self.with_node(RequestPurpose::Action(name, ActionScope::Targeted), request)
+    }
+
+    /// Adds an [action](Self::action) that names no node.
+    #[track_caller]
+    pub fn cluster_action(self, name: &'static str, request: impl Fn() -> Q + Send + Sync + 'static) -> Self {
+        self.with(RequestPurpose::Action(name, ActionScope::Cluster), move |_| request())
+    }
+
+    /// Adds an [action](Self::action) that only the given node receives, such as a snapshot. It follows no redirect.
+    #[track_caller]
+    pub fn node_action(
+        self,
+        name: &'static str,
+        request: impl Fn(NodeId) -> Q + Send + Sync + 'static,
+    ) -> Self {
+        self.with_node(RequestPurpose::Action(name, ActionScope::Local), request)
+    }
+
+    /// States which responses refuse a request permanently, and without any effect. Such a change need not complete.
+    pub fn gives_up_on(mut self, is_final_refusal: fn(&R) -> bool) -> Self {
+        self.is_final_refusal = is_final_refusal;
+        self
+    }
+
+    /// States that a node must not be added again once its removal was requested.
+    pub fn never_reuses_ids(mut self) -> Self {
+        self.reuses_ids = false;
+        self
+    }
+
+    /// Combines each request so far with an id, for a protocol that deduplicates requests. The operator's requests
+    /// overlap, so each has a client number of its own, from 64.
+    pub fn with_ids<P: 'static>(
+        self,
+        combine: impl Fn(RequestId, Q) -> P + Send + Sync + 'static,
+    ) -> Operator<P, R> {
+        let combine = Arc::new(combine);
+        let requests = self.requests.into_iter().map(|(purpose, build)| -> (_, RequestBuilder<P>) {
+            let combine = combine.clone();
+            (purpose, Arc::new(move |id, nodes| combine(id, build(id, nodes))))
+        });
+        Operator {
+            requests: requests.collect(),
+            is_final_refusal: self.is_final_refusal,
+            reuses_ids: self.reuses_ids,
+        }
+    }
+
+    #[track_caller]
+    fn with_node(
+        self,
+        purpose: RequestPurpose,
+        request: impl Fn(NodeId) -> Q + Send + Sync + 'static,
+    ) -> Self {
+        self.with(purpose, move |nodes| request(nodes.iter().next().expect("the step has been checked")))
+    }
+
+    #[track_caller]
+    fn with(
+        mut self,
+        purpose: RequestPurpose,
+        request: impl Fn(PeerSet) -> Q + Send + Sync + 'static,
+    ) -> Self {
+        if let RequestPurpose::Action(name, _) = purpose {
+            let is_taken = self
+                .requests
+                .iter()
+                .any(|(other, _)| matches!(other, RequestPurpose::Action(own, _) if *own == name));
+            assert!(!name.is_empty() && !is_taken, "the operator's action `{name}` needs a name of its own");
+        }
+        self.requests.push((purpose, Arc::new(move |_, nodes| request(nodes))));
+        self
+    }
+}
+
+struct OperatorRequest {
+    bytes: Buffer,
+    text: String,
+    is_idempotent: bool,
+}
+
+struct OperatorResponse {
+    sequence: u64,
+    disposition: Disposition,
+    is_final_refusal: bool,
+    text: String,
+}
+
+/// An [`Operator`] without the types of its protocol.
+#[derive(Clone)]
+pub(super) struct OperatorSpec {
+    requests: Vec<(RequestPurpose, RequestBuilder<OperatorRequest>)>,
+    read: ResponseReader,
+    reuses_ids: bool,
+}
+
+impl OperatorSpec {
+    fn builder(&self, purpose: RequestPurpose) -> Option<&RequestBuilder<OperatorRequest>> {
+        self.requests.iter().rfind(|(own, _)| *own == purpose).map(|(_, build)| build)
+    }
+
+    fn has(&self, purpose: RequestPurpose) -> bool {
+        self.builder(purpose).is_some()
+    }
+
+    pub(super) fn changes_members(&self) -> bool {
+        self.has(RequestPurpose::Add) || self.has(RequestPurpose::SetMembers)
+    }
+
+    fn actions(&self) -> impl Iterator<Item = (&'static str, ActionScope)> {
+        self.requests.iter().filter_map(|(purpose, _)| match *purpose {
+            RequestPurpose::Action(name, scope) => Some((name, scope)),
+            _ => None,
+        })
+    }
+}
+
+/// The operator and lost disks (`docs/protocols/operator.md`). These methods need the feature `sim`.
+impl<S: TypedService> Protocol<S> {
+    /// Lets an operator send requests during the faults, beside any clients. To add or remove nodes, the protocol has
+    /// to [change its members](Self::changes_members).
+    ///
+    /// # Panics
+    /// If the operator has no request, or the protocol already has an operator.
+    #[track_caller]
+    pub fn operator(mut self, operator: Operator<S::Request, S::Response>) -> Self {
+        assert!(!operator.requests.is_empty(), "the operator has nothing to request: give it an `action`");
+        assert!(
+            self.simulation.operator.is_none(),
+            "the protocol already has an operator: give that one all actions"
+        );
+        let Operator { requests, is_final_refusal, reuses_ids } =
+            operator.with_ids(|_, request| OperatorRequest {
+                bytes: encode(&request, BufferMut::new()),
+                text: format!("{request:?}"),
+                is_idempotent: S::is_idempotent(&request),
+            });
+        let read: ResponseReader = Arc::new(move |bytes| {
+            let (sequence, response) = decode::<(u64, S::Response)>(bytes).ok()?;
+            Some(OperatorResponse {
+                sequence,
+                disposition: S::disposition(&response),
+                is_final_refusal: is_final_refusal(&response),
+                text: format!("{response:?}"),
+            })
+        });
+        self.simulation.operator = Some(OperatorSpec { requests, read, reuses_ids });
+        self
+    }
+
+    /// States when a node has [recovered its lost data](Self::recovers_lost_data) durably. It then has to get there,
+    /// and seeds may destroy the next disk. Otherwise it counts towards the limits until the run ends.
+    pub fn restored_when<T: TypedProcess + 'static>(
+        mut self,
+        is_restored: impl Fn(&T) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.simulation.restored.push(Arc::new(move |state| state.downcast_ref().map(&is_restored)));
+        self
+    }
+}
+
+impl<S> Protocol<S> {
+    pub(super) fn operator_changes_members(&self) -> bool {
+        self.simulation.operator.as_ref().is_some_and(OperatorSpec::changes_members)
+    }
+
+    fn changes_members_itself(&self) -> bool {
+        self.definition.changes_members && !self.operator_changes_members()
+    }
+
+    /// Whether some seeds have an operator, spares or lost disks.
+    pub(super) fn is_operated(&self) -> bool {
+        self.simulation.operator.is_some()
+            || self.definition.changes_members
+            || self.definition.recovers_lost_data
+    }
+
+    /// Checks what real nodes need too. The simulator cannot imply it, because their builds may lack these methods.
+    pub(super) fn check_declarations(&self) -> Result<(), String> {
+        if self.operator_changes_members() && !self.definition.changes_members {
+            return Err(
+                "its operator adds and removes nodes, but its members are fixed: declare `changes_members`"
+                    .into(),
+            );
+        }
+        if !self.simulation.restored.is_empty() && !self.definition.recovers_lost_data {
+            return Err(
+                "it has `restored_when`, but no node returns with a new disk: declare `recovers_lost_data`"
+                    .into(),
+            );
+        }
+        Ok(())
+    }
+}

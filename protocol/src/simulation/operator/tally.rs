@@ -1,0 +1,65 @@
+//! What a report says about the operator, the members and lost disks.
+
+use super::client::OperatorClient;
+use seedfast_sim::evidence::{Doubt, Evidence};
+use std::collections::BTreeMap;
+
+const OPERATOR: &str = "operator";
+const LOST_DISKS: &str = "lost disks";
+
+#[derive(Default)]
+pub(super) struct OperatorTally {
+    /// How often each kind of step has taken place, by its label.
+    pub(super) steps: BTreeMap<String, u64>,
+    pub(super) losses: u64,
+    pub(super) withheld_losses: u64,
+    pub(super) restored: u64,
+}
+
+impl OperatorTally {
+    /// Adds the evidence of a run. `changes` is `None` if the protocol has fixed members.
+    pub(super) fn evidence(
+        &self,
+        client: Option<&OperatorClient>,
+        changes: Option<u64>,
+        evidence: &mut Evidence,
+    ) {
+        let mut count = |subject, label: &str, number| {
+            if number > 0 {
+                evidence.of(subject).count(label, number);
+            }
+        };
+        self.steps.iter().for_each(|(label, number)| count(OPERATOR, label, *number));
+        count(LOST_DISKS, "lost", self.losses);
+        count(LOST_DISKS, "restored", self.restored);
+        count(LOST_DISKS, "withheld", self.withheld_losses);
+        if let Some(OperatorClient { counts, .. }) = client {
+            count(LOST_DISKS, "nodes replaced", counts.replaced);
+            count(OPERATOR, "actions completed", counts.completed_actions);
+            count(OPERATOR, "interrupted", counts.interrupted);
+            count(OPERATOR, "refused", counts.refused);
+        }
+        if self.losses + self.withheld_losses > 0 {
+            evidence.of(LOST_DISKS).expect("idle-faults", self.losses > 0, || {
+                Doubt::new(
+                    "the limits have allowed no loss of a disk",
+                    "check `sizes`, `tolerates` and `max_down`",
+                )
+            });
+        }
+        if let Some(client) = client.filter(|client| client.spec.actions().next().is_some()) {
+            evidence.of(OPERATOR).expect("no-operations", client.counts.completed_actions > 0, || {
+                Doubt::new("no action has completed", "check that nodes respond to them, and `disposition`")
+            });
+        }
+        if let Some(changes) = changes {
+            evidence.of("members").count("changes", changes).expect("no-changes", changes > 0, || {
+                let remedy = match client.is_some_and(|client| client.spec.changes_members()) {
+                    true => "check that nodes accept the operator's requests, and call `cx.set_members`",
+                    false => "add `Operator::members`, or check that nodes call `cx.set_members`",
+                };
+                Doubt::new("no change of members has ever completed", remedy)
+            });
+        }
+    }
+}
