@@ -7,7 +7,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::process::ExitCode;
 
-const SERVE_COMMANDS: &[&str] = &["local", "format", "serve", "call"];
+const SERVE_COMMANDS: &[&str] = &["local", "format", "serve", "call", "status"];
 const SIM_COMMANDS: &[&str] =
     &["run", "explore", "merge", "replay", "shrink", "show", "play", "why", "fixed", "keep", "scenarios"];
 
@@ -23,6 +23,8 @@ const EXAMPLES: &[&str] = &[
     "format --id 0 --cluster 0=a:7300,1=b:7300,2=c:7300 --data data",
     "serve --id 0",
     "serve --data data --peer-secret-file secret --password-file passwords",
+    "status",
+    "status --cluster 0=a:7300 --password-file passwords --json",
     "replay NAME 7 --verbose",
     "replay seedfast-failures/NAME-7.repro --at 1.5s",
     "run --for 10m --keep-going --html report.html",
@@ -45,7 +47,7 @@ impl<S: TypedService> Protocol<S> {
     /// Runs the command that the arguments of this process name, and returns the exit code.
     ///
     /// The feature `sim` provides `run`, `replay` and the other commands of the simulator. The feature `serve` provides
-    /// `local`, `format`, `serve` and `call` (`docs/protocols/deploying.md`).
+    /// `local`, `format`, `serve`, `call` and `status` (`docs/protocols/deploying.md`).
     pub fn main(self) -> ExitCode {
         let arguments: Vec<OsString> = std::env::args_os().collect();
         let command = arguments.get(1).and_then(|word| word.to_str()).unwrap_or_default();

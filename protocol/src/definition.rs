@@ -1,9 +1,9 @@
 //! What the simulator, the server and the replay of a recording all need of a protocol: its nodes and its settings.
 
 use seedfast_boundary::id::MAX_NODES;
-use seedfast_boundary::{ClusterId, Geometry, NodeId, PeerSet, Process};
+use seedfast_boundary::{ClusterId, Geometry, Instant, NodeId, PeerSet, Process};
 use seedfast_typed::__private::{ServingProcess, TypeShapes};
-use seedfast_typed::{Typed, TypedProcess, TypedService};
+use seedfast_typed::{MetricSet, Typed, TypedProcess, TypedService};
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -52,20 +52,38 @@ impl NodeConfig {
     }
 }
 
-/// A process whose typed state invariants can read.
+/// A process whose typed state invariants and monitoring can read.
 pub(crate) trait InspectableProcess: Process {
     fn state(&self) -> &dyn Any;
+    fn report_metrics(&self, metrics: &mut MetricSet);
+    fn check_readiness(&self, now: Instant) -> Result<(), String>;
 }
 
 impl<P: TypedProcess + 'static> InspectableProcess for Typed<P> {
     fn state(&self) -> &dyn Any {
         self.protocol()
     }
+
+    fn report_metrics(&self, metrics: &mut MetricSet) {
+        self.protocol().report_metrics(metrics);
+    }
+
+    fn check_readiness(&self, now: Instant) -> Result<(), String> {
+        self.protocol().check_readiness(now)
+    }
 }
 
 impl<S: TypedService> InspectableProcess for ServingProcess<S> {
     fn state(&self) -> &dyn Any {
         self.0.protocol()
+    }
+
+    fn report_metrics(&self, metrics: &mut MetricSet) {
+        self.0.protocol().report_metrics(metrics);
+    }
+
+    fn check_readiness(&self, now: Instant) -> Result<(), String> {
+        self.0.protocol().check_readiness(now)
     }
 }
 

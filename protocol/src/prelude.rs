@@ -2,7 +2,7 @@
 
 pub use crate::{LogError, LogEvent, NodeConfig, NodeOrigin, Protocol, TypedLog};
 pub use seedfast_boundary::{DeviceId, Duration, Input, Instant, Media, NodeId, PeerSet, Start, TimerId};
-pub use seedfast_typed::{Context, Disposition, ReplyTo, TypedProcess, TypedService, TypedWal};
+pub use seedfast_typed::{Context, Disposition, MetricSet, ReplyTo, TypedProcess, TypedService, TypedWal};
 pub use std::process::ExitCode;
 
 #[cfg(feature = "sim")]

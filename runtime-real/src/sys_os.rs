@@ -34,17 +34,24 @@ pub(crate) fn checked(result: impl TryInto<usize>) -> io::Result<usize> {
     result.try_into().map_err(|_| io::Error::last_os_error())
 }
 
+fn file_limits() -> io::Result<libc::rlimit> {
+    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
+    // SAFETY: `limit` is written before the call returns, and outlives it.
+    checked(unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) }).map(|_| limit)
+}
+
+/// Returns how many files this process may open.
+pub fn open_files_limit() -> io::Result<u64> {
+    Ok(file_limits()?.rlim_cur)
+}
+
 /// Raises this process's limit of open files as far as the system allows (`RLIMIT_NOFILE`: the soft limit becomes the
 /// hard one). Returns the new limit.
 ///
 /// # Errors
 /// The error of the system call; the limit is then unchanged.
 pub fn open_more_files() -> io::Result<u64> {
-    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-    // SAFETY: `limit` is written before the call returns, and outlives it.
-    if unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) } != 0 {
-        return Err(io::Error::last_os_error());
-    }
+    let mut limit = file_limits()?;
     let highest = platform::max_open_files(limit.rlim_max);
     if limit.rlim_cur < highest {
         limit.rlim_cur = highest;

@@ -2,6 +2,7 @@
 
 use crate::id::OperationId;
 use crate::journal::{Journal, Recovery};
+pub use crate::monitoring::{MonitoringRoutes, serve_monitoring, transport_counters};
 pub use crate::native::connections::Connections;
 pub use crate::native::frame;
 pub use crate::native::serve::{RequestRoute, serve_client};

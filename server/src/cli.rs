@@ -5,13 +5,12 @@ use crate::cluster::{self, Cluster, ClusterMember, HostPort, node};
 use crate::exit_error::ExitError;
 use crate::log::LogOptions;
 use crate::offline;
-use crate::record;
-use crate::security::SecurityOptions;
 use crate::size;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use seedfast_core::NodeId;
 use seedfast_core::groups::MAX_GROUPS;
 use seedfast_core::paxos::NEWEST_VERSION;
+use seedfast_node::__private::assembly::ServerFlags;
 use std::path::PathBuf;
 
 pub(crate) use crate::cluster::name;
@@ -229,49 +228,25 @@ pub(crate) struct Serve {
     /// The data directory
     #[arg(long, value_name = "DIR")]
     pub(crate) data: PathBuf,
-    /// Client listen address [default: the one in --cluster]
-    #[arg(long, value_name = "HOST:PORT")]
-    pub(crate) listen: Option<HostPort>,
-    /// Peer listen address [default: the one in --cluster]
-    #[arg(long, value_name = "HOST:PORT")]
-    pub(crate) listen_peers: Option<HostPort>,
     /// Listen address for native clients, which have sessions and execute each command exactly once; further groups
     /// use the next ports
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) native: Option<HostPort>,
-    /// Listen address for /livez, /readyz, /stoppable and /metrics over HTTP
-    #[arg(long, value_name = "HOST:PORT")]
-    pub(crate) metrics: Option<HostPort>,
     /// Take over from leaders with a lower priority, 0 to 255 [default: 0, and 1 in an equal share of several groups]
     #[arg(long, value_name = "N")]
     pub(crate) priority: Option<u8>,
     /// Whether a state that is outvoted, or damaged in memory, is replaced without waiting for SEEDFAST ADOPT
     #[arg(long, value_name = "MODE", value_enum, default_value_t)]
     pub(crate) repair: RepairMode,
-    /// Whether to connect to the other replicas over RDMA
-    #[arg(long, value_name = "WHEN", value_enum, default_value_t)]
-    pub(crate) rdma: crate::security::RdmaUse,
     /// Let leaders write accepts into this replica's memory by RDMA. On a DAX device they count as votes at once, so its platform must make the card's writes durable
     #[arg(long, value_name = "DAX-DEVICE")]
     #[expect(clippy::option_option, reason = "the flag is optional, and so is its value")]
     pub(crate) one_sided: Option<Option<PathBuf>>,
-    /// Spin instead of sleeping while no other thread needs the CPU: the lowest latency, but it occupies one CPU
-    #[arg(long)]
-    pub(crate) busy_poll: bool,
-    /// Terminate at the end of standard input, for a replica that must not outlive its parent process
-    #[arg(long)]
-    pub(crate) with_parent: bool,
     /// Write every step of the protocol to this file, for the judges of a simulator that runs this program.
     #[arg(long, value_name = "FILE", hide = true)]
     pub(crate) observations: Option<PathBuf>,
     #[command(flatten)]
-    pub(crate) record: record::RecordOptions,
-    #[command(flatten)]
-    pub(crate) backend: BackendOptions,
-    #[command(flatten)]
-    pub(crate) log: LogOptions,
-    #[command(flatten)]
-    pub(crate) security: SecurityOptions,
+    pub(crate) server: ServerFlags,
 }
 
 /// Who starts a repair.

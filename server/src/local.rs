@@ -9,7 +9,7 @@ use crate::identity::{DirectoryIdentity, FILE};
 use crate::machine::{STORE_PROGRAM, ServedMachine};
 use crate::size;
 use seedfast_core::NodeId;
-use seedfast_node::__private::local::{LocalCluster, format_all};
+use seedfast_node::__private::local::{LocalCluster, LocalLayout};
 use std::path::{Path, PathBuf};
 
 /// Distance from the ports for clients up to the ports for replicas.
@@ -33,20 +33,20 @@ pub(crate) fn run(options: cli::Local, machine: ServedMachine) -> Result<(), Exi
         backend: options.backend,
         log: options.log,
     };
-    local.run(move |directory, children| {
-        let (options, machine) = (&options, &machine);
-        let cluster = cluster(options)?;
-        if !exists(&cluster, options, machine, directory)? {
-            let make = |node, data: &Path| format::make(&identity(&cluster, options, machine, node), data);
-            format_all(&cluster, |node| data(directory, node), make)?;
-        }
-        for replica in &cluster.replicas {
-            let native = machine.name.iter().flat_map(|_| ["--native".into(), native(replica).into()]);
-            children.spawn(&cluster, replica, &data(directory, replica.node), native.collect())?;
-        }
-        print_addresses(&cluster, machine);
-        Ok(())
-    })
+    local.run(
+        (options, machine),
+        |(options, machine), directory| {
+            let cluster = cluster(options)?;
+            let is_new = !exists(&cluster, options, machine, directory)?;
+            Ok(LocalLayout { hint: hint(&cluster, machine), cluster, is_new })
+        },
+        |(options, machine), cluster, node, data| {
+            format::make(&identity(cluster, options, machine, node), data)
+        },
+        |(_, machine), replica| {
+            machine.name.iter().flat_map(|_| ["--native".into(), native(replica).into()]).collect()
+        },
+    )
 }
 
 /// Returns the identity of replica `node`.
@@ -127,12 +127,10 @@ fn native(replica: &ClusterMember) -> String {
     format!("{}:{}", replica.clients.host, replica.clients.port + NATIVE_ABOVE)
 }
 
-fn print_addresses(cluster: &Cluster, machine: &ServedMachine) {
-    if machine.name.is_some() {
-        let addresses =
-            cluster.replicas.iter().map(|replica| format!("{}={}", replica.node.0, native(replica)));
-        print_line!("native clients connect to: {}", addresses.collect::<Vec<_>>().join(","));
-    } else if let Some(first) = cluster.replicas.first() {
-        print_line!("connect with: redis-cli -c -p {}", first.clients.port);
+fn hint(cluster: &Cluster, machine: &ServedMachine) -> String {
+    if machine.name.is_none() {
+        return format!("connect with: redis-cli -c -p {}", cluster.replicas[0].clients.port);
     }
+    let addresses = cluster.replicas.iter().map(|replica| format!("{}={}", replica.node.0, native(replica)));
+    format!("native clients connect to: {}", addresses.collect::<Vec<_>>().join(","))
 }

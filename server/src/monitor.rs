@@ -21,11 +21,12 @@ use seedfast_core::id::MAX_NODES;
 use seedfast_core::paxos::{Members, NEWEST_VERSION, ReplicaStatus};
 use seedfast_core::runtime::Runtime;
 use seedfast_core::runtime::drive::Stop;
-use seedfast_core::transport::{MeshCounters, MeshView};
+use seedfast_core::transport::MeshView;
 use seedfast_core::{Duration, PeerSet};
 use seedfast_kv::Store;
 use seedfast_kv::server::RespService;
 use seedfast_node::__private::directory::log_write_strategy;
+use seedfast_node::__private::listeners::transport_counters;
 use seedfast_runtime_real::device::WriteStrategy;
 use seedfast_runtime_real::{Abilities, IoBackend, RealRuntime, open_more_files};
 use std::fmt::{Display, Write};
@@ -194,7 +195,7 @@ impl Monitor {
         let counts = self.mesh.counts();
         line(text, "peers_connected", self.mesh.connected_peers().len());
         line(text, "peers_heard", self.mesh.connected_peers().len()); // The name in 0.1.0.
-        for (name, _, value) in transport(&counts) {
+        for (name, _, value) in transport_counters(&counts) {
             line(text, name, value);
         }
         let rdma = self.runtime.rdma_counts();
@@ -389,24 +390,4 @@ fn leaderless(connected: PeerSet) {
 
 fn line(text: &mut String, name: &str, value: impl Display) {
     let _ = write!(text, "{name}:{value}\r\n");
-}
-
-/// Returns each counter of the transport with its name and description.
-fn transport(counts: &MeshCounters) -> [(&'static str, &'static str, u64); 6] {
-    [
-        ("peers_frames_sent", "Frames handed to streams to peers.", counts.sent),
-        ("peers_frames_received", "Complete frames received from peers.", counts.received),
-        (
-            "peers_frames_dropped",
-            "Frames dropped because the queue was full or no stream was open.",
-            counts.dropped,
-        ),
-        (
-            "peers_frames_oversized",
-            "Frames dropped because they exceed the size limit, which is a bug.",
-            counts.oversized,
-        ),
-        ("peers_links_opened", "Streams to peers that were opened and answered.", counts.links),
-        ("peers_refused", "Streams from and to peers that ended because of invalid data.", counts.refused),
-    ]
 }

@@ -35,12 +35,12 @@ pub(crate) fn check(options: &cli::Serve, identity: &DirectoryIdentity) -> Resul
         )));
     }
     let conflicts = [
-        (options.rdma == RdmaUse::Never, "needs RDMA: add --rdma prefer or --rdma require"),
+        (options.server.rdma == RdmaUse::Never, "needs RDMA: add --rdma prefer or --rdma require"),
         (
-            options.security.has_peer_tls(),
+            options.server.security.has_peer_tls(),
             "would bypass the TLS between replicas: use --peer-secret-file instead",
         ),
-        (options.record.is_enabled(), "cannot be recorded: leave out --record"),
+        (options.server.record.is_enabled(), "cannot be recorded: leave out --record"),
         (identity.groups > 1, "supports only one group: leave it out"),
     ];
     match conflicts.iter().find(|(applies, _)| *applies && options.one_sided.is_some()) {

@@ -7,34 +7,33 @@ use crate::admin::Admin;
 use crate::advice::RepairAdvice;
 use crate::blank;
 use crate::cli;
-use crate::cluster::{Cluster, ClusterMember};
+use crate::cluster::{Cluster, ClusterMember, HostPort};
 use crate::directory;
 use crate::election;
-use crate::ending::{self, AfterRun};
+use crate::ending::ReplicaShutdown;
 use crate::exit_error::ExitError;
 use crate::format::{config, limits};
 use crate::identity::{DirectoryIdentity, journal};
-use crate::listeners::{self, Listeners, PROBATION};
 use crate::machine::ServedMachine;
 use crate::monitor::Monitor;
 use crate::peers;
 use crate::record::{self, RecordedReplica};
 use crate::region;
 use crate::roster::{self, Roster};
-use crate::security::{Audience, Credentials, ObservationSink, RdmaUse, SecureRuntime};
+use crate::security::{Credentials, ObservationSink, RdmaUse};
 use crate::shared_replica::SharedReplica;
 use seedfast_core::PeerSet;
 use seedfast_core::groups::Groups;
 use seedfast_core::journal::DeviceOrigin;
 use seedfast_core::paxos::{Config, Replica};
+use seedfast_core::runtime::Runtime;
 use seedfast_core::runtime::clients::{self, Clients};
-use seedfast_core::runtime::drive::{DriveEnd, Ports, Stop, drive, start};
-use seedfast_core::runtime::{Listener, Membership, Runtime};
+use seedfast_core::runtime::drive::{DriveEnd, Ports, drive, start};
+use seedfast_kv::native::{self, Connections};
 use seedfast_kv::server::{self, RespService, Settings};
 use seedfast_kv::slot_map::GroupSlots;
-use seedfast_node::__private::listeners::resident_limits;
-use seedfast_runtime_real::RealRuntime;
-use std::cell::Cell;
+use seedfast_node::__private::assembly::{self, AfterRun, ProcessOwner, ServerAssembly};
+use seedfast_node::__private::listeners::{PROBATION, admit, resident_limits};
 use std::fs;
 use std::io::Write;
 use std::path::Path;
@@ -46,13 +45,13 @@ use tracing::{error_span, info};
 /// # Errors
 /// The replica cannot start, or cannot continue.
 pub(crate) fn run(options: cli::Serve, machine: ServedMachine) -> Result<(), ExitError> {
-    options.log.begin();
+    options.server.log.begin();
     election::check_lease(options.election_timeout, options.clock_drift)?;
     let identity = DirectoryIdentity::read(&options.data)?;
     machine.check(&identity, &options.data)?;
     directory::sync(&options.data)?;
     // `seedfast replay` can create only the store.
-    machine.only_for_store("--record", options.record.is_enabled())?;
+    machine.only_for_store("--record", options.server.record.is_enabled())?;
     if machine.name.is_some() && options.native.is_none() {
         return Err(ExitError::usage("--native is missing: name the address at which clients send commands"));
     }
@@ -62,15 +61,13 @@ pub(crate) fn run(options: cli::Serve, machine: ServedMachine) -> Result<(), Exi
     let who = cli::MemberArgs { id: options.id.unwrap_or(identity.node), cluster };
     check(&who, &options.data, &identity, &lost_journal(&options, &who.cluster, &identity))?;
     region::check(&options, &identity)?;
-    seedfast_runtime_real::keep_freed_memory();
-    let runtime = options.backend.runtime_options().busy_poll(options.busy_poll);
-    let ended = seedfast_runtime_real::run(runtime, move |runtime| {
-        node(runtime, options, who.cluster, identity, machine)
-    });
-    match ended.map_err(|why| ExitError::usage(why.to_string()))?? {
-        AfterRun::Nothing => Ok(()),
-        AfterRun::Restart => record::again(),
+    let flags = options.server.clone();
+    let main = move |assembly| node(assembly, options, who.cluster, identity, machine);
+    match assembly::run(flags, ProcessOwner::Server, main)? {
+        AfterRun::Nothing => info!("the replica stopped on request"),
+        AfterRun::Restart => record::again()?,
     }
+    Ok(())
 }
 
 /// Returns the replicas on the command line, of which those of `--peer` take precedence.
@@ -83,7 +80,7 @@ fn given(options: &cli::Serve, cluster: &Cluster) -> Vec<ClusterMember> {
 
 /// Returns the next step if this replica's journal is missing.
 fn lost_journal(options: &cli::Serve, cluster: &Cluster, identity: &DirectoryIdentity) -> String {
-    let (members, access) = (given(options, cluster), options.security.for_tools());
+    let (members, access) = (given(options, cluster), options.server.security.for_tools());
     let advice = RepairAdvice { identity, members, used: PeerSet::EMPTY, running: None, access };
     let repair = advice.for_lost(identity.node, &options.data.to_string_lossy());
     format!("put the whole journal back; if it is lost, move the directory away and {repair}")
@@ -92,10 +89,12 @@ fn lost_journal(options: &cli::Serve, cluster: &Cluster, identity: &DirectoryIde
 /// Returns the flags that all replicas of a cluster need if one has them.
 fn shared_flags(options: &cli::Serve) -> Vec<String> {
     let drift = options.clock_drift.map(|drift| ["--clock-drift".into(), drift.to_string()]);
-    let rdma = (options.rdma != RdmaUse::Never).then(|| ["--rdma".into(), crate::log::word(options.rdma)]);
+    let rdma = (options.server.rdma != RdmaUse::Never)
+        .then(|| ["--rdma".into(), crate::log::word(options.server.rdma)]);
     let millis = options.election_timeout.map(|timeout| timeout.as_nanos() / 1_000_000);
     let timeout = millis.map(|millis| [election::FLAG.into(), format!("{millis}ms")]);
     options
+        .server
         .security
         .for_serve()
         .into_iter()
@@ -141,14 +140,14 @@ fn same_members(cluster: &Cluster, identity: &DirectoryIdentity) -> bool {
     cluster.voters() == identity.members.voters()
 }
 
-/// Runs a complete replica on `runtime` until it terminates.
+/// Runs a complete replica until it terminates.
 async fn node(
-    runtime: RealRuntime,
+    mut assembly: ServerAssembly,
     options: cli::Serve,
     cluster: Cluster,
     identity: DirectoryIdentity,
     machine: ServedMachine,
-) -> Result<AfterRun, ExitError> {
+) -> Result<(), ExitError> {
     let (id, data) = (&identity.node, &options.data);
     let given = given(&options, &cluster);
     let me = given.iter().find(|member| member.node == *id).expect("the list was checked");
@@ -157,9 +156,9 @@ async fn node(
         file.map(file_sink)
             .map_err(|why| ExitError::usage(format!("{} cannot be opened: {why}", path.display())))
     });
-    let (credentials, observations) = (options.security.watch()?, observations.transpose()?);
-    let secure =
-        SecureRuntime { real: runtime.clone(), rdma: options.rdma.available()?, credentials, observations };
+    assembly.secure.observations = observations.transpose()?;
+    let (secure, runtime, stop) =
+        (assembly.secure.clone(), assembly.secure.real.clone(), assembly.stop.clone());
     // Acquire everything that another process may hold (device, addresses) before the replica starts.
     let mut device = directory::open_journal(&runtime, identity.media, data).await?;
     let lost = lost_journal(&options, &cluster, &identity);
@@ -170,33 +169,16 @@ async fn node(
         Some(path) => Some(region::open(&runtime, path.as_deref(), data, &identity).await?),
         None => None,
     };
-    let here = options.listen.as_ref().unwrap_or(&me.clients);
-    let listener = listeners::listen(&secure, Audience::Clients, "clients", here).await?;
-    let native = match &options.native {
-        Some(address) => listeners::listen_native(&secure, address, identity.groups).await?,
-        None => Vec::new(),
-    };
-    let watchers = match &options.metrics {
-        Some(address) => {
-            Some(listeners::listen(&secure, Audience::Monitoring, "monitoring clients", address).await?)
-        }
-        None => None,
-    };
-    let own = options.listen_peers.as_ref().unwrap_or(&me.peers).to_string();
-    let place = |peer: &ClusterMember| {
-        (peer.node, if peer.node == *id { own.clone() } else { peer.peers.to_string() })
-    };
-    let members = given.iter().map(place).collect();
-    let membership = Membership { cluster: identity.cluster, me: *id, members };
-    let mut endpoint = listeners::open_mesh(&secure, membership, identification, &own).await?;
-    // No connection is accepted before this task next waits.
-    options.security.check(Audience::Peers, endpoint.address())?;
-    for listener in [&listener].into_iter().chain(&native) {
-        options.security.check(Audience::Clients, &listener.address())?;
+    let here = options.server.listen.as_ref().unwrap_or(&me.clients);
+    let listener = assembly.listen("clients", here).await?;
+    let mut native = Vec::new();
+    for address in native_addresses(&options, identity.groups)? {
+        native.push(assembly.listen("native clients", &address).await?);
     }
+    let mut endpoint = assembly.open_ports(identity.cluster, me, &given, identification).await?;
     endpoint.pin(given.iter().map(|member| member.node).collect());
     let has_moved = options.peer.iter().any(|peer| peer.node == *id);
-    endpoint.announce(&roster::announcement(me, has_moved, options.listen.as_ref()));
+    endpoint.announce(&roster::announcement(me, has_moved, options.server.listen.as_ref()));
     let roster = Roster::new(&given, endpoint.watch());
 
     let clients = Clients::with_limits(resident_limits(clients::Limits::SHIPPED));
@@ -227,7 +209,7 @@ async fn node(
         let mut replica = replica.map_err(|why| ExitError::usage(why.to_string()))?;
         replica.set_restored(identity.is_restored());
         let shared = SharedReplica::new(group, replica, service.clone(), roster.clone());
-        let record = options.record.of_group(group, identity.groups);
+        let record = options.server.record.of_group(group, identity.groups);
         processes.push(RecordedReplica::begin(
             record,
             &config,
@@ -247,39 +229,37 @@ async fn node(
         identity: identity.clone(),
         roster: roster.clone(),
         flags: shared_flags(&options),
-        access: options.security.for_tools(),
+        access: options.server.security.for_tools(),
     });
     monitor.register(&service);
     admin.register(&service);
     admin.supervise_repairs(options.repair);
     runtime.spawn(admin.clone().keep_priorities());
     runtime.spawn(monitor.clone().record_upgrade(data.clone()));
-    monitor.introduce(&here.to_string(), &own);
+    monitor
+        .introduce(&here.to_string(), &options.server.listen_peers.as_ref().unwrap_or(&me.peers).to_string());
 
-    let mut listeners = Listeners::open(&runtime, listener, &service, &clients);
+    let (resp, all, connections) = (service.clone(), clients.clone(), Connections::default());
+    assembly.accept("a client", listener, move |stream| server::serve(resp.clone(), stream, all.connect()));
     for (listener, group) in native.into_iter().zip(identity.slot_map().iter()) {
-        listeners.native(&runtime, listener, group, &clients);
+        let shared = (secure.clone(), clients.clone(), group, connections.clone());
+        assembly.accept("a native client", listener, move |mut stream| {
+            let (secure, clients, group, connections) = shared.clone();
+            async move {
+                if admit(&secure.real, &secure.credentials, &mut stream).await {
+                    native::serve(secure.real, stream, clients.connect(), group, connections).await;
+                }
+            }
+        });
     }
-    if let Some(listener) = watchers {
-        Listeners::watchers(&runtime, listener, &service);
-    }
+    assembly.monitor(Rc::new(service.clone()));
     runtime.spawn(server::watch(runtime.alarm(), clients.clone(), service.clone(), server::watch::PERIOD));
-    let stop = Stop::default();
     runtime.spawn(monitor.clone().report(service.clone(), stop.clone()));
 
     let renewal = record::first_of(
         processes.iter().map(|process| process.renewal(&runtime, *id, endpoint.watch())).collect(),
     );
-    let next = Rc::new(Cell::new(AfterRun::Nothing));
-    runtime.spawn(ending::shut_down(
-        admin,
-        options.with_parent,
-        renewal,
-        next.clone(),
-        service,
-        listeners,
-        stop.clone(),
-    ));
+    assembly.supervise(Rc::new(ReplicaShutdown { admin, service, connections }), renewal);
     let mut ports = Ports { endpoint, devices, clients, stop };
     let mut groups = Groups::new(identity.slot_map().first, processes);
     if is_new_founder {
@@ -296,18 +276,21 @@ async fn node(
         return Err(monitor.disowned(data));
     }
     match ended {
-        DriveEnd::Stopped => {
-            if next.get() == AfterRun::Nothing {
-                info!("the replica stopped on request");
-            }
-            Ok(next.get())
-        }
+        DriveEnd::Stopped => Ok(()),
         DriveEnd::Halted(why) if monitor.has_begun() => {
             Err(ExitError::halted(format!("{}: {why}", path.display())))
         }
         // The replica did not start: the error concerns its data directory, of which nothing was changed.
         DriveEnd::Halted(why) => Err(ExitError::usage(format!("{}: {why}", path.display()))),
     }
+}
+
+/// Returns the address for the native clients of each group. They have consecutive ports.
+fn native_addresses(options: &cli::Serve, groups: u8) -> Result<Vec<HostPort>, ExitError> {
+    let Some(first) = &options.native else { return Ok(Vec::new()) };
+    let too_high = || ExitError::usage(format!("--native: {groups} ports are needed: name a lower one"));
+    let last = first.port.checked_add(u16::from(groups) - 1).ok_or_else(too_high)?;
+    Ok((first.port..=last).map(|port| HostPort { port, ..first.clone() }).collect())
 }
 
 fn settings(roster: &Roster, identity: &DirectoryIdentity) -> Settings {

@@ -3,11 +3,12 @@
 use crate::encode;
 use crate::encoding::{DecodeFailure, MESSAGE_LEVELS, decode_bounded};
 use crate::limits::{QueueAccount, SizeLimits};
+use crate::metrics::MetricSet;
 use seedfast_boundary::__private::{HostNote, OWN_MESSAGES, QueueRelease, note};
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{
-    Duration, GroupId, Input, Kind, NodeId, Now, ObservationKind, Outbox, Output, PeerSet, Process, Start,
-    TimerId,
+    Duration, GroupId, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Output, PeerSet, Process,
+    Start, TimerId,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -48,9 +49,20 @@ pub trait TypedProcess: Sized {
         None
     }
 
-    /// Describes the current state for readers of `replay --at`.
+    /// Describes the current state for readers of `replay --at` and of `status`.
     fn describe_state(&self) -> Option<String> {
         None
+    }
+
+    /// Adds the node's own counters and gauges. The host of a `Protocol` calls it between bursts, when monitoring asks.
+    fn report_metrics(&self, _metrics: &mut MetricSet) {}
+
+    /// Checks that clients should be sent to this node, for `/readyz` and `status`. `now` is the monotonic time.
+    ///
+    /// # Errors
+    /// The reason why not, such as "no leader is known". The node receives requests either way.
+    fn check_readiness(&self, _now: Instant) -> Result<(), String> {
+        Ok(())
     }
 }
 

@@ -7,122 +7,12 @@ use super::info;
 use super::service::RespService;
 use alloc::boxed::Box;
 use alloc::string::String;
-use alloc::vec::Vec;
-use core::fmt::Write;
-use seedfast_core::runtime::{Stream, read, write_all};
-
-/// The maximum length of a request in bytes.
-const LONGEST: usize = 8 << 10;
+use seedfast_core::runtime::Stream;
+use seedfast_runtime::__private::{MonitoringRoutes, serve_monitoring};
 
 /// Replies to one request and closes the stream.
-pub async fn serve<S: Stream>(service: RespService, mut stream: S) {
-    let mut request = Vec::new();
-    let end = loop {
-        if let Some(end) = request.windows(4).position(|window| window == b"\r\n\r\n") {
-            break Some(end);
-        }
-        if request.len() >= LONGEST {
-            break None;
-        }
-        let most = LONGEST - request.len();
-        match read(&mut stream, &mut request, most).await {
-            // The client has closed the stream before its request was complete.
-            Ok(0) | Err(_) => return,
-            Ok(_) => {}
-        }
-    };
-    let reply = match end {
-        Some(end) => answer(&request[..end], &service),
-        None => {
-            HttpResponse::plain("431 Request Header Fields Too Large", "the request is longer than 8 KiB")
-        }
-    };
-    let mut bytes = String::new();
-    let _ = write!(
-        bytes,
-        "HTTP/1.1 {}\r\nContent-Type: {}\r\nContent-Length: {}\r\nCache-Control: no-store\r\n\
-         Connection: close\r\n{}\r\n",
-        reply.status,
-        reply.kind,
-        reply.body.len(),
-        if reply.status.starts_with("405") { "Allow: GET, HEAD\r\n" } else { "" },
-    );
-    if !reply.head_only {
-        bytes.push_str(&reply.body);
-    }
-    if write_all(&mut stream, bytes.as_bytes()).await.is_err() {
-        return;
-    }
-    stream.close();
-    // Closing a socket with unread bytes resets the connection, and the client could lose the reply.
-    let mut rest = Vec::new();
-    while rest.len() < LONGEST && matches!(read(&mut stream, &mut rest, LONGEST).await, Ok(1..)) {}
-}
-
-struct HttpResponse {
-    status: &'static str,
-    kind: &'static str,
-    body: String,
-    head_only: bool,
-}
-
-const PLAIN: &str = "text/plain; charset=utf-8";
-
-impl HttpResponse {
-    fn plain(status: &'static str, text: &str) -> Self {
-        HttpResponse { status, kind: PLAIN, body: [text, "\n"].concat(), head_only: false }
-    }
-
-    fn of_probe(result: Result<(), String>, state: &str) -> Self {
-        match result {
-            Ok(()) => Self::plain("200 OK", state),
-            Err(why) => Self::plain("503 Service Unavailable", &["not ", state, ": ", &why].concat()),
-        }
-    }
-}
-
-fn answer(head: &[u8], service: &RespService) -> HttpResponse {
-    let malformed = || HttpResponse::plain("400 Bad Request", "that is no HTTP/1.1 request");
-    let Ok(head) = core::str::from_utf8(head) else { return malformed() };
-    let mut lines = head.split("\r\n");
-    let mut line = lines.next().unwrap_or_default().split(' ');
-    let (Some(method), Some(target), Some(version), None) =
-        (line.next(), line.next(), line.next(), line.next())
-    else {
-        return malformed();
-    };
-    // RFC 9112, section 3.2: a request of version 1.1 names its host, once; section 5.1: no blank before the colon.
-    let mut hosts = 0;
-    for line in lines {
-        let Some((name, _)) = line.split_once(':') else { return malformed() };
-        if name.is_empty() || name.contains([' ', '\t']) {
-            return malformed();
-        }
-        hosts += u8::from(name.eq_ignore_ascii_case("host"));
-    }
-    match version {
-        "HTTP/1.1" if hosts == 1 => {}
-        "HTTP/1.0" if hosts <= 1 => {}
-        "HTTP/1.0" | "HTTP/1.1" => return malformed(),
-        _ => return HttpResponse::plain("505 HTTP Version Not Supported", "only HTTP/1.1 is supported"),
-    }
-    if !["GET", "HEAD"].contains(&method) {
-        return HttpResponse::plain("405 Method Not Allowed", "only GET and HEAD are answered here");
-    }
-    let path = target.split('?').next().unwrap_or_default();
-    let reply = match path {
-        "/live" | "/livez" => HttpResponse::plain("200 OK", "live"),
-        "/ready" | "/readyz" => HttpResponse::of_probe(service.ready(), "ready"),
-        "/stoppable" => HttpResponse::of_probe(service.may_stop(), "stoppable"),
-        "/metrics" => HttpResponse {
-            status: "200 OK",
-            kind: "text/plain; version=0.0.4; charset=utf-8",
-            body: info::metrics(service),
-            head_only: false,
-        },
-        _ => HttpResponse::plain("404 Not Found", "there are /live, /ready, /stoppable and /metrics"),
-    };
-    HttpResponse { head_only: method == "HEAD", ..reply }
+pub async fn serve<S: Stream>(service: RespService, stream: S) {
+    serve_monitoring(&service, stream).await;
 }
 
 impl RespService {
@@ -131,8 +21,19 @@ impl RespService {
     pub fn set_spare_check(&self, check: impl Fn() -> Result<(), String> + 'static) {
         *self.0.spare.borrow_mut() = Some(Box::new(check));
     }
+}
 
-    fn may_stop(&self) -> Result<(), String> {
+#[doc(hidden)]
+impl MonitoringRoutes for RespService {
+    fn check_ready(&self) -> Result<(), String> {
+        self.ready()
+    }
+
+    fn metrics_text(&self) -> String {
+        info::metrics(self)
+    }
+
+    fn check_stoppable(&self) -> Result<(), String> {
         self.ready()?;
         self.0.spare.borrow().as_ref().map_or(Ok(()), |check| check())
     }

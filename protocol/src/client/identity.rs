@@ -60,6 +60,16 @@ fn choose(replies: &[(ClusterId, ListFit)], listed: usize) -> Option<(ClusterId,
     (!is_tied && (fits || has_majority)).then_some((best.0, fits && has_majority))
 }
 
+/// Returns the cluster that a list stands for, given all of its nodes that have responded.
+pub(crate) fn listed_cluster<'a>(
+    list: &Cluster,
+    found: impl Iterator<Item = (NodeId, &'a NodeIntroduction)>,
+) -> Option<ClusterId> {
+    let replies: Vec<_> =
+        found.map(|(node, found)| (found.cluster, fit(list, node, &found.members))).collect();
+    choose(&replies, list.replicas.len()).map(|(cluster, _)| cluster)
+}
+
 impl ExpectedCluster {
     /// Checks the node at the other end of a new connection.
     pub(super) fn admit(

@@ -3,6 +3,10 @@
 
 mod connection;
 mod identity;
+mod status;
+
+pub(crate) use identity::listed_cluster;
+pub(crate) use status::ask_for_status;
 
 use crate::retry::{ATTEMPT_TIMEOUT, AttemptFailure, RequestAttempts};
 use crate::serve::members::{DEFAULT_PORT, loopback};

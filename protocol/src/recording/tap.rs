@@ -43,6 +43,12 @@ impl RecordingTap {
         move || is_needed.as_ref().is_some_and(|is_needed| is_needed())
     }
 
+    /// Returns a function that says whether turns are still being recorded, if a recording was begun.
+    pub(crate) fn is_active(&self) -> impl Fn() -> Option<bool> + use<> {
+        let is_active = self.recorder.as_ref().map(WatchedRecorder::is_active);
+        move || is_active.as_ref().map(|is_active| is_active())
+    }
+
     /// Marks the end of the run, and waits a limited time for the file.
     pub(crate) fn finish(self, end: &DriveEnd) {
         if let Some(recorder) = self.recorder {

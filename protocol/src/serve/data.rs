@@ -12,7 +12,6 @@ use seedfast_node::__private::cluster::Cluster;
 use seedfast_node::__private::directory::{self, StorageKind};
 use seedfast_node::__private::exit_error::ExitError;
 use seedfast_node::__private::identity::{self, IdentityFormat, MissingIdentityAdvice, UnusableIdentity};
-use seedfast_node::__private::shell::print_line;
 use seedfast_node::__private::size;
 use std::path::{Path, PathBuf};
 use twox_hash::XxHash3_128;
@@ -58,8 +57,8 @@ fn cluster_id(protocol: &str, name: Option<&str>, members: &Cluster) -> ClusterI
     ClusterId(XxHash3_128::oneshot(format!("seedfast protocol {protocol}\n{cluster}\n").as_bytes()))
 }
 
-/// Runs `format`.
-pub(super) fn format(definition: &ProtocolDefinition, options: &FormatNodeArgs) -> Result<(), ExitError> {
+/// Runs `format`, and returns the line to print.
+pub(super) fn format(definition: &ProtocolDefinition, options: &FormatNodeArgs) -> Result<String, ExitError> {
     let FormatNodeArgs { id, cluster, port, data, name, device } = options;
     let name = name.as_deref().or(cluster.is_none().then_some(LOCAL_NAME));
     let cluster = members::or_default(definition, cluster.as_ref(), *port)?;
@@ -68,14 +67,13 @@ pub(super) fn format(definition: &ProtocolDefinition, options: &FormatNodeArgs) 
     let data = data.clone().unwrap_or_else(|| default_directory(definition, *id));
     let identity = NodeIdentity::new(definition, name, &cluster, *id, device);
     identity.create(definition, &data)?;
-    print_line(format_args!(
+    Ok(format!(
         "{}: node {} of cluster {:032x}, with a device of {}",
         data.display(),
         id.0,
         identity.cluster.0,
         size::print(identity.size)
-    ));
-    Ok(())
+    ))
 }
 
 impl NodeIdentity {

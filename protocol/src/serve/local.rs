@@ -6,34 +6,50 @@ use super::options::{DeviceArgs, LocalNodesArgs};
 use crate::definition::ProtocolDefinition;
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_node::__private::cluster::Cluster;
+use seedfast_node::__private::cluster::{Cluster, HostPort};
 use seedfast_node::__private::exit_error::ExitError;
-use seedfast_node::__private::local::{Children, LocalCluster, format_all};
-use seedfast_node::__private::shell::{print_line, quoted};
+use seedfast_node::__private::local::{LocalCluster, LocalLayout};
+use seedfast_node::__private::shell::quoted;
 use seedfast_node::__private::{identity, listeners, size};
 use std::path::Path;
 use tracing::warn;
 
 /// Runs a cluster until this process is asked to terminate.
 pub(super) fn run(definition: ProtocolDefinition, options: LocalNodesArgs) -> Result<(), ExitError> {
-    options.node.settings(&definition)?;
+    options.settings.values(&definition)?;
     let local = LocalCluster {
         program: definition.name,
         noun: "node",
         data: options.data.clone(),
         restarts: true,
-        backend: options.node.backend,
-        log: options.node.log,
+        backend: options.backend,
+        log: options.log,
     };
-    local.run(move |directory, children| start(&definition, &options, directory, children))
+    local.run(
+        (definition, options),
+        |(definition, options), directory| examine(definition, options, directory),
+        |(definition, options), cluster, node, data| {
+            NodeIdentity::new(definition, Some(LOCAL_NAME), cluster, node, &options.device)
+                .create(definition, data)
+        },
+        |(_, options), member| {
+            let metrics =
+                metrics_address(options, member.node).map(|address| format!("--metrics={address}").into());
+            options.settings.flags().chain(options.record.flags()).chain(metrics).collect()
+        },
+    )
 }
 
-fn start(
+fn metrics_address(options: &LocalNodesArgs, node: NodeId) -> Option<HostPort> {
+    let first = options.metrics.clone()?;
+    Some(HostPort { port: first.port + u16::from(node.0), ..first })
+}
+
+fn examine(
     definition: &ProtocolDefinition,
     options: &LocalNodesArgs,
     directory: &Path,
-    children: &mut Children,
-) -> Result<(), ExitError> {
+) -> Result<LocalLayout, ExitError> {
     let data = |node| node_directory(directory, node);
     let existing = PeerSet::first(MAX_NODES).iter().map(data).find(|data| data.join(identity::FILE).exists());
     let existing = existing.map(|data| NodeIdentity::read(definition, &data)).transpose()?;
@@ -46,20 +62,11 @@ fn start(
         for node in cluster.voters().iter() {
             check_existing(definition, &cluster, node, &data(node), &options.device)?;
         }
-    } else {
-        if let Some(directory) = options.node.record.used_directory() {
-            warn!(
-                "{} is not empty, and `show` would draw an earlier cluster's recordings with these: choose another --record",
-                directory.display()
-            );
-        }
-        format_all(&cluster, data, |node, data| {
-            NodeIdentity::new(definition, Some(LOCAL_NAME), &cluster, node, &options.device)
-                .create(definition, data)
-        })?;
-    }
-    for member in &cluster.replicas {
-        children.spawn(&cluster, member, &data(member.node), options.node.for_child())?;
+    } else if let Some(directory) = options.record.used_directory() {
+        warn!(
+            "{} is not empty, and `show` would draw an earlier cluster's recordings with these: choose another --record",
+            directory.display()
+        );
     }
     let program = quoted(&std::env::args_os().next().unwrap_or_default().to_string_lossy());
     let flag = match options.port {
@@ -67,8 +74,8 @@ fn start(
         members::DEFAULT_PORT => String::new(),
         port => format!(" --port {port}"),
     };
-    print_line(format_args!("send a request with: {program} call{flag} 'REQUEST'"));
-    Ok(())
+    let hint = format!("send a request with: {program} call{flag} 'REQUEST'");
+    Ok(LocalLayout { cluster, is_new: existing.is_none(), hint })
 }
 
 /// Fails if a port is taken. The cluster would lack that node, and requests might reach another cluster.

@@ -3,11 +3,17 @@
 //! - `options`: their flags; `members`: the nodes of a cluster
 //! - `data`: `format`, and the identity of a data directory
 //! - `node`: `serve`, with its `process`, its `incarnation`, its `introduction` to clients and its `monitor`
+//! - `figures`, `health`: what it counts and reports; `status`: the command that asks for that
+//! - `embedding`, `handle`: a node within an application; `panics`: a panic as an error
 //! - `shapes`: the types of its data and of its peers
 //! - `local` and `call`: the commands of these names; `notation`: requests as they are typed
 
 mod call;
 mod data;
+mod embedding;
+mod figures;
+mod handle;
+mod health;
 mod incarnation;
 pub(crate) mod introduction;
 mod local;
@@ -16,16 +22,21 @@ mod monitor;
 mod node;
 mod notation;
 mod options;
+mod panics;
 mod process;
 mod shapes;
+mod status;
 
 pub(crate) use call::call;
+pub use embedding::{FormatOptions, ServeOptions};
+pub use handle::{EmbeddedNode, NodeAddresses, NodeError};
+pub use health::NodeStatus;
 
 use crate::definition::ProtocolDefinition;
 use clap::{Command, FromArgMatches, Subcommand};
 use options::{CallArgs, NodeCommand};
 use seedfast_node::__private::exit_error::ExitError;
-use seedfast_node::__private::{cluster, log};
+use seedfast_node::__private::{cluster, log, shell};
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -54,23 +65,34 @@ pub(crate) fn main(
         Err(usage) => return usage.print(),
     };
     log::flush();
-    let Err(error) = done else { return ExitCode::SUCCESS };
-    let _ = writeln!(io::stderr(), "{program}: {error}");
-    error.code()
+    done.unwrap_or_else(|error| {
+        let _ = writeln!(io::stderr(), "{program}: {error}");
+        error.code()
+    })
 }
 
-fn execute(command: NodeCommand, definition: ProtocolDefinition, call: TypedCall) -> Result<(), ExitError> {
-    // The name becomes part of paths and of identity files.
-    cluster::name(definition.name).map_err(|why| {
+/// Checks the name of the protocol, which becomes part of paths and of identity files.
+fn check_name(definition: &ProtocolDefinition) -> Result<(), ExitError> {
+    cluster::name(definition.name).map(drop).map_err(|why| {
         ExitError::usage(format!(
             "{:?} cannot be served, because {why}: change it in `Protocol::new`",
             definition.name
         ))
-    })?;
-    match command {
+    })
+}
+
+fn execute(
+    command: NodeCommand,
+    definition: ProtocolDefinition,
+    call: TypedCall,
+) -> Result<ExitCode, ExitError> {
+    check_name(&definition)?;
+    let done = match command {
         NodeCommand::Local(options) => local::run(definition, options),
-        NodeCommand::Format(options) => data::format(&definition, &options),
-        NodeCommand::Serve(options) => node::run(definition, *options),
+        NodeCommand::Format(options) => data::format(&definition, &options).map(shell::print_line),
+        NodeCommand::Serve(options) => node::command(definition, *options),
         NodeCommand::Call(options) => call(&definition, &options),
-    }
+        NodeCommand::Status(options) => return status::run(&definition, &options),
+    };
+    done.map(|()| ExitCode::SUCCESS)
 }

@@ -1,19 +1,18 @@
-//! The periodic work of a node: it logs its connections to peers and what it has dropped, and expires those of clients.
+//! The periodic work of a node: it logs its readiness, its connections to peers and what it has dropped, and expires those of clients.
 
 use super::data::IF_LOST;
-use super::process::SilentLosses;
+use super::figures::TurnFigures;
+use super::health::ServerHealth;
 use super::shapes::PeerDifferences;
 use crate::types::ADVICE;
 use seedfast_boundary::{Duration, Instant, NodeId, PeerSet};
 use seedfast_node::__private::listeners::LoggedRefusals;
 use seedfast_node::__private::security::SecureRuntime;
-use seedfast_runtime::__private::queue_overflows;
+use seedfast_runtime::__private::{MonitoringRoutes, queue_overflows};
 use seedfast_runtime::runtime::Runtime;
 use seedfast_runtime::runtime::clients::Clients;
 use seedfast_runtime::runtime::drive::Stop;
 use seedfast_runtime::transport::{MeshView, Refused};
-use seedfast_runtime_real::RealRuntime;
-use std::cell::RefCell;
 use std::rc::Rc;
 use tracing::{info, warn};
 
@@ -46,7 +45,7 @@ struct LossWarnings {
 }
 
 impl LossWarnings {
-    fn update(&mut self, mesh: &MeshView<SecureRuntime>, losses: &SilentLosses, now: Instant) {
+    fn update(&mut self, mesh: &MeshView<SecureRuntime>, figures: &TurnFigures, now: Instant) {
         let counts = mesh.counts();
         self.oversized.update(counts.oversized, now, || {
             let (length, limit) = counts.last_oversized.unwrap_or_default();
@@ -56,10 +55,10 @@ impl LossWarnings {
         self.overflows.update(overflows, now, || {
             format!("a message was dropped, because the queue towards node {peer} is full: send no more than `cx.room_towards` allows")
         });
-        self.undecodable.update(losses.undecodable, now, || {
-            format!("{}, or upgrade this node if its peer is newer", losses.last_undecodable)
+        self.undecodable.update(figures.undecodable, now, || {
+            format!("{}, or upgrade this node if its peer is newer", figures.last_undecodable)
         });
-        self.no_space.update(losses.writes_without_space, now, || {
+        self.no_space.update(figures.device.without_space, now, || {
             "the file system is full, so nothing becomes durable: free some space".to_owned()
         });
     }
@@ -67,13 +66,13 @@ impl LossWarnings {
 
 /// Runs until a peer reports that this node was formatted again, and stops the node then.
 pub(super) async fn run(
-    runtime: RealRuntime,
-    mesh: MeshView<SecureRuntime>,
+    health: Rc<ServerHealth>,
     differences: PeerDifferences,
-    losses: Rc<RefCell<SilentLosses>>,
     clients: Clients,
     stop: Stop,
 ) {
+    let ServerHealth { runtime, mesh, hosted, .. } = &*health;
+    let mut was_ready = false;
     let mut refusals = LoggedRefusals::default();
     let mut warnings = LossWarnings::default();
     let mut reached = PeerSet::EMPTY;
@@ -89,7 +88,14 @@ pub(super) async fn run(
             };
             warn!(times = counts.refused, "a connection of a peer was refused: {why}");
         }
-        warnings.update(&mesh, &losses.borrow(), now);
+        warnings.update(mesh, &hosted.borrow().figures, now);
+        let readiness = health.check_ready();
+        if std::mem::replace(&mut was_ready, readiness.is_ok()) != was_ready {
+            match readiness {
+                Ok(()) => info!("ready"),
+                Err(why) => info!("not ready: {why}"),
+            }
+        }
         let before = std::mem::replace(&mut reached, mesh.reached_peers());
         for NodeId(peer) in reached.iter().filter(|peer| !before.contains(*peer)) {
             info!(peer, "connected to a peer");

@@ -4,13 +4,13 @@ use super::members::DEFAULT_PORT;
 use crate::definition::ProtocolDefinition;
 use clap::{Args, Subcommand};
 use seedfast_boundary::NodeId;
+use seedfast_node::__private::assembly::ServerFlags;
 use seedfast_node::__private::backend::BackendOptions;
 use seedfast_node::__private::cluster::{self, Cluster, HostPort};
 use seedfast_node::__private::directory::StorageKind;
 use seedfast_node::__private::exit_error::ExitError;
 use seedfast_node::__private::log::LogOptions;
 use seedfast_node::__private::record::RecordOptions;
-use seedfast_node::__private::security::{RdmaUse, SecurityOptions};
 use seedfast_node::__private::size;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -31,6 +31,12 @@ const CALL_EXIT_CODES: &str = "Exit codes:
   2 wrong usage; nothing was sent
   4 the request is in doubt: it may have been executed, or may be executed later";
 
+const STATUS_EXIT_CODES: &str = "Exit codes:
+  0 all members are ready, or the node of --id is
+  1 one is unreachable or not ready
+  2 wrong usage
+  3 none has reported its status";
+
 #[derive(Subcommand)]
 pub(super) enum NodeCommand {
     /// Run all nodes as real processes on this machine
@@ -44,9 +50,13 @@ pub(super) enum NodeCommand {
     /// Send a request to a running cluster, and print the response
     #[command(after_help = CALL_EXIT_CODES)]
     Call(CallArgs),
+    /// Print the readiness and the state of each member of a running cluster
+    #[command(after_help = STATUS_EXIT_CODES)]
+    Status(StatusArgs),
 }
 
 #[derive(Args)]
+#[command(mut_args(reword_recording))]
 pub(super) struct LocalNodesArgs {
     /// Number of nodes [default: that of the existing data, or of the protocol]
     #[arg(long, value_name = "N")]
@@ -57,10 +67,19 @@ pub(super) struct LocalNodesArgs {
     /// Peer port of node 0; the others use the next ports, and clients the ports 1000 above
     #[arg(long, default_value_t = DEFAULT_PORT, value_parser = clap::value_parser!(u16).range(1..=64_000))]
     pub(super) port: u16,
+    /// Listen address of node 0 for /livez, /readyz, /stoppable and /metrics; the others use the next ports
+    #[arg(long, value_name = "HOST:PORT", value_parser = first_address)]
+    pub(super) metrics: Option<HostPort>,
     #[command(flatten)]
     pub(super) device: DeviceArgs,
     #[command(flatten)]
-    pub(super) node: NodeOptions,
+    pub(super) settings: SettingArgs,
+    #[command(flatten)]
+    pub(super) backend: BackendOptions,
+    #[command(flatten)]
+    pub(super) log: LogOptions,
+    #[command(flatten)]
+    pub(super) record: RecordOptions,
 }
 
 #[derive(Args)]
@@ -105,7 +124,8 @@ impl DeviceArgs {
     }
 }
 
-#[derive(Args)]
+#[derive(Args, Clone)]
+#[command(mut_args(reword_recording))]
 pub(super) struct ServeNodeArgs {
     /// The id of this node [default: the one of the data directory]
     #[arg(long, value_name = "N", value_parser = cluster::node)]
@@ -116,51 +136,25 @@ pub(super) struct ServeNodeArgs {
     /// The data directory [default: PROTOCOL-data/node-N]
     #[arg(long, value_name = "DIR")]
     pub(super) data: Option<PathBuf>,
-    /// Client listen address [default: the one in --cluster]
-    #[arg(long, value_name = "HOST:PORT")]
-    pub(super) listen: Option<HostPort>,
-    /// Peer listen address [default: the one in --cluster]
-    #[arg(long, value_name = "HOST:PORT")]
-    pub(super) listen_peers: Option<HostPort>,
-    /// Whether to connect to the other nodes over RDMA
-    #[arg(long, value_name = "WHEN", value_enum, default_value_t)]
-    pub(super) rdma: RdmaUse,
     /// Disconnect a client whose request stays incomplete, or whose full pipeline gets no response, for this long
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = timeout)]
     pub(super) client_timeout: Duration,
-    /// Spin instead of sleeping while no other thread needs the CPU: the lowest latency, but it occupies one CPU
-    #[arg(long)]
-    pub(super) busy_poll: bool,
-    /// Terminate at the end of standard input, for a node that must not outlive its parent process
-    #[arg(long)]
-    pub(super) with_parent: bool,
     #[command(flatten)]
-    pub(super) node: NodeOptions,
+    pub(super) settings: SettingArgs,
     #[command(flatten)]
-    pub(super) security: SecurityOptions,
+    pub(super) server: ServerFlags,
 }
 
-// The flags of `serve` that `local` passes on.
-#[derive(Args)]
-#[command(mut_args(reword_recording))]
-pub(super) struct NodeOptions {
+#[derive(Args, Clone)]
+pub(super) struct SettingArgs {
     /// Give a setting of the protocol another value than its default; may be repeated
     #[arg(long = "set", value_name = "NAME=VALUE", value_parser = setting)]
     settings: Vec<(String, u64)>,
-    #[command(flatten)]
-    pub(super) backend: BackendOptions,
-    #[command(flatten)]
-    pub(super) log: LogOptions,
-    #[command(flatten)]
-    pub(super) record: RecordOptions,
 }
 
-impl NodeOptions {
+impl SettingArgs {
     /// Returns the values of all settings.
-    pub(super) fn settings(
-        &self,
-        definition: &ProtocolDefinition,
-    ) -> Result<BTreeMap<String, u64>, ExitError> {
+    pub(super) fn values(&self, definition: &ProtocolDefinition) -> Result<BTreeMap<String, u64>, ExitError> {
         let mut values = definition.default_settings();
         for (name, value) in &self.settings {
             values.insert(definition.setting_named(name).map_err(ExitError::usage)?.to_owned(), *value);
@@ -168,10 +162,9 @@ impl NodeOptions {
         Ok(values)
     }
 
-    /// Returns these flags for a child of `local`, except for those of the log and the back end.
-    pub(super) fn for_child(&self) -> Vec<OsString> {
-        let settings = self.settings.iter().map(|(name, value)| format!("--set={name}={value}").into());
-        settings.chain(self.record.flags()).collect()
+    /// Returns these flags for a child of `local`.
+    pub(super) fn flags(&self) -> impl Iterator<Item = OsString> {
+        self.settings.iter().map(|(name, value)| format!("--set={name}={value}").into())
     }
 }
 
@@ -209,6 +202,34 @@ pub(crate) struct CallArgs {
     pub(super) password_file: Option<PathBuf>,
 }
 
+#[derive(Args)]
+pub(super) struct StatusArgs {
+    /// The nodes to ask first, with their ports for peers, as for `format` [default: the cluster of `local`]
+    #[arg(long, value_name = "LIST")]
+    pub(super) cluster: Option<Cluster>,
+    /// The --port that `local` or `format` was given
+    #[arg(long, conflicts_with = "cluster", value_parser = clap::value_parser!(u16).range(1..=64_000))]
+    pub(super) port: Option<u16>,
+    /// Use only nodes that were formatted with this --name
+    #[arg(long, value_name = "NAME", value_parser = cluster::name)]
+    pub(super) name: Option<String>,
+    /// Report only this node
+    #[arg(long, alias = "node", value_name = "N", value_parser = cluster::node)]
+    pub(super) id: Option<NodeId>,
+    /// Maximum time to wait for a node
+    #[arg(long, value_name = "DURATION", default_value = "3s", value_parser = timeout)]
+    pub(super) timeout: Duration,
+    /// Print JSON, which also has the metrics of each node
+    #[arg(long)]
+    pub(super) json: bool,
+    /// Use TLS, and trust the authorities in this file
+    #[arg(long, value_name = "PEM")]
+    pub(super) tls_ca: Option<PathBuf>,
+    /// Send the first password in this file
+    #[arg(long, value_name = "FILE")]
+    pub(super) password_file: Option<PathBuf>,
+}
+
 /// Rewords the help of the flags for recordings, which is that of `seedfast-kv`.
 fn reword_recording(flag: clap::Arg) -> clap::Arg {
     match flag.get_long() {
@@ -219,6 +240,13 @@ fn reword_recording(flag: clap::Arg) -> clap::Arg {
              but not within this number of seconds after its start",
         ),
         _ => flag,
+    }
+}
+
+fn first_address(text: &str) -> Result<HostPort, String> {
+    match text.parse()? {
+        address @ HostPort { port: 1..=64_000, .. } => Ok(address),
+        _ => Err("the nodes use consecutive ports: name one from 1 to 64000".into()),
     }
 }
 

@@ -1,51 +1,73 @@
 //! The process of a real node, and what its host does with the notes of each turn.
 
+use super::figures::{CheckpointSize, TurnFigures};
 use super::shapes;
 use crate::definition::InspectableProcess;
 use crate::types::log_shapes;
 use seedfast_boundary::__private::{HostNote, with_notes};
-use seedfast_boundary::{Completion, Failure, Input, Now, Outbox, Process};
+use seedfast_boundary::{Input, Now, Outbox, PeerSet, Process};
+use seedfast_runtime::runtime::Runtime;
 use seedfast_runtime::runtime::drive::Stop;
+use seedfast_runtime_real::RealRuntime;
 use seedfast_typed::__private::TypeShapes;
 use std::cell::RefCell;
 use std::path::PathBuf;
 use std::rc::Rc;
 use tracing::{info, warn};
 
-/// Counts of what a protocol would not notice by itself.
-#[derive(Default)]
-pub(super) struct SilentLosses {
-    pub(super) undecodable: u64,
-    /// The description of the last undecodable message.
-    pub(super) last_undecodable: String,
-    pub(super) writes_without_space: u64,
+/// The process as the loop drives it. Monitoring reads it between two bursts.
+pub(super) struct SharedProcess {
+    pub(super) hosted: Rc<RefCell<HostedProcess>>,
+    pub(super) clock: RealRuntime,
 }
 
 pub(super) struct HostedProcess {
-    process: Box<dyn InspectableProcess>,
+    pub(super) process: Box<dyn InspectableProcess>,
     data: PathBuf,
     stop: Stop,
-    is_first_start: bool,
+    /// The newest members that the protocol has reported, and their version.
+    pub(super) members: (PeerSet, u64),
+    has_recovered: bool,
     /// The shapes of the log, from when it is opened. A node has one device, so further logs are not checked.
     opened: Option<TypeShapes>,
     stored: Option<TypeShapes>,
-    pub(super) losses: Rc<RefCell<SilentLosses>>,
+    pub(super) figures: TurnFigures,
     /// Why the node was stopped before it read its data.
     pub(super) refusal: Option<String>,
 }
 
 impl HostedProcess {
-    pub(super) fn new(process: Box<dyn InspectableProcess>, data: PathBuf, stop: Stop) -> Self {
-        let losses = Rc::default();
+    pub(super) fn new(
+        process: Box<dyn InspectableProcess>,
+        founders: PeerSet,
+        data: PathBuf,
+        stop: Stop,
+    ) -> Self {
         HostedProcess {
             process,
             data,
             stop,
-            is_first_start: false,
+            members: (founders, 0),
+            has_recovered: false,
             opened: None,
             stored: None,
-            losses,
+            figures: TurnFigures::default(),
             refusal: None,
+        }
+    }
+
+    pub(super) fn is_recovering(&self) -> bool {
+        self.opened.is_some() && !self.has_recovered
+    }
+
+    /// Warns at once about each further tenth of the limit, because the protocol may halt in this turn.
+    fn note_checkpoint(&mut self, size: CheckpointSize) {
+        let before = self.figures.checkpoint_percent();
+        self.figures.checkpoint = Some(size);
+        if self.figures.checkpoint_percent() / 10 > before / 10
+            && let Some(warning) = self.figures.checkpoint_warning()
+        {
+            warn!("{warning}");
         }
     }
 
@@ -66,7 +88,7 @@ impl HostedProcess {
     fn store_types(&mut self) {
         let Some(current) = &self.opened else { return };
         let updated = current.succeeding(&self.stored.clone().unwrap_or_default());
-        if self.stored.is_none() && !self.is_first_start {
+        if self.stored.is_none() && self.figures.incarnation > 1 {
             info!("the data has no record of its types, so it is taken to have those of this program");
         }
         if self.stored.as_ref() != Some(&updated)
@@ -80,30 +102,41 @@ impl HostedProcess {
         }
         self.stored = Some(updated);
     }
+
+    fn take_note(&mut self, note: HostNote) {
+        match note {
+            HostNote::Undecodable { from, why } => {
+                self.figures.undecodable += 1;
+                self.figures.last_undecodable =
+                    format!("a message of node {} was dropped, because it {why}", from.0);
+            }
+            HostNote::LogOpened(text) if self.opened.is_none() => self.check_types(log_shapes(text)),
+            HostNote::LogRecovered => {
+                self.has_recovered = true;
+                self.store_types();
+            }
+            HostNote::Checkpoint { bytes, limit } => self.note_checkpoint(CheckpointSize { bytes, limit }),
+            HostNote::Members { version, members } if version > self.members.1 => {
+                self.members = (members, version)
+            }
+            HostNote::Members { .. } | HostNote::LogOpened(_) | HostNote::Record { .. } => {}
+        }
+    }
 }
 
-impl Process for HostedProcess {
+impl Process for SharedProcess {
     fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
-        match &input {
-            Input::Start(start) => self.is_first_start = start.incarnation.0 == 1,
-            Input::Completed { result: Completion::Failed(Failure::NoSpace), .. } => {
-                self.losses.borrow_mut().writes_without_space += 1;
-            }
-            _ => {}
+        let hosted = &mut *self.hosted.borrow_mut();
+        let (ends_burst, earlier) = (matches!(input, Input::EndOfBurst), out.outputs().len());
+        hosted.figures.count_input(now.monotonic, &input);
+        for note in with_notes(out, |out| hosted.process.turn(now, input, out)) {
+            hosted.take_note(note);
         }
-        for note in with_notes(out, |out| self.process.turn(now, input, out)) {
-            match note {
-                HostNote::Undecodable { from, why } => {
-                    let mut losses = self.losses.borrow_mut();
-                    losses.undecodable += 1;
-                    losses.last_undecodable =
-                        format!("a message of node {} was dropped, because it {why}", from.0);
-                }
-                HostNote::LogOpened(text) if self.opened.is_none() => self.check_types(log_shapes(text)),
-                HostNote::LogRecovered => self.store_types(),
-                HostNote::Members { .. } => {}
-                HostNote::LogOpened(_) | HostNote::Record { .. } | HostNote::Checkpoint { .. } => {}
-            }
+        for output in out.outputs().iter().skip(earlier) {
+            hosted.figures.count_output(now.monotonic, output);
+        }
+        if ends_burst {
+            hosted.figures.count_burst(now.monotonic, self.clock.now().monotonic);
         }
     }
 }

@@ -8,6 +8,7 @@ mod failover;
 mod full_stack;
 mod judges;
 mod members;
+mod monitoring;
 mod nodes;
 mod operator;
 mod phases;

@@ -1,5 +1,6 @@
 //! The handle with which a host runs a node. It records what the judges need of each turn.
 
+use super::monitoring::SimulatedScrapes;
 use super::nodes::{NodePhase, RunningNodes};
 use super::operator::turn_on_new_disk;
 use crate::definition::InspectableProcess;
@@ -15,6 +16,7 @@ pub(super) struct WatchedProcess {
     pub(super) nodes: Rc<RunningNodes>,
     pub(super) node: NodeId,
     frame_limit: usize,
+    scrapes: SimulatedScrapes,
 }
 
 impl WatchedProcess {
@@ -22,7 +24,7 @@ impl WatchedProcess {
     pub(super) fn new(nodes: Rc<RunningNodes>, node: NodeId, process: Box<dyn InspectableProcess>) -> Self {
         nodes.slot(node).process.replace(Some(process));
         nodes.slot(node).phase.set(NodePhase::Starting);
-        WatchedProcess { nodes, node, frame_limit: 0 }
+        WatchedProcess { nodes, node, frame_limit: 0, scrapes: SimulatedScrapes::default() }
     }
 
     fn measure(&self, item: SizedItem, bytes: usize, limit: usize) {
@@ -66,12 +68,20 @@ impl Process for WatchedProcess {
         // The outbox of the loop also has the earlier turns of the burst.
         let first = out.outputs().len();
         if let Some(process) = &mut *slot.process.borrow_mut() {
+            let ends_burst = matches!(input, Input::EndOfBurst);
             let turn = |out: &mut Outbox| match record.lost_incarnations {
                 0 => process.turn(now, input, out),
                 earlier => turn_on_new_disk(&mut **process, earlier, now, input, out),
             };
             for note in with_notes(out, turn) {
                 self.take_note(note);
+            }
+            // A real node is not asked after its halt.
+            if ends_burst
+                && !out.outputs()[first..].iter().any(|output| matches!(output, Output::Halt { .. }))
+                && let Some(failure) = self.scrapes.after_burst(&**process, now.monotonic)
+            {
+                self.nodes.fail(self.node, failure);
             }
         }
         let Some(outputs @ [_, ..]) = out.outputs().get(first..) else { return };

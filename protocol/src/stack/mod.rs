@@ -21,6 +21,8 @@ const _: () = {
 
 /// The request with which a client asks a node to introduce itself. It has no checksum, so it is no value of any type.
 pub(crate) const INTRODUCE: &[u8] = b"introduce yourself";
+/// The request for a node's report in JSON.
+pub(crate) const STATUS: &[u8] = b"report your status";
 /// Maximum time that a node waits for its peers before it starts. Those that run connect at half this interval.
 const MAX_START_DELAY: Duration = Limits::DEFAULT.max_delay.times(2);
 const START_CHECK_INTERVAL: Duration = Duration::from_millis(5);
@@ -41,6 +43,8 @@ pub(crate) struct ClientFrontEnd {
     pub(crate) clients: Clients,
     pub(crate) connections: Connections,
     introduction: Rc<str>,
+    /// Returns the response to [`STATUS`].
+    pub(crate) status: Rc<dyn Fn() -> Vec<u8>>,
 }
 
 impl ClientFrontEnd {
@@ -50,14 +54,23 @@ impl ClientFrontEnd {
             clients: protocol_clients(limits),
             connections: Connections::default(),
             introduction: introduction.into(),
+            status: Rc::new(Vec::new),
         }
     }
 
     /// Serves a stream that has been greeted and admitted.
     pub(crate) async fn serve(self, runtime: impl Runtime, stream: impl Stream) {
-        let introduction = Some((INTRODUCE, self.introduction.as_bytes()));
-        let route =
-            RequestRoute { group: GroupId(0), accepts: &|_| true, always_responds: false, introduction };
+        let respond = |request: &[u8]| match request {
+            INTRODUCE => Some(self.introduction.as_bytes().to_vec()),
+            STATUS => Some((self.status)()),
+            _ => None,
+        };
+        let route = RequestRoute {
+            group: GroupId(0),
+            accepts: &|_| true,
+            always_responds: false,
+            introduction: Some(&respond),
+        };
         serve_client(runtime, stream, self.clients.connect(), route, self.connections).await;
     }
 }

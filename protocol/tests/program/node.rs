@@ -1,6 +1,8 @@
 //! The program that the tests run as real processes: by default two servers of a tally, and a witness.
 #![expect(clippy::disallowed_methods, reason = "a test selects the name and the build")]
 
+mod application;
+mod beacon;
 mod ledger;
 mod surveyor;
 mod tally;
@@ -12,6 +14,12 @@ use tally::Tally;
 fn main() -> ExitCode {
     let name = std::env::var("PROTOCOL_NAME").map_or("tally", |name| name.leak());
     match std::env::var("PROTOCOL_BUILD").unwrap_or_default().as_str() {
+        "application" => application::run(),
+        "beacon" => beacon::beacon().main(),
+        "subscribed" => {
+            application::install_subscriber();
+            beacon::beacon().main()
+        }
         "first" => ledger::<First>().main(),
         "swapped" => ledger::<Swapped>().main(),
         "extended" => ledger::<Extended>().main(),

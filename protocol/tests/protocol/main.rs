@@ -1,11 +1,18 @@
 //! The tests of this crate, in one program.
 
 #[cfg(feature = "serve")]
+#[path = "../program/beacon.rs"]
+mod beacon;
+#[cfg(feature = "serve")]
 mod bounds;
 #[cfg(feature = "serve")]
 mod commands;
 #[cfg(feature = "serve")]
 mod connections;
+#[cfg(feature = "serve")]
+mod embedding;
+#[cfg(feature = "serve")]
+mod monitoring;
 #[cfg(feature = "serve")]
 mod processes;
 #[cfg(all(feature = "serve", feature = "recordings"))]

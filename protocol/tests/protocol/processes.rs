@@ -1,6 +1,5 @@
 //! Runs the program in `tests/program` as real processes on loopback.
 
-#[expect(dead_code, reason = "clients need only its types")]
 #[path = "../program/tally.rs"]
 mod tally;
 

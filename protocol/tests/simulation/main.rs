@@ -7,6 +7,7 @@ mod costs;
 mod edits;
 mod gossip;
 mod judges;
+mod monitoring;
 mod phases;
 mod primary;
 mod production;

@@ -34,6 +34,11 @@ impl ExitError {
         ExitError { code: 4, sentence: sentence.into() }
     }
 
+    /// Whether a running node could not continue.
+    pub fn is_halt(&self) -> bool {
+        self.code == 3
+    }
+
     /// Returns the exit code.
     pub fn code(&self) -> ExitCode {
         ExitCode::from(self.code)

@@ -7,11 +7,12 @@ use seedfast_boundary::{Duration, Instant};
 use seedfast_runtime::runtime::race::{Either, race};
 use seedfast_runtime::runtime::{Error, Membership, Runtime, Stream, accept};
 use seedfast_runtime::transport::{Identification, Limits, Mesh, MeshCounters, Refused};
-use seedfast_runtime_real::{RealRuntime, RealTask, open_more_files};
+use seedfast_runtime_real::__private::open_files_limit;
+use seedfast_runtime_real::{RealRuntime, RealTask};
 use std::pin::Pin;
 use tracing::{debug, warn};
 
-pub use seedfast_runtime::__private::resident_limits;
+pub use seedfast_runtime::__private::{resident_limits, transport_counters};
 
 /// For how long a founder that has never run waits for the members of an existing cluster to object. They connect to the
 /// addresses of their founders at half this interval.
@@ -117,7 +118,7 @@ pub fn accept_all(
     mut serve_stream: impl FnMut(SecureStream) -> Visit + 'static,
 ) -> RealTask {
     let host = runtime.clone();
-    let usable = open_more_files().map_or(u64::MAX, |files| files - reserved.min(files / 2));
+    let usable = open_files_limit().map_or(u64::MAX, |files| files - reserved.min(files / 2));
     runtime.spawn(async move {
         let mut number = 0_u64;
         let mut next_warning = host.now().monotonic;

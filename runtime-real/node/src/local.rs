@@ -32,7 +32,7 @@ const SIGKILL: i32 = 9;
 pub struct LocalCluster {
     /// The prefix of the temporary directory.
     pub program: &'static str,
-    /// The word for a node in the output.
+    /// The word for a node in the output, and in the name of its directory.
     pub noun: &'static str,
     /// The directory of all nodes, unless it is a temporary one.
     pub data: Option<PathBuf>,
@@ -42,6 +42,15 @@ pub struct LocalCluster {
     pub backend: BackendOptions,
     /// The log of all processes.
     pub log: LogOptions,
+}
+
+/// What a program has decided about its local cluster.
+pub struct LocalLayout {
+    pub cluster: Cluster,
+    /// Whether the nodes have no data yet.
+    pub is_new: bool,
+    /// The line that says how to use the cluster.
+    pub hint: String,
 }
 
 /// The child processes, which are killed on drop.
@@ -66,13 +75,17 @@ enum LocalChildState {
 }
 
 impl LocalCluster {
-    /// Lets `start` spawn the nodes in the cluster's directory, and runs until this process is asked to terminate.
+    /// Lets `examine` check the cluster's directory, creates the data of a new cluster with `format`, starts each node with
+    /// its `own_flags`, and runs until this process is asked to terminate. All three functions get `context`.
     ///
     /// # Errors
     /// The cluster cannot start, or all of its nodes have terminated.
-    pub fn run(
+    pub fn run<C: 'static>(
         self,
-        start: impl FnOnce(&Path, &mut Children) -> Result<(), ExitError> + 'static,
+        context: C,
+        examine: fn(&C, &Path) -> Result<LocalLayout, ExitError>,
+        format: fn(&C, &Cluster, NodeId, &Path) -> Result<(), ExitError>,
+        own_flags: fn(&C, &ClusterMember) -> Vec<OsString>,
     ) -> Result<(), ExitError> {
         let usage = |why: Error| ExitError::usage(why.to_string());
         let level = self.log.level.unwrap_or(LogLevel::Warn);
@@ -96,7 +109,15 @@ impl LocalCluster {
             let mut flags = vec!["--log".into(), word(level), "--log-format".into(), word(self.log.format)];
             flags.extend(self.backend.for_child(&runtime));
             let mut children = Children { noun: self.noun, restarts: self.restarts, flags, all: Vec::new() };
-            start(directory, &mut children)?;
+            let LocalLayout { cluster, is_new, hint } = examine(&context, directory)?;
+            let data = |node: NodeId| directory.join(format!("{}-{}", self.noun, node.0));
+            if is_new {
+                format_all(&cluster, data, |node, data| format(&context, &cluster, node, data))?;
+            }
+            for member in &cluster.replicas {
+                children.spawn(&cluster, member, &data(member.node), own_flags(&context, member))?;
+            }
+            print_line(hint);
             log_backend(&runtime);
             print_line(format_args!("Ctrl-C ends it and {fate} its data"));
             children.watch(&runtime, asked).await?;

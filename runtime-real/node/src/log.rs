@@ -57,7 +57,7 @@ pub fn word(value: impl ValueEnum) -> String {
 }
 
 impl LogOptions {
-    /// Installs the logger.
+    /// Installs the logger, unless the program has installed a subscriber of its own.
     pub fn begin(self) {
         let level = match self.level.unwrap_or(LogLevel::Info) {
             LogLevel::Off => LevelFilter::OFF,
@@ -72,10 +72,10 @@ impl LogOptions {
             .with_writer(|| lines.clone())
             .with_target(false)
             .log_internal_errors(false);
-        match self.format {
-            LogFormat::Text => lines.with_ansi(false).init(),
-            LogFormat::Json => lines.json().flatten_event(true).with_span_list(false).init(),
-        }
+        let _ = match self.format {
+            LogFormat::Text => lines.with_ansi(false).try_init(),
+            LogFormat::Json => lines.json().flatten_event(true).with_span_list(false).try_init(),
+        };
     }
 }
 

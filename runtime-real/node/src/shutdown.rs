@@ -1,13 +1,13 @@
 //! The end of a running node: on a signal, or at the end of its standard input.
 
+use crate::awaited::AwaitedValue;
 use seedfast_boundary::Duration;
 use seedfast_runtime::runtime::race::{Either, race};
 use seedfast_runtime::runtime::{Error, Runtime};
 use seedfast_runtime_real::RealRuntime;
-use std::future::{pending, poll_fn};
+use std::future::pending;
 use std::io::{self, Read};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::task::{Poll, Waker};
+use std::sync::Arc;
 use tracing::{error, warn};
 
 /// Maximum time to wait until clients have received their pending replies.
@@ -50,15 +50,9 @@ async fn asked(runtime: RealRuntime, with_parent: bool) -> Result<(), Error> {
     }
 }
 
-#[derive(Default)]
-struct InputEnd {
-    ended: bool,
-    waker: Option<Waker>,
-}
-
 /// Completes at the end of standard input, which a separate thread reads. The program never waits for that thread.
 async fn input_ended() -> Result<(), Error> {
-    let shared = Arc::new(Mutex::new(InputEnd::default()));
+    let shared = Arc::new(AwaitedValue::<bool>::default());
     let into = shared.clone();
     let reader = std::thread::Builder::new().name("standard input".into()).spawn(move || {
         let mut bytes = [0; 64];
@@ -69,19 +63,10 @@ async fn input_ended() -> Result<(), Error> {
                 Ok(0) | Err(_) => break,
             }
         }
-        let mut state = into.lock().unwrap_or_else(PoisonError::into_inner);
-        state.ended = true;
-        if let Some(waker) = state.waker.take() {
-            waker.wake();
-        }
+        into.update(|has_ended| *has_ended = true);
     });
     reader.map_err(|why| {
         Error::Exhausted(format!("the thread that reads standard input cannot be started: {why}"))
     })?;
-    poll_fn(|cx| {
-        let mut state = shared.lock().unwrap_or_else(PoisonError::into_inner);
-        state.waker = Some(cx.waker().clone());
-        if state.ended { Poll::Ready(Ok(())) } else { Poll::Pending }
-    })
-    .await
+    shared.until(|has_ended| has_ended.then_some(Ok(()))).await
 }

@@ -20,6 +20,8 @@ const MAX_COPIED: usize = 1 << 20;
 /// From this length on, the buffer of a request grows by a quarter instead of doubling.
 const LONG_BUFFER: usize = 64 << 10;
 
+type HostResponder<'a> = &'a dyn Fn(&[u8]) -> Option<Vec<u8>>;
+
 /// Where the requests of a stream go.
 pub struct RequestRoute<'a> {
     /// The group that receives them.
@@ -28,8 +30,8 @@ pub struct RequestRoute<'a> {
     pub accepts: &'a dyn Fn(&[u8]) -> bool,
     /// Whether the process is known to respond to every request.
     pub always_responds: bool,
-    /// A request that does not reach the process, and the response that it always gets.
-    pub introduction: Option<(&'a [u8], &'a [u8])>,
+    /// Returns the response to a request that the host serves without the process.
+    pub introduction: Option<HostResponder<'a>>,
 }
 
 /// Forwards the requests of one stream along `route` and returns the responses, until either end closes the stream. When
@@ -55,11 +57,11 @@ pub async fn serve_client<R: Runtime>(
         while !stopping && connection.has_room() && stream.backlog() < most {
             match find_request(&came[taken..], &mut connections.pool()) {
                 Ok(Some((request, length)))
-                    if let Some((query, response)) = route.introduction
-                        && *request.bytes == *query =>
+                    if let Some(response) =
+                        route.introduction.and_then(|respond| respond(&request.bytes)) =>
                 {
                     (taken, number) = (taken + length, number + 1);
-                    put_answer(&mut out, response);
+                    put_answer(&mut out, &response);
                     stream.write(&mut out);
                 }
                 Ok(Some((request, length))) => {

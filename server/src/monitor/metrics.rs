@@ -1,7 +1,7 @@
 //! The metrics of the groups, of the transport and of the ring.
 
 use super::alarms::ALARMS;
-use super::{Monitor, capacity, transport};
+use super::{Monitor, capacity, transport_counters};
 use crate::machine::of_store;
 use seedfast_core::machine::BoxedMachine;
 use seedfast_core::paxos::{Replica, ReplicaStatus};
@@ -85,7 +85,7 @@ impl Monitor {
             "Peers whose stream to this node is open.",
             self.mesh.connected_peers().len() as u64,
         );
-        for (name, help, value) in transport(&self.mesh.counts()) {
+        for (name, help, value) in transport_counters(&self.mesh.counts()) {
             metric(&[name, "_total"].concat(), help, value);
         }
         metric("rdma_connections", "Open connections over RDMA.", self.runtime.rdma_counts().connections);

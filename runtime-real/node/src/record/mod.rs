@@ -13,6 +13,7 @@ mod watched;
 pub use renew::again;
 pub use tape::Tape;
 pub use watched::WatchedRecorder;
+pub(crate) use watched::delay_crashes;
 
 use crate::exit_error::ExitError;
 use crate::size;

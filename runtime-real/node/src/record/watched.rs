@@ -19,10 +19,17 @@ use tracing::warn;
 /// The interval at which the second thread checks the recorder.
 const INTERVAL: Duration = Duration::from_millis(50);
 
+static DELAYS_CRASHES: AtomicBool = AtomicBool::new(false);
+
+/// Lets the recorders of this process install handlers of fatal signals and of `exit`.
+pub(crate) fn delay_crashes() {
+    DELAYS_CRASHES.store(true, Ordering::Relaxed);
+}
+
 struct OpenRecording {
     /// Declared first, so that a crash is delayed until the tape has been written.
     recorder: TurnRecorder<Tape>,
-    crash: CrashDelay,
+    crash: Option<CrashDelay>,
 }
 
 type SharedRecording = Mutex<Option<OpenRecording>>;
@@ -38,8 +45,8 @@ impl WatchedRecorder {
     pub fn new(header: &[u8], tape: Tape) -> Self {
         let is_recovering = tape.is_recovering.clone();
         is_recovering.store(true, Ordering::Relaxed);
-        let open =
-            OpenRecording { recorder: TurnRecorder::new(header, tape), crash: CrashDelay::with_exits() };
+        let crash = DELAYS_CRASHES.load(Ordering::Relaxed).then(CrashDelay::with_exits);
+        let open = OpenRecording { recorder: TurnRecorder::new(header, tape), crash };
         let shared = Arc::new(Mutex::new(Some(open)));
         let watched = shared.clone();
         if let Err(why) = thread::Builder::new().name("last inputs".into()).spawn(move || watch(&watched)) {
@@ -71,6 +78,12 @@ impl WatchedRecorder {
             let end = lock(&shared).as_ref().and_then(|open| open.recorder.ended());
             end.is_some_and(|end| is_worth(end, !is_recovering.load(Ordering::Relaxed)))
         }
+    }
+
+    /// Returns a function that says whether turns are still being recorded.
+    pub fn is_active(&self) -> impl Fn() -> bool + use<> {
+        let shared = self.shared.clone();
+        move || lock(&shared).as_ref().is_some_and(|open| open.recorder.ended().is_none())
     }
 
     /// Marks the end of the run, and waits a limited time for the file.
@@ -123,7 +136,7 @@ fn watch(shared: &SharedRecording) {
         thread::sleep(INTERVAL);
         let mut recording = lock(shared);
         let Some(OpenRecording { recorder, crash }) = &mut *recording else { return };
-        if let Some(cause) = crash.cause() {
+        if let Some(cause) = crash.as_ref().and_then(CrashDelay::cause) {
             recorder.rescue();
             *recording = None;
             return warn!("the recording ends here, after {cause}");

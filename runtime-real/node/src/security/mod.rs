@@ -99,12 +99,14 @@ impl SecurityOptions {
         let (options, mut loaded) = (self.clone(), self.contents());
         let credentials = Credentials(Arc::new(Mutex::new(self.load().map_err(ExitError::usage)?)));
         credentials.current().log_warnings();
-        let (shared, has_files) = (credentials.clone(), !loaded.is_empty());
+        let (shared, has_files) = (Arc::downgrade(&credentials.0), !loaded.is_empty());
         // A file system that hangs must not stop the replica, so this has a thread of its own.
         let reload = move || {
             let (mut seen, mut refused) = (loaded.clone(), Vec::new());
             loop {
                 std::thread::sleep(RELOAD);
+                // The process of an application outlasts its nodes.
+                let Some(shared) = shared.upgrade().map(Credentials) else { return };
                 // Files that are still changing are not used: half of a password would be a valid one.
                 if std::mem::replace(&mut seen, options.contents()) != seen || seen == loaded {
                     continue;

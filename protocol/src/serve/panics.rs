@@ -1,0 +1,39 @@
+//! Turns the panic of a node into one line.
+
+use seedfast_boundary::__private::{breaks_line, one_line};
+use std::backtrace::Backtrace;
+use std::cell::Cell;
+use std::io::{self, Write};
+use std::panic::{self, AssertUnwindSafe};
+use std::{env, thread};
+
+thread_local!(static LAST_PLACE: Cell<String> = const { Cell::new(String::new()) });
+
+/// Runs `work`, and describes its panic as "panicked: MESSAGE". After [`install_hook`], that includes the place.
+pub(super) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, String> {
+    panic::catch_unwind(AssertUnwindSafe(work)).map_err(|payload| {
+        let formatted = payload.downcast_ref::<String>().map(String::as_str);
+        let message = formatted.or(payload.downcast_ref::<&str>().copied()).unwrap_or("no message");
+        format!("panicked{}: {}", LAST_PLACE.take(), one_line(message))
+    })
+}
+
+/// Keeps the panics of this thread from being printed, because its caller reports them.
+#[expect(clippy::disallowed_methods, reason = "it runs outside of the simulation")]
+pub(super) fn install_hook() {
+    let (print, owner) = (panic::take_hook(), thread::current().id());
+    let wants_backtrace = env::var_os("RUST_BACKTRACE").is_some_and(|value| value != "0");
+    panic::set_hook(Box::new(move |info| {
+        let place = info.location().map(|place| format!(" at {place}")).unwrap_or_default();
+        if wants_backtrace || cfg!(panic = "abort") || thread::current().id() != owner {
+            // The previous hook would print the message as it is.
+            match info.payload_as_str().filter(|message| message.contains(breaks_line)).map(one_line) {
+                Some(line) => {
+                    _ = writeln!(io::stderr(), "a thread panicked{place}: {line}\n{}", Backtrace::capture())
+                }
+                None => print(info),
+            }
+        }
+        LAST_PLACE.set(place);
+    }));
+}

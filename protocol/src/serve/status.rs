@@ -1,0 +1,209 @@
+//! `status`: asks the listed nodes for their reports, and then the members that those name.
+#![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "it runs outside of the simulation")]
+
+use super::health::NodeStatus;
+use super::introduction::NodeIntroduction;
+use super::members;
+use super::options::StatusArgs;
+use crate::client::{ask_for_status, listed_cluster};
+use crate::definition::ProtocolDefinition;
+use seedfast_boundary::__private::one_line;
+use seedfast_boundary::{ClusterId, NodeId, PeerSet};
+use seedfast_node::__private::access::Access;
+use seedfast_node::__private::cluster::{Cluster, ClusterMember};
+use seedfast_node::__private::exit_error::ExitError;
+use seedfast_node::__private::shell::print_line;
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::process::ExitCode;
+use std::thread;
+use std::time::Instant;
+
+const NOT_ALL_READY: u8 = 1;
+const NO_RESPONSE: u8 = 3;
+
+type StatusReply = Result<(NodeIntroduction, NodeStatus), String>;
+
+/// The replies so far.
+struct StatusSurvey<'a> {
+    definition: &'a ProtocolDefinition,
+    options: &'a StatusArgs,
+    access: Access,
+    asked: Vec<ClusterMember>,
+    replies: BTreeMap<NodeId, (ClusterMember, StatusReply)>,
+}
+
+/// The output. It is also that of `--json`, whose fields scripts rely on.
+#[derive(Serialize)]
+struct ClusterOverview<'a> {
+    protocol: &'a str,
+    cluster: Option<String>,
+    name: Option<&'a str>,
+    /// The newest members that any node has reported, or else the listed nodes.
+    members: PeerSet,
+    members_version: Option<u64>,
+    ready: bool,
+    nodes: Vec<NodeOverview<'a>>,
+}
+
+#[derive(Serialize)]
+struct NodeOverview<'a> {
+    node: NodeId,
+    address: Option<String>,
+    member: bool,
+    reachable: bool,
+    ready: bool,
+    reason: Option<&'a str>,
+    report: Option<&'a NodeStatus>,
+}
+
+pub(super) fn run(definition: &ProtocolDefinition, options: &StatusArgs) -> Result<ExitCode, ExitError> {
+    let list = members::or_default(definition, options.cluster.as_ref(), options.port)?;
+    let access = Access::from_files(options.tls_ca.as_deref(), options.password_file.as_deref())
+        .map_err(ExitError::usage)?;
+    if definition.servers(list.voters()).is_empty() {
+        return Err(ExitError::usage(format!("{list} serves no clients: name another node")));
+    }
+    let mut survey =
+        StatusSurvey { definition, options, access, asked: Vec::new(), replies: BTreeMap::new() };
+    survey.ask(list.replicas.clone());
+    let cluster = survey.choose_cluster();
+    survey.keep_to(cluster);
+    while let Some((introduction, _)) = survey.newest()
+        && survey.ask(introduction.members.replicas.clone())
+    {
+        survey.keep_to(cluster);
+    }
+    let overview = survey.overview(&list);
+    if options.json {
+        print_line(serde_json::to_string_pretty(&overview).expect("all keys are strings"));
+    } else {
+        overview.print(options.id.is_none());
+    }
+    Ok(match overview.ready {
+        true => ExitCode::SUCCESS,
+        false if overview.nodes.iter().any(|node| node.reachable) => NOT_ALL_READY.into(),
+        false => NO_RESPONSE.into(),
+    })
+}
+
+impl StatusSurvey<'_> {
+    /// Asks at once all of these nodes whose reports are missing, each address only once. Returns whether there were any.
+    fn ask(&mut self, mut nodes: Vec<ClusterMember>) -> bool {
+        nodes.retain(|member| {
+            self.definition.group_of(member.node).serves_clients
+                && !self.asked.contains(member)
+                && !matches!(self.replies.get(&member.node), Some((_, Ok(_))))
+        });
+        let (access, protocol, deadline) =
+            (&self.access, self.definition.name, Instant::now() + self.options.timeout);
+        thread::scope(|scope| {
+            let ask = |member| scope.spawn(move || ask_for_status(access, member, protocol, deadline));
+            let threads: Vec<_> = nodes.iter().map(ask).collect();
+            for (member, thread) in nodes.iter().zip(threads) {
+                self.replies.insert(member.node, (member.clone(), thread.join().expect("it does not panic")));
+            }
+        });
+        self.asked.extend_from_slice(&nodes);
+        !nodes.is_empty()
+    }
+
+    fn reports(&self) -> impl Iterator<Item = &(NodeIntroduction, NodeStatus)> {
+        self.replies.values().filter_map(|(_, reply)| reply.as_ref().ok())
+    }
+
+    fn newest(&self) -> Option<&(NodeIntroduction, NodeStatus)> {
+        self.reports().max_by_key(|(_, report)| report.members_version)
+    }
+
+    /// Returns the cluster that `call` would use with these flags.
+    fn choose_cluster(&self) -> Option<ClusterId> {
+        let mut found = self.reports().map(|(introduction, report)| (report.node, introduction));
+        match (&self.options.name, &self.options.cluster) {
+            (None, Some(list)) => listed_cluster(list, found),
+            (name, _) => {
+                found.find(|(_, node)| name.is_none() || node.name == *name).map(|(_, node)| node.cluster)
+            }
+        }
+    }
+
+    fn keep_to(&mut self, cluster: Option<ClusterId>) {
+        for (_, reply) in self.replies.values_mut() {
+            if let Ok((found, _)) = reply
+                && Some(found.cluster) != cluster
+            {
+                *reply = Err(format!(
+                    "it belongs to another cluster ({}): check --cluster and --name",
+                    found.members
+                ));
+            }
+        }
+    }
+
+    fn overview(&self, list: &Cluster) -> ClusterOverview<'_> {
+        let newest = self.newest();
+        let members = newest.map_or(list.voters(), |(_, report)| report.members);
+        // A spare or a removed node is shown while it runs, and does not affect the result.
+        let responding = self.reports().map(|(_, report)| report.node).collect();
+        let shown = self.options.id.map_or(members.or(responding), PeerSet::one);
+        let required = self.options.id.map_or(members, PeerSet::one);
+        let nodes: Vec<_> = shown.iter().map(|node| self.node(node, members.contains(node))).collect();
+        ClusterOverview {
+            protocol: self.definition.name,
+            cluster: newest.map(|(found, _)| format!("{:032x}", found.cluster.0)),
+            name: newest.and_then(|(found, _)| found.name.as_deref()),
+            members,
+            members_version: newest.map(|(_, report)| report.members_version),
+            ready: nodes.iter().all(|node| node.ready || !required.contains(node.node)),
+            nodes,
+        }
+    }
+
+    fn node(&self, node: NodeId, member: bool) -> NodeOverview<'_> {
+        let (asked, reply) = self.replies.get(&node).map(|(asked, reply)| (asked, reply)).unzip();
+        let (reachable, reason, report) = match reply {
+            Some(Ok((_, report))) => (true, report.reason.as_deref(), Some(report)),
+            Some(Err(why)) => (false, Some(why.as_str()), None),
+            None if self.definition.group_of(node).serves_clients => {
+                (false, Some("its address is unknown"), None)
+            }
+            // It has no port at which it could be asked.
+            None if self.reports().any(|(_, report)| report.connected.contains(node)) => (true, None, None),
+            None => (false, Some("none of the nodes that responded is connected to it"), None),
+        };
+        let address = asked.map(|asked| asked.clients.to_string());
+        NodeOverview { node, address, member, reachable, ready: reason.is_none(), reason, report }
+    }
+}
+
+impl ClusterOverview<'_> {
+    fn print(&self, with_summary: bool) {
+        for node in &self.nodes {
+            node.lines(self.members).iter().for_each(|line| print_line(one_line(line)));
+        }
+        if with_summary {
+            let ready = self.nodes.iter().filter(|node| node.member && node.ready).count();
+            print_line(format_args!("{ready} of {} members are ready", self.members.len()));
+        }
+    }
+}
+
+impl NodeOverview<'_> {
+    fn lines(&self, members: PeerSet) -> Vec<String> {
+        let address = self.address.as_ref().map(|address| format!(" ({address})")).unwrap_or_default();
+        let condition = match self.reason {
+            Some(why) if !self.reachable => format!("unreachable: {why}"),
+            _ if !self.member => "not a member".into(),
+            Some(why) => format!("not ready: {why}"),
+            None if self.report.is_none() => "connected; it serves no clients".into(),
+            None => "ready".into(),
+        };
+        let mut lines = vec![format!("node {}{address}: {condition}", self.node.0)];
+        let Some(report) = self.report else { return lines };
+        lines.extend(report.state.iter().map(|state| format!("  state: {state}")));
+        let missing = members.without(self.node).and_not(report.connected);
+        lines.extend(missing.iter().map(|NodeId(peer)| format!("  not connected to node {peer}")));
+        lines.extend(report.warnings.iter().map(|warning| format!("  warning: {warning}")));
+        lines
+    }
+}

@@ -1,0 +1,215 @@
+//! The server around a process, for `seedfast-kv` and for protocols: its flags, runtime, ports, monitoring and shutdown.
+//!
+//! [`run`] creates it. Its caller opens the ports, supplies what serves them, and drives its process, all on one thread.
+
+use crate::backend::BackendOptions;
+use crate::cluster::{ClusterMember, HostPort};
+use crate::exit_error::ExitError;
+use crate::listeners::{self, RESERVED, Visit, accept_all};
+use crate::log::LogOptions;
+use crate::record::{self, RecordOptions};
+use crate::security::{Audience, RdmaUse, SecureListener, SecureRuntime, SecureStream, SecurityOptions};
+use crate::shutdown;
+use seedfast_boundary::{ClusterId, Duration};
+use seedfast_runtime::__private::{MonitoringRoutes, serve_monitoring};
+use seedfast_runtime::runtime::drive::Stop;
+use seedfast_runtime::runtime::race::{Either, race};
+use seedfast_runtime::runtime::{Listener, Membership, Runtime, Task};
+use seedfast_runtime::transport::{Identification, Mesh};
+use seedfast_runtime_real::{RealRuntime, RealTask, keep_freed_memory, open_more_files};
+use std::cell::Cell;
+use std::pin::Pin;
+use std::rc::Rc;
+use tracing::info;
+
+/// Maximum duration of an HTTP request for monitoring.
+const HTTP_TIMEOUT: Duration = Duration::from_secs(10);
+
+// The flags that every `serve` has. A doc comment here could replace the description of the command.
+#[derive(clap::Args, Clone)]
+pub struct ServerFlags {
+    /// Client listen address [default: the one in --cluster]
+    #[arg(long, value_name = "HOST:PORT")]
+    pub listen: Option<HostPort>,
+    /// Peer listen address [default: the one in --cluster]
+    #[arg(long, value_name = "HOST:PORT")]
+    pub listen_peers: Option<HostPort>,
+    /// Listen address for /livez, /readyz, /stoppable and /metrics over HTTP
+    #[arg(long, value_name = "HOST:PORT")]
+    pub metrics: Option<HostPort>,
+    /// Whether to connect to the peers over RDMA
+    #[arg(long, value_name = "WHEN", value_enum, default_value_t)]
+    pub rdma: RdmaUse,
+    /// Spin instead of sleeping while no other thread needs the CPU: the lowest latency, but it occupies one CPU
+    #[arg(long)]
+    pub busy_poll: bool,
+    /// Terminate at the end of standard input, for a server that must not outlive its parent process
+    #[arg(long)]
+    pub with_parent: bool,
+    #[command(flatten)]
+    pub record: RecordOptions,
+    #[command(flatten)]
+    pub backend: BackendOptions,
+    #[command(flatten)]
+    pub log: LogOptions,
+    #[command(flatten)]
+    pub security: SecurityOptions,
+}
+
+/// Who decides about the state of the operating system's process.
+pub enum ProcessOwner {
+    /// The server, which handles signals, tunes the allocator and raises the limit of open files.
+    Server,
+    /// An application. The server changes none of that, and shuts down when this future completes.
+    Application(Pin<Box<dyn Future<Output = ()>>>),
+}
+
+/// What follows an orderly shutdown.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum AfterRun {
+    Nothing,
+    /// The next run begins at once, with a new recording.
+    Restart,
+}
+
+/// The steps of a shutdown that depend on what is served.
+pub trait ServedClients: 'static {
+    /// Returns the number of connected clients.
+    fn connected(&self) -> usize;
+    /// Makes the node unready, and passes its duties on. Clients are still served meanwhile.
+    fn withdraw(&self) -> impl Future<Output = ()>;
+    /// Lets each connection end after its pending responses.
+    fn close(&self);
+}
+
+/// A server that is being assembled.
+pub struct ServerAssembly {
+    pub secure: SecureRuntime,
+    /// The signal for the loop that drives the process.
+    pub stop: Stop,
+    flags: ServerFlags,
+    owner: ProcessOwner,
+    client_addresses: Vec<String>,
+    accepting: Vec<RealTask>,
+    monitoring: Option<SecureListener>,
+    next: Rc<Cell<AfterRun>>,
+}
+
+/// Runs `main` on this thread. Afterwards, all ports and devices are free again.
+pub fn run<F: Future<Output = Result<(), ExitError>>>(
+    flags: ServerFlags,
+    owner: ProcessOwner,
+    main: impl FnOnce(ServerAssembly) -> F + 'static,
+) -> Result<AfterRun, ExitError> {
+    let options = flags.backend.runtime_options().busy_poll(flags.busy_poll);
+    let assemble = |real: RealRuntime| async move {
+        if matches!(owner, ProcessOwner::Server) {
+            keep_freed_memory();
+            record::delay_crashes();
+            // Listeners keep to whichever limit results.
+            let _ = open_more_files();
+        }
+        let (credentials, rdma) = (flags.security.watch()?, flags.rdma.available()?);
+        let secure = SecureRuntime { real, credentials, rdma, observations: None };
+        let next = Rc::new(Cell::new(AfterRun::Nothing));
+        let (stop, client_addresses, accepting, monitoring) = Default::default();
+        let server = ServerAssembly {
+            secure,
+            stop,
+            flags,
+            owner,
+            client_addresses,
+            accepting,
+            monitoring,
+            next: next.clone(),
+        };
+        main(server).await.map(|()| next.get())
+    };
+    seedfast_runtime_real::run(options, assemble).map_err(|why| ExitError::usage(why.to_string()))?
+}
+
+impl ServerAssembly {
+    /// Opens a port for clients, before [`open_ports`](Self::open_ports). `whom` names them in errors.
+    pub async fn listen(&mut self, whom: &str, address: &HostPort) -> Result<SecureListener, ExitError> {
+        let listener = listeners::listen(&self.secure, Audience::Clients, whom, address).await?;
+        self.client_addresses.push(listener.address());
+        Ok(listener)
+    }
+
+    /// Opens the ports for monitoring and for peers, and checks that the security flags allow all ports. No peer is
+    /// accepted before the caller next waits.
+    pub async fn open_ports(
+        &mut self,
+        cluster: ClusterId,
+        me: &ClusterMember,
+        members: &[ClusterMember],
+        identification: Identification,
+    ) -> Result<Mesh<SecureRuntime>, ExitError> {
+        let ServerAssembly { secure, flags, monitoring, .. } = self;
+        if let Some(address) = &flags.metrics {
+            *monitoring =
+                Some(listeners::listen(secure, Audience::Monitoring, "monitoring clients", address).await?);
+        }
+        let own = flags.listen_peers.as_ref().unwrap_or(&me.peers);
+        let place = |peer: &ClusterMember| {
+            (peer.node, if peer.node == me.node { own } else { &peer.peers }.to_string())
+        };
+        let membership = Membership { cluster, me: me.node, members: members.iter().map(place).collect() };
+        let mesh = listeners::open_mesh(secure, membership, identification, &own.to_string()).await?;
+        flags.security.check(Audience::Peers, mesh.address())?;
+        self.client_addresses
+            .iter()
+            .try_for_each(|address| flags.security.check(Audience::Clients, address))?;
+        Ok(mesh)
+    }
+
+    /// Serves each client of a port in its own task, until the shutdown.
+    pub fn accept<F: Future<Output = ()> + 'static>(
+        &mut self,
+        whom: &'static str,
+        listener: SecureListener,
+        serve: impl Fn(SecureStream) -> F + 'static,
+    ) {
+        let visit = move |stream| -> Visit { Box::pin(serve(stream)) };
+        self.accepting.push(accept_all(&self.secure.real, whom, listener, RESERVED, visit));
+    }
+
+    /// Serves monitoring, also during the shutdown, if the flags ask for it. Returns its address.
+    pub fn monitor(&mut self, routes: Rc<impl MonitoringRoutes + 'static>) -> Option<String> {
+        let (listener, runtime) = (self.monitoring.take()?, self.secure.real.clone());
+        let address = listener.address();
+        let visit = move |stream| -> Visit {
+            let (runtime, routes) = (runtime.clone(), routes.clone());
+            Box::pin(async move {
+                let late = runtime.sleep(runtime.now().monotonic + HTTP_TIMEOUT);
+                race(&runtime, serve_monitoring(&*routes, stream), late).await;
+            })
+        };
+        // The other half of the reserved file descriptors is for the peers.
+        accept_all(&self.secure.real, "a monitoring client", listener, RESERVED / 2, visit);
+        Some(address)
+    }
+
+    /// Completes the assembly. On the owner's request, or after `renewal`, the server withdraws, lets pending requests
+    /// finish for a bounded time, and stops the loop. Nothing has to be saved, because acknowledged writes are durable.
+    pub fn supervise(self, clients: Rc<impl ServedClients>, renewal: impl Future<Output = ()> + 'static) {
+        let runtime = self.secure.real.clone();
+        let requested = match self.owner {
+            ProcessOwner::Server => Box::pin(shutdown::requested(runtime.clone(), self.flags.with_parent)),
+            ProcessOwner::Application(requested) => requested,
+        };
+        self.secure.spawn(async move {
+            // The owner checks for requests that arrive from now on before it begins the next run.
+            if let Either::Second(()) = race(&runtime, requested, renewal).await {
+                info!(clients = clients.connected(), "restarting to begin a new recording");
+                self.next.set(AfterRun::Restart);
+            }
+            info!(clients = clients.connected(), "shutting down: finishing pending requests");
+            clients.withdraw().await;
+            self.accepting.into_iter().for_each(Task::cancel);
+            clients.close();
+            shutdown::drain(&runtime, || clients.connected()).await;
+            self.stop.ask();
+        });
+    }
+}
