@@ -7,7 +7,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::process::ExitCode;
 
-const SERVE_COMMANDS: &[&str] = &["local", "format", "serve", "call", "status"];
+const SERVE_COMMANDS: &[&str] = &["local", "format", "serve", "call", "status", "grow"];
 const SIM_COMMANDS: &[&str] =
     &["run", "explore", "merge", "replay", "shrink", "show", "play", "why", "fixed", "keep", "scenarios"];
 

@@ -1,5 +1,6 @@
 //! The limits of a node, and its account of the queues towards its peers.
 
+use crate::prepared::TO_ITSELF;
 use seedfast_boundary::__private::QueueRelease;
 use seedfast_boundary::{NodeId, Output, PeerSet};
 
@@ -49,7 +50,9 @@ impl QueueAccount {
     /// Counts the new messages of a turn, including those of embedded processes.
     pub(crate) fn count(&mut self, outputs: &[Output]) {
         for output in outputs.iter().skip(self.counted) {
-            if let Output::Send { to, frame, .. } = output {
+            if let Output::Send { to, group, frame, .. } = output
+                && *group != TO_ITSELF
+            {
                 to.iter().for_each(|peer| *self.queued(peer) += QueueRelease::FRAME_HEADER + frame.len());
             }
         }

@@ -4,6 +4,7 @@ use crate::encode;
 use crate::encoding::{DecodeFailure, MESSAGE_LEVELS, decode_bounded};
 use crate::limits::{QueueAccount, SizeLimits};
 use crate::metrics::MetricSet;
+use crate::prepared::take_own_messages;
 use seedfast_boundary::__private::{HostNote, OWN_MESSAGES, QueueRelease, note};
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{
@@ -202,7 +203,8 @@ impl<P: TypedProcess> Typed<P> {
         turn: impl FnOnce(&mut P, &mut Context<'_, P>),
     ) {
         let Typed { protocol, node, nodes, random, loopback, queues, .. } = self;
-        queues.counted = out.outputs().len();
+        let first = out.outputs().len();
+        queues.counted = first;
         turn(
             protocol,
             &mut Context {
@@ -218,6 +220,13 @@ impl<P: TypedProcess> Typed<P> {
             },
         );
         queues.count(out.outputs());
+        let own = take_own_messages(out, first);
+        if let Some(queue) = loopback
+            && !own.is_empty()
+        {
+            queue.extend(own);
+            out.timer(LOOPBACK, Some(now.monotonic));
+        }
     }
 
     fn decode(frame: &[u8]) -> Result<P::Message, DecodeFailure> {

@@ -8,8 +8,8 @@ use std::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LogError {
-    /// There is no space for the record. A checkpoint frees it at once, unless the device has fallen so far behind that
-    /// the pending records would fill the log twice.
+    /// There is no space for the record. A whole checkpoint frees it at once, and one in parts with its last part, unless
+    /// the device has fallen so far behind that the pending records would fill the log twice.
     Full,
     /// The record or the checkpoint can never be stored on this device.
     #[non_exhaustive]
@@ -21,7 +21,7 @@ pub enum LogError {
     },
     /// The log has not been opened.
     NotOpen,
-    /// The log has not returned its first event yet.
+    /// The log has not returned the last event of its recovery yet.
     Recovering,
     /// The log has halted the process, which ends after this burst.
     Halted,
@@ -33,12 +33,12 @@ impl fmt::Display for LogError {
             LogError::Full => f.write_str("the log is full: write a checkpoint, or wait for the pending one"),
             LogError::TooLarge { bytes, limit } => write!(
                 f,
-                "the value takes {bytes} bytes and the log's limit is {limit}: store less, or use a larger device"
+                "the value takes {bytes} bytes and the log's limit is {limit}: store less, or use a larger device (`grow --size` moves a stopped node to one)"
             ),
             LogError::NotOpen => f.write_str("the log is not open: call `TypedLog::open` in `start`"),
-            LogError::Recovering => {
-                f.write_str("the log is being recovered: wait for the first event of `TypedLog::input`")
-            }
+            LogError::Recovering => f.write_str(
+                "the log is being recovered: wait for the events of `TypedLog::input` until `is_ready`",
+            ),
             LogError::Halted => f.write_str("the log has halted the process: see the reason of the halt"),
         }
     }

@@ -3,10 +3,15 @@
 //! | in the journal | here |
 //! |---|---|
 //! | the group | [`GROUP`], so that this log and a Paxos replica refuse each other's devices |
-//! | the configuration | [`VERSION`] in one byte, then the checkpoint interval in four; 0 for none |
-//! | the snapshot | the encoded checkpoint; its slot is its generation, which counts checkpoints from 1 |
+//! | the configuration | the version in one byte, then the checkpoint interval in four; 0 for none |
+//! | the snapshot | the checkpoint; its slot is its generation, which counts the checkpoints that have begun, from 1 |
+//! | its digest | the [`CheckpointForm`] |
 //! | a learned value | a batch of encoded records, each behind its length in four bytes |
-//! | its slot | the generation of the checkpoint that the batch follows; 0 for none |
+//! | its slot | the generation of the last checkpoint that began before the batch; 0 for none |
+//! | its ballot | how far that generation is above that of the last durable checkpoint |
+//!
+//! A checkpoint replaces the batches of lower generations. In version 1, every digest and ballot is 0. A log gets version 2
+//! when its first checkpoint in parts begins, so until then a build of 0.1.5 can still open it.
 
 use super::error::other_program;
 use crate::definition::DeviceWrites;
@@ -17,7 +22,8 @@ use seedfast_runtime::journal::metadata::MetadataCopy;
 use seedfast_runtime::journal::{self, DeviceOrigin, Identity, Metadata, Options};
 
 pub(super) const GROUP: GroupId = GroupId(u32::from_le_bytes(*b"TLOG"));
-const VERSION: u8 = 1;
+const FIRST_VERSION: u8 = 1;
+const PARTS_VERSION: u8 = 2;
 /// Number of bytes in front of each record of a batch.
 pub(super) const LENGTH_PREFIX: usize = 4;
 /// Maximum number of bytes of a checkpoint in one write.
@@ -26,6 +32,15 @@ pub(super) const PIECE: u32 = 256 << 10;
 const SEGMENTS: u32 = 8;
 /// Maximum size of the ring in bytes. Recovery reads all of it.
 const MAX_RING: u64 = 64 << 20;
+
+/// How the bytes of a checkpoint are encoded.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum CheckpointForm {
+    /// One value.
+    Whole = 0,
+    /// That value and then records, each behind its length.
+    Parts = 1,
+}
 
 /// Divides a device: half of it is the ring of records, and the rest holds two checkpoints.
 pub(super) fn options(geometry: &Geometry) -> Options {
@@ -54,7 +69,7 @@ pub(crate) fn format(
     })?;
     for (_, bytes) in &mut writes {
         if let MetadataCopy::Whole(mut metadata) = Metadata::read(bytes) {
-            metadata.configuration.u8(VERSION);
+            metadata.configuration.u8(FIRST_VERSION);
             metadata.configuration.u32(checkpoint_interval.unwrap_or(0));
             bytes.clear();
             metadata.encode(bytes);
@@ -67,7 +82,20 @@ pub(crate) fn format(
 /// Checks the version in a journal's configuration, and returns the checkpoint interval.
 pub(super) fn checkpoint_interval(configuration: &[u8]) -> Result<Option<u32>, String> {
     match configuration.split_last_chunk() {
-        Some(([VERSION], interval)) => Ok(Some(u32::from_le_bytes(*interval)).filter(|records| *records > 0)),
+        Some(([FIRST_VERSION | PARTS_VERSION], interval)) => {
+            Ok(Some(u32::from_le_bytes(*interval)).filter(|records| *records > 0))
+        }
         _ => Err(other_program("a newer format")),
     }
+}
+
+/// Returns a configuration that permits checkpoints in parts, unless this one does.
+pub(super) fn upgraded(configuration: &[u8]) -> Option<Vec<u8>> {
+    configuration.strip_prefix(&[FIRST_VERSION]).map(|rest| [&[PARTS_VERSION], rest].concat())
+}
+
+/// Returns how many bytes of a checkpoint in parts one turn processes, after `done` bytes. Only simulated logs have an
+/// interval. Their steps begin tiny, so that a small state takes several, and grow, so that a large one ends.
+pub(super) fn step_length(checkpoint_interval: Option<u32>, done: usize) -> usize {
+    checkpoint_interval.map_or(usize::MAX, |interval| (interval as usize).max(done / 4)).min(PIECE as usize)
 }

@@ -3,19 +3,26 @@
 //! - `format`: what the journal's fields mean here, and the layout of a device
 //! - `recovery` reads the log back; `backlog` admits records and checkpoints, and `writer` stores them in order
 //! - `operations` stands between the journal and the device
+//! - `held`: the messages and responses that wait for a write
+//! - `copy` moves a log to a larger device
 //! - `damage`: the damage that a simulation must not inject
 
 mod backlog;
+#[cfg(feature = "serve")]
+mod copy;
 #[cfg(feature = "sim")]
 mod damage;
 mod error;
 mod format;
+mod held;
 mod operations;
 mod recovery;
 #[cfg(all(test, feature = "sim"))]
 mod tests;
 mod writer;
 
+#[cfg(feature = "serve")]
+pub(crate) use copy::OfflineLog;
 #[cfg(feature = "sim")]
 pub(crate) use damage::DamageFilter;
 pub use error::LogError;
@@ -23,10 +30,11 @@ pub(crate) use format::format;
 #[cfg(feature = "sim")]
 pub(crate) use operations::is_write;
 
-use operations::JournalOperations;
+use held::HeldOutputs;
+use operations::{CompletedOperation, JournalOperations};
 use recovery::LogRecovery;
 use seedfast_boundary::__private::{HostNote, note};
-use seedfast_boundary::{BufferMut, DeviceId, Input, Outbox, Start};
+use seedfast_boundary::{BufferMut, DeviceId, Incarnation, Input, Outbox, Start};
 use seedfast_typed::__private::TypeShapes;
 use seedfast_typed::encode;
 use serde::Serialize;
@@ -41,9 +49,11 @@ use writer::LogWriter;
 pub struct LogEvent<R, S = ()> {
     /// The last checkpoint, which the records follow. Only recovery returns one.
     pub checkpoint: Option<S>,
-    /// The records, oldest first. There are none if only a checkpoint has become durable.
+    /// The records, oldest first. In a recovery they begin with the checkpoint's parts. There are none if only a
+    /// checkpoint has advanced.
     pub records: Vec<R>,
-    /// Whether this is the data of earlier incarnations. That is true of the first event, also if the log is empty.
+    /// Whether this is the data of earlier incarnations. That is true of the first event, also if the log is empty,
+    /// and of further ones only after [`TypedLog::open_in_parts`].
     pub is_recovery: bool,
 }
 
@@ -53,7 +63,7 @@ pub struct LogEvent<R, S = ()> {
 pub struct LogLimits {
     /// Maximum length of a record.
     pub record: usize,
-    /// Maximum length of a checkpoint.
+    /// Maximum length of a checkpoint. If it has parts, its head and each part take four more bytes.
     pub checkpoint: usize,
 }
 
@@ -66,6 +76,7 @@ pub struct LogLimits {
 pub struct TypedLog<R, S = ()> {
     phase: LogPhase<R>,
     operations: JournalOperations,
+    held: HeldOutputs,
     appended: u64,
     durable: u64,
     checkpoint: PhantomData<fn(S) -> S>,
@@ -80,8 +91,15 @@ enum LogPhase<R> {
 
 impl<R, S> Default for TypedLog<R, S> {
     fn default() -> Self {
-        let operations = JournalOperations::default();
-        TypedLog { phase: LogPhase::Closed, operations, appended: 0, durable: 0, checkpoint: PhantomData }
+        let operations = JournalOperations::new(Incarnation(0), DeviceId(0));
+        TypedLog {
+            phase: LogPhase::Closed,
+            operations,
+            held: HeldOutputs::default(),
+            appended: 0,
+            durable: 0,
+            checkpoint: PhantomData,
+        }
     }
 }
 
@@ -95,15 +113,31 @@ impl<R: Serialize + DeserializeOwned + Debug, S: Serialize + DeserializeOwned> T
     /// Starts to recover the log on `device`; [`input`](Self::input) returns the result. The log uses operation numbers
     /// from 2^31 on, which differ from those of a log on another device.
     pub fn open(&mut self, start: &Start, device: DeviceId, out: &mut Outbox) {
+        self.begin_recovery(start, device, false, out);
+    }
+
+    /// Like [`open`](Self::open), but a checkpoint in parts is returned while it is read, in several events. The first has
+    /// its head. Reveal nothing of the state until [`is_ready`](Self::is_ready), since a later part may be damaged.
+    pub fn open_in_parts(&mut self, start: &Start, device: DeviceId, out: &mut Outbox) {
+        self.begin_recovery(start, device, true, out);
+    }
+
+    /// Whether the last event of the recovery has been returned, and the log has not halted.
+    pub fn is_ready(&self) -> bool {
+        matches!(self.phase, LogPhase::Ready(_))
+    }
+
+    fn begin_recovery(&mut self, start: &Start, device: DeviceId, in_parts: bool, out: &mut Outbox) {
         if !matches!(self.phase, LogPhase::Closed) {
             return self.halt("the log was opened twice: call `TypedLog::open` once, in `start`", out);
         }
         let Some(geometry) = start.devices.get(usize::from(device.0)) else {
             return self.halt(&format!("the log needs device {}: give the node one", device.0), out);
         };
+        self.operations = JournalOperations::new(start.incarnation, device);
         let recovery = self.operations.submit(
             out,
-            |out| LogRecovery::begin(start, device, *geometry, out),
+            |out| LogRecovery::begin(start, device, *geometry, in_parts, out),
             recovery::describe,
         );
         self.phase = LogPhase::Recovering(Box::new(recovery));
@@ -146,6 +180,42 @@ impl<R: Serialize + DeserializeOwned + Debug, S: Serialize + DeserializeOwned> T
         self.writer()?.backlog.push_checkpoint(number, encode(state, BufferMut::new()))?;
         self.appended = number;
         Ok(())
+    }
+
+    /// Begins a checkpoint that is written over many turns. It consists of `head` and of parts, which are records that
+    /// rebuild the rest of the state. Together they replace everything that was appended before this call, including the
+    /// [`pending`](Self::pending) records. Later records become durable meanwhile, and recovery returns them after the parts.
+    ///
+    /// Until its end, it frees no space, and a crash or another checkpoint abandons it without any loss. A build of 0.1.5
+    /// refuses the log from this call on.
+    ///
+    /// # Errors
+    /// If the log has not been recovered, or the head is too large. The log is unchanged then.
+    pub fn begin_checkpoint(&mut self, head: &S) -> Result<(), LogError> {
+        self.writer()?.backlog.begin_parts(&encode(head, BufferMut::new()))
+    }
+
+    /// Takes as many parts as the device is ready for, which may be none. Call it after each event of
+    /// [`input`](Self::input). `next_part` gets the number of bytes to aim for, which it may exceed, and returns `None` after
+    /// the last part. Returns whether that happened in this call: the checkpoint then counts as
+    /// [`appended`](Self::appended), and the space of the records that it replaces is available.
+    ///
+    /// # Errors
+    /// If the parts exceed the limit of a checkpoint, which is then abandoned.
+    pub fn continue_checkpoint(
+        &mut self,
+        mut next_part: impl FnMut(usize) -> Option<R>,
+    ) -> Result<bool, LogError> {
+        let LogPhase::Ready(writer) = &mut self.phase else { return Ok(false) };
+        while let Some(room) = writer.backlog.room_for_parts() {
+            let Some(part) = next_part(room) else {
+                self.appended += 1;
+                writer.backlog.finish_parts(self.appended);
+                return Ok(true);
+            };
+            writer.backlog.push_part(&encode(&part, BufferMut::with_capacity(64)))?;
+        }
+        Ok(false)
     }
 
     /// Whether half of the space for records is used, and no checkpoint is pending. In a simulation this is also true
@@ -191,23 +261,32 @@ impl<R: Serialize + DeserializeOwned + Debug, S: Serialize + DeserializeOwned> T
             }
         }
         let Input::Completed { op, result } = input else { return Ok(None) };
-        let Some(op) = self.operations.complete(*op, result) else { return Ok(None) };
+        let Some(operation) = self.operations.complete(*op, result)? else { return Ok(None) };
         if let LogPhase::Ready(writer) = &mut self.phase {
-            let Some(durable) = writer.complete(op, result, out)? else { return Ok(None) };
+            let Some(durable) = writer.complete(operation, result, out)? else { return Ok(None) };
             self.durable = durable;
+            self.held.release(durable, out);
             let records = writer.backlog.take_durable(durable);
             return Ok(Some(LogEvent { checkpoint: None, records, is_recovery: false }));
         }
         let LogPhase::Recovering(mut recovery) = std::mem::replace(&mut self.phase, LogPhase::Halted) else {
             unreachable!("a log that is closed or halted has no operations");
         };
-        let has_ended =
+        if let CompletedOperation::Journal(op) = operation {
             self.operations.submit(out, |out| recovery.step(op, result, out), recovery::describe)?;
-        if !has_ended {
-            self.phase = LogPhase::Recovering(recovery);
-            return Ok(None);
         }
-        let (writer, event) = recovery.finish()?;
+        let mut event = recovery.take_checkpoint()?;
+        if !recovery.has_returned_checkpoint() {
+            if recovery.has_ended {
+                self.operations.pause(out);
+            }
+            self.phase = LogPhase::Recovering(recovery);
+            return Ok((event.checkpoint.is_some() || !event.records.is_empty()).then_some(event));
+        }
+        let mut records = recovery.records()?;
+        let (writer, _) = recovery.finish(records.len());
+        records.splice(..0, event.records);
+        event.records = records;
         note(out, HostNote::LogRecovered);
         self.phase = LogPhase::Ready(Box::new(writer));
         Ok(Some(event))
@@ -224,7 +303,7 @@ impl<R: Serialize + DeserializeOwned + Debug, S: Serialize + DeserializeOwned> T
 
     fn halt(&mut self, why: &str, out: &mut Outbox) {
         self.phase = LogPhase::Halted;
-        self.operations = JournalOperations::default();
+        self.operations.clear();
         out.halt(why);
     }
 }

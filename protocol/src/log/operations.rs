@@ -2,10 +2,14 @@
 //!
 //! The journal assumes that it is alone in its process and uses every operation number, so its operations get others.
 
-use seedfast_boundary::{Completion, DeviceId, Failure, OperationId, Outbox, Output, Step};
+use super::error::DEVICE_FAILED;
+use seedfast_boundary::{
+    Completion, DeviceId, Durability, Failure, Incarnation, OperationId, Outbox, Output, Step,
+};
 
-#[derive(Default)]
 pub(super) struct JournalOperations {
+    incarnation: Incarnation,
+    device: DeviceId,
     in_flight: Vec<JournalOperation>,
     /// Whether a write of this process found its device full in the current burst.
     lacked_space: bool,
@@ -13,13 +17,45 @@ pub(super) struct JournalOperations {
 
 struct JournalOperation {
     id: OperationId,
-    journal_id: OperationId,
+    purpose: CompletedOperation,
     /// The submission, if it writes. A sync that has failed must not be repeated.
     write: Option<Output>,
     needs_retry: bool,
 }
 
+/// What a completion belongs to.
+#[derive(Clone, Copy)]
+pub(super) enum CompletedOperation {
+    /// The operation to which the journal has given this id.
+    Journal(OperationId),
+    Pause,
+}
+
 impl JournalOperations {
+    pub(super) fn new(incarnation: Incarnation, device: DeviceId) -> Self {
+        JournalOperations { incarnation, device, in_flight: Vec::new(), lacked_space: false }
+    }
+
+    /// Ignores all further completions.
+    pub(super) fn clear(&mut self) {
+        self.in_flight.clear();
+    }
+
+    /// Submits an empty sync, unless an operation is in flight. The log has no timer, so this is how it gets a later turn.
+    pub(super) fn pause(&mut self, out: &mut Outbox) {
+        if self.in_flight.is_empty() {
+            let id = OperationId { incarnation: self.incarnation, number: self.unused_number() };
+            let chain = out.chain();
+            out.submit(id, self.device, chain, Durability::Durable);
+            self.in_flight.push(JournalOperation {
+                id,
+                purpose: CompletedOperation::Pause,
+                write: None,
+                needs_retry: false,
+            });
+        }
+    }
+
     /// Runs `work`, and takes over the operations that it pushes.
     pub(super) fn submit<T>(
         &mut self,
@@ -31,38 +67,47 @@ impl JournalOperations {
         let result = work(out);
         for index in first..out.outputs().len() {
             let output = &mut out.outputs_mut()[index];
-            let (Output::Submit { op, device, .. } | Output::Read { op, device, .. }) = output else {
+            let (Output::Submit { op, .. } | Output::Read { op, .. }) = output else {
                 continue;
             };
-            let id = OperationId { number: self.unused_number(*device), ..*op };
-            let journal_id = std::mem::replace(op, id);
+            let id = OperationId { number: self.unused_number(), ..*op };
+            let purpose = CompletedOperation::Journal(std::mem::replace(op, id));
             let write = is_write(output).then(|| output.clone());
             if write.is_some() {
                 out.describe_write(id, &describe);
             }
-            self.in_flight.push(JournalOperation { id, journal_id, write, needs_retry: false });
+            self.in_flight.push(JournalOperation { id, purpose, write, needs_retry: false });
         }
         result
     }
 
-    fn unused_number(&self, device: DeviceId) -> u32 {
-        let mut number = 1 << 31 | u32::from(device.0) << 16;
+    fn unused_number(&self) -> u32 {
+        let mut number = 1 << 31 | u32::from(self.device.0) << 16;
         while self.in_flight.iter().any(|operation| operation.id.number == number) {
             number += 1;
         }
         number
     }
 
-    /// Returns the journal's id of an operation, unless it is not the journal's or will be repeated.
-    pub(super) fn complete(&mut self, id: OperationId, result: &Completion) -> Option<OperationId> {
+    /// Returns what an operation was for, unless it is not the log's or will be repeated.
+    pub(super) fn complete(
+        &mut self,
+        id: OperationId,
+        result: &Completion,
+    ) -> Result<Option<CompletedOperation>, String> {
         let lacks_space = matches!(result, Completion::Failed(Failure::NoSpace));
         self.lacked_space |= lacks_space;
-        let index = self.in_flight.iter().position(|operation| operation.id == id)?;
+        let Some(index) = self.in_flight.iter().position(|operation| operation.id == id) else {
+            return Ok(None);
+        };
         if lacks_space && self.in_flight[index].write.is_some() {
             self.in_flight[index].needs_retry = true;
-            return None;
+            return Ok(None);
         }
-        Some(self.in_flight.remove(index).journal_id)
+        match self.in_flight.remove(index).purpose {
+            CompletedOperation::Pause if !matches!(result, Completion::Done) => Err(DEVICE_FAILED.into()),
+            purpose => Ok(Some(purpose)),
+        }
     }
 
     /// Repeats the writes that found the device full, at the end of a burst. The log has no timer, so the other inputs

@@ -3,13 +3,13 @@
 use super::LogEvent;
 use super::backlog::LogBacklog;
 use super::error::{DEVICE_FAILED, damaged, other_program, refused};
-use super::format::{GROUP, checkpoint_interval};
+use super::format::{CheckpointForm, GROUP, LENGTH_PREFIX, checkpoint_interval, step_length};
 use super::writer::LogWriter;
 use seedfast_boundary::checksum::xxh3_64_with_seed;
 use seedfast_boundary::codec::Reader;
 use seedfast_boundary::{Completion, DeviceId, Geometry, OperationId, Outbox, Start};
 use seedfast_runtime::journal::{
-    ExpectedOwner, Record, Recovery, RecoveryOptions, RecoveryStatus, SnapshotFound,
+    ExpectedOwner, Metadata, Record, Recovery, RecoveryOptions, RecoveryStatus, SnapshotFound,
 };
 use seedfast_typed::decode;
 use serde::de::DeserializeOwned;
@@ -20,11 +20,28 @@ const MAX_QUEUE_DEPTH: u32 = 8;
 
 pub(super) struct LogRecovery {
     journal: Recovery,
+    /// Whether a checkpoint in parts is returned in several events.
+    in_parts: bool,
     has_read: bool,
-    checkpoint: Vec<u8>,
-    /// The batches of the highest generation in the ring, concatenated.
-    batches: Vec<u8>,
-    generation: u64,
+    /// Whether the journal has been verified and repaired.
+    pub(super) has_ended: bool,
+    interval: Option<u32>,
+    stored: StoredBytes,
+    /// Number of bytes of the checkpoint that were returned, and removed from `stored`.
+    returned: usize,
+    /// The generation of each batch, with its offset in the stored records.
+    batches: Vec<(u64, usize)>,
+    /// The generation of the checkpoint that was durable when the last batch was written.
+    durable_generation: u64,
+}
+
+/// The contents of a log.
+#[derive(Default, PartialEq, Eq)]
+pub(super) struct StoredBytes {
+    pub(super) form: Option<CheckpointForm>,
+    pub(super) checkpoint: Vec<u8>,
+    /// The batches, concatenated.
+    pub(super) records: Vec<u8>,
 }
 
 /// Describes a write of recovery.
@@ -33,7 +50,13 @@ pub(super) fn describe() -> String {
 }
 
 impl LogRecovery {
-    pub(super) fn begin(start: &Start, device: DeviceId, geometry: Geometry, out: &mut Outbox) -> Self {
+    pub(super) fn begin(
+        start: &Start,
+        device: DeviceId,
+        geometry: Geometry,
+        in_parts: bool,
+        out: &mut Outbox,
+    ) -> Self {
         let options = RecoveryOptions {
             expected: ExpectedOwner { cluster: start.cluster, group: GROUP, node: start.node },
             incarnation: start.incarnation,
@@ -43,16 +66,26 @@ impl LogRecovery {
             queue_depth: (start.queue_depth / start.devices.len() as u32).clamp(1, MAX_QUEUE_DEPTH),
         };
         let journal = Recovery::begin(options, out).with_read_ahead();
-        LogRecovery { journal, has_read: false, checkpoint: Vec::new(), batches: Vec::new(), generation: 0 }
+        LogRecovery {
+            journal,
+            in_parts,
+            has_read: false,
+            has_ended: false,
+            interval: None,
+            stored: StoredBytes::default(),
+            returned: 0,
+            batches: Vec::new(),
+            durable_generation: 0,
+        }
     }
 
-    /// Processes a completion. Returns whether recovery has ended.
+    /// Processes a completion.
     pub(super) fn step(
         &mut self,
         op: OperationId,
         result: &Completion,
         out: &mut Outbox,
-    ) -> Result<bool, String> {
+    ) -> Result<(), String> {
         // A short `TypedWal` leaves the second copy of the metadata intact. The journal would restore the first one
         // from it, over the records.
         if let Completion::Data(bytes) = result
@@ -62,48 +95,109 @@ impl LogRecovery {
             return Err(other_program("the records of a `TypedWal`"));
         }
         let mut on_batch = |batch: Record<'_>| {
-            if batch.slot != self.generation {
-                self.generation = batch.slot;
-                self.batches.clear();
-            }
-            self.batches.extend_from_slice(batch.payload);
+            self.batches.push((batch.slot, self.stored.records.len()));
+            self.durable_generation = batch.slot.saturating_sub(batch.ballot);
+            self.stored.records.extend_from_slice(batch.payload);
         };
-        let mut on_piece = |piece: &[u8]| self.checkpoint.extend_from_slice(piece);
+        let mut on_piece = |piece: &[u8]| self.stored.checkpoint.extend_from_slice(piece);
         match self.journal.step_with_pieces(op, result, &mut on_batch, &mut on_piece, out) {
-            RecoveryStatus::Ignored | RecoveryStatus::More => Ok(false),
-            RecoveryStatus::Recovered => Ok(true),
-            RecoveryStatus::Refused(refusal) => Err(refused(refusal)),
-            RecoveryStatus::Failed(_) => Err(DEVICE_FAILED.into()),
+            RecoveryStatus::Ignored | RecoveryStatus::More => {}
+            RecoveryStatus::Recovered => self.has_ended = true,
+            RecoveryStatus::Refused(refusal) => return Err(refused(refusal)),
+            RecoveryStatus::Failed(_) => return Err(DEVICE_FAILED.into()),
         }
+        if let Some(metadata) = self.journal.metadata() {
+            self.interval = checkpoint_interval(&metadata.configuration)?;
+            self.stored.form = metadata.snapshot.map(|snapshot| match snapshot.digest {
+                0 => CheckpointForm::Whole,
+                _ => CheckpointForm::Parts,
+            });
+        }
+        if self.has_ended { self.verify() } else { Ok(()) }
     }
 
-    pub(super) fn finish<R: DeserializeOwned + Debug, S: DeserializeOwned>(
-        self,
-    ) -> Result<(LogWriter<R>, LogEvent<R, S>), String> {
-        let (journal, restored) = self.journal.finish();
-        let interval = checkpoint_interval(&restored.configuration)?;
-        let (generation, checkpoint) = match restored.snapshot {
-            SnapshotFound::None => (0, None),
-            SnapshotFound::Whole(snapshot) => {
-                let state =
-                    decode(&self.checkpoint).map_err(|_| other_program("a checkpoint of another type"))?;
-                (snapshot.slot, Some(state))
-            }
-            SnapshotFound::Damaged(_) => return Err(damaged("its checkpoint is invalid")),
-        };
-        if self.generation > generation {
+    pub(super) fn metadata(&self) -> &Metadata {
+        self.journal.metadata().expect("recovery has ended")
+    }
+
+    fn checkpoint_generation(&self) -> u64 {
+        self.metadata().snapshot.map_or(0, |snapshot| snapshot.slot)
+    }
+
+    fn verify(&mut self) -> Result<(), String> {
+        if self.journal.restored().is_some_and(|found| matches!(found.snapshot, SnapshotFound::Damaged(_))) {
+            return Err(damaged("its checkpoint is invalid"));
+        }
+        let generation = self.checkpoint_generation();
+        if self.durable_generation > generation {
             return Err(damaged("its last checkpoint is missing"));
         }
         // The ring keeps some batches that the checkpoint has replaced.
-        let mut reader = Reader::new(if self.generation == generation { &self.batches } else { &[] });
+        let first = self.batches.iter().find(|(own, _)| *own >= generation);
+        self.stored.records.drain(..first.map_or(self.stored.records.len(), |(_, offset)| *offset));
+        Ok(())
+    }
+
+    /// Decodes as much of the checkpoint as this turn may return.
+    pub(super) fn take_checkpoint<R: DeserializeOwned, S: DeserializeOwned>(
+        &mut self,
+    ) -> Result<LogEvent<R, S>, String> {
+        let mut event = LogEvent { checkpoint: None, records: Vec::new(), is_recovery: true };
+        let other_type = || other_program("a checkpoint of another type");
+        let budget = match (self.in_parts, self.has_ended) {
+            (false, false) => 0,
+            (true, true) => step_length(self.interval, self.returned),
+            // Before the end, the reads bound the work of a turn.
+            (true, false) | (false, true) => usize::MAX,
+        };
+        let (bytes, mut taken) = (&self.stored.checkpoint, 0);
+        if self.stored.form == Some(CheckpointForm::Whole) && self.has_ended {
+            event.checkpoint = Some(decode(bytes).map_err(|_| other_type())?);
+            taken = bytes.len();
+        }
+        while self.stored.form == Some(CheckpointForm::Parts) && taken < budget.min(bytes.len()) {
+            let decoded = Reader::new(&bytes[taken..]).block().and_then(|value| {
+                match self.returned + taken {
+                    0 => event.checkpoint = Some(decode(value)?),
+                    _ => event.records.push(decode(value)?),
+                }
+                Ok(LENGTH_PREFIX + value.len())
+            });
+            match decoded {
+                Ok(length) => taken += length,
+                Err(_) if self.has_ended => return Err(other_type()),
+                // The value is incomplete, or the journal is about to report damage.
+                Err(_) => break,
+            }
+        }
+        self.stored.checkpoint.drain(..taken);
+        self.returned += taken;
+        Ok(event)
+    }
+
+    /// Whether only the records after the checkpoint remain to be returned.
+    pub(super) fn has_returned_checkpoint(&self) -> bool {
+        self.has_ended && self.stored.checkpoint.is_empty()
+    }
+
+    pub(super) fn records<R: DeserializeOwned>(&self) -> Result<Vec<R>, String> {
+        let mut reader = Reader::new(&self.stored.records);
         let mut records = Vec::new();
         while reader.remaining() > 0 {
             records.push(
                 reader.block().and_then(decode).map_err(|_| other_program("a record of another type"))?,
             );
         }
-        let backlog = LogBacklog::new(&journal, records.len() as u64, interval);
-        Ok((LogWriter::new(journal, backlog), LogEvent { checkpoint, records, is_recovery: true }))
+        Ok(records)
+    }
+
+    /// Returns the writer of a log with this number of records, and the bytes that were not taken.
+    pub(super) fn finish<R: Debug>(self, records: usize) -> (LogWriter<R>, StoredBytes) {
+        let generation = self.batches.last().map_or(0, |(own, _)| *own).max(self.checkpoint_generation());
+        let (journal, _) = self.journal.finish();
+        let mut backlog = LogBacklog::new(&journal, records as u64, self.interval);
+        backlog.measure_checkpoint(self.returned).expect("it was stored");
+        (LogWriter::new(journal, backlog, generation), self.stored)
     }
 }
 

@@ -1,11 +1,11 @@
-//! Stores batches and checkpoints one at a time, so that a crash leaves a prefix of them.
+//! Executes the writes of the backlog one at a time, so that a crash leaves a prefix of them.
 
 use super::backlog::{LogBacklog, WriteContent};
 use super::error::DEVICE_FAILED;
-use super::format::PIECE;
-use super::operations::JournalOperations;
+use super::format::{CheckpointForm, PIECE, upgraded};
+use super::operations::{CompletedOperation, JournalOperations};
 use seedfast_boundary::__private::IDLE_MARK;
-use seedfast_boundary::{Buffer, Completion, OperationId, Outbox};
+use seedfast_boundary::{Buffer, Completion, Outbox};
 use seedfast_runtime::journal::{Checkpoint, Journal, JournalEvent, NotNow, RecordKind, Snapshot};
 use std::fmt::Debug;
 
@@ -13,6 +13,8 @@ pub(super) struct LogWriter<R> {
     pub(super) backlog: LogBacklog<R>,
     journal: Journal,
     stage: WriteStage,
+    /// The generation of the latest checkpoint that has begun.
+    generation: u64,
     /// The number up to which the current write makes records and checkpoints durable.
     last: u64,
 }
@@ -20,18 +22,24 @@ pub(super) struct LogWriter<R> {
 enum WriteStage {
     Idle,
     Batch,
-    /// A checkpoint is written to the unused area and synced.
+    /// The metadata gets this configuration, before anything is written that version 1 does not have.
+    Upgrade(Vec<u8>),
+    /// A step of a checkpoint in parts has no whole piece to write.
+    Pause,
+    /// Bytes of a checkpoint are written to the unused area. If they are its `end`, the area is synced.
     Pieces {
         bytes: Buffer,
         submitted: usize,
+        written: usize,
+        end: Option<CheckpointForm>,
     },
     /// The metadata is updated to refer to that area.
     Metadata(Snapshot),
 }
 
 impl<R: Debug> LogWriter<R> {
-    pub(super) fn new(journal: Journal, backlog: LogBacklog<R>) -> Self {
-        LogWriter { backlog, journal, stage: WriteStage::Idle, last: 0 }
+    pub(super) fn new(journal: Journal, backlog: LogBacklog<R>, generation: u64) -> Self {
+        LogWriter { backlog, journal, stage: WriteStage::Idle, generation, last: 0 }
     }
 
     /// Submits what the current stage needs. The journal declines an operation that is already in flight or finds the
@@ -41,6 +49,8 @@ impl<R: Debug> LogWriter<R> {
             self.begin_write(out);
         }
         let journal = &mut self.journal;
+        let unchanged =
+            Checkpoint { promised: 0, decided: 0, snapshot: None, covered: 0, configuration: None };
         let result = match &mut self.stage {
             WriteStage::Idle => {
                 // Without the mark, damage to the last batch would look like a torn write.
@@ -55,13 +65,23 @@ impl<R: Debug> LogWriter<R> {
                 let result = operations.submit(out, |out| journal.commit(0, false, out), describe);
                 result.map_err(|_| NotNow::TooLarge)
             }
-            WriteStage::Pieces { bytes, submitted } => {
-                let describe = || format!("checkpoint of {} bytes", bytes.len());
-                operations.submit(out, |out| write_pieces(journal, bytes, submitted, out), describe)
+            WriteStage::Upgrade(configuration) => {
+                let update = Checkpoint { configuration: Some((0, configuration)), ..unchanged };
+                operations.submit(out, |out| journal.checkpoint(&update, out), || "version of the log".into())
+            }
+            WriteStage::Pause => {
+                operations.pause(out);
+                Ok(())
+            }
+            WriteStage::Pieces { bytes, submitted, end, .. } => {
+                let describe = || match end {
+                    Some(CheckpointForm::Whole) => format!("checkpoint of {} bytes", bytes.len()),
+                    _ => format!("{} bytes of a checkpoint in parts", bytes.len()),
+                };
+                operations.submit(out, |out| write_pieces(journal, bytes, submitted, *end, out), describe)
             }
             WriteStage::Metadata(snapshot) => {
-                let (covered, snapshot) = (snapshot.slot, Some(*snapshot));
-                let update = Checkpoint { promised: 0, decided: 0, snapshot, covered, configuration: None };
+                let update = Checkpoint { snapshot: Some(*snapshot), covered: snapshot.slot, ..unchanged };
                 operations.submit(
                     out,
                     |out| journal.checkpoint(&update, out),
@@ -74,37 +94,66 @@ impl<R: Debug> LogWriter<R> {
 
     fn begin_write(&mut self, out: &mut Outbox) {
         let Some(write) = self.backlog.next_write() else { return };
-        let generation = self.journal.snapshot().map_or(0, |snapshot| snapshot.slot);
-        self.last = write.last;
+        self.last = write.last.unwrap_or(self.last);
+        let pieces = |bytes, end| WriteStage::Pieces { bytes, submitted: 0, written: 0, end };
         self.stage = match write.content {
             WriteContent::Batch(batch) => {
-                self.journal.append(RecordKind::Learned, generation, 0, 0, &[&batch], out);
+                let unfinished =
+                    self.generation - self.journal.snapshot().map_or(0, |snapshot| snapshot.slot);
+                self.journal.append(RecordKind::Learned, self.generation, unfinished, 0, &[&batch], out);
                 WriteStage::Batch
             }
             WriteContent::Checkpoint(bytes) => {
-                self.journal.begin_snapshot(generation + 1, 0).expect("the previous checkpoint is complete");
-                WriteStage::Pieces { bytes, submitted: 0 }
+                self.begin_generation();
+                pieces(bytes, Some(CheckpointForm::Whole))
             }
+            WriteContent::BeginParts => {
+                self.begin_generation();
+                upgraded(&self.journal.metadata().configuration)
+                    .map_or(WriteStage::Pause, WriteStage::Upgrade)
+            }
+            WriteContent::Parts(bytes) if bytes.is_empty() => WriteStage::Pause,
+            WriteContent::Parts(bytes) => pieces(bytes, None),
+            WriteContent::LastParts(bytes) => pieces(bytes, Some(CheckpointForm::Parts)),
         };
+    }
+
+    fn begin_generation(&mut self) {
+        self.generation += 1;
+        self.journal.abandon_snapshot();
+        self.journal.begin_snapshot(self.generation, 0).expect("the previous write is complete");
     }
 
     /// Processes a completion. If it ends a write, returns the number up to which everything is durable.
     pub(super) fn complete(
         &mut self,
-        op: OperationId,
+        operation: CompletedOperation,
         result: &Completion,
         out: &mut Outbox,
     ) -> Result<Option<u64>, String> {
-        match self.journal.completed(op, result.clone(), out) {
-            JournalEvent::Durable | JournalEvent::Checkpointed => {
-                self.stage = WriteStage::Idle;
-                return Ok(Some(self.last));
+        let has_ended = match operation {
+            CompletedOperation::Pause => true,
+            CompletedOperation::Journal(op) => {
+                match (self.journal.completed(op, result.clone(), out), &mut self.stage) {
+                    (JournalEvent::Durable | JournalEvent::Checkpointed, _) => true,
+                    (JournalEvent::PieceWritten(_), WriteStage::Pieces { bytes, written, end: None, .. }) => {
+                        *written += PIECE as usize;
+                        *written == bytes.len()
+                    }
+                    (JournalEvent::SnapshotDurable(snapshot), stage) => {
+                        *stage = WriteStage::Metadata(snapshot);
+                        false
+                    }
+                    (JournalEvent::Dead(_), _) => return Err(DEVICE_FAILED.into()),
+                    _ => false,
+                }
             }
-            JournalEvent::SnapshotDurable(snapshot) => self.stage = WriteStage::Metadata(snapshot),
-            JournalEvent::Dead(_) => return Err(DEVICE_FAILED.into()),
-            _ => {}
+        };
+        if has_ended {
+            self.stage = WriteStage::Idle;
+            self.backlog.end_write();
         }
-        Ok(None)
+        Ok(has_ended.then_some(self.last))
     }
 }
 
@@ -112,11 +161,12 @@ fn write_pieces(
     journal: &mut Journal,
     bytes: &[u8],
     submitted: &mut usize,
+    end: Option<CheckpointForm>,
     out: &mut Outbox,
 ) -> Result<(), NotNow> {
     for piece in bytes[*submitted..].chunks(PIECE as usize) {
-        journal.write_piece(&[piece], *submitted + piece.len() == bytes.len(), out)?;
+        journal.write_piece(&[piece], end.is_some() && *submitted + piece.len() == bytes.len(), out)?;
         *submitted += piece.len();
     }
-    journal.finish_snapshot(0, out)
+    end.map_or(Ok(()), |form| journal.finish_snapshot(form as u64, out))
 }

@@ -119,7 +119,8 @@ impl NodeIdentity {
             creators: "`format` or `local`",
             lost: IF_LOST,
         };
-        let identity = identity::read(data, &advice, NodeIdentity::parse)?;
+        let mut identity = identity::read(data, &advice, NodeIdentity::parse)?;
+        identity.size = super::grow::permitted_size(data).unwrap_or(identity.size);
         if identity.protocol != definition.name {
             return Err(ExitError::usage(format!(
                 "{} belongs to the protocol `{}`, and this program runs `{}`: check --data",
@@ -150,11 +151,11 @@ impl NodeIdentity {
             data,
             self.size,
             true,
-            &format!("put the original back; if it is lost, {IF_LOST}"),
+            &format!("put the original back, which `grow --size` can enlarge; if it is lost, {IF_LOST}"),
         )
     }
 
-    fn encode(&self) -> String {
+    pub(super) fn encode(&self) -> String {
         let NodeIdentity {
             protocol,
             cluster: ClusterId(cluster),

@@ -6,12 +6,13 @@
 //! - `figures`, `health`: what it counts and reports; `status`: the command that asks for that
 //! - `embedding`, `handle`: a node within an application; `panics`: a panic as an error
 //! - `shapes`: the types of its data and of its peers
-//! - `local` and `call`: the commands of these names; `notation`: requests as they are typed
+//! - `local`, `grow` and `call`: the commands of these names; `notation`: requests as they are typed
 
 mod call;
 mod data;
 mod embedding;
 mod figures;
+mod grow;
 mod handle;
 mod health;
 mod incarnation;
@@ -92,6 +93,7 @@ fn execute(
         NodeCommand::Format(options) => data::format(&definition, &options).map(shell::print_line),
         NodeCommand::Serve(options) => node::command(definition, *options),
         NodeCommand::Call(options) => call(&definition, &options),
+        NodeCommand::Grow(options) => grow::run(&definition, &options).map(shell::print_line),
         NodeCommand::Status(options) => return status::run(&definition, &options),
     };
     done.map(|()| ExitCode::SUCCESS)

@@ -1,5 +1,6 @@
 //! The flags of the commands for real processes.
 
+use super::grow::GrowDeviceArgs;
 use super::members::DEFAULT_PORT;
 use crate::definition::ProtocolDefinition;
 use clap::{Args, Subcommand};
@@ -53,6 +54,8 @@ pub(super) enum NodeCommand {
     /// Print the readiness and the state of each member of a running cluster
     #[command(after_help = STATUS_EXIT_CODES)]
     Status(StatusArgs),
+    /// Move the log of a stopped node to a larger device
+    Grow(GrowDeviceArgs),
 }
 
 #[derive(Args)]

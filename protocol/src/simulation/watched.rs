@@ -42,6 +42,8 @@ impl WatchedProcess {
             HostNote::Record { bytes, limit } => {
                 self.measure(SizedItem::Record, bytes as usize, limit as usize)
             }
+            // A log without a checkpoint has been recovered.
+            HostNote::Checkpoint { bytes: 0, .. } => {}
             HostNote::Checkpoint { bytes, limit } => {
                 self.measure(SizedItem::Checkpoint, bytes as usize, limit as usize)
             }

@@ -148,6 +148,17 @@ impl Recovery {
         self
     }
 
+    /// The valid metadata, which is known before any record or piece is returned.
+    pub fn metadata(&self) -> Option<&Metadata> {
+        let decided = self.done.as_ref().map(|(journal, _)| journal.metadata());
+        decided.or(self.device.as_ref().map(|device| &device.metadata))
+    }
+
+    /// What was found in addition to the records, once all bytes were verified.
+    pub fn restored(&self) -> Option<&Restored> {
+        self.done.as_ref().map(|(_, restored)| restored)
+    }
+
     /// The rows of the decision table that applied so far.
     pub fn rows(&self) -> Rows {
         self.rows

@@ -1,6 +1,6 @@
 //! Every crash image of a script recovers to a prefix that contains what was reported durable.
 
-use super::{DISK, LogDriver, NVM, StoredValues, recover, start};
+use super::{DISK, LogDriver, NVM, StoredValues, formatted, recover, start};
 use seedfast_boundary::Geometry;
 use seedfast_sim::draw::KeyedDraws;
 use seedfast_sim::images::{Image, ImageSelection, Medium, Space, WHOLE};
@@ -50,6 +50,35 @@ fn script(node: &mut LogDriver, padding: usize) {
     node.settle();
 }
 
+/// Appends records during checkpoints in parts. Of these, one is abandoned for another, one for a whole checkpoint, and
+/// one begins while the previous one is committed.
+fn script_with_parts(node: &mut LogDriver, padding: usize) {
+    let padded = "x".repeat(padding);
+    for round in 0..20 {
+        node.append(&format!("{round}")).unwrap();
+        match round {
+            1 | 9 => node.begin_checkpoint("abandoned", &["a", "b", "c", "d"]),
+            3 => node.begin_checkpoint("first", &["a", &padded]),
+            11 => node.checkpoint("whole"),
+            14 => {
+                node.begin_checkpoint("second", &[]);
+                while node.draft.is_some() {
+                    assert!(node.step());
+                }
+                node.begin_checkpoint("third", &["c"]);
+            }
+            _ => {}
+        }
+        while node.log.durable() < node.log.appended() {
+            assert!(node.step());
+        }
+    }
+    node.settle();
+    let mut heads: Vec<_> = node.history.iter().filter_map(|(head, _)| head.as_deref()).collect();
+    heads.dedup();
+    assert_eq!(heads, ["first", "whole", "second", "third"]);
+}
+
 /// Recovers an image, also with a crash at every point of that recovery, and continues the log.
 fn check_image(
     geometry: Geometry,
@@ -74,11 +103,19 @@ fn check_image(
     node.append("next").unwrap();
     node.settle();
     assert_eq!(recover(geometry, node.device.medium.durable()), Ok(node.contents()));
+    node.begin_checkpoint("next", &["part"]);
+    node.settle();
+    assert_eq!(recover(geometry, node.device.medium.durable()), Ok(node.contents()));
 }
 
 /// Returns the number of images of the script, and of their recoveries.
-fn check_all_images(geometry: Geometry, padding: usize) -> (usize, usize) {
-    let mut node = LogDriver::empty(geometry);
+fn check_all_images(
+    geometry: Geometry,
+    interval: Option<u32>,
+    script: fn(&mut LogDriver, usize),
+    padding: usize,
+) -> (usize, usize) {
+    let mut node = LogDriver::recovered(geometry, &formatted(geometry, interval));
     node.device.crash_points = Some(Vec::new());
     script(&mut node, padding);
     let (mut images, mut known) = (0, BTreeMap::new());
@@ -93,10 +130,17 @@ fn check_all_images(geometry: Geometry, padding: usize) -> (usize, usize) {
 
 #[test]
 fn all_crash_images_of_a_disk_recover() {
-    assert_eq!(check_all_images(DISK, 500), (93, 14));
+    assert_eq!(check_all_images(DISK, None, script, 500), (93, 14));
 }
 
 #[test]
 fn all_crash_images_of_nvm_recover() {
-    assert_eq!(check_all_images(NVM, 0), (1416, 3757));
+    assert_eq!(check_all_images(NVM, None, script, 0), (1416, 3757));
+}
+
+#[test]
+fn all_crash_images_of_checkpoints_in_parts_recover() {
+    let counts = [(DISK, 500), (NVM, 0)]
+        .map(|(geometry, padding)| check_all_images(geometry, Some(4), script_with_parts, padding));
+    assert_eq!(counts, [(101, 10), (1628, 4218)]);
 }

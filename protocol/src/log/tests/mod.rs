@@ -1,6 +1,8 @@
 //! Drives a log over a [`Medium`], one operation at a time.
 
 mod crashes;
+mod held;
+mod parts;
 mod refusals;
 mod writes;
 
@@ -128,6 +130,13 @@ impl BlockingDevice for TestDevice {
     }
 }
 
+/// An unfinished checkpoint in parts.
+struct DriverDraft {
+    /// What the log holds if it ends now.
+    contents: StoredValues,
+    remaining: std::vec::IntoIter<String>,
+}
+
 /// One incarnation of a process with a log.
 struct LogDriver {
     log: TypedLog<String, String>,
@@ -138,6 +147,7 @@ struct LogDriver {
     history: Vec<StoredValues>,
     /// The records that were reported durable.
     returned: Vec<String>,
+    draft: Option<DriverDraft>,
 }
 
 impl LogDriver {
@@ -164,6 +174,7 @@ impl LogDriver {
             filter: DamageFilter::new(&geometry),
             history: Vec::new(),
             returned: Vec::new(),
+            draft: None,
         }
     }
 
@@ -190,12 +201,24 @@ impl LogDriver {
         let mut contents = self.contents();
         contents.1.push(record.into());
         self.history.push(contents);
+        if let Some(draft) = &mut self.draft {
+            draft.contents.1.push(record.into());
+        }
         Ok(())
     }
 
     fn checkpoint(&mut self, state: &str) {
         self.log.checkpoint(&state.into()).unwrap();
         self.history.push((Some(state.into()), Vec::new()));
+        self.draft = None;
+    }
+
+    /// Begins a checkpoint, which the following turns continue.
+    fn begin_checkpoint(&mut self, head: &str, parts: &[&str]) {
+        self.log.begin_checkpoint(&head.into()).unwrap();
+        let parts: Vec<String> = parts.iter().map(|part| (*part).into()).collect();
+        self.draft =
+            Some(DriverDraft { contents: (Some(head.into()), parts.clone()), remaining: parts.into_iter() });
     }
 
     fn turn(&mut self, input: &Input) {
@@ -207,6 +230,12 @@ impl LogDriver {
             Some(event) if event.is_recovery => self.history.push((event.checkpoint, event.records)),
             Some(event) => {
                 self.returned.extend(event.records);
+                if let Some(draft) = self
+                    .draft
+                    .take_if(|draft| self.log.continue_checkpoint(|_| draft.remaining.next()).unwrap())
+                {
+                    self.history.push(draft.contents);
+                }
                 self.device.durable = self.log.durable();
                 self.device.note_crash_point();
             }

@@ -118,7 +118,7 @@ fn other_devices_are_refused_unchanged() {
     assert_refused(&image_of(DISK, journal::format(&paxos, &DISK, &options(&DISK)).unwrap()), "Paxos");
 
     let MetadataCopy::Whole(mut metadata) = Metadata::read(&formatted(DISK, None)) else { panic!() };
-    metadata.configuration[0] += 1;
+    metadata.configuration[0] = 3;
     let mut copy = Vec::new();
     metadata.encode(&mut copy);
     assert_refused(&image_of(DISK, vec![(0, copy.clone()), (512, copy)]), "a newer format");

@@ -9,7 +9,7 @@ use seedfast_sim::draw::KeyedDraws;
 fn whatever_is_admitted_becomes_durable_in_order() {
     let mut refusals = 0;
     for (geometry, queue_depth) in [(DISK, 1), (DISK, 8), (NVM, 2), (NVM, 8)] {
-        let mut image = formatted(geometry, None);
+        let mut image = formatted(geometry, Some(4));
         for incarnation in 0..20 {
             let mut node = LogDriver::open(&Start { queue_depth, ..start(geometry) }, &image);
             node.settle();
@@ -19,7 +19,8 @@ fn whatever_is_admitted_becomes_durable_in_order() {
                 let value = format!("{turn}{}", "x".repeat(draws.below(0, geometry.capacity / 32) as usize));
                 match draws.below(1, 30) {
                     0 => node.checkpoint(&value),
-                    1..15 => _ = node.step(),
+                    1 | 2 => node.begin_checkpoint("head", &[&value, "a", "b"][..draws.below(2, 4) as usize]),
+                    3..17 => _ = node.step(),
                     _ if node.append(&value).is_ok() => admitted.push(value),
                     _ => refusals += 1,
                 }
